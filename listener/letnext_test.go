@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/clock"
 	"kvorum/protocol"
 	"kvorum/protocol/errors"
 )
@@ -56,6 +57,32 @@ func TestLoginBehindASlowRequest(t *testing.T) {
 		c.says("alice", errors.None)
 		c.beats()
 	})
+}
+
+// TestAnswersBeforeARequestThatIsTooLarge: a producer that is not told of records that were taken sends them again, and
+// the large request behind them.
+func TestAnswersBeforeARequestThatIsTooLarge(t *testing.T) {
+	for _, overlap := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var ends *closes
+			l := startInBubble(t, func(c *Config) { ends = watch(c) }, func(h *protocol.Handlers[Handler]) {
+				h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
+					if overlap {
+						r.LetNext(all)
+					}
+					clock.Rest(ctx, time.Second)
+					return echo(ctx, r)
+				})
+			})
+			c := l.dial(t)
+			c.sendBytes(append(protocol.AppendRequest(nil, 1, nil, heartbeat(1)), announce(protocol.DefaultMaxFrame+1, 63, 2)...))
+			if got := c.receive(newHeartbeatResponse()); got != 1 {
+				t.Errorf("request 1 is answered as %d", got)
+			}
+			c.ended()
+			ends.want(t, BadRequest)
+		})
+	}
 }
 
 // TestClientsThatLeaveAreSeen, whatever the second request of their connection waits for.

@@ -70,7 +70,9 @@ func (c *conn) work(ctx context.Context) {
 func (c *conn) next(ctx context.Context) *frame {
 	f, why, err := c.readFrame(ctx)
 	if err != nil {
-		c.endLogged(why, err)
+		if why != BadRequest || c.awaitAnswers(ctx) { // who is still there is told what became of the requests before
+			c.endLogged(why, err)
+		}
 		return nil
 	}
 	if f != nil && !c.awaitTurn(ctx) {
@@ -93,6 +95,17 @@ func (c *conn) awaitTurn(ctx context.Context) bool {
 	case <-c.l.draining:
 	}
 	return c.turns.mine
+}
+
+// awaitAnswers waits until every request that was read has been answered. False as with awaitTurn.
+func (c *conn) awaitAnswers(ctx context.Context) bool {
+	if !c.awaitTurn(ctx) {
+		return false
+	}
+	if last := c.turns.ahead(); last != nil {
+		<-last.answered
+	}
+	return true
 }
 
 // readOn has another goroutine read on.
