@@ -61,16 +61,23 @@ func (d *dialer) knock(ctx context.Context, address string, ask bool) core.DialA
 	return core.DialAnswer{Reached: conn.RemoteAddr().String(), Spoke: ask && speaks(conn, d.question)}
 }
 
+// listenings is in how many parts an answer is waited for. A read whose deadline has passed fails even if the answer
+// is there: a pause of this process must use up one part, and not all of the other one's time.
+const listenings = 5
+
 // speaks asks whoever took a connection for anything that only a process that runs can do. A
 // listener that wants TLS answers this question by an alert, or it hangs up.
 func speaks(conn net.Conn, within time.Duration) bool {
-	_ = conn.SetDeadline(time.Now().Add(within))
 	q := kmsg.NewPtrApiVersionsRequest() // in version 0, which everybody knows
-	if _, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, q, 0)); err != nil {
-		return !errors.Is(err, os.ErrDeadlineExceeded)
+	// A new connection takes so few bytes at once. One that has ended shows when it is read.
+	_, _ = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, q, 0))
+	for range listenings {
+		_ = conn.SetReadDeadline(time.Now().Add(within / listenings))
+		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+			return true
+		}
 	}
-	_, err := conn.Read(make([]byte, 1))
-	return !errors.Is(err, os.ErrDeadlineExceeded)
+	return false
 }
 
 // ConnectionClosed is to be told of every connection that ends on the

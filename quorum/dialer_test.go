@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"kvorum/internal/testleak"
@@ -98,6 +99,36 @@ func TestWhoSpeaks(t *testing.T) {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}
+}
+
+// pausing is a connection in a process that stands still once, right after it has set a deadline.
+type pausing struct {
+	net.Conn
+	pause time.Duration
+}
+
+func (p *pausing) after(err error) error {
+	time.Sleep(p.pause)
+	p.pause = 0
+	return err
+}
+
+func (p *pausing) SetDeadline(t time.Time) error     { return p.after(p.Conn.SetDeadline(t)) }
+func (p *pausing) SetReadDeadline(t time.Time) error { return p.after(p.Conn.SetReadDeadline(t)) }
+
+// TestAControllerThatStoodStillAccusesNobody: its own pause is not the silence of a broker that answers at once.
+func TestAControllerThatStoodStillAccusesNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		defer near.Close()
+		go func() {
+			_, _ = far.Read(make([]byte, 1<<10))
+			_, _ = far.Write([]byte{0})
+		}()
+		if !speaks(&pausing{near, time.Minute}, time.Second) {
+			t.Error("a broker that answers at once is said to hang")
+		}
+	})
 }
 
 // TestConnectionClosed: the loop hears of connections over which brokers spoke, once,
