@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/declared"
+	"kvorum/internal/sorting"
 	"kvorum/protocol"
 )
 
@@ -102,7 +103,7 @@ func (c *Cluster) ACLs(ctx context.Context, like ACL) ([]ACL, error) {
 		return nil, aclError("list access control entries", err)
 	}
 	found := DescribedACLs(resp)
-	order(found, compareACLs)
+	sorting.By(found, compareACLs)
 	return found, nil
 }
 
@@ -198,7 +199,7 @@ func (c *Cluster) DeleteACLs(ctx context.Context, like []ACL) ([]ACL, error) {
 			gone = append(gone, ACL{ACLResource{m.ResourceType, m.ResourceName, m.ResourcePatternType}, m.Principal, m.Host, m.Operation, m.PermissionType})
 		}
 	}
-	order(gone, compareACLs)
+	sorting.By(gone, compareACLs)
 	return slices.Compact(gone), errors.Join(failed...) // two may be like the same entry
 }
 

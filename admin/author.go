@@ -9,6 +9,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"kvorum/internal/sorting"
 )
 
 // Author is who has asked for a change.
@@ -56,7 +58,7 @@ func ReadAuthors(files []string) (*Authors, error) {
 			return nil, fmt.Errorf("read the audit %s: %w", path, err)
 		}
 	}
-	slices.SortStableFunc(a.events, func(x, y authored) int { return cmp.Compare(x.TimeMs, y.TimeMs) })
+	sorting.Stably(a.events, func(x, y authored) int { return cmp.Compare(x.TimeMs, y.TimeMs) })
 	return a, nil
 }
 

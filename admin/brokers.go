@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"kvorum/internal/sorting"
 	"kvorum/protocol/errors"
 )
 
@@ -97,7 +98,7 @@ func (c *Cluster) registered(ctx context.Context) ([]BrokerInfo, error) {
 		}
 		brokers = append(brokers, one)
 	}
-	order(brokers, func(a, b BrokerInfo) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.By(brokers, func(a, b BrokerInfo) int { return cmp.Compare(a.ID, b.ID) })
 	return brokers, nil
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/sorting"
 )
 
 // ClusterInfo is a cluster at a glance.
@@ -103,7 +105,7 @@ func (c *Cluster) features(ctx context.Context, info *ClusterInfo) error {
 		}
 		info.Features = append(info.Features, feature)
 	}
-	order(info.Features, func(a, b Feature) int { return strings.Compare(a.Name, b.Name) })
+	sorting.By(info.Features, func(a, b Feature) int { return strings.Compare(a.Name, b.Name) })
 	return nil
 }
 
@@ -138,7 +140,7 @@ func (c *Cluster) BrokerConfigs(ctx context.Context, broker int32) ([]BrokerConf
 			configs = append(configs, brokerConfig(f))
 		}
 	}
-	order(configs, func(a, b BrokerConfig) int { return strings.Compare(a.Key, b.Key) })
+	sorting.By(configs, func(a, b BrokerConfig) int { return strings.Compare(a.Key, b.Key) })
 	return configs, nil
 }
 

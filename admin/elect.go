@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/internal/sorting"
 )
 
 // Election is the leader of a partition before and who is to lead it.
@@ -40,7 +42,7 @@ func (c *Cluster) PlanElect(ctx context.Context, topics []string, unclean bool) 
 			plan = append(plan, Election{p.Topic, p.Partition, p.Leader, preferred})
 		}
 	})
-	order(plan, func(a, b Election) int {
+	sorting.By(plan, func(a, b Election) int {
 		if n := strings.Compare(a.Topic, b.Topic); n != 0 {
 			return n
 		}

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/sorting"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/nodedir"
@@ -183,7 +184,7 @@ func (s *source) readLog() error {
 // log's end was fetched from a leader, and the log begins anew at it
 // (KafkaRaftLog's constructor).
 func (s *source) readCheckpoints(found []checkpoint) error {
-	order(found, func(a, b checkpoint) int {
+	sorting.By(found, func(a, b checkpoint) int {
 		return cmp.Or(cmp.Compare(a.id.Epoch, b.id.Epoch), cmp.Compare(a.id.Offset, b.id.Offset))
 	})
 	for _, c := range found {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/sorting"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/record"
@@ -83,7 +84,7 @@ func (i *Import) staticVoters(sources []*source, taken *source) ([]nodedir.Voter
 	if len(voters) == 0 {
 		return nil, advise(NameInitialVoters, "the log has kraft.version 0, which says nothing of where the controllers are: "+remedy)
 	}
-	order(voters, func(a, b nodedir.Voter) int { return int(a.ID) - int(b.ID) })
+	sorting.By(voters, func(a, b nodedir.Voter) int { return int(a.ID) - int(b.ID) })
 	known := slices.Sorted(slices.Values(taken.staticIDs))
 	if len(known) > 0 && !slices.Equal(known, voterIDs(voters)) {
 		return nil, advise(NameInitialVoters, "the old quorum had the controllers %v, but %v are configured: %s", known, voterIDs(voters), remedy)

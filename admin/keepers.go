@@ -12,6 +12,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
+	"kvorum/internal/sorting"
 	"kvorum/protocol"
 )
 
@@ -59,7 +60,7 @@ func (a Access) askKeepers(ctx context.Context, q protocol.DeletedQuestion, subj
 	if len(k.answers) == 0 {
 		return nil, fmt.Errorf("no broker says what it has kept of deleted topics: %w", stderrors.Join(failed...))
 	}
-	order(k.topics, func(a, b *DeletedTopic) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.ID.Compare(b.ID)) })
+	sorting.By(k.topics, func(a, b *DeletedTopic) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.ID.Compare(b.ID)) })
 	for _, t := range k.topics {
 		t.judge()
 	}

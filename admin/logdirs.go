@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/sorting"
 	"kvorum/protocol/errors"
 )
 
@@ -81,7 +82,7 @@ func (c *Cluster) logDirsOf(ctx context.Context, b *BrokerInfo) ([]LogDir, error
 	for i := range resp.Dirs {
 		dirs = append(dirs, logDirOf(b.ID, &resp.Dirs[i]))
 	}
-	order(dirs, func(a, b LogDir) int { return strings.Compare(a.Dir, b.Dir) })
+	sorting.By(dirs, func(a, b LogDir) int { return strings.Compare(a.Dir, b.Dir) })
 	return dirs, nil
 }
 
@@ -104,6 +105,6 @@ func logDirOf(broker int32, d *kmsg.DescribeLogDirsResponseDir) LogDir {
 		dir.Partitions += t.Partitions
 		dir.Topics = append(dir.Topics, t)
 	}
-	order(dir.Topics, func(a, b LogDirTopic) int { return cmp.Compare(a.Topic, b.Topic) })
+	sorting.By(dir.Topics, func(a, b LogDirTopic) int { return cmp.Compare(a.Topic, b.Topic) })
 	return dir
 }

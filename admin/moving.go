@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/clock"
+	"kvorum/internal/sorting"
 )
 
 // Moving is a partition that is being moved.
@@ -69,7 +70,7 @@ func ListMoves(ctx context.Context, client *kgo.Client) ([]Moving, error) {
 			})
 		}
 	}
-	order(moving, func(a, b Moving) int {
+	sorting.By(moving, func(a, b Moving) int {
 		if n := strings.Compare(a.Topic, b.Topic); n != 0 {
 			return n
 		}

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/sorting"
 )
 
 // PlanForget says which of a group's offsets DeleteOffsets would delete: those of the partitions of topics, nil for all
@@ -47,7 +49,7 @@ func (c *Cluster) PlanForget(ctx context.Context, group string, topics map[strin
 			}
 		}
 	}
-	order(plan, func(a, b Seek) int {
+	sorting.By(plan, func(a, b Seek) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return slices.CompactFunc(plan, func(a, b Seek) bool { return a.Topic == b.Topic && a.Partition == b.Partition }), failed.err()

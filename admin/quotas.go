@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/sorting"
 	"kvorum/metadatalog/record"
 )
 
@@ -90,7 +91,7 @@ func (c *Cluster) Quotas(ctx context.Context, of QuotaEntity) ([]Quota, error) {
 		}
 		quotas = append(quotas, q)
 	}
-	order(quotas, func(a, b Quota) int {
+	sorting.By(quotas, func(a, b Quota) int {
 		return cmp.Or(cmp.Compare(a.IP, b.IP), cmp.Compare(a.User, b.User), cmp.Compare(a.ClientID, b.ClientID))
 	})
 	return quotas, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/past"
+	"kvorum/internal/sorting"
 	"kvorum/protocol"
 )
 
@@ -105,7 +106,7 @@ func (h *Health) lookAtGroups(ctx context.Context, c *Cluster, brokers []BrokerI
 		}
 	})
 	all := slices.Concat(told...)
-	order(all, func(a, b past.Circle) int { return strings.Compare(a.Group, b.Group) })
+	sorting.By(all, func(a, b past.Circle) int { return strings.Compare(a.Group, b.Group) })
 	for _, circle := range all {
 		h.Warnings = append(h.Warnings, circleFinding(&circle))
 	}

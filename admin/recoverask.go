@@ -15,6 +15,7 @@ import (
 
 	"kvorum/broker/recovery"
 	"kvorum/internal/kafka"
+	"kvorum/internal/sorting"
 	"kvorum/protocol"
 	"kvorum/protocol/errors"
 	"kvorum/snapshot"
@@ -90,7 +91,7 @@ func (a Access) askBrokers(ctx context.Context, q recovery.Question) (cluster st
 	for _, b := range described.Brokers {
 		states = append(states, RecoveryState{ID: kafka.BrokerID(b.NodeID), Address: kafka.HostPort(b.Host, uint16(b.Port))})
 	}
-	order(states, func(a, b RecoveryState) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.By(states, func(a, b RecoveryState) int { return cmp.Compare(a.ID, b.ID) })
 	var group errgroup.Group
 	group.SetLimit(nodesAtOnce)
 	for i := range states {

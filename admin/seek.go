@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/internal/sorting"
 )
 
 // Seek is one partition's committed offset that is to change; Old and New are -1
@@ -74,7 +76,7 @@ func (c *Cluster) PlanSeek(ctx context.Context, group string, topics []string, t
 	if len(plan) == 0 {
 		return nil, fmt.Errorf("nothing to commit for group %s: there are no offsets to take over of the topics that are meant", group)
 	}
-	order(plan, func(a, b Seek) int {
+	sorting.By(plan, func(a, b Seek) int {
 		if n := strings.Compare(a.Topic, b.Topic); n != 0 {
 			return n
 		}

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/zeebo/xxh3"
+
+	"kvorum/internal/sorting"
 )
 
 // What analysis knows of streams of any length in a few MiB.
@@ -119,7 +121,7 @@ func (h *heaviest) add(key []byte) uint64 {
 // top are the heaviest n keys of which more is known than guessed.
 func (h *heaviest) top(n int) []*heavyKey {
 	all := slices.DeleteFunc(slices.Clone(h.least), func(k *heavyKey) bool { return k.records < 2*k.over })
-	order(all, func(a, b *heavyKey) int {
+	sorting.By(all, func(a, b *heavyKey) int {
 		return cmp.Or(cmp.Compare(b.records-b.over, a.records-a.over), slices.Compare(a.key, b.key))
 	})
 	return all[:min(len(all), n)]

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/sorting"
 )
 
 // ReplicaSize is what a broker has of a partition.
@@ -40,7 +42,7 @@ func (t *Topics) Sizes(ctx context.Context, topics []Topic) []ReplicaSize {
 		}
 	})
 	all := append([]ReplicaSize{}, slices.Concat(found...)...)
-	order(all, func(a, b ReplicaSize) int {
+	sorting.By(all, func(a, b ReplicaSize) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Broker, b.Broker))
 	})
 	return all
@@ -96,6 +98,6 @@ func (t *Topics) Configs(ctx context.Context, name string) ([]BrokerConfig, erro
 			configs = append(configs, brokerConfig(f))
 		}
 	}
-	order(configs, func(a, b BrokerConfig) int { return strings.Compare(a.Key, b.Key) })
+	sorting.By(configs, func(a, b BrokerConfig) int { return strings.Compare(a.Key, b.Key) })
 	return configs, nil
 }

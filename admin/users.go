@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/internal/sorting"
 )
 
 // User is one who logs in by SCRAM.
@@ -47,7 +49,7 @@ func (c *Cluster) Users(ctx context.Context, names ...string) ([]User, error) {
 		for _, i := range d.CredInfos {
 			u.Credentials = append(u.Credentials, Credential{i.Mechanism.String(), i.Iterations})
 		}
-		order(u.Credentials, func(a, b Credential) int { return strings.Compare(a.Mechanism, b.Mechanism) })
+		sorting.By(u.Credentials, func(a, b Credential) int { return strings.Compare(a.Mechanism, b.Mechanism) })
 		users = append(users, u)
 	}
 	return users, nil

@@ -2,11 +2,11 @@ package broker
 
 import (
 	"log/slog"
-	"slices"
 	"strings"
 
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
+	"kvorum/internal/sorting"
 	"kvorum/internal/vfs"
 )
 
@@ -57,7 +57,7 @@ func (b *Broker) Disks() []diskspace.Status {
 		s.Directory = path
 		all = append(all, s)
 	}
-	slices.SortFunc(all, func(a, b diskspace.Status) int { return strings.Compare(a.Directory, b.Directory) })
+	sorting.By(all, func(a, b diskspace.Status) int { return strings.Compare(a.Directory, b.Directory) })
 	return all
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/internal/sorting"
 )
 
 // grant is what a principal may do with a resource, by all entries together.
@@ -28,7 +29,7 @@ func grantsOf(entries []admin.ACL) (all []grant) {
 	key := func(g grant) string {
 		return strings.Join([]string{string(rune(g.Type)), g.Principal, g.Name, string(rune(g.Pattern)), g.Host}, "\x00")
 	}
-	slices.SortFunc(all, func(a, b grant) int { return strings.Compare(key(a), key(b)) })
+	sorting.By(all, func(a, b grant) int { return strings.Compare(key(a), key(b)) })
 	return slices.CompactFunc(all, func(a, b grant) bool { return key(a) == key(b) })
 }
 

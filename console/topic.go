@@ -9,6 +9,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/internal/sorting"
 )
 
 // described is all about a topic but its records.
@@ -129,7 +130,7 @@ func configsTable(all []admin.BrokerConfig) markup.Part {
 		return len(sources)
 	}
 	all = slices.Clone(all)
-	slices.SortStableFunc(all, func(a, b admin.BrokerConfig) int { return cmp.Compare(place(a), place(b)) })
+	sorting.Stably(all, func(a, b admin.BrokerConfig) int { return cmp.Compare(place(a), place(b)) })
 	var own, others [][]markup.Part
 	for _, c := range all {
 		from := strings.ToLower(c.Source)

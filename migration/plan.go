@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/sorting"
 	"kvorum/metadatalog/image"
 	"kvorum/migration/znode"
 )
@@ -161,7 +162,7 @@ func planBrokers(f *Facts) []PlanBroker {
 		}
 		out = append(out, row)
 	}
-	slices.SortFunc(out, func(a, b PlanBroker) int { return int(a.ID) - int(b.ID) })
+	sorting.By(out, func(a, b PlanBroker) int { return int(a.ID) - int(b.ID) })
 	return out
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/sorting"
 	"kvorum/internal/vfs"
 )
 
@@ -65,7 +66,7 @@ func OpenDir(fsys vfs.FS, path string) (*Dir, error) {
 			return nil, fmt.Errorf("list snapshots: %w", err)
 		}
 	}
-	slices.SortFunc(d.snapshots, func(a, b Info) int { return before(a.ID, b.ID) })
+	sorting.By(d.snapshots, func(a, b Info) int { return before(a.ID, b.ID) })
 	return d, nil
 }
 

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"kvorum/internal/sorting"
 )
 
 // Desired is what files want of a cluster. What they do not name stays as it is.
@@ -82,6 +84,6 @@ func (m Mistakes) err() error {
 		return nil
 	}
 	sorted := slices.Clone(m)
-	slices.SortStableFunc(sorted, func(a, b Mistake) int { return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line)) })
+	sorting.Stably(sorted, func(a, b Mistake) int { return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line)) })
 	return slices.Compact(sorted)
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/sorting"
 )
 
 // Exported is what a cluster has, as Read takes it back. No secret is in it.
@@ -124,7 +126,7 @@ func exportACLs(entries []ACL) []ExportedACL {
 		}
 		operations[of] = append(operations[of], operationWord(a.Operation))
 	}
-	slices.SortFunc(order, func(a, b about) int {
+	sorting.By(order, func(a, b about) int {
 		return cmp.Or(cmp.Compare(a.principal, b.principal), -cmp.Compare(a.permission, b.permission), cmp.Compare(a.host, b.host),
 			cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern))
 	})
@@ -173,7 +175,7 @@ func (r Resource) word() any {
 
 func exportQuotas(quotas map[QuotaEntity]map[string]float64) []map[string]any {
 	var all []map[string]any
-	for _, of := range slices.SortedFunc(maps.Keys(quotas), compareEntities) {
+	for _, of := range sorting.Collect(maps.Keys(quotas), compareEntities) {
 		if len(quotas[of]) == 0 {
 			continue
 		}

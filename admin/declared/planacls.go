@@ -1,8 +1,9 @@
 package declared
 
 import (
-	"slices"
 	"strings"
+
+	"kvorum/internal/sorting"
 )
 
 // ACLChange is an entry of the access control list that comes or goes.
@@ -44,7 +45,7 @@ func (c *comparison) acls() {
 			c.plan.ACLs = append(c.plan.ACLs, ACLChange{Delete, a})
 		}
 	}
-	slices.SortStableFunc(c.plan.ACLs, func(a, b ACLChange) int { // those that come first
+	sorting.Stably(c.plan.ACLs, func(a, b ACLChange) int { // those that come first
 		return map[Action]int{Delete: 1}[a.Action] - map[Action]int{Delete: 1}[b.Action]
 	})
 }

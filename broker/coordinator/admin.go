@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,6 +11,7 @@ import (
 	"kvorum/broker/group/share"
 	"kvorum/broker/group/streams"
 	"kvorum/internal/kafka"
+	"kvorum/internal/sorting"
 	"kvorum/protocol/errors"
 )
 
@@ -128,7 +128,7 @@ func (g *Groups) ListGroups(ctx context.Context, q *kmsg.ListGroupsRequest) *kms
 			return a
 		}
 	}
-	slices.SortFunc(a.Groups, func(x, y kmsg.ListGroupsResponseGroup) int { return strings.Compare(x.Group, y.Group) })
+	sorting.By(a.Groups, func(x, y kmsg.ListGroupsResponseGroup) int { return strings.Compare(x.Group, y.Group) })
 	return a
 }
 

@@ -3,10 +3,10 @@ package coordinator
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"kvorum/broker/group"
 	"kvorum/broker/group/past"
+	"kvorum/internal/sorting"
 	"kvorum/protocol/errors"
 )
 
@@ -34,6 +34,6 @@ func (g *Groups) Circles(ctx context.Context) []past.Circle {
 			all = append(all, found...)
 		}
 	}
-	slices.SortFunc(all, func(a, b past.Circle) int { return cmp.Compare(a.Group, b.Group) })
+	sorting.By(all, func(a, b past.Circle) int { return cmp.Compare(a.Group, b.Group) })
 	return all
 }

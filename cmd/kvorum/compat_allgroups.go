@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/sorting"
 )
 
 // allGroupsTool is kafka-groups.sh (GroupsCommand).
@@ -95,6 +97,6 @@ func (t *compatTool) listedGroups(ctx context.Context, req *kmsg.ListGroupsReque
 		}
 		groups = append(groups, resp.Groups...)
 	}
-	slices.SortFunc(groups, func(a, b kmsg.ListGroupsResponseGroup) int { return strings.Compare(a.Group, b.Group) })
+	sorting.By(groups, func(a, b kmsg.ListGroupsResponseGroup) int { return strings.Compare(a.Group, b.Group) })
 	return groups, nil
 }

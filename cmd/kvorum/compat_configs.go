@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/sorting"
 )
 
 // configsTool is kafka-configs.sh (ConfigCommand); users, clients and addresses are in
@@ -233,7 +235,7 @@ func (t *configsTool) print(name string, configs kadm.ResourceConfigs, own kmsg.
 		fmt.Fprintf(t.out, "%s configs for %s %s are:\n", kind, single, name)
 	}
 	for _, resource := range configs {
-		slices.SortFunc(resource.Configs, func(a, b kadm.Config) int { return strings.Compare(a.Key, b.Key) })
+		sorting.By(resource.Configs, func(a, b kadm.Config) int { return strings.Compare(a.Key, b.Key) })
 		for _, c := range resource.Configs {
 			if !t.all && c.Source != own {
 				continue

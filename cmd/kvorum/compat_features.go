@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/internal/sorting"
 	"kvorum/metadatalog/image"
 )
 
@@ -98,7 +99,7 @@ func (t *featuresTool) describe(ctx context.Context, cmd *cobra.Command) error {
 	for _, f := range resp.FinalizedFeatures {
 		levels[f.Name] = f.MaxVersionLevel
 	}
-	slices.SortFunc(resp.SupportedFeatures, func(a, b kmsg.ApiVersionsResponseSupportedFeature) int { return strings.Compare(a.Name, b.Name) })
+	sorting.By(resp.SupportedFeatures, func(a, b kmsg.ApiVersionsResponseSupportedFeature) int { return strings.Compare(a.Name, b.Name) })
 	for _, f := range resp.SupportedFeatures {
 		fmt.Fprintf(cmd.OutOrStdout(), "Feature: %-40s  SupportedMinVersion: %-15s  SupportedMaxVersion: %-15s  "+
 			"FinalizedVersionLevel: %-15s  Epoch: %s\n",

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/internal/sorting"
 )
 
 // shownGroup is a group as --describe shows it, whichever of the two protocols of consumers
@@ -198,7 +199,7 @@ func (g *shownGroup) byReader() []kadm.GroupMemberLag {
 			reads[id]++
 		}
 	}
-	slices.SortStableFunc(sorted, func(a, b kadm.GroupMemberLag) int {
+	sorting.Stably(sorted, func(a, b kadm.GroupMemberLag) int {
 		return cmp.Or(reads[reader(b)]-reads[reader(a)], strings.Compare(reader(a), reader(b)))
 	})
 	return sorted

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/internal/kafka"
+	"kvorum/internal/sorting"
 	"kvorum/internal/textfile"
 	"kvorum/metadatalog/image"
 	"kvorum/quorum/controller"
@@ -165,7 +166,7 @@ func (t *reassignTool) runGenerate(ctx context.Context) error {
 		}
 		proposed = append(proposed, own...)
 	}
-	slices.SortFunc(proposed, comparePlaced)
+	sorting.By(proposed, comparePlaced)
 	fmt.Fprintf(t.out, "Current partition replica assignment\n%s\n\nProposed partition reassignment configuration\n%s\n",
 		assignmentJSON(now, t.replicaDirs(ctx, now)), assignmentJSON(proposed, nil))
 	return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/clock"
+	"kvorum/internal/sorting"
 )
 
 // replicasOf are the partitions of topics as they are, all of which must exist.
@@ -35,7 +36,7 @@ func (t *reassignTool) replicasOf(ctx context.Context, topics []string) ([]place
 			now = append(now, placedPartition{Topic: name, Partition: p.Partition, Replicas: p.Replicas})
 		}
 	}
-	slices.SortFunc(now, comparePlaced)
+	sorting.By(now, comparePlaced)
 	return now, nil
 }
 
@@ -135,7 +136,7 @@ func (t *reassignTool) replicaDirs(ctx context.Context, partitions []placedParti
 
 // dirStates says how far the moves between directories are, and if one is under way.
 func (t *reassignTool) dirStates(ctx context.Context, wanted map[replicaOn]string) (lines []string, ongoing bool) {
-	replicas := slices.SortedFunc(maps.Keys(wanted), compareReplicas)
+	replicas := sorting.Collect(maps.Keys(wanted), compareReplicas)
 	current, future := t.dirsOf(ctx, replicas)
 	for _, r := range replicas {
 		name, target := partitionName(r.topic, r.partition), wanted[r]
@@ -175,7 +176,7 @@ func (t *reassignTool) movingBack(ctx context.Context, wanted map[replicaOn]stri
 func (t *reassignTool) moveDirs(ctx context.Context, wanted map[replicaOn]string) error {
 	left := maps.Clone(wanted)
 	for deadline := time.Now().Add(time.Duration(t.timeout) * time.Millisecond); len(left) > 0; {
-		for _, r := range slices.SortedFunc(maps.Keys(left), compareReplicas) {
+		for _, r := range sorting.Collect(maps.Keys(left), compareReplicas) {
 			err := t.moveDir(ctx, r, left[r])
 			if errors.Is(err, kerr.ReplicaNotAvailable) {
 				continue
@@ -191,7 +192,7 @@ func (t *reassignTool) moveDirs(ctx context.Context, wanted map[replicaOn]string
 		}
 		if len(left) > 0 && time.Now().After(deadline) {
 			var names []string
-			for _, r := range slices.SortedFunc(maps.Keys(left), compareReplicas) {
+			for _, r := range sorting.Collect(maps.Keys(left), compareReplicas) {
 				names = append(names, r.String())
 			}
 			//lint:ignore ST1005 Apache's words

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"kvorum/internal/sorting"
 )
 
 // placedPartition is a partition with its replicas, in the form of a reassignment file.
@@ -130,7 +132,7 @@ func (r *reassignment) check() error {
 }
 
 func (r *reassignment) sorted() []placedPartition {
-	return slices.SortedFunc(slices.Values(r.partitions), comparePlaced)
+	return sorting.Collect(slices.Values(r.partitions), comparePlaced)
 }
 
 func (r *reassignment) names() []string {

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/internal/sorting"
 )
 
 // offsetsReset is what --reset-offsets and --delete-offsets of kafka-consumer-groups.sh
@@ -224,7 +226,7 @@ func (t *groupsTool) resetPartitions(ctx context.Context, committed kadm.OffsetR
 			found = append(found, p)
 		}
 	}
-	slices.SortFunc(found, func(a, b kadm.PartitionDetail) int {
+	sorting.By(found, func(a, b kadm.PartitionDetail) int {
 		return comparePlaced(placedPartition{Topic: a.Topic, Partition: a.Partition}, placedPartition{Topic: b.Topic, Partition: b.Partition})
 	})
 	return found, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/internal/sorting"
 )
 
 func (t *streamsGroupsTool) runDescribe(ctx context.Context) error {
@@ -70,7 +71,7 @@ func (t *streamsGroupsTool) memberRows(g *streamsGroup) [][]string {
 	if g.Topology != nil {
 		topology = strconv.Itoa(int(g.Topology.Epoch))
 	}
-	slices.SortFunc(g.Members, func(a, b kmsg.StreamsGroupDescribeResponseGroupMember) int {
+	sorting.By(g.Members, func(a, b kmsg.StreamsGroupDescribeResponseGroupMember) int {
 		return strings.Compare(a.MemberID, b.MemberID)
 	})
 	for _, m := range g.Members {

@@ -15,6 +15,7 @@ var house = []floor{
 		pure("internal/kafka"),
 		pure("internal/invariant"),
 		pure("internal/planted"),
+		pure("internal/sorting"),
 		room("internal/testcert"),
 		room("internal/testleak"),
 		room("internal/testseeds"),

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/internal/sorting"
 	"kvorum/migration/znode"
 )
 
@@ -100,7 +101,7 @@ func configMeaning(path string, data []byte, secret string, show bool) (string, 
 
 // sortEntries puts the rules of a resource into one order.
 func sortEntries(entries []znode.ACLEntry) {
-	slices.SortFunc(entries, func(a, b znode.ACLEntry) int {
+	sorting.By(entries, func(a, b znode.ACLEntry) int {
 		return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Host, b.Host),
 			cmp.Compare(a.Permission, b.Permission))
 	})

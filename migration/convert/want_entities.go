@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/internal/sorting"
 	"kvorum/metadatalog/image"
 	"kvorum/migration/znode"
 )
@@ -144,7 +145,7 @@ func (w *wanter) acls(resources map[resource]bool) {
 	for r := range resources {
 		order = append(order, r)
 	}
-	slices.SortFunc(order, func(a, b resource) int {
+	sorting.By(order, func(a, b resource) int {
 		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.pattern, b.pattern), cmp.Compare(a.name, b.name))
 	})
 	for _, r := range order {

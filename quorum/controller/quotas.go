@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/sorting"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errors"
@@ -94,7 +95,7 @@ func quotaEntityParts(from []kmsg.AlterClientQuotasRequestEntryEntity) []entityP
 		}
 		parts[at].name = f.Name
 	}
-	slices.SortFunc(parts, func(a, b entityPart) int {
+	sorting.By(parts, func(a, b entityPart) int {
 		return cmp.Or(cmp.Compare(entityOrder(a.kind), entityOrder(b.kind)), cmp.Compare(a.kind, b.kind))
 	})
 	return parts

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/crypto/cryptobyte"
+
+	"kvorum/internal/sorting"
 )
 
 // Keytab are the keys of principals.
@@ -95,7 +97,7 @@ func (t Keytab) Of(name Name) (Keytab, error) {
 	if len(own) == 0 {
 		return nil, fmt.Errorf("it has no key of AES for %s; there are %s", name, t)
 	}
-	slices.SortStableFunc(own, func(a, b Entry) int { return cmp.Compare(b.Version, a.Version) })
+	sorting.Stably(own, func(a, b Entry) int { return cmp.Compare(b.Version, a.Version) })
 	return own, nil
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/group/assignor"
 	"kvorum/broker/group/kind"
+	"kvorum/internal/sorting"
 )
 
 // The phases of a group (ConsumerGroupState).
@@ -82,7 +83,7 @@ func (g *Group) Describe(topics *kind.Topics, assignors []string) kmsg.ConsumerG
 
 // merged has each topic once.
 func merged(topics []assignor.Topic) []assignor.Topic {
-	slices.SortStableFunc(topics, func(a, b assignor.Topic) int { return a.ID.Compare(b.ID) })
+	sorting.Stably(topics, func(a, b assignor.Topic) int { return a.ID.Compare(b.ID) })
 	var out []assignor.Topic
 	for _, t := range topics {
 		if n := len(out); n > 0 && out[n-1].ID == t.ID {

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/group/kind"
 	"kvorum/internal/kafka"
+	"kvorum/internal/sorting"
 )
 
 // Part is some partitions of a topic, in order.
@@ -85,7 +86,7 @@ func (l Parts) of(id kafka.TopicID) []int32 {
 // with is the list with more partitions; their topic gets the name that comes last.
 func (l Parts) with(more ...Part) Parts {
 	all := slices.Concat(l, more)
-	slices.SortStableFunc(all, func(a, b Part) int { return a.ID.Compare(b.ID) })
+	sorting.Stably(all, func(a, b Part) int { return a.ID.Compare(b.ID) })
 	list := all[:0]
 	for _, t := range all {
 		if n := len(list); n > 0 && list[n-1].ID == t.ID {

@@ -1,12 +1,11 @@
 package streams
 
 import (
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/past"
+	"kvorum/internal/sorting"
 	"kvorum/protocol/errors"
 )
 
@@ -115,7 +114,7 @@ func updated(t *kind.Turn, old *Member, q *kmsg.StreamsGroupHeartbeatRequest) *M
 		for _, tag := range q.ClientTags {
 			m.Tags = append(m.Tags, Pair{tag.Key, tag.Value})
 		}
-		slices.SortFunc(m.Tags, comparePairs)
+		sorting.By(m.Tags, comparePairs)
 	}
 	return &m
 }
