@@ -75,7 +75,7 @@ func (p *Partition) begin(s core.State, end kafka.Offset) {
 		Self: p.owner.self, LagMaxMs: p.owner.lagMaxMs, State: s, End: end,
 		HighWatermark: p.Log().HighWatermark(), Proposed: p.owner.journal.adopt(p, s), NowMs: p.owner.nowMs(),
 	})
-	p.leader, p.unseen = l, 0
+	p.leader = l
 	p.tenure++
 	p.carryOut(effects)
 }

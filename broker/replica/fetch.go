@@ -88,6 +88,8 @@ type FetchResult struct {
 
 	partition *Partition
 	changes   uint64
+	// from and upTo are the offsets that the reader may have, while Records may be less than that.
+	from, upTo kafka.Offset
 }
 
 // isFollower reports whether a broker fetches.
@@ -106,11 +108,12 @@ func (o *FetchOptions) sees() visibility {
 
 // Fetch reads each partition in order and appends one result per partition to
 // out. If there is less than MinBytes and nothing that the reader should know at
-// once, it waits for more until MaxWait or ctx ends.
+// once, it waits for more until MaxWait or ctx ends; but not where more is there
+// already, which only the next fetch can have.
 func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchPartition, out []FetchResult) []FetchResult {
 	first := len(out)
 	out, pass := ps.read(&o, in, out)
-	if pass.bytes < o.MinBytes && !pass.urgent && o.MaxWait > 0 && len(in) > 0 && ctx.Err() == nil {
+	if pass.bytes < o.MinBytes && !pass.urgent && o.MaxWait > 0 && len(in) > 0 && ctx.Err() == nil && !behind(out[first:], pass.bytes) {
 		ps.awaitBytes(ctx, &o, in, out[first:], pass.bytes)
 	}
 	for i := range out[first:] {
@@ -240,6 +243,7 @@ func (p *Partition) read(o *FetchOptions, in *FetchPartition, maxBytes int, minO
 			r.LogStart, end)
 	}
 	if in.Offset < upTo && (maxBytes > 0 || minOne) && !p.heldBack(o) {
+		r.from, r.upTo = in.Offset, upTo
 		if o.sees() == toLastStable {
 			r.Records, r.Aborted, err = p.Log().ReadCommitted(in.Offset, maxBytes, upTo, minOne)
 		} else {

@@ -29,14 +29,35 @@ func (ps *Partitions) awaitBytes(ctx context.Context, o *FetchOptions, in []Fetc
 		if o.Waited != nil {
 			o.Waited(ps.clock.Now().Sub(began))
 		}
-		if last && w.got.Load() == int64(bytes) {
-			return // nothing has come since it was read
-		}
 		w.got.Store(0)
-		pass := ps.reread(o, in, out)
-		bytes = pass.bytes
-		last = last || pass.urgent || w.got.Add(int64(bytes)) >= int64(o.MinBytes)
+		pass := ps.reread(o, in, out) // also where no records have come: a follower waits for the high watermark, too
+		last = last || pass.urgent || w.got.Add(int64(pass.bytes)) >= int64(o.MinBytes) || behind(out, pass.bytes)
 	}
+}
+
+// behind reports whether an answer of so many bytes leaves out records that are there: a read ends with its
+// segment, and with the last whole batch that has room. No wait adds those. An answer without bytes would be asked
+// for again at once, in a circle.
+func behind(out []FetchResult, bytes int) bool {
+	for i := 0; i < len(out) && bytes > 0; i++ {
+		r := &out[i]
+		if r.from < r.upTo && r.leavesOut() {
+			return true
+		}
+		r.from = r.upTo // it is looked up once for each read
+	}
+	return false
+}
+
+// leavesOut reports whether the last batch that the reader may have is not among Records.
+func (r *FetchResult) leavesOut() bool {
+	log := r.partition.Log()
+	first, err := log.Locate(r.from)
+	if err != nil {
+		return false // the next read tells what is wrong
+	}
+	last, err := log.Locate(r.upTo - 1)
+	return err == nil && (last.Segment != first.Segment || last.Position+last.Size-first.Position > int64(r.Records.Len()))
 }
 
 // watchFetch puts the wait into the list of a partition that was read. If that

@@ -49,6 +49,8 @@ type Partition struct {
 	stable kafka.Offset
 	// unseen counts the bytes that were appended and lie above the high watermark.
 	unseen int64
+	// unstable counts the bytes that the high watermark has passed and the last stable offset has not.
+	unstable int64
 	// changes counts what watchers would have been told: a request that read the
 	// partition knows by it whether it may sleep.
 	changes uint64
@@ -141,15 +143,19 @@ func (p *Partition) carryOut(e core.Effects) {
 func (p *Partition) raise(to kafka.Offset) {
 	hw := p.Log().SetHighWatermark(to)
 	p.changes++
-	bytes := p.unseen
+	bytes := max(p.unseen, 1) // what an earlier run has appended is not counted
+	held := p.unstable + bytes
 	if hw >= p.Log().LogEnd() {
-		p.unseen = 0
+		p.unseen, p.unstable = 0, held
 	}
 	p.fetches.moved(toHighWatermark, bytes)
 	p.commits.reached(hw)
 	if stable := p.Log().LastStable(); stable != p.stable {
 		p.stable = stable
-		p.fetches.moved(toLastStable, bytes)
+		p.fetches.moved(toLastStable, held)
+	}
+	if p.stable >= hw {
+		p.unstable = 0
 	}
 }
 
