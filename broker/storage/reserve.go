@@ -35,11 +35,12 @@ func (s *segment) reserve(f vfs.File, position int64, n int) {
 	}
 }
 
-// giveBack returns the room that nothing was written to.
+// giveBack returns the room that nothing was written to. The file keeps its time, which after a restart is the age of
+// records without timestamps.
 func (s *segment) giveBack() error {
 	size, reserved := s.size.Load(), s.reserved
 	if s.reserved = 0; reserved <= size || reserved == noReserve {
 		return nil
 	}
-	return s.log.truncate(size)
+	return vfs.KeepTime(s.log.name(), func() error { return s.log.truncate(size) })
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -128,4 +129,30 @@ func TestReserveLeavesOthersTheLastRoom(t *testing.T) {
 	if left := free(); left < last/2 {
 		t.Errorf("of %d bytes that were free an append of 100 kB has left %d", last, left)
 	}
+}
+
+// TestGivingBackRoomKeepsTheAgeOfASegment: after a restart the time of its file is all that tells
+// how old records without timestamps are.
+func TestGivingBackRoomKeepsTheAgeOfASegment(t *testing.T) {
+	l := mustOpen(t, testOptions(t, vfs.Default, t.TempDir()))
+	written := time.Unix(1_000_000_000, 0)
+	keeps := func(when string, do func() error) {
+		t.Helper()
+		appendN(t, l, 1, 1, 100, 1)
+		s := l.active()
+		s.reserved = s.size.Load() + minReserve // as on ext4
+		path := s.log.name()
+		if err := errors.Join(os.Chtimes(path, written, written), do()); err != nil {
+			t.Fatal(err)
+		}
+		info, err := os.Stat(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !info.ModTime().Equal(written) {
+			t.Errorf("%s: a segment of %v seems to be of %v", when, written, info.ModTime())
+		}
+	}
+	keeps("rolled", func() error { return l.Roll(testNow) })
+	keeps("closed", l.Close)
 }
