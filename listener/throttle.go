@@ -128,7 +128,7 @@ func (r *Request) announce(resp *Response) {
 
 // mute lets nothing more of the connection be handled for the time that its
 // client must be silent, at most for as long as a connection may be idle. It ends
-// with the connection, and when the listener drains.
+// with the connection, when the client has left, and when the listener drains.
 func (c *conn) mute(ctx context.Context, wait time.Duration) {
 	if wait = min(wait, c.l.cfg.IdleTimeout); wait <= 0 {
 		return
@@ -138,6 +138,7 @@ func (c *conn) mute(ctx context.Context, wait time.Duration) {
 	select {
 	case <-timer.C:
 	case <-ctx.Done():
+	case <-c.turns.left:
 	case <-c.l.draining:
 	}
 }

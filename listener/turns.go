@@ -2,10 +2,13 @@ package listener
 
 import (
 	"context"
+	"encoding/binary"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"kvorum/protocol"
 )
 
 // turns are the roles of a connection's goroutines. Who reads a request answers it, too, and
@@ -22,6 +25,8 @@ type turns struct {
 	reading  chan struct{} // has room for one: who rests is to read
 	turn     chan struct{} // has room for one: who reads may answer
 	over     chan struct{} // closed when nothing more is read
+	left     chan struct{} // closed when the peer sends no more, and what it wanted stored goes on
+	stores   bool          // the newest request is one that stores; the reader's own
 	mine     bool          // who reads may answer; the reader's own
 	resting  atomic.Int32  // goroutines that rest, or will as soon as they have written
 	others   sync.WaitGroup
@@ -34,7 +39,7 @@ type turns struct {
 const maxUnderWay = 32
 
 func newTurns() turns {
-	return turns{reading: make(chan struct{}, 1), turn: make(chan struct{}, 1), over: make(chan struct{}), mine: true}
+	return turns{reading: make(chan struct{}, 1), turn: make(chan struct{}, 1), over: make(chan struct{}), left: make(chan struct{}), mine: true}
 }
 
 // busy reports whether requests are being answered.
@@ -70,6 +75,10 @@ func (c *conn) work(ctx context.Context) {
 func (c *conn) next(ctx context.Context) *frame {
 	f, why, err := c.readFrame(ctx)
 	if err != nil {
+		if why.ByPeer() && c.turns.stores {
+			close(c.turns.left)
+			c.awaitAnswers(ctx)
+		}
 		if why != BadRequest || c.awaitAnswers(ctx) { // who is still there is told what became of the requests before
 			c.endLogged(why, err)
 		}
@@ -79,7 +88,23 @@ func (c *conn) next(ctx context.Context) *frame {
 		f.release()
 		return nil
 	}
+	c.turns.stores = f != nil && f.stores()
 	return f
+}
+
+// stores reports whether a request brings something to keep. It is carried out and answered even if its client
+// sends no more, which may never wait for an answer or have shut only its own side. All other requests end
+// then, since most clients that do so are gone.
+func (f *frame) stores() bool {
+	const offsetCommit, endTxn, txnOffsetCommit, shareAcknowledge = 8, 26, 28, 79
+	if f.bare {
+		return false
+	}
+	switch protocol.Key(binary.BigEndian.Uint16(f.bytes)) {
+	case protocol.KeyProduce, offsetCommit, endTxn, txnOffsetCommit, shareAcknowledge:
+		return true
+	}
+	return false
 }
 
 // awaitTurn waits until every request before has been answered, or lets the next begin, and its
