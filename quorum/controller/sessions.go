@@ -147,10 +147,18 @@ func (b *session) quiet(nowMs, timeoutMs int64) bool {
 // PresumeDead notes that a broker is fenced or replaced on proof of death, and
 // returns the time up to which its session would have stood.
 func (s *Sessions) PresumeDead(id kafka.BrokerID, nowMs, timeoutMs int64) (untilMs int64) {
+	if b := s.brokers[id]; b != nil {
+		b.left = true
+	}
+	return s.PresumeHanging(id, nowMs, timeoutMs)
+}
+
+// PresumeHanging is PresumeDead of a broker that may wake up: the same elections wait,
+// but it is not Gone.
+func (s *Sessions) PresumeHanging(id kafka.BrokerID, nowMs, timeoutMs int64) (untilMs int64) {
 	untilMs = nowMs + timeoutMs
 	if b := s.brokers[id]; b != nil {
 		untilMs = b.lastContactMs + timeoutMs
-		b.left = true
 	}
 	s.presumed[id] = untilMs
 	return untilMs

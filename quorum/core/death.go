@@ -44,13 +44,13 @@ func (c *Core) stepDialed(ev Dialed) {
 	}
 	c.changed = true // BrokersInSight
 	if dead := c.deaths.dialed(c.now, ev); dead != kafka.NoLeader {
-		if c.fenceDead(dead, ev.Epoch, "it closed its connection, and every listener of it refused twice") {
+		if c.fenceDead(dead, ev.Epoch, false, "it closed its connection, and every listener of it refused twice") {
 			c.stats.FencedOnDeath++
 		}
 		return
 	}
 	if c.watchesHangs() && c.hangs.answered(c.now, c.cfg.Settings.SessionTimeoutMs, ev) &&
-		c.fenceDead(ev.Broker, ev.Epoch, "its process stands still: its machine takes connections, and it answers nothing") {
+		c.fenceDead(ev.Broker, ev.Epoch, true, "its process stands still: its machine takes connections, and it answers nothing") {
 		c.hangs.brokers[ev.Broker].fenced = true
 		c.stats.FencedHanging++
 	}
@@ -59,7 +59,7 @@ func (c *Core) stepDialed(ev Dialed) {
 // fenceDead fences a broker on proof of death or of hanging, unless the proof says more
 // about this controller than about the broker, or too much waits for its commit: the
 // session will do it then.
-func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, why string) bool {
+func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, hanging bool, why string) bool {
 	timeout := c.cfg.Settings.SessionTimeoutMs
 	if c.deaths.mostLookDead(c.pending, c.now, timeout, c.hangs.hangs) {
 		c.note(true, "broker %d looks dead (%s), but so do most brokers: "+
@@ -77,7 +77,11 @@ func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, why string)
 		c.note(true, "fence broker %d (%s): %v", id, why, err)
 		return false
 	}
-	until := c.sessions.PresumeDead(id, c.now, timeout)
+	presume := c.sessions.PresumeDead
+	if hanging {
+		presume = c.sessions.PresumeHanging
+	}
+	until := presume(id, c.now, timeout)
 	c.deaths.brokers[id].fencedMs = c.now
 	c.note(false, "fencing broker %d: %s; elections that may lose data wait %d ms", id, why, max(0, until-c.now))
 	return true
