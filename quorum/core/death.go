@@ -61,7 +61,9 @@ func (c *Core) stepDialed(ev Dialed) {
 // session will do it then.
 func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, hanging bool, why string) bool {
 	timeout := c.cfg.Settings.SessionTimeoutMs
-	if c.deaths.mostLookDead(c.pending, c.now, timeout, c.hangs.hangs) {
+	// Who hangs is asked again, so that a mere doubt may put its verdict off. A death is proven only once.
+	hangs := func(other kafka.BrokerID) bool { return c.hangs.hangs(other) || hanging && c.hangs.late(other, c.now) }
+	if c.deaths.mostLookDead(c.pending, c.now, timeout, hangs) {
 		c.note(true, "broker %d looks dead (%s), but so do most brokers: "+
 			"this controller may be the one that is cut off; no broker is fenced before its session ends", id, why)
 		return false

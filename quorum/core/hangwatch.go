@@ -28,6 +28,8 @@ const (
 	QuestionMs = 500
 	// askAgainMs is the time from the outcome of a question that proved nothing to the next.
 	askAgainMs = 250
+	// lateMs is the silence after which a broker may hang, too: a little more than a Fetch is held.
+	lateMs = 600
 )
 
 // hangWatch is a value without clock or I/O; the core owns it. It has at most one entry for
@@ -42,6 +44,7 @@ type steadyBroker struct {
 	// patienceMs is the silence after which it is taken for hanging; the question is a part
 	// of it.
 	patienceMs int64
+	heardMs    int64
 	askMs      int64  // when it is asked unless it is heard before
 	question   uint64 // the number of the dial that asks it, 0 if none does
 	mute       bool   // the last question was taken by its machine and not answered
@@ -70,6 +73,7 @@ func (w *hangWatch) heard(id kafka.BrokerID, nowMs, sessionMs int64) {
 	if b.fenced {
 		b.patienceMs = min(2*b.patienceMs, max(sessionMs, b.patienceMs))
 	}
+	b.heardMs = nowMs
 	b.askMs, b.question, b.mute, b.fenced = nowMs+b.patienceMs-QuestionMs, 0, false, false
 }
 
@@ -121,6 +125,13 @@ func (w *hangWatch) answered(nowMs, sessionMs int64, ev Dialed) bool {
 func (w *hangWatch) hangs(id kafka.BrokerID) bool {
 	b := w.brokers[id]
 	return b != nil && b.mute
+}
+
+// late reports whether a broker should have been heard by now. Of brokers that stand still
+// together one has its verdict first, and the others are only late then.
+func (w *hangWatch) late(id kafka.BrokerID, nowMs int64) bool {
+	b := w.brokers[id]
+	return b != nil && nowMs-b.heardMs >= lateMs
 }
 
 // nextMs is when tick has something to do, 0 if it has not.

@@ -73,3 +73,18 @@ func TestWhoHangsKeepsItsID(t *testing.T) {
 		}
 	}
 }
+
+// TestNobodyIsFencedFirstWhenMostHang, though the others were heard later and have no verdict yet.
+func TestNobodyIsFencedFirstWhenMostHang(t *testing.T) {
+	s := newHangStory(t)
+	s.play("pass 499", "fetch 100 1 steady", "fetch 100 2 steady", "pass 201", "pass 500")
+	for id := range kafka.BrokerID(3) {
+		if s.mute(id) {
+			t.Fatalf("all brokers hang, and %d is fenced", id)
+		}
+	}
+	s.play("pass 250", "fetch 100 1 steady", "fetch 100 2 steady", "pass 500")
+	if !s.mute(0) {
+		t.Error("the others are back, and who still hangs is not fenced")
+	}
+}
