@@ -190,13 +190,12 @@ const (
 // pacer decides how many ticks raft gets besides the beats. It has no clock of its own.
 type pacer struct {
 	Timing
-	given   uint64        // ticks of the present silence that raft knows of, beats included
-	strides uint64        // short ticks since the leader's process has ended; 0: they are over
-	struck  time.Time     // when that was
-	waits   bool          // for its turn to stand for election
-	due     time.Time     // when it wanted to look again
-	resumed time.Time     // when it last looked much later than that
-	stood   time.Duration // for which this process did not run, as far as the clock has seen
+	given   uint64    // ticks of the present silence that raft knows of, beats included
+	strides uint64    // short ticks since the leader's process has ended; 0: they are over
+	struck  time.Time // when that was
+	waits   bool      // for its turn to stand for election
+	due     time.Time // when it wanted to look again
+	resumed time.Time // when it last looked much later than that
 }
 
 // next returns the ticks that are due, and when to look again at the latest.
@@ -205,9 +204,6 @@ func (p *pacer) next(now time.Time, o outlook) (ticks uint64, rest time.Duration
 		return 0, left // it was woken between two ticks
 	}
 	late := !p.due.IsZero() && now.Sub(p.due) > p.patience()/2
-	if late {
-		p.stood += now.Sub(p.due)
-	}
 	if late && p.given == 0 && o.heard.After(p.resumed) {
 		// This process did not run, which says nothing of the others. That holds once for each silence.
 		p.resumed = now
@@ -265,6 +261,10 @@ func (p *pacer) silence(now time.Time, o outlook) time.Duration {
 
 // keepTime gives raft its ticks until ctx ends.
 func (h *Host) keepTime(ctx context.Context) {
+	count, runs := beatsOf(h.node)
+	if !runs {
+		return
+	}
 	pace := pacer{Timing: h.cfg.Timing}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -278,9 +278,7 @@ func (h *Host) keepTime(ctx context.Context) {
 		now := time.Now()
 		ticks, rest := pace.next(now, h.look(now))
 		if ticks > 0 {
-			// Dragonboat reckons the timeouts of requests by the beats, and takes their number from each tick.
-			// It has none for the time in which this process stood still.
-			tick := raftpb.Message{Type: raftpb.LocalTick, Hint: uint64((now.Sub(h.began) - pace.stood) / pace.beat())}
+			tick := raftpb.Message{Type: raftpb.LocalTick, Hint: count.newest()}
 			h.deliver(slices.Repeat([]raftpb.Message{tick}, int(ticks)))
 		}
 		timer.Reset(rest)

@@ -1,7 +1,9 @@
 package raft
 
 import (
+	"context"
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
@@ -115,9 +117,49 @@ func TestPausesAreNoSilence(t *testing.T) {
 	if ticks, _ := r.next(late.Add(time.Hour), outlook{heard: heard}); ticks == 0 {
 		t.Error("after two pauses raft still does not know that nobody is heard")
 	}
-	if r.stood < 2*time.Hour-time.Second || r.stood > 2*time.Hour {
-		t.Errorf("the process stood still for %v of two hours", r.stood)
+}
+
+// Dragonboat loses a beat whenever its process is late for one, so that no other clock tells their number. A tick
+// with a larger one ends the requests that are under way, and one with a smaller one those that begin next.
+func TestTicksCarryTheNumberOfTheBeats(t *testing.T) {
+	t.Parallel()
+	started := time.Now()
+	lone := startCluster(t, 1).nodes[0].host // it has no ticks but the beats
+	const least = 5
+	for deadline := started.Add(patience); beatOfRequests(t, lone) < least; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("dragonboat does not count its beats")
+		}
 	}
+	// This clock has no leader, and has not seen when the beats began or how many were lost.
+	hints := make(chan uint64, 1)
+	h := &Host{cfg: lone.cfg, node: lone.node, leads: newLeadership(lone.id, nil, &fitness{})}
+	h.leads.now.Store(&Leadership{Leader: kafka.NoNode})
+	h.factory = &transportFactory{created: &transport{messages: func(b raftpb.MessageBatch) {
+		select {
+		case hints <- b.Requests[0].Hint:
+		default:
+		}
+	}}}
+	ctx, stop := context.WithCancel(t.Context())
+	h.wait.Go(func() { h.keepTime(ctx) })
+	hint := <-hints
+	stop()
+	h.wait.Wait()
+	if most := uint64(time.Since(started) / lone.cfg.Timing.beat()); hint < least || hint > most {
+		t.Errorf("a tick says beat %d, and there were %d to %d", hint, least, most)
+	}
+}
+
+// beatOfRequests is the beat from which dragonboat reckons the timeout of a new request, 0 if it takes none.
+func beatOfRequests(t *testing.T, h *Host) uint64 {
+	t.Helper()
+	const beats = 100
+	request, err := h.node.ReadIndex(ShardID, beats*h.cfg.Timing.beat())
+	if err != nil {
+		return 0
+	}
+	return reflect.ValueOf(request).Elem().FieldByName("deadline").Uint() - beats
 }
 
 // When the leader's process has ended, the first of those that are left stands for election at once,
