@@ -87,15 +87,16 @@ func New(ctx context.Context, cfg Config) (*Broker, error) {
 // cannot be.
 func (b *Broker) assemble(ctx context.Context) error {
 	quorum := metacore.QuorumOf(b.cfg.Node)
-	finder, learned := b.cfg.Finder, func(controllers.Leader) {}
+	finder, fetching := b.cfg.Finder, metadata.Config{Quorum: quorum, Learned: func(controllers.Leader) {}}
 	var discovery *controllers.Discovery
 	if finder == nil {
 		discovery = controllers.NewDiscovery(b.cfg.ClusterID, b.toControllers(), quorum)
-		finder, learned = discovery, discovery.Learned // what is heard with the metadata log helps other requests
+		// What is heard with the metadata log helps other requests.
+		finder, fetching.Learned, fetching.Successor = discovery, discovery.Learned, discovery.Successor
 	}
 	b.reach(finder)
 	b.openDisks() // before anything is written: a full disk gives up its reserve for the start
-	if err := b.openMetadata(quorum, learned); err != nil {
+	if err := b.openMetadata(fetching); err != nil {
 		return err
 	}
 	if discovery != nil && b.fetcher != nil {
@@ -146,17 +147,15 @@ func (b *Broker) reach(finder controllers.Finder) {
 }
 
 // openMetadata finds where the images come from: the controller in this process, or a copy
-// of the metadata log that this broker keeps.
-func (b *Broker) openMetadata(quorum metacore.Quorum, learned func(controllers.Leader)) error {
+// of the metadata log that this broker keeps. c says how the controllers are found.
+func (b *Broker) openMetadata(c metadata.Config) error {
 	if b.cfg.Source != nil {
 		b.source = b.cfg.Source
 		return nil
 	}
 	var err error
-	b.fetcher, err = metadata.Open(metadata.Config{
-		Node: b.cfg.Node, ClusterID: b.cfg.ClusterID, Quorum: quorum, Link: b.toControllers(), Disk: b.cfg.Disk, Learned: learned,
-		Logger: b.logger,
-	})
+	c.Node, c.ClusterID, c.Link, c.Disk, c.Logger = b.cfg.Node, b.cfg.ClusterID, b.toControllers(), b.cfg.Disk, b.logger
+	b.fetcher, err = metadata.Open(c)
 	if err == nil {
 		b.source = b.fetcher.Source()
 	}

@@ -79,8 +79,8 @@ func (c *Client) Close() {
 
 // Do sends req to the active controller and returns its answer. It tries until
 // one controller that is active has answered, or ctx ends: a request whose
-// connection broke is sent again and may then be done twice, as with Apache's
-// brokers. The answer may carry any error but NOT_CONTROLLER.
+// connection broke, or whose controller has a successor, is sent again and may then be
+// done twice, as with Apache's brokers. The answer may carry any error but NOT_CONTROLLER.
 func (c *Client) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return c.do(ctx, req, req, nil)
 }
@@ -163,6 +163,8 @@ var errNotController = stderrors.New("it is not the active controller")
 func (c *Client) attempt(ctx context.Context, leader Leader, req kmsg.Request, note func() error) (kmsg.Response, error) {
 	ctx, cancel := clock.WithPatience(ctx, c.limit)
 	defer cancel()
+	ctx, stop := untilSucceeded(ctx, c.finder, leader)
+	defer stop()
 	conn, err := c.connect(ctx, leader.Address, note)
 	if err != nil {
 		return nil, err

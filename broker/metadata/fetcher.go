@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -35,6 +36,7 @@ type Fetcher struct {
 	link      link.Options  // to controllers
 	timeout   time.Duration // for which a controller may say nothing
 	learned   func(core.Leader)
+	successor Successor
 	store     *metadatalog.Store
 	snapshots *snapshot.Dir
 	applied   *appliedLog
@@ -46,6 +48,7 @@ type Fetcher struct {
 	steady        clock.Steady
 
 	conn     *link.Conn
+	led      kafka.LeaderEpoch // the epoch of the last leader that was learned
 	incoming *incomingSnapshot
 	since    int64         // bytes stored since the last snapshot
 	caughtUp chan struct{} // closed when the log has been as long as the leader's
@@ -161,6 +164,7 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 			f.logger.Warn(out.Note)
 		}
 		if out.Learned != nil {
+			f.led = out.Learned.Epoch
 			f.learned(*out.Learned)
 		}
 		if out.CaughtUp {
@@ -211,9 +215,33 @@ func (f *Fetcher) askSnapshot(ctx context.Context, address kafka.Endpoint, req *
 // has: a dead one is not to keep this one from the controllers.
 const peerTimeout = 500 * time.Millisecond
 
-// exchange sends one request to an address, over the connection that is there
-// where it leads to it.
+// overdue is when a controller that is well has answered, however long it may hold a Fetch.
+const overdue = (core.MaxWaitMs + 200) * time.Millisecond
+
+// exchange sends one request to an address. It does not wait for a controller that has a
+// successor: one that stands still closes no connection.
 func (f *Fetcher) exchange(ctx context.Context, address kafka.Endpoint, peer bool, req kmsg.Request) (kmsg.Response, error) {
+	if peer || f.successor == nil {
+		return f.send(ctx, address, peer, req)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	led := f.led
+	timer := time.AfterFunc(overdue, func() {
+		if l, ok := f.successor(ctx, address, led); ok {
+			cancel(&core.Succeeded{By: l})
+		}
+	})
+	defer timer.Stop()
+	resp, err := f.send(ctx, address, peer, req)
+	if cause := context.Cause(ctx); err != nil && cause != nil {
+		err = fmt.Errorf("controller %s: %w", address, cause) // a dial that is ended does not say why
+	}
+	return resp, err
+}
+
+// send goes over the connection that is there, where it leads to the address.
+func (f *Fetcher) send(ctx context.Context, address kafka.Endpoint, peer bool, req kmsg.Request) (kmsg.Response, error) {
 	timeout, options := f.timeout, f.link
 	if peer {
 		timeout, options.Peer = peerTimeout, "broker"

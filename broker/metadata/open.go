@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -33,8 +34,14 @@ type Config struct {
 	Disk *diskspace.Disk
 	// Learned is told each new leader of the quorum.
 	Learned func(core.Leader)
-	Logger  *slog.Logger
+	// Successor is asked while a controller's answer is overdue; may be nil.
+	Successor Successor
+	Logger    *slog.Logger
 }
+
+// Successor waits until a leader is known that is not at silent and whose epoch is above after;
+// false if it finds none before ctx ends.
+type Successor func(ctx context.Context, silent kafka.Endpoint, after kafka.LeaderEpoch) (core.Leader, bool)
 
 // Open opens this broker's copy of the metadata log. The caller must Close it.
 func Open(cfg Config) (*Fetcher, error) {
@@ -63,7 +70,7 @@ func Open(cfg Config) (*Fetcher, error) {
 			MaxBytes: own.FetchBytes, SnapshotBytes: own.SnapshotBytes, BackoffMs: max(1, own.MetadataBackoff.Milliseconds()),
 		}, store.EndOffset(), store.LastEpoch()),
 		quorum: cfg.Quorum, link: cfg.Link, timeout: max(own.MetadataTimeout, 2*core.MaxWaitMs*time.Millisecond),
-		learned: cfg.Learned, logger: cfg.Logger,
+		learned: cfg.Learned, successor: cfg.Successor, logger: cfg.Logger,
 		dir: dir, store: store, snapshots: snapshots, disk: cfg.Disk, applied: &appliedLog{Store: store, changed: make(chan struct{})},
 		snapshotBytes: kept.SnapshotBytes, retention: snapshot.Retention{MaxBytes: kept.RetentionBytes, MaxAgeMs: kept.Retention.Milliseconds()},
 		steady:   clock.SteadyFrom(time.Now()),

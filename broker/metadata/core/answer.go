@@ -11,7 +11,7 @@ import (
 // stepFetched takes the answer to a Fetch (KafkaRaftClient.handleFetchResponse).
 func (c *Observer) stepFetched(nowMs int64, ev Fetched, out *Effects) {
 	if ev.Err != nil {
-		c.retry(nowMs, out, "fetch the metadata log: %v", ev.Err)
+		c.unanswered(nowMs, out, "fetch the metadata log: %v", ev.Err)
 		return
 	}
 	switch code := errors.Code(ev.Resp.ErrorCode); code {

@@ -1,6 +1,8 @@
 package core
 
 import (
+	"fmt"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
@@ -16,14 +18,21 @@ type Started struct{}
 type Fetched struct {
 	Address kafka.Endpoint
 	Resp    *kmsg.FetchResponse
-	Err     error
+	Err     error // may be a *Succeeded
 }
 
 // SnapshotFetched is the answer of Address to a FetchSnapshot.
 type SnapshotFetched struct {
 	Address kafka.Endpoint
 	Resp    *kmsg.FetchSnapshotResponse
-	Err     error
+	Err     error // may be a *Succeeded
+}
+
+// Succeeded is why a request was given up: another controller is said to lead.
+type Succeeded struct{ By Leader }
+
+func (s *Succeeded) Error() string {
+	return fmt.Sprintf("it has not answered, and controller %d leads in epoch %d", s.By.ID, s.By.Epoch)
 }
 
 // Stored says that Effects.Store or Effects.Chunk is done: the log ends at End (exclusive)

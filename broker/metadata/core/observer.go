@@ -1,6 +1,7 @@
 package core
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -164,6 +165,16 @@ func (c *Observer) fetchRequest() *kmsg.FetchRequest {
 	part.CurrentLeaderEpoch, part.FetchOffset, part.LastFetchedEpoch = int32(c.epoch), int64(c.tailEnd), int32(c.tailEpoch)
 	part.ReplicaDirectoryID, part.HighWatermark = c.cfg.Directory, int64(min(c.high, c.tailEnd))
 	return req
+}
+
+// unanswered is retry after a request without an answer. A successor is asked next, since the
+// turn may be the silent controller's again. Who leads is taken from its own answer.
+func (c *Observer) unanswered(nowMs int64, out *Effects, format string, err error) {
+	c.retry(nowMs, out, format, err)
+	var s *Succeeded
+	if errors.As(err, &s) {
+		c.leader.Address = s.By.Address
+	}
 }
 
 // retry rests before the next request, which goes to somebody else.

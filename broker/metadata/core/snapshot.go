@@ -45,7 +45,7 @@ func (c *Observer) stepSnapshot(nowMs int64, ev SnapshotFetched, out *Effects) {
 		c.retry(nowMs, out, format, args...)
 	}
 	if ev.Err != nil {
-		c.retry(nowMs, out, "fetch a snapshot of the metadata: %v", ev.Err) // it goes on where it is
+		c.unanswered(nowMs, out, "fetch a snapshot of the metadata: %v", ev.Err) // it goes on where it is
 		return
 	}
 	if code := errors.Code(ev.Resp.ErrorCode); code != errors.None {
