@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	stderrors "errors"
 	"log/slog"
 	"sync"
@@ -42,6 +43,9 @@ type Config struct {
 	// AcksAllWhileUnconfirmed says that nothing is taken with acks=0 or 1 while
 	// Unconfirmed (kvorum.serve.without.quorum.acks.all).
 	AcksAllWhileUnconfirmed bool
+	// CatchUp is called after a pause of this process. It returns when what the controllers have
+	// decided meanwhile is published, or none answers. Nil: pauses are not looked for.
+	CatchUp func(context.Context)
 	// KeepDeleted is for how long the logs of deleted topics are kept (kvorum.topic.restore.window.ms).
 	KeepDeleted time.Duration
 	// ThrottleWindow is over what time the rates of throttled replicas are measured
@@ -79,7 +83,9 @@ type Partitions struct {
 	judged bool                        // strays were looked for
 	// unconfirmed says that no live quorum stands behind the image: see Distrust.
 	unconfirmed atomic.Bool
-	acksAll     bool // while unconfirmed
+	acksAll     bool                  // while unconfirmed
+	lease       atomic.Pointer[lease] // nil while pauses are not looked for
+	catchUp     func(context.Context)
 	counters    counters
 	chilled     chan struct{} // one slot: some partitions are cold
 
@@ -93,7 +99,7 @@ func New(c Config) *Partitions {
 		self: c.Self, dirs: c.Dirs, static: c.Static, clock: c.Clock, steady: clock.SteadyFrom(c.Clock.Now()), logger: c.Log,
 		lagMaxMs: c.LagMax.Milliseconds(), controller: c.Controller, brokerEpoch: c.BrokerEpoch,
 		isrs: newReports(), homes: newReports(), moves: newMoves(), peers: c.Peers, rules: c.Fetch, rackAware: c.RackAware,
-		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted,
+		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted, catchUp: c.CatchUp,
 		hosted: map[kafka.TopicPartition]*Partition{}, chilled: make(chan struct{}, 1),
 	}
 	ps.sending = newThrottle(c.Clock, "leader.replication.throttled.rate", "leader.replication.throttled.replicas", c.ThrottleWindow)

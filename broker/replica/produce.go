@@ -69,14 +69,17 @@ type CurrentLeader struct {
 
 // Produce appends to each partition and, with acks -1, waits until the high
 // watermarks have passed or time or ctx has run out. It appends one result per
-// partition to out, in order.
+// partition to out, in order. With acks 1 it waits only after a pause of this broker.
 func (ps *Partitions) Produce(ctx context.Context, o ProduceOptions, in []ProducePartition, out []ProduceResult) []ProduceResult {
 	first := len(out)
 	for i := range in {
 		out = append(out, ps.produce(o, &in[i]))
 	}
-	if o.Acks == acksAll {
-		ps.awaitAcks(ctx, o.Timeout, o.Appended, out[first:])
+	switch o.Acks {
+	case acksAll:
+		ps.awaitAcks(ctx, o, nil, out[first:])
+	case 1:
+		ps.awaitAuthority(ctx, o, out[first:]) // after the append: a pause may come at any time before
 	}
 	for i := range out[first:] {
 		r := &out[first+i]
@@ -126,31 +129,27 @@ func (p *Partition) leads() error {
 }
 
 // awaitAcks sets the errors of what is not committed in time. Where this broker
-// is the whole ISR, nothing waits and nothing is allocated.
-func (ps *Partitions) awaitAcks(ctx context.Context, timeout time.Duration, appended func(), out []ProduceResult) {
+// is the whole ISR, nothing waits and nothing is allocated. With renewed, which is
+// what lapsed gave, a valid lease ends the wait as well.
+func (ps *Partitions) awaitAcks(ctx context.Context, o ProduceOptions, renewed <-chan struct{}, out []ProduceResult) {
 	if !unacknowledged(out) {
 		return
 	}
 	began := ps.clock.Now()
-	if appended != nil {
-		appended()
+	if o.Appended != nil {
+		o.Appended()
 	}
-	w := newWait(len(out), 0)
+	w := watchCommits(out)
 	defer w.release()
-	for i := range out {
-		if r := &out[i]; r.Err == nil && r.partition != nil {
-			entry := w.add(r.partition)
-			entry.offset = r.Last + 1
-			r.partition.mu.Lock()
-			r.partition.commits.push(entry)
-			r.partition.mu.Unlock()
-		}
-	}
-	timer := ps.clock.NewTimer(timeout)
+	timer := ps.clock.NewTimer(o.Timeout)
 	defer timer.Stop()
-	for unacknowledged(out) {
+	// The partitions are looked at once more with a valid lease: they may be another's by then.
+	for leased := false; unacknowledged(out) && !leased; {
 		select {
 		case <-w.wake:
+		case <-renewed:
+			renewed = ps.lapsed()
+			leased = renewed == nil
 		case <-timer.C():
 			expire(out)
 		case <-ctx.Done():
@@ -161,6 +160,21 @@ func (ps *Partitions) awaitAcks(ctx context.Context, timeout time.Duration, appe
 	for i := range out {
 		out[i].Waited = waited
 	}
+}
+
+// watchCommits returns a wait that is woken when the records of a result are committed.
+func watchCommits(out []ProduceResult) *wait {
+	w := newWait(len(out), 0)
+	for i := range out {
+		if r := &out[i]; r.Err == nil && r.partition != nil {
+			entry := w.add(r.partition)
+			entry.offset = r.Last + 1
+			r.partition.mu.Lock()
+			r.partition.commits.push(entry)
+			r.partition.mu.Unlock()
+		}
+	}
+	return w
 }
 
 // unacknowledged reports whether a result has to wait. A result that has not is

@@ -20,6 +20,9 @@ func (ps *Partitions) Run(ctx context.Context) {
 	work.Go(func() { ps.openCold(ctx) })
 	work.Go(func() { ps.runMoves(ctx) })
 	work.Go(func() { ps.runRepairs(ctx) })
+	if ps.catchUp != nil {
+		work.Go(func() { ps.watchPauses(ctx) })
+	}
 	work.Wait()
 }
 
