@@ -39,11 +39,7 @@ func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error
 		call: c, req: req, replicates: replicates, plan: plan, res: req.ResponseKind().(*kmsg.FetchResponse),
 		fetchLists: fetchListPool.Get().(*fetchLists),
 	}
-	f.collect()
-	if len(f.in) > 0 {
-		o := f.options()
-		f.results = h.cfg.Replicas.Fetch(c.Briefly(ctx, o.MaxWait), o, f.in, f.results)
-	}
+	f.read(ctx)
 	if f.throttled() {
 		f.drop()
 		f.answerNothing()
@@ -88,7 +84,7 @@ func (f *fetching) options() replica.FetchOptions {
 		Replica: replica.Consumer, BrokerEpoch: kafka.NoBrokerEpoch, Isolation: replica.Isolation(f.req.IsolationLevel),
 		MaxBytes: min(int(f.req.MaxBytes), f.cfg.Broker.FetchMaxBytes),
 		MaxWait:  time.Duration(max(0, f.req.MaxWaitMillis)) * time.Millisecond,
-		Waited:   f.Parked,
+		Waited:   f.Parked, Sleepers: f.plan.sleepers,
 	}
 	if id := follower(f.req); id >= 0 {
 		o.Replica, o.BrokerEpoch = kafka.BrokerID(id), kafka.BrokerEpoch(f.req.ReplicaState.Epoch)
@@ -109,11 +105,15 @@ func (f *fetching) throttled() bool {
 		f.Exempt()
 		return false
 	}
-	bytes := 0
+	return f.ThrottleFetch(f.bytes()) > 0
+}
+
+// bytes counts the records that were read.
+func (f *fetching) bytes() (n int) {
 	for i := range f.results {
-		bytes += f.results[i].Records.Len()
+		n += f.results[i].Records.Len()
 	}
-	return f.ThrottleFetch(bytes) > 0
+	return n
 }
 
 // answerNothing is the response without partitions; the session stays as it is,
@@ -134,12 +134,26 @@ func (f *fetching) answerNothing() {
 	f.res.SessionID = s.id
 }
 
-// collect finds what is to be read and refuses the rest.
-func (f *fetching) collect() {
-	f.grow(len(f.plan.parts))
+// read reads the partitions, and waits for them. Those that are roused meanwhile are read for the same answer.
+func (f *fetching) read(ctx context.Context) {
+	f.collect(f.plan.parts)
+	o := f.options()
+	if len(f.in) > 0 || o.Sleepers != nil && len(f.refused) == 0 {
+		f.results = f.cfg.Replicas.Fetch(f.Briefly(ctx, o.MaxWait), o, f.in, f.results)
+	}
+	if f.collect(f.plan.roused()); len(f.in) > len(f.results) {
+		bytes := f.bytes()
+		o.MaxWait, o.MaxBytes, o.HardMaxBytes = 0, max(0, o.MaxBytes-bytes), bytes > 0
+		f.results = f.cfg.Replicas.Fetch(ctx, o, f.in[len(f.results):], f.results)
+	}
+}
+
+// collect finds what is to be read of some partitions, and refuses the rest.
+func (f *fetching) collect(parts []*fetched) {
+	f.grow(len(parts))
 	denied := follower(f.req) >= 0 && !f.replicates
 	var t *image.Topic // of the partition before, and most often of this one
-	for _, p := range f.plan.parts {
+	for _, p := range parts {
 		in := p.want
 		if denied {
 			f.refused = append(f.refused, refusal{p, errors.TopicAuthorizationFailed})
@@ -180,7 +194,8 @@ func (f *fetching) answer() {
 	for i := range f.results {
 		f.count(&f.in[i], &f.results[i])
 		if f.plan.incremental && s.knows(f.of[i], &f.results[i]) {
-			continue // as most partitions of a follower
+			s.sleep(f.of[i], kafka.BrokerID(follower(f.req)), &f.results[i])
+			continue
 		}
 		f.put(f.of[i], f.partition(&f.in[i], &f.results[i]), &f.results[i].Records)
 	}

@@ -4,6 +4,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -47,7 +48,8 @@ type fetched struct {
 	want replica.FetchPartition // without the topic's name, for a key by id
 
 	highWatermark, logStart kafka.Offset
-	prev, next              *fetched // in the session's order
+	prev, next              *fetched // in the session's order, or among those that are asleep
+	asleep                  bool
 }
 
 // session is a fetch session (KIP-227): the partitions that a client fetches
@@ -66,19 +68,25 @@ type session struct {
 	epoch int32 // the one that the next request must have
 	parts map[partitionKey]*fetched
 	order fetched // sentinel of the ring: partitions in the order to be read
+
+	// Of a follower's session (fetchsleep.go), guarded by mu.
+	sleepers *replica.Sleepers // nil in that of a consumer
+	asleep   fetched           // sentinel of the ring: partitions that are not read, from the one that was read first
+	turnMs   int64             // when some were last woken for their turn
 }
 
 // sessions are the fetch sessions of a broker (FetchSessionCache).
 type sessions struct {
-	limit int // max.incremental.fetch.session.cache.slots
+	limit   int   // max.incremental.fetch.session.cache.slots
+	roundMs int64 // in which all sleeping partitions of a session are read
 
 	mu         sync.Mutex
 	byID       map[int32]*session
 	partitions int // of all clients' sessions
 }
 
-func newSessions(limit int) *sessions {
-	return &sessions{limit: limit, byID: map[int32]*session{}}
+func newSessions(limit int, lagMax time.Duration) *sessions {
+	return &sessions{limit: limit, roundMs: roundOf(lagMax), byID: map[int32]*session{}}
 }
 
 // fetchContext is what one Fetch reads, and how it is answered.
@@ -90,6 +98,7 @@ type fetchContext struct {
 	epoch       int32
 	closed      bool // the session has ended with this fetch: the client begins another
 	parts       []*fetched
+	sleepers    *replica.Sleepers // the session's partitions that are not among parts; nil: none
 }
 
 // begin finds or ends the session of a request and says what to read
@@ -120,12 +129,24 @@ func (s *sessions) begin(req *kmsg.FetchRequest, privileged bool, nowMs int64) (
 		return fetchContext{}, errors.FetchSessionTopicIDError
 	}
 	found.update(req)
-	if len(found.parts) == 0 || !s.touch(found, len(found.parts), nowMs) {
-		s.remove(found.id)
-		return fetchContext{parts: found.all(), closed: true}, errors.None
+	return s.proceed(found, nowMs), errors.None
+}
+
+// proceed says what the next fetch of a session reads, under the session's mu.
+func (s *sessions) proceed(e *session, nowMs int64) fetchContext {
+	if len(e.parts) == 0 || !s.touch(e, len(e.parts), nowMs) {
+		s.remove(e.id)
+		e.wakeOldest(int64(len(e.parts)))
+		return fetchContext{parts: e.awake(), closed: true}
 	}
-	found.epoch = nextEpoch(found.epoch)
-	return fetchContext{session: found, incremental: true, epoch: found.epoch, parts: found.all()}, errors.None
+	e.epoch = nextEpoch(e.epoch)
+	e.wakeRoused()
+	e.wakeInTurn(nowMs, s.roundMs)
+	ctx := fetchContext{session: e, incremental: true, epoch: e.epoch, parts: e.awake()}
+	if e.sleeps() {
+		ctx.sleepers = e.sleepers
+	}
+	return ctx
 }
 
 func nextEpoch(epoch int32) int32 {
@@ -184,6 +205,7 @@ func (s *session) update(req *kmsg.FetchRequest) {
 	eachWanted(req, func(key partitionKey, want replica.FetchPartition) {
 		if f := s.parts[key]; f != nil {
 			f.want = want
+			s.wake(f)
 			return
 		}
 		s.add(&fetched{key: key, want: want, highWatermark: kafka.NoOffset, logStart: kafka.NoOffset})
@@ -216,9 +238,11 @@ func (e *fetched) unlink() {
 	e.prev, e.next = nil, nil
 }
 
-// all are the session's partitions in their order, under mu.
-func (s *session) all() []*fetched {
-	list := make([]*fetched, 0, len(s.parts))
+// awake are the partitions that are read, in their order, under mu.
+func (s *session) awake() (list []*fetched) {
+	if !s.sleeps() {
+		list = make([]*fetched, 0, len(s.parts))
+	}
 	for f := s.order.next; f != &s.order; f = f.next {
 		list = append(list, f)
 	}
@@ -263,6 +287,10 @@ func (s *sessions) create(parts []*fetched, privileged, byID bool, nowMs int64) 
 		size: len(parts), epoch: nextEpoch(initialEpoch), parts: make(map[partitionKey]*fetched, len(parts)),
 	}
 	n.order.prev, n.order.next = &n.order, &n.order
+	n.asleep.prev, n.asleep.next = &n.asleep, &n.asleep
+	if privileged {
+		n.sleepers, n.turnMs = replica.NewSleepers(), nowMs
+	}
 	for _, f := range parts {
 		n.add(f)
 	}

@@ -3,6 +3,7 @@ package handler
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -43,7 +44,7 @@ func TestSessionEviction(t *testing.T) {
 		{"an old one in use stays for a smaller", begins(2, -1), later, begins(1, -1), later, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := newSessions(1)
+			s := newSessions(1, time.Minute)
 			first, _ := s.begin(c.existing, c.existing.ReplicaID >= 0, 0)
 			first.session.lastUsedMs = c.usedMs
 			second, code := s.begin(c.fresh, c.fresh.ReplicaID >= 0, c.nowMs)
@@ -60,7 +61,7 @@ func TestSessionEviction(t *testing.T) {
 // Whatever clients do, the partitions of all sessions stay within the limit, and
 // are counted right.
 func TestSessionPartitionsAreBounded(t *testing.T) {
-	s := newSessions(10)
+	s := newSessions(10, time.Minute)
 	var first fetchContext
 	for i := range 10 {
 		ctx, _ := s.begin(begins(60_000, -1), false, int64(i))
@@ -89,7 +90,7 @@ func TestSessionPartitionsAreBounded(t *testing.T) {
 // Clients that take all partitions of all sessions leave followers theirs, however
 // many they have.
 func TestFollowersFindRoomForASession(t *testing.T) {
-	s := newSessions(10)
+	s := newSessions(10, time.Minute)
 	if ctx, _ := s.begin(begins(maxSessionPartitions, -1), false, 0); ctx.session == nil {
 		t.Fatal("the first client has no session")
 	}
@@ -114,7 +115,7 @@ func TestFollowersFindRoomForASession(t *testing.T) {
 func BenchmarkIncrementalFetch(b *testing.B) {
 	for _, n := range []int{1, 1000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			s := newSessions(1)
+			s := newSessions(1, time.Minute)
 			ctx, _ := s.begin(begins(n, -1), false, 0)
 			req := kmsg.NewPtrFetchRequest()
 			req.Version, req.SessionID = 12, ctx.session.id

@@ -132,7 +132,7 @@ type Handlers struct {
 // New returns the handlers of a broker.
 func New(cfg Config) *Handlers {
 	return &Handlers{
-		cfg: cfg, steady: clock.SteadyFrom(cfg.Clock.Now()), sessions: newSessions(cfg.Broker.FetchSessions),
+		cfg: cfg, steady: clock.SteadyFrom(cfg.Clock.Now()), sessions: newSessions(cfg.Broker.FetchSessions, cfg.Broker.ReplicaLagMax),
 		topics: newTopicCounters(cfg.Broker.TopicMetrics),
 	}
 }

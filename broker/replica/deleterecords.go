@@ -108,6 +108,9 @@ func (ps *Partitions) deleteRecords(in *DeleteRecordsPartition) (*Partition, kaf
 	if _, err := p.Log().DeleteRecordsTo(to); err != nil {
 		return nil, 0, ps.failed(p, err)
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.changed()
 	return p, to, nil
 }
 

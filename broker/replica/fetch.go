@@ -46,6 +46,8 @@ type FetchOptions struct {
 	// and Listener is the one that it uses.
 	Anywhere       bool
 	Rack, Listener string
+	// Sleepers are partitions of the reader that the fetch leaves out; nil: none. It waits no longer when one of them is roused.
+	Sleepers *Sleepers
 
 	nowMs int64 // when a follower's partitions are looked at
 }
@@ -113,7 +115,8 @@ func (o *FetchOptions) sees() visibility {
 func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchPartition, out []FetchResult) []FetchResult {
 	first := len(out)
 	out, pass := ps.read(&o, in, out)
-	if pass.bytes < o.MinBytes && !pass.urgent && o.MaxWait > 0 && len(in) > 0 && ctx.Err() == nil && !behind(out[first:], pass.bytes) {
+	mayWait := o.MaxWait > 0 && (len(in) > 0 || o.Sleepers != nil) && ctx.Err() == nil
+	if mayWait && pass.bytes < o.MinBytes && !pass.urgent && !behind(out[first:], pass.bytes) {
 		ps.awaitBytes(ctx, &o, in, out[first:], pass.bytes)
 	}
 	for i := range out[first:] {

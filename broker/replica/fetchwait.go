@@ -21,6 +21,9 @@ func (ps *Partitions) awaitBytes(ctx context.Context, o *FetchOptions, in []Fetc
 		select {
 		case <-w.wake:
 			runtime.Gosched() // appends that are about to be made travel with the one that was
+		case <-o.Sleepers.stirred():
+			runtime.Gosched()
+			last = true
 		case <-timer.C():
 			last = true
 		case <-ctx.Done():

@@ -53,9 +53,10 @@ type Partition struct {
 	unstable int64
 	// changes counts what watchers would have been told: a request that read the
 	// partition knows by it whether it may sleep.
-	changes uint64
-	fetches watchList
-	commits watchList
+	changes  uint64
+	fetches  watchList
+	commits  watchList
+	sleepers []sleeper // one for each follower at most
 }
 
 // Name is the topic and partition.
@@ -129,6 +130,12 @@ func (p *Partition) step(e core.Event) {
 	p.carryOut(p.leader.Step(e))
 }
 
+// imageChanged tells the leader core under mu what the image says now.
+func (p *Partition) imageChanged(s core.State, nowMs int64) {
+	p.changed()
+	p.step(core.ImageChanged{State: s, NowMs: nowMs})
+}
+
 func (p *Partition) carryOut(e core.Effects) {
 	if e.HighWatermarkMoved {
 		p.raise(p.leader.HighWatermark())
@@ -142,7 +149,7 @@ func (p *Partition) carryOut(e core.Effects) {
 // mu.
 func (p *Partition) raise(to kafka.Offset) {
 	hw := p.Log().SetHighWatermark(to)
-	p.changes++
+	p.changed()
 	bytes := max(p.unseen, 1) // what an earlier run has appended is not counted
 	held := p.unstable + bytes
 	if hw >= p.Log().LogEnd() {
@@ -162,7 +169,7 @@ func (p *Partition) raise(to kafka.Offset) {
 // appended tells the core and the followers that wait of new records, under mu.
 func (p *Partition) appended(end kafka.Offset, bytes int, nowMs int64) {
 	p.unseen += int64(bytes)
-	p.changes++
+	p.changed()
 	p.fetches.moved(toLogEnd, int64(bytes))
 	p.step(core.Appended{End: end, NowMs: nowMs})
 }
@@ -170,7 +177,7 @@ func (p *Partition) appended(end kafka.Offset, bytes int, nowMs int64) {
 // upset wakes everybody up under mu: who leads, or whether the partition is
 // here, has changed.
 func (p *Partition) upset() {
-	p.changes++
+	p.changed()
 	p.fetches.all()
 	p.commits.all()
 }

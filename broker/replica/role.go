@@ -28,7 +28,7 @@ func (p *Partition) assume(a assignment, s core.State) {
 	p.mu.Lock()
 	if leads == (p.leader != nil) && a.state.LeaderEpoch == p.epoch {
 		p.leaderID = a.state.Leader
-		p.step(core.ImageChanged{State: s, NowMs: p.owner.nowMs()})
+		p.imageChanged(s, p.owner.nowMs())
 		p.mu.Unlock()
 		return
 	}
@@ -72,7 +72,7 @@ func (p *Partition) lead(s core.State) {
 	defer p.mu.Unlock()
 	p.epoch, p.leaderID, p.follower = s.LeaderEpoch, p.owner.self, nil
 	if p.leader != nil {
-		p.step(core.ImageChanged{State: s, NowMs: nowMs})
+		p.imageChanged(s, nowMs)
 	} else {
 		p.begin(s, end)
 	}

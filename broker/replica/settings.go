@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"sync"
 
-	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/config"
 	"kvorum/internal/kafka"
@@ -125,7 +124,7 @@ func (ps *Partitions) refresh(p *Partition, im *image.Image, set *settings, conf
 	s := coreState(assignment{topic, p.name.Partition, state}, im, set.of(p.name.Topic).minISR)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.step(core.ImageChanged{State: s, NowMs: ps.nowMs()})
+	p.imageChanged(s, ps.nowMs())
 }
 
 func anyOf(replicas []kafka.BrokerID, brokers map[kafka.BrokerID]bool) bool {

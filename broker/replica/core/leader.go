@@ -185,6 +185,13 @@ func (l *Leader) UnderReplicated() bool { return len(l.isr) < l.replicas-l.addin
 // (KIP-207).
 func (l *Leader) Settled() bool { return EndKnown(l.epochStart, l.highWatermark) }
 
+// Idle reports whether a follower is in sync and has everything, and all of it is committed. Until the next Appended or
+// ImageChanged, another fetch of the same offset then changes nothing but the time at which it was caught up last.
+func (l *Leader) Idle(id kafka.BrokerID) bool {
+	f := l.follower(id)
+	return f != nil && l.inISR(id) && f.end == l.end && l.highWatermark == l.end
+}
+
 // InMaximalISR reports whether the high watermark waits for a broker because it
 // is in the ISR or may already be, for all that this broker knows.
 func (l *Leader) InMaximalISR(id kafka.BrokerID) bool {

@@ -271,3 +271,19 @@ func TestNobodyWaitsForAFullFollower(t *testing.T) {
 		t.Fatalf("proposed %v when there is room again", members(e.Propose))
 	}
 }
+
+func TestOnlyWhoIsInSyncAndHasAllThatIsCommittedIsIdle(t *testing.T) {
+	l := lead(state(1, 1, 4, 1, 1, 2, 3), 5, 0)
+	l.Step(fetch(2, 5, 0))
+	if l.Idle(2) || l.Idle(3) {
+		t.Error("somebody is idle before the records are committed")
+	}
+	l.Step(fetch(3, 5, 0))
+	l.Step(fetch(4, 5, 0))
+	if !l.Idle(2) || !l.Idle(3) || l.Idle(4) || l.Idle(9) {
+		t.Errorf("idle: in sync %v and %v, out of sync %v, no replica %v", l.Idle(2), l.Idle(3), l.Idle(4), l.Idle(9))
+	}
+	if l.Step(Appended{End: 6}); l.Idle(2) {
+		t.Error("a follower that lacks a record is idle")
+	}
+}
