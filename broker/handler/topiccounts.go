@@ -2,6 +2,7 @@ package handler
 
 import (
 	"cmp"
+	"maps"
 	"sync"
 	"sync/atomic"
 
@@ -59,7 +60,10 @@ func (t *topicCounters) add(name string, im *image.Image) *TopicCounts {
 	if c := known[name]; c != nil {
 		return c
 	}
-	next := kept(known, im)
+	next := maps.Clone(known)
+	if len(known) >= t.max {
+		next = kept(known, im)
+	}
 	if len(next) >= t.max {
 		t.full.Store(im)
 		return &t.rest
