@@ -107,6 +107,19 @@ func (s *Sessions) Touch(id kafka.BrokerID, epoch kafka.BrokerEpoch, nowMs int64
 	b.hungUp, b.left, b.unheard = false, false, false
 }
 
+// Excuse takes the last pauseMs out of every silence: nobody was listening.
+func (s *Sessions) Excuse(pauseMs, nowMs int64) {
+	for _, b := range s.brokers {
+		b.lastContactMs = min(nowMs, b.lastContactMs+pauseMs)
+	}
+	for id := range s.presumed {
+		s.presumed[id] += pauseMs
+	}
+	if s.inheritedMs > 0 {
+		s.inheritedMs += pauseMs
+	}
+}
+
 // HangUp notes that a broker that is not fenced closed the connection of its last
 // heartbeat.
 func (s *Sessions) HangUp(id kafka.BrokerID, epoch kafka.BrokerEpoch) {

@@ -107,6 +107,7 @@ type Core struct {
 	// reclaimAt is when to claim it again, 0 if there is no need.
 	raftTerm  uint64
 	reclaimAt int64
+	wakeAt    int64 // when the next step is due at the latest, 0 if none is
 	rand      *rand.Rand
 	mutations mutations
 
@@ -193,6 +194,7 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 	var out Effects
 	c.out, c.now, c.changed = &out, nowMs, false
 	c.stats.EventsHandled++
+	c.excusePause()
 	var err error
 	switch ev := ev.(type) {
 	case Leadership:
@@ -246,7 +248,10 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 	c.propose()
 	c.release()
 	c.probe()
-	out.WakeAtMs = c.nextWake()
+	out.WakeAtMs, c.wakeAt = c.nextWake(), 0
+	if out.WakeAtMs > 0 {
+		c.wakeAt = max(out.WakeAtMs, nowMs)
+	}
 	if c.changed {
 		out.State = c.State()
 	}

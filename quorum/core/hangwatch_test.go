@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -86,5 +87,25 @@ func TestNobodyIsFencedFirstWhenMostHang(t *testing.T) {
 	s.play("pass 250", "fetch 100 1 steady", "fetch 100 2 steady", "pass 500")
 	if !s.mute(0) {
 		t.Error("the others are back, and who still hangs is not fenced")
+	}
+}
+
+// TestAControllersOwnPauseEndsNoSession: the heartbeats of that time are in its sockets.
+func TestAControllersOwnPauseEndsNoSession(t *testing.T) {
+	s := newHangStory(t)
+	fenced := func() (ids []kafka.BrokerID) {
+		for b := range s.nodes[0].core.pending.Brokers() {
+			if b.Fenced {
+				ids = append(ids, b.ID)
+			}
+		}
+		return ids
+	}
+	if s.play("pause 60000", "rest"); len(fenced()) > 0 {
+		t.Fatalf("brokers %v are fenced for the controller's pause", fenced())
+	}
+	s.play("pass 2000", "unfence 100 0", "unfence 100 2", "pass 1001", "rest")
+	if !slices.Equal(fenced(), []kafka.BrokerID{1}) {
+		t.Errorf("broker 1 has said nothing for a session since the pause, and %v are fenced", fenced())
 	}
 }

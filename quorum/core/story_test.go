@@ -42,6 +42,7 @@ import (
 //	told N BROKER EPOCH END   the broker answers N's newest query: its logs end at END, in leader epoch EPOCH
 //	untold N BROKER [old]     N's newest query of the broker has failed, or one before that
 //	pass MS                   time passes
+//	pause MS                  the same while no controller runs
 //	restart N                 N crashes and starts again
 //	log [from=OFFSET]         what is in the log
 func TestControllerLoopAsRecorded(t *testing.T) {
@@ -166,10 +167,13 @@ func (s *story) command(t *testing.T, d *datadriven.TestData) (out string) {
 		s.step(s.node(t, d), s.deathEvent(t, d))
 	case "told", "untold":
 		s.step(s.node(t, d), s.logsTold(t, d))
-	case "pass":
+	case "pass", "pause":
 		s.now += s.argument(t, d, 0)
 		for _, n := range s.nodes {
 			if n.wake > 0 && n.wake <= s.now {
+				if d.Cmd == "pass" { // the one tick stands for all of that time
+					n.core.wakeAt = s.now
+				}
 				s.step(n, Tick{})
 			}
 		}

@@ -55,6 +55,14 @@ func (c *Core) fenceExpired(in controller.Input) (controller.Decision, bool) {
 	return d, true
 }
 
+// excusePause keeps the time for which this controller did not run from counting against brokers: their heartbeats
+// lie unread in its sockets. It knows of that time by being woken much later than it had asked for.
+func (c *Core) excusePause() {
+	if late := c.now - c.wakeAt; c.role == active && c.wakeAt > 0 && late > 2*c.sessionCheckMs() {
+		c.sessions.Excuse(late, c.now)
+	}
+}
+
 // maxTimerRounds bounds the decisions of one timer in one step, so that a large
 // rebalance cannot keep requests waiting; the rest follows in the next step.
 const maxTimerRounds = 4
