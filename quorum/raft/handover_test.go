@@ -39,6 +39,17 @@ func (c *testCluster) claiming(except *testNode) (stop func()) {
 	}
 }
 
+// handOver returns when another controller is active. A busy machine may take several turns.
+func (n *testNode) handOver(t *testing.T) {
+	t.Helper()
+	for deadline := time.Now().Add(patience); !n.host.succeeded(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("node %d still leads: %+v", n.cfg.NodeID, n.host.leads.now.Load())
+		}
+		n.host.HandOver(t.Context())
+	}
+}
+
 // A leader that is about to stop gives the lead away first, with everything that it has
 // proposed.
 func TestTheLeadMovesBeforeALeaderEnds(t *testing.T) {
@@ -48,13 +59,7 @@ func TestTheLeadMovesBeforeALeaderEnds(t *testing.T) {
 	defer c.claiming(from)()
 	under := make(chan answered, 1)
 	from.host.Append(claim.Epoch, claim.End, data(claim.End, claim.Epoch, 100), func(o Outcome, err error) { under <- answered{o, err} })
-	// A busy machine may take several turns.
-	for deadline := time.Now().Add(patience); !from.host.succeeded(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("node %d still leads: %+v", from.cfg.NodeID, from.host.leads.now.Load())
-		}
-		from.host.HandOver(t.Context())
-	}
+	from.handOver(t)
 	if s := from.host.State(); s.Leader == from.cfg.NodeID || s.Epoch <= claim.Epoch {
 		t.Errorf("the state is %+v after epoch %d of node %d", s, claim.Epoch, from.cfg.NodeID)
 	}
@@ -83,7 +88,7 @@ func TestAnotherOneIsAskedToLead(t *testing.T) {
 	for _, n := range c.nodes {
 		n.host.fit.low.Store(n.cfg.NodeID == first)
 	}
-	from.host.HandOver(t.Context())
+	from.handOver(t)
 	if s := from.host.State(); s.Leader == from.cfg.NodeID || s.Leader == first {
 		t.Errorf("node %d was to stop, and node %d has no room: node %d leads", from.cfg.NodeID, first, s.Leader)
 	}

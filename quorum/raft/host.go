@@ -55,7 +55,6 @@ type Host struct {
 	leads    *leadership
 	proposer *proposer
 	node     *dragonboat.NodeHost
-	began    time.Time                // when node's clock did
 	bereft   chan struct{}            // of 1: a connection of the leader's has ended
 	called   chan raftpb.MessageBatch // of 1: the leader wants this replica to lead
 	moved    chan struct{}            // of 1: membership changed
@@ -289,7 +288,6 @@ func (h *Host) run() (err error) {
 			"reason, if it gave one",
 			h.cfg.raftDir())
 	}
-	h.began = time.Now()
 	known := h.node.HasNodeInfo(ShardID, uint64(h.id))
 	if h.file.Started && !known {
 		return fmt.Errorf("raft: %s says that this controller has voted, but the raft log in %s does not know it: this disk has "+
