@@ -33,6 +33,7 @@ type fetcher struct {
 	// hurried ends the fetch under way, because it does not have what was posted.
 	hurried context.CancelFunc
 	hurry   clock.Timer // pending call of hurried
+	hurryAt time.Time   // before which the fetch under way is not ended
 
 	// What follows belongs to the loop.
 	link     Link
@@ -40,7 +41,7 @@ type fetcher struct {
 	lanes    map[partitionKey]*lane
 	resting  map[*lane]struct{} // lanes with a time before which they are not fetched
 	failures int                // of the source, in a row
-	hurryAt  time.Time          // before which no fetch is ended for what was posted
+	briskTo  time.Time          // until when more partitions are expected
 	sweepAt  time.Time          // when all lanes are looked at again
 }
 
@@ -62,9 +63,11 @@ func (l *lane) key() partitionKey {
 }
 
 const (
-	// hurryPause is the least time between two fetches that are ended early. A
-	// session begins anew then and names every partition, and images may come by
-	// the hundred each second.
+	// To end a fetch for a new partition ends the session, too, and the next one names every
+	// partition, while images may come by the hundred each second. So for briskFor after one
+	// has come, fetches wait for briskWait at most, and are not ended before hurryPause.
+	briskFor   = 500 * time.Millisecond
+	briskWait  = 20 * time.Millisecond
 	hurryPause = 100 * time.Millisecond
 	// sweepPause is how often the fetcher looks for partitions whose log start has
 	// moved without a fetch, by retention.
@@ -145,7 +148,11 @@ func (f *fetcher) receive() {
 	}
 	f.posted = map[*Partition]bool{}
 	f.mu.Unlock()
+	now := f.ps.clock.Now()
 	for p, fetch := range posted {
+		if fetch {
+			f.briskTo = now.Add(briskFor)
+		}
 		key := partitionKey{p.topicID, p.name.Partition}
 		l := f.lanes[key]
 		switch {
@@ -300,7 +307,9 @@ func (f *fetcher) ask(ctx context.Context, req kmsg.Request, hurry bool) (kmsg.R
 	asking, stop := context.WithCancel(ctx)
 	defer stop()
 	f.mu.Lock()
-	f.hurried = stop
+	if f.hurried, f.hurryAt = stop, f.ps.clock.Now(); f.hurryAt.Before(f.briskTo) {
+		f.hurryAt = f.hurryAt.Add(hurryPause)
+	}
 	for _, fetch := range f.posted { // since the request was made
 		if fetch {
 			f.hurryUp()
@@ -316,7 +325,6 @@ func (f *fetcher) ask(ctx context.Context, req kmsg.Request, hurry bool) (kmsg.R
 		f.hurry = nil
 	}
 	if err != nil && asking.Err() != nil && ctx.Err() == nil {
-		f.hurryAt = f.ps.clock.Now().Add(hurryPause)
 		err = errHurried
 	}
 	f.mu.Unlock()

@@ -306,6 +306,33 @@ func TestAPartitionDoesNotWaitForAFetchWithoutIt(t *testing.T) {
 	}
 }
 
+// A new session names every partition: thousands, for each topic that is created.
+func TestPartitionsThatComeOneAfterTheOtherDoNotEndTheSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.follows(t)
+		w.publish(topic("a"), partition("a", 0, other, self))
+		s.asks()
+		for _, name := range []string{"b", "c", "d"} {
+			w.publish(topic(name), partition(name, 0, other, self))
+			time.Sleep(briskWait)
+			s.tell("", nil)
+			if req, _ := s.asks(); req.SessionEpoch == 0 || req.MaxWaitMillis != int32(briskWait.Milliseconds()) {
+				t.Fatalf("%s is asked for in epoch %d of the session, for %d ms", name, req.SessionEpoch, req.MaxWaitMillis)
+			}
+		}
+		time.Sleep(briskFor)
+		s.tell("", nil)
+		if req := s.next(); req.MaxWaitMillis != 500 {
+			t.Fatalf("when no more come, a fetch waits for %d ms", req.MaxWaitMillis)
+		}
+		w.publish(topic("e"), partition("e", 0, other, self))
+		if req := s.next(); len(req.Topics) != 5 {
+			t.Fatalf("the fetch after one that was ended names %d topics", len(req.Topics))
+		}
+	})
+}
+
 // A follower that becomes the leader, or is gone, is fetched no more, and what was
 // under way is not appended.
 func TestAFetchUnderWayAtAnElectionIsDropped(t *testing.T) {

@@ -99,6 +99,9 @@ func (f *fetcher) request(epoch kafka.BrokerEpoch) (req *kmsg.FetchRequest, wait
 	if s.epoch == 0 {
 		req.ForgottenTopics = nil
 	}
+	if f.ps.clock.Now().Before(f.briskTo) {
+		wait = min(wait, briskWait)
+	}
 	req.SessionID, req.SessionEpoch = s.id, s.epoch
 	req.MaxWaitMillis = int32(wait.Milliseconds())
 	return req, wait
