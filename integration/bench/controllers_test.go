@@ -126,7 +126,7 @@ func failover(t *testing.T, s side, row string, q *cluster.Quorum, kills int) {
 	for range kills {
 		took = append(took, kill(t, q))
 	}
-	noteSpread(t, s, row, "p50 0.6 s, worst 2.5 s", took)
+	noteSpread(t, s, row, "worst 0.6 s", took)
 }
 
 // kill kills the active controller, and starts it again when a topic was created without it. It returns how long that took.

@@ -1,4 +1,4 @@
-// Package bench measures kvorum and Apache Kafka 4.3.1 side by side, from one
+// Package bench measures kvorum and Apache Kafka 4.4.0 side by side, from one
 // run on one machine. Of the controllers: topic creation, failover, start, memory,
 // large images and read-your-writes. Of one node (TestNode...): rates, latency,
 // start, topics, partitions, restart, memory, and with TLS 1.3 rates and logins. Of

@@ -33,14 +33,6 @@ var figures struct {
 // that it has figures for.
 var tables = []string{"controllers", "node", "closed", "memory", "replication", "transactions", "groups", "requests"}
 
-// rival is whose figures stand beside kvorum's in a table.
-func rival(of string) side {
-	if of == "transactions" || of == "groups" || of == "requests" {
-		return newest
-	}
-	return apache
-}
-
 // tableOf is the table that a test's figures stand in.
 func tableOf(t testing.TB) string {
 	switch {
@@ -111,16 +103,15 @@ func quantile(all []time.Duration, q float64) time.Duration {
 // table prints the figures of one table in Markdown, "" if there are none.
 func table(of string) string {
 	var b strings.Builder
-	other := rival(of)
 	for _, f := range figures.rows {
 		if f.table != of {
 			continue
 		}
 		if b.Len() == 0 {
-			fmt.Fprintf(&b, "| | kvorum | %s | Apache : kvorum | target |\n|---|---|---|---|---|\n", other)
+			fmt.Fprintf(&b, "| | kvorum | %s | Apache : kvorum | target |\n|---|---|---|---|---|\n", apache)
 		}
 		ratio := ""
-		if k, a := f.number[kvorum], f.number[other]; k > 0 && a > 0 {
+		if k, a := f.number[kvorum], f.number[apache]; k > 0 && a > 0 {
 			ratio = fmt.Sprintf("%.3g", math.Max(k/a, a/k))
 			if k > a {
 				ratio = "1 : " + ratio
@@ -128,7 +119,7 @@ func table(of string) string {
 				ratio += " : 1"
 			}
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", f.name, cmp.Or(f.values[kvorum], "-"), cmp.Or(f.values[other], "-"), cmp.Or(ratio, "-"),
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", f.name, cmp.Or(f.values[kvorum], "-"), cmp.Or(f.values[apache], "-"), cmp.Or(ratio, "-"),
 			cmp.Or(f.target, "-"))
 	}
 	return b.String()

@@ -21,8 +21,8 @@ import (
 // the short form kvorum's alone. Both run all the time and take turns.
 func TestNodeGroups(t *testing.T) {
 	var both []contender
-	for _, s := range []side{kvorum, newest} {
-		if s == newest && !full {
+	for _, s := range []side{kvorum, apache} {
+		if s == apache && !full {
 			continue
 		}
 		node := formatGroupNode(t, s)
@@ -39,7 +39,7 @@ func formatGroupNode(t *testing.T, s side) *cluster.Single {
 	if s == kvorum {
 		return cluster.FormatSingleKvorum(t.Context(), t, properties)
 	}
-	kit := s.kit(t)
+	kit := requireApache(t)
 	node := cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), properties)
 	node.Server.(*peer.Node).JVM = serverJVM
 	return node
@@ -101,7 +101,7 @@ func notePairs[T time.Duration | float64](t *testing.T, what, target string, of 
 	var times []float64
 	for i, own := range of[kvorum][2:] {
 		if own > 0 {
-			times = append(times, float64(of[newest][2+i])/float64(own))
+			times = append(times, float64(of[apache][2+i])/float64(own))
 		}
 	}
 	if len(times) == 0 {

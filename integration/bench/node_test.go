@@ -59,7 +59,7 @@ func formatNode(t *testing.T, s side) *cluster.Single {
 	if s == kvorum {
 		return cluster.FormatSingleKvorum(t.Context(), t, propertiesOf(t, cluster.Binary(t)))
 	}
-	kit := s.kit(t)
+	kit := requireApache(t)
 	node := cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), nodeProperties)
 	node.Server.(*peer.Node).JVM = serverJVM
 	return node
@@ -76,17 +76,17 @@ type contender struct {
 func (c contender) loaded() loaded { return loaded{c.node.Bootstrap, 1, []running{c.node}} }
 
 // startBoth starts a node of each make, of kvorum alone where Apache cannot run.
-func startBoth(t *testing.T, k *keys) (both []contender) { return startSides(t, k, kvorum, apache) }
+func startBoth(t *testing.T, k *keys) []contender {
+	sides := []side{kvorum}
+	t.Run("peer", func(t *testing.T) {
+		requireApache(t)
+		sides = append(sides, apache)
+	})
+	return startSides(t, k, sides...)
+}
 
-// startSides is startBoth for the sides that are named, kvorum first; without keys no node has TLS.
-func startSides(t *testing.T, k *keys, named ...side) (both []contender) {
-	sides := named[:1:1]
-	for _, rival := range named[1:] {
-		t.Run("peer", func(t *testing.T) {
-			rival.kit(t)
-			sides = append(sides, rival)
-		})
-	}
+// startSides starts a node of each side; without keys none has TLS.
+func startSides(t *testing.T, k *keys, sides ...side) (both []contender) {
 	for _, s := range sides {
 		node := formatNode(t, s)
 		var listeners closed
@@ -111,17 +111,24 @@ func firstOf(ctx context.Context, bootstrap string) error {
 	return client.ProduceSync(ctx, &kgo.Record{Topic: "first", Value: []byte("record")}).FirstErr()
 }
 
-func createOn(t *testing.T, bootstrap, topic string, partitions int32, replicas int16) {
+// adminOf is a client, which the caller closes.
+func adminOf(t *testing.T, bootstrap string) *kadm.Client {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap))
+	admin, err := kadm.NewOptClient(kgo.SeedBrokers(bootstrap))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer client.Close()
+	return admin
+}
+
+func createOn(t *testing.T, bootstrap, topic string, partitions int32, replicas int16) {
+	t.Helper()
+	admin := adminOf(t, bootstrap)
+	defer admin.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	// Nobody else takes this name: if it is there, an election took the first answer.
-	_, err = kadm.NewClient(client).CreateTopic(ctx, partitions, replicas, nil, topic)
+	_, err := admin.CreateTopic(ctx, partitions, replicas, nil, topic)
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 		t.Fatal(err)
 	}

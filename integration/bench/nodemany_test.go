@@ -6,39 +6,30 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
 )
 
 // TestNodeManyTopics measures a node of kvorum with 20,000 topics (KVORUM_BENCH=1): what people wait for, and what
-// it takes when nothing happens; and how fast they are created over one connection that always has 32 requests
-// outstanding.
+// it takes when nothing happens.
 func TestNodeManyTopics(t *testing.T) {
-	batches, batch, outstanding, single := 2, 100, 32, 64
+	batches, batch := 2, 100
 	if full {
-		batches, batch, single = 20, 1000, 2000
+		batches, batch = 20, 1000
 	}
 	node := cluster.FormatSingleKvorum(t.Context(), t, nil)
 	node.StartReady(t.Context(), t)
-	client, err := kgo.NewClient(kgo.SeedBrokers(node.Bootstrap))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	took := createOverOne(t, client, outstanding, single)
-	rate := float64(single) / took.Seconds()
-	note(t, kvorum, fmt.Sprintf("topics created over one connection, %d outstanding", outstanding), "2,500/s", rate, fmt.Sprintf("%.0f/s", rate))
+	admin := adminOf(t, node.Bootstrap)
+	defer admin.Close()
 	for range batches {
 		names := make([]string, batch)
 		for i := range names {
 			names[i] = name()
 		}
-		if _, err := kadm.NewClient(client).CreateTopics(t.Context(), 1, 1, nil, names...); err != nil {
+		if _, err := admin.CreateTopics(t.Context(), 1, 1, nil, names...); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -47,29 +38,26 @@ func TestNodeManyTopics(t *testing.T) {
 	if out, err := health.CombinedOutput(); !strings.Contains(string(out), " partitions") { // healthy or not
 		t.Fatalf("%v: %s", err, out)
 	}
-	many := fmt.Sprintf("%d topics", single+batches*batch)
+	many := fmt.Sprintf("%d topics", batches*batch)
 	noteDuration(t, kvorum, many+": cluster health", "1 s", time.Since(began))
-	noteIdle(t, kvorum, "a node with "+many+", idle", node)
+	noteIdle(t, kvorum, "a node with "+many+", idle", idleCores(t, node)...)
 	node.Stop(t)
 	noteDuration(t, kvorum, many+": restart to the first record", "1 s", startToFirst(t, node))
 }
 
-// createOverOne creates topics over one connection and returns how long that took.
-func createOverOne(t *testing.T, client *kgo.Client, outstanding, topics int) time.Duration {
+// createOverOne creates topics over one connection for a while, and returns how many a second.
+func createOverOne(t *testing.T, bootstrap string, outstanding int, length time.Duration) float64 {
 	t.Helper()
-	admin := kadm.NewClient(client)
-	left := make(chan struct{}, topics)
-	for range topics {
-		left <- struct{}{}
-	}
-	close(left)
+	admin := adminOf(t, bootstrap)
+	defer admin.Close()
+	var topics atomic.Int64
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
 	began := time.Now()
 	var work sync.WaitGroup
 	for range outstanding {
 		work.Go(func() {
-			for range left {
+			for ; ctx.Err() == nil && time.Since(began) < length; topics.Add(1) {
 				if _, err := admin.CreateTopic(ctx, 1, 1, nil, name()); err != nil {
 					cancel(err)
 				}
@@ -80,5 +68,5 @@ func createOverOne(t *testing.T, client *kgo.Client, outstanding, topics int) ti
 	if err := context.Cause(ctx); err != nil {
 		t.Fatal(err)
 	}
-	return time.Since(began)
+	return float64(topics.Load()) / time.Since(began).Seconds()
 }

@@ -13,7 +13,7 @@ import (
 func TestNodeRequests(t *testing.T) {
 	sides := []side{kvorum}
 	if full {
-		sides = append(sides, newest)
+		sides = append(sides, apache)
 	}
 	both := startSides(t, nil, sides...)
 	for _, load := range sizes.requests {

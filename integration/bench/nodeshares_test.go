@@ -32,10 +32,10 @@ func TestNodeShares(t *testing.T) {
 	}
 	both := []contender{{side: kvorum, node: cluster.FormatSingleKvorum(t.Context(), t, properties)}}
 	if full {
-		kit := newest.kit(t)
+		kit := requireApache(t)
 		node := cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), properties)
 		node.Server.(*peer.Node).JVM = serverJVM
-		both = append(both, contender{side: newest, node: node})
+		both = append(both, contender{side: apache, node: node})
 	}
 	for _, c := range both {
 		c.node.StartReady(t.Context(), t)

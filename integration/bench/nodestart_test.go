@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 func TestNodeStart(t *testing.T) {
 	benchNode(t, func(t *testing.T, s side, node *cluster.Single) {
 		var took []time.Duration
-		for i := range min(sizes.starts, 5) {
+		for i := range sizes.starts {
 			if i > 0 {
 				node.Kill()
 				node = formatNode(t, s)
@@ -24,25 +25,31 @@ func TestNodeStart(t *testing.T) {
 			took = append(took, startToFirst(t, node))
 		}
 		noteSpread(t, s, "start on a formatted directory to the first acknowledged record, min / p50 / worst", "30 ms", took)
-		noteIdle(t, s, "the node, idle", node)
+		noteIdle(t, s, "the node, idle", idleCores(t, node)...)
 		noteResident(t, s, "resident, idle", "50 MiB", node)
 	})
 }
 
-// noteIdle notes what the busiest of some nodes takes when nobody asks them for anything.
-func noteIdle(t *testing.T, s side, name string, nodes ...running) {
+// idleCores returns what each of some nodes takes when nobody asks them for anything.
+func idleCores(t *testing.T, nodes ...running) []float64 {
 	t.Helper()
 	time.Sleep(sizes.idle) // what their start has left to do is done
-	before := make([]float64, len(nodes))
+	cores := make([]float64, len(nodes))
 	for i, n := range nodes {
-		before[i] = cpuSeconds(t, n)
+		cores[i] = cpuSeconds(t, n)
 	}
-	time.Sleep(sizes.idle)
-	busiest := 0.0
+	time.Sleep(sizes.watched)
 	for i, n := range nodes {
-		busiest = max(busiest, (cpuSeconds(t, n)-before[i])/sizes.idle.Seconds())
+		cores[i] = (cpuSeconds(t, n) - cores[i]) / sizes.watched.Seconds()
 	}
-	note(t, s, "processor time of "+name, "0.5 % of a core", busiest, fmt.Sprintf("%.1f %% of a core", 100*busiest))
+	return cores
+}
+
+// noteIdle notes the most of what idle nodes take.
+func noteIdle(t *testing.T, s side, name string, cores ...float64) {
+	t.Helper()
+	busiest := slices.Max(cores)
+	note(t, s, "processor time of "+name, "0.5 % of a core", busiest, fmt.Sprintf("%.2f %% of a core", 100*busiest))
 }
 
 // startToFirst starts the node and returns how long it took from there to the

@@ -14,8 +14,8 @@ import (
 )
 
 // TestNodeTopics measures how fast a client creates topics of one partition on one
-// node, with one and with many requests outstanding, and once more when there are
-// thousands of topics.
+// node, with one and with many requests outstanding, once more when there are
+// thousands of topics, and on a new node with all of them on one connection.
 func TestNodeTopics(t *testing.T) {
 	const outstanding = 32
 	benchNode(t, func(t *testing.T, s side, node *cluster.Single) {
@@ -30,6 +30,11 @@ func TestNodeTopics(t *testing.T) {
 		last := createTopics(t, at, 1, outstanding, sizes.one, 1<<30)
 		note(t, s, fmt.Sprintf("the same where there are %d topics, as far as a minute makes so many", sizes.topics), "no slower", last.rate(),
 			fmt.Sprintf("%.0f/s at %d", last.rate(), have))
+		node.Kill()
+		node = formatNode(t, s)
+		node.StartReady(t.Context(), t)
+		rate := createOverOne(t, node.Bootstrap, outstanding, sizes.one/2)
+		note(t, s, fmt.Sprintf("topics created over one connection, %d outstanding", outstanding), "2,500/s", rate, fmt.Sprintf("%.0f/s", rate))
 	})
 }
 

@@ -42,7 +42,7 @@ func formatSix(t *testing.T, s side) *six {
 		return formatSixOf(t, cluster.Binary(t))
 	}
 	c := &six{side: s, quorum: s.format(t, cluster.Options{Size: 3})}
-	kit := s.kit(t)
+	kit := requireApache(t)
 	for _, n := range c.quorum.FormatBrokers(t.Context(), t, kit.StartDriver(t), nodeProperties, kit, kit, kit) {
 		n.JVM = serverJVM
 		c.brokers, c.ids, c.clients = append(c.brokers, n), append(c.ids, n.ID), append(c.clients, n.Listener)
@@ -139,11 +139,9 @@ func TestReplication(t *testing.T) {
 		noteDuration(t, c.side, "from formatted disks to the first record with 3 replicas", "2 s", c.start(t))
 		createOn(t, c.clients[0], "steady", 6, 3)
 		c.awaitISR(t, "steady")
-		noteIdle(t, c.side, "the busiest of six nodes, idle", c.processes()...)
+		c.noteIdle(t)
 		noteResident(t, c.side, "six nodes resident, idle", "400 MiB", c.processes()...)
-		all := steady(t, c.clients[0], "steady", 1000, sizes.steady)
-		p50, p99 := quantile(all, 0.5), quantile(all, 0.99)
-		note(t, c.side, "acknowledged at 1000/s by 3 replicas, p50 / p99", "p99 15 ms", p99.Seconds(), short(p50)+" / "+short(p99))
+		c.noteSteady(t, "steady", "acknowledged at 1000/s by 3 replicas, p50 / p99")
 		c.killBrokers(t, "steady")
 		c.hangBrokers(t, "steady")
 		c.killControllers(t, "steady")
@@ -154,6 +152,37 @@ func TestReplication(t *testing.T) {
 		time.Sleep(sizes.removal) // gigabytes of deleted files go meanwhile, which holds up who fsyncs on the same disk
 		c.createTopics(t)
 	})
+}
+
+// TestReplicationBesideIdle measures what partitions in which nothing happens cost the records of others.
+func TestReplicationBesideIdle(t *testing.T) {
+	benchSix(t, func(t *testing.T, c *six) {
+		c.start(t)
+		createOn(t, c.clients[0], "steady", 6, 3)
+		createOn(t, c.clients[0], "idle", int32(sizes.idlePartitions), 3)
+		writeEach(t, c.clients[0], "idle", sizes.idlePartitions)
+		c.awaitISR(t, "idle")
+		settleDisk()
+		c.noteSteady(t, "steady", fmt.Sprintf("acknowledged at 1000/s beside %d idle partitions, p50 / p99", sizes.idlePartitions))
+	})
+}
+
+// noteIdle notes what the nodes of each role take when nothing happens.
+func (c *six) noteIdle(t *testing.T) {
+	t.Helper()
+	cores := idleCores(t, c.processes()...)
+	brokers, controllers, active := cores[:len(c.brokers)], cores[len(c.brokers):], c.quorum.Active(t.Context(), t)
+	noteIdle(t, c.side, "a broker, idle", brokers...)
+	noteIdle(t, c.side, "the active controller, idle", controllers[active])
+	noteIdle(t, c.side, "another controller, idle", slices.Delete(controllers, active, active+1)...)
+}
+
+// noteSteady notes how long a thousand records a second wait for three replicas.
+func (c *six) noteSteady(t *testing.T, topic, name string) {
+	t.Helper()
+	all := steady(t, c.clients[0], topic, 1000, sizes.steady)
+	p50, p99 := quantile(all, 0.5), quantile(all, 0.99)
+	note(t, c.side, name, "p99 15 ms", p99.Seconds(), short(p50)+" / "+short(p99))
 }
 
 // ahead measures a producer that sends little at a time to one partition, and does not wait for an

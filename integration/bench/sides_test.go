@@ -22,17 +22,13 @@ type side string
 
 const (
 	kvorum side = "kvorum"
-	apache side = "Apache 4.3.1"
-	newest side = "Apache 4.4.0" // for transactions
+	apache side = "Apache 4.4.0"
 )
 
-// kit runs Apache's side.
-func (s side) kit(t *testing.T) *peer.Kit {
+// requireApache returns what runs Apache's side.
+func requireApache(t *testing.T) *peer.Kit {
 	t.Helper()
-	if s == newest {
-		return peer.Require(t, peer.V44)
-	}
-	return peer.Require(t, peer.V43)
+	return peer.Require(t, peer.V44)
 }
 
 // full is the run whose figures count. KVORUM_BENCH_LOAD=1m shortens the ten
@@ -46,6 +42,7 @@ var sizes = struct {
 	kills       map[side]int
 	quiet       time.Duration // of load without a kill
 	idle        time.Duration // before the memory is read
+	watched     time.Duration // for which the processor time of idle nodes is counted
 	starts      int
 	partitions  int // of the large image
 	rounds      int // of read-your-writes
@@ -67,6 +64,7 @@ var sizes = struct {
 	hangs                int // brokers that stand still, one after the other
 	controllerKills      map[side]int
 	replicatedPartitions int           // each with three replicas
+	idlePartitions       int           // the same, beside those that take records
 	removal              time.Duration // of deleted files, a minute after the deletion
 	provisionPartitions  int           // the same, in thousands
 
@@ -95,11 +93,11 @@ var sizes = struct {
 	transactionBytes int
 }{
 	one: time.Second, many: 2 * time.Second, calls: 1, kills: map[side]int{kvorum: 3, apache: 1},
-	quiet: 5 * time.Second, idle: time.Second, starts: 1, partitions: 20_000, rounds: 100,
+	quiet: 5 * time.Second, idle: time.Second, watched: time.Second, starts: 1, partitions: 20_000, rounds: 100,
 	bytes: 32 << 20, turns: 1, logins: 40, steady: time.Second, nodePartitions: 200, restartPartitions: 200, restartBytes: 32 << 20,
 	grow: time.Second, topics: 500, load: 3 * time.Second,
 	replicatedBytes: 16 << 20, brokerKills: map[side]int{kvorum: 1, apache: 1}, hangs: 1, controllerKills: map[side]int{kvorum: 1, apache: 1},
-	replicatedPartitions: 300, provisionPartitions: 1000,
+	replicatedPartitions: 300, idlePartitions: 60, provisionPartitions: 1000,
 	pairs: 3, pairBytes: 8 << 20, authors: 100 * time.Millisecond,
 	classicMembers: 4, classicCommits: 10,
 	groupMembers: 30, groupPartitions: 100, groupChanges: 1, quietMembers: 100, heartbeats: 100 * time.Millisecond,
@@ -130,7 +128,7 @@ func init() {
 	sizes.readers, sizes.readerChanges, sizes.readerDeaths = []int{2, 10, 100}, 10, 2
 	sizes.requests, sizes.requestTurn = []small{{pairs: 16, rate: 100}, {pairs: 500, rate: 10}}, 5*time.Second
 	sizes.brokerKills, sizes.controllerKills = map[side]int{kvorum: 10, apache: 3}, map[side]int{kvorum: 20, apache: 5}
-	sizes.hangs = 3
+	sizes.hangs, sizes.watched, sizes.idlePartitions = 3, time.Minute, 3000
 	if d, err := time.ParseDuration(os.Getenv("KVORUM_BENCH_LOAD")); err == nil {
 		sizes.quiet = d
 	}
@@ -154,7 +152,7 @@ func (s side) format(t *testing.T, o cluster.Options) *cluster.Quorum {
 	if s == kvorum {
 		return cluster.FormatKvorum(t.Context(), t, o)
 	}
-	kit := s.kit(t)
+	kit := requireApache(t)
 	return cluster.FormatApache(t.Context(), t, kit, kit.StartDriver(t), o)
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
 	"kvorum/quorum/raft"
@@ -93,7 +92,7 @@ func TestFirstRecord(t *testing.T) {
 			// within their own minute: that is no finding about kvorum.
 			t.Skip("skipped: Apache's own cluster is started by the full run only")
 		}
-		kit := peer.Require(t, peer.V43)
+		kit := requireApache(t)
 		q := format(cluster.Options{Size: 3})
 		nodes := q.FormatBrokers(t.Context(), t, kit.StartDriver(t), nil, kit, kit, kit)
 		var bootstrap []string

@@ -16,8 +16,8 @@ import (
 // each make, which all run and take turns, the short form on kvorum's alone.
 func TestReplicationTransactions(t *testing.T) {
 	var both []*six
-	for _, s := range []side{kvorum, newest} {
-		if s == newest && !full {
+	for _, s := range []side{kvorum, apache} {
+		if s == apache && !full {
 			continue
 		}
 		c := formatSix(t, s)

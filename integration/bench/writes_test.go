@@ -11,7 +11,6 @@ import (
 
 	"kvorum/integration/kit/broker"
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -30,7 +29,7 @@ func TestReadYourWrites(t *testing.T) {
 			if s == kvorum {
 				o.Properties = map[string]string{"kvorum.metadata.propagation.max.wait.ms": wait}
 			}
-			kit := peer.Require(t, peer.V43)
+			kit := requireApache(t)
 			q := s.format(t, o)
 			q.Start(t.Context(), t)
 			var conns []*broker.Conn
