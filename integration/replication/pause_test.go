@@ -1,0 +1,50 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/integration/kit/cluster"
+)
+
+// TestPausedControllerFencesNobody: the brokers have sent their heartbeats all the time.
+func TestPausedControllerFencesNobody(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
+	defer cancel()
+	d := startDeath(ctx, t, map[string]string{"broker.session.timeout.ms": "6000", "kvorum.broker.hang.timeout.ms": "0"})
+	d.start(ctx, t, 3)
+	d.Controllers[0].Pause()
+	time.Sleep(7 * time.Second) // the fault: longer than a session
+	d.Controllers[0].Resume()
+	d.topic(ctx, t)
+	if expired := logged(t, d.Quorum, bySession); expired > 0 {
+		t.Errorf("%d brokers were fenced for the controller's pause", expired)
+	}
+}
+
+// TestPausedControllerIsLeftForItsSuccessor by a request that a broker has forwarded to it: nobody closes that connection.
+func TestPausedControllerIsLeftForItsSuccessor(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
+	defer cancel()
+	d := &death{Quorum: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3})}
+	d.start(ctx, t, 1)
+	active := d.Controllers[d.Active(ctx, t)]
+	active.Pause()
+	defer active.Resume()
+	req, began := kmsg.NewPtrCreateTopicsRequest(), time.Now()
+	req.TimeoutMillis, req.Topics = 25_000, []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 1, ReplicationFactor: 1}}
+	resp, err := req.RequestWith(ctx, newClient(t, kgo.SeedBrokers(d.seeds...)).SeedBrokers()[0]) // it asks once
+	if err == nil {
+		err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	}
+	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // a second election may take the first answer
+		t.Fatalf("after %v: %v", time.Since(began), err)
+	}
+	t.Logf("a topic was created %v after the pause began", time.Since(began).Round(time.Millisecond))
+}
