@@ -64,7 +64,7 @@ func (s *Shares) Release(group string, member core.MemberID, parts []Part) Outco
 // turn has a loop change its partition, and the caller wait for the write.
 func (s *Shares) turn(k Key, change func(*partition) (core.Ticket, error)) (o outcome) {
 	p := s.find(k)
-	if p == nil {
+	if p == nil || p.ctx.Err() != nil { // one that was stopped may not have ended yet
 		return outcome{err: errors.UnknownTopicOrPartition.Err()}
 	}
 	err := p.do(func() {
