@@ -151,12 +151,13 @@ func survives(v *nodedir.Voter, copies []RecoveryCopy) bool {
 func (p *RecoveryPlan) judge(r *Recovery) {
 	last := p.image.At().Offset
 	var ahead, missing []kafka.BrokerID
-	p.odd = recovery.Brokers{Gone: map[kafka.BrokerID]bool{}, Ahead: map[kafka.BrokerID]bool{}}
+	p.odd = recovery.Brokers{Gone: map[kafka.BrokerID]bool{}, Ahead: map[kafka.BrokerID]bool{}, Fenced: map[kafka.BrokerID]bool{}}
 	lost := map[kafka.BrokerID]bool{}
 	for _, id := range r.Lost {
 		lost[id] = true
 	}
 	for _, b := range p.Brokers {
+		p.odd.Fenced[b.ID] = b.Fenced
 		switch {
 		case b.Offset > last:
 			p.odd.Ahead[b.ID] = true

@@ -424,13 +424,15 @@ type powerBound struct {
 	// committed with fewer replicas before has all of them since.
 	whole bool
 	asked int // the step at which another min.insync.replicas was asked for
+	// forgotten says that a new quorum lacks a broker's registration, and will take it for one that has lost its page cache.
+	forgotten bool
 }
 
 // askedLong is how many steps a request is decided in, or not at all.
 const askedLong = 10_000
 
 // look takes the newest committed image.
-func (p *powerBound) look(im *image.Image) {
+func (p *powerBound) look(im *image.Image, brokers []*broker) {
 	p.full, p.minISR = true, true
 	for t := range im.Topics() {
 		p.minISR = p.minISR && minISROf(im, t.Name) == 2
@@ -439,6 +441,7 @@ func (p *powerBound) look(im *image.Image) {
 		}
 	}
 	p.whole = p.minISR && (p.whole || p.full)
+	p.forgotten = p.forgotten && (!p.full || slices.ContainsFunc(brokers, func(b *broker) bool { return !b.knownIn(im) }))
 	if p.spent != nil && p.full && p.spent.up && p.spent.lives > p.lostLife {
 		if me := im.Broker(p.spent.id); me != nil && me.Epoch == p.spent.epoch && !me.Fenced {
 			p.spent = nil
@@ -447,13 +450,18 @@ func (p *powerBound) look(im *image.Image) {
 }
 
 func (p *powerBound) allows(b *broker, step int) bool {
-	return b.up && (p.spent == nil && p.full || p.spent == b) && p.minISR && (p.asked == 0 || step > p.asked+askedLong)
+	return b.up && (p.spent == nil && p.full || p.spent == b) && p.minISR && p.settled(step)
 }
 
 // allowsNow is allows where the ISRs need not be full now, but were since the last loss
 // and since min.insync.replicas is 2.
 func (p *powerBound) allowsNow(b *broker, step int) bool {
-	return b.up && (p.spent == nil || p.spent == b) && p.whole && (p.asked == 0 || step > p.asked+askedLong)
+	return b.up && (p.spent == nil || p.spent == b) && p.whole && p.settled(step)
+}
+
+// settled reports whether nothing is under way that the newest image does not show.
+func (p *powerBound) settled(step int) bool {
+	return !p.forgotten && (p.asked == 0 || step > p.asked+askedLong)
 }
 
 func (p *powerBound) lost(b *broker) { p.spent, p.lostLife = b, b.lives }

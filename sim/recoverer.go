@@ -2,6 +2,7 @@ package sim
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"kvorum/broker/recovery"
@@ -133,7 +134,7 @@ func (r *recoverer) choose() {
 	for _, b := range w.brokers {
 		if !b.up || b.paused {
 			r.gone[b.id] = true
-			if !w.power.whole || w.power.spent != nil && w.power.spent != b || len(r.gone) > 1 || w.power.asked > 0 && w.step <= w.power.asked+askedLong {
+			if !w.power.whole || w.power.spent != nil && w.power.spent != b || len(r.gone) > 1 || !w.power.settled(w.step) {
 				return // without it something that was acknowledged may be lost: it is waited for
 			}
 		}
@@ -150,7 +151,22 @@ func (r *recoverer) choose() {
 	}
 	taken := r.newest()
 	r.taken = kafka.EpochOffset{Offset: taken.At().Offset + 1, Epoch: taken.At().Epoch}
-	r.next = r.carry(taken)
+	if !r.forgets(taken) || w.power.spent == nil && len(r.gone) == 0 {
+		r.next = r.carry(taken)
+		w.power.forgotten = w.power.forgotten || r.next != nil && r.forgets(taken)
+	}
+}
+
+// forgets reports whether a copy lacks the registration of a broker that answers. The new quorum cannot know that such a one
+// has lost nothing, so together with one that has, it is beyond what is promised (design/0011).
+func (r *recoverer) forgets(taken *image.Image) bool {
+	return slices.ContainsFunc(r.w.brokers[:], func(b *broker) bool { return !r.gone[b.id] && !b.knownIn(taken) })
+}
+
+// knownIn reports whether an image has the registration of the broker's newest incarnation.
+func (b *broker) knownIn(im *image.Image) bool {
+	known := im.Broker(b.id)
+	return known != nil && b.memory != nil && known.IncarnationID == b.memory.ID
 }
 
 // promises reports whether all brokers that answer take part. If one does not, none does.
@@ -204,7 +220,10 @@ func (r *recoverer) newest() *image.Image {
 
 // carry is the state that the new quorum begins with; nil where a partition is in doubt, or would have no leader.
 func (r *recoverer) carry(old *image.Image) *image.Image {
-	odd, doubt := recovery.Brokers{Gone: r.gone}, false
+	odd, doubt := recovery.Brokers{Gone: r.gone, Fenced: map[kafka.BrokerID]bool{}}, false
+	for b := range old.Brokers() {
+		odd.Fenced[b.ID] = b.Fenced
+	}
 	partition := func(p *record.PartitionRecord) *record.PartitionRecord {
 		topic := old.Topic(p.TopicID).Name
 		next, fate, inDoubt := odd.Partition(p, minISROf(old, topic), r.ends(kafka.TopicPartition{Topic: topic, Partition: p.PartitionID}))

@@ -227,7 +227,7 @@ func (t *truth) committedImage(w *World, im *image.Image) {
 				t.candidates(w, name)
 			}
 		}
-		w.power.look(im)
+		w.power.look(im, w.brokers[:])
 	}
 	if at%7 != 0 {
 		return // a hash costs as much as the whole image
@@ -262,10 +262,20 @@ func checkLeaders(w *World, im *image.Image) {
 		if p == nil || p.Leader == kafka.NoLeader {
 			continue
 		}
-		if b := im.Broker(p.Leader); b == nil || b.Fenced {
+		if b := im.Broker(p.Leader); b == nil || b.Fenced && !w.appointed(name, p) {
 			w.fail("FencedLeadNothing", "broker %d is fenced, and leads %s at offset %d", p.Leader, name, im.At().Offset)
 		}
 	}
+}
+
+// appointed reports whether a recovery has made a fenced broker the leader of a partition, since its log was the longest, and
+// nobody has joined it yet.
+func (w *World) appointed(name kafka.TopicPartition, p *image.Partition) bool {
+	if w.quorum == nil || w.quorum.origin == nil || len(p.ISR) > 1 {
+		return false
+	}
+	first := partitionIn(w.quorum.origin.Image, name)
+	return first != nil && first.LeaderEpoch == p.LeaderEpoch && w.quorum.origin.Image.Broker(first.Leader).Fenced
 }
 
 // tellChanges puts what became of the partitions into the story.

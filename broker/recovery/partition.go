@@ -26,6 +26,8 @@ const (
 type Brokers struct {
 	// Gone do not answer, and nobody waits for them. Ahead act by records that the new quorum has not.
 	Gone, Ahead map[kafka.BrokerID]bool
+	// Fenced are so in the copy, whether they answer or not.
+	Fenced map[kafka.BrokerID]bool
 }
 
 // Concern reports whether one of them is among some replicas.
@@ -69,7 +71,7 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 		return &next, Kept, false
 	}
 	inDoubt = len(old.Replicas)-len(left) >= max(1, minISR)
-	next.Leader, next.ISR = lead(left, inSync, ends)
+	next.Leader, next.ISR = b.lead(left, inSync, ends)
 	if next.Leader == kafka.NoLeader {
 		next.ISR = old.ISR
 		return &next, Offline, inDoubt
@@ -81,7 +83,9 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 
 // lead finds who leads of those that are left, and who is in sync with it. Where somebody in sync does not
 // tell where its log ends, as Apache's brokers do not, it is the first in sync, as in any election of Kafka's.
-func lead(left, inSync []kafka.BrokerID, ends map[kafka.BrokerID]kafka.EpochOffset) (leader kafka.BrokerID, isr []kafka.BrokerID) {
+// One that is fenced leads only where no other has as much, and then alone: controllers elect nobody in its place.
+func (b Brokers) lead(left, inSync []kafka.BrokerID, ends map[kafka.BrokerID]kafka.EpochOffset) (
+	leader kafka.BrokerID, isr []kafka.BrokerID) {
 	silent := func(id kafka.BrokerID) bool { _, told := ends[id]; return !told }
 	if len(inSync) == 0 {
 		return kafka.NoLeader, nil // who is left lacks something, or has lost its disk since
@@ -98,11 +102,14 @@ func lead(left, inSync []kafka.BrokerID, ends map[kafka.BrokerID]kafka.EpochOffs
 		}
 	}
 	for _, id := range left {
-		if end, told := ends[id]; told && end == longest {
+		if end, told := ends[id]; told && end == longest && !b.Fenced[id] {
 			isr = append(isr, id)
 		}
 	}
-	return leader, isr
+	if len(isr) == 0 {
+		return leader, []kafka.BrokerID{leader}
+	}
+	return isr[0], isr
 }
 
 // Later reports whether a log that ends at a has more than one that ends at b: of the highest epoch,

@@ -76,3 +76,15 @@ func TestPartition(t *testing.T) {
 		})
 	}
 }
+
+// TestAFencedBrokerLeadsOnlyWithTheLongestLog: 1 led and is gone, and 2 is fenced.
+func TestAFencedBrokerLeadsOnlyWithTheLongestLog(t *testing.T) {
+	b := Brokers{Gone: map[kafka.BrokerID]bool{1: true}, Fenced: map[kafka.BrokerID]bool{2: true}}
+	old := &record.PartitionRecord{Replicas: ids{1, 2, 3}, ISR: ids{1, 3}, Leader: 1}
+	for end, want := range map[kafka.Offset]kafka.BrokerID{99: 3, 100: 3, 101: 2} {
+		r, _, _ := b.Partition(old, 2, map[kafka.BrokerID]kafka.EpochOffset{2: {Offset: end}, 3: {Offset: 100}})
+		if r.Leader != want || !slices.Equal(r.ISR, ids{want}) {
+			t.Errorf("2 has %d records and 3 has 100: leader %d, ISR %v", end, r.Leader, r.ISR)
+		}
+	}
+}
