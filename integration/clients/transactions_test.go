@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -283,7 +284,8 @@ func copyRecords(ctx context.Context, t *testing.T, node *cluster.Single, in job
 			copied += fetches.NumRecords()
 		}
 	}
-	return caughtUp(ctx, s.Client(), in)
+	// The end of a transaction is answered before its marker has made its offsets the group's.
+	return cluster.Until(ctx, time.Minute, func(ctx context.Context) error { return caughtUp(ctx, s.Client(), in) })
 }
 
 // caughtUp says whether a group has offsets after the last record of each partition.
