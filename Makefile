@@ -28,9 +28,9 @@ bench-closed:
 bench-memory:
 	KVORUM_BENCH=1 KVORUM_BENCH_MEMORY=1 KVORUM_BENCH_TABLE=docs/benchmarks.md go test -count 1 -timeout 30m -v -run TestNodeMemory ./integration/bench
 
-# Six nodes with three replicas of everything: about 15 minutes.
+# Six nodes with three replicas of everything: about 20 minutes.
 bench-replication:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/benchmarks.md go test -count 1 -timeout 1h -v -run '^TestReplication$$' ./integration/bench
+	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/benchmarks.md go test -count 1 -timeout 1h -v -run '^TestReplication(BesideIdle)?$$' ./integration/bench
 
 # Transactions on six nodes of each make, and Kafka Streams: ten minutes.
 bench-transactions:
