@@ -60,8 +60,10 @@ func (t *topicCounters) add(name string, im *image.Image) *TopicCounts {
 	if c := known[name]; c != nil {
 		return c
 	}
-	next := maps.Clone(known)
-	if len(known) >= t.max {
+	var next map[string]*TopicCounts
+	if len(known) < t.max {
+		next = maps.Clone(known)
+	} else {
 		next = kept(known, im)
 	}
 	if len(next) >= t.max {
