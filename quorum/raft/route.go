@@ -18,6 +18,9 @@ const (
 	// soon ends each connection: a dial costs both sides a handshake, and the other one
 	// a line in its log.
 	maxRedialAfter = time.Second
+	// soon is how long such a connection lasts at most. One that ends later has ended with the
+	// replica's process, and the next process may be needed for an election at once.
+	soon = 100 * time.Millisecond
 )
 
 // route is what dragonboat takes for its connection to a replica. It lasts while TCP
@@ -35,7 +38,7 @@ type route struct {
 
 	line  *line         // nil while there is none
 	next  time.Time     // no dial before it
-	pause time.Duration // after the next dial
+	pause time.Duration // after the last dial that was answered
 	said  time.Time     // when the last failure was logged
 
 	committed uint64 // the highest commit that a message of raft's was to tell
@@ -44,8 +47,9 @@ type route struct {
 // line is a TCP connection of a route.
 type line struct {
 	connection
-	began time.Time
-	ended chan struct{} // closed by its goroutine when the other side has ended it
+	began  time.Time
+	ended  chan struct{} // closed by its goroutine when the other side has ended it
+	lasted time.Duration // once it has
 	// has is how far the other replica's log goes, as it has answered this one when it
 	// led: a raft index.
 	has atomic.Uint64
@@ -74,6 +78,7 @@ func (l *line) up() bool {
 func (l *line) watch() {
 	defer close(l.ended)
 	_, _ = l.conn.Read(make([]byte, 1))
+	l.lasted = time.Since(l.began)
 }
 
 // SendMessageBatch writes the batch in one frame, without what this replica's disk does
@@ -103,11 +108,7 @@ func (r *route) connected(now time.Time) bool {
 		return false
 	}
 	conn, err := r.t.dial(r.ctx, r.to, purposeMessages)
-	r.pause = max(redialAfter, min(r.pause, maxRedialAfter))
-	r.next = time.Now().Add(r.pause)
-	if !unreachable(err) {
-		r.pause *= 2
-	}
+	r.dialed(time.Now(), err)
 	if errors.Is(err, errRemoved) {
 		r.t.expelled()
 	}
@@ -120,6 +121,16 @@ func (r *route) connected(now time.Time) bool {
 	go r.line.watch()
 	r.t.lines.Store(r.to.ID(), r.line)
 	return true
+}
+
+// dialed sets the time of the next dial.
+func (r *route) dialed(now time.Time, err error) {
+	if unreachable(err) {
+		r.next, r.pause = now.Add(redialAfter), 0
+		return
+	}
+	r.pause = max(redialAfter, min(2*r.pause, maxRedialAfter))
+	r.next = now.Add(r.pause)
 }
 
 // complain logs why a replica is not reached, once in quietFor.
@@ -135,8 +146,8 @@ func (r *route) hangUp() {
 	r.t.lines.Delete(r.to.ID())
 	r.line.conn.Close()
 	<-r.line.ended
-	if time.Since(r.line.began) > maxRedialAfter {
-		r.pause = 0
+	if r.line.lasted > soon {
+		r.next, r.pause = time.Time{}, 0
 	}
 	r.line = nil
 }

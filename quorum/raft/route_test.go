@@ -70,6 +70,50 @@ func (r *route) say(t *testing.T, term uint64) {
 	}
 }
 
+// endLine has the other controller end the route's connection.
+func (r *route) endLine(other *network) {
+	other.mu.Lock()
+	for accepted := range other.conns {
+		accepted.Close()
+	}
+	other.mu.Unlock()
+	<-r.line.ended
+}
+
+// A controller that is restarted again and again is dialed as soon as the first time: its vote may be
+// the one that is lacking.
+func TestRestartsOfAReplicaDoNotPutItsDialsOff(t *testing.T) {
+	r, other, heard := routeTo(t, nil, writeTimeout)
+	for term := uint64(1); term <= 3; term++ {
+		for r.say(t, term); r.line == nil; {
+			r.say(t, term)
+		}
+		<-heard
+		if r.pause != redialAfter {
+			t.Fatalf("connection %d is followed by a pause of %v", term, r.pause)
+		}
+		time.Sleep(2 * soon)
+		r.endLine(other)
+	}
+}
+
+func TestDialsArePutOffWhileAReplicaEndsEachConnection(t *testing.T) {
+	const ms = time.Millisecond
+	var r route
+	now, dead := time.Now(), &net.OpError{Op: "dial"}
+	for i, step := range []struct {
+		err  error
+		wait time.Duration
+	}{
+		{nil, 50 * ms}, {nil, 100 * ms}, {errRemoved, 200 * ms}, {nil, 400 * ms}, {nil, 800 * ms}, {nil, time.Second}, {nil, time.Second},
+		{dead, 50 * ms}, {errStarting, 50 * ms}, {nil, 50 * ms}, {nil, 100 * ms},
+	} {
+		if r.dialed(now, step.err); r.next.Sub(now) != step.wait {
+			t.Errorf("dial %d (%v) is followed by the next after %v, want %v", i, step.err, r.next.Sub(now), step.wait)
+		}
+	}
+}
+
 func routeOutlivesItsConnections(t *testing.T, config *tls.Config) {
 	r, other, heard := routeTo(t, config, writeTimeout)
 	var open receiver = heard
@@ -81,12 +125,7 @@ func routeOutlivesItsConnections(t *testing.T, config *tls.Config) {
 			t.Errorf("message %d arrives instead of %d", got, term)
 		}
 		other.raft.Store(nil)
-		other.mu.Lock()
-		for accepted := range other.conns {
-			accepted.Close()
-		}
-		other.mu.Unlock()
-		<-r.line.ended
+		r.endLine(other)
 		r.say(t, 0)
 		if r.line != nil {
 			t.Error("there is a connection to a controller that is still starting")
