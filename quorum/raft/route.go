@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,11 +17,9 @@ const (
 	redialAfter = 50 * time.Millisecond
 	// maxRedialAfter bounds the doubling of redialAfter for a replica that answers and
 	// soon ends each connection: a dial costs both sides a handshake, and the other one
-	// a line in its log.
+	// a line in its log. Elections do not wait for that: a replica that was restarted a few times,
+	// or behind a proxy, looks the same, and its vote may be the one that is lacking.
 	maxRedialAfter = time.Second
-	// soon is how long such a connection lasts at most. One that ends later has ended with the
-	// replica's process, and the next process may be needed for an election at once.
-	soon = 100 * time.Millisecond
 )
 
 // route is what dragonboat takes for its connection to a replica. It lasts while TCP
@@ -37,8 +36,8 @@ type route struct {
 	to  Replica
 
 	line  *line         // nil while there is none
-	next  time.Time     // no dial before it
-	pause time.Duration // after the last dial that was answered
+	tried time.Time     // when the last dial was over
+	pause time.Duration // after it, if that is more than redialAfter
 	said  time.Time     // when the last failure was logged
 
 	committed uint64 // the highest commit that a message of raft's was to tell
@@ -47,9 +46,8 @@ type route struct {
 // line is a TCP connection of a route.
 type line struct {
 	connection
-	began  time.Time
-	ended  chan struct{} // closed by its goroutine when the other side has ended it
-	lasted time.Duration // once it has
+	began time.Time
+	ended chan struct{} // closed by its goroutine when the other side has ended it
 	// has is how far the other replica's log goes, as it has answered this one when it
 	// led: a raft index.
 	has atomic.Uint64
@@ -78,7 +76,6 @@ func (l *line) up() bool {
 func (l *line) watch() {
 	defer close(l.ended)
 	_, _ = l.conn.Read(make([]byte, 1))
-	l.lasted = time.Since(l.began)
 }
 
 // SendMessageBatch writes the batch in one frame, without what this replica's disk does
@@ -87,7 +84,7 @@ func (l *line) watch() {
 func (r *route) SendMessageBatch(batch raftpb.MessageBatch) error {
 	now := time.Now()
 	batch = filter(batch, func(m *raftpb.Message) bool { return r.t.fit.sends(m.Type, now) && !r.mayWait(m) })
-	if len(batch.Requests) == 0 || !r.connected(now) {
+	if len(batch.Requests) == 0 || !r.connected(now, slices.ContainsFunc(batch.Requests, elects)) {
 		return nil
 	}
 	if err := r.line.send(&batch); err != nil {
@@ -96,19 +93,28 @@ func (r *route) SendMessageBatch(batch raftpb.MessageBatch) error {
 	return nil
 }
 
+// elects reports whether a message asks for a vote, or answers that.
+func elects(m raftpb.Message) bool {
+	switch m.Type {
+	case raftpb.RequestPreVote, raftpb.RequestPreVoteResp, raftpb.RequestVote, raftpb.RequestVoteResp:
+		return true
+	}
+	return false
+}
+
 // connected dials if there is no connection, unless it is too early for that.
-func (r *route) connected(now time.Time) bool {
+func (r *route) connected(now time.Time, election bool) bool {
 	if r.line != nil {
 		if r.line.up() {
 			return true
 		}
 		r.hangUp()
 	}
-	if now.Before(r.next) {
+	if since := now.Sub(r.tried); since < redialAfter || since < r.pause && !election {
 		return false
 	}
 	conn, err := r.t.dial(r.ctx, r.to, purposeMessages)
-	r.dialed(time.Now(), err)
+	r.tried, r.pause = time.Now(), pauseAfter(r.pause, err)
 	if errors.Is(err, errRemoved) {
 		r.t.expelled()
 	}
@@ -123,14 +129,12 @@ func (r *route) connected(now time.Time) bool {
 	return true
 }
 
-// dialed sets the time of the next dial.
-func (r *route) dialed(now time.Time, err error) {
+// pauseAfter is the pause after a dial, given the one before it.
+func pauseAfter(before time.Duration, err error) time.Duration {
 	if unreachable(err) {
-		r.next, r.pause = now.Add(redialAfter), 0
-		return
+		return 0
 	}
-	r.pause = max(redialAfter, min(2*r.pause, maxRedialAfter))
-	r.next = now.Add(r.pause)
+	return max(redialAfter, min(2*before, maxRedialAfter))
 }
 
 // complain logs why a replica is not reached, once in quietFor.
@@ -146,8 +150,8 @@ func (r *route) hangUp() {
 	r.t.lines.Delete(r.to.ID())
 	r.line.conn.Close()
 	<-r.line.ended
-	if r.line.lasted > soon {
-		r.next, r.pause = time.Time{}, 0
+	if time.Since(r.line.began) > maxRedialAfter {
+		r.pause = 0
 	}
 	r.line = nil
 }

@@ -64,52 +64,41 @@ func routeTo(t *testing.T, config *tls.Config, stall time.Duration) (r *route, o
 // say sends one message as soon as the route may dial.
 func (r *route) say(t *testing.T, term uint64) {
 	t.Helper()
-	time.Sleep(time.Until(r.next))
+	time.Sleep(time.Until(r.tried.Add(redialAfter)))
 	if err := r.SendMessageBatch(raftpb.MessageBatch{Requests: []raftpb.Message{{Type: raftpb.RequestVote, Term: term}}}); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// endLine has the other controller end the route's connection.
-func (r *route) endLine(other *network) {
-	other.mu.Lock()
-	for accepted := range other.conns {
-		accepted.Close()
+// A controller whose connections have ended soon, one after the other, hears of an election all the same.
+func TestAnElectionDoesNotWaitForTheNextDial(t *testing.T) {
+	r, _, heard := routeTo(t, nil, writeTimeout)
+	r.tried, r.pause = time.Now().Add(-redialAfter), time.Hour
+	for term, kind := range []raftpb.MessageType{raftpb.Heartbeat, raftpb.RequestPreVote} {
+		if err := r.SendMessageBatch(raftpb.MessageBatch{Requests: []raftpb.Message{{Type: kind, Term: uint64(term)}}}); err != nil {
+			t.Fatal(err)
+		}
 	}
-	other.mu.Unlock()
-	<-r.line.ended
-}
-
-// A controller that is restarted again and again is dialed as soon as the first time: its vote may be
-// the one that is lacking.
-func TestRestartsOfAReplicaDoNotPutItsDialsOff(t *testing.T) {
-	r, other, heard := routeTo(t, nil, writeTimeout)
-	for term := uint64(1); term <= 3; term++ {
-		for r.say(t, term); r.line == nil; {
-			r.say(t, term)
-		}
-		<-heard
-		if r.pause != redialAfter {
-			t.Fatalf("connection %d is followed by a pause of %v", term, r.pause)
-		}
-		time.Sleep(2 * soon)
-		r.endLine(other)
+	if r.pause == time.Hour {
+		t.Fatal("a request for a vote waits for the end of the pause")
+	}
+	if r.line != nil && <-heard == 0 { // a dial may fail where the machine is too busy for it
+		t.Error("a heartbeat does not wait for the end of the pause")
 	}
 }
 
 func TestDialsArePutOffWhileAReplicaEndsEachConnection(t *testing.T) {
 	const ms = time.Millisecond
-	var r route
-	now, dead := time.Now(), &net.OpError{Op: "dial"}
+	var pause time.Duration
 	for i, step := range []struct {
 		err  error
-		wait time.Duration
+		want time.Duration
 	}{
 		{nil, 50 * ms}, {nil, 100 * ms}, {errRemoved, 200 * ms}, {nil, 400 * ms}, {nil, 800 * ms}, {nil, time.Second}, {nil, time.Second},
-		{dead, 50 * ms}, {errStarting, 50 * ms}, {nil, 50 * ms}, {nil, 100 * ms},
+		{&net.OpError{Op: "dial"}, 0}, {errStarting, 0}, {nil, 50 * ms}, {nil, 100 * ms},
 	} {
-		if r.dialed(now, step.err); r.next.Sub(now) != step.wait {
-			t.Errorf("dial %d (%v) is followed by the next after %v, want %v", i, step.err, r.next.Sub(now), step.wait)
+		if pause = pauseAfter(pause, step.err); pause != step.want {
+			t.Errorf("dial %d (%v) is followed by a pause of %v, want %v", i, step.err, pause, step.want)
 		}
 	}
 }
@@ -125,7 +114,12 @@ func routeOutlivesItsConnections(t *testing.T, config *tls.Config) {
 			t.Errorf("message %d arrives instead of %d", got, term)
 		}
 		other.raft.Store(nil)
-		r.endLine(other)
+		other.mu.Lock()
+		for accepted := range other.conns {
+			accepted.Close()
+		}
+		other.mu.Unlock()
+		<-r.line.ended
 		r.say(t, 0)
 		if r.line != nil {
 			t.Error("there is a connection to a controller that is still starting")
