@@ -186,3 +186,35 @@ func BenchmarkOneChange(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkCatchUp replays what a node finds behind its snapshot: 30,000 topics that were made and
+// deleted, each in a batch of its own, beside 100,000 that stay. It is fed a MiB at a time, as at a start.
+func BenchmarkCatchUp(b *testing.B) {
+	c := cluster{100_000, 1, 3}
+	r := New(nil)
+	if _, err := r.Feed(c.batches(b)); err != nil {
+		b.Fatal(err)
+	}
+	var feeds [][]byte
+	rnd, log := rand.New(rand.NewPCG(3, 4)), logOf{end: r.NextOffset()}
+	for range 30_000 {
+		t := c.topics + rnd.IntN(1<<23)
+		p := c.partition(rnd, t, 0)
+		p.Directories = nil // they need a newer version than the log's
+		log.add(b, topic(t), p)
+		log.add(b, &record.RemoveTopicRecord{TopicID: topicID(t)})
+		if len(log.data) > 1<<20 {
+			feeds, log.data = append(feeds, log.data), nil
+		}
+	}
+	feeds = append(feeds, log.data)
+	b.ReportAllocs()
+	for b.Loop() {
+		trial := *r
+		for _, data := range feeds {
+			if _, err := trial.Feed(data); err != nil {
+				b.Fatal(err)
+			}
+		}
+	}
+}

@@ -219,6 +219,30 @@ func TestFeedRefuses(t *testing.T) {
 	}
 }
 
+// Batches of one Feed share a delta. A bad one among them must take nothing of the others with it,
+// and leave nothing of itself.
+func TestABadBatchAmongGoodOnesFailsAlone(t *testing.T) {
+	var log logOf
+	log.add(t, topic(1))
+	log.addControl(t, &record.KRaftVersion{KRaftVersion: 1})
+	log.add(t, topic(2))
+	log.add(t, begin(), topic(3), end())
+	log.add(t, topic(4))
+	log.add(t, topic(5), topic(1))
+	log.add(t, topic(6))
+	var observed []kafka.Offset
+	r := New(func(offset kafka.Offset, _ kafka.LeaderEpoch, _ record.Control) { observed = append(observed, offset) })
+	for _, want := range []string{"2: +t1 +t2; 6: +t3 +t4", ""} {
+		steps, err := r.Feed(log.data)
+		if err == nil || !strings.Contains(err.Error(), "at offset 8") || story(steps) != want || r.NextOffset() != 7 {
+			t.Errorf("steps %q, next offset %d, %v; want %q, 7 and an error at offset 8", story(steps), r.NextOffset(), err, want)
+		}
+	}
+	if !slices.Equal(observed, []kafka.Offset{1}) {
+		t.Errorf("control records are told at %v, want once at 1", observed)
+	}
+}
+
 const goldenLogs = "../../protocol/batch/testdata/golden"
 
 func readGolden(t testing.TB, pattern string) []byte {

@@ -8,6 +8,7 @@ package replay
 
 import (
 	"fmt"
+	"math"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -67,7 +68,7 @@ type Replayer struct {
 	state
 }
 
-// state is copied to try a batch.
+// state is copied to try batches.
 type state struct {
 	next      kafka.Offset // where the log goes on
 	published *image.Image
@@ -112,63 +113,41 @@ func (r *Replayer) InTransaction() (began kafka.Offset, open bool) {
 // again. Feed keeps nothing of batches.
 func (r *Replayer) Feed(batches []byte) ([]Published, error) {
 	var steps []Published
-	for v, err := range batch.All(batches) {
-		if err == nil {
-			steps, err = r.feedOne(v, steps)
+	// A bad batch spoils the delta that it shares with those before it. One by one they get as far as they can.
+	for _, most := range []int{math.MaxInt, 1} {
+		var err error
+		for err == nil && len(batches) > 0 {
+			batches, steps, err = r.feedRun(batches, most, steps)
 		}
-		if err != nil {
+		if err != nil && most == 1 {
 			return r.flush(steps), fmt.Errorf("replay the metadata log at offset %d: %w", r.next, err)
 		}
 	}
 	return r.flush(steps), nil
 }
 
-// feedOne applies one batch to a copy of the state and then takes the copy.
-func (r *Replayer) feedOne(v batch.View, steps []Published) ([]Published, error) {
-	if v.EndOffset() <= r.next {
-		return steps, nil
+// feedRun applies at most so many batches to a copy of the state and then takes the copy; it returns
+// the batches that are left. A control batch ends the run, since the observer is told of it then.
+func (r *Replayer) feedRun(batches []byte, most int, steps []Published) ([]byte, []Published, error) {
+	w, rest := run{state: r.state}, batches
+	for v, err := range batch.All(batches) {
+		if err == nil {
+			err = w.take(v)
+		}
+		if err != nil {
+			return batches, steps, err
+		}
+		rest = rest[v.Size():]
+		if most--; most == 0 || w.controls != nil {
+			break
+		}
 	}
-	if v.BaseOffset() != r.next {
-		return steps, fmt.Errorf("the next batch is from offset %d to %d", v.BaseOffset(), v.LastOffset())
-	}
-	if err := v.CheckCRC(); err != nil {
-		return steps, err
-	}
-	if v.Control() {
-		return steps, r.feedControl(v)
-	}
-	records, err := decode(v)
-	if err != nil {
-		return steps, err
-	}
-	w := run{state: r.state, batch: v}
-	w.manifest.Batches++
-	w.manifest.Bytes += int64(v.Size())
-	if err := w.apply(records); err != nil {
-		return steps, err
-	}
-	w.next = v.EndOffset()
+	w.end()
 	r.state = w.state
-	return append(steps, w.steps...), nil
-}
-
-// feedControl moves the position past a control batch and tells the observer.
-func (r *Replayer) feedControl(v batch.View) error {
-	controls, err := record.DecodeControls(v)
-	if err != nil {
-		return err
+	for i, c := range w.controls {
+		r.observe(w.next-kafka.Offset(len(w.controls)-i), w.at.Epoch, c)
 	}
-	w := run{state: r.state, batch: v}
-	w.manifest.Batches++
-	w.manifest.Bytes += int64(v.Size())
-	w.begin()
-	w.end(v.LastOffset())
-	w.next = v.EndOffset()
-	r.state = w.state
-	for i, c := range controls {
-		r.observe(v.BaseOffset()+kafka.Offset(i), v.Epoch(), c)
-	}
-	return nil
+	return rest, append(steps, w.steps...), nil
 }
 
 // flush publishes what is pending, unless a transaction is open.

@@ -9,24 +9,58 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// run is one batch being applied to a copy of the state.
+// run is batches being applied to a copy of the state. They share a delta as far as transactions let
+// them: nobody sees the images between them, and each would copy its way through the tables.
+// At an error the run is dropped.
 type run struct {
 	state
-	batch batch.View
-	delta *image.Delta
-	steps []Published
+	delta    *image.Delta   // on top of current; nil while no record follows that
+	at       image.Position // of the last record that was taken
+	steps    []Published
+	controls []record.Control // of the last batch, if it is a control batch
 }
 
-func (w *run) begin() { w.delta = image.NewDelta(w.current) }
+// take applies a batch, or passes over one that was applied before.
+func (w *run) take(v batch.View) (err error) {
+	if v.EndOffset() <= w.next {
+		return nil
+	}
+	if v.BaseOffset() != w.next {
+		return fmt.Errorf("the next batch is from offset %d to %d", v.BaseOffset(), v.LastOffset())
+	}
+	if err := v.CheckCRC(); err != nil {
+		return err
+	}
+	w.manifest.Batches++
+	w.manifest.Bytes += int64(v.Size())
+	w.next = v.EndOffset()
+	if !v.Control() {
+		return w.apply(v)
+	}
+	w.reach(v, v.LastOffset())
+	w.controls, err = record.DecodeControls(v)
+	return err
+}
 
-// end makes the delta's records part of the current image, up to an offset.
-func (w *run) end(last kafka.Offset) {
-	next := w.delta.Apply(image.Position{Offset: last, Epoch: w.batch.Epoch(), TimestampMs: w.batch.MaxTimestamp()})
+// reach moves the position to a record of a batch.
+func (w *run) reach(v batch.View, offset kafka.Offset) {
+	if w.delta == nil {
+		w.delta = image.NewDelta(w.current)
+	}
+	w.at = image.Position{Offset: offset, Epoch: v.Epoch(), TimestampMs: v.MaxTimestamp()}
+}
+
+// end makes the records that were taken part of the current image.
+func (w *run) end() {
+	if w.delta == nil {
+		return
+	}
+	next := w.delta.Apply(w.at)
 	changes := w.delta.Changes(next)
 	if w.pending == nil {
 		w.pending = changes
 	} else {
-		// If the batch fails, the old value still ends where it did. The keys that
+		// If the run fails, the old value still ends where it did. The keys that
 		// this adds to its sets are those of values that did not change there.
 		merged := *w.pending
 		merged.Extend(changes)
@@ -35,31 +69,40 @@ func (w *run) end(last kafka.Offset) {
 	w.current, w.delta = next, nil
 }
 
-// apply replays the records of one batch; at an error the run is dropped.
-func (w *run) apply(records []record.Record) error {
-	w.begin()
-	base := w.batch.BaseOffset()
-	for i, rec := range records {
-		offset := base + kafka.Offset(i)
-		var err error
-		switch rec.(type) {
-		case *record.BeginTransactionRecord:
-			err = w.beginTransaction(offset)
-		case *record.EndTransactionRecord:
-			err = w.endTransaction()
-		case *record.AbortTransactionRecord:
-			err = w.abortTransaction()
-		default:
-			if err := w.delta.ReplayAt(offset, rec); err != nil {
-				return err // names record and offset
-			}
-		}
+// apply replays the records of a data batch. Errors name the offset.
+func (w *run) apply(v batch.View) error {
+	it := v.MetadataRecords()
+	for it.Next() {
+		offset := it.Offset()
+		m, err := record.Decode(it.Value())
 		if err != nil {
-			return fmt.Errorf("%s at offset %d: %w", rec.RecordName(), offset, err)
+			return fmt.Errorf("record at offset %d: %w", offset, err)
+		}
+		marker, err := w.mark(m.Record, offset)
+		if err != nil {
+			return fmt.Errorf("%s at offset %d: %w", m.Record.RecordName(), offset, err)
+		}
+		if w.reach(v, offset); marker {
+			continue
+		}
+		if err := w.delta.ReplayAt(offset, m.Record); err != nil {
+			return err
 		}
 	}
-	w.end(w.batch.LastOffset())
-	return nil
+	return it.Err()
+}
+
+// mark acts on a record that begins or ends a transaction, and reports whether it is one.
+func (w *run) mark(rec record.Record, offset kafka.Offset) (marker bool, err error) {
+	switch rec.(type) {
+	case *record.BeginTransactionRecord:
+		return true, w.beginTransaction(offset)
+	case *record.EndTransactionRecord:
+		return true, w.endTransaction()
+	case *record.AbortTransactionRecord:
+		return true, w.abortTransaction()
+	}
+	return false, nil
 }
 
 // beginTransaction publishes what came before the transaction
@@ -68,10 +111,7 @@ func (w *run) beginTransaction(offset kafka.Offset) error {
 	if w.inTransaction {
 		return fmt.Errorf("the transaction that began at offset %d is still open", w.began)
 	}
-	if offset > w.batch.BaseOffset() {
-		w.end(offset - 1)
-		w.begin()
-	}
+	w.end()
 	w.steps = w.flush(w.steps)
 	w.inTransaction, w.began, w.before = true, offset, w.current
 	return nil
@@ -86,13 +126,12 @@ func (w *run) endTransaction() error {
 }
 
 // abortTransaction goes back to the image before the transaction. The position
-// moves on: the end of the batch gives it.
+// moves on.
 func (w *run) abortTransaction() error {
 	if !w.inTransaction {
 		return fmt.Errorf("no transaction is open")
 	}
-	w.current, w.pending = w.before, nil
+	w.current, w.pending, w.delta = w.before, nil, nil
 	w.inTransaction, w.before = false, nil
-	w.begin()
 	return nil
 }
