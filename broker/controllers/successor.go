@@ -20,7 +20,7 @@ const successorPause = 100 * time.Millisecond
 // epoch. A slow controller that still leads is waited for: its request is not to be done twice.
 func untilSucceeded(parent context.Context, finder Finder, asked Leader) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
-	timer := time.AfterFunc(successorPause, func() {
+	end := clock.Meanwhile(ctx, successorPause, func(ctx context.Context) {
 		for again := true; again; again = clock.Rest(ctx, successorPause) {
 			if l, err := finder.Leader(ctx); err == nil && l.Epoch > asked.Epoch && l.ID != asked.ID {
 				cancel(&core.Succeeded{By: l})
@@ -28,7 +28,7 @@ func untilSucceeded(parent context.Context, finder Finder, asked Leader) (contex
 		}
 	})
 	return ctx, func() {
-		timer.Stop()
+		end()
 		cancel(context.Canceled)
 	}
 }

@@ -227,12 +227,12 @@ func (f *Fetcher) exchange(ctx context.Context, address kafka.Endpoint, peer boo
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	led := f.led
-	timer := time.AfterFunc(overdue, func() {
+	end := clock.Meanwhile(ctx, overdue, func(ctx context.Context) {
 		if l, ok := f.successor(ctx, address, led); ok {
 			cancel(&core.Succeeded{By: l})
 		}
 	})
-	defer timer.Stop()
+	defer end()
 	resp, err := f.send(ctx, address, peer, req)
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		err = fmt.Errorf("controller %s: %w", address, cause) // a dial that is ended does not say why

@@ -40,6 +40,22 @@ func Rest(ctx context.Context, d time.Duration) bool {
 	}
 }
 
+// Meanwhile calls f in a goroutine of its own once d has passed; before that it costs a timer. The caller must
+// call end, once: it ends the context of f and waits until f has returned, if it has begun.
+func Meanwhile(ctx context.Context, d time.Duration, f func(context.Context)) (end func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	timer := time.AfterFunc(d, func() {
+		defer close(done)
+		f(ctx)
+	})
+	return func() {
+		if cancel(); !timer.Stop() {
+			<-done
+		}
+	}
+}
+
 // Steady turns times into milliseconds since 1970 that go on evenly: the wall clock's
 // at the first of them, and what has passed since. Deadlines, ages and rates of things
 // that live in this process are reckoned by them, so that a wall clock that is set

@@ -1,0 +1,28 @@
+package clock
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestWhatIsDoneMeanwhileIsWaitedForOrNeverBegins(t *testing.T) {
+	for after, want := range map[time.Duration]bool{time.Second - 1: false, time.Second + 1: true} {
+		synctest.Test(t, func(t *testing.T) {
+			finished := false
+			end := Meanwhile(t.Context(), time.Second, func(ctx context.Context) {
+				<-ctx.Done()
+				time.Sleep(time.Minute)
+				finished = true
+			})
+			time.Sleep(after)
+			end()
+			atEnd := finished
+			time.Sleep(time.Hour)
+			if atEnd != want || finished != want {
+				t.Errorf("ended after %v: finished at the end %t, an hour later %t, want %t", after, atEnd, finished, want)
+			}
+		})
+	}
+}
