@@ -44,23 +44,31 @@ func (c *Core) stepDialed(ev Dialed) {
 	}
 	c.changed = true // BrokersInSight
 	if dead := c.deaths.dialed(c.now, ev); dead != kafka.NoLeader {
-		if c.fenceDead(dead, ev.Epoch, false, "it closed its connection, and every listener of it refused twice") {
+		if c.fenceDead(dead, ev.Epoch, provenDead) {
 			c.stats.FencedOnDeath++
 		}
 		return
 	}
 	if c.watchesHangs() && c.hangs.answered(c.now, c.cfg.Settings.SessionTimeoutMs, ev) &&
-		c.fenceDead(ev.Broker, ev.Epoch, true, "its process stands still: its machine takes connections, and it answers nothing") {
+		c.fenceDead(ev.Broker, ev.Epoch, provenHanging) {
 		c.hangs.brokers[ev.Broker].fenced = true
 		c.stats.FencedHanging++
 	}
 }
 
+// verdict is why a broker is fenced before its session ends, in the words of the log.
+type verdict string
+
+const (
+	provenDead    verdict = "it closed its connection, and every listener of it refused twice"
+	provenHanging verdict = "its process stands still: its machine takes connections, and it answers nothing"
+)
+
 // fenceDead fences a broker on proof of death or of hanging, unless the proof says more
 // about this controller than about the broker, or too much waits for its commit: the
 // session will do it then.
-func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, hanging bool, why string) bool {
-	timeout := c.cfg.Settings.SessionTimeoutMs
+func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, why verdict) bool {
+	timeout, hanging := c.cfg.Settings.SessionTimeoutMs, why == provenHanging
 	// Who hangs is asked again, so that a mere doubt may put its verdict off. A death is proven only once.
 	hangs := func(other kafka.BrokerID) bool { return c.hangs.hangs(other) || hanging && c.hangs.late(other, c.now) }
 	if c.deaths.mostLookDead(c.pending, c.now, timeout, hangs) {
