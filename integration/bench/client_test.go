@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/broker"
 )
@@ -57,16 +58,15 @@ func (c *client) close() {
 	}
 }
 
-// epoch is the epoch of the active controller.
-func (c *client) epoch(t *testing.T) int32 {
+// quorum is what the active controller says of the metadata log.
+func (c *client) quorum(t *testing.T) (p kmsg.DescribeQuorumResponseTopicPartition) {
 	t.Helper()
-	var e int32
 	err := c.do(t.Context(), func(conn *broker.Conn) (err error) {
-		e, err = epoch(conn)
+		p, err = describeQuorum(conn)
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return e
+	return p
 }

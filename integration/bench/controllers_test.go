@@ -3,6 +3,7 @@ package bench
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 
 	"kvorum/integration/kit/broker"
 	"kvorum/integration/kit/cluster"
+	"kvorum/snapshot"
 )
 
 // TestControllers measures three controllers with three bench brokers. The
@@ -91,10 +93,17 @@ func largeCall(t *testing.T, s side, q *cluster.Quorum, partitions int32) {
 // begin although nobody killed a controller.
 func spurious(t *testing.T, s side, row string, q *cluster.Quorum, d time.Duration) {
 	t.Helper()
-	const clients = 16
 	watch := client{addresses: q.Addresses}
 	defer watch.close()
-	before := watch.epoch(t)
+	before, began := watch.quorum(t).LeaderEpoch, time.Now()
+	topics := churn(t, q, d)
+	note(t, s, row, "0 in 10 minutes", 0, fmt.Sprintf("%d in %v, %d topics created and deleted",
+		watch.quorum(t).LeaderEpoch-before, time.Since(began).Round(time.Second), topics))
+}
+
+// churn creates and deletes topics for a while, and returns how many.
+func churn(t *testing.T, q *cluster.Quorum, d time.Duration) int64 {
+	const clients = 16
 	var wait sync.WaitGroup
 	var topics atomic.Int64
 	began := time.Now()
@@ -115,8 +124,48 @@ func spurious(t *testing.T, s side, row string, q *cluster.Quorum, d time.Durati
 		})
 	}
 	wait.Wait()
-	note(t, s, row, "0 in 10 minutes", 0,
-		fmt.Sprintf("%d in %v, %d topics created and deleted", watch.epoch(t)-before, time.Since(began).Round(time.Second), topics.Load()))
+	return topics.Load()
+}
+
+// TestFailoverWithMostToRead has kvorum's kills of TestControllers where they take longest: just before a snapshot
+// is due, so that each controller that is started again has the longest log to read.
+func TestFailoverWithMostToRead(t *testing.T) {
+	q := kvorum.format(t, cluster.Options{Size: 3})
+	q.Start(t.Context(), t)
+	brokers(t, q)
+	q.Active(t.Context(), t)
+	createTopics(t, q.Addresses, 3, 64, sizes.many, 100_000)
+	for unsaved(t, q) < sizes.unsaved {
+		churn(t, q, 100*time.Millisecond)
+	}
+	var took []time.Duration
+	for range sizes.kills[kvorum] {
+		took = append(took, kill(t, q))
+	}
+	if left := unsaved(t, q); left < sizes.unsaved {
+		t.Fatalf("a snapshot was made meanwhile: %d records follow it", left)
+	}
+	t.Logf("active killed to the next topic created, min / p50 / worst: %v / %v / %v (%d)",
+		short(slices.Min(took)), short(quantile(took, 0.5)), short(slices.Max(took)), len(took))
+}
+
+// unsaved counts the records that follow the newest snapshot of any controller.
+func unsaved(t *testing.T, q *cluster.Quorum) int64 {
+	t.Helper()
+	var saved int64
+	for _, c := range q.Controllers {
+		files, err := filepath.Glob(filepath.Join(c.(*cluster.Node).DataDir(), "__cluster_metadata-0", "*.checkpoint"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, file := range files {
+			id, _ := snapshot.ParseName(filepath.Base(file))
+			saved = max(saved, int64(id.Offset))
+		}
+	}
+	watch := client{addresses: q.Addresses}
+	defer watch.close()
+	return watch.quorum(t).HighWatermark - saved
 }
 
 // failover kills the active controller and creates a topic on what is left.

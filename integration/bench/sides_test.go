@@ -44,8 +44,9 @@ var sizes = struct {
 	idle        time.Duration // before the memory is read
 	watched     time.Duration // for which the processor time of idle nodes is counted
 	starts      int
-	partitions  int // of the large image
-	rounds      int // of read-your-writes
+	unsaved     int64 // records of the metadata log behind its newest snapshot
+	partitions  int   // of the large image
+	rounds      int   // of read-your-writes
 	timingQuiet time.Duration
 
 	bytes             int // of each rate of one node
@@ -93,7 +94,7 @@ var sizes = struct {
 	transactionBytes int
 }{
 	one: time.Second, many: 2 * time.Second, calls: 1, kills: map[side]int{kvorum: 3, apache: 1},
-	quiet: 5 * time.Second, idle: time.Second, watched: time.Second, starts: 1, partitions: 20_000, rounds: 100,
+	quiet: 5 * time.Second, idle: time.Second, watched: time.Second, starts: 1, unsaved: 100, partitions: 20_000, rounds: 100,
 	bytes: 32 << 20, turns: 1, logins: 40, steady: time.Second, nodePartitions: 200, restartPartitions: 200, restartBytes: 32 << 20,
 	grow: time.Second, topics: 500, load: 3 * time.Second,
 	replicatedBytes: 16 << 20, brokerKills: map[side]int{kvorum: 1, apache: 1}, hangs: 1, controllerKills: map[side]int{kvorum: 1, apache: 1},
@@ -113,6 +114,7 @@ func init() {
 	}
 	sizes.one, sizes.many, sizes.calls = 10*time.Second, 15*time.Second, 3
 	sizes.kills = map[side]int{kvorum: 100, apache: 10}
+	sizes.unsaved = 230_000 // of some 250,000 that are the 20 MiB between two snapshots
 	sizes.quiet, sizes.idle, sizes.starts = 10*time.Minute, 15*time.Second, 10
 	sizes.partitions, sizes.rounds, sizes.timingQuiet = 1_000_000, 3000, time.Minute
 	sizes.bytes, sizes.turns, sizes.logins, sizes.steady, sizes.nodePartitions = 3<<30, 3, 1500, 20*time.Second, 5000
@@ -244,8 +246,8 @@ func remove(c *broker.Conn, name string) error {
 	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
 }
 
-// epoch is the epoch of the controller that says it leads.
-func epoch(c *broker.Conn) (int32, error) {
+// describeQuorum asks a controller for the state of the metadata log. Only the active one answers without an error.
+func describeQuorum(c *broker.Conn) (p kmsg.DescribeQuorumResponseTopicPartition, err error) {
 	req, resp := kmsg.NewPtrDescribeQuorumRequest(), kmsg.NewPtrDescribeQuorumResponse()
 	req.Version = 1
 	topic := kmsg.NewDescribeQuorumRequestTopic()
@@ -253,13 +255,13 @@ func epoch(c *broker.Conn) (int32, error) {
 	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
 	req.Topics = append(req.Topics, topic)
 	if err := c.Call(req, resp, callPatience); err != nil {
-		return 0, err
+		return p, err
 	}
 	if resp.ErrorCode != 0 || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, fmt.Errorf("DescribeQuorum: error %d", resp.ErrorCode)
+		return p, fmt.Errorf("DescribeQuorum: error %d", resp.ErrorCode)
 	}
-	p := &resp.Topics[0].Partitions[0]
-	return p.LeaderEpoch, kerr.ErrorForCode(p.ErrorCode)
+	p = resp.Topics[0].Partitions[0]
+	return p, kerr.ErrorForCode(p.ErrorCode)
 }
 
 // leads waits until the server at an address leads and returns when it was seen.
@@ -272,7 +274,7 @@ func leads(ctx context.Context, address string) error {
 		var c *broker.Conn
 		if c, last = broker.Dial(ctx, address, "bench"); last == nil {
 			for ctx.Err() == nil {
-				if _, last = epoch(c); last == nil {
+				if _, last = describeQuorum(c); last == nil {
 					c.Close()
 					return nil
 				}
