@@ -365,7 +365,7 @@ func (w *World) ask(from node, to *controllerNode, body kmsg.Request, answer fun
 			if req.WantFence || req.WantShutdown {
 				to.beats[from] = beat{} // its session is no reason to wait any more
 			} else {
-				q.beat = beat{kafka.BrokerEpoch(req.BrokerEpoch), w.now}
+				q.beat = beat{kafka.BrokerEpoch(req.BrokerEpoch), w.now, life}
 			}
 		}
 		w.requests[w.lastRequest] = q

@@ -58,6 +58,7 @@ func (w *World) recovered() {
 		what string
 		done func() bool
 	}{
+		{"replicas on all brokers", w.allPlaced}, // a request that takes one away may come late
 		{"unfenced brokers", w.allUnfenced},
 		{"replicas in sync", w.allInSync},
 		{"acknowledgements", w.allAcknowledged},

@@ -17,10 +17,11 @@ import (
 // elections that may lose data.
 
 // beat is the last heartbeat that a controller took from a broker that is not fenced:
-// when it arrived, under which epoch.
+// when it arrived, under which epoch, from which process of the broker.
 type beat struct {
 	epoch kafka.BrokerEpoch
 	at    int64
+	life  int
 }
 
 // stands says whether the session of a broker's registration cannot have expired, since
@@ -63,12 +64,14 @@ func (w *World) secondProcess(b *broker, as impostor) {
 	w.lastRequest++
 	w.requests[w.lastRequest] = &controllerRequest{from: outside, answer: func(r kmsg.Response) {
 		resp, ok := r.(*kmsg.BrokerRegistrationResponse)
+		// A double cannot be told from a restart where the process that was heard last has hung up, or has ended.
+		restart := as == double && (b.hungUp == life || c.beats[b.id].life != life)
 		switch {
 		case !ok:
 		case errors.Code(resp.ErrorCode) == errors.DuplicateBrokerRegistration:
 			w.event("second process refused")
 		case resp.ErrorCode != 0:
-		case c.stands(b.id, epoch) && b.lives == life && !b.stopping && c.state.Stats.FencedOnDeath == fencings && (as != double || b.hungUp != life):
+		case c.stands(b.id, epoch) && b.lives == life && !b.stopping && c.state.Stats.FencedOnDeath == fencings && !restart:
 			w.fail("NoLivingBrokerIsReplaced", "a second process took the id of broker %d, which was heard %d ms before",
 				b.id, w.now-c.beats[b.id].at)
 		default: // its session had ended: it has lost its seats as by a loss of power
