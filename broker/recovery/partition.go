@@ -78,7 +78,14 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 	}
 	next.EligibleLeaderReplicas, next.LastKnownELR = nil, nil // by the ISR that was
 	silent := slices.ContainsFunc(left, func(id kafka.BrokerID) bool { _, told := ends[id]; return !told })
-	return &next, Moved, inDoubt || silent
+	return &next, Moved, inDoubt || silent || forked(next.Leader, inSync, ends)
+}
+
+// forked reports whether a leader that was not in sync has a higher epoch than one that was, and yet a shorter
+// log. Either may have been committed since: a leader commits earlier records without one of its own.
+func forked(leader kafka.BrokerID, inSync []kafka.BrokerID, ends map[kafka.BrokerID]kafka.EpochOffset) bool {
+	return !slices.Contains(inSync, leader) &&
+		slices.ContainsFunc(inSync, func(id kafka.BrokerID) bool { return ends[id].Offset > ends[leader].Offset })
 }
 
 // lead finds who leads of those that are left, and who is in sync with it. Where somebody in sync does not

@@ -43,6 +43,7 @@ func TestPartition(t *testing.T) {
 		{"the leader is gone, and all have the same", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{2: at(epoch, 100), 3: at(epoch, 100)},
 			Moved, false, 2, ids{2, 3}, true},
 		{"the longer log is of an older epoch", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{2: at(epoch-1, 200), 3: at(epoch, 100)}, Moved, false, 3, ids{3}, true},
+		{"one out of sync has forked", 1, ids{1, 2}, ids{1}, nil, 2, ends{2: at(epoch-2, 20), 3: at(epoch-1, 13)}, Moved, true, 3, ids{3}, true},
 		{"the leader may have acknowledged alone", 1, ids{1, 2}, ids{1}, nil, 1, ends{2: at(epoch, 100), 3: at(epoch, 7)}, Moved, true, 2, ids{2}, true},
 		{"it was alone", 1, ids{1}, ids{1}, nil, 1, ends{2: at(epoch, 100), 3: at(epoch, 7)}, Offline, true, kafka.NoLeader, ids{1}, true},
 		// The others may have lost their disks since they had what was acknowledged.
