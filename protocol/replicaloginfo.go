@@ -3,6 +3,8 @@ package protocol
 import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
 )
 
 // GetReplicaLogInfoRequest asks a broker where the logs of its replicas end. The
@@ -78,6 +80,9 @@ type GetReplicaLogInfoResponseTopicPartition struct {
 	CurrentLeaderEpoch int32
 	LogEndOffset       int64
 	ErrorCode          int16
+	// Epochs are where the newest leader epochs of the log begin, ascending. The field is tagged, and not the
+	// KIP's: brokers of earlier releases leave it out.
+	Epochs []kafka.EpochStart
 }
 
 // Default implements what protocol.Failure asks of elements.
@@ -103,7 +108,7 @@ func (r *GetReplicaLogInfoResponse) AppendTo(dst []byte) []byte {
 		for _, p := range t.Partitions {
 			dst = kbin.AppendInt32(kbin.AppendInt32(dst, p.Partition), p.LastWrittenLeaderEpoch)
 			dst = kbin.AppendInt64(kbin.AppendInt32(dst, p.CurrentLeaderEpoch), p.LogEndOffset)
-			dst = append(kbin.AppendInt16(dst, p.ErrorCode), 0)
+			dst = appendEpochsTag(kbin.AppendInt16(dst, p.ErrorCode), p.Epochs)
 		}
 		dst = append(dst, 0)
 	}
@@ -119,12 +124,39 @@ func (r *GetReplicaLogInfoResponse) ReadFrom(src []byte) error {
 		t.Partitions = readList(&b, func(p *GetReplicaLogInfoResponseTopicPartition) {
 			p.Partition, p.LastWrittenLeaderEpoch = b.Int32(), b.Int32()
 			p.CurrentLeaderEpoch, p.LogEndOffset, p.ErrorCode = b.Int32(), b.Int64(), b.Int16()
-			skipTags(&b)
+			p.Epochs = readEpochsTag(&b)
 		})
 		skipTags(&b)
 	})
 	skipTags(&b)
 	return b.Complete()
+}
+
+// The tag of a replica's epochs. Its value is the epoch and the offset of each.
+const tagEpochs, epochStartSize = 0, 4 + 8
+
+// appendEpochsTag appends the tagged fields of a replica.
+func appendEpochsTag(dst []byte, epochs []kafka.EpochStart) []byte {
+	if len(epochs) == 0 {
+		return append(dst, 0)
+	}
+	dst = kbin.AppendUvarint(append(dst, 1, tagEpochs), uint32(len(epochs)*epochStartSize))
+	for _, e := range epochs {
+		dst = kbin.AppendInt64(kbin.AppendInt32(dst, int32(e.Epoch)), int64(e.Start))
+	}
+	return dst
+}
+
+// readEpochsTag reads them, and passes over those that it does not know.
+func readEpochsTag(b *kbin.Reader) (epochs []kafka.EpochStart) {
+	for n := b.Uvarint(); n > 0 && b.Ok(); n-- {
+		tag := b.Uvarint()
+		value := kbin.Reader{Src: b.Span(int(b.Uvarint()))}
+		for tag == tagEpochs && len(value.Src) >= epochStartSize {
+			epochs = append(epochs, kafka.EpochStart{Epoch: kafka.LeaderEpoch(value.Int32()), Start: kafka.Offset(value.Int64())})
+		}
+	}
+	return epochs
 }
 
 // readList reads a compact array. It grows with what is there: the count of a response

@@ -104,7 +104,8 @@ func logEnds(asked []controller.PartitionKey,
 			if wanted[key] {
 				told[key] = controller.LogEnd{
 					Broker: kafka.BrokerEpoch(resp.BrokerEpoch), Current: kafka.LeaderEpoch(p.CurrentLeaderEpoch),
-					Last: kafka.EpochOffset{Epoch: kafka.LeaderEpoch(p.LastWrittenLeaderEpoch), Offset: kafka.Offset(p.LogEndOffset)},
+					Last:   kafka.EpochOffset{Epoch: kafka.LeaderEpoch(p.LastWrittenLeaderEpoch), Offset: kafka.Offset(p.LogEndOffset)},
+					Epochs: p.Epochs,
 				}
 			}
 		}

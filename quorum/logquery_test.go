@@ -2,8 +2,8 @@ package quorum
 
 import (
 	"context"
-	"maps"
 	"net"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -78,6 +78,7 @@ func queryOnce(t *testing.T, partitions []controller.PartitionKey, at ...image.E
 func TestLogQuery(t *testing.T) {
 	a, b := kafka.TopicID{15: 1}, kafka.TopicID{15: 2}
 	asked := []controller.PartitionKey{{Topic: a, Partition: 3}, {Topic: b}, {Topic: a, Partition: 4}}
+	epochs := []kafka.EpochStart{{Epoch: 1, Start: 50}}
 	deaf := answerLogs(t, func(*protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse { return nil })
 	open := answerLogs(t, func(req *protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse {
 		resp := &protocol.GetReplicaLogInfoResponse{BrokerEpoch: 40}
@@ -85,7 +86,7 @@ func TestLogQuery(t *testing.T) {
 			out := protocol.GetReplicaLogInfoResponseTopic{TopicID: topic.TopicID}
 			for _, p := range append(topic.Partitions, 99) {
 				out.Partitions = append(out.Partitions, protocol.GetReplicaLogInfoResponseTopicPartition{
-					Partition: p, LastWrittenLeaderEpoch: 1, CurrentLeaderEpoch: 2, LogEndOffset: 100 + int64(p),
+					Partition: p, LastWrittenLeaderEpoch: 1, CurrentLeaderEpoch: 2, LogEndOffset: 100 + int64(p), Epochs: epochs,
 				})
 			}
 			resp.Topics = append(resp.Topics, out)
@@ -94,10 +95,10 @@ func TestLogQuery(t *testing.T) {
 		return resp
 	})
 	end := func(offset kafka.Offset) controller.LogEnd {
-		return controller.LogEnd{Broker: 40, Current: 2, Last: kafka.EpochOffset{Epoch: 1, Offset: offset}}
+		return controller.LogEnd{Broker: 40, Current: 2, Last: kafka.EpochOffset{Epoch: 1, Offset: offset}, Epochs: epochs}
 	}
 	want := map[controller.PartitionKey]controller.LogEnd{asked[0]: end(103), asked[2]: end(104)}
-	if got := queryOnce(t, asked, deaf, open); !maps.Equal(got.Logs, want) {
+	if got := queryOnce(t, asked, deaf, open); !reflect.DeepEqual(got.Logs, want) {
 		t.Errorf("%+v", got)
 	}
 	for what, at := range map[string][]image.Endpoint{"no listener": nil, "EOF": {deaf}} {

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/quorum/controller"
@@ -39,6 +41,7 @@ func (b *broker) tell(c *controllerNode, q quorum.LogQuery) quorum.LogsTold {
 			if p.topicID == key.Topic && p.name.Partition == key.Partition {
 				ev.Logs[key] = controller.LogEnd{
 					Broker: b.epoch, Current: p.epoch, Last: kafka.EpochOffset{Epoch: p.log.LatestEpoch(), Offset: p.log.LogEnd()},
+					Epochs: p.log.NewestEpochs(),
 				}
 			}
 		}
@@ -48,7 +51,8 @@ func (b *broker) tell(c *controllerNode, q quorum.LogQuery) quorum.LogsTold {
 }
 
 // checkLongest checks that no replica whose log is longer than that of an elected leader
-// had told so in the leader epoch that ends with the election.
+// had told so in the leader epoch that ends with the election. One outside of the last known ELR may have
+// forked from it in a higher epoch: whether the leader has all that was committed is checked elsewhere.
 func (c *controllerNode) checkLongest(topic kafka.TopicID, id kafka.PartitionID, old, now *image.Partition, is *image.Image) {
 	told := func(broker kafka.BrokerID) (kafka.EpochOffset, bool) {
 		end, ok := c.told[replicaKey{controller.PartitionKey{Topic: topic, Partition: id}, broker}]
@@ -57,7 +61,8 @@ func (c *controllerNode) checkLongest(topic kafka.TopicID, id kafka.PartitionID,
 	}
 	leader, _ := told(now.Leader)
 	for _, other := range now.Replicas {
-		if end, ok := told(other); ok && (end.Epoch > leader.Epoch || end.Epoch == leader.Epoch && end.Offset > leader.Offset) {
+		mayHaveForked := slices.Contains(old.LastKnownELR, now.Leader) && !slices.Contains(old.LastKnownELR, other)
+		if end, ok := told(other); ok && (end.Epoch > leader.Epoch && !mayHaveForked || end.Epoch == leader.Epoch && end.Offset > leader.Offset) {
 			c.w.fail("TheLongestLogLeads", "controller %d elected broker %d, whose log ends at %v, for partition %d, and that of broker %d at %v",
 				c.id, now.Leader, leader, id, other, end)
 		}

@@ -28,7 +28,7 @@ func (h *Handlers) getReplicaLogInfo(_ context.Context, c *call, req *protocol.G
 			end, err := h.logEnd(c, asked.TopicID, kafka.PartitionID(id))
 			out.Partitions[j] = protocol.GetReplicaLogInfoResponseTopicPartition{
 				Partition: id, LastWrittenLeaderEpoch: int32(end.Last.Epoch), CurrentLeaderEpoch: int32(end.Current),
-				LogEndOffset: int64(end.Last.Offset), ErrorCode: int16(errors.CodeOf(err)),
+				LogEndOffset: int64(end.Last.Offset), ErrorCode: int16(errors.CodeOf(err)), Epochs: end.Epochs,
 			}
 		}
 	}

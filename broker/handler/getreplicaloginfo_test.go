@@ -26,7 +26,8 @@ func TestGetReplicaLogInfo(t *testing.T) {
 	type partitions = []protocol.GetReplicaLogInfoResponseTopicPartition
 	want := []protocol.GetReplicaLogInfoResponseTopic{
 		{TopicID: topicID("a"), Partitions: partitions{
-			{CurrentLeaderEpoch: 1, LogEndOffset: 2}, {Partition: 1, ErrorCode: int16(errors.NotLeaderOrFollower)},
+			{CurrentLeaderEpoch: 1, LogEndOffset: 2, Epochs: []kafka.EpochStart{{}}},
+			{Partition: 1, ErrorCode: int16(errors.NotLeaderOrFollower)},
 		}},
 		{TopicID: topicID("b"), Partitions: partitions{{ErrorCode: int16(errors.UnknownTopicID)}}},
 	}

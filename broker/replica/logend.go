@@ -9,6 +9,8 @@ type LogEnd struct {
 	Current kafka.LeaderEpoch
 	// Last is the epoch of the last record, or the one that a leader has begun.
 	Last kafka.EpochOffset
+	// Epochs are where the newest ones begin, ascending.
+	Epochs []kafka.EpochStart
 }
 
 // LogEnd tells it whoever leads.
@@ -23,5 +25,5 @@ func (p *Partition) LogEnd() (LogEnd, error) {
 		return LogEnd{}, err
 	}
 	at := p.position()
-	return LogEnd{Current: current, Last: kafka.EpochOffset{Epoch: at.LastEpoch, Offset: at.End}}, nil
+	return LogEnd{Current: current, Last: kafka.EpochOffset{Epoch: at.LastEpoch, Offset: at.End}, Epochs: p.Log().NewestEpochs()}, nil
 }

@@ -95,6 +95,22 @@ func (l *Log) LatestEpoch() kafka.LeaderEpoch {
 	return kafka.NoEpoch
 }
 
+// toldEpochs bounds NewestEpochs. A log forks from another one where leaders have changed without a
+// commit between them, and nobody leads so often in vain.
+const toldEpochs = 16
+
+// NewestEpochs is where the last epochs begin, ascending: enough to tell whether this log continues
+// that of another replica. The caller owns the result.
+func (l *Log) NewestEpochs() (starts []kafka.EpochStart) {
+	l.epochLock.Lock()
+	defer l.epochLock.Unlock()
+	all := l.epochs.All()
+	for _, e := range all[max(0, len(all)-toldEpochs):] {
+		starts = append(starts, kafka.EpochStart(e))
+	}
+	return starts
+}
+
 // EpochEnd answers OffsetForLeaderEpoch: the largest epoch that is not above the
 // one asked for, and where it ends; NoEpoch and NoOffset where that is not known
 // (KIP-101, KIP-279).

@@ -76,6 +76,12 @@ type EpochOffset struct {
 	Epoch  LeaderEpoch
 }
 
+// EpochStart is where the records of a leader epoch begin in a log.
+type EpochStart struct {
+	Epoch LeaderEpoch
+	Start Offset
+}
+
 // ClusterResource is the only name of the CLUSTER resource in ACLs (Resource.CLUSTER_NAME).
 const ClusterResource = "kafka-cluster"
 

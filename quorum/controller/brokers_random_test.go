@@ -285,7 +285,9 @@ func (h *history) anyRecovery(t *rapid.T) {
 		h.in.Logs[ref.key()] = map[kafka.BrokerID]LogEnd{}
 		for _, id := range p.Replicas {
 			if b := h.in.Image.Broker(id); b != nil && rapid.Bool().Draw(t, "tells") {
-				h.in.Logs[ref.key()][id] = LogEnd{b.Epoch, p.LeaderEpoch, kafka.EpochOffset{Offset: kafka.Offset(rapid.IntRange(0, 3).Draw(t, "end"))}}
+				h.in.Logs[ref.key()][id] = LogEnd{
+					Broker: b.Epoch, Current: p.LeaderEpoch, Last: kafka.EpochOffset{Offset: kafka.Offset(rapid.IntRange(0, 3).Draw(t, "end"))},
+				}
 			}
 		}
 	}

@@ -57,6 +57,29 @@ type LogEnd struct {
 	// its log any more.
 	Current kafka.LeaderEpoch
 	Last    kafka.EpochOffset
+	// Epochs are where the newest ones of the log begin, ascending; none if the broker does not tell.
+	Epochs []kafka.EpochStart
+}
+
+// later reports whether a log ends in a higher leader epoch than another, or further on in the same.
+func (e LogEnd) later(than LogEnd) bool {
+	return e.Last.Epoch > than.Last.Epoch || e.Last.Epoch == than.Last.Epoch && e.Last.Offset > than.Last.Offset
+}
+
+// lacks reports whether a log is known not to have the last record of another one.
+func (e LogEnd) lacks(other LogEnd) bool {
+	if other.Last.Epoch == kafka.NoEpoch {
+		return false
+	}
+	if e.Last.Offset < other.Last.Offset {
+		return true
+	}
+	for _, s := range slices.Backward(e.Epochs) {
+		if s.Start < other.Last.Offset {
+			return s.Epoch != other.Last.Epoch
+		}
+	}
+	return false
 }
 
 // LogEnds are those of several partitions, by broker.
@@ -193,26 +216,39 @@ func mayHaveAll(part *image.Partition) []kafka.BrokerID {
 // whose log is the longest, kafka.NoLeader if no replica has told. silent are those that
 // may lead and have not.
 //
+// A log that has forked from the longest of those that may have all does not count, however
+// high its epoch: a later leader may have committed what it lacks, without a record of its own.
+//
 // What an earlier process of a broker has told does not count, for it may have lost some
 // of it; nor what was told in an older leader epoch, since the log may have grown or have
 // been cut after that; nor the word of a broker that has hung up since.
 func longestLog(in Input, key PartitionKey, part *image.Partition, mayLead func(kafka.BrokerID) bool) (longest kafka.BrokerID, silent []kafka.BrokerID) {
-	longest = kafka.NoLeader
-	var best kafka.EpochOffset
+	var heard []kafka.BrokerID
+	ends := in.Logs[key]
 	for _, id := range part.Replicas {
-		if !mayLead(id) {
-			continue
-		}
-		end, told := in.Logs[key][id]
-		b := in.Image.Broker(id)
-		switch {
+		end, told := ends[id]
+		switch b := in.Image.Broker(id); {
+		case !mayLead(id):
 		case !told || end.Broker != b.Epoch || end.Current != part.LeaderEpoch || quiet(in, b):
 			silent = append(silent, id)
-		case longest == kafka.NoLeader || end.Last.Epoch > best.Epoch || end.Last.Epoch == best.Epoch && end.Last.Offset > best.Offset:
-			longest, best = id, end.Last
+		default:
+			heard = append(heard, id)
 		}
 	}
-	return longest, silent
+	longestOf := func(counts func(kafka.BrokerID) bool) kafka.BrokerID {
+		best := kafka.NoLeader
+		for _, id := range heard {
+			if counts(id) && (best == kafka.NoLeader || ends[id].later(ends[best])) {
+				best = id
+			}
+		}
+		return best
+	}
+	known := mayHaveAll(part)
+	surest := longestOf(func(id kafka.BrokerID) bool { return slices.Contains(known, id) })
+	return longestOf(func(id kafka.BrokerID) bool {
+		return surest == kafka.NoLeader || id == surest || !ends[id].lacks(ends[surest])
+	}), silent
 }
 
 // enough reports whether what was told is enough to elect by after waitedMs. A balanced

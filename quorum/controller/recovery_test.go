@@ -94,6 +94,43 @@ func TestLongestLog(t *testing.T) {
 	}
 }
 
+// A leader commits records of an earlier epoch without writing one of its own. A replica that led in between,
+// for a moment, has the highest epoch then, and not these records.
+func TestAForkedLogDoesNotLeadByItsEpoch(t *testing.T) {
+	starts := func(pairs ...int) (all []kafka.EpochStart) {
+		for p := range slices.Chunk(pairs, 2) {
+			all = append(all, kafka.EpochStart{Epoch: kafka.LeaderEpoch(p[0]), Start: kafka.Offset(p[1])})
+		}
+		return all
+	}
+	known := kafka.EpochOffset{Epoch: 2, Offset: 20}
+	for _, test := range []struct {
+		name         string
+		known, other kafka.EpochOffset // the ends of broker 2, of the last known ELR, and of broker 3
+		epochs       []kafka.EpochStart
+		want         kafka.BrokerID
+	}{
+		{"a short fork", known, kafka.EpochOffset{Epoch: 3, Offset: 13}, starts(2, 0, 3, 12), 2},
+		{"a short fork of a broker that tells no epochs", known, kafka.EpochOffset{Epoch: 3, Offset: 13}, nil, 2},
+		{"a long fork", known, kafka.EpochOffset{Epoch: 3, Offset: 99}, starts(2, 0, 3, 19), 2},
+		{"a fork that has passed the epoch by", known, kafka.EpochOffset{Epoch: 3, Offset: 99}, starts(1, 0, 3, 30), 2},
+		{"a log that goes on in a later epoch", known, kafka.EpochOffset{Epoch: 3, Offset: 99}, starts(2, 0, 3, 20), 3},
+		{"a log that goes on in the same", known, kafka.EpochOffset{Epoch: 2, Offset: 21}, starts(2, 0), 3},
+		{"a log that begins later", known, kafka.EpochOffset{Epoch: 3, Offset: 99}, starts(3, 50), 3},
+		{"a lost disk", kafka.EpochOffset{Epoch: kafka.NoEpoch}, kafka.EpochOffset{Epoch: 3, Offset: 13}, starts(2, 0, 3, 12), 3},
+	} {
+		w := newRecoveryWorld(t, nil)
+		key, part := PartitionKey{w.in.Image.TopicByName("a").ID, 0}, *w.partition("a", 0)
+		part.LastKnownELR = []kafka.BrokerID{1, 2}
+		other := w.end(3, test.other.Epoch, test.other.Offset)
+		other.Epochs = test.epochs
+		w.in.Logs = LogEnds{key: {2: w.end(2, test.known.Epoch, test.known.Offset), 3: other}}
+		if got, _ := longestLog(w.in, key, &part, func(id kafka.BrokerID) bool { return id != 1 }); got != test.want {
+			t.Errorf("%s: broker %d leads, want %d", test.name, got, test.want)
+		}
+	}
+}
+
 // TestRecoveryStrategies: whether the partition is looked at with 2 and 3 alive, and who
 // leads without any key.
 func TestRecoveryStrategies(t *testing.T) {
