@@ -3,6 +3,7 @@ package sim
 import (
 	"slices"
 
+	"kvorum/broker/recovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/quorum/controller"
@@ -51,20 +52,32 @@ func (b *broker) tell(c *controllerNode, q quorum.LogQuery) quorum.LogsTold {
 }
 
 // checkLongest checks that no replica whose log is longer than that of an elected leader
-// had told so in the leader epoch that ends with the election. One outside of the last known ELR may have
-// forked from it in a higher epoch: whether the leader has all that was committed is checked elsewhere.
+// had told so in the leader epoch that ends with the election. One outside of the last known ELR
+// is passed over if it has forked: whether the leader has all that was committed is checked elsewhere.
 func (c *controllerNode) checkLongest(topic kafka.TopicID, id kafka.PartitionID, old, now *image.Partition, is *image.Image) {
-	told := func(broker kafka.BrokerID) (kafka.EpochOffset, bool) {
+	told := func(broker kafka.BrokerID) (controller.LogEnd, bool) {
 		end, ok := c.told[replicaKey{controller.PartitionKey{Topic: topic, Partition: id}, broker}]
 		r := is.Broker(broker) // who is fenced in the same step may have been so before the election
-		return end.Last, ok && r != nil && !r.Fenced && !r.InControlledShutdown && r.Epoch == end.Broker && end.Current == old.LeaderEpoch
+		return end, ok && r != nil && !r.Fenced && !r.InControlledShutdown && r.Epoch == end.Broker && end.Current == old.LeaderEpoch
 	}
 	leader, _ := told(now.Leader)
 	for _, other := range now.Replicas {
-		mayHaveForked := slices.Contains(old.LastKnownELR, now.Leader) && !slices.Contains(old.LastKnownELR, other)
-		if end, ok := told(other); ok && (end.Epoch > leader.Epoch && !mayHaveForked || end.Epoch == leader.Epoch && end.Offset > leader.Offset) {
+		end, ok := told(other)
+		if ok && recovery.Later(end.Last, leader.Last) && (slices.Contains(old.LastKnownELR, other) || continues(end, leader.Last)) {
 			c.w.fail("TheLongestLogLeads", "controller %d elected broker %d, whose log ends at %v, for partition %d, and that of broker %d at %v",
-				c.id, now.Leader, leader, id, other, end)
+				c.id, now.Leader, leader.Last, id, other, end.Last)
 		}
 	}
+}
+
+// continues reports whether a log has all of one that ends at a point.
+func continues(log controller.LogEnd, from kafka.EpochOffset) bool {
+	i := slices.IndexFunc(log.Epochs, func(s kafka.EpochStart) bool { return s.Epoch == from.Epoch })
+	switch {
+	case i < 0:
+		return from.Offset == 0
+	case i+1 < len(log.Epochs):
+		return log.Epochs[i+1].Start >= from.Offset
+	}
+	return log.Last.Offset >= from.Offset
 }

@@ -216,8 +216,8 @@ func mayHaveAll(part *image.Partition) []kafka.BrokerID {
 // whose log is the longest, kafka.NoLeader if no replica has told. silent are those that
 // may lead and have not.
 //
-// A log that has forked from the longest of those that may have all does not count, however
-// high its epoch: a later leader may have committed what it lacks, without a record of its own.
+// Where all have told that may have all, a log that has forked from the longest of theirs does not
+// count, however high its epoch: a later leader may have committed what it lacks, without a record of its own.
 //
 // What an earlier process of a broker has told does not count, for it may have lost some
 // of it; nor what was told in an older leader epoch, since the log may have grown or have
@@ -245,10 +245,11 @@ func longestLog(in Input, key PartitionKey, part *image.Partition, mayLead func(
 		return best
 	}
 	known := mayHaveAll(part)
+	if len(part.ISR) > 0 || len(part.ELR) > 0 || !containsAll(heard, known) {
+		known = heard // who is away may be the only one that has all
+	}
 	surest := longestOf(func(id kafka.BrokerID) bool { return slices.Contains(known, id) })
-	return longestOf(func(id kafka.BrokerID) bool {
-		return surest == kafka.NoLeader || id == surest || !ends[id].lacks(ends[surest])
-	}), silent
+	return longestOf(func(id kafka.BrokerID) bool { return id == surest || !ends[id].lacks(ends[surest]) }), silent
 }
 
 // enough reports whether what was told is enough to elect by after waitedMs. A balanced

@@ -121,12 +121,17 @@ func TestAForkedLogDoesNotLeadByItsEpoch(t *testing.T) {
 	} {
 		w := newRecoveryWorld(t, nil)
 		key, part := PartitionKey{w.in.Image.TopicByName("a").ID, 0}, *w.partition("a", 0)
-		part.LastKnownELR = []kafka.BrokerID{1, 2}
+		part.ISR, part.ELR, part.LastKnownELR = nil, nil, []kafka.BrokerID{2}
 		other := w.end(3, test.other.Epoch, test.other.Offset)
 		other.Epochs = test.epochs
 		w.in.Logs = LogEnds{key: {2: w.end(2, test.known.Epoch, test.known.Offset), 3: other}}
-		if got, _ := longestLog(w.in, key, &part, func(id kafka.BrokerID) bool { return id != 1 }); got != test.want {
+		lives := func(id kafka.BrokerID) bool { return id != 1 }
+		if got, _ := longestLog(w.in, key, &part, lives); got != test.want {
 			t.Errorf("%s: broker %d leads, want %d", test.name, got, test.want)
+		}
+		part.LastKnownELR = []kafka.BrokerID{1, 2}
+		if got, _ := longestLog(w.in, key, &part, lives); got != 3 {
+			t.Errorf("%s: broker %d leads while 1 is away, which may have all, and not the one of the highest epoch", test.name, got)
 		}
 	}
 }
