@@ -142,7 +142,7 @@ func TestFailoverWithMostToRead(t *testing.T) {
 	for range sizes.kills[kvorum] {
 		took = append(took, kill(t, q))
 	}
-	if left := unsaved(t, q); left < sizes.unsaved {
+	if left := unsaved(t, q); full && left < sizes.unsaved { // a small quorum may make one at any time
 		t.Fatalf("a snapshot was made meanwhile: %d records follow it", left)
 	}
 	t.Logf("active killed to the next topic created, min / p50 / worst: %v / %v / %v (%d)",
