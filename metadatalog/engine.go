@@ -186,7 +186,7 @@ func (s *state) validate() error {
 	if empty := s.start == s.end; s.start > s.end || (len(s.epochs) == 0) != empty || (s.bytes == 0) != empty {
 		return fmt.Errorf("%w: start %d, end %d, %d epochs, %d bytes", ErrDamaged, s.start, s.end, len(s.epochs), s.bytes)
 	}
-	before := EpochStart{Epoch: s.startEpoch - 1, Start: s.start - 1}
+	before := kafka.EpochStart{Epoch: s.startEpoch - 1, Start: s.start - 1}
 	for i, e := range s.epochs {
 		if e.Epoch <= before.Epoch || e.Start <= before.Start || e.Start >= s.end || (i == 0 && e.Start != s.start) {
 			return fmt.Errorf("%w: epoch %d at offset %d after epoch %d at offset %d of a log from %d to %d",
@@ -199,7 +199,7 @@ func (s *state) validate() error {
 
 // append writes what check accepted and makes the state follow; wait makes it
 // durable with everything before it.
-func (e *engine) append(a Append, views []batch.View, epochs []EpochStart, wait bool) error {
+func (e *engine) append(a Append, views []batch.View, epochs []kafka.EpochStart, wait bool) error {
 	b := opened(e).NewBatchWithSize(len(a.Batches) + 64*(len(views)+4))
 	defer b.Close()
 	var key [9]byte

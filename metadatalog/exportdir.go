@@ -143,7 +143,7 @@ func (d *dirExport) file(name string, write func(io.Writer) error) error {
 
 // writeEpochs writes a leader-epoch-checkpoint: version 0, the number of lines,
 // and a line for each epoch (LeaderEpochCheckpointFile).
-func writeEpochs(w io.Writer, epochs []EpochStart) error {
+func writeEpochs(w io.Writer, epochs []kafka.EpochStart) error {
 	var text strings.Builder
 	fmt.Fprintf(&text, "0\n%d\n", len(epochs))
 	for _, e := range epochs {

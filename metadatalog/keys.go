@@ -57,10 +57,10 @@ func parseStart(value []byte) (kafka.Offset, kafka.LeaderEpoch, error) {
 	return start, kafka.LeaderEpoch(binary.BigEndian.Uint32(value[8:])), err
 }
 
-func parseEpoch(key, value []byte) (EpochStart, error) {
+func parseEpoch(key, value []byte) (kafka.EpochStart, error) {
 	if len(key) != 5 {
-		return EpochStart{}, fmt.Errorf("%w: key %q", ErrDamaged, key)
+		return kafka.EpochStart{}, fmt.Errorf("%w: key %q", ErrDamaged, key)
 	}
 	start, err := parseOffset(key, value)
-	return EpochStart{Epoch: kafka.LeaderEpoch(binary.BigEndian.Uint32(key[1:])), Start: start}, err
+	return kafka.EpochStart{Epoch: kafka.LeaderEpoch(binary.BigEndian.Uint32(key[1:])), Start: start}, err
 }

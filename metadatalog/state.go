@@ -43,13 +43,6 @@ const (
 	maxPrivateKey = 128
 )
 
-// EpochStart says that the records from Start on were written in Epoch, up to
-// the next entry's Start or the log's end.
-type EpochStart struct {
-	Epoch kafka.LeaderEpoch
-	Start kafka.Offset
-}
-
 // state is what the store knows of its log without reading a batch. It is a
 // plain value that follows the writes; it does no I/O.
 type state struct {
@@ -63,7 +56,7 @@ type state struct {
 	end kafka.Offset
 	// epochs is strictly increasing in both fields, within [start, end). It is
 	// empty exactly when the log is.
-	epochs []EpochStart
+	epochs []kafka.EpochStart
 	// bytes is the size of all batches together.
 	bytes   int64
 	applied uint64
@@ -113,7 +106,7 @@ func (s *state) epochBefore(at kafka.Offset) kafka.LeaderEpoch {
 
 // check validates a against s and returns the batches' views and the epochs
 // that begin in them. It changes nothing.
-func (s *state) check(a Append) (views []batch.View, epochs []EpochStart, err error) {
+func (s *state) check(a Append) (views []batch.View, epochs []kafka.EpochStart, err error) {
 	if err := s.checkSmall(a); err != nil {
 		return nil, nil, err
 	}
@@ -126,7 +119,7 @@ func (s *state) check(a Append) (views []batch.View, epochs []EpochStart, err er
 			return nil, nil, fmt.Errorf("append at offset %d: %w", end, err)
 		}
 		if v.Epoch() > epoch || empty {
-			epochs = append(epochs, EpochStart{Epoch: v.Epoch(), Start: end})
+			epochs = append(epochs, kafka.EpochStart{Epoch: v.Epoch(), Start: end})
 		}
 		end, epoch, empty = v.EndOffset(), v.Epoch(), false
 		views = append(views, v)
@@ -167,7 +160,7 @@ func checkBatch(v batch.View, end kafka.Offset, epoch kafka.LeaderEpoch) error {
 }
 
 // appended follows an Append that check accepted.
-func (s *state) appended(a Append, views []batch.View, epochs []EpochStart) {
+func (s *state) appended(a Append, views []batch.View, epochs []kafka.EpochStart) {
 	if n := len(views); n > 0 {
 		s.end = views[n-1].EndOffset()
 		s.bytes += int64(len(a.Batches))

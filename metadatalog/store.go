@@ -187,10 +187,10 @@ func (s *Store) EpochEnd(e kafka.LeaderEpoch) kafka.EpochOffset {
 
 // Epochs lists where each epoch begins, oldest first. The first entry begins at
 // the log's start.
-func (s *Store) Epochs() []EpochStart {
+func (s *Store) Epochs() []kafka.EpochStart {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return append([]EpochStart(nil), s.engine.state.epochs...)
+	return append([]kafka.EpochStart(nil), s.engine.state.epochs...)
 }
 
 // WaitChanged returns a channel that is closed at the next change of EndOffset,

@@ -64,7 +64,7 @@ func (v *View) LastEpoch() kafka.LeaderEpoch { return v.state.lastEpoch() }
 func (v *View) AppliedIndex() uint64 { return v.state.applied }
 
 // Epochs is as Store.Epochs.
-func (v *View) Epochs() []EpochStart { return slices.Clone(v.state.epochs) }
+func (v *View) Epochs() []kafka.EpochStart { return slices.Clone(v.state.epochs) }
 
 // Private is as Store.Private.
 func (v *View) Private(key string) ([]byte, bool) {

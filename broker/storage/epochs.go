@@ -2,6 +2,7 @@ package storage
 
 import (
 	"fmt"
+	"slices"
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -101,14 +102,11 @@ const toldEpochs = 16
 
 // NewestEpochs is where the last epochs begin, ascending: enough to tell whether this log continues
 // that of another replica. The caller owns the result.
-func (l *Log) NewestEpochs() (starts []kafka.EpochStart) {
+func (l *Log) NewestEpochs() []kafka.EpochStart {
 	l.epochLock.Lock()
 	defer l.epochLock.Unlock()
 	all := l.epochs.All()
-	for _, e := range all[max(0, len(all)-toldEpochs):] {
-		starts = append(starts, kafka.EpochStart(e))
-	}
-	return starts
+	return slices.Clone(all[max(0, len(all)-toldEpochs):]) // not a part of all, which may be long
 }
 
 // EpochEnd answers OffsetForLeaderEpoch: the largest epoch that is not above the

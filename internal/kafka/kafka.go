@@ -76,7 +76,8 @@ type EpochOffset struct {
 	Epoch  LeaderEpoch
 }
 
-// EpochStart is where the records of a leader epoch begin in a log.
+// EpochStart is where the records of a leader epoch begin in a log. They end where the next
+// epoch begins, or the log ends.
 type EpochStart struct {
 	Epoch LeaderEpoch
 	Start Offset

@@ -45,7 +45,8 @@ func TestApachesFiles(t *testing.T) {
 		}
 	}
 	epochs, err := ReadEpochs(vfs.Default, dir)
-	if want := []EpochStart{{1, 0}, {2, 370}, {3, 372}}; err != nil || fmt.Sprint(epochs.All()) != fmt.Sprint(want) {
+	want := []kafka.EpochStart{{Epoch: 1, Start: 0}, {Epoch: 2, Start: 370}, {Epoch: 3, Start: 372}}
+	if err != nil || fmt.Sprint(epochs.All()) != fmt.Sprint(want) {
 		t.Fatalf("epochs %v, %v; want %v", epochs, err, want)
 	}
 	if got := epochs.Append(nil); !bytes.Equal(got, golden(t, EpochsFile)) {
@@ -254,7 +255,7 @@ func FuzzTopicID(f *testing.F) {
 func epochsOf(pairs ...int64) *Epochs {
 	e := &Epochs{}
 	for i := 0; i < len(pairs); i += 2 {
-		e.starts = append(e.starts, EpochStart{kafka.LeaderEpoch(pairs[i]), kafka.Offset(pairs[i+1])})
+		e.starts = append(e.starts, kafka.EpochStart{Epoch: kafka.LeaderEpoch(pairs[i]), Start: kafka.Offset(pairs[i+1])})
 	}
 	return e
 }
@@ -288,16 +289,16 @@ func TestWhichEpochsAnAssignmentKeeps(t *testing.T) {
 // follower that asks where an epoch ended.
 func TestEpochEnd(t *testing.T) {
 	e := epochsOf(2, 10, 4, 20, 7, 30)
-	for asked, want := range map[kafka.LeaderEpoch]EpochStart{
-		-1: {-1, -1},
-		0:  {0, 10}, // before everything known: the data is gone by retention
-		1:  {1, 10},
-		2:  {2, 20},
-		3:  {2, 20}, // an epoch the leader never saw: the one below it
-		4:  {4, 30},
-		6:  {4, 30},
-		7:  {7, 99}, // the latest: the log's end
-		8:  {-1, -1},
+	for asked, want := range map[kafka.LeaderEpoch]kafka.EpochStart{
+		-1: {Epoch: -1, Start: -1},
+		0:  {Epoch: 0, Start: 10}, // before everything known: the data is gone by retention
+		1:  {Epoch: 1, Start: 10},
+		2:  {Epoch: 2, Start: 20},
+		3:  {Epoch: 2, Start: 20}, // an epoch the leader never saw: the one below it
+		4:  {Epoch: 4, Start: 30},
+		6:  {Epoch: 4, Start: 30},
+		7:  {Epoch: 7, Start: 99}, // the latest: the log's end
+		8:  {Epoch: -1, Start: -1},
 	} {
 		if epoch, end := e.End(asked, 99); epoch != want.Epoch || end != want.Start {
 			t.Errorf("epoch %d: %d ends at %d, want %v", asked, epoch, end, want)

@@ -14,12 +14,6 @@ import (
 // EpochsFile is the name of the file of a partition's leader epochs.
 const EpochsFile = "leader-epoch-checkpoint"
 
-// EpochStart is where the records of one leader epoch begin.
-type EpochStart struct {
-	Epoch kafka.LeaderEpoch
-	Start kafka.Offset
-}
-
 // Epochs are the leader epochs of a log and where each begins; epochs and
 // offsets both ascend strictly (LeaderEpochFileCache). Each ends where the next
 // begins, and the last at the log's end.
@@ -30,7 +24,7 @@ type EpochStart struct {
 // The zero value has no epochs. It is not safe for concurrent use. It grows by 16
 // bytes for every change of leader and shrinks as retention moves the log's start.
 type Epochs struct {
-	starts []EpochStart
+	starts []kafka.EpochStart
 }
 
 // Assign says that the records from start on are of epoch; it reports whether
@@ -47,7 +41,7 @@ func (e *Epochs) Assign(epoch kafka.LeaderEpoch, start kafka.Offset) bool {
 	for n > 0 && (e.starts[n-1].Epoch >= epoch || e.starts[n-1].Start >= start) {
 		n--
 	}
-	e.starts = append(e.starts[:n], EpochStart{epoch, start})
+	e.starts = append(e.starts[:n], kafka.EpochStart{Epoch: epoch, Start: start})
 	return true
 }
 
@@ -97,30 +91,30 @@ func (e *Epochs) Clear() { e.starts = nil }
 func (e *Epochs) Len() int { return len(e.starts) }
 
 // All copies the epochs, ascending.
-func (e *Epochs) All() []EpochStart { return slices.Clone(e.starts) }
+func (e *Epochs) All() []kafka.EpochStart { return slices.Clone(e.starts) }
 
 // Latest is the last epoch with a record, or the one that a leader has begun.
-func (e *Epochs) Latest() (EpochStart, bool) {
+func (e *Epochs) Latest() (kafka.EpochStart, bool) {
 	if len(e.starts) == 0 {
-		return EpochStart{kafka.NoEpoch, kafka.NoOffset}, false
+		return kafka.EpochStart{Epoch: kafka.NoEpoch, Start: kafka.NoOffset}, false
 	}
 	return e.starts[len(e.starts)-1], true
 }
 
 // Earliest is the epoch that the log begins with.
-func (e *Epochs) Earliest() (EpochStart, bool) {
+func (e *Epochs) Earliest() (kafka.EpochStart, bool) {
 	if len(e.starts) == 0 {
-		return EpochStart{kafka.NoEpoch, kafka.NoOffset}, false
+		return kafka.EpochStart{Epoch: kafka.NoEpoch, Start: kafka.NoOffset}, false
 	}
 	return e.starts[0], true
 }
 
 // Previous is the latest epoch before epoch.
-func (e *Epochs) Previous(epoch kafka.LeaderEpoch) (EpochStart, bool) {
+func (e *Epochs) Previous(epoch kafka.LeaderEpoch) (kafka.EpochStart, bool) {
 	if i := e.above(epoch - 1); i > 0 {
 		return e.starts[i-1], true
 	}
-	return EpochStart{kafka.NoEpoch, kafka.NoOffset}, false
+	return kafka.EpochStart{Epoch: kafka.NoEpoch, Start: kafka.NoOffset}, false
 }
 
 // ForOffset is the epoch of the record at offset, NoEpoch where that is before
@@ -158,7 +152,7 @@ func (e *Epochs) End(epoch kafka.LeaderEpoch, logEnd kafka.Offset) (kafka.Leader
 
 // above is the index of the first epoch above epoch.
 func (e *Epochs) above(epoch kafka.LeaderEpoch) int {
-	i, found := slices.BinarySearchFunc(e.starts, epoch, func(s EpochStart, to kafka.LeaderEpoch) int {
+	i, found := slices.BinarySearchFunc(e.starts, epoch, func(s kafka.EpochStart, to kafka.LeaderEpoch) int {
 		return int(s.Epoch) - int(to)
 	})
 	if found {
@@ -205,7 +199,7 @@ func ParseEpochs(path string, data []byte) (*Epochs, error) {
 		if err != nil || start < 0 {
 			return damaged(path, line, "%.40q is no offset", fields[1])
 		}
-		next := EpochStart{kafka.LeaderEpoch(epoch), kafka.Offset(start)}
+		next := kafka.EpochStart{Epoch: kafka.LeaderEpoch(epoch), Start: kafka.Offset(start)}
 		if last, ok := e.Latest(); ok && (next.Epoch <= last.Epoch || next.Start <= last.Start) {
 			return damaged(path, line, "epoch %d at offset %d does not follow epoch %d at offset %d", next.Epoch, next.Start, last.Epoch, last.Start)
 		}
