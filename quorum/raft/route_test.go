@@ -61,10 +61,10 @@ func routeTo(t *testing.T, config *tls.Config, stall time.Duration) (r *route, o
 	return r, other, heard
 }
 
-// say sends one message as soon as the route may dial.
+// say sends one message, as if the last dial were long ago.
 func (r *route) say(t *testing.T, term uint64) {
 	t.Helper()
-	time.Sleep(time.Until(r.tried.Add(redialAfter)))
+	r.tried = time.Time{}
 	if err := r.SendMessageBatch(raftpb.MessageBatch{Requests: []raftpb.Message{{Type: raftpb.RequestVote, Term: term}}}); err != nil {
 		t.Fatal(err)
 	}
