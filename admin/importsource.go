@@ -195,7 +195,7 @@ func (s *source) readCheckpoints(found []checkpoint) error {
 		} else if err != nil {
 			return err
 		}
-		if c.id.Epoch > s.end.Epoch || c.id.Epoch == s.end.Epoch && c.id.Offset > s.end.Offset {
+		if kafka.Later(c.id, s.end) {
 			s.segments, s.checkpoints, s.start, s.end = nil, nil, c.id.Offset, c.id
 		}
 		if c.id.Offset >= s.start && c.id.Offset <= s.end.Offset {

@@ -133,7 +133,7 @@ func (a Access) fetchCopy(ctx context.Context, dir string) (cluster, path string
 		switch {
 		case s.Error != "":
 			why = append(why, fmt.Sprintf("broker %d: %s", s.ID, s.Error))
-		case from == nil || recovery.Later(s.answer.End, from.answer.End):
+		case from == nil || kafka.Later(s.answer.End, from.answer.End):
 			from = s
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"kvorum/broker/recovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 )
@@ -75,7 +74,7 @@ func (p *RecoveryPlan) read(paths []string, take string) (taken *State, err erro
 		p.ClusterID = cmp.Or(p.ClusterID, c.cluster)
 		p.Copies = append(p.Copies, c)
 		p.heard = max(p.heard, c.highest)
-		if newest == nil || recovery.Later(c.end(), longest) {
+		if newest == nil || kafka.Later(c.end(), longest) {
 			newest, longest = state, c.end()
 			if take == "" {
 				taken, p.TakenFrom = state, path

@@ -192,7 +192,7 @@ func (r *recoverer) promises(id kafka.UUID, epoch kafka.LeaderEpoch) bool {
 func (r *recoverer) newest() *image.Image {
 	var taken *broker
 	for _, b := range r.w.brokers {
-		if !r.gone[b.id] && (taken == nil || recovery.Later(b.metadataEnd(), taken.metadataEnd())) {
+		if !r.gone[b.id] && (taken == nil || kafka.Later(b.metadataEnd(), taken.metadataEnd())) {
 			taken = b
 		}
 	}
@@ -281,7 +281,7 @@ func (r *recoverer) make() *lostQuorum {
 func (r *recoverer) begin() {
 	w := r.w
 	for _, b := range w.brokers {
-		if !r.gone[b.id] && recovery.Later(b.metadataEnd(), r.taken) {
+		if !r.gone[b.id] && kafka.Later(b.metadataEnd(), r.taken) {
 			w.fail("CopiesStandStill", "broker %d has metadata up to %v, and the copy that was taken ends at %v", b.id, b.metadataEnd(), r.taken)
 		}
 	}

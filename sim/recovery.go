@@ -3,7 +3,6 @@ package sim
 import (
 	"slices"
 
-	"kvorum/broker/recovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/quorum/controller"
@@ -63,7 +62,7 @@ func (c *controllerNode) checkLongest(topic kafka.TopicID, id kafka.PartitionID,
 	leader, _ := told(now.Leader)
 	for _, other := range now.Replicas {
 		end, ok := told(other)
-		if ok && recovery.Later(end.Last, leader.Last) && (slices.Contains(old.LastKnownELR, other) || continues(end, leader.Last)) {
+		if ok && kafka.Later(end.Last, leader.Last) && (slices.Contains(old.LastKnownELR, other) || continues(end, leader.Last)) {
 			c.w.fail("TheLongestLogLeads", "controller %d elected broker %d, whose log ends at %v, for partition %d, and that of broker %d at %v",
 				c.id, now.Leader, leader.Last, id, other, end.Last)
 		}

@@ -448,7 +448,7 @@ func (w *world) promises(asked []int) *pending {
 			continue
 		}
 		p.ends[id] = b.end()
-		if c := &b.copy; len(p.chosen.changes) == 0 || Later(endOf(c), endOf(&p.chosen)) {
+		if c := &b.copy; len(p.chosen.changes) == 0 || kafka.Later(endOf(c), endOf(&p.chosen)) {
 			p.chosen = *c
 		}
 	}

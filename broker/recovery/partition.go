@@ -104,7 +104,7 @@ func (b Brokers) lead(left, inSync []kafka.BrokerID, ends map[kafka.BrokerID]kaf
 	leader = kafka.NoLeader
 	var longest kafka.EpochOffset
 	for _, id := range left {
-		if end, told := ends[id]; told && (leader == kafka.NoLeader || Later(end, longest)) {
+		if end, told := ends[id]; told && (leader == kafka.NoLeader || kafka.Later(end, longest)) {
 			leader, longest = id, end
 		}
 	}
@@ -117,10 +117,4 @@ func (b Brokers) lead(left, inSync []kafka.BrokerID, ends map[kafka.BrokerID]kaf
 		return leader, []kafka.BrokerID{leader}
 	}
 	return isr[0], isr
-}
-
-// Later reports whether a log that ends at a has more than one that ends at b: of the highest epoch,
-// then of the highest offset. Clocks do not count.
-func Later(a, b kafka.EpochOffset) bool {
-	return a.Epoch > b.Epoch || a.Epoch == b.Epoch && a.Offset > b.Offset
 }

@@ -76,6 +76,12 @@ type EpochOffset struct {
 	Epoch  LeaderEpoch
 }
 
+// Later reports whether a log that ends at a has more than one that ends at b: a higher epoch,
+// or a higher offset in the same. Clocks do not count.
+func Later(a, b EpochOffset) bool {
+	return a.Epoch > b.Epoch || a.Epoch == b.Epoch && a.Offset > b.Offset
+}
+
 // EpochStart is where the records of a leader epoch begin in a log. They end where the next
 // epoch begins, or the log ends.
 type EpochStart struct {

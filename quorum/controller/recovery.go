@@ -61,11 +61,6 @@ type LogEnd struct {
 	Epochs []kafka.EpochStart
 }
 
-// later reports whether a log ends in a higher leader epoch than another, or further on in the same.
-func (e LogEnd) later(than LogEnd) bool {
-	return e.Last.Epoch > than.Last.Epoch || e.Last.Epoch == than.Last.Epoch && e.Last.Offset > than.Last.Offset
-}
-
 // lacks reports whether a log is known not to have the last record of another one.
 func (e LogEnd) lacks(other LogEnd) bool {
 	if other.Last.Epoch == kafka.NoEpoch {
@@ -238,7 +233,7 @@ func longestLog(in Input, key PartitionKey, part *image.Partition, mayLead func(
 	longestOf := func(counts func(kafka.BrokerID) bool) kafka.BrokerID {
 		best := kafka.NoLeader
 		for _, id := range heard {
-			if counts(id) && (best == kafka.NoLeader || ends[id].later(ends[best])) {
+			if counts(id) && (best == kafka.NoLeader || kafka.Later(ends[id].Last, ends[best].Last)) {
 				best = id
 			}
 		}
