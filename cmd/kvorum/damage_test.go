@@ -6,13 +6,19 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
 )
 
 // damageSecond damages the second batch of partition 0 of a topic: its length, or a byte
@@ -36,23 +42,26 @@ func damageSecond(t *testing.T, dir, topic string, length bool) {
 	}
 }
 
-// writeBatches writes batches of ten records each.
+// writeBatches writes batches of ten records each to partition 0. They are built here: a
+// client's producer ends a batch wherever its sender happens to run, even within one flush.
 func writeBatches(t *testing.T, broker, topic string, batches int) {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.DefaultProduceTopic(topic), kgo.ManualFlushing())
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(kmsg.Produce.Int16(), 12) // the last one that names topics
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.MaxVersions(versions))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
+	records := batch.AppendData(nil, 0, kafka.NoEpoch, time.Now().UnixMilli(), slices.Repeat([][]byte{[]byte("a record")}, 10))
+	req := kmsg.NewPtrProduceRequest()
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}}}}
 	for range batches {
-		for range 10 {
-			client.Produce(t.Context(), kgo.StringRecord("a record"), func(_ *kgo.Record, err error) {
-				if err != nil {
-					t.Error(err)
-				}
-			})
+		resp, err := req.RequestWith(t.Context(), client.SeedBrokers()[0])
+		if err == nil {
+			err = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 		}
-		if err := client.Flush(t.Context()); err != nil {
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
