@@ -119,12 +119,12 @@ type Dirs struct {
 	unwanted []kafka.TopicID
 	// keptRoomMs is when the room of kept logs is looked at again; only mindKept uses it.
 	keptRoomMs int64
-	// rolled are logs with a full segment that is not flushed, short those that wait
-	// for room on the disk or a descriptor; both hold a log once.
-	rolled, short map[*Log]bool
-	unmade        []*holding   // new ones that may have no directory yet
-	retainedMs    atomic.Int64 // when retention was looked at
-	cleaner       cleanState
+	// unflushed are logs with a full segment or a cut that is not flushed, short those
+	// that wait for room on the disk or a descriptor; both hold a log once.
+	unflushed, short map[*Log]bool
+	unmade           []*holding   // new ones that may have no directory yet
+	retainedMs       atomic.Int64 // when retention was looked at
+	cleaner          cleanState
 
 	tuning atomic.Pointer[Tuning]
 	tuned  chan struct{} // tuning has changed: more compactions may be wanted
@@ -136,7 +136,7 @@ type Dirs struct {
 	flushes atomic.Bool // a log has had flush.ms
 
 	failures  chan *directory // each directory once
-	wake      chan struct{}   // rolled is not empty
+	wake      chan struct{}   // unflushed is not empty
 	wakeMaker chan struct{}   // unmade is not empty
 }
 
@@ -190,7 +190,7 @@ func OpenDirs(o DirsOptions) (*Dirs, error) {
 		o: o, steady: clock.SteadyFrom(o.Clock.Now()), files: NewFiles(o.FS, o.OpenFiles),
 		holdings: map[kafka.TopicPartition]*holding{}, futures: map[kafka.TopicPartition]*holding{},
 		preferred: map[kafka.TopicPartition]*directory{}, kept: map[keptID]*keptLog{},
-		rolled: map[*Log]bool{}, short: map[*Log]bool{},
+		unflushed: map[*Log]bool{}, short: map[*Log]bool{},
 		cleaner:  cleanState{offsets: map[*directory]checkpoint.Offsets{}, busy: map[*Log]context.CancelFunc{}, failed: map[*Log]*uncleanable{}},
 		failures: make(chan *directory, len(o.Directories)), wake: make(chan struct{}, 1), wakeMaker: make(chan struct{}, 1),
 		tuned: make(chan struct{}, 1), cramped: make(chan struct{}, 1),
@@ -396,7 +396,7 @@ func (d *Dirs) logOptions(e *holding, topic kafka.TopicID, config LogConfig) Opt
 		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.home.Path, e.name), Files: d.files, Config: config,
 		LogStart: e.start, RecoveryPoint: e.recovery, Clean: e.clean,
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
-		Logger: d.o.Logger, Rolled: d.noteRolled, FlushedByTime: func() { d.flushes.Store(true) }, Damaged: d.noteDamaged,
+		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, Damaged: d.noteDamaged,
 		Failed:             func(l *Log, cause error) { d.logFailed(e, l, cause) },
 		LowerRecoveryPoint: func(_ *Log, to kafka.Offset) error { return d.lowerRecoveryPoint(e, to) },
 		SyncParent:         func() error { return e.home.sync(d.o.FS) },

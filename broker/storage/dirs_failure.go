@@ -100,7 +100,7 @@ func (d *Dirs) probe(dir *directory) {
 func (d *Dirs) settle(l *Log) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	delete(d.rolled, l)
+	delete(d.unflushed, l)
 	delete(d.short, l)
 	delete(d.cleaner.failed, l)
 }

@@ -21,7 +21,7 @@ func (d *Dirs) Run(ctx context.Context) {
 	for _, dir := range d.dirs {
 		work.Go(func() { d.recoverAll(ctx, dir) })
 	}
-	work.Go(func() { d.flushRolled(ctx) })
+	work.Go(func() { d.flushWanted(ctx) })
 	work.Go(func() { d.makeNew(ctx) })
 	work.Go(func() { d.runRetention(ctx) })
 	work.Go(func() { d.every(ctx, d.o.Times.ProducerExpiry, d.o.Times.ProducerExpiry, d.expireProducers) })
@@ -130,10 +130,10 @@ func parallel(all []*holding, atATime int, f func(*holding) error) error {
 	return errors.Join(errs...)
 }
 
-// noteRolled remembers a log with a full segment; the log's locks are held.
-func (d *Dirs) noteRolled(l *Log) {
+// noteUnflushed remembers a log that wants a flush; the log's locks are held.
+func (d *Dirs) noteUnflushed(l *Log) {
 	d.mu.Lock()
-	d.rolled[l] = true
+	d.unflushed[l] = true
 	d.mu.Unlock()
 	signal(d.wake)
 }
@@ -146,26 +146,27 @@ func signal(c chan struct{}) {
 	}
 }
 
-// flushRolled flushes logs whose segment became full, so that a crash leaves
-// little to be recovered (UnifiedLog.roll).
-func (d *Dirs) flushRolled(ctx context.Context) {
+// flushWanted flushes logs whose segment became full, so that a crash leaves
+// little to be recovered (UnifiedLog.roll), and those that were cut, so that a loss
+// of power does not bring a fork back.
+func (d *Dirs) flushWanted(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-d.wake:
 		}
-		for l := d.nextRolled(); l != nil && ctx.Err() == nil; l = d.nextRolled() {
+		for l := d.nextUnflushed(); l != nil && ctx.Err() == nil; l = d.nextUnflushed() {
 			_ = l.Flush() // a failure has been told to logFailed
 		}
 	}
 }
 
-func (d *Dirs) nextRolled() *Log {
+func (d *Dirs) nextUnflushed() *Log {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for l := range d.rolled {
-		delete(d.rolled, l)
+	for l := range d.unflushed {
+		delete(d.unflushed, l)
 		return l
 	}
 	return nil

@@ -31,6 +31,13 @@ func (l *Log) Flush() error {
 	return nil
 }
 
+// wantFlush asks for a Flush that nobody waits for.
+func (l *Log) wantFlush() {
+	if l.options.WantsFlush != nil {
+		l.options.WantsFlush(l)
+	}
+}
+
 // pendingWork is what a flush has to fsync to reach end.
 type pendingWork struct {
 	end       kafka.Offset

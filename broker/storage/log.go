@@ -46,11 +46,11 @@ type Options struct {
 
 	Logger *slog.Logger // nil: nothing is logged
 
-	// Rolled is called when a segment is full and wants a Flush by somebody who
-	// need not hurry; Failed when the disk refuses a write or a read, after which
-	// the log answers KAFKA_STORAGE_ERROR. Both may be nil, are called with the
-	// log's locks held and must not call it.
-	Rolled func(*Log)
+	// WantsFlush is called when a segment is full or was cut, for a Flush that the
+	// log's writer does not wait for; Failed when the disk refuses a write or a
+	// read, after which the log answers KAFKA_STORAGE_ERROR. Both may be nil, are
+	// called with the log's locks held and must not call it.
+	WantsFlush func(*Log)
 	// FlushedByTime is called when the log gets a Config with flush.ms; may be nil.
 	FlushedByTime func()
 	// Damaged is called when a damaged place is met for the first time. It may be nil, is

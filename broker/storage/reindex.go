@@ -108,7 +108,7 @@ func (s *segment) cut(size int64) error {
 	}
 	s.reserved = 0
 	s.size.Store(size)
-	s.synced.Store(min(s.synced.Load(), size))
+	s.synced.Store(-1)
 	if d := s.damage.Load(); d != nil && d.Position >= size {
 		s.damage.Store(nil)
 	}

@@ -60,9 +60,7 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 	all := *l.segments.Load()
 	grown := append(all[:len(all):len(all)], s)
 	l.segments.Store(&grown)
-	if l.options.Rolled != nil {
-		l.options.Rolled(l)
-	}
+	l.wantFlush()
 	return s, nil
 }
 

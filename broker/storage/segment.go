@@ -25,7 +25,9 @@ type segment struct {
 	// then knows an end that is not before those bytes.
 	size atomic.Int64
 
-	synced atomic.Int64 // bytes known to be on the disk
+	// synced is how many bytes are known to be on the disk, and -1 after a cut: the
+	// file's new size needs an fsync as new bytes do, even where none are left.
+	synced atomic.Int64
 
 	newest newest
 

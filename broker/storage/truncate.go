@@ -12,8 +12,9 @@ import (
 // TruncateTo drops every batch that ends after an offset, so that the log ends
 // at it, or before it where it is inside a batch or a gap. An offset at or after
 // the end drops nothing but epochs that begin there. The high watermark follows
-// the end. Nothing below the recovery point that is dropped can come back after a
-// crash (see Options.LowerRecoveryPoint).
+// the end. The cut is durable after the next Flush, which it asks for and does not
+// wait for: that writes all else of the segment too, while producers wait for this
+// follower. A crash before it has the bytes checked (see Options.LowerRecoveryPoint).
 func (l *Log) TruncateTo(to kafka.Offset) error {
 	if to < 0 {
 		panic(fmt.Sprintf("storage: truncate %s to offset %d", l.options.Partition, to))
@@ -41,6 +42,7 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 	if err != nil {
 		return l.fail(fmt.Errorf("truncate the log of %s to offset %d: %w", l.options.Partition, to, err))
 	}
+	l.wantFlush()
 	return nil
 }
 

@@ -1,0 +1,62 @@
+package storage
+
+import (
+	"math/rand/v2"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/internal/vfs/powerloss"
+)
+
+// TestALossOfPowerBringsNoForkBack: a follower cuts records that were on the disk, and
+// appends none. The file system in memory cannot show this: its cuts are durable at once.
+func TestALossOfPowerBringsNoForkBack(t *testing.T) {
+	for name, then := range map[string]func(*Dirs) error{
+		"after a clean stop": func(d *Dirs) error { return d.Close(1) },
+		"after the chores have had their turn": func(d *Dirs) error {
+			stop := runDirs(d)
+			synctest.Wait()
+			stop()
+			return d.unlock()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := range uint64(16) { // of which some lose nothing
+				to := kafka.Offset(seed % 2 * 3)
+				synctest.Test(t, func(t *testing.T) {
+					if end := endAfterLoss(t, to, then, rand.New(rand.NewPCG(seed, 1))); end != to {
+						t.Errorf("seed %d: the log was cut to %d, and ends at %d", seed, to, end)
+					}
+				})
+			}
+		})
+	}
+}
+
+// endAfterLoss cuts a flushed log, takes the power away when then has returned, and says
+// where the log ends after that.
+func endAfterLoss(t *testing.T, to kafka.Offset, then func(*Dirs) error, random *rand.Rand) kafka.Offset {
+	t.Helper()
+	journal, home := t.TempDir(), filepath.Join(t.TempDir(), "logs")
+	disk, err := powerloss.New(journal)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := mustOpenDirs(t, dirsOptions(t, disk, home))
+	l := mustCreate(t, d, part("t", 0))
+	appendN(t, l, 5, 1, 50, 0)
+	for _, step := range []func() error{l.Flush, func() error { return l.TruncateTo(to) }, func() error { return then(d) }} {
+		if err := step(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := powerloss.Lose(journal, random); err != nil {
+		t.Fatal(err)
+	}
+	d = mustOpenDirs(t, dirsOptions(t, vfs.Default, home))
+	defer func() { _ = d.Close(2) }()
+	return mustGet(t, d, part("t", 0)).LogEnd()
+}
