@@ -251,7 +251,8 @@ func (c *partitionChange) bumpForISRShrink(r *record.PartitionChangeRecord) {
 }
 
 // writeLastKnownLeader remembers who led when a partition loses its leader, and
-// forgets it when there is one again.
+// forgets it while there is one. That also ends a last known ELR from the time before the
+// recovery manager was switched off, which nothing keeps up to date any more.
 func (c *partitionChange) writeLastKnownLeader(r *record.PartitionChangeRecord) {
 	if !c.rules.elr {
 		return
@@ -261,9 +262,9 @@ func (c *partitionChange) writeLastKnownLeader(r *record.PartitionChangeRecord) 
 		return
 	}
 	switch {
-	case r.Leader == kafka.NoLeader && len(c.old.LastKnownELR) == 0:
+	case r.Leader == kafka.NoLeader && c.old.Leader != kafka.NoLeader:
 		r.LastKnownELR = []kafka.BrokerID{c.old.Leader}
-	case r.Leader >= 0 && len(c.old.LastKnownELR) > 0:
+	case (r.Leader >= 0 || c.old.Leader != kafka.NoLeader) && len(c.old.LastKnownELR) > 0:
 		r.LastKnownELR = []kafka.BrokerID{}
 	}
 }

@@ -204,3 +204,39 @@ func TestOperatorsElectTheLongestLog(t *testing.T) {
 		t.Errorf("%s %s", code, partitionText(p))
 	}
 }
+
+// TestALastKnownELREndsWithRecoveries: what was recorded before the recovery manager was switched off
+// must not name who leads later, when others have committed more.
+func TestALastKnownELREndsWithRecoveries(t *testing.T) {
+	for name, test := range map[string]struct {
+		then func(*world)
+		want []kafka.BrokerID
+	}{
+		"the leader goes": {func(w *world) { w.fence(1) }, []kafka.BrokerID{1}},
+		"it commits again": {func(w *world) {
+			req, _ := alterRequest(w, 1, "a", 1, 3)
+			d, _ := AlterPartition(w.in, req)
+			w.apply(d)
+		}, nil},
+	} {
+		w := newWorld(t, image.MaxMetadataVersion, DefaultFeatures(image.MaxMetadataVersion))
+		w.in.Settings.UncleanRecovery = true
+		w.start(1, 2, 3)
+		w.topic(1, "a", map[string]string{"min.insync.replicas": "2"}, []kafka.BrokerID{1, 2, 3})
+		w.fence(3)
+		w.unfence(3)
+		w.fence(2)
+		w.in.NowMs += 2 * worldTimeout // the session of its old process has ended
+		unclean := w.registration(2, 2)
+		unclean.PreviousBrokerEpoch = -1
+		w.register(unclean)
+		if p := w.partition("a", 0); p.Leader != 1 || !slices.Equal(p.LastKnownELR, []kafka.BrokerID{2}) {
+			t.Fatal(partitionText(p))
+		}
+		w.in.Settings.UncleanRecovery = false
+		test.then(w)
+		if p := w.partition("a", 0); !slices.Equal(p.LastKnownELR, test.want) {
+			t.Errorf("%s: %s, want the last known ELR %v", name, partitionText(p), test.want)
+		}
+	}
+}
