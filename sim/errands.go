@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	statelog "kvorum/broker/statelog/core"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
@@ -115,7 +117,9 @@ func (d *decider) sendMarker(e *errand, p *parcel, to *broker) {
 			if to.lives != life {
 				return
 			}
-			d.checkTaken(to, p.name, m, err)
+			if slices.Contains(e.left, p) { // else a later copy was taken, and the producer may have gone on
+				d.checkTaken(to, p.name, m, err)
+			}
 			w.send(to.node(), d.b.node(), func() {
 				if d.b.decider == d && p.done(call) && txn.Ended(errors.CodeOf(err)) {
 					e.drop(p)
