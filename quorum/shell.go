@@ -245,14 +245,15 @@ func (c *Controller) follow() (more bool, err error) {
 		c.tellBehind(false)
 		return false, nil
 	}
-	if c.read < store.LogStart() {
-		// The store was replaced by another controller's, which begins at a snapshot.
-		c.tellBehind(true)
+	data, err := store.Read(c.read, readChunk)
+	if err != nil && c.read < store.LogStart() {
+		// The store was replaced by another controller's, which begins at a snapshot. Raft does
+		// that at any moment, so that a look before the read would not do.
 		if err := c.loadSnapshot(); err != nil {
 			return false, err
 		}
+		return c.follow()
 	}
-	data, err := store.Read(c.read, readChunk)
 	if err != nil {
 		return false, fmt.Errorf("read the committed metadata log at offset %d: %w", c.read, err)
 	}

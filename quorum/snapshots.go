@@ -111,11 +111,14 @@ func (s *snapshotCatalog) ReadChunk(id kafka.EpochOffset, position int64, maxByt
 // loadSnapshot feeds the core the newest whole snapshot that the log continues.
 // Without one the log must begin at offset 0.
 func (c *Controller) loadSnapshot() error {
+	start := c.log.Store().LogStart() // first: the snapshot of a copy is there before its store
 	if err := c.snapshots.reopen(); err != nil {
 		return err
 	}
-	start := c.log.Store().LogStart()
 	id, ok, damaged, err := c.snapshots.dir.Load().LoadNewest(start, func(id kafka.EpochOffset, r *snapshot.Reader) error {
+		if id.Offset > c.read {
+			c.tellBehind(true)
+		}
 		if s := c.cfg.Ahead.take(id); s != nil {
 			return c.step(core.Loaded{Snapshot: *s})
 		}

@@ -165,9 +165,14 @@ func TestDamagedSnapshot(t *testing.T) {
 }
 
 // TestStoreReplaced: a controller that was far behind gets another one's store
-// while it runs, and goes on from its snapshot. If raft did not know that it has yet to read that, or had read
+// and goes on from its snapshot. If raft did not know that it has yet to read that, or had read
 // the log of its next start, it could elect this one when the active one dies, and everybody would wait for so long.
 func TestStoreReplaced(t *testing.T) {
+	t.Run("before its loop begins", func(t *testing.T) { testStoreReplaced(t, false) })
+	t.Run("while it runs", func(t *testing.T) { testStoreReplaced(t, true) })
+}
+
+func testStoreReplaced(t *testing.T, running bool) {
 	w := newWired(t, func(cfg *ControllerConfig) { cfg.Snapshots.Bytes = 1 })
 	dir := t.TempDir()
 	store, err := metadatalog.Open(filepath.Join(dir, "store"), metadatalog.Options{})
@@ -186,7 +191,13 @@ func TestStoreReplaced(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- behind.Run(ctx) }()
+	run := func() { done <- behind.Run(ctx) }
+	if running {
+		go run()
+		begun := make(chan struct{})
+		behind.events <- queued{ping: begun}
+		<-begun
+	}
 	w.grow()
 	id := w.waitSnapshot(func(latest, _ kafka.EpochOffset) bool { return latest.Offset == w.store.EndOffset() })
 	err = cluster.Copy(101, id, func() error {
@@ -198,6 +209,9 @@ func TestStoreReplaced(t *testing.T) {
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+	if !running {
+		go run()
 	}
 	other := *w
 	other.ctl = behind
