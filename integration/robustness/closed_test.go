@@ -1,14 +1,17 @@
 package robustness
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
+	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/peer"
 )
@@ -66,26 +69,41 @@ func (s *six) shows(address string, want *x509.Certificate) bool {
 }
 
 // haveApacheRead tells Apache's brokers that their key store has changed, as kafka-configs does:
-// they do not look by themselves.
+// they do not look by themselves. One that is slow to find the controller after the last fault
+// is fenced for a moment, and in nobody's metadata: so each is asked at its address, and again.
 func (s *six) haveApacheRead() {
 	s.t.Helper()
-	client, err := s.load.client()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	defer client.Close()
 	for _, n := range s.nodes {
 		apache, ok := n.(*peer.Node)
 		if !ok {
 			continue
 		}
-		altered, err := kadm.NewClient(client).AlterBrokerConfigs(s.ctx,
-			[]kadm.AlterConfig{{Name: "listener.name.plaintext.ssl.keystore.location", Value: &s.closed.Keys}}, apache.ID)
-		for _, a := range altered {
-			err = errors.Join(err, a.Err)
-		}
-		if err != nil {
-			s.t.Fatalf("renew the certificate of %s: %v", n, err)
+		for deadline := time.Now().Add(recovery); ; time.Sleep(100 * time.Millisecond) { // between two tries
+			err := s.nameKeyStore(apache)
+			if err == nil {
+				break
+			}
+			if time.Now().After(deadline) {
+				s.t.Fatalf("renew the certificate of %s: %v", n, err)
+			}
 		}
 	}
+}
+
+// nameKeyStore sets a broker's key store to the file that it has.
+func (s *six) nameKeyStore(apache *peer.Node) error {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(apache.ID),
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: "listener.name.plaintext.ssl.keystore.location", Value: &s.closed.Keys},
+		},
+	}}
+	return peer.Ask(s.ctx, apache.Listener, func(ctx context.Context, b *kgo.Broker) error {
+		resp, err := req.RequestWith(ctx, b)
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.Resources[0].ErrorCode)
+	})
 }
