@@ -2,6 +2,7 @@ package robustness
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -30,12 +31,15 @@ type powered struct {
 // freeze for up to a time ("" for never).
 func startPowered(t *testing.T, bug, freeze string, properties map[string]string) *powered {
 	t.Helper()
+	// Of the cluster, so that it holds for the offsets of groups too: with 1 no replica is eligible but the last one in sync.
+	all := map[string]string{"min.insync.replicas": "2"}
+	maps.Copy(all, properties)
 	p := &powered{}
 	top := t.TempDir() // on the device of the nodes' directories
 	for host := range sixNodes {
 		p.journals = append(p.journals, filepath.Join(top, fmt.Sprint(host)))
 	}
-	p.six = startSixOf(t, makeup{binary: cluster.PlantedBinary(t), properties: properties, under: func(host int) []string {
+	p.six = startSixOf(t, makeup{binary: cluster.PlantedBinary(t), properties: all, under: func(host int) []string {
 		return []string{"env", "KVORUM_POWERLOSS=" + p.journals[host], "KVORUM_PLANTED=" + bug, "KVORUM_FREEZE=" + freeze}
 	}})
 	return p
