@@ -194,9 +194,9 @@ func testStoreReplaced(t *testing.T, running bool) {
 	run := func() { done <- behind.Run(ctx) }
 	if running {
 		go run()
-		begun := make(chan struct{})
-		behind.events <- queued{ping: begun}
-		<-begun
+		if !behind.turns(ctx) {
+			t.Fatalf("the loop has ended: %v", <-done)
+		}
 	}
 	w.grow()
 	id := w.waitSnapshot(func(latest, _ kafka.EpochOffset) bool { return latest.Offset == w.store.EndOffset() })

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 )
 
@@ -78,20 +79,14 @@ func (s *six) haveApacheRead() {
 		if !ok {
 			continue
 		}
-		for deadline := time.Now().Add(recovery); ; time.Sleep(100 * time.Millisecond) { // between two tries
-			err := s.nameKeyStore(apache)
-			if err == nil {
-				break
-			}
-			if time.Now().After(deadline) {
-				s.t.Fatalf("renew the certificate of %s: %v", n, err)
-			}
+		if err := cluster.Until(s.ctx, recovery, func(ctx context.Context) error { return s.nameKeyStore(ctx, apache) }); err != nil {
+			s.t.Fatalf("renew the certificate of %s: %v", n, err)
 		}
 	}
 }
 
 // nameKeyStore sets a broker's key store to the file that it has.
-func (s *six) nameKeyStore(apache *peer.Node) error {
+func (s *six) nameKeyStore(ctx context.Context, apache *peer.Node) error {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(apache.ID),
@@ -99,7 +94,7 @@ func (s *six) nameKeyStore(apache *peer.Node) error {
 			{Name: "listener.name.plaintext.ssl.keystore.location", Value: &s.closed.Keys},
 		},
 	}}
-	return peer.Ask(s.ctx, apache.Listener, func(ctx context.Context, b *kgo.Broker) error {
+	return peer.Ask(ctx, apache.Listener, func(ctx context.Context, b *kgo.Broker) error {
 		resp, err := req.RequestWith(ctx, b)
 		if err != nil {
 			return err
