@@ -14,6 +14,7 @@ var house = []floor{
 	{open, "ground: values, formats and the machine, for everybody above", []row{
 		pure("internal/kafka"),
 		pure("internal/invariant"),
+		pure("internal/problem"),
 		pure("internal/planted"),
 		pure("internal/sorting"),
 		room("internal/testcert"),

@@ -242,6 +242,17 @@ const (
 	KeepLocks
 	// Bugs is their number.
 	Bugs
+	// ElectLastLeader elects the last known leader after a full stop without comparing the replicas' logs.
+	ElectLastLeader
+	// TrustLostLog lets a broker remain leader or in sync although a log is missing or shorter than its checkpoints.
+	TrustLostLog
+	// DeleteTruncated makes a follower delete truncated records that may have been committed instead of setting them aside.
+	DeleteTruncated
+	// SnapshotLastBatch restores only each producer's last batch after a restart, so that retries of earlier batches are
+	// appended again.
+	SnapshotLastBatch
+	// LeakRejectedProducer lets a rejected transactional request leave its producer ID in the coordinator's open batch.
+	LeakRejectedProducer
 )
 
 var names = [...]string{"none", "commit under min ISR", "forget the proposed ISR", "commit by the answer", "forget the journal",
@@ -276,7 +287,8 @@ var names = [...]string{"none", "commit under min ISR", "forget the proposed ISR
 	"follow a recovery that was given up",
 	"give partitions that others have", "give tasks that others run",
 	"late leaders write share state", "late share state", "a share group moves back", "forget share state at a snapshot",
-	"prune share state that is needed", "keep expired locks"}
+	"prune share state that is needed", "keep expired locks",
+	"elect the last leader", "trust a lost log", "delete truncated records", "restore only the last batch", "leak a rejected producer"}
 
 // OfQuorums are the bugs of quorums that change, which have a simulation of their own
 // (quorum/voters).

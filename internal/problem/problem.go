@@ -1,0 +1,43 @@
+// Package problem defines what a node reports about itself to `kvorum cluster health`. The component that detects a
+// condition returns a Problem, the node collects them for the DescribeProblems request, and package admin turns each
+// one into a finding. The package is a leaf, so that every layer can report.
+package problem
+
+// Kind identifies a condition. The values are sent between releases and must not change.
+type Kind string
+
+// The conditions that nodes report.
+const (
+	// AwaitingReplicas is a partition without a leader whose election waits for replicas that may hold more records.
+	AwaitingReplicas Kind = "awaiting-replicas"
+	// LogLost is a replica whose log is missing or shorter than the broker's own checkpoints.
+	LogLost Kind = "log-lost"
+	// RecordsSetAside is a replica that truncated records which may have been committed, and retained a copy of them.
+	RecordsSetAside Kind = "records-set-aside"
+	// TruncationBlocked is a replica that stopped following because it has no disk space for such a copy.
+	TruncationBlocked Kind = "truncation-blocked"
+	// CoordinatorLoadFailed is a partition of an internal topic that its coordinator cannot load.
+	CoordinatorLoadFailed Kind = "coordinator-load-failed"
+	// UnsupportedPartition is a partition that the broker does not open because it uses a feature that kvorum lacks.
+	UnsupportedPartition Kind = "unsupported-partition"
+	// MetadataDiverged is a broker that does not follow the controllers because they have lost committed metadata.
+	MetadataDiverged Kind = "metadata-diverged"
+	// ControllerStorageLost is a running controller whose log directory was deleted or replaced.
+	ControllerStorageLost Kind = "controller-storage-lost"
+)
+
+// Problem is one condition on one node. It carries its own text, so that a client of an older release can display a
+// Kind that it does not know.
+type Problem struct {
+	Kind Kind `json:"kind"`
+	// Warning is true if the cluster is still healthy despite the condition.
+	Warning bool `json:"warning,omitempty"`
+	// Summary states what is wrong, Impact what does not work as a result, and Remedy what the operator should do.
+	Summary string `json:"summary"`
+	Impact  string `json:"impact"`
+	Remedy  string `json:"remedy"`
+	// Partitions are the affected partitions, as "topic-partition".
+	Partitions []string `json:"partitions,omitempty"`
+	// Brokers are the other brokers involved, such as the replicas that an election waits for.
+	Brokers []int32 `json:"brokers,omitempty"`
+}
