@@ -38,6 +38,7 @@ type change struct {
 // change notes a change and makes it. path is that of the file whose place is taken,
 // or that is removed; it is kept until the change is on the disk.
 func (s *FS) change(c change, path string, do func() error) error {
+	c.Path, c.From = absolute(c.Path), absolute(c.From)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sequence++
@@ -53,6 +54,14 @@ func (s *FS) change(c change, path string, do func() error) error {
 	}
 	s.pending = append(s.pending, c)
 	return do() // a change that fails is undone as one that was not made
+}
+
+// absolute resolves a path for the journal, because Lose runs in a process with another working directory.
+func absolute(path string) string {
+	if abs, err := filepath.Abs(path); path != "" && err == nil {
+		return abs
+	}
+	return path
 }
 
 func (s *FS) write(c change) error {
@@ -117,7 +126,7 @@ func (s *FS) OpenDir(path string) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &directory{File: d, fs: s, path: filepath.Clean(path)}, nil
+	return &directory{File: d, fs: s, path: absolute(path)}, nil
 }
 
 type directory struct {
