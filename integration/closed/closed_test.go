@@ -30,16 +30,16 @@ func TestClosedCluster(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
 	defer cancel()
 	c := formatThree(ctx, t)
-	password := regexp.MustCompile(`password="(.*)"`).FindStringSubmatch(c.properties("admin.properties")["sasl.jaas.config"])[1]
+	password := regexp.MustCompile(`password="(.*)"`).FindStringSubmatch(c.Properties("admin.properties")["sasl.jaas.config"])[1]
 	const proof = "what is not encrypted"
 	w := newWire(t, plantedTopic, plantedRecord, password, proof)
 	c.tap(w)
 	c.start(ctx)
-	c.must(ctx, "kvorum topic create "+plantedTopic+" --partitions 3 --replicas 3 -c min.insync.replicas=2 "+c.reach)
-	c.must(ctx, "kvorum tls issue --client admin")
-	said, err := c.command(ctx, "kvorum quorum status -X tls.ca=client-admin/ca.pem -X tls.cert=client-admin/client.pem "+
-		"-X tls.key=client-admin/client.pem --bootstrap-controller "+c.all(controllerPort)).CombinedOutput()
-	if !strings.Contains(string(said), "leader") { // on a busy machine a controller may be behind, which is an error
+	c.Must(ctx, "kvorum topic create "+plantedTopic+" --partitions 3 --replicas 3 -c min.insync.replicas=2 "+c.reach)
+	c.Must(ctx, "kvorum tls issue --client admin")
+	said, err := c.Shell.Run(ctx, "kvorum quorum status -X tls.ca=client-admin/ca.pem -X tls.cert=client-admin/client.pem "+
+		"-X tls.key=client-admin/client.pem --bootstrap-controller "+c.all(controllerPort))
+	if !strings.Contains(said, "leader") { // on a busy machine a controller may be behind, which is an error
 		t.Errorf("the controllers say %s, %v", said, err)
 	}
 	c.writeAndRead(ctx)
@@ -81,7 +81,7 @@ func behind(host string) string {
 // writeAndRead writes a megabyte of records to all replicas, uncompressed, and reads them.
 func (c *three) writeAndRead(ctx context.Context) {
 	c.Helper()
-	client, err := c.client(ctx, clientsPort, c.properties("admin.properties"), kgo.DefaultProduceTopic(plantedTopic),
+	client, err := c.client(ctx, clientsPort, c.Properties("admin.properties"), kgo.DefaultProduceTopic(plantedTopic),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ConsumeTopics(plantedTopic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
 		c.Fatal(err)
@@ -106,11 +106,11 @@ func (c *three) writeAndRead(ctx context.Context) {
 // strangers try each port without what it asks for.
 func (c *three) strangers(ctx context.Context) {
 	c.Helper()
-	authority := c.properties("admin.properties")["ssl.truststore.certificates"]
+	authority := c.Properties("admin.properties")["ssl.truststore.certificates"]
 	pair := func(file string) map[string]string {
-		return map[string]string{"security.protocol": "SSL", "ssl.truststore.certificates": authority, "ssl.keystore.location": filepath.Join(c.dir, file)}
+		return map[string]string{"security.protocol": "SSL", "ssl.truststore.certificates": authority, "ssl.keystore.location": filepath.Join(c.Dir, file)}
 	}
-	wrong := c.properties("admin.properties")
+	wrong := c.Properties("admin.properties")
 	wrong["sasl.jaas.config"] = `ScramLoginModule required username="admin" password="guessed";`
 	for _, s := range []struct {
 		who        string
@@ -130,7 +130,7 @@ func (c *three) strangers(ctx context.Context) {
 		}
 		cancel()
 	}
-	c.must(ctx, "kvorum tls issue --client orders")
+	c.Must(ctx, "kvorum tls issue --client orders")
 	for _, file := range []string{"node-1/listener.pem", "client-orders/client.pem"} {
 		c.raftRefuses(file)
 	}
@@ -140,13 +140,13 @@ func (c *three) strangers(ctx context.Context) {
 // raftRefuses shows a certificate to the Raft port that its authority has not signed.
 func (c *three) raftRefuses(file string) {
 	c.Helper()
-	path := filepath.Join(c.dir, file)
+	path := filepath.Join(c.Dir, file)
 	pair, err := tls.LoadX509KeyPair(path, path)
 	if err != nil {
 		c.Fatal(err)
 	}
 	trusted := x509.NewCertPool()
-	ca, err := os.ReadFile(filepath.Join(c.dir, "node-1", "raft-ca.pem"))
+	ca, err := os.ReadFile(filepath.Join(c.Dir, "node-1", "raft-ca.pem"))
 	if err != nil || !trusted.AppendCertsFromPEM(ca) {
 		c.Fatal(err)
 	}

@@ -3,12 +3,7 @@ package closed
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
-	"net"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,8 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
-	"kvorum/config"
 	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/loopback"
+	"kvorum/integration/kit/manual"
 	"kvorum/integration/kit/process"
 	"kvorum/security/login"
 )
@@ -29,10 +25,11 @@ const patience = 2 * time.Minute
 // three is a closed cluster of three nodes, made by the first commands of docs/security.md.
 type three struct {
 	*testing.T
-	dir, binary string
-	hosts       []string // the nodes', as in their certificates
-	firstPort   int
-	nodes       []*process.Process
+	*cluster.Shell
+	binary    string
+	hosts     []string // the nodes', as in their certificates
+	firstPort int
+	nodes     []*process.Process
 	// reach are the flags by which commands get in.
 	reach string
 }
@@ -50,102 +47,29 @@ func (c *three) at(node, port int) string {
 	return fmt.Sprintf("%s:%d", c.hosts[node], c.firstPort+port)
 }
 
-// firstCommands are those of the first block of commands of the manual, which three machines
-// are closed by.
-func firstCommands(t *testing.T) []string {
+// newThree chooses the addresses of a cluster.
+func newThree(t *testing.T) *three {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/security.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	block := regexp.MustCompile("(?s)```sh\n(.*?)```").FindSubmatch(page)
-	if block == nil {
-		t.Fatal("docs/security.md has no commands")
-	}
-	var commands []string
-	for line := range strings.Lines(string(block[1])) {
-		if line, _, _ = strings.Cut(line, "#"); strings.TrimSpace(line) != "" {
-			commands = append(commands, strings.TrimSpace(line))
-		}
-	}
-	return commands
+	c := &three{T: t, binary: cluster.Binary(t)}
+	c.hosts, c.firstPort = loopback.Hosts(t, 3)
+	c.Shell = cluster.NewShell(t, c.binary, c.hosts, c.firstPort)
+	return c
 }
 
 // formatThree types the manual's commands, with addresses of this machine.
 func formatThree(ctx context.Context, t *testing.T) *three {
 	t.Helper()
-	c := &three{T: t, dir: t.TempDir(), binary: cluster.Binary(t)}
-	c.draw()
+	c := newThree(t)
 	c.reach = "--command-config admin.properties --brokers " + c.all(clientsPort)
-	commands := firstCommands(t)
+	commands := manual.Read(t, "docs/security.md").Section(t, "A new cluster")[0].Commands
 	if len(commands) != 3 {
 		t.Fatalf("the manual closes a cluster by %q", commands)
 	}
-	commands[2] += fmt.Sprint(" --first-port ", c.firstPort)
+	commands[2].Line += fmt.Sprint(" --first-port ", c.firstPort)
 	for _, command := range commands {
-		c.must(ctx, c.here(command))
+		c.Must(ctx, command.Line)
 	}
 	return c
-}
-
-// here puts this machine's addresses into a text of the manual.
-func (c *three) here(text string) string {
-	for i, host := range c.hosts {
-		text = strings.ReplaceAll(text, fmt.Sprint("10.0.0.", i+1), host)
-	}
-	return text
-}
-
-// must runs a line of the manual.
-func (c *three) must(ctx context.Context, line string) {
-	c.Helper()
-	if out, err := c.command(ctx, line).CombinedOutput(); err != nil {
-		c.Fatalf("%s: %v\n%s", line, err, out)
-	}
-}
-
-// draw draws addresses of loopback whose ports nobody has. Not only 127.0.0.1 is this machine's,
-// on Linux.
-func (c *three) draw() {
-	c.Helper()
-	for range 100 {
-		c.firstPort = 20000 + rand.IntN(10000)
-		c.hosts = nil
-		network := fmt.Sprintf("127.%d.%d.", 1+rand.IntN(250), rand.IntN(250))
-		for i := range 3 {
-			c.hosts = append(c.hosts, fmt.Sprint(network, i+1))
-		}
-		if err := c.free(); err == nil {
-			return
-		} else if strings.Contains(err.Error(), "assign requested address") {
-			c.Skipf("skipped: this machine has one address of loopback: %v", err)
-		}
-	}
-	c.Fatal("a hundred draws of ports were all taken")
-}
-
-func (c *three) free() error {
-	for node := range c.hosts {
-		for port := range 10 {
-			l, err := net.Listen("tcp", c.at(node, port))
-			if err != nil {
-				return err
-			}
-			l.Close()
-		}
-	}
-	return nil
-}
-
-// command is a line of the manual, in the directory of the cluster.
-func (c *three) command(ctx context.Context, line string) *exec.Cmd {
-	words := strings.Fields(line)
-	if words[0] == "kvorum" {
-		words[0] = c.binary
-	}
-	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	cmd.Dir = c.dir
-	return cmd
 }
 
 // all are the addresses of a port of every node.
@@ -167,13 +91,13 @@ func (c *three) start(ctx context.Context) {
 func (c *three) startNode(i int) {
 	c.Helper()
 	c.nodes[i] = process.Start(c.T, process.Spec{
-		Name: fmt.Sprint("node ", i+1), Path: "env", Args: []string{"-C", c.place(i), c.binary, "server", "--config", "server.properties"},
+		Name: fmt.Sprint("node ", i+1), Path: c.binary, Dir: c.place(i), Args: []string{"server", "--config", "server.properties"},
 		Log: filepath.Join(c.place(i), "server.log"),
 	})
 }
 
 // place is the directory of a node.
-func (c *three) place(i int) string { return filepath.Join(c.dir, fmt.Sprint("node-", i+1)) }
+func (c *three) place(i int) string { return filepath.Join(c.Dir, fmt.Sprint("node-", i+1)) }
 
 // healthy waits until the command that the manual names finds nothing wrong.
 func (c *three) healthy(ctx context.Context) {
@@ -181,8 +105,8 @@ func (c *three) healthy(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for {
-		said, err := c.command(ctx, "kvorum cluster health "+c.reach).CombinedOutput()
-		if err == nil && strings.Contains(string(said), "brokers 1,2,3") {
+		said, err := c.Shell.Run(ctx, "kvorum cluster health "+c.reach)
+		if err == nil && strings.Contains(said, "brokers 1,2,3") {
 			return
 		}
 		if i := slices.IndexFunc(c.nodes, func(p *process.Process) bool { return !p.Running() }); i >= 0 || ctx.Err() != nil {
@@ -190,20 +114,6 @@ func (c *three) healthy(ctx context.Context) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-}
-
-// properties reads a file of client's properties.
-func (c *three) properties(name string) map[string]string {
-	c.Helper()
-	text, err := os.ReadFile(filepath.Join(c.dir, name))
-	if err != nil {
-		c.Fatal(err)
-	}
-	properties, err := config.Parse(string(text))
-	if err != nil {
-		c.Fatal(err)
-	}
-	return properties.Map()
 }
 
 // client connects by properties to a port of the first node.

@@ -17,15 +17,15 @@ func TestOthersReadTheFiles(t *testing.T) {
 	defer cancel()
 	c := formatThree(ctx, t)
 	c.start(ctx)
-	c.must(ctx, "kvorum tls issue --client orders")
-	c.must(ctx, "kvorum tls renew node-2")
-	c.must(ctx, "openssl verify -CAfile client-orders/ca.pem node-1/listener.pem node-2/listener.pem client-orders/client.pem")
-	c.must(ctx, "openssl verify -CAfile node-1/raft-ca.pem node-1/raft.pem node-2/raft.pem")
-	c.must(ctx, "kcat -L -b "+c.all(insidePort)+" -X security.protocol=ssl -X ssl.ca.location=client-orders/ca.pem "+
+	c.Must(ctx, "kvorum tls issue --client orders")
+	c.Must(ctx, "kvorum tls renew node-2")
+	c.Must(ctx, "openssl verify -CAfile client-orders/ca.pem node-1/listener.pem node-2/listener.pem client-orders/client.pem")
+	c.Must(ctx, "openssl verify -CAfile node-1/raft-ca.pem node-1/raft.pem node-2/raft.pem")
+	c.Must(ctx, "kcat -L -b "+c.all(insidePort)+" -X security.protocol=ssl -X ssl.ca.location=client-orders/ca.pem "+
 		"-X ssl.certificate.location=client-orders/client.pem -X ssl.key.location=client-orders/client.pem")
 	orders := c.write("orders.properties", map[string]string{
-		"security.protocol": "SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": filepath.Join(c.dir, "client-orders", "ca.pem"),
-		"ssl.keystore.type": "PEM", "ssl.keystore.location": filepath.Join(c.dir, "client-orders", "client.pem"),
+		"security.protocol": "SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": filepath.Join(c.Dir, "client-orders", "ca.pem"),
+		"ssl.keystore.type": "PEM", "ssl.keystore.location": filepath.Join(c.Dir, "client-orders", "client.pem"),
 	})
 	for _, as := range []struct {
 		config string
@@ -33,8 +33,8 @@ func TestOthersReadTheFiles(t *testing.T) {
 		words  string
 		want   string
 	}{
-		{filepath.Join(c.dir, "admin.properties"), clientsPort, "--create --topic orders", "Created topic orders"},
-		{filepath.Join(c.dir, "admin.properties"), clientsPort, "--list", "orders"},
+		{filepath.Join(c.Dir, "admin.properties"), clientsPort, "--create --topic orders", "Created topic orders"},
+		{filepath.Join(c.Dir, "admin.properties"), clientsPort, "--list", "orders"},
 		{orders, insidePort, "--list", ""}, // it gets in, and may see no topic
 	} {
 		out, err := kit.Run(ctx, peer.Topics, append(strings.Fields(as.words), "--bootstrap-server", c.all(as.port), "--command-config", as.config)...)

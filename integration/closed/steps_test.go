@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,7 +18,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/config"
-	"kvorum/integration/kit/cluster"
 )
 
 // steps are the settings that the manual has for closing a cluster that runs: one block for each
@@ -51,22 +49,21 @@ func TestClosedWhileItRuns(t *testing.T) {
 	if len(rounds) != 3 {
 		t.Fatalf("the manual has %d steps with settings", len(rounds))
 	}
-	c := &three{T: t, dir: t.TempDir(), binary: cluster.Binary(t)}
-	c.draw()
+	c := newThree(t)
 	settings := c.formatOpen(ctx)
 	c.start(ctx)
 	const topic = "orders"
-	c.must(ctx, "kvorum topic create "+topic+" --partitions 3 --replicas 3 -c min.insync.replicas=2 "+c.reach)
+	c.Must(ctx, "kvorum topic create "+topic+" --partitions 3 --replicas 3 -c min.insync.replicas=2 "+c.reach)
 	open := c.work(ctx, c.manualPort(9092), nil, topic, 0)
 	c.roll(ctx, settings, rounds[0])
 	for _, user := range []string{"admin", topic} {
-		c.must(ctx, "kvorum compat kafka-configs --alter --entity-type users --entity-name "+user+
+		c.Must(ctx, "kvorum compat kafka-configs --alter --entity-type users --entity-name "+user+
 			" --add-config SCRAM-SHA-512=[password=secret] --bootstrap-server "+c.all(c.manualPort(9092)))
 	}
 	c.allow(ctx, topic)
 	login := func(user string) map[string]string {
 		return map[string]string{
-			"security.protocol": "SASL_SSL", "ssl.truststore.location": filepath.Join(c.dir, "authorities", "ca.pem"), "sasl.mechanism": "SCRAM-SHA-512",
+			"security.protocol": "SASL_SSL", "ssl.truststore.location": filepath.Join(c.Dir, "authorities", "ca.pem"), "sasl.mechanism": "SCRAM-SHA-512",
 			"sasl.jaas.config": `ScramLoginModule required username="` + user + `" password="secret";`,
 		}
 	}
@@ -89,8 +86,8 @@ func (c *three) manualPort(port int) int { return port - 9091 }
 func (c *three) formatOpen(ctx context.Context) map[string]string {
 	c.Helper()
 	c.reach = "--brokers " + c.all(c.manualPort(9092))
-	c.must(ctx, "kvorum tls init")
-	c.must(ctx, c.here("kvorum tls issue --node 1@10.0.0.1,2@10.0.0.2,3@10.0.0.3"))
+	c.Must(ctx, "kvorum tls init")
+	c.Must(ctx, "kvorum tls issue --node 1@10.0.0.1,2@10.0.0.2,3@10.0.0.3")
 	settings := map[string]string{
 		"process.roles": "broker,controller", "listeners": "PLAINTEXT://HOST:9092,CONTROLLER://HOST:9093", "controller.listener.names": "CONTROLLER",
 		"controller.quorum.bootstrap.servers": "10.0.0.1:9093,10.0.0.2:9093,10.0.0.3:9093", "log.dirs": "./data",
@@ -98,13 +95,7 @@ func (c *three) formatOpen(ctx context.Context) map[string]string {
 		"kvorum.raft.tls.certificate.file": "raft.pem", "kvorum.raft.tls.key.file": "raft.pem", "kvorum.raft.tls.ca.file": "raft-ca.pem",
 		"group.initial.rebalance.delay.ms": "0",
 	}
-	id := func() string {
-		out, err := c.command(ctx, "kvorum storage random-uuid").Output()
-		if err != nil {
-			c.Fatal(err)
-		}
-		return strings.TrimSpace(string(out))
-	}
+	id := func() string { return strings.TrimSpace(c.Must(ctx, "kvorum storage random-uuid")) }
 	var voters []string
 	for i := range c.hosts {
 		voters = append(voters, fmt.Sprintf("%d@%s:%s", i+1, c.at(i, c.manualPort(9093)), id()))
@@ -112,26 +103,19 @@ func (c *three) formatOpen(ctx context.Context) map[string]string {
 	clusterID := id()
 	for i := range c.hosts {
 		c.configure(i, settings)
-		c.must(ctx, fmt.Sprintf("cp %[1]s/ca.pem %[1]s/listeners-ca.pem", c.place(i)))
-		c.must(ctx, fmt.Sprintf("env -C %s %s storage format -c server.properties -t %s --initial-controllers %s",
+		c.Must(ctx, fmt.Sprintf("cp %[1]s/ca.pem %[1]s/listeners-ca.pem", c.place(i)))
+		c.Must(ctx, fmt.Sprintf("env -C %s %s storage format -c server.properties -t %s --initial-controllers %s",
 			c.place(i), c.binary, clusterID, strings.Join(voters, ",")))
 	}
 	return settings
 }
-
-// manualAddress is one with a port of the manual's.
-var manualAddress = regexp.MustCompile(`:(90[0-9]{2})\b`)
 
 // configure writes a node's server.properties: what the manual has for node 1 to 3 and for HOST.
 func (c *three) configure(i int, settings map[string]string) {
 	c.Helper()
 	text := fmt.Sprintf("node.id=%d\n", i+1)
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		value := manualAddress.ReplaceAllStringFunc(c.here(strings.ReplaceAll(settings[key], "HOST", c.hosts[i])), func(port string) string {
-			n, _ := strconv.Atoi(port[1:]) // it is a number
-			return fmt.Sprint(":", c.firstPort+c.manualPort(n))
-		})
-		text += key + "=" + value + "\n"
+		text += key + "=" + c.Localize(strings.ReplaceAll(settings[key], "HOST", c.hosts[i])) + "\n"
 	}
 	if err := os.WriteFile(filepath.Join(c.place(i), "server.properties"), []byte(text), 0o600); err != nil {
 		c.Fatal(err)
@@ -179,7 +163,7 @@ func (c *three) write(name string, properties map[string]string) string {
 	for key, value := range properties {
 		text += key + "=" + value + "\n"
 	}
-	path := filepath.Join(c.dir, name)
+	path := filepath.Join(c.Dir, name)
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		c.Fatal(err)
 	}

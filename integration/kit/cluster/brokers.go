@@ -30,13 +30,6 @@ func (q *Quorum) FormatKvorumBrokers(ctx context.Context, t testing.TB, n int, p
 	for i, address := range addresses {
 		id := int32(firstKvorumBroker + i)
 		p := map[string]string{
-			"process.roles":                                    "broker",
-			"node.id":                                          fmt.Sprint(id),
-			"controller.quorum.bootstrap.servers":              strings.Join(q.Addresses, ","),
-			"controller.listener.names":                        "CONTROLLER",
-			"listeners":                                        "PLAINTEXT://" + address,
-			"listener.security.protocol.map":                   "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-			"inter.broker.listener.name":                       "PLAINTEXT",
 			"offsets.topic.replication.factor":                 replication,
 			"transaction.state.log.replication.factor":         replication,
 			"transaction.state.log.min.isr":                    fmt.Sprint(max(1, min(n, 3)-1)),
@@ -45,6 +38,7 @@ func (q *Quorum) FormatKvorumBrokers(ctx context.Context, t testing.TB, n int, p
 			"offsets.topic.num.partitions":                     "4",
 			"group.initial.rebalance.delay.ms":                 "0",
 		}
+		maps.Copy(p, q.brokerProperties(id, address))
 		maps.Copy(p, properties)
 		b := &Node{ID: id, Binary: binary, Dir: filepath.Join(dir, fmt.Sprintf("broker-%d", id)), Client: address, Properties: p,
 			Wrap: q.options.wrap(q.options.Size + i)}
@@ -52,6 +46,19 @@ func (q *Quorum) FormatKvorumBrokers(ctx context.Context, t testing.TB, n int, p
 		brokers = append(brokers, b)
 	}
 	return brokers
+}
+
+// brokerProperties returns the role and the addresses of a broker of the quorum.
+func (q *Quorum) brokerProperties(id int32, address string) map[string]string {
+	return map[string]string{
+		"process.roles":                       "broker",
+		"node.id":                             fmt.Sprint(id),
+		"controller.quorum.bootstrap.servers": strings.Join(q.Addresses, ","),
+		"controller.listener.names":           "CONTROLLER",
+		"listeners":                           "PLAINTEXT://" + address,
+		"listener.security.protocol.map":      "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+		"inter.broker.listener.name":          "PLAINTEXT",
+	}
 }
 
 // StartKvorumBrokers formats and starts n of kvorum's brokers and waits until each

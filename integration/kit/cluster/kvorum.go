@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"kvorum/integration/kit/manual"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
 )
@@ -31,6 +32,8 @@ type Node struct {
 	Client     string // the broker's listener; empty for a controller alone
 	Properties map[string]string
 	Wrap       []string // the command that runs the server, before its own; empty for none
+	// Arguments, if set, replace the arguments of the binary, which then runs in Dir.
+	Arguments []string
 
 	proc *process.Process
 }
@@ -55,7 +58,7 @@ func Binary(t testing.TB) string {
 	if path := os.Getenv("KVORUM_BINARY"); path != "" {
 		return path
 	}
-	root := moduleRoot(t)
+	root := manual.Root(t)
 	if _, err := os.Stat(filepath.Join(root, "cmd", "kvorum", "main.go")); errors.Is(err, fs.ErrNotExist) {
 		t.Skip("skipped: cmd/kvorum does not exist yet")
 	}
@@ -69,7 +72,7 @@ func PlantedBinary(t testing.TB) string {
 	if path := os.Getenv("KVORUM_BINARY_PLANTED"); path != "" {
 		return path
 	}
-	return planted.build(t, moduleRoot(t), "kvorum-planted", "-tags", "planted")
+	return planted.build(t, manual.Root(t), "kvorum-planted", "-tags", "planted")
 }
 
 func (p *program) build(t testing.TB, root, name string, flags ...string) string {
@@ -79,23 +82,6 @@ func (p *program) build(t testing.TB, root, name string, flags ...string) string
 		t.Fatal(p.err)
 	}
 	return p.path
-}
-
-// moduleRoot is the directory of go.mod, above the directory of the test.
-func moduleRoot(t testing.TB) string {
-	t.Helper()
-	dir, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for d := dir; ; d = filepath.Dir(d) {
-		if _, err := os.Stat(filepath.Join(d, "go.mod")); err == nil {
-			return d
-		}
-		if d == filepath.Dir(d) {
-			t.Fatalf("no go.mod above %s", dir)
-		}
-	}
 }
 
 // build runs go build under a lock: the suites of two packages may want it at once.
@@ -252,9 +238,13 @@ func (n *Node) Start(t testing.TB) {
 	if n.Running() {
 		t.Fatalf("%s runs already", n)
 	}
-	command := slices.Concat(n.Wrap, []string{n.Binary, "server", "--config", n.PropertiesFile()})
+	arguments, dir := []string{"server", "--config", n.PropertiesFile()}, ""
+	if n.Arguments != nil {
+		arguments, dir = n.Arguments, n.Dir
+	}
+	command := slices.Concat(n.Wrap, []string{n.Binary}, arguments)
 	n.proc = process.Start(t, process.Spec{
-		Name: n.String(), Path: command[0], Log: filepath.Join(n.Dir, "server.log"), Args: command[1:],
+		Name: n.String(), Path: command[0], Log: filepath.Join(n.Dir, "server.log"), Args: command[1:], Dir: dir,
 	})
 }
 

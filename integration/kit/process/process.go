@@ -26,6 +26,7 @@ type Spec struct {
 	Path string   // the program
 	Args []string // without the program's name
 	Env  []string // added to the test's own environment
+	Dir  string   // the working directory; empty for the test's own
 	Log  string   // file that gets stdout and stderr, appended to
 }
 
@@ -70,7 +71,7 @@ func start(s Spec) (*Process, error) {
 		return nil, err
 	}
 	cmd := exec.Command(s.Path, s.Args...)
-	cmd.Env = append(os.Environ(), s.Env...)
+	cmd.Dir, cmd.Env = s.Dir, append(os.Environ(), s.Env...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = ownGroup()
 	p := &Process{name: s.Name, log: s.Log, done: make(chan struct{})}

@@ -1,0 +1,195 @@
+package cluster
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/loopback"
+	"kvorum/integration/kit/manual"
+	"kvorum/integration/kit/peer"
+	"kvorum/security/login"
+)
+
+// Topic is the topic that the README creates. It has TopicPartitions partitions and three replicas.
+const (
+	Topic           = "orders"
+	TopicPartitions = 6
+)
+
+// dialTimeout keeps clients from waiting long for a node that a test has paused or cut off.
+const dialTimeout = 2 * time.Second
+
+// Deployment is a cluster as users run it, with no settings added for tests, and the operator's
+// shell. After Start, the shell has a profile for the cluster and Topic exists.
+type Deployment struct {
+	*Shell
+	// Nodes are all processes, in the order of their IDs. A combined node is in both Controllers and Brokers.
+	Nodes, Controllers, Brokers []*Node
+	// Security is the TLS and SASL options of the admin user. It is empty for an unsecured cluster.
+	Security []kgo.Opt
+
+	afterStart []manual.Command
+}
+
+// StartReference formats and starts the reference cluster with the binary of this tree.
+func StartReference(ctx context.Context, t testing.TB) *Deployment {
+	t.Helper()
+	d := FormatReference(ctx, t, Binary(t), nil)
+	d.Start(ctx)
+	return d
+}
+
+// FormatReference formats the reference cluster: three combined nodes with TLS and SASL. It runs
+// the commands in the README's section "Three machines" and changes only their addresses. Without
+// places, the nodes run on loopback addresses.
+func FormatReference(ctx context.Context, t testing.TB, binary string, places []Place) *Deployment {
+	t.Helper()
+	blocks := manual.Read(t, "README.md").Section(t, "Three machines")
+	if len(blocks) != 3 || len(blocks[1].Commands) != 1 {
+		t.Fatalf("the README should have three blocks, to format, start and use the cluster; it has %q", blocks)
+	}
+	o := Options{Size: 3, Places: places}
+	hosts, firstPort := o.hosts(t)
+	d := &Deployment{Shell: NewShell(t, binary, hosts, firstPort), afterStart: blocks[2].Commands}
+	for _, c := range blocks[0].Commands {
+		switch {
+		case strings.HasPrefix(c.Line, "go build "): // The shell has the binary already.
+		case strings.Contains(c.Line, "storage format"):
+			d.Must(ctx, fmt.Sprint(c.Line, " --first-port ", firstPort))
+		default:
+			d.Must(ctx, c.Line)
+		}
+	}
+	for i, host := range hosts {
+		d.Nodes = append(d.Nodes, &Node{
+			ID: o.id(i), Binary: binary, Dir: filepath.Join(d.Dir, fmt.Sprint("node-", o.id(i))), Wrap: o.wrap(i),
+			Address:   d.Localize(fmt.Sprintf("%s:%d", host, controllerPort)),
+			Client:    d.Localize(fmt.Sprintf("%s:%d", host, clientPort)),
+			Arguments: strings.Fields(blocks[1].Commands[0].Line)[1:],
+		})
+	}
+	d.Controllers, d.Brokers = d.Nodes, d.Nodes
+	settings, err := login.FromProperties(d.Properties("admin.properties"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.Security = []kgo.Opt{kgo.SASL(settings.SASL()), kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		host, _, _ := strings.Cut(address, ":")
+		return (&tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: settings.TLS(host)}).DialContext(ctx, network, address)
+	})}
+	return d
+}
+
+// hosts returns the host of each controller, and the first of the ports that they all use.
+func (o Options) hosts(t testing.TB) (hosts []string, firstPort int) {
+	t.Helper()
+	if o.Places == nil {
+		return loopback.Hosts(t, o.Size)
+	}
+	for _, p := range o.Places[:o.Size] {
+		hosts = append(hosts, p.Host)
+	}
+	return hosts, documentedFirstPort
+}
+
+// FormatSixProcesses formats three controllers (IDs 1 to 3) and three brokers (IDs 4 to 6),
+// without TLS or SASL. Only their roles and addresses are configured, so min.insync.replicas is 1.
+func FormatSixProcesses(ctx context.Context, t testing.TB, binary string) *Deployment {
+	t.Helper()
+	q := FormatKvorum(ctx, t, Options{Size: 3, Binary: binary, ReleaseVersion: latestRelease})
+	d := &Deployment{Shell: NewShell(t, binary, nil, documentedFirstPort)}
+	for _, c := range q.Controllers {
+		d.Controllers = append(d.Controllers, c.(*Node))
+	}
+	for i, address := range loopback.Addresses(t, 3) {
+		id := int32(len(d.Controllers) + i + 1)
+		b := &Node{ID: id, Binary: binary, Dir: filepath.Join(d.Dir, fmt.Sprint("broker-", id)), Client: address, Properties: q.brokerProperties(id, address)}
+		b.Format(ctx, t, q.ClusterID)
+		d.Brokers = append(d.Brokers, b)
+	}
+	d.Nodes = slices.Concat(d.Controllers, d.Brokers)
+	d.afterStart = []manual.Command{
+		{Line: fmt.Sprintf("kvorum profile create prod -b %s --controllers %s", strings.Join(d.Bootstrap(), ","), strings.Join(q.Addresses, ","))},
+		{Line: fmt.Sprintf("kvorum topic create %s --partitions %d --replicas 3", Topic, TopicPartitions)},
+	}
+	return d
+}
+
+// latestRelease is the release version that storage format uses by default.
+const latestRelease = "4.4"
+
+// Start starts a newly formatted cluster, creates the profile and Topic, and waits until the
+// cluster is healthy.
+func (d *Deployment) Start(ctx context.Context) {
+	d.t.Helper()
+	for _, n := range d.Nodes {
+		n.Start(d.t)
+	}
+	waitForAll(d.Context(ctx), d.t, d.Brokers)
+	for _, c := range d.afterStart {
+		if !strings.HasSuffix(c.Line, healthCommand) { // AwaitHealthy repeats this command while the new replicas start.
+			d.Must(ctx, c.Line)
+		}
+	}
+	d.AwaitHealthy(ctx)
+}
+
+const healthCommand = "kvorum cluster health"
+
+// AwaitHealthy waits until `kvorum cluster health` exits with status 0 and names every broker.
+func (d *Deployment) AwaitHealthy(ctx context.Context) {
+	d.t.Helper()
+	var ids []string
+	for _, b := range d.Brokers {
+		ids = append(ids, fmt.Sprint(b.ID))
+	}
+	err := Until(ctx, commandTimeout, func(context.Context) error {
+		for _, n := range d.Nodes {
+			if !n.Running() {
+				d.t.Fatalf("%s has exited: %v", n, n.Process().Err())
+			}
+		}
+		out, err := d.Run(ctx, healthCommand)
+		if err == nil && !strings.Contains(out, "brokers "+strings.Join(ids, ",")) {
+			err = fmt.Errorf("a broker is missing:\n%s", out)
+		}
+		return err
+	})
+	if err != nil {
+		d.t.Fatalf("the cluster did not become healthy: %v", err)
+	}
+}
+
+// Bootstrap returns the client listener of each broker.
+func (d *Deployment) Bootstrap() []string {
+	var addresses []string
+	for _, b := range d.Brokers {
+		addresses = append(addresses, b.Client)
+	}
+	return addresses
+}
+
+// Context returns a context in which Node.WaitReady and peer.Ask authenticate as the admin user.
+func (d *Deployment) Context(ctx context.Context) context.Context {
+	return peer.Entering(ctx, d.Security...)
+}
+
+// Client returns a client of the admin user. It is closed when the test ends.
+func (d *Deployment) Client(options ...kgo.Opt) *kgo.Client {
+	d.t.Helper()
+	client, err := kgo.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(d.Bootstrap()...)}, d.Security, options)...)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	d.t.Cleanup(client.Close)
+	return client
+}
