@@ -238,6 +238,8 @@ func (c *secureCluster) properties(n *secureNode) string {
 	}
 	if len(c.nodes) < 3 {
 		text.WriteString(fewNodes)
+	} else {
+		text.WriteString(replicationDefaults)
 	}
 	return text.String()
 }
@@ -275,6 +277,15 @@ kvorum.raft.voters=%s
 kvorum.raft.tls.certificate.file=raft.pem
 kvorum.raft.tls.key.file=raft.pem
 kvorum.raft.tls.ca.file=raft-ca.pem
+`
+
+// replicationDefaults goes into the file of every node. Brokers use the replication factor for auto-created topics. The active
+// controller uses it for CreateTopics, and stores min.insync.replicas as a cluster-level config when the cluster first starts.
+const replicationDefaults = `
+# New topics have three replicas, and a write with acks=all needs two of them in sync. After the first start,
+# change the minimum with: kvorum cluster config set min.insync.replicas=N
+default.replication.factor=3
+min.insync.replicas=2
 `
 
 const fewNodes = `

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -50,6 +51,21 @@ func TestSecureNodes(t *testing.T) {
 	}
 	if r := kvorum(t, words...); r.code != exitError || !strings.Contains(r.stderr, "is already formatted") {
 		t.Errorf("again: %+v", r)
+	}
+}
+
+// TestSecureReplicationDefaults checks that every node gets the replication defaults if there are enough brokers for them.
+func TestSecureReplicationDefaults(t *testing.T) {
+	dir := t.TempDir()
+	tlsMakes(t, "init", "--dir", dir)
+	tlsMakes(t, "issue", "--dir", dir, "--node", "1@127.0.0.1", "--broker", "2@127.0.0.1,3@127.0.0.1")
+	var nodes []string
+	for i, want := range []int{0, 0, 3} {
+		nodes = append(nodes, filepath.Join(dir, fmt.Sprint("node-", i+1)))
+		r := kvorum(t, "storage", "format", "--secure", strings.Join(nodes, ","), "--dry-run")
+		if got := strings.Count(r.stdout, "\ndefault.replication.factor=3\nmin.insync.replicas=2\n"); r.code != exitOK || got != want {
+			t.Errorf("%d of %d nodes have the replication defaults, want %d: %+v", got, len(nodes), want, r)
+		}
 	}
 }
 
