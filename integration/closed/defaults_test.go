@@ -16,9 +16,9 @@ func TestReplicationDefaults(t *testing.T) {
 	defer cancel()
 	c := formatThree(ctx, t)
 	c.start(ctx)
-	c.must(ctx, "kvorum topic create created "+c.reach)
-	c.must(ctx, "kvorum topic create single --replicas 1 "+c.reach)
-	client, err := c.client(ctx, clientsPort, c.properties("admin.properties"), kgo.AllowAutoTopicCreation(), kgo.TransactionalID("defaults"),
+	c.Must(ctx, "kvorum topic create created "+c.reach)
+	c.Must(ctx, "kvorum topic create single --replicas 1 "+c.reach)
+	client, err := c.client(ctx, clientsPort, c.Properties("admin.properties"), kgo.AllowAutoTopicCreation(), kgo.TransactionalID("defaults"),
 		kgo.MetadataMinAge(100*time.Millisecond), kgo.UnknownTopicRetries(-1))
 	if err != nil {
 		t.Fatal(err)
