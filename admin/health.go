@@ -38,6 +38,14 @@ type Finding struct {
 	Advice     []Advice `json:"-"` // the steps of Remedy that this package has
 	Partitions []string `json:"partitions"`
 
+	// The remaining fields are set for conditions that nodes report themselves. Kind is a stable name such as "log-lost",
+	// ReportedBy lists the nodes that report it, and Brokers lists the other brokers involved.
+	Kind       string  `json:"kind,omitempty"`
+	ReportedBy []int32 `json:"reported_by,omitempty"`
+	Brokers    []int32 `json:"brokers,omitempty"`
+	// OmittedPartitions counts the affected partitions that did not fit in a node's report.
+	OmittedPartitions int `json:"omitted_partitions,omitempty"`
+
 	certificate certificate // that it is about, if any
 }
 
@@ -97,6 +105,7 @@ func (c *Cluster) Health(ctx context.Context) (*Health, error) {
 	controllers := quorum.beside(brokers)
 	h.Findings = append(append(h.Findings, disks...), c.lookAtControllerDisks(ctx, controllers)...) // not null in JSON
 	h.lookAtSecurity(ctx, c, brokers, controllers)
+	h.addReports(c.collectProblems(ctx, brokers, controllers, &quorum))
 	h.lookAtPartitions(m.Topics, needed, adding, offline)
 	if quorum.active {
 		if err := h.lookAtLeftovers(ctx, c, m.Topics, throttled); err != nil {
@@ -117,7 +126,7 @@ func (h *Health) lookAtPartitions(topics kadm.TopicDetails, needed map[string]in
 	for _, t := range topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
 			h.Partitions++
-			if i := problem(p, needed[t.Topic], adding[place{p.Topic, p.Partition}]); i >= 0 {
+			if i := worstProblem(p, needed[t.Topic], adding[place{p.Topic, p.Partition}]); i >= 0 {
 				found[i], lacking[i] = append(found[i], nameOfPartition(p.Topic, p.Partition)), append(lacking[i], notServing(p)...)
 			}
 			if p.Leader >= 0 && len(p.Replicas) > 0 && p.Leader != p.Replicas[0] && slices.Contains(p.ISR, p.Replicas[0]) {
@@ -174,10 +183,10 @@ func nameOfPartition(topic string, partition int32) string {
 	return topic + "-" + strconv.Itoa(int(partition))
 }
 
-// problem is the index of the worst one, -1 for none. One replica with
+// worstProblem is the index of the worst one, -1 for none. One replica with
 // min.insync.replicas 1 is what was asked for, and not at its minimum. Replicas that a
 // move adds are not missing before it ends.
-func problem(p kadm.PartitionDetail, needed, adding int) int {
+func worstProblem(p kadm.PartitionDetail, needed, adding int) int {
 	asked := len(p.Replicas) - adding
 	needed = min(max(needed, 1), len(p.Replicas)) // as the leader counts it (Partition.effectiveMinIsr)
 	switch isr := len(p.ISR); {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/clock"
+	"kvorum/protocol"
 )
 
 // quorumView is what a broker tells of the controllers.
@@ -20,6 +21,9 @@ type quorumView struct {
 	wrong  *Finding // nil if nothing is
 	active bool     // one is, or nobody can tell
 	nodes  []kmsg.DescribeQuorumResponseNode
+	// leader is the active controller, and reportsProblems is true if it serves DescribeProblems.
+	leader          int32
+	reportsProblems bool
 }
 
 // lookAtQuorum finds the controllers, and what is wrong with them. It looks twice if
@@ -56,6 +60,7 @@ func (c *Cluster) askForControllers(ctx context.Context) quorumView {
 	status := &QuorumStatus{}
 	status.fill(&resp.Topics[0].Partitions[0], nil, time.Now())
 	found, behind := quorumView{active: true, nodes: resp.Nodes}, status.behind(time.Now())
+	found.leader, found.reportsProblems = int32(status.Leader), protocol.ServesOwnRequest(&resp.UnknownTags, protocol.KeyDescribeProblems)
 	if len(behind) == 0 {
 		return found
 	}

@@ -243,6 +243,7 @@ func quorumFrom(ctx context.Context, address string, controllers bool, timeout t
 	topic.Topic = kafka.MetadataTopic
 	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
 	req.Topics = append(req.Topics, topic)
+	protocol.QueryOwnRequests(&req.UnknownTags)
 	resp, err := ask[*kmsg.DescribeQuorumResponse](ctx, address, timeout, req, more...)
 	if err == nil {
 		err = checkQuorum(resp)

@@ -16,6 +16,7 @@ import (
 	metacore "kvorum/broker/metadata/core"
 	"kvorum/config"
 	"kvorum/internal/diskspace"
+	"kvorum/internal/problem"
 	"kvorum/listener"
 	"kvorum/metadatalog/loader"
 	"kvorum/protocol/link"
@@ -41,6 +42,8 @@ type Config struct {
 	// Controller is the node's own, which takes the requests of clients while it is active;
 	// nil where there is none.
 	Controller controllers.Own
+	// ControllerProblems returns the problems of the node's own controller; nil if the node has none.
+	ControllerProblems func() []problem.Problem
 	// Finder knows the active controller. Nil asks those that Node names.
 	Finder controllers.Finder
 	// Authorizer decides what clients may do; nil: everything.

@@ -117,7 +117,7 @@ func (b *Broker) openServices() {
 		SharesEverywhere:    b.everywhere("share groups", kmsg.NewPtrShareGroupDescribeRequest()), Controllers: b.forwarding,
 		AutoCreate: b.autoCreate, ProducerIDs: b.producerIDs,
 		MetadataLog: b.metadataLog(), Recover: b.recover, Alone: b.hearsNoController, Authorizer: b.cfg.Authorizer,
-		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckEntrances: b.checkEntrances,
+		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckEntrances: b.checkEntrances, Problems: b.Problems,
 		Clock: clock.System, Log: b.logger.With("component", "handler"),
 	})
 }

@@ -38,7 +38,7 @@ func (n *running) openBroker(ctx context.Context, c *controllerRole) (*brokerRol
 		}
 	} else {
 		source = quorum.NewSource(c.ctl, n.cfg.Broker.ServeWithoutQuorum, c.log.Alone)
-		cfg.Controller = c.asked
+		cfg.Controller, cfg.ControllerProblems = c.asked, c.Problems
 		cfg.Source, cfg.Confirmed, cfg.Finder, cfg.KRaftVersion = source, source.Confirmed(), inProcess{c.ctl}, c.ctl.KRaftVersion
 	}
 	b, err := broker.New(ctx, cfg)

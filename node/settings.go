@@ -173,6 +173,7 @@ func (c *controllerRole) config(identity *nodedir.Identity) (quorum.ControllerCo
 		Logger: c.options.Logger.With("component", "quorum"),
 	}
 	cfg.Own[protocol.Key(kmsg.DescribeLogDirs)] = diskAnswer(c.disk.Status)
+	cfg.Own[protocol.KeyDescribeProblems] = c.describeProblems
 	if c.migration != nil {
 		cfg.Migration = toRunner{c.migration}
 	}

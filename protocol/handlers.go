@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"sort"
@@ -162,6 +163,7 @@ func (h *Handlers[H]) APIVersions(req *kmsg.ApiVersionsRequest, f Features) *kms
 	if req.Version < 3 {
 		return resp
 	}
+	ListOwnRequests(&req.UnknownTags, &resp.UnknownTags, maps.Keys(h.bound))
 	for _, s := range f.Supported {
 		if s.Min == 0 && req.Version <= 3 {
 			continue // old clients die of a minimum of 0 (KAFKA-17011)

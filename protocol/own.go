@@ -14,6 +14,7 @@ const (
 	KeyDeletedTopics
 	KeyRestoreTopic
 	KeyRestoreUser
+	KeyDescribeProblems
 )
 
 // TagQuorumChanges is a tagged field of DescribeQuorum's response that only kvorum's controllers
@@ -51,6 +52,7 @@ var own = [...]API{
 	{Key: KeyDeletedTopics, Name: "DeletedTopics", Listeners: brokers, OnBroker: alter},
 	{Key: KeyRestoreTopic, Name: "RestoreTopic", Listeners: everywhere, OnBroker: alter, OnController: alter, Forwardable: true},
 	{Key: KeyRestoreUser, Name: "RestoreUser", Listeners: everywhere, OnBroker: alter, OnController: alter, Forwardable: true},
+	{Key: KeyDescribeProblems, Name: "DescribeProblems", Listeners: everywhere, OnBroker: describe, OnController: describe, Forwardable: true},
 }
 
 // ownShapes are their shapes, as in shapes.txt.
@@ -61,6 +63,7 @@ const ownShapes = `20000 0-0 T
 20004 0-0 cdT
 20005 0-0 cdT
 20006 0-0 cdT
+20007 0-0 cdT
 `
 
 // NewRequest makes the request of a key, Kafka's or our own; nil if there is none.
@@ -72,7 +75,7 @@ func NewRequest(k Key) kmsg.Request {
 		return new(AlterMigrationRequest)
 	case KeyGetReplicaLogInfo:
 		return new(GetReplicaLogInfoRequest)
-	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser:
+	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems:
 		return NewDocumentRequest(k, "", nil)
 	}
 	return kmsg.RequestForKey(int16(k))

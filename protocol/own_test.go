@@ -23,6 +23,7 @@ func ownRequests() []kmsg.Request {
 		NewDocumentRequest(KeyDeletedTopics, "", []byte(`{}`)),
 		NewDocumentRequest(KeyRestoreTopic, "orders", []byte(`{"name":"orders"}`)),
 		NewDocumentRequest(KeyRestoreUser, "alice", []byte(`[]`)),
+		NewDocumentRequest(KeyDescribeProblems, "", []byte(`{}`)),
 	}
 }
 

@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"time"
 
@@ -51,8 +52,8 @@ func (c *Controller) Handlers() *protocol.Handlers[listener.Handler] {
 	for _, key := range directAPIs {
 		h.Bind(protocol.Key(key.Int16()), c.serve(c.answer))
 	}
-	for key, answer := range c.cfg.Own {
-		h.Bind(key, c.serve(func(ctx context.Context, _ origin, r *protocol.Request) kmsg.Response { return answer(ctx, r) }))
+	for key := range c.cfg.Own {
+		h.Bind(key, c.serve(c.answer))
 	}
 	h.Bind(protocol.Key(kmsg.Envelope.Int16()), c.serve(func(ctx context.Context, from origin, r *protocol.Request) kmsg.Response {
 		return c.envelope(ctx, from, h, r.Body.(*kmsg.EnvelopeRequest))
@@ -89,6 +90,9 @@ func (c *Controller) serve(answer func(context.Context, origin, *protocol.Reques
 
 // answer answers a request that may be answered.
 func (c *Controller) answer(ctx context.Context, from origin, r *protocol.Request) kmsg.Response {
+	if own, ok := c.cfg.Own[r.Key]; ok {
+		return own(ctx, r)
+	}
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
 		return c.fetch(ctx, from.listener, req)
@@ -109,6 +113,7 @@ func (c *Controller) answer(ctx context.Context, from origin, r *protocol.Reques
 	if told, ok := response.(*kmsg.DescribeQuorumResponse); ok {
 		now := time.Now()
 		core.ByWallClock(told, now.UnixMilli()-c.steady.Ms(now))
+		protocol.ListOwnRequests(&r.Body.(*kmsg.DescribeQuorumRequest).UnknownTags, &told.UnknownTags, maps.Keys(c.cfg.Own))
 	}
 	return response
 }

@@ -16,6 +16,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 	"kvorum/listener"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
@@ -66,6 +67,8 @@ type Config struct {
 	MetadataLog MetadataLog
 	// Recover answers whoever begins a new quorum; data is the piece of a snapshot that was asked for.
 	Recover func(recovery.Question) (a recovery.Answer, data []byte, err error)
+	// Problems returns what this node reports to health checks.
+	Problems func() []problem.Problem
 
 	// Authorizer decides what clients may do; nil: everything.
 	Authorizer Authorizer
@@ -170,6 +173,7 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyDeletedTopics, h.guard(kind, reply(h.deletedTopics)))
 	out.Bind(protocol.KeyRestoreTopic, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyRestoreUser, h.guard(kind, h.forward))
+	out.Bind(protocol.KeyDescribeProblems, h.guard(kind, h.describeProblems))
 	return out
 }
 

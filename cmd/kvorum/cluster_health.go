@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 
@@ -79,12 +80,27 @@ func showHealth(cmd *cobra.Command, h *admin.Health) {
 		if len(f.Partitions) > 0 {
 			fmt.Fprintf(w, "  %s\n", some(f.Partitions))
 		}
+		showReport(w, &f)
 	}
 	for _, f := range h.Warnings {
 		fmt.Fprintf(w, "\nwarning: %s: %s\n  to do: %s\n", f.Problem, f.Meaning, f.Remedy)
+		if f.Kind != "" && len(f.Partitions) > 0 {
+			fmt.Fprintf(w, "  %s\n", some(f.Partitions))
+		}
+		showReport(w, &f)
 	}
 	if h.NotPreferred > 0 {
 		fmt.Fprintf(w, "\n%s not led by the preferred replica: `kvorum partitions elect` changes that\n", are(h.NotPreferred, "partition"))
+	}
+}
+
+// showReport prints the origin of a finding that nodes reported themselves.
+func showReport(w io.Writer, f *admin.Finding) {
+	if f.OmittedPartitions > 0 {
+		fmt.Fprintf(w, "  %s did not fit in the report\n", count(f.OmittedPartitions, "more partition"))
+	}
+	if len(f.ReportedBy) > 0 {
+		fmt.Fprintf(w, "  reported by node %s\n", ids(f.ReportedBy))
 	}
 }
 

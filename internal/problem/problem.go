@@ -38,6 +38,8 @@ type Problem struct {
 	Remedy  string `json:"remedy"`
 	// Partitions are the affected partitions, as "topic-partition".
 	Partitions []string `json:"partitions,omitempty"`
+	// OmittedPartitions counts the affected partitions that did not fit in the report.
+	OmittedPartitions int `json:"omitted_partitions,omitempty"`
 	// Brokers are the other brokers involved, such as the replicas that an election waits for.
 	Brokers []int32 `json:"brokers,omitempty"`
 }

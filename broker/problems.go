@@ -1,0 +1,14 @@
+package broker
+
+import "kvorum/internal/problem"
+
+// Problems collects what this node reports to `kvorum cluster health`. Every source must be safe for concurrent use and
+// must not block, also while the broker is starting or fenced. A source may return one problem per partition, because
+// problems with the same text are merged.
+func (b *Broker) Problems() []problem.Problem {
+	var all []problem.Problem
+	if b.cfg.ControllerProblems != nil {
+		all = append(all, b.cfg.ControllerProblems()...)
+	}
+	return all
+}

@@ -1,0 +1,36 @@
+package protocol
+
+import (
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/problem"
+	"kvorum/protocol/errors"
+)
+
+// ProblemsQuery is the document of a DescribeProblems request. The response's document is a list of problem.Problem.
+type ProblemsQuery struct {
+	// ActiveController requests the problems of the active controller instead of those of the receiving node. A broker
+	// forwards such a request, and any other controller responds with NOT_CONTROLLER.
+	ActiveController bool `json:"active_controller,omitempty"`
+}
+
+// ReadProblemsQuery decodes the document of a DescribeProblems request.
+func ReadProblemsQuery(r *Request) (q ProblemsQuery, err error) {
+	if err := json.Unmarshal(r.Body.(*DocumentRequest).Document, &q); err != nil {
+		return q, errors.New(errors.InvalidRequest, "invalid DescribeProblems document: %v", err)
+	}
+	return q, nil
+}
+
+// ProblemsResponse is the response to a DescribeProblems request, within the limits of problem.Report.
+func ProblemsResponse(r *Request, problems []problem.Problem) kmsg.Response {
+	document, err := json.Marshal(problem.Report(problems))
+	if err != nil {
+		return Failure(r, err)
+	}
+	resp := r.Response().(*DocumentResponse)
+	resp.Document = document
+	return resp
+}
