@@ -12,6 +12,7 @@
 //	00000000000000000000.timeindex  i64 timestamp ms, i32 offset - base (12)
 //	00000000000000000000.txnindex   aborted transactions (34), where there are any
 //	00000000000000000042.snapshot   producer states at offset 42
+//	00000000000000000042.batches    the last five batches of those producers (kvorum only)
 //	leader-epoch-checkpoint, partition.metadata
 //
 // A partition's directory may have nothing in it but partition.metadata: the files

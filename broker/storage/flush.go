@@ -126,8 +126,21 @@ func (l *Log) syncSegment(s *segment, size int64, sealed bool) error {
 	return errors.Join(s.offsets.file.sync(), s.times.file.sync())
 }
 
+// syncSnapshot makes a snapshot durable, and its history file if it has one.
 func (l *Log) syncSnapshot(at kafka.Offset) error {
-	f, err := vfs.OpenReadWrite(l.fs(), l.at(fileName(at, snapshotSuffix)))
+	history := l.at(fileName(at, historySuffix))
+	_, err := l.fs().Stat(history)
+	if err == nil {
+		err = syncFile(l.fs(), history)
+	}
+	if err != nil && !errors.Is(err, errNotExist) {
+		return err
+	}
+	return syncFile(l.fs(), l.at(fileName(at, snapshotSuffix)))
+}
+
+func syncFile(fsys vfs.FS, path string) error {
+	f, err := vfs.OpenReadWrite(fsys, path)
 	if err != nil {
 		return err
 	}
@@ -226,12 +239,7 @@ func (l *Log) writeRest() error {
 	if err != nil || w.epochs == nil {
 		return err
 	}
-	f, err := vfs.Create(l.fs(), l.at(checkpoint.EpochsFile))
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(w.epochs.Append(nil))
-	return errors.Join(err, f.Close())
+	return writeFile(l.fs(), l.at(checkpoint.EpochsFile), w.epochs.Append(nil))
 }
 
 func (l *Log) hasProducers() bool {

@@ -8,4 +8,5 @@ func (l *Log) inherit(old *Log) {
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	l.producers.Inherit(old.producers)
+	l.producers.RestoreBatches(old.producers.Entries()) // The copy lacks batches that were compacted or deleted.
 }

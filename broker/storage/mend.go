@@ -51,7 +51,7 @@ func (l *Log) findAborted(all []*segment, i int) ([]AbortedTransaction, error) {
 	states, from := l.statesBefore(all[0].base, all[i].base)
 	var found []AbortedTransaction
 	for j := max(floor(all, from), 0); j <= i; j++ {
-		ended, err := all[j].replay(states, from)
+		ended, err := all[j].replay(states, 0, from, math.MaxInt64)
 		if err != nil {
 			return nil, fmt.Errorf("find the aborted transactions of %s: %w", all[i].log.name(), err)
 		}
@@ -77,16 +77,16 @@ func (l *Log) statesBefore(first, base kafka.Offset) (*producer.State, kafka.Off
 			continue
 		}
 		if entries, err := producer.ParseSnapshot(data); err == nil {
-			states.Load(entries, at, 0)
+			states.Load(entries, at)
 			return states, at
 		}
 	}
 	return states, first
 }
 
-// replay folds the batches of a segment from an offset on into the producers' states, and
-// returns the aborted transactions that they end.
-func (s *segment) replay(states *producer.State, from kafka.Offset) ([]AbortedTransaction, error) {
+// replay reads a segment from a position, folds the batches that start in the offset range [from, to)
+// into the producer states, and returns the aborted transactions that these batches end.
+func (s *segment) replay(states *producer.State, position int64, from, to kafka.Offset) ([]AbortedTransaction, error) {
 	f, err := s.log.acquire()
 	if err != nil {
 		return nil, err
@@ -95,10 +95,13 @@ func (s *segment) replay(states *producer.State, from kafka.Offset) ([]AbortedTr
 	w := walk(f, s.log.name())
 	defer w.done()
 	var found []AbortedTransaction
-	for position, size := int64(0), s.size.Load(); position < size; {
+	for size := s.size.Load(); position < size; {
 		h, err := w.next(position, size)
 		if err != nil {
 			return nil, err
+		}
+		if h.base >= to {
+			break
 		}
 		position = h.end()
 		if h.base < from {

@@ -15,6 +15,8 @@ const (
 	timeIndexSuffix = ".timeindex"
 	txnIndexSuffix  = ".txnindex"
 	snapshotSuffix  = ".snapshot"
+	// historySuffix marks kvorum's companion of a snapshot: the producers' last five batches.
+	historySuffix = ".batches"
 
 	// deletedSuffix: out of the log, to be removed.
 	deletedSuffix = ".deleted"

@@ -53,12 +53,12 @@ func (l *Log) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
 		entries, err := producer.ParseSnapshot(data)
 		if err == nil {
 			l.producing.Lock()
-			l.producers.Load(entries, at, l.options.NowMs)
+			l.producers.Load(entries, at)
 			l.producing.Unlock()
-			return at, nil
+			return at, l.restoreBatches(at)
 		}
 		l.logger.Warn("a snapshot of the producers is removed", "file", path, "error", err)
-		if err := l.fs().Remove(path); err != nil {
+		if err := l.removeSnapshots([]kafka.Offset{at}); err != nil {
 			return 0, err
 		}
 		l.snapshots = append(l.snapshots[:i:i], l.snapshots[i+1:]...)
@@ -181,8 +181,10 @@ func (l *Log) dropSnapshots(from kafka.Offset) error {
 
 func (l *Log) removeSnapshots(list []kafka.Offset) error {
 	for _, at := range list {
-		if err := l.fs().Remove(l.at(fileName(at, snapshotSuffix))); err != nil && !errors.Is(err, errNotExist) {
-			return err
+		for _, suffix := range []string{snapshotSuffix, historySuffix} {
+			if err := l.fs().Remove(l.at(fileName(at, suffix))); err != nil && !errors.Is(err, errNotExist) {
+				return err
+			}
 		}
 	}
 	return nil

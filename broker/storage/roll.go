@@ -73,10 +73,23 @@ func (l *Log) writeSnapshot(at kafka.Offset) error {
 	}
 	l.producing.Lock()
 	l.producers.SetEnd(at)
-	data := l.producers.Snapshot()
+	snapshot, history := l.producers.Snapshot(), l.producers.History()
 	l.producing.Unlock()
-	path := l.at(fileName(at, snapshotSuffix))
-	f, err := vfs.Create(l.fs(), path)
+	if history != nil {
+		if err := writeFile(l.fs(), l.at(fileName(at, historySuffix)), history); err != nil {
+			return err
+		}
+	}
+	if err := writeFile(l.fs(), l.at(fileName(at, snapshotSuffix)), snapshot); err != nil {
+		return err
+	}
+	l.snapshots, l.newFiles = append(l.snapshots, at), true
+	return nil
+}
+
+// writeFile creates or overwrites a file without an fsync.
+func writeFile(fsys vfs.FS, path string, data []byte) error {
+	f, err := vfs.Create(fsys, path)
 	if err != nil {
 		return fmt.Errorf("create %s: %w", path, err)
 	}
@@ -84,6 +97,5 @@ func (l *Log) writeSnapshot(at kafka.Offset) error {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	l.snapshots = append(l.snapshots, at)
 	return nil
 }

@@ -142,16 +142,15 @@ func segmentFile(suffix string) bool {
 	return false
 }
 
-// removeOrphans removes indexes whose log file is gone.
+// removeOrphans removes indexes whose log file is gone, and history files whose snapshot is gone.
 func (l *Log) removeOrphans(names []string) (changed bool, err error) {
-	logs := map[kafka.Offset]bool{}
+	exists := make(map[string]bool, len(names))
 	for _, name := range names {
-		if base, suffix, ok := parseName(name); ok && suffix == logSuffix {
-			logs[base] = true
-		}
+		exists[name] = true
 	}
 	for _, name := range names {
-		if base, suffix, ok := parseName(name); ok && segmentFile(suffix) && !logs[base] {
+		base, suffix, _ := parseName(name)
+		if segmentFile(suffix) && !exists[fileName(base, logSuffix)] || suffix == historySuffix && !exists[fileName(base, snapshotSuffix)] {
 			changed = true
 			err = errors.Join(err, l.fs().Remove(l.at(name)))
 		}

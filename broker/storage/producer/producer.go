@@ -234,16 +234,13 @@ func (s *State) Clear(offset kafka.Offset) {
 	s.end = offset
 }
 
-// Load replaces the state by the entries of a snapshot taken at offset; nowMs
-// decides which of them have expired. The caller then adds the log's batches from
-// offset on.
-func (s *State) Load(entries []Entry, offset kafka.Offset, nowMs int64) {
+// Load replaces the state by the entries of a snapshot taken at offset. The caller then
+// adds the log's batches from offset on. Expiry is left to Expire: it uses record timestamps,
+// so a producer that writes old records looks expired while its retries are still in flight.
+func (s *State) Load(entries []Entry, offset kafka.Offset) {
 	s.Clear(offset)
 	for i := range entries {
 		e := entries[i]
-		if s.expired(&e, nowMs) {
-			continue
-		}
 		s.put(&e)
 		if e.TransactionFirst != kafka.NoOffset {
 			s.start(transaction{producer: e.ID, first: e.TransactionFirst, last: kafka.NoOffset})

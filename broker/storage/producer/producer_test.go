@@ -294,9 +294,9 @@ func TestProducersExpireOutsideOfTransactions(t *testing.T) {
 		t.Fatalf("%d expired, %d left: the open transaction stays", n, s.Len())
 	}
 	entries := s.Entries()
-	s.Load([]Entry{entries[0], {ID: 9, TimestampMs: 1, TransactionFirst: kafka.NoOffset}}, 3, 5000)
-	if _, ok := s.Get(9); ok || s.Len() != 1 {
-		t.Error("an expired entry was loaded from a snapshot")
+	s.Load([]Entry{entries[0], {ID: 9, TimestampMs: 1, TransactionFirst: kafka.NoOffset}}, 3)
+	if _, ok := s.Get(9); !ok || s.Expire(5000) != 1 || s.Len() != 1 {
+		t.Error("an entry with an old timestamp must be loaded, and removed by the next expiry check")
 	}
 	if o, ok := s.FirstUndecided(); !ok || o != 1 {
 		t.Errorf("after a load the first undecided offset is %d", o)
@@ -364,7 +364,7 @@ func TestReplayIsTheState(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				restarted.Load(entries, follower.End(), 0)
+				restarted.Load(entries, follower.End())
 			}
 			_, _, err := feed(follower, Replication, v, 0)
 			if err == nil && i >= cut {

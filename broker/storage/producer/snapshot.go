@@ -14,7 +14,7 @@ import (
 var ErrCorrupt = errors.New("producer snapshot is corrupt")
 
 // A .snapshot file, big endian (ProducerSnapshot v1). Only the newest batch of
-// a producer is in it:
+// a producer is in it (see History for the others):
 //
 //	 0 version   int16   1
 //	 2 crc       uint32  CRC-32C of byte 6 to the end
@@ -71,6 +71,14 @@ func (s *State) Snapshot() []byte {
 // ParseSnapshot reads the bytes of a .snapshot file. It fails with ErrCorrupt.
 // The entries take about five times the memory of data.
 func ParseSnapshot(data []byte) ([]Entry, error) {
+	entries, err := parseEntries(data)
+	if err != nil {
+		return nil, err
+	}
+	return entries, distinct(entries)
+}
+
+func parseEntries(data []byte) ([]Entry, error) {
 	if len(data) < snapshotHeader {
 		return nil, fmt.Errorf("%w: it has %d bytes, and its header %d", ErrCorrupt, len(data), snapshotHeader)
 	}
@@ -88,7 +96,7 @@ func ParseSnapshot(data []byte) ([]Entry, error) {
 	for rest := data[snapshotHeader:]; len(rest) > 0; rest = rest[snapshotEntry:] {
 		entries = append(entries, parseEntry(rest))
 	}
-	return entries, distinct(entries)
+	return entries, nil
 }
 
 // distinct refuses two entries of one producer, and two transactions that begin

@@ -119,7 +119,7 @@ func FuzzParseSnapshot(f *testing.F) {
 			}
 		}
 		s := New(0, 1000)
-		s.Load(entries, 1<<40, 0)
+		s.Load(entries, 1<<40)
 		for i := range entries {
 			if e := &entries[i]; e.TransactionFirst != kafka.NoOffset {
 				must(t, s, Replication, end{id: e.ID, offset: s.End()}.view())

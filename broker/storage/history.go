@@ -1,0 +1,79 @@
+package storage
+
+import (
+	"errors"
+
+	"kvorum/broker/storage/producer"
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+)
+
+// historyScanEntries is how many offset index entries before a snapshot are scanned if the snapshot
+// has no history file. An entry covers one large batch or about index.interval.bytes of small
+// batches, so the scan does not grow with the log.
+const historyScanEntries = 64
+
+// restoreBatches completes the producer state that was just loaded from the snapshot at an offset,
+// so that retries of each producer's last five batches are recognized. Snapshots written by Apache
+// Kafka or by an earlier release have no history file; the end of the log is scanned instead.
+func (l *Log) restoreBatches(at kafka.Offset) error {
+	l.producing.Lock()
+	lacks := l.producers.LacksBatches()
+	l.producing.Unlock()
+	if !lacks || planted.Is(planted.SnapshotLastBatch) {
+		return nil
+	}
+	var history []producer.Entry
+	data, err := readFile(l.fs(), l.at(fileName(at, historySuffix)))
+	if err == nil {
+		history, err = producer.ParseHistory(data)
+	}
+	if errors.Is(err, errNotExist) || errors.Is(err, producer.ErrCorrupt) {
+		history, err = l.scanBatches(at)
+	}
+	// Corruption below a snapshot is reported by the reads that meet it. It must not keep the log offline.
+	if err != nil && !damaged(err) && !errors.Is(err, errIndex) {
+		return err
+	}
+	l.producing.Lock()
+	defer l.producing.Unlock()
+	l.producers.RestoreBatches(history)
+	return nil
+}
+
+// scanBatches returns the producers of the last batches before an offset.
+func (l *Log) scanBatches(end kafka.Offset) ([]producer.Entry, error) {
+	all := *l.segments.Load()
+	last := floor(all, end-1)
+	if last < 0 {
+		return nil, nil
+	}
+	first, position, err := scanStart(all[:last+1], end)
+	if err != nil {
+		return nil, err
+	}
+	states := producer.New(all[first].base, l.options.ProducerExpirationMs)
+	for _, s := range all[first : last+1] {
+		if _, err := s.replay(states, position, s.base, end); err != nil {
+			return nil, err
+		}
+		position = 0
+	}
+	return states.Entries(), nil
+}
+
+// scanStart returns the segment and the position that lie historyScanEntries index entries before an offset.
+func scanStart(all []*segment, end kafka.Offset) (first int, position int64, err error) {
+	first = len(all) - 1
+	entry, err := all[first].offsets.lookup(end - 1)
+	for n := 0; n < historyScanEntries && err == nil; n++ {
+		switch {
+		case entry.position > 0:
+			entry, err = all[first].offsets.before(entry.position - 1)
+		case first > 0:
+			first--
+			entry, err = all[first].offsets.lookup(end - 1)
+		}
+	}
+	return first, entry.position, err
+}
