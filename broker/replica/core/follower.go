@@ -16,11 +16,14 @@ type Follower struct {
 	epoch kafka.LeaderEpoch
 	// stopped says that the leader knows a newer epoch: nothing is fetched until
 	// the image has one as well.
-	stopped bool
+	stopped  bool
+	handover handover
 }
 
 // NewFollower follows the leader of an epoch.
-func NewFollower(epoch kafka.LeaderEpoch) *Follower { return &Follower{epoch: epoch} }
+func NewFollower(epoch kafka.LeaderEpoch) *Follower {
+	return &Follower{epoch: epoch, handover: noHandover}
+}
 
 // Epoch is the leader epoch under which it fetches.
 func (f *Follower) Epoch() kafka.LeaderEpoch { return f.epoch }
@@ -30,6 +33,7 @@ func (f *Follower) Epoch() kafka.LeaderEpoch { return f.epoch }
 func (f *Follower) Elected(epoch kafka.LeaderEpoch) {
 	if epoch > f.epoch {
 		f.epoch, f.stopped = epoch, false
+		f.handover.leader, f.handover.inSync = kafka.NoLeader, false
 	}
 }
 
@@ -73,6 +77,10 @@ type Deed struct {
 	// and begins at To.
 	Truncate, Restart bool
 	To                kafka.Offset
+	// Discards classifies the records that Truncate removes. Unless they are Uncommitted, a durable copy must be
+	// made first. Restart removes only records below the leader's log start offset, which retention or
+	// DeleteRecords has already deleted from the partition, so it needs no copy.
+	Discards Commitment
 	// Append appends the answer's records, as far as their batches are of leader
 	// epochs up to UpToEpoch: a later one comes from a leader that the answer's
 	// sender was deposed by, and it may be cut off there again.
@@ -98,7 +106,7 @@ func (f *Follower) Take(asked Ask, a Answer, at Position, ends EpochEnd) (d Deed
 		f.stopped = true
 		return Deed{}, false
 	case a.OutOfRange:
-		return outOfRange(a, at)
+		return f.outOfRange(a, at)
 	case a.Diverging.Epoch != kafka.NoEpoch:
 		// Also where it cuts off no record: a broker that led an epoch without
 		// writing a record then forgets that epoch.
@@ -108,20 +116,25 @@ func (f *Follower) Take(asked Ask, a Answer, at Position, ends EpochEnd) (d Deed
 		} else if planted.Is(planted.NeverCut) {
 			to = at.End
 		}
-		return Deed{Truncate: true, To: to, HighWatermark: min(at.HighWatermark, to), LogStart: kafka.NoOffset}, true
+		return f.truncate(to, at), true
 	default:
+		f.handover.source, f.handover.led = f.handover.leader, noHandover.led
 		return Deed{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, LogStart: a.LogStart}, true
 	}
+}
+
+func (f *Follower) truncate(to kafka.Offset, at Position) Deed {
+	return Deed{Truncate: true, To: to, Discards: f.commitment(to, at), HighWatermark: min(at.HighWatermark, to), LogStart: kafka.NoOffset}
 }
 
 // outOfRange is what a follower does whose end is not in the leader's log. After
 // an unclean election the leader's log may be shorter: then what it does not have
 // goes. Where the leader has already deleted what comes next, the follower begins
 // anew at the leader's start (AbstractFetcherThread.fetchOffsetAndTruncate).
-func outOfRange(a Answer, at Position) (Deed, bool) {
+func (f *Follower) outOfRange(a Answer, at Position) (Deed, bool) {
 	switch {
 	case a.LogEnd < at.End:
-		return Deed{Truncate: true, To: a.LogEnd, HighWatermark: min(at.HighWatermark, a.LogEnd), LogStart: kafka.NoOffset}, true
+		return f.truncate(a.LogEnd, at), true
 	case a.LogStart > at.End:
 		return Deed{Restart: true, To: a.LogStart, HighWatermark: a.LogStart, LogStart: kafka.NoOffset}, true
 	default:

@@ -1,0 +1,131 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"syscall"
+	"testing"
+	"time"
+
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// logWithSegments returns a log in /logs with ten batches of two records in several segments, and its bytes.
+func logWithSegments(t *testing.T, fsys vfs.FS) (*Log, []byte) {
+	o := testOptions(t, fsys, "/logs/orders-3")
+	o.Config.SegmentBytes = 1000
+	mustSucceed(t, vfs.SyncDir(fsys, "/"))
+	l := mustOpen(t, o)
+	return l, appendN(t, l, 10, 2, 100, 0)
+}
+
+func mustSetAside(t *testing.T, s *SetAsideStore, l *Log, from kafka.Offset, committed bool, nowMs int64) SetAside {
+	t.Helper()
+	tail, err := l.Tail(from)
+	mustSucceed(t, err)
+	a, err := s.Add(tail, committed, nowMs)
+	mustSucceed(t, err)
+	return a
+}
+
+func loadSetAside(t *testing.T, fsys vfs.FS) *SetAsideStore {
+	t.Helper()
+	s := NewSetAsideStore(fsys)
+	mustSucceed(t, s.Load("/logs"))
+	return s
+}
+
+func TestSetAsideHoldsExactlyWhatTruncationRemoves(t *testing.T) {
+	for to := range kafka.Offset(21) {
+		fsys := pebblevfs.NewMem()
+		l, all := logWithSegments(t, fsys)
+		s := NewSetAsideStore(fsys)
+		a := mustSetAside(t, s, l, to, true, testNow)
+		mustSucceed(t, l.TruncateTo(to))
+		copied, err := s.Read(a, 0, 1<<20)
+		mustSucceed(t, err)
+		if !bytes.Equal(append(readAll(t, l, 1<<20), copied...), all) || a.StartOffset != l.LogEnd() || a.EndOffset != 20 {
+			t.Fatalf("truncation to %d: the log ends at %d, and the copy is %+v", to, l.LogEnd(), a)
+		}
+	}
+}
+
+func TestSetAsideIsCompleteOrAbsentAfterAPowerLoss(t *testing.T) {
+	mem := pebblevfs.NewCrashableMem()
+	l, all := logWithSegments(t, mem)
+	crashes := 0
+	check := func(unsyncedPercent int) (copies int) {
+		crashes++
+		image := mem.CrashClone(pebblevfs.CrashCloneCfg{UnsyncedDataPercent: unsyncedPercent, RNG: rand.New(rand.NewPCG(uint64(crashes), 1))})
+		s := loadSetAside(t, image)
+		for _, a := range s.List() {
+			if data, err := s.Read(a, 0, 1<<20); err != nil || !bytes.Equal(data, all) {
+				t.Fatalf("crash %d left an incomplete copy: %v", crashes, err)
+			}
+		}
+		if countSuffix(listAll(t, image, "/logs"), tmpSuffix) > 0 {
+			t.Fatalf("crash %d: a temporary file remains after Load", crashes)
+		}
+		return len(s.List())
+	}
+	s := NewSetAsideStore(errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
+		for _, percent := range []int{0, 50, 100} {
+			check(percent)
+		}
+		return nil
+	})))
+	for attempt := range int64(2) { // The second attempt follows a crash before the truncation.
+		mustSetAside(t, s, l, 0, true, testNow+attempt)
+		if copies := check(0); copies != 1 {
+			t.Fatalf("attempt %d: %d copies are durable, want 1", attempt, copies)
+		}
+	}
+}
+
+func TestSetAsideLeavesNoFileOnAFullDisk(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	l, _ := logWithSegments(t, mem)
+	s := NewSetAsideStore(errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileWrite {
+			return syscall.ENOSPC
+		}
+		return nil
+	})))
+	tail, err := l.Tail(0)
+	mustSucceed(t, err)
+	if _, err := s.Add(tail, true, testNow); !errors.Is(err, ErrNoSpace) {
+		t.Fatalf("got %v, want ErrNoSpace", err)
+	}
+	if names := listAll(t, mem, "/logs"); len(names) != 1 || len(s.List()) != 0 {
+		t.Fatalf("the log directory has %v", names)
+	}
+}
+
+func TestOnlyCopiesThatAreNotKnownToBeCommittedExpire(t *testing.T) {
+	fsys := pebblevfs.NewMem()
+	l, _ := logWithSegments(t, fsys)
+	s := NewSetAsideStore(fsys)
+	mustSetAside(t, s, l, 0, true, testNow-1)
+	for i := range int64(maxSetAsidePerPartition + 1) {
+		mustSetAside(t, s, l, kafka.Offset(2*i), false, testNow+i)
+	}
+	s = loadSetAside(t, fsys)
+	for _, c := range []struct {
+		age  time.Duration
+		low  bool
+		want int
+	}{
+		{time.Minute, true, 1}, {SetAsideRetention - time.Minute, false, 1},
+		{2 * time.Hour, true, maxSetAsidePerPartition + 1}, {1000 * SetAsideRetention, false, maxSetAsidePerPartition + 1},
+	} {
+		expired := s.Expired(testNow+c.age.Milliseconds(), func(string) bool { return c.low })
+		if len(expired) != c.want || expired[len(expired)-1].CreatedMs != testNow {
+			t.Errorf("%+v: expired %+v", c, expired)
+		}
+	}
+}

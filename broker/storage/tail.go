@@ -1,0 +1,176 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"kvorum/internal/diskspace"
+	"kvorum/internal/kafka"
+)
+
+// Tail is the end of a log that is about to be discarded. SetAsideStore.Add copies it.
+// The log must not be appended to or truncated in between.
+type Tail struct {
+	Partition kafka.TopicPartition
+	TopicID   kafka.TopicID
+	// Start is the first offset and End the offset after the last record. HighWatermark is the replica's.
+	Start, End, HighWatermark kafka.Offset
+
+	logDir string
+	disk   *diskspace.Disk // nil if the disk is not monitored
+	ranges []byteRange
+}
+
+// byteRange is the part of a segment file from a position to its size. The bytes are copied
+// without being parsed, so that a corrupt batch does not cost the batches after it.
+type byteRange struct {
+	file           *file
+	position, size int64
+}
+
+// Bytes is the size of the tail. A tail of 0 bytes has nothing to set aside.
+func (t Tail) Bytes() (n int64) {
+	for _, r := range t.ranges {
+		n += r.size - r.position
+	}
+	return n
+}
+
+func (t Tail) copyTo(w io.Writer) error {
+	for _, r := range t.ranges {
+		f, err := r.file.acquire()
+		if err != nil {
+			return err
+		}
+		_, err = io.CopyN(w, io.NewSectionReader(f, r.position, r.size-r.position), r.size-r.position)
+		r.file.release()
+		if err := errors.Join(err, r.file.rest()); err != nil {
+			return fmt.Errorf("copy %s: %w", r.file.name(), err)
+		}
+	}
+	return nil
+}
+
+// Tail returns the batches that TruncateTo would remove for the same offset, without those
+// that were already deleted by moving the log start offset.
+func (l *Log) Tail(from kafka.Offset) (Tail, error) {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	t := Tail{
+		Partition: l.options.Partition, TopicID: l.options.TopicID, Start: max(from, l.LogStart()), End: l.LogEnd(),
+		HighWatermark: l.HighWatermark(), logDir: l.fs().PathDir(l.dir), disk: l.options.Disk,
+	}
+	if err := l.check(); err != nil || t.Start >= t.End {
+		return t, err
+	}
+	all := *l.segments.Load()
+	all = all[max(floor(all, t.Start), 0):]
+	for _, s := range all {
+		if size := s.size.Load(); size > 0 {
+			t.ranges = append(t.ranges, byteRange{file: s.log, size: size})
+		}
+	}
+	if len(t.ranges) == 0 || t.ranges[0].file != all[0].log {
+		return t, nil
+	}
+	h, found, err := all[0].find(t.Start)
+	switch {
+	case damaged(err) || errors.Is(err, errIndex):
+		t.Start = all[0].base // The offset cannot be located, so the whole segment is included.
+	case err != nil:
+		return t, err
+	case found:
+		t.Start, t.ranges[0].position = h.base, h.position
+	default:
+		t.ranges = t.ranges[1:]
+	}
+	return t, nil
+}
+
+// find returns the first batch of the segment that ends at or after an offset. Appends must be locked out.
+func (s *segment) find(at kafka.Offset) (h header, found bool, err error) {
+	f, err := s.log.acquire()
+	if err != nil {
+		return header{}, false, err
+	}
+	defer s.log.release()
+	return s.seek(f, at, s.size.Load(), true)
+}
+
+// UnreadableTail compares a log that cannot be opened with the copy that is about to replace it. It returns
+// everything after the last readable batch that the copy also has. Start is the first offset at which the two
+// logs are known to differ, or the end of the copy if only corrupt bytes follow.
+func (d *Dirs) UnreadableTail(replacement *Log) (Tail, error) {
+	p := replacement.Partition()
+	d.mu.RLock()
+	e := d.holdings[p]
+	d.mu.RUnlock()
+	if e == nil {
+		return Tail{}, fmt.Errorf("%s: %w", p, ErrNoLog)
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	t := Tail{Partition: p, TopicID: replacement.TopicID(), Start: replacement.LogEnd(), HighWatermark: e.high, logDir: e.home.Path, disk: e.home.disk}
+	dir := d.o.FS.PathJoin(e.home.Path, e.name)
+	names, err := d.o.FS.List(dir)
+	if err != nil && !errors.Is(err, errNotExist) {
+		return t, err
+	}
+	slices.Sort(names)
+	for _, name := range slices.Backward(names) {
+		if _, suffix, ok := parseName(name); !ok || suffix != logSuffix {
+			continue
+		}
+		shared, err := t.prependUnshared(d.files.file(d.o.FS.PathJoin(dir, name)), replacement)
+		if err != nil {
+			return t, err
+		}
+		if shared {
+			break
+		}
+	}
+	t.End = max(t.Start, t.End)
+	return t, nil
+}
+
+// prependUnshared adds the bytes of a segment file that follow the last batch shared with another log, and reports
+// whether there is such a batch. Two logs with the same leader epoch at an offset are identical up to it (KIP-101).
+func (t *Tail) prependUnshared(segment *file, other *Log) (shared bool, err error) {
+	f, err := segment.cache.fs.Open(segment.name())
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return false, err
+	}
+	w := walk(f, segment.name())
+	defer w.done()
+	r := byteRange{file: segment, size: info.Size()}
+	var first, last header
+	for position := int64(0); position < r.size; position = last.end() {
+		h, err := w.next(position, r.size)
+		if damaged(err) {
+			break
+		}
+		if err != nil {
+			return false, err
+		}
+		last = h
+		if h.last < other.LogStart() || h.last < other.LogEnd() && other.EpochAt(h.last) == h.epoch {
+			shared, r.position, first = true, h.end(), header{}
+		} else if first.size == 0 {
+			first = h
+		}
+	}
+	if first.size > 0 {
+		t.Start, t.End = min(t.Start, first.base), max(t.End, last.last+1)
+	}
+	if r.position < r.size {
+		t.ranges = slices.Insert(t.ranges, 0, r)
+	}
+	return shared, nil
+}
