@@ -16,6 +16,7 @@ const (
 	NameZooKeeperExport Step = "name the export of ZooKeeper"
 	CorrectSources      Step = "correct where ZooKeeper or the metadata log is"
 	AskControllers      Step = "ask the running controllers"
+	UseNodeSettings     Step = "connect to the controllers with a node's settings"
 	MakeClusterID       Step = "make a cluster id"
 	KeepFormatted       Step = "leave directories that are formatted as they are"
 	FormatEmpty         Step = "format without importing"

@@ -42,7 +42,7 @@ type Backup struct {
 }
 
 // Backup writes what the controllers have committed into a directory, which must be new or empty and is
-// for its owner only. A's Brokers are controllers. What is there when backup.json is there is
+// for its owner only. A's Brokers are controllers, unless it has ThroughBrokers. What is there when backup.json is there is
 // whole and on the disk.
 func (a Access) Backup(ctx context.Context, dir string, withoutSecrets bool) (*Backup, error) {
 	if entries, err := os.ReadDir(dir); len(entries) > 0 || err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -27,6 +27,11 @@ type Access struct {
 	dialer *dialer
 	// ThroughBrokers says that questions about the quorum go to Brokers, which ask the active controller.
 	ThroughBrokers bool
+	// ControllerSecurity and Controllers apply only with ThroughBrokers, to requests that the brokers cannot forward. The
+	// client then connects to the controllers with ControllerSecurity, at the addresses that the brokers report or, if
+	// they report none, at Controllers.
+	ControllerSecurity *login.Settings
+	Controllers        []string
 }
 
 // clientID is what brokers know the command line by, in quotas and request logs.

@@ -31,6 +31,16 @@ type KRaft struct {
 	Security, ControllerSecurity *login.Settings
 	// Timeout bounds each request.
 	Timeout time.Duration
+	// ThroughBrokers, if not nil, reaches the quorum and its metadata log in place of Controllers.
+	ThroughBrokers *Access
+}
+
+// quorum is the access to the quorum's state and its metadata log.
+func (k *KRaft) quorum() Access {
+	if k.ThroughBrokers != nil {
+		return *k.ThroughBrokers
+	}
+	return k.controllers()
 }
 
 // controllers is the way to those that run.
@@ -42,12 +52,12 @@ func (k *KRaft) controllers() Access {
 // says what a move to kvorum's controllers will do and what stands in its way. What a
 // broker does not answer is a finding of the plan.
 func (k *KRaft) Plan(ctx context.Context) (*kraft.Plan, error) {
-	quorum, err := k.controllers().Quorum(ctx)
+	quorum, err := k.quorum().Quorum(ctx)
 	if err != nil {
 		return nil, err
 	}
 	began := time.Now()
-	state, err := currentState(ctx, k.controllers())
+	state, err := currentState(ctx, k.quorum())
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +86,7 @@ func (k *KRaft) Verify(ctx context.Context, path string) (*kraft.Comparison, err
 	if err != nil {
 		return nil, err
 	}
-	now, err := currentState(ctx, k.controllers())
+	now, err := currentState(ctx, k.quorum())
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	stderrors "errors"
 	"fmt"
@@ -9,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/protocol"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errors"
 	"kvorum/snapshot"
@@ -29,13 +30,18 @@ func FetchMetadata(ctx context.Context, bootstrap string, timeout time.Duration,
 }
 
 // FetchMetadata is the function of that name, for controllers that want TLS or a login, too:
-// Brokers are those.
+// Brokers are those. With ThroughBrokers they are brokers, and the principal needs CLUSTER_ACTION on the cluster.
 func (a Access) FetchMetadata(ctx context.Context, dir string) error {
 	return a.fetchMetadata(ctx, dir, false)
 }
 
 func (a Access) fetchMetadata(ctx context.Context, dir string, whole bool) error {
-	f := &metadataFetch{addresses: a.Brokers, reach: a.reach(), timeout: a.Timeout, dir: dir, target: kafka.NoOffset, whole: whole}
+	a, err := a.route(ctx, protocol.KeyReadMetadataLog)
+	if err != nil {
+		return err
+	}
+	a.dialer = cmp.Or(a.dialer, newDialer(a.Security))
+	f := &metadataFetch{access: a, dir: dir, target: kafka.NoOffset, whole: whole}
 	for {
 		done, err := f.step(ctx)
 		if err != nil || done {
@@ -46,13 +52,11 @@ func (a Access) fetchMetadata(ctx context.Context, dir string, whole bool) error
 
 // metadataFetch is one FetchMetadata.
 type metadataFetch struct {
-	addresses []string
-	next      int // of them, that is asked
-	reach     []kgo.Opt
-	timeout   time.Duration
-	dir       string
-	epoch     kafka.LeaderEpoch // of the leader, as far as known
-	failing   time.Time         // since when nobody serves the log, zero if somebody does
+	access  Access
+	next    int // the index of the address that is asked
+	dir     string
+	epoch   kafka.LeaderEpoch // of the leader, as far as known
+	failing time.Time         // since when nobody serves the log, zero if somebody does
 
 	// whole: it begins where the log does, and not with the newest snapshot.
 	whole  bool
@@ -62,7 +66,6 @@ type metadataFetch struct {
 }
 
 const (
-	fetchedBytes = 4 << 20 // one answer; a controller may send less
 	// fetchPause is between two controllers that do not serve the log.
 	fetchPause = 100 * time.Millisecond
 	// maxSnapshotBytes bounds what is copied of one snapshot: a million partitions have
@@ -72,7 +75,7 @@ const (
 
 // step is one Fetch and what it asks for.
 func (f *metadataFetch) step(ctx context.Context) (done bool, err error) {
-	address := f.addresses[f.next%len(f.addresses)]
+	address := f.access.Brokers[f.next%len(f.access.Brokers)]
 	part, err := f.ask(ctx, address, f.end)
 	if errors.CodeOf(err) == errors.ClusterAuthorizationFailed {
 		return false, fmt.Errorf("fetch the metadata log from %s: only nodes and super users of the controllers may read it: "+
@@ -116,7 +119,7 @@ func (f *metadataFetch) another(ctx context.Context, err error) error {
 	if f.failing.IsZero() {
 		f.failing = time.Now()
 	}
-	if time.Since(f.failing) > f.timeout || !clock.Rest(ctx, fetchPause) {
+	if time.Since(f.failing) > f.access.Timeout || !clock.Rest(ctx, fetchPause) {
 		return err
 	}
 	return nil
@@ -124,7 +127,8 @@ func (f *metadataFetch) another(ctx context.Context, err error) error {
 
 // ask is one Fetch of what follows at.
 func (f *metadataFetch) ask(ctx context.Context, address string, at kafka.EpochOffset) (*kmsg.FetchResponseTopicPartition, error) {
-	resp, err := ask[*kmsg.FetchResponse](ctx, address, f.timeout, f.request(at), f.reach...)
+	body, err := f.access.readMetadataLog(ctx, address, protocol.MetadataLogQuery{LeaderEpoch: f.epoch, Offset: at.Offset, Epoch: at.Epoch})
+	resp, _ := body.(*kmsg.FetchResponse)
 	if err == nil {
 		err = errors.Code(resp.ErrorCode).Err()
 	}
@@ -135,20 +139,6 @@ func (f *metadataFetch) ask(ctx context.Context, address string, at kafka.EpochO
 		return nil, err
 	}
 	return &resp.Topics[0].Partitions[0], nil
-}
-
-func (f *metadataFetch) request(at kafka.EpochOffset) *kmsg.FetchRequest {
-	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.ReplicaState.ID, req.ReplicaState.Epoch = -1, -1, -1
-	req.MaxWaitMillis, req.MaxBytes, req.SessionEpoch = 0, fetchedBytes, -1
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.CurrentLeaderEpoch, part.FetchOffset, part.LastFetchedEpoch = int32(f.epoch), int64(at.Offset), int32(at.Epoch)
-	part.LogStartOffset, part.PartitionMaxBytes = -1, fetchedBytes
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID = kafka.MetadataTopic, kafka.MetadataTopicID
-	topic.Partitions = append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
-	return req
 }
 
 // keep appends what is committed of an answer.
@@ -227,16 +217,9 @@ func (f *metadataFetch) snapshot(ctx context.Context, address string, id kafka.E
 
 // piece is a part of a snapshot; it is not empty.
 func (f *metadataFetch) piece(ctx context.Context, address string, id kafka.EpochOffset, position int64) (*kmsg.FetchSnapshotResponseTopicPartition, error) {
-	req := kmsg.NewPtrFetchSnapshotRequest()
-	req.ReplicaID, req.MaxBytes = -1, fetchedBytes
-	part := kmsg.NewFetchSnapshotRequestTopicPartition()
-	part.CurrentLeaderEpoch, part.Position = int32(f.epoch), position
-	part.SnapshotID.EndOffset, part.SnapshotID.Epoch = int64(id.Offset), int32(id.Epoch)
-	topic := kmsg.NewFetchSnapshotRequestTopic()
-	topic.Topic = kafka.MetadataTopic
-	topic.Partitions = append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
-	resp, err := ask[*kmsg.FetchSnapshotResponse](ctx, address, f.timeout, req, f.reach...)
+	q := protocol.MetadataLogQuery{LeaderEpoch: f.epoch, Offset: id.Offset, Epoch: id.Epoch, Snapshot: true, Position: position}
+	body, err := f.access.readMetadataLog(ctx, address, q)
+	resp, _ := body.(*kmsg.FetchSnapshotResponse)
 	if err == nil {
 		err = errors.Code(resp.ErrorCode).Err()
 	}

@@ -32,6 +32,12 @@ func MigrationProgress(ctx context.Context, bootstrap string, timeout time.Durat
 // MigrationProgress is the function of that name, for controllers that want TLS or a login,
 // too: Brokers are those.
 func (a Access) MigrationProgress(ctx context.Context) (p *progress.Progress, address string, err error) {
+	if a, err = a.route(ctx, protocol.KeyDescribeMigration); err != nil {
+		return nil, "", err
+	}
+	if a.ThroughBrokers {
+		a.Brokers = a.Brokers[:1] // every broker forwards to the same controller
+	}
 	var problems []error
 	for _, at := range a.Brokers {
 		found, err := a.migrationAt(ctx, at)
@@ -60,6 +66,9 @@ func (a Access) migrationAt(ctx context.Context, address string) (*progress.Prog
 	}
 	told := resp.(*protocol.DescribeMigrationResponse)
 	if err := failureOf(told.ErrorCode, told.ErrorMessage); err != nil {
+		if a.ThroughBrokers {
+			return nil, fmt.Errorf("the active controller: %w", err)
+		}
 		return nil, fmt.Errorf("controller %s: %w", address, err)
 	}
 	found := new(progress.Progress)
@@ -79,6 +88,10 @@ func AlterMigration(ctx context.Context, bootstrap string, action protocol.Migra
 // AlterMigration is the function of that name, for controllers that want TLS or a login, too:
 // Brokers are those.
 func (a Access) AlterMigration(ctx context.Context, action protocol.MigrationAction) error {
+	a, err := a.Direct(ctx)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout+answerSlack)
 	defer cancel()
 	for deadline := time.Now().Add(a.Timeout); ; {

@@ -12,6 +12,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
+	"kvorum/security/login"
 )
 
 // Replace prepares the replacement of a controller whose disk is lost: it asks
@@ -28,6 +29,8 @@ type Replace struct {
 	Bootstrap string
 	// Timeout is how long one answer may take.
 	Timeout time.Duration
+	// Security has the TLS and SASL settings for the controllers; nil if they require none.
+	Security *login.Settings
 }
 
 // ReplacePlan is what a replacement does.
@@ -78,7 +81,7 @@ const askAgain = 200 * time.Millisecond
 // be about to elect.
 func (r *Replace) quorum(ctx context.Context) (*QuorumStatus, error) {
 	for {
-		status, err := Quorum(ctx, r.Bootstrap, r.Timeout)
+		status, err := r.quorumAt(ctx, r.Bootstrap)
 		if err == nil || r.Bootstrap == "" {
 			return status, err
 		}
@@ -88,12 +91,16 @@ func (r *Replace) quorum(ctx context.Context) (*QuorumStatus, error) {
 	}
 }
 
+func (r *Replace) quorumAt(ctx context.Context, addresses string) (*QuorumStatus, error) {
+	return Access{Brokers: strings.Split(addresses, ","), Timeout: r.Timeout, Security: r.Security}.Quorum(ctx)
+}
+
 // refuseRunning asks the controller that is to be replaced. One that answers has
 // not lost its disk.
 func (r *Replace) refuseRunning(ctx context.Context, status *QuorumStatus, old QuorumReplica) error {
 	running := status.Leader == r.NodeID
 	if !running && old.Address != "" {
-		_, err := Quorum(ctx, old.Address, r.Timeout)
+		_, err := r.quorumAt(ctx, old.Address)
 		running = err == nil
 	}
 	if running {

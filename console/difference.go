@@ -9,10 +9,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-var (
-	errNoAddresses = errors.New("the brokers do not say where the controllers are: those of Kafka 3.9 and newer do")
-	errEnough      = errors.New("enough")
-)
+var errEnough = errors.New("enough")
 
 // shownDifferences is how many values a page compares.
 const shownDifferences = 1000

@@ -122,29 +122,16 @@ func brokersIn[T ~int32](ids []T) markup.Text {
 	return markup.Text(strings.ReplaceAll(progress.List(ids), ",", ", "))
 }
 
-// throughControllers is the way to the controllers, which brokers name unless the options do.
+// throughControllers is the access to the controllers: at the addresses in the options, or else through the brokers.
 func (v *visit) throughControllers() (admin.Access, error) {
 	security, err := v.controllers()
 	if err != nil {
 		return admin.Access{}, err
 	}
-	controllers := admin.Access{Brokers: v.options.Controllers, Timeout: v.access.Timeout, Security: security}
-	if len(controllers.Brokers) > 0 {
-		return controllers, nil
+	if len(v.options.Controllers) > 0 {
+		return admin.Access{Brokers: v.options.Controllers, Timeout: v.access.Timeout, Security: security}, nil
 	}
 	through := v.access
-	through.ThroughBrokers = true
-	status, err := through.Quorum(v.ctx)
-	if err != nil {
-		return through, err
-	}
-	for _, c := range status.Voters {
-		if c.Address != "" {
-			controllers.Brokers = append(controllers.Brokers, c.Address)
-		}
-	}
-	if len(controllers.Brokers) == 0 {
-		return controllers, errNoAddresses
-	}
-	return controllers, nil
+	through.ThroughBrokers, through.ControllerSecurity = true, security
+	return through, nil
 }

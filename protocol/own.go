@@ -15,6 +15,7 @@ const (
 	KeyRestoreTopic
 	KeyRestoreUser
 	KeyDescribeProblems
+	KeyReadMetadataLog
 )
 
 // TagQuorumChanges is a tagged field of DescribeQuorum's response that only kvorum's controllers
@@ -45,7 +46,7 @@ func Tagged(tags *kmsg.Tags, tag uint32) (value []byte, ok bool) {
 // own are the rows of kvorum's own requests, by key from FirstOwnKey on. They are
 // shaped and checked as Kafka's are.
 var own = [...]API{
-	{Key: KeyDescribeMigration, Name: "DescribeMigration", Listeners: controllers, OnController: describe},
+	{Key: KeyDescribeMigration, Name: "DescribeMigration", Listeners: everywhere, OnBroker: describe, OnController: describe, Forwardable: true},
 	{Key: KeyAlterMigration, Name: "AlterMigration", Listeners: controllers, OnController: alter},
 	{Key: KeyGetReplicaLogInfo, Name: "GetReplicaLogInfo", Listeners: brokers, OnBroker: clusterAction},
 	{Key: KeyRecoverQuorum, Name: "RecoverQuorum", Listeners: brokers, OnBroker: alter},
@@ -53,6 +54,7 @@ var own = [...]API{
 	{Key: KeyRestoreTopic, Name: "RestoreTopic", Listeners: everywhere, OnBroker: alter, OnController: alter, Forwardable: true},
 	{Key: KeyRestoreUser, Name: "RestoreUser", Listeners: everywhere, OnBroker: alter, OnController: alter, Forwardable: true},
 	{Key: KeyDescribeProblems, Name: "DescribeProblems", Listeners: everywhere, OnBroker: describe, OnController: describe, Forwardable: true},
+	{Key: KeyReadMetadataLog, Name: "ReadMetadataLog", Listeners: everywhere, OnBroker: clusterAction, OnController: clusterAction, Forwardable: true},
 }
 
 // ownShapes are their shapes, as in shapes.txt.
@@ -64,6 +66,7 @@ const ownShapes = `20000 0-0 T
 20005 0-0 cdT
 20006 0-0 cdT
 20007 0-0 cdT
+20008 0-0 cdT
 `
 
 // NewRequest makes the request of a key, Kafka's or our own; nil if there is none.
@@ -75,7 +78,7 @@ func NewRequest(k Key) kmsg.Request {
 		return new(AlterMigrationRequest)
 	case KeyGetReplicaLogInfo:
 		return new(GetReplicaLogInfoRequest)
-	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems:
+	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog:
 		return NewDocumentRequest(k, "", nil)
 	}
 	return kmsg.RequestForKey(int16(k))

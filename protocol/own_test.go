@@ -24,6 +24,7 @@ func ownRequests() []kmsg.Request {
 		NewDocumentRequest(KeyRestoreTopic, "orders", []byte(`{"name":"orders"}`)),
 		NewDocumentRequest(KeyRestoreUser, "alice", []byte(`[]`)),
 		NewDocumentRequest(KeyDescribeProblems, "", []byte(`{}`)),
+		NewDocumentRequest(KeyReadMetadataLog, "", []byte(`{}`)),
 	}
 }
 
@@ -90,11 +91,11 @@ func TestOwnRequestsAreNotAnnounced(t *testing.T) {
 		t.Error("a key beyond the last is known")
 	}
 	defer func() {
-		if r := recover(); r == nil || !strings.Contains(r.(string), "DescribeMigration") {
+		if r := recover(); r == nil || !strings.Contains(r.(string), "AlterMigration") {
 			t.Errorf("bound to a client's listener: %v", r)
 		}
 	}()
-	NewHandlers[int](Broker).Bind(KeyDescribeMigration, 1)
+	NewHandlers[int](Broker).Bind(KeyAlterMigration, 1)
 }
 
 // FuzzOwnAnswer: whatever a peer answers to our own requests is read or refused.

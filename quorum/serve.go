@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -52,13 +53,18 @@ func (c *Controller) Handlers() *protocol.Handlers[listener.Handler] {
 	for _, key := range directAPIs {
 		h.Bind(protocol.Key(key.Int16()), c.serve(c.answer))
 	}
-	for key := range c.cfg.Own {
+	for _, key := range c.ownKeys() {
 		h.Bind(key, c.serve(c.answer))
 	}
 	h.Bind(protocol.Key(kmsg.Envelope.Int16()), c.serve(func(ctx context.Context, from origin, r *protocol.Request) kmsg.Response {
 		return c.envelope(ctx, from, h, r.Body.(*kmsg.EnvelopeRequest))
 	}))
 	return h
+}
+
+// ownKeys are the requests that are served in addition to Kafka's and to the ones that the core decides.
+func (c *Controller) ownKeys() []protocol.Key {
+	return append(slices.Collect(maps.Keys(c.cfg.Own)), protocol.KeyReadMetadataLog)
 }
 
 // directAPIs are answered without a decision.
@@ -93,6 +99,9 @@ func (c *Controller) answer(ctx context.Context, from origin, r *protocol.Reques
 	if own, ok := c.cfg.Own[r.Key]; ok {
 		return own(ctx, r)
 	}
+	if r.Key == protocol.KeyReadMetadataLog {
+		return c.readMetadataLog(ctx, r)
+	}
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
 		return c.fetch(ctx, from.listener, req)
@@ -113,7 +122,7 @@ func (c *Controller) answer(ctx context.Context, from origin, r *protocol.Reques
 	if told, ok := response.(*kmsg.DescribeQuorumResponse); ok {
 		now := time.Now()
 		core.ByWallClock(told, now.UnixMilli()-c.steady.Ms(now))
-		protocol.ListOwnRequests(&r.Body.(*kmsg.DescribeQuorumRequest).UnknownTags, &told.UnknownTags, maps.Keys(c.cfg.Own))
+		protocol.ListOwnRequests(&r.Body.(*kmsg.DescribeQuorumRequest).UnknownTags, &told.UnknownTags, slices.Values(c.ownKeys()))
 	}
 	return response
 }

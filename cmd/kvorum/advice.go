@@ -17,6 +17,7 @@ var commands = map[admin.Step]string{
 	admin.NameZooKeeperExport: "use --export, or correct --zookeeper",
 	admin.CorrectSources:      "correct --zookeeper or --metadata",
 	admin.AskControllers:      "use --bootstrap-controller HOST:PORT",
+	admin.UseNodeSettings:     "run the command on a node with -c server.properties, or use --bootstrap-controller with credentials for the controllers",
 	admin.MakeClusterID:       "make one with `kvorum storage random-uuid`",
 	admin.KeepFormatted:       "use --ignore-formatted to leave it as it is",
 	admin.FormatEmpty:         "format without --import",

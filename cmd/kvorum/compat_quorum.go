@@ -202,6 +202,13 @@ func (t *quorumTool) access() (admin.Access, error) {
 		return admin.Access{}, err
 	}
 	access := admin.Access{Brokers: strings.Split(t.server+t.controller, ","), Timeout: compatTimeout}
+	if t.controller != "" && properties["process.roles"] != "" && properties["security.protocol"] == "" {
+		// The file is a node's, as it is for add-controller, and has no client settings of its own.
+		if cfg, err := readNode(t.commandConfig); err == nil {
+			access.Security, err = nodeSecurity(cfg)
+			return access, err
+		}
+	}
 	access.Security, err = secured(properties, t.commandConfig)
 	return access, err
 }

@@ -40,13 +40,15 @@ func (f *brokerFlags) addFor(cmd *cobra.Command, timeout time.Duration) {
 	flags := cmd.PersistentFlags()
 	flags.StringVarP(&f.brokers, "brokers", "b", "", "brokers to ask first, HOST:PORT separated by commas (default: the profile's, or "+defaultBrokers+")")
 	f.addLogin(flags, timeout)
-	// Apache's name for the same.
-	cmd.SetGlobalNormalizationFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		if name == "bootstrap-server" {
-			name = "brokers"
-		}
-		return pflag.NormalizedName(name)
-	})
+	cmd.SetGlobalNormalizationFunc(bootstrapServerAlias)
+}
+
+// bootstrapServerAlias accepts Apache Kafka's name for --brokers.
+func bootstrapServerAlias(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+	if name == "bootstrap-server" {
+		name = "brokers"
+	}
+	return pflag.NormalizedName(name)
 }
 
 // addLogin adds the flags that say as whom others are asked, and how long.

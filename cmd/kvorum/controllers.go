@@ -2,12 +2,15 @@ package main
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/config"
 	"kvorum/security/login"
 )
 
@@ -15,12 +18,25 @@ import (
 type controllerFlags struct {
 	brokerFlags // how long, and as whom
 	bootstrap   string
+	// nodeFile is a node's server.properties, which has the controllers' addresses and the node's credentials.
+	nodeFile string
 }
 
 func (f *controllerFlags) add(cmd *cobra.Command, timeout time.Duration) {
-	cmd.Flags().StringVar(&f.bootstrap, "bootstrap-controller", "127.0.0.1:9093",
-		"controllers to ask, HOST:PORT separated by commas, best all of them; a profile may name others")
-	f.addLogin(cmd.Flags(), timeout)
+	f.addAddresses(cmd, timeout)
+	cmd.SetGlobalNormalizationFunc(bootstrapServerAlias)
+}
+
+// addAddresses is add for commands in which --bootstrap-server is not an alias of --brokers.
+func (f *controllerFlags) addAddresses(cmd *cobra.Command, timeout time.Duration) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.bootstrap, "bootstrap-controller", "127.0.0.1:9093",
+		"controllers to connect to, HOST:PORT separated by commas, preferably all of them; the default applies only without a profile")
+	flags.StringVarP(&f.brokers, "brokers", "b", "", "reach the controllers through these brokers, HOST:PORT separated by commas (default: the profile's)")
+	flags.StringVarP(&f.nodeFile, "config", "c", "", "connect to the controllers with the addresses and the TLS and SASL settings of this server.properties")
+	cmd.MarkFlagsMutuallyExclusive("brokers", "bootstrap-controller")
+	cmd.MarkFlagsMutuallyExclusive("brokers", "config")
+	f.addLogin(flags, timeout)
 }
 
 // access settles which controllers are asked, how long, and as whom.
@@ -29,36 +45,17 @@ func (f *controllerFlags) access(cmd *cobra.Command) (admin.Access, error) {
 	return w.controllers, err
 }
 
-// quorum is access, or the way to the brokers of a profile that names no controllers: they ask the
-// active one.
-func (f *controllerFlags) quorum(cmd *cobra.Command) (admin.Access, error) {
-	w, err := f.ways(cmd, "")
-	if err != nil || cmd.Flags().Changed("bootstrap-controller") {
-		return w.controllers, err
-	}
-	a, err := f.settle(cmd)
-	if err != nil {
-		return w.controllers, err
-	}
-	p, err := chosenProfile(a.profile)
-	if err != nil || len(p.Controllers) > 0 || len(p.Brokers) == 0 {
-		return w.controllers, err
-	}
-	through := admin.Access{Brokers: p.Brokers, Timeout: a.timeout, ThroughBrokers: true}
-	through.Security, err = w.brokers()
-	return through, err
-}
-
 // ways are those to the nodes of one cluster.
 type ways struct {
+	// controllers has ThroughBrokers if only the addresses of brokers are known.
 	controllers admin.Access
 	// brokers gives the way into the brokers; it may ask for a password.
 	brokers func() (*login.Settings, error)
 }
 
-// ways settles how the nodes of a cluster are reached. As with brokers, a profile's ways to log in
-// are for its own nodes. What flags say is for all nodes, unless the controllers have a file of
-// their own.
+// ways settles how the nodes of a cluster are reached: by the addresses of --bootstrap-controller, --config or
+// --brokers, otherwise by the profile's controllers or, if it has none, its brokers. As with brokers, a profile's
+// credentials apply only to its own nodes. Flags apply to all nodes, unless the controllers have a file of their own.
 func (f *controllerFlags) ways(cmd *cobra.Command, controllerConfig string) (w ways, err error) {
 	a, err := f.settle(cmd)
 	if err == nil {
@@ -68,27 +65,85 @@ func (f *controllerFlags) ways(cmd *cobra.Command, controllerConfig string) (w w
 		return w, err
 	}
 	var p profile
-	addresses, named := f.bootstrap, cmd.Flags().Changed("bootstrap-controller")
-	if !named || a.profile != "" {
+	brokers, named := cmp.Or(f.brokers, a.brokers), cmd.Flags().Changed("bootstrap-controller")
+	onNode := cmd.Flags().Changed("config")
+	if !named && !onNode && brokers == "" || a.profile != "" {
 		if p, err = chosenProfile(a.profile); err != nil {
 			return w, err
 		}
-		if !named && len(p.Controllers) > 0 {
-			addresses = strings.Join(p.Controllers, ",")
-		}
 	}
-	w.controllers = admin.Access{Brokers: strings.Split(addresses, ","), Timeout: a.timeout}
+	w.controllers = admin.Access{Brokers: strings.Split(f.bootstrap, ","), Timeout: a.timeout}
 	toControllers, toBrokers := cmp.Or(f.commandConfig, p.ControllerConfig), cmp.Or(f.commandConfig, p.CommandConfig)
-	w.brokers = func() (*login.Settings, error) {
-		if controllerConfig == "" && toBrokers == toControllers {
-			return w.controllers.Security, nil
-		}
-		return a.security.settings(cmd, toBrokers)
-	}
 	if controllerConfig != "" {
 		w.controllers.Security, err = securityOptions{}.settings(cmd, controllerConfig)
 	} else {
 		w.controllers.Security, err = a.security.settings(cmd, toControllers)
 	}
+	if err != nil {
+		return w, err
+	}
+	shared := w.controllers.Security
+	w.brokers = func() (*login.Settings, error) {
+		if controllerConfig == "" && toBrokers == toControllers {
+			return shared, nil
+		}
+		return a.security.settings(cmd, toBrokers)
+	}
+	switch {
+	case onNode:
+		err = f.asNode(&w.controllers, named, controllerConfig+toControllers != "" || len(a.security) > 0)
+	case named:
+	case brokers != "":
+		err = w.throughBrokers(strings.Split(brokers, ","), nil)
+	case len(p.Controllers) > 0:
+		w.controllers.Brokers = p.Controllers
+	case len(p.Brokers) > 0:
+		err = w.throughBrokers(p.Brokers, w.controllers.Brokers)
+	}
 	return w, err
+}
+
+// throughBrokers routes the requests for the controllers through brokers. The addresses in fallback are used if the
+// brokers know no controllers, as during a migration from ZooKeeper.
+func (w *ways) throughBrokers(brokers, fallback []string) error {
+	security, err := w.brokers()
+	w.controllers = admin.Access{
+		Brokers: brokers, Timeout: w.controllers.Timeout, Security: security,
+		ThroughBrokers: true, Controllers: fallback, ControllerSecurity: w.controllers.Security,
+	}
+	w.brokers = func() (*login.Settings, error) { return security, nil } // without a second password prompt
+	return err
+}
+
+// asNode takes from the node's server.properties whatever other flags have not specified.
+func (f *controllerFlags) asNode(access *admin.Access, hasAddresses, hasCredentials bool) error {
+	cfg, err := readNode(f.nodeFile)
+	if err != nil {
+		return err
+	}
+	if !hasAddresses {
+		access.Brokers = configuredControllers(cfg)
+	}
+	if !hasCredentials {
+		access.Security, err = nodeSecurity(cfg)
+	}
+	return err
+}
+
+// configuredControllers are the addresses of the controllers in a node's settings.
+func configuredControllers(cfg *config.Node) (addresses []string) {
+	for _, e := range cfg.BootstrapServers {
+		addresses = append(addresses, e.String())
+	}
+	for _, v := range cfg.Voters {
+		if !slices.Contains(addresses, v.Endpoint.String()) {
+			addresses = append(addresses, v.Endpoint.String())
+		}
+	}
+	return addresses
+}
+
+// nodeSecurity returns the TLS and SASL settings with which a node connects to the controllers.
+func nodeSecurity(cfg *config.Node) (*login.Settings, error) {
+	return secured(cfg.Peers[cfg.ControllerListener.Name], fmt.Sprintf("the settings of node %d for listener %s", cfg.ID, cfg.ControllerListener.Name))
 }

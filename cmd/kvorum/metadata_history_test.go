@@ -45,6 +45,8 @@ func TestMetadataThroughTime(t *testing.T) {
 			t.Fatalf("after %d topics there are %v", i, saved())
 		}
 	}
+	// With snapshots present, a backup through the broker has to fetch one.
+	do("quorum", "backup", filepath.Join(t.TempDir(), "backup"), "-b", broker)
 	compared := 0
 	err := admin.Access{Brokers: []string{at}, Timeout: time.Minute}.History(t.Context(), func(m *admin.Metadata) error {
 		for _, path := range saved() {

@@ -25,7 +25,11 @@ func migrateKRaft() *cobra.Command {
 
 // reach names the controllers that the ways lead to.
 func reach(k *admin.KRaft, w ways) {
-	k.Controllers, k.ControllerSecurity, k.Timeout = strings.Join(w.controllers.Brokers, ","), w.controllers.Security, w.controllers.Timeout
+	if k.Timeout = w.controllers.Timeout; w.controllers.ThroughBrokers {
+		k.ThroughBrokers, k.ControllerSecurity = &w.controllers, w.controllers.ControllerSecurity
+		return
+	}
+	k.Controllers, k.ControllerSecurity = strings.Join(w.controllers.Brokers, ","), w.controllers.Security
 }
 
 func migrateKRaftPlan() *cobra.Command {
@@ -72,7 +76,7 @@ func migrateKRaftPlan() *cobra.Command {
 			return nil
 		},
 	}
-	from.add(cmd, 10*time.Second)
+	from.addAddresses(cmd, 10*time.Second)
 	cmd.Flags().StringVar(&controllerConfig, "controller-config", "", "file with a client's properties for the controllers alone (default: --command-config)")
 	cmd.Flags().StringVar(&k.Bootstrap, "bootstrap-server", "", "brokers to ask, HOST:PORT separated by commas (default: those that the metadata names)")
 	cmd.Flags().BoolVar(&check, "check", false, "exit with 2 if something stands in the way")

@@ -176,7 +176,7 @@ func migrateAlter(use, short, long string, action protocol.MigrationAction, does
 			return nil
 		},
 	}
-	from.add(cmd, time.Minute)
+	from.addAddresses(cmd, time.Minute)
 	cmd.Flags().BoolVar(&execute, "execute", false, "do it")
 	return cmd
 }

@@ -25,7 +25,11 @@ func migrateStart() *cobra.Command {
 			if !notBegun(p) {
 				return nil
 			}
-			f.Controllers, f.ControllerSecurity = strings.Join(w.controllers.Brokers, ","), w.controllers.Security
+			controllers, err := w.controllers.Direct(cmd.Context())
+			if err != nil {
+				return err
+			}
+			f.Controllers, f.ControllerSecurity = strings.Join(controllers.Brokers, ","), controllers.Security
 			if f.Security, err = w.brokers(); err != nil {
 				return err
 			}

@@ -173,7 +173,7 @@ func profileCreate() *cobra.Command {
 		}),
 	}
 	cmd.Flags().StringSliceVarP(&p.Brokers, "brokers", "b", nil, "brokers, HOST:PORT separated by commas")
-	cmd.Flags().StringSliceVar(&p.Controllers, "controllers", nil, "controllers, HOST:PORT separated by commas, for \"quorum status\"")
+	cmd.Flags().StringSliceVar(&p.Controllers, "controllers", nil, "controllers, HOST:PORT separated by commas (default: reach them through the brokers)")
 	cmd.Flags().StringSliceVar(&p.Metrics, "metrics", nil,
 		"the nodes' kvorum.metrics.listener, HOST:PORT or https://HOST:PORT, separated by commas, for \"cluster info\" and \"health\"")
 	cmd.Flags().StringVar(&p.CommandConfig, "command-config", "", "file with a client's properties (security.protocol, ssl.*, sasl.*), for these brokers")

@@ -46,7 +46,7 @@ func quorumChange(add bool) *cobra.Command {
 		cmd.Example = "  kvorum quorum remove 3 --dry-run\n  kvorum quorum remove 3"
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		access, err := from.quorum(cmd)
+		access, err := from.access(cmd)
 		if err != nil {
 			return err
 		}
@@ -119,10 +119,13 @@ func quorumStatus() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the active controller and how far each copy of the metadata log is", Args: cobra.NoArgs,
-		Long:    "Status exits with 2 if no controller is active or one of them is behind or gone.",
-		Example: "  kvorum quorum status\n  kvorum quorum status --bootstrap-controller host1:9093,host2:9093 -o json",
+		Long: "Status exits with 2 if no controller is active or one of them is behind or gone.\n\n" +
+			"Through brokers it needs an active controller. If there is none, run it on a node with\n" +
+			"-c server.properties: it then connects to every controller and reports the state of each.",
+		Example: "  kvorum quorum status\n  kvorum quorum status -b host1:9092\n  kvorum quorum status -c server.properties\n" +
+			"  kvorum quorum status --bootstrap-controller host1:9093,host2:9093 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			access, err := from.quorum(cmd)
+			access, err := from.access(cmd)
 			if err != nil {
 				return err
 			}

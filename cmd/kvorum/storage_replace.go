@@ -41,6 +41,7 @@ func storageReplace() *cobra.Command {
 			"its server.properties and log.dirs empty, while the other controllers run; then start\n" +
 			"`kvorum server`. It asks the others for the ids, formats the directory unless it is\n" +
 			"formatted already, and has the quorum remove the old directory and add the new one.\n\n" +
+			"It connects to the other controllers with this node's own TLS and SASL settings.\n\n" +
 			"It refuses while the lost controller still answers. After a failure run it again. It needs\n" +
 			"a majority of the controllers: a quorum that has lost more cannot do this.",
 		Example: "  kvorum storage replace-controller -c server.properties --dry-run\n" +
@@ -74,6 +75,9 @@ func (f *replaceFlags) run(cmd *cobra.Command, out *output) error {
 	}
 	if replace.Bootstrap == "" {
 		replace.Bootstrap = otherControllers(cfg)
+	}
+	if replace.Security, err = nodeSecurity(cfg); err != nil {
+		return err
 	}
 	if err := refuseMember(cfg); err != nil {
 		return err
@@ -110,20 +114,16 @@ func replaceRows(plan *admin.ReplacePlan) [][]string {
 
 // otherControllers are the controllers that server.properties names.
 func otherControllers(cfg *config.Node) string {
-	var own, all []string
+	var own []string
 	for _, l := range cfg.Listeners {
 		own = append(own, l.Advertised.String(), l.Bind.String())
 	}
-	for _, e := range cfg.BootstrapServers {
-		all = append(all, e.String())
-	}
 	for _, v := range cfg.Voters {
-		if v.ID != cfg.ID {
-			all = append(all, v.Endpoint.String())
+		if v.ID == cfg.ID {
+			own = append(own, v.Endpoint.String())
 		}
 	}
-	all = slices.DeleteFunc(all, func(a string) bool { return slices.Contains(own, a) })
-	return strings.Join(all, ",")
+	return strings.Join(slices.DeleteFunc(configuredControllers(cfg), func(a string) bool { return slices.Contains(own, a) }), ",")
 }
 
 // refuseMember refuses a directory that has a place in a quorum already.

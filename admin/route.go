@@ -1,0 +1,117 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	stderrors "errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
+	"kvorum/protocol"
+	"kvorum/protocol/errors"
+)
+
+// Direct returns an Access whose Brokers are the controllers. With ThroughBrokers, it gets their addresses from the brokers.
+func (a Access) Direct(ctx context.Context) (Access, error) {
+	if !a.ThroughBrokers {
+		return a, nil
+	}
+	quorum, _, err := a.DescribeQuorum(ctx, false)
+	return a.toControllers(quorum, err)
+}
+
+// toControllers is Direct, given the outcome of DescribeQuorum through the brokers.
+func (a Access) toControllers(quorum *kmsg.DescribeQuorumResponse, err error) (Access, error) {
+	direct := Access{Timeout: a.Timeout, Security: a.ControllerSecurity}
+	if err == nil {
+		for _, n := range quorum.Nodes {
+			if len(n.Listeners) > 0 {
+				direct.Brokers = append(direct.Brokers, kafka.HostPort(n.Listeners[0].Host, n.Listeners[0].Port))
+			}
+		}
+	} else if !stderrors.Is(err, ErrOnZooKeeper) || len(a.Controllers) == 0 {
+		return direct, err
+	}
+	if len(direct.Brokers) == 0 {
+		direct.Brokers = a.Controllers
+	}
+	if len(direct.Brokers) == 0 {
+		return direct, advise(NameControllers, "the brokers do not report the addresses of the controllers, which requires Kafka 3.9")
+	}
+	return direct, nil
+}
+
+// route decides where one of kvorum's own requests for the active controller is sent. The result keeps ThroughBrokers
+// if a broker forwards the request, and is direct otherwise: Apache Kafka and earlier releases do not forward it.
+func (a Access) route(ctx context.Context, key protocol.Key) (Access, error) {
+	if !a.ThroughBrokers {
+		return a, nil
+	}
+	quorum, _, err := a.DescribeQuorum(ctx, false)
+	notForwarded := stderrors.New("the brokers cannot forward this request, because they or the controllers run Apache Kafka or an earlier release")
+	if err == nil && protocol.ServesOwnRequest(&quorum.UnknownTags, key) {
+		if address, refused := a.forwarder(ctx, key); address != "" {
+			a.Brokers = slices.Concat([]string{address}, slices.DeleteFunc(slices.Clone(a.Brokers), func(b string) bool { return b == address }))
+			return a, nil
+		} else if refused {
+			notForwarded = &refusal{kerr.ClusterAuthorizationFailed, "reading the metadata log through a broker requires a super user, " +
+				"or an ACL that allows CLUSTER_ACTION on the cluster", errors.ClusterAuthorizationFailed.Err()}
+		}
+	}
+	onZooKeeper := err != nil
+	direct, err := a.toControllers(quorum, err)
+	if err != nil || onZooKeeper {
+		return direct, err
+	}
+	_, failed := first(ctx, direct.Brokers, func(ctx context.Context, address string) (bool, error) {
+		return direct.servesOwn(ctx, address, min(a.Timeout, patience), key)
+	}, func(bool) {})
+	if failed != nil {
+		return direct, advise(UseNodeSettings, "%w, and this client cannot connect to a controller: %s", notForwarded, reasons(direct.Brokers, failed))
+	}
+	return direct, nil
+}
+
+// forwarder returns the first of the brokers that forwards a request for this principal. If there is none, refused
+// reports whether a broker knows the request and denied access.
+func (a Access) forwarder(ctx context.Context, key protocol.Key) (address string, refused bool) {
+	address, failed := first(ctx, a.Brokers, func(ctx context.Context, address string) (string, error) {
+		serves, err := a.servesOwn(ctx, address, a.Timeout, key)
+		switch {
+		case !serves:
+			return "", stderrors.Join(stderrors.ErrUnsupported, err)
+		case key == protocol.KeyReadMetadataLog:
+			_, err = a.readMetadataLog(ctx, address, protocol.MetadataLogQuery{LeaderEpoch: kafka.NoEpoch}) // returns no records
+		}
+		return address, err
+	}, func(string) {})
+	return address, slices.ContainsFunc(failed, func(err error) bool { return errors.CodeOf(err) == errors.ClusterAuthorizationFailed })
+}
+
+// readMetadataLog sends the Fetch or FetchSnapshot request of q to the controller at address, or with ThroughBrokers to
+// the active controller through the broker at address.
+func (a Access) readMetadataLog(ctx context.Context, address string, q protocol.MetadataLogQuery) (kmsg.Response, error) {
+	if !a.ThroughBrokers {
+		return ask[kmsg.Response](ctx, address, a.Timeout, q.Request(), a.reach()...)
+	}
+	document, err := json.Marshal(q)
+	if err != nil {
+		return nil, err
+	}
+	body, err := a.askNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyReadMetadataLog, "", document))
+	if err != nil {
+		return nil, err
+	}
+	forwarded, resp := body.(*protocol.DocumentResponse), q.Request().ResponseKind()
+	if err := documentError(forwarded); err != nil {
+		return nil, err
+	}
+	if err := resp.ReadFrom(forwarded.Data); err != nil {
+		return nil, fmt.Errorf("invalid ReadMetadataLog response: %w", err)
+	}
+	return resp, nil
+}

@@ -1,0 +1,31 @@
+package quorum
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/protocol"
+	"kvorum/protocol/errors"
+)
+
+// readMetadataLog handles ReadMetadataLog. It returns NOT_CONTROLLER unless this controller is active, so that
+// the forwarding broker looks for the active one.
+func (c *Controller) readMetadataLog(ctx context.Context, r *protocol.Request) kmsg.Response {
+	var q protocol.MetadataLogQuery
+	if err := json.Unmarshal(r.Body.(*protocol.DocumentRequest).Document, &q); err != nil {
+		return protocol.Failure(r, errors.New(errors.InvalidRequest, "invalid ReadMetadataLog document: %v", err))
+	}
+	if !c.State().Active {
+		return protocol.Failure(r, errors.NotController.Err())
+	}
+	resp := r.Response().(*protocol.DocumentResponse)
+	switch req := q.Request().(type) {
+	case *kmsg.FetchRequest:
+		resp.Data = c.fetch(ctx, "", req).AppendTo(nil)
+	case *kmsg.FetchSnapshotRequest:
+		resp.Data = c.fetchSnapshot("", req).AppendTo(nil)
+	}
+	return resp
+}
