@@ -191,7 +191,14 @@ func (b *Broker) arrive(ctx context.Context) error {
 	} else if err := b.waitConfirmed(ctx); err != nil {
 		return err
 	}
-	if err := b.source.AddPublisher(ctx, b.publisher); err != nil {
+	var err error
+	if !alone {
+		err = b.waitRegistered(ctx)
+	}
+	if err == nil {
+		err = b.source.AddPublisher(ctx, b.publisher)
+	}
+	if err != nil {
 		if b.fetcher != nil && errors.Is(err, loader.ErrStopped) {
 			<-ctx.Done() // the loader's own error ends the broker: it says why
 			return ctx.Err()

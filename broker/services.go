@@ -84,7 +84,7 @@ func (b *Broker) openServices() {
 	b.quotas = listener.NewQuotas(quota.Window(node.Quotas))
 	b.replicas = replica.New(replica.Config{
 		Self: self, Dirs: b.dirs, FS: vfs.Default, Static: node.Static, Clock: clock.System, Log: b.logger.With("component", "replica"),
-		LagMax: own.ReplicaLagMax, Controller: b.requests, BrokerEpoch: b.registrar.Epoch, CatchUp: b.catchUp,
+		LagMax: own.ReplicaLagMax, Controller: b.requests, BrokerEpoch: b.registrar.Epoch, CatchUp: b.catchUp, Incarnations: incarnations{b},
 		Peers: newPeers(&b.cfg), Fetch: replica.FetchRules(own.Fetch), RackAware: own.RackAware,
 		AcksAllWhileUnconfirmed: own.AcksAllWithoutQuorum, KeepDeleted: own.RestoreWindow, ThrottleWindow: quota.Window(node.ReplicationQuotas),
 	})
@@ -197,6 +197,8 @@ func (b *Broker) openDirs(owner *logOwner) error {
 		Clock:           clock.System, Random: rand.Reader, Logger: b.logger.With("component", "storage"),
 		Failed:   func(id kafka.DirectoryID, cause error) { owner.failed(id, cause) },
 		Reopened: func(l *storage.Log) { owner.replicas.Reopened(l) },
+		Lost:     incarnations{b}.Lost,
+		Vanished: func(p kafka.TopicPartition) { owner.replicas.Vanished(p) },
 	})
 	return err
 }
@@ -250,6 +252,9 @@ func (b *Broker) closeDirs() error {
 	epoch := b.begun.Previous
 	if b.registrar.Epoch() != kafka.NoBrokerEpoch {
 		epoch = b.registrar.Epoch()
+	}
+	if b.memories != nil && b.memories.LossPending() {
+		epoch = kafka.NoBrokerEpoch
 	}
 	return b.dirs.Close(epoch)
 }

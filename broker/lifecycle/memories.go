@@ -24,6 +24,9 @@ type Memories struct {
 	mu   sync.Mutex
 	dirs []incarnation.Found // those that are in order
 	now  incarnation.Memory
+	// start is the identity that the broker started with, or the one that replaced it after a loss.
+	start   incarnation.Start
+	renewed bool
 }
 
 // maxMemory bounds what is read of a file: some hundred directories.
@@ -32,7 +35,7 @@ const maxMemory = 64 << 10
 // Remember notes in the directories of a broker as whom it starts. Those that cannot be
 // used are left out.
 func Remember(fs vfs.FS, start incarnation.Start, found []incarnation.Found, logger *slog.Logger) (*Memories, error) {
-	m := &Memories{fs: fs, logger: logger, now: incarnation.Memory{ID: start.ID, Epoch: start.Epoch, Previous: start.Previous}}
+	m := &Memories{fs: fs, logger: logger, start: start, now: incarnation.Memory{ID: start.ID, Epoch: start.Epoch, Previous: start.Previous}}
 	for _, d := range found {
 		if d.Unusable == "" {
 			m.dirs = append(m.dirs, d)
@@ -110,9 +113,51 @@ func (m *Memories) forget(dir string) {
 	}
 }
 
-// registered notes the epoch of the broker's registration, before it counts.
-func (m *Memories) registered(epoch kafka.BrokerEpoch) error {
-	return m.write(func(now *incarnation.Memory) { now.Epoch = epoch })
+// registered notes the epoch of the broker's registration, before it counts. It ignores the registration of an
+// incarnation that renew has replaced in the meantime.
+func (m *Memories) registered(id kafka.UUID, epoch kafka.BrokerEpoch) error {
+	return m.write(func(now *incarnation.Memory) {
+		if now.ID == id {
+			now.Epoch, now.Leaving = epoch, false
+		}
+	})
+}
+
+// renew durably replaces the broker's identity if a loss requires that, and reports whether it did.
+func (m *Memories) renew(fresh kafka.UUID, served bool) bool {
+	m.mu.Lock()
+	next, changed := m.start.AfterLoss(fresh, served)
+	m.start, m.renewed = next, m.renewed || changed
+	m.mu.Unlock()
+	if !changed {
+		return false
+	}
+	err := m.write(func(now *incarnation.Memory) {
+		now.ID, now.Epoch, now.Previous, now.Leaving = next.ID, next.Epoch, next.Previous, false
+	})
+	if err != nil { // Removing the files needs no disk space, and also makes the next start unclean.
+		m.logger.Error("cannot record the new incarnation", "error", err)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		for _, d := range m.dirs {
+			m.forget(d.Path)
+		}
+	}
+	return true
+}
+
+// ID returns the incarnation that the broker is registered as, or is about to register as.
+func (m *Memories) ID() kafka.UUID {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.now.ID
+}
+
+// LossPending reports whether a replica has lost records and no controller has accepted the resulting registration yet.
+func (m *Memories) LossPending() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.renewed && m.now.Epoch == kafka.NoBrokerEpoch
 }
 
 // leaving notes that the controllers are asked for leave to stop, before they are.

@@ -38,6 +38,8 @@ type Registrar struct {
 	registration *kmsg.BrokerRegistrationRequest
 	memories     *Memories
 
+	renewing sync.Mutex // keeps Renewed events in the order of their incarnations
+
 	events chan core.Event
 	done   chan struct{}
 
@@ -70,6 +72,19 @@ func (r *Registrar) Tell(ev core.Event) {
 	case r.events <- ev:
 	case <-r.done:
 	}
+}
+
+// RenewAfterLoss makes the broker register as after an unclean shutdown, unless its registration already covers the loss
+// (incarnation.Start.AfterLoss). It reports whether fresh is the new incarnation ID. The change is durable when
+// RenewAfterLoss returns, so the next process completes the registration after a crash.
+func (r *Registrar) RenewAfterLoss(memories *Memories, fresh kafka.UUID, served bool) bool {
+	r.renewing.Lock()
+	defer r.renewing.Unlock()
+	renewed := memories.renew(fresh, served)
+	if renewed {
+		r.Tell(core.Renewed{ID: fresh})
+	}
+	return renewed
 }
 
 // State is where the broker stands.
@@ -144,7 +159,7 @@ func (r *Registrar) Run(ctx context.Context, registration *kmsg.BrokerRegistrati
 			return nil
 		}
 		if out.Register {
-			requests.Go(func() { r.register(ctx) })
+			requests.Go(func() { r.register(ctx, out.Incarnation) })
 		}
 		if h := out.Heartbeat; h != nil {
 			requests.Go(func() { r.send(ctx, h) })
@@ -174,10 +189,13 @@ func (r *Registrar) publish() {
 	r.changed = make(chan struct{})
 }
 
-func (r *Registrar) register(ctx context.Context) {
+func (r *Registrar) register(ctx context.Context, renewed kafka.UUID) {
 	timed, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	req := *r.registration
+	if !renewed.IsZero() {
+		req.IncarnationID, req.PreviousBrokerEpoch = renewed, int64(kafka.NoBrokerEpoch)
+	}
 	body, err := r.controllers.Do(timed, &req)
 	if err != nil {
 		r.Tell(core.Registered{Err: err})
@@ -186,7 +204,7 @@ func (r *Registrar) register(ctx context.Context) {
 	mark(&r.heard)
 	resp := body.(*kmsg.BrokerRegistrationResponse)
 	if resp.ErrorCode == 0 {
-		if err := r.memories.registered(kafka.BrokerEpoch(resp.BrokerEpoch)); err != nil {
+		if err := r.memories.registered(req.IncarnationID, kafka.BrokerEpoch(resp.BrokerEpoch)); err != nil {
 			r.logger.Error("the registration could not be written down: after a kill this broker has to register anew", "error", err)
 		}
 	}

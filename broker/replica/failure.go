@@ -31,6 +31,7 @@ func (ps *Partitions) DirectoryFailed(dir kafka.DirectoryID) {
 				ps.homes.assign(p, dir) // the controllers may have been told of the other one
 			}
 			p.end(errors.KafkaStorageError.Err())
+			ps.losses.remove(p)
 		}
 	}
 }

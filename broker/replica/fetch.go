@@ -291,6 +291,11 @@ func (p *Partition) open(o *FetchOptions, in *FetchPartition) (FetchResult, kafk
 	if o.isFollower() && !p.leader.Admits(o.Replica, o.BrokerEpoch) {
 		return r, 0, p.refuse(p.leader, o, in)
 	}
+	if o.isFollower() {
+		if err := p.checkFollower(o.Replica, in); err != nil {
+			return r, 0, err
+		}
+	}
 	if p.leader != nil && o.Anywhere {
 		r.Preferred = p.nearest(o, in.Offset)
 	}

@@ -59,8 +59,9 @@ func (p *Partition) become(c *cold) {
 		p.mu.Lock()
 		p.gone = errors.KafkaStorageError.Err()
 		p.mu.Unlock()
+		return
 	}
-	if p.fault() == nil {
+	if p.checkHeld(c); p.fault() == nil {
 		p.assume(c.assignment, coreState(c.assignment, c.image, setting.minISR))
 	}
 }

@@ -45,6 +45,8 @@ type Partition struct {
 	// gone is what requests are told after the partition was taken away from here
 	// or its directory failed; nil while it is well.
 	gone error
+	// forkedAt is where the log may diverge from a follower's within one leader epoch, until hold has recorded that.
+	forkedAt *kafka.Offset
 	// stable is the last stable offset that watchers have been told of.
 	stable kafka.Offset
 	// unseen counts the bytes that were appended and lie above the high watermark.

@@ -33,6 +33,8 @@ type Config struct {
 	// broker's registration at the time.
 	Controller  Controller
 	BrokerEpoch func() kafka.BrokerEpoch
+	// Incarnations is told when a replica has lost records. It must be set if Dirs detects losses.
+	Incarnations Incarnations
 	// Peers reaches the leaders of what this broker follows, and Fetch says how it
 	// is fetched from them.
 	Peers Peers
@@ -64,6 +66,9 @@ type Partitions struct {
 	logger     *slog.Logger
 	lagMaxMs   int64
 	controller Controller
+
+	incarnations Incarnations
+	losses       losses
 
 	brokerEpoch func() kafka.BrokerEpoch
 	isrs, homes *reports
@@ -101,6 +106,7 @@ func New(c Config) *Partitions {
 		isrs: newReports(), homes: newReports(), moves: newMoves(), peers: c.Peers, rules: c.Fetch, rackAware: c.RackAware,
 		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted, catchUp: c.CatchUp,
 		hosted: map[kafka.TopicPartition]*Partition{}, chilled: make(chan struct{}, 1),
+		incarnations: c.Incarnations, losses: losses{wake: make(chan struct{}, 1), replicas: map[*Partition]lostReplica{}},
 	}
 	ps.sending = newThrottle(c.Clock, "leader.replication.throttled.rate", "leader.replication.throttled.replicas", c.ThrottleWindow)
 	ps.fetching = newThrottle(c.Clock, "follower.replication.throttled.rate", "follower.replication.throttled.replicas", c.ThrottleWindow)

@@ -111,6 +111,7 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, takeOut func([]
 		set.of(a.topic.Name)
 	}
 	inParallel(changed, func(a assignment) { ps.apply(a, im, set) })
+	ps.releaseHeld(before, im, set)
 	ps.tellHomes(c, im)
 	ps.reconfigure(c, im, set)
 	ps.moveRate.Store(set.layers.Number(moveRateKey))
@@ -168,11 +169,14 @@ func inParallel[T any](all []T, f func(T)) {
 // setStraysAside renames the logs that the image does not have here: of a topic
 // that it does not know, or of a partition whose replicas are elsewhere.
 func (ps *Partitions) setStraysAside(im *image.Image) {
+	assigned := func(tp kafka.TopicPartition) bool {
+		topic := im.TopicByName(tp.Topic)
+		return topic != nil && topic.Partition(tp.Partition) != nil && hosts(topic.Partition(tp.Partition), ps.self)
+	}
+	ps.dirs.ForgetUnless(assigned)
 	inParallel(ps.dirs.All(), func(l storage.Stored) {
-		if topic := im.TopicByName(l.Partition.Topic); topic != nil {
-			if p := topic.Partition(l.Partition.Partition); p != nil && hosts(p, ps.self) {
-				return
-			}
+		if assigned(l.Partition) {
+			return
 		}
 		ps.logger.Warn("log is of no partition of this broker and is kept aside", "path", l.Path)
 		setAside := ps.dirs.Stray
@@ -197,6 +201,7 @@ func (ps *Partitions) remove(tp kafka.TopicPartition, id kafka.TopicID, deleted 
 		why = errors.New(errors.UnknownTopicOrPartition, "the topic of partition %s was deleted", tp)
 	}
 	p.end(why)
+	ps.losses.remove(p)
 	ps.mu.Lock()
 	delete(ps.hosted, tp)
 	ps.mu.Unlock()
@@ -259,10 +264,7 @@ func (ps *Partitions) host(p *Partition) {
 // names if that is online here. The controllers are told when it is another one.
 func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *settings) error {
 	wanted := a.state.Directory(ps.self)
-	where := wanted
-	if where == kafka.DirectoryLost {
-		where = kafka.DirectoryUnassigned // the directory is gone, and the log with it
-	}
+	where := usable(wanted)
 	config := set.of(p.name.Topic).log
 	unconfirmed := ps.unconfirmed.Load()
 	if _, there := ps.dirs.Where(p.name); !there {
@@ -276,8 +278,13 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 	if _, err := ps.dirs.Adopt(p.name, p.topicID, wanted); err != nil {
 		return err
 	}
+	expected := ps.dirs.Expected(p.name, p.topicID, wanted)
+	if _, there := ps.dirs.Where(p.name); !there {
+		p.missing(expected)
+	}
 	l, err := ps.dirs.Create(p.name, p.topicID, config, where)
 	if errors.CodeOf(err) == errors.InconsistentTopicID && !unconfirmed {
+		p.missing(expected)
 		ps.logger.Warn("log is of an earlier topic, or of none, and is kept aside", "partition", p.name, "error", err)
 		if err := stderrors.Join(ps.dirs.Stray(p.name), ps.takeBack(p)); err != nil {
 			return err
@@ -287,15 +294,30 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 	if err != nil {
 		return err
 	}
+	if loss := l.Loss(); loss != nil {
+		ps.losses.set(p, *loss, lossHeld)
+	}
 	p.log.Store(l)
 	ps.journal.read(p.logDirectory())
-	if to, moving := ps.resumeMove(p); moving && to == wanted {
-		return nil // the controllers know where it is going to be
-	}
-	if dir, ok := ps.dirs.Where(p.name); ok && dir != wanted && !im.MetadataVersion().Before(image.MV37IV2) {
-		ps.homes.assign(p, dir)
+	if to, moving := ps.resumeMove(p); !moving || to != wanted { // else the controllers know where it is going to be
+		ps.reportHome(p, a, im)
 	}
 	return nil
+}
+
+// usable returns the log directory in which to create a replica that the controllers have assigned to a directory.
+func usable(assigned kafka.DirectoryID) kafka.DirectoryID {
+	if assigned == kafka.DirectoryLost {
+		return kafka.DirectoryUnassigned // the directory is gone, and the log with it
+	}
+	return assigned
+}
+
+// reportHome tells the controllers which log directory holds a replica, if the image has a different one.
+func (ps *Partitions) reportHome(p *Partition, a assignment, im *image.Image) {
+	if dir, ok := ps.dirs.Where(p.name); ok && dir != a.state.Directory(ps.self) && !im.MetadataVersion().Before(image.MV37IV2) {
+		ps.homes.assign(p, dir)
+	}
 }
 
 // takeBack gives a partition the log back that was kept when its topic was deleted, if there is one. Others may count

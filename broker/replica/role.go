@@ -24,6 +24,7 @@ func coreState(a assignment, im *image.Image, minISR int) core.State {
 
 // assume makes the partition lead or follow as the image says.
 func (p *Partition) assume(a assignment, s core.State) {
+	p.trackLoss(a.state)
 	leads := a.state.Leader == p.owner.self
 	p.mu.Lock()
 	if leads == (p.leader != nil) && a.state.LeaderEpoch == p.epoch {
@@ -39,6 +40,9 @@ func (p *Partition) assume(a assignment, s core.State) {
 	// Appends of the old epoch end before the new one begins.
 	p.role.Lock()
 	defer p.role.Unlock()
+	if !p.closeGap(a) {
+		return
+	}
 	if leads {
 		p.owner.fetchers.assign(p, kafka.NoLeader)
 		p.lead(s)

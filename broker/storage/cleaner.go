@@ -409,6 +409,13 @@ func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
 	l := c.l
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
+	replaced := group
+	if cleaned.size.Load() > 0 { // It takes the name of the first segment. Empty segments are not listed.
+		replaced = group[1:]
+	}
+	if err := l.unlist(replaced); err != nil {
+		return nil, errors.Join(err, cleaned.remove())
+	}
 	if err := cleaned.renameFrom(cleanedSuffix, swapSuffix); err != nil {
 		return nil, errors.Join(err, cleaned.remove())
 	}

@@ -61,6 +61,11 @@ type DirsOptions struct {
 	// has been opened again as another Log, and when one was opened at last that
 	// could not be opened before. It may be nil and is called by Run.
 	Reopened func(*Log)
+	// Lost is called when a log that is being opened has lost records. It must record the loss durably before it returns,
+	// and must not call Dirs. If Lost is nil, losses are not detected.
+	Lost func(kafka.TopicPartition, Loss)
+	// Vanished is called by Run when the directory of an open log no longer exists. It must be set if Lost is.
+	Vanished func(kafka.TopicPartition)
 }
 
 // DirsTimes are how often the chores of the log directories are done.
@@ -158,6 +163,9 @@ type directory struct {
 
 	// syncing shares one fsync of the directory among those who wait for one.
 	syncing groupSync
+
+	inventory *inventory // nil unless losses are detected
+	listedAt  time.Time  // the directory's modification time when findVanished last listed it
 }
 
 // holding is a partition in a directory.
@@ -178,6 +186,7 @@ type holding struct {
 	recovery, start, high kafka.Offset
 	clean                 bool
 	revived               bool         // its topic had been deleted
+	killed                bool         // found after an unclean shutdown, and not opened since
 	flushedMs             atomic.Int64 // when flush.ms began to count
 }
 
@@ -257,10 +266,13 @@ func (d *Dirs) scan(dir *directory) error {
 	if err := stderrors.Join(err1, err2, err3, err4); err != nil {
 		return err
 	}
+	if err := d.openInventory(dir, recovery, high); err != nil {
+		return err
+	}
 	d.cleaner.offsets[dir] = cleaned
 	for _, name := range names {
 		p, kind := parseDirName(name)
-		e := &holding{partition: p, home: dir, name: name, clean: dir.clean, recovery: recovery[p], start: start[p], high: kafka.NoOffset}
+		e := &holding{partition: p, home: dir, name: name, clean: dir.clean, killed: !dir.clean, recovery: recovery[p], start: start[p], high: kafka.NoOffset}
 		if hw, ok := high[p]; ok {
 			e.high = hw
 		}
@@ -381,18 +393,22 @@ func (d *Dirs) openLog(e *holding) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
+	d.verifyOpened(e, l)
 	if e.high != kafka.NoOffset {
 		l.SetHighWatermark(e.high)
 	}
 	e.flushedMs.Store(d.nowMs())
 	e.log.Store(l)
+	if l.Loss() != nil && l.LogEnd() < e.recovery { // Otherwise recovery would trust new records that were never flushed.
+		d.probe(e.home)
+	}
 	l.SetProducerExpiration(d.tuning.Load().ProducerExpirationMs) // Tune may have come meanwhile
 	return l, nil
 }
 
 // logOptions are those of the log of e.
 func (d *Dirs) logOptions(e *holding, topic kafka.TopicID, config LogConfig) Options {
-	return Options{
+	return d.watchLoss(e, Options{
 		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.home.Path, e.name), Files: d.files, Config: config,
 		LogStart: e.start, RecoveryPoint: e.recovery, Clean: e.clean,
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
@@ -401,7 +417,7 @@ func (d *Dirs) logOptions(e *holding, topic kafka.TopicID, config LogConfig) Opt
 		LowerRecoveryPoint: func(_ *Log, to kafka.Offset) error { return d.lowerRecoveryPoint(e, to) },
 		SyncParent:         func() error { return e.home.sync(d.o.FS) },
 		Disk:               e.home.disk,
-	}
+	})
 }
 
 // wallMs is what the age of records is reckoned by, and goes into files.

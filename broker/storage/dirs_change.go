@@ -148,13 +148,20 @@ func (d *Dirs) takeOut(kind dirKind, ps []kafka.TopicPartition) error {
 	return stderrors.Join(append(errs, d.syncRenamed(renamed)...)...)
 }
 
-// syncRenamed makes the names in log directories durable.
+// syncRenamed makes the names in log directories durable, and removes the renamed logs from the checkpoints.
 func (d *Dirs) syncRenamed(renamed map[*directory]bool) (errs []error) {
 	for home := range renamed {
 		if err := home.sync(d.o.FS); err != nil {
 			err = fmt.Errorf("fsync log directory %s after a rename: %w", home.Path, err)
 			d.diskError(home, err)
 			errs = append(errs, err)
+			continue
+		}
+		// A checkpoint of the removed log would make a new partition of the same name look truncated after a kill.
+		for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart, checkpoint.HighWatermark} {
+			if err := d.writeCheckpoint(home, name, false); err != nil {
+				d.diskError(home, err)
+			}
 		}
 	}
 	return errs
@@ -162,6 +169,7 @@ func (d *Dirs) syncRenamed(renamed map[*directory]bool) (errs []error) {
 
 // leave takes the entry of a partition out of the map.
 func (d *Dirs) leave(p kafka.TopicPartition) *holding {
+	d.Forget(p)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	e := d.holdings[p]
@@ -189,6 +197,9 @@ func (d *Dirs) retire(e *holding, kind dirKind) (done bool, err error) {
 		}
 	}
 	d.dropCleaned(e)
+	if _, err := d.o.FS.Stat(d.o.FS.PathJoin(e.home.Path, e.name)); stderrors.Is(err, errNotExist) {
+		return true, nil // Another program has removed the directory.
+	}
 	if kind == stray && d.worthless(e) {
 		kind = deleting
 	}

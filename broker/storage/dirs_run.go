@@ -33,6 +33,7 @@ func (d *Dirs) Run(ctx context.Context) {
 			d.reopenShort()
 			d.makeWaiting()
 			d.retryRefused(ctx)
+			d.findVanished()
 		})
 	})
 	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.mindKept) }) // apart: it waits for fsyncs
@@ -249,6 +250,9 @@ func (d *Dirs) closeDirectory(dir *directory, epoch kafka.BrokerEpoch) error {
 	}
 	for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart, checkpoint.HighWatermark} {
 		err = errors.Join(err, d.writeCheckpoint(dir, name, false))
+	}
+	if dir.inventory != nil {
+		d.inventoryWritten(dir, dir.inventory.sync())
 	}
 	if err != nil || !clean {
 		return err

@@ -36,6 +36,16 @@ type Options struct {
 	// as Close left them.
 	Clean bool
 
+	// HighWatermark is the directory's checkpoint, and HadSegments is true if the log is known to have had a segment file.
+	// Both serve only to detect a loss.
+	HighWatermark kafka.Offset
+	HadSegments   bool
+	// Lost is called by Open if the log has lost records, before the evidence changes. If Lost is nil, the log neither
+	// detects losses nor maintains a segment list.
+	Lost func(Loss)
+	// FirstSegment is called with the log's locks held when an empty log gets a segment file. It may be nil.
+	FirstSegment func(*Log)
+
 	// ProducerExpirationMs is producer.id.expiration.ms.
 	ProducerExpirationMs int64
 	// Jitter is the share of segment.jitter.ms that this log takes off the time after
@@ -89,6 +99,12 @@ type Log struct {
 	// unstable is the first offset that is not stable for its transaction, or
 	// noUnstable.
 	unstable atomic.Int64
+
+	list segmentList
+	// loss and restoredNs do not change after the log is opened. restoredNs is the inode change time of the last segment
+	// if something other than a write changed that file last, and otherwise 0.
+	loss       *Loss
+	restoredNs int64
 
 	// cuts counts the truncations: who writes segments anew has to begin again after one.
 	cuts atomic.Int64

@@ -40,7 +40,23 @@ func (l *Log) Make() error {
 // prepare makes what the first segment's first append needs; appending is held.
 func (l *Log) prepare() error {
 	l.newFiles = true
-	return l.makeDir()
+	if err := l.makeDir(); err != nil {
+		return err
+	}
+	first := l.active().log
+	if _, err := first.acquire(); err != nil { // This creates the file, which must exist before the inventory lists it.
+		return err
+	}
+	first.release()
+	l.segmentCreated()
+	return nil
+}
+
+// segmentCreated tells the owner that the log has a segment file, possibly its first.
+func (l *Log) segmentCreated() {
+	if l.options.FirstSegment != nil {
+		l.options.FirstSegment(l)
+	}
 }
 
 // makeDir makes the directory of a log that is new; appending is held.

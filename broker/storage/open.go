@@ -21,6 +21,9 @@ func Open(o Options) (*Log, error) {
 	l := newLog(o)
 	err := l.load()
 	if err == nil {
+		err = l.verify()
+	}
+	if err == nil {
 		err = l.leaveDamage()
 	}
 	if err != nil {
@@ -84,9 +87,15 @@ func (l *Log) load() error {
 		return err
 	}
 	l.findSnapshots(names)
+	if err := l.readList(names, all); err != nil {
+		return err
+	}
 	end, err := l.findLog(all, names)
 	if err != nil {
 		return err
+	}
+	if l.options.LogStart > end && l.options.Lost != nil {
+		return l.restartAfterLoss(end)
 	}
 	return l.begin(end)
 }
@@ -157,6 +166,7 @@ func (l *Log) begin(end kafka.Offset) error {
 // openSegments describes the segments that are there, in order.
 func (l *Log) openSegments(names []string) ([]*segment, error) {
 	var all []*segment
+	var last kafka.Offset
 	for _, name := range names {
 		base, suffix, ok := parseName(name)
 		if !ok || suffix != logSuffix {
@@ -169,6 +179,9 @@ func (l *Log) openSegments(names []string) ([]*segment, error) {
 		}
 		s.size.Store(info.Size())
 		s.modified = info.ModTime().UnixMilli()
+		if base >= last {
+			last, l.restoredNs = base, restoredNs(info)
+		}
 		all = append(all, s)
 	}
 	sort.Slice(all, func(i, j int) bool { return all[i].base < all[j].base })

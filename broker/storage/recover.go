@@ -42,7 +42,7 @@ func (l *Log) recover(all []*segment) (kafka.Offset, error) {
 			}
 			break
 		}
-		next, size, err := l.recoverSegment(s, end)
+		next, size, err := l.recoverSegment(s, end, i == len(all)-1)
 		if err != nil {
 			return 0, err
 		}
@@ -78,7 +78,8 @@ func (l *Log) recover(all []*segment) (kafka.Offset, error) {
 // not wholly on the disk: its last bytes were lost while a later file was
 // written back. Compaction leaves such gaps, too.
 func (l *Log) lost(end, base kafka.Offset, before bool) bool {
-	return before && end < base && !l.config.Load().Compact
+	_, missingFiles := l.Gap() // The segments after a missing one may be the only copy of their records.
+	return before && end < base && !l.config.Load().Compact && !missingFiles
 }
 
 // keepAborted makes the index of aborted transactions durable again where records
@@ -95,8 +96,9 @@ func (l *Log) keepAborted(s *segment) error {
 // batch that is torn or damaged. It returns the offset after the last good batch
 // and where that ends in the file. Below the recovery point headers are enough:
 // those bytes are on the disk, and damage there is no crash's but the disk's,
-// which keeps the log offline for somebody to look at.
-func (l *Log) recoverSegment(s *segment, end kafka.Offset) (kafka.Offset, int64, error) {
+// which keeps the log offline for somebody to look at. The exception is a last segment
+// that was truncated: it has nothing left to preserve, and verify reports the loss.
+func (l *Log) recoverSegment(s *segment, end kafka.Offset, last bool) (kafka.Offset, int64, error) {
 	if end = max(end, s.base); end > s.base {
 		return 0, 0, fmt.Errorf("segment %s begins before the one before it ends at offset %d", s.log.name(), end)
 	}
@@ -112,7 +114,7 @@ func (l *Log) recoverSegment(s *segment, end kafka.Offset) (kafka.Offset, int64,
 	w := walkWhole(f, s.log.name())
 	for position := int64(0); position < size; {
 		h, err := l.recoverBatch(s, w, position, size, end)
-		if damaged(err) && end >= l.options.RecoveryPoint && !errors.Is(err, errLegacy) {
+		if damaged(err) && !errors.Is(err, errLegacy) && (end >= l.options.RecoveryPoint || last && l.endsInsideBatch(s, err)) {
 			l.logger.Warn("the log ends before a damaged batch", "partition", l.options.Partition.String(),
 				"file", s.log.name(), "position", position, "offset", end, "bytes", size-position, "error", err)
 			return end, position, nil
@@ -182,6 +184,11 @@ func (l *Log) trust(all []*segment) (kafka.Offset, error) {
 			return 0, err
 		}
 		end, err = l.findEnd(s)
+	}
+	if l.endsInsideBatch(s, err) { // The files are not as the clean shutdown left them.
+		s.damage.Store(nil)
+		l.options.Clean = false
+		return l.recover(all)
 	}
 	if damaged(err) && !errors.Is(err, errLegacy) {
 		end, err = l.endBeyond(s, end, err)

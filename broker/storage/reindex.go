@@ -174,6 +174,9 @@ func (s *segment) refreshTime(size int64) error {
 // drop removes the last segments of the log. Each removal is durable before the
 // next, the newest first, so that a crash leaves no gap.
 func (l *Log) drop(all []*segment) error {
+	if err := l.unlist(all); err != nil {
+		return err
+	}
 	for i := len(all) - 1; i >= 0; i-- {
 		if err := all[i].remove(); err != nil {
 			return err

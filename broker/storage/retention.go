@@ -98,6 +98,9 @@ func (l *Log) lastWritten(s *segment) (int64, error) {
 // held.
 func (l *Log) deleteFirst(n int) ([]string, error) {
 	all := *l.segments.Load()
+	if err := l.unlist(all[:n]); err != nil {
+		return nil, err
+	}
 	kept := slices.Clone(all[n:])
 	l.moveStart(kept[0].base)
 	l.segments.Store(&kept)

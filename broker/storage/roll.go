@@ -36,9 +36,6 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 		if err := l.prepare(); err != nil {
 			return nil, err
 		}
-		if err := createEmpty(l.fs(), old.log.name()); err != nil {
-			return nil, err
-		}
 		old.prepare = nil
 	}
 	if err := l.seal(old); err != nil {
@@ -57,6 +54,9 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 		return nil, fmt.Errorf("fsync the directory %s: %w", l.dir, err)
 	}
 	l.newFiles = false
+	if err := l.listRolled(old, s); err != nil {
+		return nil, err
+	}
 	all := *l.segments.Load()
 	grown := append(all[:len(all):len(all)], s)
 	l.segments.Store(&grown)

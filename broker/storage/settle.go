@@ -50,6 +50,8 @@ func (l *Log) removeRemains(names []string) (swaps []string, changed bool, err e
 	for _, name := range names {
 		base, suffix, ok := parseName(name)
 		switch {
+		case name == segmentListFile && l.options.Lost != nil:
+			continue
 		case strings.HasSuffix(name, tmpSuffix):
 		case ok && strings.HasSuffix(suffix, deletedSuffix):
 		case ok && strings.HasSuffix(suffix, cleanedSuffix):

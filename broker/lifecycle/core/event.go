@@ -36,6 +36,11 @@ type Published struct{ Offset kafka.Offset }
 // by now: it was made before an upgrade.
 type Outgrown struct{}
 
+// Renewed says that the broker must register as a new incarnation without a previous epoch, because a replica has lost
+// records. The controllers reject a second registration while the first has a session, so the broker first ends the
+// session with a controlled shutdown. The process continues to run.
+type Renewed struct{ ID kafka.UUID }
+
 // Ready says that logs are open and listeners bound; Alone, that no controller is there
 // to say that the broker may lead, and it needs none.
 type Ready struct{ Alone bool }
@@ -55,6 +60,7 @@ func (Registered) lifecycleEvent()      {}
 func (Answered) lifecycleEvent()        {}
 func (Published) lifecycleEvent()       {}
 func (Outgrown) lifecycleEvent()        {}
+func (Renewed) lifecycleEvent()         {}
 func (Ready) lifecycleEvent()           {}
 func (DirectoryFailed) lifecycleEvent() {}
 func (StopWanted) lifecycleEvent()      {}
@@ -65,6 +71,8 @@ type Effects struct {
 	// Register asks for a registration, Heartbeat for a heartbeat; at most one of them.
 	Register  bool
 	Heartbeat *Heartbeat
+	// Incarnation is the ID of the last Renewed event, which the registration must use. It is zero if there was none.
+	Incarnation kafka.UUID
 	// WakeAtMs is when a Tick is wanted, 0 for never.
 	WakeAtMs int64
 	// Failed ends the broker.

@@ -41,6 +41,9 @@ type Lifecycle struct {
 	// outgrown says that the registration is to be made again, as it is: the broker keeps
 	// its epoch and its state.
 	outgrown bool
+	// wanted is the ID of the last Renewed event, and sent is the ID in the last registration request. Zero stands for the
+	// incarnation that the broker started as.
+	wanted, sent kafka.UUID
 	// published is the offset of the newest image that every publisher has seen.
 	published kafka.Offset
 	// ready says that the broker can do its work, as far as it is up to itself.
@@ -99,6 +102,8 @@ func (l *Lifecycle) Step(nowMs int64, ev Event) Effects {
 		l.stepPublished(ev)
 	case Outgrown:
 		l.outgrown, l.dirty = true, true
+	case Renewed:
+		l.wanted, l.dirty = ev.ID, true
 	case Ready:
 		l.ready, l.dirty = true, l.dirty || l.state == Recovery
 		if ev.Alone && l.state == Recovery {
@@ -146,6 +151,7 @@ func (l *Lifecycle) stepRegistered(nowMs int64, ev Registered, out *Effects) {
 	// is ready.
 	l.epoch, l.failures, l.dueMs, l.heardMs = ev.Epoch, 0, nowMs+l.cfg.IntervalMs, nowMs
 	l.caughtUp()
+	l.dirty = l.dirty || l.superseded()
 	if len(l.offline) > 0 { // it names all directories that were there at the start
 		l.told, l.untoldMs, l.dirty = 0, nowMs, true
 	}
@@ -175,7 +181,8 @@ func (l *Lifecycle) stepAnswered(nowMs int64, ev Answered, out *Effects) {
 		ev.Err = ev.Code.Err()
 	}
 	if (ev.Code == errors.StaleBrokerEpoch || ev.Code == errors.BrokerIDNotRegistered) && l.state != PendingShutdown {
-		l.registerAgain(nowMs, out, ev.Err)
+		l.registerAgain(nowMs)
+		out.Note = fmt.Sprintf("the controllers do not know this broker's registration any more, so that it registers again: %v", ev.Err)
 		return
 	}
 	if ev.Code != errors.None || ev.Err == nil {
@@ -195,7 +202,10 @@ func (l *Lifecycle) stepAnswered(nowMs int64, ev Answered, out *Effects) {
 	switch {
 	case l.state == PendingShutdown && ev.ShouldShutDown:
 		l.state = ShuttingDown
-	case l.state == PendingShutdown, l.state == Recovery && l.ready && ev.Fenced:
+	case l.superseded() && ev.ShouldShutDown:
+		l.registerAgain(nowMs)
+		out.Note = "the previous registration has ended; registering as a new incarnation"
+	case l.state == PendingShutdown, l.superseded(), l.state == Recovery && l.ready && ev.Fenced:
 		l.dueMs = nowMs + min(impatience, l.cfg.IntervalMs)
 	case l.state == Recovery && !ev.Fenced:
 		l.state = Running
@@ -207,11 +217,13 @@ func (l *Lifecycle) stepAnswered(nowMs int64, ev Answered, out *Effects) {
 // request of an earlier run came late, or somebody unregistered it. Apache's broker
 // goes on with heartbeats that nobody takes. If another process really has the id,
 // the registration is refused as long as that one lives, and this one stays fenced.
-func (l *Lifecycle) registerAgain(nowMs int64, out *Effects, why error) {
+func (l *Lifecycle) registerAgain(nowMs int64) {
 	l.epoch, l.state, l.unfenced, l.registeredBefore = kafka.NoBrokerEpoch, Starting, false, true
 	l.backOff(nowMs)
-	out.Note = fmt.Sprintf("the controllers do not know this broker's registration any more, so that it registers again: %v", why)
 }
+
+// superseded reports whether the broker has a registration that it must end, because it belongs to an earlier incarnation.
+func (l *Lifecycle) superseded() bool { return l.epoch != kafka.NoBrokerEpoch && l.sent != l.wanted }
 
 // A broker that is to stop stops without leave when no controller has answered it for
 // loneShutdown, or where one has since it asked, for movingShutdown, but not before it has
@@ -272,14 +284,15 @@ func (l *Lifecycle) act(nowMs int64, out *Effects) {
 	case l.inFlight:
 	case nowMs < l.dueMs && !urgent:
 		out.WakeAtMs = l.dueMs
-	case l.epoch == kafka.NoBrokerEpoch, l.outgrown && l.failures == 0 && l.state != PendingShutdown:
+	case l.epoch == kafka.NoBrokerEpoch, l.outgrown && l.failures == 0 && l.state != PendingShutdown && !l.superseded():
 		// After a failure comes a heartbeat, so that the session does not end.
 		l.inFlight, l.outgrown, out.Register = true, false, true
+		l.sent, out.Incarnation = l.wanted, l.wanted
 	default:
 		l.inFlight, l.dirty, l.telling = true, false, len(l.offline)
 		out.Heartbeat = &Heartbeat{
 			Epoch: l.epoch, Offset: l.published, WantFence: l.state == Starting || l.state == Recovery && !l.ready,
-			WantShutDown: l.state == PendingShutdown, Offline: slices.Clone(l.offline),
+			WantShutDown: l.state == PendingShutdown || l.superseded(), Offline: slices.Clone(l.offline),
 		}
 	}
 	if l.state == PendingShutdown {

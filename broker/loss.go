@@ -1,0 +1,73 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"sync"
+
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/replay"
+)
+
+// incarnations implements replica.Incarnations.
+type incarnations struct{ broker *Broker }
+
+// Lost implements replica.Incarnations.
+func (i incarnations) Lost(p kafka.TopicPartition, loss storage.Loss) {
+	b := i.broker
+	fresh, err := kafka.RandomUUID(rand.Reader)
+	if err != nil {
+		b.fail(fmt.Errorf("generate an incarnation ID after %s lost records: %w", p, err))
+		return
+	}
+	switch renewed := b.registrar.RenewAfterLoss(b.memories, fresh, loss.Running); {
+	case renewed:
+		b.logger.Error("a replica may have lost records; registering again as after an unclean shutdown", "partition", p, "reason", loss.Reason)
+	case !loss.Suspected:
+		b.logger.Warn("a replica has lost records", "partition", p, "reason", loss.Reason)
+	}
+}
+
+// Registered implements replica.Incarnations.
+func (i incarnations) Registered(im *image.Image) bool {
+	own := im.Broker(kafka.BrokerID(i.broker.cfg.Node.ID))
+	return own != nil && own.IncarnationID == i.broker.memories.ID()
+}
+
+// registrationWatch is a publisher that calls found for every image that contains the broker's registration.
+type registrationWatch struct {
+	incarnations
+	found func()
+}
+
+// Name implements loader.Publisher.
+func (*registrationWatch) Name() string { return "registration" }
+
+// Publish implements loader.Publisher.
+func (w *registrationWatch) Publish(_ *image.Changes, im *image.Image, _ replay.Manifest) {
+	if w.Registered(im) {
+		w.found()
+	}
+}
+
+// waitRegistered waits until the metadata contains the registration of this incarnation. An earlier image can name the
+// broker as leader of a log that has lost its tail. The broker would then start that leader epoch in the short log, which
+// would outrank the complete logs of other replicas in an election.
+func (b *Broker) waitRegistered(ctx context.Context) error {
+	registered := make(chan struct{})
+	w := &registrationWatch{incarnations{b}, sync.OnceFunc(func() { close(registered) })}
+	if err := b.source.AddPublisher(ctx, w); err != nil {
+		return err
+	}
+	select {
+	case <-registered:
+	case <-ctx.Done():
+	}
+	if err := b.source.RemovePublisher(context.WithoutCancel(ctx), w); err != nil {
+		return err
+	}
+	return ctx.Err()
+}

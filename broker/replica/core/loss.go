@@ -1,0 +1,20 @@
+package core
+
+import (
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+)
+
+// ProvesLoss reports whether a follower's fetch proves that this leader has lost records. Only this leader writes records
+// of its epoch, so a follower cannot have one that the leader lacks. The leader must then stop serving the partition,
+// because a diverging epoch in the response would make the follower truncate what may be the only copy.
+//
+// logEnd is the current end of the leader's log. A leader that restarted in the same epoch may already have appended new
+// records in place of the lost ones, so a follower's first fetch is compared with the log end at the restart instead.
+func (l *Leader) ProvesLoss(id kafka.BrokerID, lastEpoch kafka.LeaderEpoch, offset, logEnd kafka.Offset) bool {
+	f := l.follower(id)
+	if f == nil || lastEpoch != l.epoch || planted.Is(planted.TrustLostLog) {
+		return false
+	}
+	return offset > logEnd || f.end == kafka.NoOffset && offset > l.epochStart
+}

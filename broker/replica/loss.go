@@ -1,0 +1,304 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol/errors"
+)
+
+// A replica that has lost records may still be the leader, or be in the ISR or ELR. It is held offline until the image
+// contains an unclean registration of this broker, which removes it from those roles. It then follows another replica,
+// or is elected because no replica has more (docs/design/0008-serving-without-quorum.md).
+
+// Incarnations connects the replicas with the broker's registration.
+type Incarnations interface {
+	// Lost durably records a loss and makes the broker register as after an unclean shutdown, unless it already has.
+	Lost(kafka.TopicPartition, storage.Loss)
+	// Registered reports whether an image contains the registration that covers all losses so far.
+	Registered(*image.Image) bool
+}
+
+// lossStage is how far a replica has recovered from a loss.
+type lossStage uint8
+
+const (
+	// lossReported: the loss was found while the replica was serving, and runLosses has not recorded it yet.
+	lossReported lossStage = iota
+	// lossHeld: the replica is offline until the broker's new registration is in the image.
+	lossHeld
+	// lossRecovering: the replica waits for a leader or fetches from one. The entry is removed when it rejoins the ISR.
+	lossRecovering
+	// lossPermanent: the replica was elected, so no other replica restores the records.
+	lossPermanent
+)
+
+type lostReplica struct {
+	storage.Loss
+	stage lossStage
+}
+
+// losses are the replicas that have lost records, at most one entry per hosted partition. mu is never held during a call
+// that takes another lock.
+type losses struct {
+	wake chan struct{} // one slot: an entry is in stage lossReported
+
+	mu       sync.Mutex
+	replicas map[*Partition]lostReplica
+}
+
+func (ls *losses) get(p *Partition) (lostReplica, bool) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	r, ok := ls.replicas[p]
+	return r, ok
+}
+
+func (ls *losses) set(p *Partition, loss storage.Loss, stage lossStage) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	ls.replicas[p] = lostReplica{loss, stage}
+}
+
+func (ls *losses) remove(p *Partition) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	delete(ls.replicas, p)
+}
+
+func (ls *losses) all() map[*Partition]lostReplica {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	return maps.Clone(ls.replicas)
+}
+
+// errHeld is the response to every request for a held replica. Clients refresh their metadata and retry.
+func (p *Partition) errHeld() error {
+	return errors.New(errors.KafkaStorageError, "the replica of %s on broker %d has lost records and is offline", p.name, p.owner.self)
+}
+
+// missing records that the broker has no log of a partition although it should have one. A nil loss does nothing.
+func (p *Partition) missing(loss *storage.Loss) {
+	if loss != nil {
+		p.owner.incarnations.Lost(p.name, *loss)
+		p.owner.losses.set(p, *loss, lossHeld)
+		p.owner.dirs.Forget(p.name)
+	}
+}
+
+// Vanished takes a replica offline whose directory was removed while the broker was running (storage.DirsOptions.Vanished).
+func (ps *Partitions) Vanished(tp kafka.TopicPartition) {
+	if p := ps.hostedAs(tp); p != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.reportLoss("the partition directory was removed while the broker was running")
+	}
+}
+
+// reportLoss stops serving a replica immediately and leaves the disk writes to runLosses; mu is held.
+func (p *Partition) reportLoss(reason string) {
+	if p.gone != nil {
+		return
+	}
+	p.gone = p.errHeld()
+	p.upset()
+	p.owner.losses.set(p, storage.Loss{Reason: reason, Running: true}, lossReported)
+	select {
+	case p.owner.losses.wake <- struct{}{}:
+	default: // runLosses is about to look.
+	}
+}
+
+// checkFollower returns an error if a follower's fetch proves that this leader has lost records; mu is held.
+func (p *Partition) checkFollower(id kafka.BrokerID, in *FetchPartition) error {
+	if !p.leader.ProvesLoss(id, in.LastEpoch, in.Offset, p.Log().LogEnd()) {
+		return nil
+	}
+	p.forkedAt = new(p.leader.EpochStart())
+	p.reportLoss(fmt.Sprintf("broker %d has records of leader epoch %d up to offset %d that this leader does not have", id, in.LastEpoch, in.Offset))
+	return p.gone
+}
+
+// runLosses records the losses that reportLoss found, until ctx ends.
+func (ps *Partitions) runLosses(ctx context.Context) {
+	for ctx.Err() == nil {
+		select {
+		case <-ps.losses.wake:
+		case <-ctx.Done(): // A pending loss must still prevent a clean shutdown marker.
+		}
+		for p, r := range ps.losses.all() {
+			if r.stage == lossReported {
+				p.hold(r.Loss)
+			}
+		}
+	}
+}
+
+// hold ends the role of a replica that lost records while it was serving, and records the loss.
+func (p *Partition) hold(loss storage.Loss) {
+	p.end(p.errHeld())
+	p.warming.Lock()
+	defer p.warming.Unlock()
+	if p.owner.known(p.name) != p {
+		p.owner.losses.remove(p)
+		return
+	}
+	p.owner.incarnations.Lost(p.name, loss)
+	p.mu.Lock()
+	forkedAt := p.forkedAt
+	p.forkedAt, p.epoch = nil, kafka.NoEpoch
+	p.mu.Unlock()
+	// Records that the leader appended in place of lost ones have the same epoch and offsets as the follower's, so
+	// replication would never find the difference.
+	if forkedAt != nil && *forkedAt < p.Log().LogEnd() {
+		if err := p.Log().MarkGap(*forkedAt); err != nil {
+			p.owner.logger.Error("cannot record where the log diverges", "partition", p.name, "offset", *forkedAt, "error", err)
+		}
+	}
+	p.owner.losses.set(p, loss, lossHeld)
+}
+
+// checkHeld takes a replica offline that has lost records, or brings it back if the image allows that; warming is held.
+func (p *Partition) checkHeld(c *cold) {
+	r, ok := p.owner.losses.get(p)
+	if !ok || r.stage != lossHeld {
+		return
+	}
+	fault := p.errHeld()
+	if p.owner.incarnations.Registered(c.image) {
+		fault = nil
+		if dropped, err := p.owner.dirs.DropVanished(p.name); dropped {
+			fault = p.replaceLog(c.assignment, err)
+		}
+		if p.owner.losses.set(p, r.Loss, lossRecovering); r.Suspected {
+			p.owner.losses.remove(p)
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.gone = fault
+}
+
+// replaceLog gives a partition an empty log. removed is the result of removing the previous log.
+func (p *Partition) replaceLog(a assignment, removed error) error {
+	ps, err := p.owner, removed
+	if err == nil {
+		var l *storage.Log
+		if l, err = ps.dirs.Create(p.name, p.topicID, p.Log().Config(), usable(a.state.Directory(ps.self))); err == nil {
+			p.log.Store(l)
+			ps.reportHome(p, a, ps.image.Load())
+			return nil
+		}
+	}
+	ps.logger.Error("cannot replace an incomplete log", "partition", p.name, "error", err)
+	return errors.KafkaStorageError.Err()
+}
+
+// releaseHeld brings the held replicas back when the broker's registration changes.
+func (ps *Partitions) releaseHeld(before, im *image.Image, set *settings) {
+	old, own := before.Broker(ps.self), im.Broker(ps.self)
+	if old == nil || own == nil || old.IncarnationID == own.IncarnationID {
+		return
+	}
+	for _, p := range ps.Hosted() {
+		// A log that is opened later must be checked against this image.
+		if c := p.cold.Load(); c != nil && p.chill(&cold{c.assignment, im, set}) {
+			continue
+		}
+		p.warming.Lock()
+		if r, ok := ps.losses.get(p); ok && r.stage == lossHeld && p.Log() != nil {
+			topic := im.Topic(p.topicID)
+			p.become(&cold{assignment{topic, p.name.Partition, topic.Partition(p.name.Partition)}, im, set})
+		}
+		p.warming.Unlock()
+	}
+}
+
+// trackLoss advances a recovering replica when the partition has a leader.
+func (p *Partition) trackLoss(state *image.Partition) {
+	r, ok := p.owner.losses.get(p)
+	switch {
+	case !ok || r.stage != lossRecovering || state.Leader == kafka.NoLeader:
+	case state.Leader == p.owner.self:
+		p.owner.losses.set(p, r.Loss, lossPermanent)
+		p.owner.logger.Error("a replica that has lost records was elected leader; the records cannot be restored by replication",
+			"partition", p.name, "reason", r.Reason, "log_end", p.Log().LogEnd())
+	case slices.Contains(state.ISR, p.owner.self):
+		p.owner.losses.remove(p)
+		p.owner.logger.Info("a replica that had lost records is in sync again", "partition", p.name)
+	}
+}
+
+// closeGap prepares a log with a gap for its new role, and reports whether the replica can take the role; role is held.
+// A leader serves what remains. A follower can only append, so it fetches the whole partition again. Its old directory
+// is retained as a stray, because it may contain records that no other replica has.
+func (p *Partition) closeGap(a assignment) bool {
+	gap, ok := p.Log().Gap()
+	var fault error
+	switch {
+	case !ok || a.state.Leader == kafka.NoLeader:
+	case a.state.Leader == p.owner.self:
+		if err := p.Log().AcceptGap(); err != nil {
+			fault = p.owner.failed(p, err)
+		}
+	default:
+		p.owner.logger.Warn("retaining an incomplete log as a stray and fetching the partition again", "partition", p.name, "gap", gap)
+		p.owner.moves.drop(p)
+		fault = p.replaceLog(a, p.owner.dirs.Stray(p.name))
+	}
+	if fault != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.gone = fault
+	}
+	return fault == nil
+}
+
+// lossProblems has the text for each stage. Only an offline replica makes the cluster unhealthy by itself.
+var lossProblems = [...]problem.Problem{
+	lossHeld: {
+		Impact: "The replicas are offline until the controllers have removed this broker from the ISR and ELR.",
+		Remedy: "Make sure that a controller is active and reachable. The broker then registers again automatically.",
+	},
+	lossRecovering: {
+		Warning: true, Impact: "The replicas are out of sync until they have fetched the records from a leader.",
+		Remedy: "Check the broker's disk, and find out what removed the files. An incomplete log is retained in a directory whose name ends in -stray.",
+	},
+	lossPermanent: {
+		Warning: true, Impact: "No available replica had more records, so this broker became leader. Consumers cannot read the lost records.",
+		Remedy: "Produce the records again from their source if you need them. Restarting the broker clears this warning.",
+	},
+}
+
+// LossProblems reports the replicas that have lost records, with one problem for each stage of recovery.
+func (ps *Partitions) LossProblems() []problem.Problem {
+	var byStage [len(lossProblems)][]*Partition
+	all := ps.losses.all()
+	for p, r := range all {
+		stage := max(r.stage, lossHeld)
+		byStage[stage] = append(byStage[stage], p)
+	}
+	var found []problem.Problem
+	for stage, partitions := range byStage {
+		if len(partitions) == 0 {
+			continue
+		}
+		slices.SortFunc(partitions, func(a, b *Partition) int { return strings.Compare(a.name.String(), b.name.String()) })
+		one, first := lossProblems[stage], partitions[0]
+		one.Kind = problem.LogLost
+		one.Summary = fmt.Sprintf("Replicas on broker %d have lost records (%s: %s).", ps.self, first.name, all[first].Reason)
+		for _, p := range partitions {
+			one.Partitions = append(one.Partitions, p.name.String())
+		}
+		found = append(found, one)
+	}
+	return found
+}

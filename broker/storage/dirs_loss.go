@@ -1,0 +1,204 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+	"kvorum/internal/vfs"
+)
+
+// This file compares the partition directories with each log directory's inventory. loss.go checks the files of one log.
+
+// openInventory reads the inventory of a directory. A directory that Apache Kafka or an earlier release wrote has none,
+// and then the checkpoints tell which partitions had records.
+func (d *Dirs) openInventory(dir *directory, checkpoints ...checkpoint.Offsets) error {
+	if d.o.Lost == nil {
+		return nil
+	}
+	inv, existed, err := readInventory(d.o.FS, dir.Path)
+	if err != nil {
+		return err
+	}
+	for _, offsets := range checkpoints {
+		for p, offset := range offsets {
+			if !existed && offset > 0 {
+				inv.entries[p], inv.stale = inventoryEntry{}, true
+			}
+		}
+	}
+	dir.inventory = inv
+	d.inventoryWritten(dir, inv.start(d.o.Clock.Now().UnixNano()))
+	return nil
+}
+
+// inventoryWritten logs a failed write. The next change rewrites the whole file, so the directory stays online.
+func (d *Dirs) inventoryWritten(dir *directory, err error) {
+	if err != nil {
+		d.o.Logger.Warn("cannot write the partition inventory", "path", dir.Path, "error", err)
+	}
+}
+
+// listed returns the inventory entry of a partition, unless the entry belongs to another topic of the same name.
+func (dir *directory) listed(p kafka.TopicPartition, topic kafka.TopicID) (inventoryEntry, bool) {
+	if dir.inventory == nil {
+		return inventoryEntry{}, false
+	}
+	e, ok := dir.inventory.get(p)
+	return e, ok && (e.topic == topic || e.topic.IsZero())
+}
+
+// watchLoss adds loss detection to the options of a log.
+func (d *Dirs) watchLoss(e *holding, o Options) Options {
+	switch {
+	case d.o.Lost == nil:
+	case e.future: // The controllers do not count on a future log, but it needs a segment list for when it becomes current.
+		o.Lost = func(Loss) {}
+	default:
+		_, o.HadSegments = e.home.listed(e.partition, o.TopicID)
+		o.HighWatermark = e.high
+		o.Lost = func(loss Loss) { d.o.Lost(e.partition, loss) }
+		o.FirstSegment = func(l *Log) { d.enlist(e.home, l) }
+	}
+	return o
+}
+
+// enlist adds a log that has a segment file to the inventory.
+func (d *Dirs) enlist(dir *directory, l *Log) {
+	d.inventoryWritten(dir, dir.inventory.add(l.Partition(), inventoryEntry{l.TopicID(), l.metadataChangedNs()}))
+}
+
+func (l *Log) metadataChangedNs() int64 {
+	info, err := l.fs().Stat(l.at(checkpoint.PartitionMetadata))
+	if err != nil {
+		return 0
+	}
+	return vfs.ChangedNs(info)
+}
+
+// verifyOpened completes the checks of a log that was just opened, and updates the inventory; e.mu is held.
+func (d *Dirs) verifyOpened(e *holding, l *Log) {
+	if d.o.Lost == nil || e.future || l.TopicID().IsZero() {
+		return
+	}
+	if e.killed && l.loss == nil && e.home.replaced(l) {
+		l.loss = &Loss{Reason: "another program replaced or modified the files after the broker was killed", Suspected: true}
+		d.o.Lost(e.partition, *l.loss)
+	}
+	e.killed = false
+	if l.fresh() {
+		d.Forget(e.partition)
+	} else {
+		d.enlist(e.home, l)
+	}
+}
+
+// replaced reports whether the files of a log are not the ones that the previous process wrote. After a kill the
+// checkpoints are several seconds old, so they cannot tell a recent backup from the original.
+func (dir *directory) replaced(l *Log) bool {
+	entry, ok := dir.listed(l.Partition(), l.TopicID())
+	if !ok || entry.changedNs == 0 || planted.Is(planted.TrustLostLog) {
+		return false
+	}
+	return entry.changedNs != l.metadataChangedNs() || l.restoredNs > dir.inventory.previousStartNs
+}
+
+// Expected returns the loss that it would be if the broker had no log of a partition, or nil if the broker has never
+// stored records of it. assigned is the replica's log directory according to the controllers.
+func (d *Dirs) Expected(p kafka.TopicPartition, topic kafka.TopicID, assigned kafka.DirectoryID) *Loss {
+	online := d.Online()
+	if d.o.Lost == nil || planted.Is(planted.TrustLostLog) {
+		return nil
+	}
+	for _, dir := range d.dirs {
+		if _, ok := dir.listed(p, topic); ok {
+			return &Loss{Reason: fmt.Sprintf("the partition directory in %s is missing or has no topic ID", dir.Path)}
+		}
+	}
+	if assigned == kafka.DirectoryLost || !assigned.Reserved() && !slices.Contains(online, assigned) && len(online) == len(d.dirs) {
+		return &Loss{Reason: "the log directory that held the replica has failed, was replaced, or is no longer in log.dirs"}
+	}
+	return nil
+}
+
+// Forget removes a partition from the inventories, so that its absence is no longer a loss.
+func (d *Dirs) Forget(p kafka.TopicPartition) {
+	for _, dir := range d.dirs {
+		if dir.inventory != nil && dir.offline() == nil {
+			d.inventoryWritten(dir, dir.inventory.remove(p))
+		}
+	}
+}
+
+// ForgetUnless calls Forget for every partition in the inventories that is not assigned to this broker.
+func (d *Dirs) ForgetUnless(assigned func(kafka.TopicPartition) bool) {
+	for _, dir := range d.dirs {
+		if dir.inventory == nil {
+			continue
+		}
+		for p := range dir.inventory.all() {
+			if !assigned(p) {
+				d.Forget(p)
+			}
+		}
+	}
+}
+
+// findVanished reports open logs whose directory was removed while the broker was running. Appends to an open file would
+// otherwise continue to succeed. It lists a log directory only if the directory's modification time has changed.
+func (d *Dirs) findVanished() {
+	for _, dir := range d.dirs {
+		if dir.inventory == nil || dir.offline() != nil {
+			continue
+		}
+		info, err := d.o.FS.Stat(dir.Path)
+		if err != nil || info.ModTime().Equal(dir.listedAt) {
+			continue // The next checkpoint takes a directory offline that cannot be accessed.
+		}
+		names, err := d.o.FS.List(dir.Path)
+		if err != nil {
+			continue
+		}
+		dir.listedAt = info.ModTime()
+		absent := dir.inventory.all()
+		for _, name := range names {
+			if p, ok := PartitionOf(name); ok {
+				delete(absent, p)
+			}
+		}
+		for p := range absent {
+			if d.vanished(p) {
+				d.o.Vanished(p)
+			}
+		}
+	}
+}
+
+// vanished reports whether a partition has an open log whose directory no longer exists.
+func (d *Dirs) vanished(p kafka.TopicPartition) bool {
+	d.mu.RLock()
+	e := d.holdings[p]
+	d.mu.RUnlock()
+	if e == nil {
+		return false
+	}
+	e.mu.Lock() // The broker renames a partition directory only while it holds this lock.
+	defer e.mu.Unlock()
+	l := e.log.Load()
+	if e.gone || l == nil || !l.made() {
+		return false
+	}
+	_, err := d.o.FS.Stat(l.dir)
+	return errors.Is(err, errNotExist)
+}
+
+// DropVanished closes and removes the log of a partition whose directory no longer exists, and reports whether it did.
+func (d *Dirs) DropVanished(p kafka.TopicPartition) (bool, error) {
+	if !d.vanished(p) {
+		return false, nil
+	}
+	return true, d.Delete(p)
+}

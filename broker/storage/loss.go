@@ -1,0 +1,170 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"slices"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+	"kvorum/internal/vfs"
+	"kvorum/protocol/batch"
+)
+
+// Loss is evidence that a replica no longer has records that it once had. The controllers may still count the replica as
+// in sync or eligible, so the broker must not serve it until they know (docs/design/0008-serving-without-quorum.md).
+type Loss struct {
+	// Reason describes the evidence for an operator.
+	Reason string
+	// Suspected is true if another program changed the files, and it is unknown whether records are missing.
+	Suspected bool
+	// Running is true if this process has already served the replica.
+	Running bool
+}
+
+// Loss returns what was found missing when the log was opened, or nil.
+func (l *Log) Loss() *Loss { return l.loss }
+
+// verify compares a log that was just loaded with its checkpoints and its segment list. It reports a loss before it
+// rewrites the list, so that a crash cannot remove the evidence before the owner has recorded the loss.
+func (l *Log) verify() error {
+	if l.options.Lost == nil {
+		return nil
+	}
+	l.reportLoss(l.lossReason())
+	return l.relist()
+}
+
+// reportLoss tells the owner about the first evidence of a loss. An empty reason does nothing.
+func (l *Log) reportLoss(reason string) {
+	if reason != "" && l.loss == nil && !planted.Is(planted.TrustLostLog) {
+		l.loss = &Loss{Reason: reason}
+		l.options.Lost(*l.loss)
+	}
+}
+
+// restartAfterLoss empties a log that ends before its log start offset. All records that remain have been deleted.
+func (l *Log) restartAfterLoss(end kafka.Offset) error {
+	l.reportLoss(fmt.Sprintf("the log ends at offset %d, before its log start offset %d", end, l.options.LogStart))
+	if err := l.startAt(l.options.LogStart); err != nil {
+		return err
+	}
+	return l.begin(l.options.LogStart)
+}
+
+// restoredNs returns the inode change time of a file if it differs from the modification time, and otherwise 0. A write
+// sets both to the same value, and a restore that preserves the modification time does not.
+func restoredNs(info fs.FileInfo) int64 {
+	if changed := vfs.ChangedNs(info); changed != info.ModTime().UnixNano() {
+		return changed
+	}
+	return 0
+}
+
+// lossReason returns the evidence that the log has lost records, or "" if there is none.
+func (l *Log) lossReason() string {
+	o, end := &l.options, l.LogEnd()
+	if gap, ok := l.Gap(); ok {
+		return fmt.Sprintf("the log is incomplete from offset %d", gap)
+	}
+	if expected := max(o.RecoveryPoint, o.HighWatermark); end < expected {
+		return fmt.Sprintf("the log ends at offset %d, but its checkpoints are at offset %d", end, expected)
+	}
+	if listed := l.list.bases; len(listed) > 0 && listed[len(listed)-1] > l.active().base {
+		return fmt.Sprintf("segment %s is missing", fileName(listed[len(listed)-1], logSuffix))
+	}
+	if o.HadSegments && l.fresh() {
+		return "the partition directory has no segments"
+	}
+	return ""
+}
+
+// findGap records the first offset of a listed segment that is missing or empty although a later segment exists.
+func (l *Log) findGap(found []*segment) {
+	for _, base := range l.list.bases {
+		i := floor(found, base)
+		if i == len(found)-1 {
+			return
+		}
+		next := found[i+1].base
+		// A power loss can empty a segment that was never flushed. Recovery truncates the log there.
+		flushed := l.options.Clean || next <= l.options.RecoveryPoint
+		missing := i < 0 || found[i].base != base || found[i].size.Load() == 0 && flushed
+		if missing && next > l.options.LogStart {
+			l.list.lowerGap(base)
+			return
+		}
+	}
+}
+
+// Gap returns the offset from which the log is incomplete although it has later records, and whether there is one.
+// The gap is durable. It remains until AcceptGap is called or the log is replaced.
+func (l *Log) Gap() (kafka.Offset, bool) {
+	l.list.mu.Lock()
+	defer l.list.mu.Unlock()
+	return l.list.gap, l.list.hasGap
+}
+
+// MarkGap durably records that the records from an offset on do not continue the partition's history.
+func (l *Log) MarkGap(at kafka.Offset) error {
+	l.list.mu.Lock()
+	defer l.list.mu.Unlock()
+	l.list.lowerGap(at)
+	return l.replaceList()
+}
+
+// AcceptGap durably makes the records that remain the partition's history. A replica calls it when it becomes leader.
+func (l *Log) AcceptGap() error {
+	l.list.mu.Lock()
+	defer l.list.mu.Unlock()
+	l.list.gap, l.list.hasGap = 0, false
+	return l.replaceList()
+}
+
+// IntactEnd returns the end of the log's intact prefix and the latest leader epochs that start in that prefix. Elections
+// compare replicas by it. A log that lacks its first records has no such prefix. It reports its end offset without an
+// epoch, which ranks above an empty log and below every intact one.
+func (l *Log) IntactEnd() (kafka.EpochOffset, []kafka.EpochStart) {
+	gap, ok := l.Gap()
+	if !ok {
+		return kafka.EpochOffset{Epoch: l.LatestEpoch(), Offset: l.LogEnd()}, l.NewestEpochs()
+	}
+	if gap <= l.LogStart() {
+		return kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: l.LogEnd()}, nil
+	}
+	epochs := slices.DeleteFunc(l.NewestEpochs(), func(e kafka.EpochStart) bool { return e.Start >= gap })
+	return kafka.EpochOffset{Epoch: l.EpochAt(gap - 1), Offset: gap}, epochs
+}
+
+// maxPartialBatch limits how many bytes endsInsideBatch reads. A longer remainder is treated as corruption.
+const maxPartialBatch = 16 << 20
+
+// endsInsideBatch reports whether err means that the segment file was truncated in the middle of a batch. A corrupt
+// length field causes the same error, but then the batch is complete or another batch follows it, and recovery must not
+// discard those bytes.
+func (l *Log) endsInsideBatch(s *segment, err error) bool {
+	var where *wrongBytes
+	if l.options.Lost == nil || !errors.Is(err, batch.ErrShort) || !errors.As(err, &where) {
+		return false
+	}
+	n := s.size.Load() - where.position
+	if n < batch.HeaderSize || n > maxPartialBatch {
+		return n < batch.HeaderSize
+	}
+	f, err := s.log.acquire()
+	if err != nil {
+		return false
+	}
+	defer s.log.release()
+	rest := make([]byte, n)
+	if read, _ := f.ReadAt(rest, where.position); read < len(rest) {
+		return false
+	}
+	nextBase := binary.BigEndian.AppendUint64(nil, uint64(batch.View(rest).LastOffset()+1))
+	complete := crc32.Checksum(rest[crcFrom:], castagnoli) == binary.BigEndian.Uint32(rest[crcAt:])
+	return !complete && !bytes.Contains(rest[batch.HeaderSize:], nextBase)
+}
