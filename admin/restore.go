@@ -37,7 +37,8 @@ type RestoredState string
 const (
 	RestoredSame      RestoredState = "same"
 	RestoredDifferent RestoredState = "different"
-	RestoredMissing   RestoredState = "missing" // in a dry run
+	RestoredUnknown   RestoredState = "not compared" // it exists, but the cluster does not disclose its value
+	RestoredMissing   RestoredState = "missing"      // in a dry run
 	RestoredNow       RestoredState = "restored"
 	RestoredNot       RestoredState = "not restored"
 )
@@ -76,14 +77,25 @@ type restoration struct {
 	items   []Restored
 }
 
+// comparison is the result of comparing an item that exists in the cluster with the backup.
+type comparison struct {
+	state RestoredState
+	why   string
+}
+
+// sameIf is the comparison of an item whose value is known.
+func sameIf(equal bool) comparison {
+	if equal {
+		return comparison{state: RestoredSame}
+	}
+	return comparison{state: RestoredDifferent}
+}
+
 // note adds an item. make restores one that is missing; its error is the item's own.
-func (r *restoration) note(kind RestoredKind, name string, there, same bool, make func() error) {
-	item := Restored{Kind: kind, Name: name, State: RestoredSame}
-	switch {
-	case there && !same:
-		item.State = RestoredDifferent
-	case !there:
-		item.State = RestoredNow
+func (r *restoration) note(kind RestoredKind, name string, there bool, compared comparison, make func() error) {
+	item := Restored{Kind: kind, Name: name, State: compared.state, Why: compared.why}
+	if !there {
+		item.State, item.Why = RestoredNow, ""
 		if err := make(); err != nil {
 			item.State, item.Why = RestoredNot, err.Error()
 		} else if r.dryRun {
@@ -109,8 +121,10 @@ func (r *restoration) users(ctx context.Context) error {
 			Mechanism: int8(c.Mechanism), Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: c.Iterations,
 		})
 	}
+	compared := r.cluster.compareUsers(ctx, there, credentials)
 	for _, name := range names {
-		r.note(RestoreUsers, name, slices.ContainsFunc(there, func(u User) bool { return u.Name == name }), true, func() error {
+		result, exists := compared[name]
+		r.note(RestoreUsers, name, exists, result, func() error {
 			if r.dryRun {
 				return nil
 			}
@@ -139,7 +153,7 @@ func (r *restoration) acls(ctx context.Context) error {
 			ACLResource{kmsg.ACLResourceType(a.ResourceType), a.ResourceName, kmsg.ACLResourcePatternType(a.PatternType)},
 			a.Principal, a.Host, kmsg.ACLOperation(a.Operation), kmsg.ACLPermissionType(a.PermissionType),
 		}
-		r.note(RestoreACLs, entry.String(), slices.Contains(there, entry), true, func() error {
+		r.note(RestoreACLs, entry.String(), slices.Contains(there, entry), comparison{state: RestoredSame}, func() error {
 			if r.dryRun || unlisted != nil {
 				return unlisted
 			}
@@ -157,7 +171,7 @@ func (r *restoration) quotas(ctx context.Context) error {
 	for q := range r.from.ClientQuotas() {
 		entity, limits := QuotaEntity{quotaPart(q.Entity.User), quotaPart(q.Entity.ClientID), quotaPart(q.Entity.IP)}, q.Values()
 		i := slices.IndexFunc(there, func(q Quota) bool { return q.QuotaEntity == entity })
-		r.note(RestoreQuotas, entity.String(), i >= 0, i >= 0 && maps.Equal(there[max(i, 0)].Limits, limits), func() error {
+		r.note(RestoreQuotas, entity.String(), i >= 0, sameIf(i >= 0 && maps.Equal(there[i].Limits, limits)), func() error {
 			return r.cluster.AlterQuota(ctx, entity, limits, nil, r.dryRun)
 		})
 	}
@@ -192,7 +206,11 @@ func (r *restoration) configs(ctx context.Context) error {
 	for _, key := range stored.Keys() {
 		value, _ := stored.Get(key)
 		now, set := there[key]
-		r.note(RestoreConfigs, key, set, now.Value == value || now.Sensitive, func() error {
+		compared := sameIf(now.Value == value)
+		if now.Sensitive {
+			compared = comparison{RestoredUnknown, "the cluster does not disclose sensitive configs"}
+		}
+		r.note(RestoreConfigs, key, set, compared, func() error {
 			return r.cluster.AlterBrokerConfigs(ctx, -1, map[string]string{key: value}, nil, r.dryRun)
 		})
 	}
@@ -226,12 +244,12 @@ func (r *restoration) topics(ctx context.Context) error {
 		if kafka.InternalTopic(t.Name) {
 			continue // brokers make them
 		}
-		wanted := NewTopic{Name: t.Name, Partitions: t.PartitionCount(), ReplicationFactor: len(t.Partition(0).Replicas)}
+		wanted := NewTopic{Name: t.Name, Partitions: t.PartitionCount(), ReplicationFactor: targetReplicas(t.Partition(0))}
 		if c := r.from.Config(image.Resource{Type: image.ResourceTopic, Name: t.Name}); c != nil {
 			wanted.Configs = c.Values()
 		}
 		now, exists := there[t.Name]
-		r.note(RestoreTopics, t.Name, exists, len(now.Partitions) == wanted.Partitions && maps.Equal(now.Configs, wanted.Configs), func() error {
+		r.note(RestoreTopics, t.Name, exists, compareTopic(now, t, wanted.Configs), func() error {
 			return topics.Create(ctx, []NewTopic{wanted}, r.dryRun)
 		})
 	}

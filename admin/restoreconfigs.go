@@ -34,7 +34,7 @@ func (r *restoration) otherConfigs(ctx context.Context) error {
 		for _, key := range c.Keys() {
 			value, _ := c.Get(key)
 			now, set := there[key]
-			r.note(RestoreConfigs, kind.name+" "+c.Resource.Name+" "+key, set, now == value, func() error {
+			r.note(RestoreConfigs, kind.name+" "+c.Resource.Name+" "+key, set, sameIf(now == value), func() error {
 				return r.cluster.setConfig(ctx, c.Resource, key, value, r.dryRun)
 			})
 		}

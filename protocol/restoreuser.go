@@ -9,3 +9,10 @@ type RestoredCredential struct {
 	ServerKey  []byte `json:"server_key"`
 	Iterations int32  `json:"iterations"`
 }
+
+// CredentialComparison is the document of a RestoreUser request that has no subject. Such a request changes nothing. The response
+// document is a JSON list of the users whose credentials in the cluster differ from these. Earlier releases reject the request
+// with INVALID_REQUEST.
+type CredentialComparison struct {
+	Users map[string][]RestoredCredential `json:"compare"`
+}

@@ -59,7 +59,9 @@ func quorumRestore() *cobra.Command {
 		Long: "Restore makes the users, access control entries, quotas, configs, and topics of a backup that the cluster\n" +
 			"does not have, which may be a new one. What is different there stays as it is, and nothing is deleted. Users\n" +
 			"keep their passwords, and topics begin empty. Configs of single brokers do not come back, nor do delegation\n" +
-			"tokens: whoever logs in can make new ones, and an old one would open a copy of the cluster, too.",
+			"tokens: whoever logs in can make new ones, and an old one would open a copy of the cluster, too.\n\n" +
+			"An item that already exists is reported as \"same\", \"different\" or \"not compared\". A user is different if the password\n" +
+			"was set after the backup. Sensitive configs are not compared, nor are passwords on Apache Kafka clusters.",
 		Example: "  kvorum quorum restore /backup/2026-01-31 --brokers host1:9092 --dry-run\n" +
 			"  kvorum quorum restore /backup/2026-01-31 --brokers host1:9092 --only topics",
 		RunE: func(cmd *cobra.Command, args []string) error {

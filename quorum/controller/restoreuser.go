@@ -1,7 +1,11 @@
 package controller
 
 import (
+	"bytes"
+	"crypto/subtle"
 	"encoding/json"
+	"maps"
+	"slices"
 
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -10,9 +14,14 @@ import (
 )
 
 // RestoreUser (kvorum's own) makes a user by what a cluster has kept of his passwords. One who is there
-// keeps his own.
+// keeps his own. A request without a subject only compares credentials (protocol.CredentialComparison).
 func RestoreUser(in Input, req *protocol.DocumentRequest) (Decision, *protocol.DocumentResponse) {
 	res := req.ResponseKind().(*protocol.DocumentResponse)
+	var comparison protocol.CredentialComparison
+	if req.Subject == "" && json.Unmarshal(req.Document, &comparison) == nil {
+		res.Document, _ = json.Marshal(changedUsers(in.Image, comparison)) // A list of strings always encodes.
+		return Decision{}, res
+	}
 	var credentials []protocol.RestoredCredential
 	if err := json.Unmarshal(req.Document, &credentials); err != nil || len(credentials) == 0 {
 		res.ErrorCode, res.ErrorMessage = report(errors.New(errors.InvalidRequest, "the request has no credentials"))
@@ -35,6 +44,26 @@ func RestoreUser(in Input, req *protocol.DocumentRequest) (Decision, *protocol.D
 		}))
 	}
 	return d, res
+}
+
+// changedUsers returns the users whose stored credentials differ from the given ones, for any mechanism.
+func changedUsers(im *image.Image, comparison protocol.CredentialComparison) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(comparison.Users)), func(user string) bool {
+		given := comparison.Users[user]
+		return sameCredential(im.ScramCredential(user, image.ScramSHA256), given, int8(image.ScramSHA256)) &&
+			sameCredential(im.ScramCredential(user, image.ScramSHA512), given, int8(image.ScramSHA512))
+	})
+}
+
+// sameCredential reports whether the stored and the given credential of a mechanism are equal, or both absent.
+func sameCredential(stored *image.ScramCredential, given []protocol.RestoredCredential, mechanism int8) bool {
+	i := slices.IndexFunc(given, func(c protocol.RestoredCredential) bool { return c.Mechanism == mechanism })
+	if stored == nil || i < 0 {
+		return stored == nil && i < 0
+	}
+	c := given[i]
+	return c.Iterations == stored.Iterations && bytes.Equal(c.Salt, stored.Salt) &&
+		subtle.ConstantTimeCompare(c.StoredKey, stored.StoredKey)&subtle.ConstantTimeCompare(c.ServerKey, stored.ServerKey) == 1
 }
 
 func checkRestoredUser(im *image.Image, user string, c *protocol.RestoredCredential) *errors.Error {

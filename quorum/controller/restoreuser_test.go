@@ -70,3 +70,36 @@ func TestRestoreUser(t *testing.T) {
 	d, res = ask("alice", nil, 1)
 	refused("again", "keeps the password", d, res)
 }
+
+// TestCompareCredentials checks that a comparison finds every kind of difference and writes no records.
+func TestCompareCredentials(t *testing.T) {
+	c := newCluster(t, image.MV43IV0)
+	set := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+	set.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{upsert("alice", 1, 4096)}
+	d, _ := AlterUserScramCredentials(c.in, set)
+	c.fold(d.Records...)
+	stored := c.im.ScramCredential("alice", image.ScramSHA256)
+	same := protocol.RestoredCredential{Mechanism: 1, Salt: stored.Salt, StoredKey: stored.StoredKey, ServerKey: stored.ServerKey, Iterations: 4096}
+	otherPassword, otherMechanism := same, same
+	otherPassword.StoredKey, otherMechanism.Mechanism = stored.ServerKey, 2
+	for _, test := range []struct {
+		user  string
+		given []protocol.RestoredCredential
+		want  string
+	}{
+		{"alice", []protocol.RestoredCredential{same}, `[]`},
+		{"alice", []protocol.RestoredCredential{otherPassword}, `["alice"]`},
+		{"alice", []protocol.RestoredCredential{otherMechanism}, `["alice"]`},
+		{"alice", []protocol.RestoredCredential{same, otherMechanism}, `["alice"]`},
+		{"bob", []protocol.RestoredCredential{same}, `["bob"]`},
+	} {
+		document, err := json.Marshal(protocol.CredentialComparison{Users: map[string][]protocol.RestoredCredential{test.user: test.given}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, res := RestoreUser(c.in, protocol.NewDocumentRequest(protocol.KeyRestoreUser, "", document))
+		if len(d.Records) > 0 || string(res.Document) != test.want {
+			t.Errorf("%s with %+v: %d records and %s, want %s", test.user, test.given, len(d.Records), res.Document, test.want)
+		}
+	}
+}

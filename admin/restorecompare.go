@@ -1,0 +1,79 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol"
+)
+
+// usersPerComparison limits the size of one comparison request.
+const usersPerComparison = 500
+
+// compareUsers compares the users that exist in both the cluster and the backup. Kafka's protocol does not disclose credentials, so
+// the active controller compares them.
+func (c *Cluster) compareUsers(ctx context.Context, existing []User, backup map[string][]protocol.RestoredCredential) map[string]comparison {
+	compared := map[string]comparison{}
+	existing = slices.DeleteFunc(slices.Clone(existing), func(u User) bool { return backup[u.Name] == nil })
+	for users := range slices.Chunk(existing, usersPerComparison) {
+		request := protocol.CredentialComparison{Users: map[string][]protocol.RestoredCredential{}}
+		for _, u := range users {
+			request.Users[u.Name] = backup[u.Name]
+		}
+		changed, err := c.changedUsers(ctx, request)
+		for _, u := range users {
+			switch {
+			case err != nil:
+				compared[u.Name] = comparison{RestoredUnknown, "comparing passwords needs ALTER on the cluster and up-to-date kvorum nodes: " + err.Error()}
+			case slices.Contains(changed, u.Name):
+				// Setting a password generates a new salt, so the keys differ even if the password is the same.
+				compared[u.Name] = comparison{RestoredDifferent, "the SCRAM credentials differ: the password was changed or set again"}
+			default:
+				compared[u.Name] = comparison{state: RestoredSame}
+			}
+		}
+	}
+	return compared
+}
+
+func (c *Cluster) changedUsers(ctx context.Context, request protocol.CredentialComparison) (changed []string, err error) {
+	document, err := json.Marshal(request)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := c.access.askNode(ctx, "broker", c.access.Brokers[0], protocol.NewDocumentRequest(protocol.KeyRestoreUser, "", document))
+	if err != nil {
+		return nil, err
+	}
+	result := resp.(*protocol.DocumentResponse)
+	if err := documentError(result); err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal(result.Document, &changed)
+	return changed, err
+}
+
+// compareTopic compares the partition count, the replication factor and the config overrides of a topic with the backup.
+func compareTopic(now Topic, backup *image.Topic, configs map[string]string) comparison {
+	if len(now.Partitions) != backup.PartitionCount() {
+		return comparison{RestoredDifferent, fmt.Sprintf("the partition count is %d, and %d in the backup", len(now.Partitions), backup.PartitionCount())}
+	}
+	for _, p := range now.Partitions {
+		was := backup.Partition(kafka.PartitionID(p.ID))
+		if was != nil && len(p.Replicas) != targetReplicas(was) {
+			return comparison{RestoredDifferent, fmt.Sprintf("the replication factor is %d, and %d in the backup", len(p.Replicas), targetReplicas(was))}
+		}
+	}
+	if !maps.Equal(now.Configs, configs) {
+		return comparison{RestoredDifferent, "the configs differ"}
+	}
+	return comparison{state: RestoredSame}
+}
+
+// targetReplicas is the replication factor of a partition once a reassignment in progress has completed.
+func targetReplicas(p *image.Partition) int { return len(p.Replicas) - len(p.Removing) }
