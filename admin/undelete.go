@@ -124,13 +124,14 @@ func (t *Topics) DeleteForGood(ctx context.Context, names []string) error {
 }
 
 // KeptFor is for how long brokers keep what is deleted, 0 where they keep nothing or do not say.
+//
+// Deprecated: KeptFor reads one broker's config, and ignores disk space and the location of the replicas. Use ForecastRestore.
 func (t *Topics) KeptFor(ctx context.Context) time.Duration {
 	brokers, err := t.cluster.registered(ctx)
 	if err != nil || len(brokers) == 0 {
 		return 0
 	}
-	const key = "kvorum.topic.restore.window.ms"
-	ms, _ := strconv.ParseInt(t.cluster.configsOf(ctx, &brokers[0], key)[key], 10, 64) // "" where it is Apache's
+	ms, _ := strconv.ParseInt(t.cluster.configsOf(ctx, &brokers[0], restoreWindowKey)[restoreWindowKey], 10, 64) // "" where it is Apache's
 	return time.Duration(ms) * time.Millisecond
 }
 

@@ -110,7 +110,9 @@ func TestActions(t *testing.T) {
 	p.do("/groups/eaters/seek", url.Values{"to": {"end"}, "topics": {"fruit"}})
 	holds("/groups/eaters", `"committed":1`)
 
-	p.do("/topics/fruit/delete", url.Values{})
+	if deletion := p.do("/topics/fruit/delete", url.Values{}); !strings.HasPrefix(deletion.Note, "This topic can be restored for ") {
+		t.Errorf("the plan of a deletion has the note %q", deletion.Note)
+	}
 	shows("/topics/fruit", http.StatusNotFound, "")
 	text := shows("/deleted", http.StatusOK, `"fruit"`)
 	var deleted []admin.DeletedTopic

@@ -24,7 +24,8 @@ const tag = `"><script>alert(1)</script>`
 // open starts a cluster with a topic, a record and a group, and a console.
 func open(t *testing.T) (*Console, *httptest.Server) {
 	t.Helper()
-	brokers := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 3}))
+	brokers := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 3}),
+		kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0")) // Deleted topics are retained however full the test machine's disk is.
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)

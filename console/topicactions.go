@@ -106,10 +106,11 @@ func planDelete(v *visit) (*plan, error) {
 	was := fmt.Sprintf("%d partitions with their records", len(topic.Partitions))
 	p := &plan{title: "Delete topic " + topic.Name, button: "Delete it", then: "/topics", Steps: []step{{What: "topic " + topic.Name, Before: &was}}}
 	err = inTopics(func(t *admin.Topics) error {
-		if kept := t.KeptFor(v.ctx); kept > 0 {
-			p.Note, p.then = "For "+kept.String()+" it can be given back, while the brokers' disks have room.", "/deleted"
-		} else {
-			p.Note = "This cannot be undone."
+		if forecast, exists := t.ForecastRestore(v.ctx, []string{topic.Name})[topic.Name]; exists {
+			p.Note = "This topic " + forecast.String() + "."
+			if forecast.Restorable == admin.FullyRestorable {
+				p.then = "/deleted"
+			}
 		}
 		return nil
 	})(v)

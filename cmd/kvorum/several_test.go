@@ -11,7 +11,7 @@ import (
 // TestSeveralThings: a command that was given several things says of each what became of
 // it, and ends with 1 if one failed.
 func TestSeveralThings(t *testing.T) {
-	broker := kvorumtest.Start(t)
+	broker := kvorumtest.Start(t, retainsDeleted)
 	if r := kvorum(t, "topic", "create", "old", "other", "-b", broker); r.code != exitOK || r.stdout != "old: created\nother: created\n" {
 		t.Fatalf("create: %+v", r)
 	}
@@ -30,15 +30,17 @@ func TestSeveralThings(t *testing.T) {
 			"create topic old: it exists already"}},
 		{"topic describe old gone", []string{"TOPIC", "old"}, []string{"topic gone does not exist: `kvorum topic list`"}},
 		{"topic describe gone", nil, []string{"topic gone does not exist"}},
-		{"topic delete old gone --dry-run", []string{"old: would delete"}, []string{"topic gone does not exist"}},
-		{"topic delete new gone", []string{"new: deleted"}, []string{"delete topic gone: there is no such topic"}},
+		{"topic delete old gone --dry-run", []string{"old: would delete"}, []string{"note: old can be restored", "topic gone does not exist"}},
+		{"topic delete new gone", []string{"new: deleted"}, []string{"note: new can be restored", "delete topic gone: there is no such topic"}},
 		{"group describe g1 gone --summary", []string{"GROUP", "g1"}, []string{"describe group gone: there is no such group"}},
 		{"group delete g1 gone --dry-run", []string{"g1: would delete"}, []string{"describe group gone: there is no such group"}},
 		{"group delete g1 gone g2", []string{"g1: deleted", "g2: deleted"}, []string{"delete group gone: there is no such group"}},
 	} {
 		r := kvorum(t, append(strings.Fields(c.words), "-b", broker)...)
 		for i := range c.stderr {
-			c.stderr[i] = "kvorum: " + c.stderr[i]
+			if !strings.HasPrefix(c.stderr[i], "note: ") {
+				c.stderr[i] = "kvorum: " + c.stderr[i]
+			}
 		}
 		if r.code != exitError || !linesBegin(r.stdout, c.stdout) || !linesBegin(r.stderr, c.stderr) {
 			t.Errorf("kvorum %s: %+v\nwant %q and %q", c.words, r, c.stdout, c.stderr)

@@ -22,7 +22,7 @@ func TestCommandsPrintAsRecorded(t *testing.T) {
 		t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 		t.Setenv(profileVariable, "")
 		data, files := filepath.Join(t.TempDir(), "data"), t.TempDir()
-		broker := kvorumtest.Start(t, kvorumtest.Property("log.dirs", filepath.ToSlash(data)))
+		broker := kvorumtest.Start(t, kvorumtest.Property("log.dirs", filepath.ToSlash(data)), retainsDeleted)
 		in := strings.NewReplacer("BROKER", broker, "DATA", data, "FILES", files)
 		out := strings.NewReplacer(broker, "BROKER", data, "DATA", files, "FILES")
 		if r := kvorum(t, "profile", "create", "story", "--brokers", broker); r.code != exitOK {

@@ -152,9 +152,10 @@ func topicDelete(flags *brokerFlags) *cobra.Command {
 	var dryRun, purge, regex, yes bool
 	cmd := &cobra.Command{
 		Use: "delete TOPIC...", Short: "Delete topics and all their records", Args: cobra.MinimumNArgs(1),
-		Long: "Delete removes topics from the cluster. kvorum's brokers keep the records for as long as\n" +
-			"kvorum.topic.restore.window.ms says, while their disks have room: `kvorum topic restore` gives them back. Where they\n" +
-			"have to be gone now, use --purge. Nobody can undo that.\n\n" +
+		Long: "Delete removes topics from the cluster. kvorum brokers retain the records for kvorum.topic.restore.window.ms, as\n" +
+			"long as kvorum.topic.restore.min.free.percent of their disk is free. Apache Kafka brokers retain nothing. Before it\n" +
+			"deletes, and with --dry-run, the command reports whether `kvorum topic restore` will be able to restore each topic.\n" +
+			"--purge removes the records immediately, and cannot be undone.\n\n" +
 			patternHelp + ". What patterns\nhave found is shown first, and deleted when you say so, or at once with --yes.",
 		Example: "  kvorum topic delete orders --dry-run\n  kvorum topic delete orders\n  kvorum topic delete customers --purge\n" +
 			"  kvorum topic delete 'test-*' --yes",
@@ -163,6 +164,11 @@ func topicDelete(flags *brokerFlags) *cobra.Command {
 				names, several, missing := meant(ctx, t, words, regex)
 				if len(names) == 0 {
 					return missing
+				}
+				remove := t.DeleteForGood
+				if !purge {
+					remove = t.Delete
+					reportRestorable(ctx, cmd, t, names)
 				}
 				if dryRun {
 					// There is no validate-only deletion: what can be said is whether they exist.
@@ -174,7 +180,7 @@ func topicDelete(flags *brokerFlags) *cobra.Command {
 						return err
 					}
 				}
-				return errors.Join(deleteTopics(ctx, cmd, t, names, purge), missing)
+				return errors.Join(sayEach(cmd, false, "delete", "deleted", names, remove(ctx, names)), missing)
 			})
 		},
 	}
@@ -183,19 +189,6 @@ func topicDelete(flags *brokerFlags) *cobra.Command {
 	addYes(cmd, &yes)
 	addDryRun(cmd, &dryRun)
 	return cmd
-}
-
-func deleteTopics(ctx context.Context, cmd *cobra.Command, t *admin.Topics, names []string, purge bool) error {
-	remove := t.Delete
-	if purge {
-		remove = t.DeleteForGood
-	}
-	err := sayEach(cmd, false, "delete", "deleted", names, remove(ctx, names))
-	if kept := t.KeptFor(ctx); err == nil && !purge && kept > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "note: brokers keep the records for up to %v: `kvorum topic restore` gives them back, "+
-			"`kvorum topic purge` frees the room\n", kept)
-	}
-	return err
 }
 
 func topicAddPartitions(flags *brokerFlags) *cobra.Command {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -58,7 +59,7 @@ func topicRestore(flags *brokerFlags) *cobra.Command {
 		Long: "Restore makes a deleted topic again as it was: with its id, configs, records, and the offsets that groups\n" +
 			"had committed. `kvorum topic deleted` lists what can be given back.\n\n" +
 			"Where the name is in use again, --as gives it another one, and --replace deletes the topic that has it, in the same\n" +
-			"moment. That one can be given back, too.",
+			"moment. The command first reports whether the replaced topic can be restored in turn.",
 		Example: "  kvorum topic restore orders --dry-run\n  kvorum topic restore orders\n  kvorum topic restore orders --replace\n" +
 			"  kvorum topic restore orders --as orders-old",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -71,6 +72,11 @@ func topicRestore(flags *brokerFlags) *cobra.Command {
 			access, err := flags.access(cmd)
 			if err != nil {
 				return err
+			}
+			if how.Replace {
+				if err := reportReplaced(cmd, flags, access, args[0], how); err != nil {
+					return fmt.Errorf("restore topic %s: %w", args[0], err)
+				}
 			}
 			t, err := access.RestoreTopic(cmd.Context(), args[0], how)
 			if err != nil {
@@ -85,6 +91,42 @@ func topicRestore(flags *brokerFlags) *cobra.Command {
 	cmd.Flags().StringVar(&transactions, "transactions", "", "what becomes of transactions that were open: commit or abort")
 	addDryRun(cmd, &how.DryRun)
 	return cmd
+}
+
+// reportReplaced reports whether the topic that --replace deletes can be restored. A dry run finds its name, because the
+// argument may be a topic ID.
+func reportReplaced(cmd *cobra.Command, flags *brokerFlags, access admin.Access, nameOrID string, how admin.Restoration) error {
+	how.DryRun = true
+	deleted, err := access.RestoreTopic(cmd.Context(), nameOrID, how)
+	if err != nil {
+		return err
+	}
+	return flags.topics(cmd, func(ctx context.Context, t *admin.Topics) error {
+		reportRestorable(ctx, cmd, t, []string{cmp.Or(how.As, deleted.Name)})
+		return nil
+	})
+}
+
+// reportRestorable reports whether topics that are about to be deleted can be restored afterwards. Topics with the same
+// forecast share a line.
+func reportRestorable(ctx context.Context, cmd *cobra.Command, t *admin.Topics, names []string) {
+	var distinct []admin.RestoreForecast
+	topics, forecasts := map[admin.RestoreForecast][]string{}, t.ForecastRestore(ctx, names)
+	for _, name := range names {
+		if f, exists := forecasts[name]; exists {
+			if topics[f] == nil {
+				distinct = append(distinct, f)
+			}
+			topics[f] = append(topics[f], name)
+		}
+	}
+	for _, f := range distinct {
+		if list := strings.Join(topics[f], ", "); f.Restorable == admin.FullyRestorable {
+			fmt.Fprintf(cmd.ErrOrStderr(), "note: %s %s: `kvorum topic restore` restores a topic, `kvorum topic purge` frees its space\n", list, f)
+		} else {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s %s\n", list, f)
+		}
+	}
 }
 
 func topicPurge(flags *brokerFlags) *cobra.Command {
