@@ -20,8 +20,33 @@ func (c *Cluster) Declare(ctx context.Context, want *declared.Desired, prune boo
 	if err != nil {
 		return nil, err
 	}
+	if have.TopicDefaults, err = c.retentionDefaults(ctx, have.Topics); err != nil {
+		return nil, err
+	}
 	have.Asker = c.access.Security.Names(ctx)
-	return declared.Compare(want, have, prune)
+	plan, err := declared.Compare(want, have, prune)
+	if err == nil {
+		c.forecastDeletions(ctx, plan)
+	}
+	return plan, err
+}
+
+// forecastDeletions adds to each topic deletion in a plan whether the topic can be restored afterwards.
+func (c *Cluster) forecastDeletions(ctx context.Context, plan *declared.Plan) {
+	var names []string
+	for _, change := range plan.Topics {
+		if change.Action == declared.Delete {
+			names = append(names, change.Name)
+		}
+	}
+	topics := c.Topics()
+	defer topics.Close()
+	forecasts := topics.ForecastRestore(ctx, names)
+	for _, change := range plan.Topics {
+		if forecast, deleted := forecasts[change.Name]; deleted {
+			change.DataLoss[0] += "; it " + forecast.String()
+		}
+	}
 }
 
 // DeclaredState is what the cluster has of what files can declare. It reads what is needed, and asks

@@ -85,18 +85,20 @@ func (a *aclItem) fields() []field {
 	list := func(to *[]string, what string) func(*yaml.Node) {
 		return func(n *yaml.Node) { *to = a.texts(n, what) }
 	}
+	hosts := one("hosts host", a.readHosts)
+	hosts.null = true
 	return []field{
-		one("allow", list(&a.allow, "allow")),
-		one("deny", list(&a.deny, "deny")),
-		one("principals principal", list(&a.principals, "principals")),
+		one("allow", list(&a.allow, "allow")).holding(ScopeUsers),
+		one("deny", list(&a.deny, "deny")).holding(ScopeUsers),
+		one("principals principal", list(&a.principals, "principals")).holding(ScopeUsers),
 		one("permission type permission_type", a.readPermission),
-		one("operations operation", a.readOperations),
-		one("resources resource", a.readResources),
-		one("produce", func(n *yaml.Node) { a.readRole(n, producing) }),
-		one("consume", func(n *yaml.Node) { a.readRole(n, consuming) }),
-		one("hosts host", list(&a.hosts, "hosts")),
+		one("operations operation", a.readOperations).holding(ScopeUsers),
+		one("resources resource", a.readResources).holding(ScopeUsers),
+		one("produce", func(n *yaml.Node) { a.readRole(n, producing) }).holding(ScopeUsers),
+		one("consume", func(n *yaml.Node) { a.readRole(n, consuming) }).holding(ScopeUsers),
+		hosts,
 		one("resource_type", func(n *yaml.Node) { a.kind = a.text(n, "resource_type") }),
-		one("pattern pattern_type", func(n *yaml.Node) { a.pattern = a.text(n, "pattern") }),
+		one("pattern pattern_type", func(n *yaml.Node) { a.pattern = a.text(n, "pattern") }).holding(ScopeUsers),
 		one("delete", func(n *yaml.Node) { a.delete = a.yes(n, "delete") }),
 		ignored("description"),
 	}
@@ -109,6 +111,17 @@ func (r *reader) texts(n *yaml.Node, what string) []string {
 		found = append(found, r.text(item, what))
 	}
 	return found
+}
+
+// readHosts rejects an empty list, which would otherwise extend the ACL to all hosts.
+func (a *aclItem) readHosts(n *yaml.Node) {
+	if isEmpty(n) {
+		a.wrong(n, "hosts is empty: list the hosts, or remove the field to match all hosts")
+		return
+	}
+	for _, item := range a.items(n) {
+		a.hosts = append(a.hosts, a.required(item, "host"))
+	}
 }
 
 func (a *aclItem) readPermission(n *yaml.Node) {
@@ -185,7 +198,11 @@ func (a *aclItem) resourceObject(n *yaml.Node) {
 		one("name", func(n *yaml.Node) { name = a.text(n, "name") }),
 		one("pattern_type pattern", func(n *yaml.Node) { pattern = a.text(n, "pattern") }),
 		one("principal", func(n *yaml.Node) { a.principals = a.texts(n, "principal") }),
-		one("host", func(n *yaml.Node) { a.hosts = a.texts(n, "host") }),
+		one("host", func(n *yaml.Node) {
+			if n.Kind != yaml.ScalarNode || n.Value != "" { // For topicctl, an empty host means all hosts.
+				a.readHosts(n)
+			}
+		}),
 		one("permission", a.readPermission),
 	)
 	a.addResource(n, kind, name, pattern)

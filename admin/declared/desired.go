@@ -24,6 +24,9 @@ type Desired struct {
 	AtOnce   int
 	// Notes name what was passed over, and why.
 	Notes []Mistake
+	// Unmanaged and Gaps limit pruning when parts of the input were skipped.
+	Unmanaged Unmanaged
+	Gaps      []Gap
 }
 
 // Place is where something stands in a file.

@@ -21,6 +21,10 @@ type reader struct {
 	plain    map[string]string // plainName of each field's name, for it is asked for again and again
 	// lookup has the variables that a text may name, as files of topicctl do; nil: none.
 	lookup func(string) (string, bool)
+	// aliased holds the nodes of the current document that are, or contain, the target of an alias.
+	aliased map[*yaml.Node]bool
+	// skipped holds the resources of other kinds that were already inspected. Aliases can list one resource many times.
+	skipped map[*yaml.Node]bool
 }
 
 // visits is what left begins with: 50,000 topics with some configs each. It takes a few seconds.
@@ -53,11 +57,19 @@ type field struct {
 	names []string
 	read  func(*yaml.Node)
 	null  bool // no value says something, too
+	// holds is set if the field contains declarations that pruning depends on. A missing value is then a gap.
+	holds Scope
 }
 
 // one is a field with its names, which are separated by spaces.
 func one(names string, read func(*yaml.Node)) field {
 	return field{names: strings.Fields(names), read: read}
+}
+
+// holding marks a field as one that contains declarations of the given scope.
+func (f field) holding(scope Scope) field {
+	f.holds = scope
+	return f
 }
 
 // ignored are fields that say nothing about the cluster.
@@ -103,6 +115,8 @@ func (r *reader) object(n *yaml.Node, what string, fields ...field) {
 			r.wrong(e.key, "%s has no field %s%s", what, e.key.Value, hint)
 		case f.null || !isNull(e.value):
 			f.read(e.value)
+		case f.holds != 0:
+			r.gap(e.key, f.holds, "%s has no value: restore its content, or remove the field", e.key.Value)
 		}
 	}
 }
@@ -173,8 +187,13 @@ func (m *merge) addMerged(value *yaml.Node, deep int) {
 		m.add(value, deep)
 	case value.Kind == yaml.SequenceNode:
 		for _, item := range value.Content {
-			if item = followed(item); item.Kind == yaml.MappingNode && m.visit(item) {
+			switch item = followed(item); {
+			case !m.visit(item):
+				return
+			case item.Kind == yaml.MappingNode:
 				m.add(item, deep)
+			default:
+				m.wrong(item, "<< merges a mapping, as <<: *NAME")
 			}
 		}
 	default:
@@ -190,16 +209,25 @@ func followed(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// get is the value of a key among others that do not matter here, or none.
-func get(n *yaml.Node, key string) *yaml.Node {
-	if n = followed(n); n.Kind == yaml.MappingNode {
-		for i := 0; i+1 < len(n.Content); i += 2 {
-			if n.Content[i].Value == key {
-				return followed(n.Content[i+1])
-			}
+// mapping is a YAML mapping with its merges resolved, for looking up some keys and ignoring the others.
+type mapping struct {
+	node    *yaml.Node
+	entries []entry
+}
+
+// mapping reads n. A duplicate key is a mistake: it usually means that two documents were joined without a separator.
+func (r *reader) mapping(n *yaml.Node, what string) mapping {
+	return mapping{n, r.entries(n, what, func(name string) string { return name })}
+}
+
+// get returns the value of a key. If the key is absent, the node is null and its Kind is zero.
+func (m mapping) get(key string) *yaml.Node {
+	for _, e := range m.entries {
+		if e.key.Value == key {
+			return e.value
 		}
 	}
-	return &yaml.Node{Line: n.Line}
+	return &yaml.Node{Line: m.node.Line}
 }
 
 func isNull(n *yaml.Node) bool {
@@ -213,7 +241,12 @@ func (r *reader) items(n *yaml.Node) []*yaml.Node {
 	}
 	var found []*yaml.Node
 	for _, item := range n.Content {
-		if item = followed(item); r.visit(item) && !isNull(item) {
+		switch item = followed(item); {
+		case !r.visit(item):
+			return found
+		case isNull(item):
+			r.gap(item, ScopeAll, "this list item is empty: restore its content, or remove the item")
+		default:
 			found = append(found, item)
 		}
 	}

@@ -1,40 +1,117 @@
 package declared
 
 import (
+	"maps"
+	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"kvorum/config"
 	"kvorum/internal/kafka"
 )
 
 // kubernetes reads Strimzi's resources KafkaTopic and KafkaUser, also in the lists that kubectl
 // prints. Others, which often stand in the same files, are passed over.
-func (r *reader) kubernetes(n *yaml.Node) {
-	kind, meta, spec := get(n, "kind"), get(n, "metadata"), get(n, "spec")
-	if strings.HasSuffix(kind.Value, "List") {
-		for _, item := range r.items(get(n, "items")) {
-			r.kubernetes(item)
+func (r *reader) kubernetes(resource mapping) {
+	switch kind := resource.get("kind").Value; {
+	case strings.HasSuffix(kind, "List") && (resource.get("items").Kind != 0 || kind == "List"):
+		r.extraFields(resource, "apiVersion", "kind", "metadata", "items")
+		items := resource.get("items")
+		if isEmpty(items) {
+			r.gap(resource.node, ScopeAll, "the %s has no items: restore its content, or remove it", kind)
+			return
+		}
+		for _, item := range r.items(items) {
+			r.kubernetes(r.mapping(item, "the item"))
+		}
+	case kind == "KafkaTopic":
+		r.strimzi(resource, kind, ScopeTopics)
+	case kind == "KafkaUser":
+		r.strimzi(resource, kind, ScopeUsers)
+	default:
+		r.otherKind(resource, kind)
+	}
+}
+
+// similarKind matches the kinds that other operators use for topics, users and ACLs, and kinds that are missing or malformed.
+var similarKind = regexp.MustCompile(`(?i)^$|[^a-z0-9]|(topic|user|acl)s?(list)?$|^AccessControlList$`)
+
+// otherKind skips a resource that is not Strimzi's. The resource is a gap if it could declare topics or users: its kind is
+// similar to Strimzi's, or it embeds or patches Strimzi's resources, or it contains a section of kvorum's own format.
+func (r *reader) otherKind(resource mapping, kind string) {
+	if r.skipped[resource.node] {
+		return
+	}
+	r.skipped[resource.node] = true
+	r.note(resource.node, "%s is neither KafkaTopic nor KafkaUser, and is skipped", kind)
+	_, misspelled := config.Nearest(kind, []string{"KafkaTopic", "KafkaUser"})
+	embeds := anyNode(resource.node, func(n *yaml.Node) bool {
+		return strings.Contains(n.Value, "KafkaTopic") || strings.Contains(n.Value, "KafkaUser")
+	})
+	joined := slices.ContainsFunc(resource.entries, func(e entry) bool { return r.isSection(e.key.Value) || e.key.Value == "meta" })
+	if misspelled || similarKind.MatchString(kind) || embeds || joined {
+		r.gap(resource.node, ScopeAll, "this resource of kind %q is skipped, but may declare topics or users: convert it, or remove it from the input", kind)
+	}
+}
+
+// objectMetaFields are the fields of Kubernetes' ObjectMeta.
+var objectMetaFields = strings.Fields(`name generateName namespace selfLink uid resourceVersion generation creationTimestamp deletionTimestamp
+	deletionGracePeriodSeconds labels annotations ownerReferences finalizers managedFields clusterName`)
+
+// strimzi reads a KafkaTopic or KafkaUser.
+func (r *reader) strimzi(resource mapping, kind string, scope Scope) {
+	n, meta, spec := resource.node, r.mapping(resource.get("metadata"), "metadata"), resource.get("spec")
+	r.extraFields(resource, "apiVersion", "kind", "metadata", "spec", "status")
+	r.extraFields(meta, objectMetaFields...)
+	name := r.textOrNone(meta.get("name"), "metadata.name")
+	if name == "" {
+		r.wrong(n, "this %s has no metadata.name", kind)
+		return
+	}
+	if reason := r.unmanagedBecause(meta); reason != "" {
+		r.note(n, "%s %s %s: it is neither changed nor pruned", kind, name, reason)
+		if scope == ScopeTopics {
+			r.protectTopic(resource, name)
+		} else {
+			r.out.Unmanaged.Users[name], r.out.Unmanaged.Users["CN="+name] = true, true
 		}
 		return
 	}
-	if kind.Value != "KafkaTopic" && kind.Value != "KafkaUser" {
-		r.note(n, "%s is neither KafkaTopic nor KafkaUser, and is passed over", kind.Value)
-		return
+	if isNull(spec) {
+		r.gap(n, scope, "%s %s has no spec: restore it, or write spec: {}", kind, name)
 	}
-	name := r.textOrNone(get(meta, "name"), "metadata.name")
-	notes := get(meta, "annotations")
-	switch {
-	case name == "":
-		r.wrong(n, "this %s has no metadata.name", kind.Value)
-	case get(notes, "strimzi.io/managed").Value == "false", get(notes, "strimzi.io/pause-reconciliation").Value == "true":
-		r.note(n, "%s %s has an annotation that Strimzi is to leave it alone, and is passed over", kind.Value, name)
-	case !isNull(get(meta, "deletionTimestamp")):
-		r.note(n, "%s %s is being deleted, and is passed over", kind.Value, name)
-	case kind.Value == "KafkaTopic":
+	if scope == ScopeTopics {
 		r.kafkaTopic(spec, Topic{Name: name, At: r.at(n)})
-	default:
+	} else {
 		r.kafkaUser(spec, User{Name: name, At: r.at(n)})
+	}
+}
+
+// unmanagedBecause returns why Strimzi would not reconcile a resource, or "" if it would.
+func (r *reader) unmanagedBecause(meta mapping) string {
+	annotations := r.mapping(meta.get("annotations"), "annotations")
+	switch {
+	case strings.EqualFold(annotations.get("strimzi.io/managed").Value, "false"):
+		return "has the annotation strimzi.io/managed=false"
+	case strings.EqualFold(annotations.get("strimzi.io/pause-reconciliation").Value, "true"):
+		return "has the annotation strimzi.io/pause-reconciliation=true"
+	case !isNull(meta.get("deletionTimestamp")):
+		return "is being deleted in Kubernetes"
+	}
+	return ""
+}
+
+// protectTopic marks the topic of a skipped KafkaTopic as unmanaged, under every name that the resource has for it.
+func (r *reader) protectTopic(resource mapping, name string) {
+	r.out.Unmanaged.Topics[name] = true
+	for _, part := range []string{"spec", "status"} {
+		for _, e := range r.mapping(resource.get(part), part).entries {
+			if plainName(e.key.Value) == "topicname" {
+				r.out.Unmanaged.Topics[e.value.Value] = true
+			}
+		}
 	}
 }
 
@@ -44,10 +121,15 @@ func (r *reader) note(n *yaml.Node, format string, args ...any) {
 
 func (r *reader) kafkaTopic(spec *yaml.Node, t Topic) {
 	r.object(spec, "the spec of "+t.Name,
-		one("topicName", func(n *yaml.Node) { t.Name = r.text(n, "topicName") }),
+		one("topicName", func(n *yaml.Node) { t.Name = r.text(n, "topicName") }).holding(ScopeTopics),
 		one("partitions", func(n *yaml.Node) { t.Partitions = r.number(n, "partitions", 1) }),
 		one("replicas", func(n *yaml.Node) { t.Replicas = r.number(n, "replicas", 1) }),
-		one("config", func(n *yaml.Node) { t.Configs = r.configs(n) }))
+		one("config", func(n *yaml.Node) { t.Configs = r.configs(n) }).holding(ScopeTopics))
+	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
+		if t.Configs[key] == nil { // Strimzi rejects this too. It is what a template renders for a missing value.
+			r.wrong(spec, "config %s of topic %s has no value: set a value, or remove the config", key, t.Name)
+		}
+	}
 	if t.Name == "" {
 		r.wrong(spec, "topicName is empty: leave it out where metadata.name is the topic's name")
 		return
@@ -62,7 +144,11 @@ func (r *reader) kafkaTopic(spec *yaml.Node, t Topic) {
 // kafkaUser reads a user, who is called as Strimzi's operator calls one: by the name of the
 // certificate where one logs in with it.
 func (r *reader) kafkaUser(spec *yaml.Node, u User) {
-	login := get(get(spec, "authentication"), "type")
+	authentication := r.mapping(spec, "the spec of "+u.Name).get("authentication")
+	login := r.mapping(authentication, "authentication").get("type")
+	if authentication.Kind != 0 && login.Value == "" {
+		r.gap(authentication, ScopeUsers, "authentication has no type: set the type, or remove the field")
+	}
 	name := u.Name
 	if strings.HasPrefix(login.Value, "tls") {
 		name = "CN=" + name
@@ -72,10 +158,8 @@ func (r *reader) kafkaUser(spec *yaml.Node, u User) {
 			r.object(n, "authentication", ignored("type", "renewalDays", "validityDays"),
 				one("password", func(n *yaml.Node) { u.Password = r.password(n, name) }))
 		}),
-		one("authorization", func(n *yaml.Node) {
-			r.object(n, "authorization", ignored("type"), one("acls", func(n *yaml.Node) { r.acls(n, "User:"+name) }))
-		}),
-		one("quotas", func(n *yaml.Node) { r.quotaOf(n, QuotaEntity{User: name}) }),
+		one("authorization", func(n *yaml.Node) { r.authorization(n, name) }).holding(ScopeUsers),
+		one("quotas", func(n *yaml.Node) { r.quotaOf(n, QuotaEntity{User: name}) }).holding(ScopeUsers),
 		ignored("template"))
 	switch strings.ToLower(login.Value) {
 	case "scram-sha-512":
@@ -84,5 +168,17 @@ func (r *reader) kafkaUser(spec *yaml.Node, u User) {
 	case "", "tls", "tls-external":
 	default:
 		r.wrong(login, "authentication.type is %q: write scram-sha-512, tls or tls-external", login.Value)
+	}
+}
+
+// authorization reads the ACLs of a user, in the form that Strimzi and topicctl share.
+func (r *reader) authorization(n *yaml.Node, user string) {
+	listed := false
+	r.object(n, "authorization", ignored("type"), one("acls", func(n *yaml.Node) {
+		listed = true
+		r.acls(n, "User:"+user)
+	}))
+	if !listed {
+		r.gap(n, ScopeUsers, "authorization has no acls: restore them, or write acls: []")
 	}
 }

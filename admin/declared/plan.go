@@ -52,15 +52,19 @@ func (p *Plan) Count() map[Action]int {
 }
 
 // Compare plans the way from what a cluster has to what is desired. With prune, what the files own
-// and do not name goes, too. The error is Mistakes: what no cluster can do, or this one cannot.
+// and do not name goes, too. The error is Mistakes: what no cluster can do, or this one cannot,
+// or the gaps in the input that make pruning unsafe.
 func Compare(want *Desired, have *State, prune bool) (*Plan, error) {
 	all, err := compare(want, have)
-	if prune || err != nil {
+	if err != nil {
 		return all, err
 	}
-	want = new(*want)
-	want.Owns = Owned{}
-	plan, err := compare(want, have)
+	unowned := *want
+	unowned.Owns = Owned{}
+	plan, err := compare(&unowned, have)
+	if prune {
+		return all, blockingGaps(want.Gaps, all, plan)
+	}
 	plan.Kept = all.size() - plan.size()
 	return plan, err
 }
@@ -85,7 +89,7 @@ type comparison struct {
 // prunes reports whether what a user has may go where no file names it: the files own the user, who is not the one who asks. What
 // that one has goes only if the files list the user.
 func (c *comparison) prunes(user string) bool {
-	if !Named(c.want.Owns.Users, user) {
+	if !Named(c.want.Owns.Users, user) || c.want.Unmanaged.Users[user] {
 		return false
 	}
 	declared := slices.ContainsFunc(c.want.Users, func(u User) bool { return u.Name == user })
@@ -105,12 +109,13 @@ func (c *comparison) topics() {
 			t.Configs = withDefaults(t.Configs, state.Configs)
 		}
 		if change, ok := compareTopic(t, state, there, &c.wrong); ok {
+			change.DataLoss = dataLoss(change, state.Configs, c.have.TopicDefaults)
 			c.plan.Topics = append(c.plan.Topics, change)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.have.Topics)) {
-		if !named[name] && !c.have.Topics[name].Internal && ownedTopic(c.want.Owns.Topics, name) {
-			c.plan.Topics = append(c.plan.Topics, TopicChange{Action: Delete, Name: name})
+		if !named[name] && !c.want.Unmanaged.Topics[name] && !c.have.Topics[name].Internal && ownedTopic(c.want.Owns.Topics, name) {
+			c.plan.Topics = append(c.plan.Topics, TopicChange{Action: Delete, Name: name, DataLoss: []string{topicDeleted}})
 		}
 	}
 }

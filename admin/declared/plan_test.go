@@ -14,7 +14,7 @@ func TestPlans(t *testing.T) {
 	have := &State{Topics: map[string]TopicState{
 		"a":                  {Replicas: [][]int32{{1, 2}, {2, 1}}, Configs: map[string]string{"cleanup.policy": "compact,delete", "retention.ms": "5"}},
 		"__consumer_offsets": {Internal: true, Replicas: [][]int32{{1}, {1}}, Configs: map[string]string{"cleanup.policy": "compact"}},
-	}}
+	}, TopicDefaults: kafkaDefaults}
 	for _, c := range []struct{ text, want string }{
 		{"a: ", `[]`},
 		{"a: {partitions: 2, replicas: 2, configs: {cleanup.policy: 'compact, delete', retention.ms: 5, segment.ms: ~}}", `[]`},
@@ -23,7 +23,7 @@ func TestPlans(t *testing.T) {
 		{"a: {replicas: 3}", `[{"action":"change","topic":"a","replicas":{"from":2,"to":3}}]`},
 		{"a: {configs: {retention.ms: ~, segment.ms: 7}}",
 			`[{"action":"change","topic":"a","configs":[{"key":"retention.ms","from":"5","to":null},{"key":"segment.ms","from":null,"to":"7"}]}]`},
-		{"a: {delete: true}", `[{"action":"delete","topic":"a"}]`},
+		{"a: {delete: true}", `[{"action":"delete","topic":"a","data_loss":["the topic is deleted with all its records"]}]`},
 		{"b: {delete: true}", `[]`},
 		{"b: {partitions: 4, configs: {segment.ms: 7, retention.ms: ~}}", `[{"action":"create","topic":"b","partitions":{"from":0,"to":4},` +
 			`"replicas":{"from":0,"to":0},"configs":[{"key":"segment.ms","from":null,"to":"7"}]}]`},
@@ -56,6 +56,7 @@ func TestPrune(t *testing.T) {
 		return ACL{r, principal, "*", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow}
 	}
 	have := &State{
+		TopicDefaults: kafkaDefaults,
 		Topics: map[string]TopicState{
 			"shop-a": {Configs: map[string]string{"retention.ms": "5", "segment.ms": "6", "leader.replication.throttled.replicas": "*"}},
 			"shop-b": {}, "other": {Configs: map[string]string{"retention.ms": "5"}}, "__internal": {Internal: true},
@@ -75,7 +76,7 @@ func TestPrune(t *testing.T) {
 	}{
 		{false, ""},
 		{true, `{"action":"change","topic":"shop-a","configs":[{"key":"retention.ms","from":"5","to":null}]}
-{"action":"delete","topic":"shop-b"}
+{"action":"delete","topic":"shop-b","data_loss":["the topic is deleted with all its records"]}
 {"action":"delete","user":"shop-b"}
 {"action":"delete","resource_type":"TOPIC","resource":"b","pattern":"LITERAL","principal":"User:shop","host":"*","operation":"READ","permission":"ALLOW"}
 {"action":"delete","user":"shop","limits":[{"key":"request_percentage","from":5,"to":null}]}

@@ -21,6 +21,8 @@ type TopicChange struct {
 	Placement [][]int32 `json:"placement,omitempty"`
 	// Configs are in the order of their keys.
 	Configs []ConfigChange `json:"configs,omitempty"`
+	// DataLoss explains each way in which the change deletes records. It is empty if the change deletes none.
+	DataLoss []string `json:"data_loss,omitempty"`
 	// At is where the topic is declared.
 	At Place `json:"-"`
 }
@@ -86,9 +88,8 @@ func keepsState(want Topic, have TopicState, wrong *Mistakes) {
 	if now := len(have.Replicas); want.Partitions > now {
 		refuse(count(want.Partitions, "partition") + ": it has " + strconv.Itoa(now))
 	}
-	const policy = "cleanup.policy"
-	if to, said := want.Configs[policy]; said && (to == nil || *to != "compact") {
-		refuse("another " + policy + " than compact")
+	if to, said := want.Configs[cleanupPolicy]; said && (to == nil || *to != "compact") {
+		refuse("another " + cleanupPolicy + " than compact")
 	}
 }
 

@@ -49,12 +49,12 @@ func (r *reader) quotaOf(n *yaml.Node, of QuotaEntity) {
 	fields := r.limits(&q)
 	inner := append([]field(nil), fields...)
 	fields = append(fields,
-		one("limits", func(n *yaml.Node) { r.object(n, "limits", inner...) }),
-		one("client client_id", func(n *yaml.Node) { q.ClientID = r.text(n, "client") }),
+		one("limits", func(n *yaml.Node) { r.object(n, "limits", inner...) }).holding(ScopeUsers),
+		r.entityField("client client_id", &q.ClientID),
 		one("delete", func(n *yaml.Node) { q.Delete = r.yes(n, "delete") }),
 		ignored("description"))
 	if of.User == "" {
-		fields = append(fields, one("user", func(n *yaml.Node) { q.User = r.text(n, "user") }), one("ip", func(n *yaml.Node) { q.IP = r.text(n, "ip") }))
+		fields = append(fields, r.entityField("user", &q.User), r.entityField("ip", &q.IP))
 	}
 	r.object(n, "the quota", fields...)
 	for _, name := range []*string{&q.User, &q.ClientID, &q.IP} {
@@ -69,6 +69,12 @@ func (r *reader) quotaOf(n *yaml.Node, of QuotaEntity) {
 		r.wrong(n, "a quota is for an address, or for users and clients")
 	}
 	r.out.Quotas = append(r.out.Quotas, q)
+}
+
+// entityField reads one part of a quota's entity. If the part is empty, the quota applies to a broader entity than the file may mean.
+func (r *reader) entityField(names string, to *string) field {
+	what, _, _ := strings.Cut(names, " ")
+	return one(names, func(n *yaml.Node) { *to = r.required(n, what) }).holding(ScopeUsers)
 }
 
 // limits are the fields of a quota that say how much. Those without a value are taken away.

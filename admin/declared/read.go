@@ -22,13 +22,13 @@ const MaxBytes = 8 << 20
 // Read reads files, as one: what stands in several of them must not contradict itself. The error
 // is Mistakes. lookup finds variables of the environment, which files of topicctl may name.
 func Read(sources []Source, lookup func(string) (string, bool)) (*Desired, error) {
-	d, wrong := &Desired{}, Mistakes{}
+	d, wrong := &Desired{Unmanaged: Unmanaged{Topics: map[string]bool{}, Users: map[string]bool{}}}, Mistakes{}
 	for _, s := range sources {
 		if len(s.Text) > MaxBytes {
 			wrong = append(wrong, Mistake{Place{File: s.Name}, "it has more than 8 MiB: make several files of it"})
 			continue
 		}
-		r := &reader{file: s.Name, left: visits, mistakes: &wrong, out: d, plain: map[string]string{}}
+		r := &reader{file: s.Name, left: visits, mistakes: &wrong, out: d, plain: map[string]string{}, skipped: map[*yaml.Node]bool{}}
 		r.documents(s.Text, lookup)
 	}
 	d.contradictions(&wrong)
@@ -44,6 +44,7 @@ func (r *reader) documents(text string, lookup func(string) (string, bool)) {
 		if errors.Is(err, io.EOF) {
 			if empty {
 				r.note(&yaml.Node{}, "there is nothing in it")
+				r.gap(&yaml.Node{}, ScopeAll, "the file declares nothing: restore its content, or remove the file")
 			}
 			return
 		}
@@ -60,30 +61,91 @@ func (r *reader) documents(text string, lookup func(string) (string, bool)) {
 
 // document reads one in the form that it has.
 func (r *reader) document(n *yaml.Node, lookup func(string) (string, bool)) {
-	switch {
-	case !isNull(get(n, "apiVersion")) && !isNull(get(n, "kind")):
-		r.kubernetes(n)
-	case !isNull(get(n, "meta")) && !isNull(get(n, "spec")):
+	r.aliased = map[*yaml.Node]bool{}
+	collectAliased(n, r.aliased)
+	switch top := r.mapping(n, "the file"); {
+	case !isNull(top.get("apiVersion")) && !isNull(top.get("kind")):
+		r.kubernetes(top)
+	case !isNull(top.get("meta")) && !isNull(top.get("spec")):
 		r.lookup = lookup
-		r.topicctl(n)
+		r.topicctl(top)
 		r.lookup = nil
 	default:
-		r.object(withoutAnchors(n), "the file", one("topics topic", r.topics), one("users user", r.users),
-			one("acls acl", func(n *yaml.Node) { r.acls(n) }), one("quotas quota", r.quotas), one("owns", r.owns))
+		r.native(top)
 	}
 }
 
-// withoutAnchors leaves out what stands in a document for others to refer to: fields that have an
-// anchor, or begin with x- as in Compose files.
-func withoutAnchors(n *yaml.Node) *yaml.Node {
-	rest := *n
-	rest.Content = nil
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if key, value := n.Content[i], n.Content[i+1]; value.Anchor == "" && !strings.HasPrefix(key.Value, "x-") {
-			rest.Content = append(rest.Content, key, value)
+// sections are the top-level fields of kvorum's own format.
+func (r *reader) sections() []field {
+	section := func(scope Scope, names string, read func(*yaml.Node)) field {
+		f := one(names, nil)
+		f.null = true
+		f.read = func(n *yaml.Node) {
+			if isEmpty(n) {
+				r.gap(n, scope, "%s is empty: restore its content, or remove the field", f.names[0])
+				return
+			}
+			read(n)
+		}
+		return f
+	}
+	return []field{
+		section(ScopeTopics, "topics topic", r.topics), section(ScopeUsers, "users user", r.users),
+		section(ScopeUsers, "acls acl", func(n *yaml.Node) { r.acls(n) }), section(ScopeUsers, "quotas quota", r.quotas), one("owns", r.owns),
+	}
+}
+
+// isSection reports whether a top-level key belongs to kvorum's own format.
+func (r *reader) isSection(key string) bool {
+	key = plainName(key)
+	return slices.ContainsFunc(r.sections(), func(f field) bool { return slices.Contains(f.names, key) })
+}
+
+// native reads a document in kvorum's own format. A section is always read, also if it has an anchor.
+func (r *reader) native(top mapping) {
+	if len(top.entries) == 0 {
+		r.gap(top.node, ScopeAll, "the document declares nothing: restore its content, or remove it")
+	}
+	rest := &yaml.Node{Kind: yaml.MappingNode, Line: top.node.Line}
+	for _, e := range top.entries {
+		switch {
+		case r.isTemplate(e):
+		case e.value.Anchor != "" && !r.isSection(e.key.Value):
+			r.gap(e.key, ScopeAll, "the field %[1]s is skipped, and no alias refers to it: check its spelling, or rename it to x-%[1]s", e.key.Value)
+		default:
+			rest.Content = append(rest.Content, e.key, e.value)
 		}
 	}
-	return &rest
+	r.object(rest, "the file", r.sections()...)
+}
+
+// isTemplate reports whether a top-level field exists only for aliases to refer to. Either its name starts with x-, as in Compose
+// files, or it has an anchor and an alias in the document uses its content.
+func (r *reader) isTemplate(e entry) bool {
+	if strings.HasPrefix(e.key.Value, "x-") {
+		return true
+	}
+	return e.value.Anchor != "" && r.aliased[e.value] && !r.isSection(e.key.Value)
+}
+
+// collectAliased marks every node that is, or contains, the target of an alias in the document.
+func collectAliased(document *yaml.Node, aliased map[*yaml.Node]bool) {
+	anyNode(document, func(n *yaml.Node) bool {
+		if n.Kind == yaml.AliasNode {
+			aliased[n.Alias] = true
+		}
+		return false
+	})
+	var markParents func(n *yaml.Node) bool
+	markParents = func(n *yaml.Node) bool {
+		for _, child := range n.Content {
+			if markParents(child) {
+				aliased[n] = true
+			}
+		}
+		return aliased[n]
+	}
+	markParents(document)
 }
 
 var yamlError = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)$`)

@@ -3,8 +3,10 @@ package declared
 // State is what a cluster has, as far as a plan asks for it (Desired.Needs).
 type State struct {
 	Topics map[string]TopicState
-	Users  map[string][]Credential
-	ACLs   []ACL
+	// TopicDefaults are the values of RetentionConfigs for a topic that does not override them. A missing key is unknown.
+	TopicDefaults map[string]string
+	Users         map[string][]Credential
+	ACLs          []ACL
 	// NoAuthorizer: the cluster has no access control list.
 	NoAuthorizer bool
 	Quotas       map[QuotaEntity]map[string]float64

@@ -1,6 +1,7 @@
 package declared
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -9,17 +10,13 @@ import (
 
 // topicctl reads a file of topicctl's: a topic, entries of the access control list, or a user. That
 // of the cluster is passed over.
-func (r *reader) topicctl(n *yaml.Node) {
-	meta, spec := get(n, "meta"), get(n, "spec")
+func (r *reader) topicctl(document mapping) {
+	n, meta, spec := document.node, r.mapping(document.get("meta"), "meta"), r.mapping(document.get("spec"), "the spec")
+	r.extraFields(document, "meta", "spec")
 	has := func(keys ...string) bool {
-		for _, key := range keys {
-			if !isNull(get(spec, key)) {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(keys, func(key string) bool { return !isNull(spec.get(key)) })
 	}
-	name := r.textOrNone(get(meta, "name"), "meta.name")
+	name := r.textOrNone(meta.get("name"), "meta.name")
 	if name == "" {
 		r.wrong(n, "this file has no meta.name")
 		return
@@ -28,30 +25,40 @@ func (r *reader) topicctl(n *yaml.Node) {
 	case has("bootstrapAddrs", "zkAddrs"):
 		r.note(n, "this describes a cluster of topicctl, and is passed over: --brokers or a profile says which cluster is meant")
 	case has("acls"):
-		r.object(spec, "the spec", one("acls", func(n *yaml.Node) { r.acls(n) }))
+		if isEmpty(spec.get("acls")) {
+			r.gap(n, ScopeUsers, "acls is empty: restore its content, or remove the document")
+		}
+		r.object(spec.node, "the spec", one("acls", func(n *yaml.Node) { r.acls(n) }))
 	case has("authentication", "mechanism", "password"):
-		r.topicctlUser(spec, User{Name: name, At: at})
+		r.topicctlUser(spec.node, User{Name: name, At: at})
 	default:
-		r.topicctlTopic(spec, Topic{Name: name, At: at})
+		r.topicctlTopic(spec.node, Topic{Name: name, At: at})
 	}
 }
 
 func (r *reader) topicctlTopic(spec *yaml.Node, t Topic) {
+	minutes, minutesAt := 0, spec
+	t.Configs = map[string]*string{}
 	r.object(spec, "the spec of "+t.Name,
 		one("partitions", func(n *yaml.Node) { t.Partitions = r.number(n, "partitions", 1) }),
 		one("replicationFactor", func(n *yaml.Node) { t.Replicas = r.number(n, "replicationFactor", 1) }),
-		one("settings", func(n *yaml.Node) { t.Configs = r.configs(n) }),
+		one("settings", func(n *yaml.Node) { t.Configs = r.configs(n) }).holding(ScopeTopics),
 		one("placement", func(n *yaml.Node) { r.placement(n, &t) }),
 		one("migration", r.migration),
-		ignored("retentionMinutes"))
-	if n := get(spec, "retentionMinutes"); !isNull(n) {
-		if _, there := t.Configs["retention.ms"]; there {
-			r.wrong(n, "retentionMinutes and retention.ms of the settings say the same: which one counts?")
+		one("retentionMinutes", func(n *yaml.Node) { minutes, minutesAt = r.number(n, "retentionMinutes", 0), n }).holding(ScopeTopics))
+	if t.Partitions == 0 { // topicctl requires the field, so the file is probably truncated.
+		r.gap(spec, ScopeAll, "topic %s has no partitions field, which topicctl requires: add the field", t.Name)
+	}
+	for key, value := range t.Configs {
+		if value != nil && *value == "" { // topicctl removes a config whose value is empty.
+			t.Configs[key] = nil
 		}
-		if t.Configs == nil {
-			t.Configs = map[string]*string{}
+	}
+	if minutes > 0 { // For topicctl, 0 means that the field is not set.
+		if t.Configs["retention.ms"] != nil {
+			r.wrong(minutesAt, "retentionMinutes and retention.ms of the settings say the same: which one counts?")
 		}
-		t.Configs["retention.ms"] = new(strconv.Itoa(r.number(n, "retentionMinutes", 0) * 60_000))
+		t.Configs["retention.ms"] = new(strconv.FormatInt(int64(minutes)*60_000, 10))
 	}
 	if n := len(t.Placement); n > 0 && t.Partitions > 0 && n != t.Partitions {
 		r.wrong(spec, "staticAssignments are for %s, and the topic shall have %d", count(n, "partition"), t.Partitions)
@@ -87,6 +94,9 @@ func (r *reader) placement(n *yaml.Node, t *Topic) {
 	switch strategy.Value {
 	case "", "any":
 	case "static":
+		if len(t.Placement) == 0 || slices.ContainsFunc(t.Placement, func(replicas []int32) bool { return len(replicas) == 0 }) {
+			r.wrong(strategy, "placement static needs staticAssignments with at least one broker for each partition")
+		}
 		return
 	default:
 		r.wrong(strategy, "placement %s is not known here: write any, which leaves it to the cluster, or static with staticAssignments", strategy.Value)
@@ -112,12 +122,10 @@ func (r *reader) topicctlUser(spec *yaml.Node, u User) {
 	mechanism := func(n *yaml.Node) { u.Mechanisms = r.scram(n) }
 	password := func(n *yaml.Node) { u.Password = r.password(n, u.Name) }
 	r.object(spec, "the spec of "+u.Name,
-		one("name", func(n *yaml.Node) { u.Name = r.text(n, "name") }),
+		one("name", func(n *yaml.Node) { u.Name = r.text(n, "name") }).holding(ScopeUsers),
 		one("mechanism", mechanism), one("password", password),
 		one("iterations", func(n *yaml.Node) { u.Iterations = r.number(n, "iterations", 4096) }),
 		one("authentication", func(n *yaml.Node) { r.object(n, "authentication", one("type", mechanism), one("password", password)) }),
-		one("authorization", func(n *yaml.Node) {
-			r.object(n, "authorization", ignored("type"), one("acls", func(n *yaml.Node) { r.acls(n, "User:"+strings.TrimSpace(u.Name)) }))
-		}))
+		one("authorization", func(n *yaml.Node) { r.authorization(n, strings.TrimSpace(u.Name)) }).holding(ScopeUsers))
 	r.addUser(u)
 }

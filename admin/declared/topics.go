@@ -14,7 +14,7 @@ func (r *reader) topics(n *yaml.Node) {
 			ignored("name", "topic", "description", "owner", "labels"),
 			one("partitions num.partitions partition_count", func(n *yaml.Node) { topic.Partitions = r.number(n, "partitions", 1) }),
 			one("replicas replication_factor replication", func(n *yaml.Node) { topic.Replicas = r.number(n, "replicas", 1) }),
-			one("configs config settings", func(n *yaml.Node) { topic.Configs = r.configs(n) }),
+			one("configs config settings", func(n *yaml.Node) { topic.Configs = r.configs(n) }).holding(ScopeTopics),
 			one("delete", func(n *yaml.Node) { topic.Delete = r.yes(n, "delete") }),
 		)
 		r.out.Topics = append(r.out.Topics, topic)

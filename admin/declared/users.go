@@ -37,8 +37,8 @@ func (r *reader) users(n *yaml.Node) {
 			one("password", func(n *yaml.Node) { u.Password = r.password(n, name) }),
 			one("mechanisms mechanism", func(n *yaml.Node) { u.Mechanisms, logsIn = r.scram(n), len(r.items(n)) > 0 }),
 			one("iterations", func(n *yaml.Node) { u.Iterations = r.number(n, "iterations", 4096) }),
-			one("acls acl", func(n *yaml.Node) { r.acls(n, "User:"+name) }),
-			one("quotas quota", func(n *yaml.Node) { r.quotaOf(n, QuotaEntity{User: name}) }),
+			one("acls acl", func(n *yaml.Node) { r.acls(n, "User:"+name) }).holding(ScopeUsers),
+			one("quotas quota", func(n *yaml.Node) { r.quotaOf(n, QuotaEntity{User: name}) }).holding(ScopeUsers),
 			one("delete", func(n *yaml.Node) { u.Delete = r.yes(n, "delete") }),
 		)
 		if logsIn {

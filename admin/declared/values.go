@@ -11,11 +11,34 @@ import (
 
 // text is a scalar to the letter: a topic 2024_01 is no number.
 func (r *reader) text(n *yaml.Node, what string) string {
+	for _, name := range r.emptyVariables(followed(n).Value) {
+		r.gap(n, ScopeAll, "the variable %s in %s is empty: set the variable, or remove it from the file", name, what)
+	}
 	return r.scalar(n, what, func(n *yaml.Node) string { return n.Value })
 }
 
 // value is a scalar as Kafka reads it (written).
-func (r *reader) value(n *yaml.Node, what string) string { return r.scalar(n, what, written) }
+func (r *reader) value(n *yaml.Node, what string) string {
+	// An empty variable would turn retention.ms: ${SECONDS}000 into 0.
+	for _, name := range r.emptyVariables(followed(n).Value) {
+		r.wrong(n, "the variable %s in %s is empty: set the variable", name, what)
+	}
+	return r.scalar(n, what, written)
+}
+
+// emptyVariables returns the variables in a text that are set to the empty string.
+func (r *reader) emptyVariables(text string) (names []string) {
+	if r.lookup == nil {
+		return nil
+	}
+	for _, reference := range variables.FindAllString(text, -1) {
+		name := strings.Trim(reference, "${}")
+		if value, set := r.lookup(name); set && value == "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
 
 func (r *reader) scalar(n *yaml.Node, what string, read func(*yaml.Node) string) string {
 	if n = followed(n); n.Kind != yaml.ScalarNode || isNull(n) {
@@ -26,6 +49,15 @@ func (r *reader) scalar(n *yaml.Node, what string, read func(*yaml.Node) string)
 		return r.expanded(n, read(n))
 	}
 	return read(n)
+}
+
+// required is like text, for a field where an empty value would silently select something else.
+func (r *reader) required(n *yaml.Node, what string) string {
+	if n = followed(n); isNull(n) || n.Kind == yaml.ScalarNode && n.Value == "" {
+		r.wrong(n, "%s is empty: set a value, or remove the field", what)
+		return ""
+	}
+	return r.text(n, what)
 }
 
 // textOrNone is like text, and "" where there is no value.

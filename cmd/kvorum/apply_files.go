@@ -1,11 +1,13 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -31,12 +33,13 @@ func (f *declaredFiles) read(cmd *cobra.Command, args []string, prune bool) (*de
 		return nil, usageError("name a file or a directory: -f topics.yaml")
 	}
 	var sources []declared.Source
+	var skipped []string
 	for _, name := range slices.Concat(f.names, args) {
-		found, err := sourcesOf(cmd.InOrStdin(), name)
+		found, others, err := sourcesOf(cmd.InOrStdin(), name)
 		if err != nil {
 			return nil, err
 		}
-		sources = append(sources, found...)
+		sources, skipped = append(sources, found...), append(skipped, others...)
 	}
 	for _, s := range sources {
 		if prune && strings.TrimSpace(s.Text) == "" {
@@ -47,36 +50,39 @@ func (f *declaredFiles) read(cmd *cobra.Command, args []string, prune bool) (*de
 	if err != nil {
 		return nil, err
 	}
+	if prune {
+		want.Gaps = append(want.Gaps, skippedGaps(skipped, sources)...)
+	}
 	for _, note := range want.Notes {
 		fmt.Fprintln(cmd.ErrOrStderr(), "note:", note)
 	}
 	return want, nil
 }
 
-func sourcesOf(stdin io.Reader, name string) ([]declared.Source, error) {
+// sourcesOf reads a file, a directory or standard input. It also returns the paths in a directory that it did not read.
+func sourcesOf(stdin io.Reader, name string) (found []declared.Source, skipped []string, err error) {
 	if name == "-" {
 		text, err := io.ReadAll(io.LimitReader(textfile.Lines(stdin), declared.MaxBytes+1))
-		return []declared.Source{{Name: "standard input", Text: string(text)}}, err
+		return []declared.Source{{Name: "standard input", Text: string(text)}}, nil, err
 	}
 	info, err := os.Stat(name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	names := []string{name}
 	if info.IsDir() {
-		if names, err = declaredIn(name); err != nil {
-			return nil, err
+		if names, skipped, err = declaredIn(name); err != nil {
+			return nil, nil, err
 		}
 	}
-	var found []declared.Source
 	for _, name := range names {
 		text, err := readDeclared(name)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		found = append(found, declared.Source{Name: name, Text: text})
 	}
-	return found, nil
+	return found, skipped, nil
 }
 
 // readDeclared does not begin with a file that is too large to be read on.
@@ -91,23 +97,68 @@ func readDeclared(name string) (string, error) {
 	return textfile.Read(name)
 }
 
-// declaredIn are the files of a directory and those below it, but for hidden ones.
-func declaredIn(dir string) ([]string, error) {
-	var names []string
-	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+// declaredIn returns the YAML and JSON files in a directory tree, and the other files and links in it. Hidden files are among the
+// others. Hidden directories, such as .git, are not entered.
+func declaredIn(dir string) (names, skipped []string, err error) {
+	err = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
 		hidden := strings.HasPrefix(e.Name(), ".") && path != dir
 		switch {
-		case err != nil:
-			return err
 		case e.IsDir() && hidden:
 			return filepath.SkipDir
-		case !e.IsDir() && !hidden && slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(path))):
+		case e.IsDir():
+		case !hidden && slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(path))):
 			names = append(names, path)
+		default:
+			skipped = append(skipped, path)
 		}
 		return nil
 	})
 	if err == nil && len(names) == 0 {
 		err = fmt.Errorf("%s has no files that end with .yaml, .yml or .json", dir)
 	}
-	return names, err
+	return names, skipped, err
+}
+
+// skippedGaps returns a gap for each skipped path that may hold declarations, unless the command line named the path too.
+func skippedGaps(skipped []string, read []declared.Source) (gaps []declared.Gap) {
+	for _, path := range skipped {
+		named := slices.ContainsFunc(read, func(s declared.Source) bool {
+			name := filepath.Clean(s.Name)
+			return name == path || strings.HasPrefix(name, path+string(filepath.Separator))
+		})
+		if named {
+			continue
+		}
+		if reason := mayDeclare(path); reason != "" {
+			gaps = append(gaps, declared.Gap{Mistake: declared.Mistake{Place: declared.Place{File: path}, Text: reason}, Scope: declared.ScopeAll})
+		}
+	}
+	return gaps
+}
+
+// declaration matches a line that is typical of kvorum's, Strimzi's or topicctl's format, in YAML or JSON.
+var declaration = regexp.MustCompile(`(?m)^[ \t{-]*"?((topics?|users?|acls?|quotas?|meta)"?:[ \t]*([\[{&#]|\r?$)|kind"?: *["']?Kafka(Topic|User))`)
+
+// mayDeclare returns why a skipped path may hold declarations and what to do about it, or "" if it holds none.
+func mayDeclare(path string) string {
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("the file cannot be read (%v): repair or remove it", err)
+	case info.IsDir() && !strings.HasPrefix(filepath.Base(path), "."):
+		return "links to directories are not followed: add -f " + path + string(filepath.Separator) + ", or remove the link"
+	case !info.Mode().IsRegular() || info.Size() > declared.MaxBytes || strings.EqualFold(filepath.Ext(path), ".md"):
+		return ""
+	}
+	text, err := textfile.ReadProperties(path)
+	switch {
+	case errors.As(err, new(*fs.PathError)):
+		return fmt.Sprintf("the file cannot be read (%v): repair or remove it", err)
+	case declaration.MatchString(text):
+		return "the file is skipped because of its name, but looks like a declaration: rename it to NAME.yaml, or move it out of the directory"
+	}
+	return ""
 }

@@ -17,8 +17,12 @@ var signs = map[declared.Action]string{declared.Create: "+", declared.Change: "~
 // writePlan prints what has to change, and how much that is.
 func writePlan(to io.Writer, p *declared.Plan, moves []admin.Move) error {
 	var text bytes.Buffer
+	losingData := 0
 	for _, t := range p.Topics {
 		writeTopic(&text, t)
+		if len(t.DataLoss) > 0 {
+			losingData++
+		}
 	}
 	for _, u := range p.Users {
 		writeUser(&text, u)
@@ -37,6 +41,9 @@ func writePlan(to io.Writer, p *declared.Plan, moves []admin.Move) error {
 		fmt.Fprintln(&text, "nothing to change")
 	} else {
 		fmt.Fprintf(&text, "\n%d to create, %d to change, %d to delete\n", n[declared.Create], n[declared.Change], n[declared.Delete])
+	}
+	if losingData > 0 {
+		fmt.Fprintf(&text, "warning: this plan deletes data in %s\n", count(losingData, "topic"))
 	}
 	if len(moves) > 0 {
 		fmt.Fprintf(&text, "%s get other replicas%s\n", partitionCount(len(moves)), copiedSize(moves))
@@ -74,6 +81,9 @@ func writeTopic(to io.Writer, t declared.TopicChange) {
 	}
 	for _, c := range t.Configs {
 		writeValue(to, t.Action, c.Key, configText(c.From), configText(c.To))
+	}
+	for _, loss := range t.DataLoss {
+		fmt.Fprintf(to, "    ! deletes data: %s\n", loss)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 
 // TestApplyTwice: what files declare is there afterwards, and the second time nothing changes.
 func TestApplyTwice(t *testing.T) {
-	cluster := kvorumtest.StartCluster(t, 2)
+	cluster := kvorumtest.StartCluster(t, 2, retainsDeleted)
 	dir := t.TempDir()
 	at := []string{"-f", dir, "-b", cluster.Bootstrap}
 	run := func(command string, code int, want string) {
@@ -35,8 +35,10 @@ func TestApplyTwice(t *testing.T) {
 
 	write(t, filepath.Join(dir, "orders.yaml"), "topics:\n  orders: {partitions: 3, replicas: 2, configs: {retention.ms: ~, segment.ms: 7000}}\n")
 	write(t, filepath.Join(dir, "more.yml"), "topics: {payments: {delete: true}}\n")
-	run("diff", exitError, "- topic payments\n~ topic orders\n    partitions: 2 -> 3\n    replicas: 1 -> 2\n    retention.ms: 5000 -> (default)\n"+
-		"    segment.ms: (default) -> 7000\n\n0 to create, 1 to change, 1 to delete\n2 partitions get other replicas\n")
+	run("diff", exitError, "- topic payments\n    ! deletes data: the topic is deleted with all its records; "+
+		"it can be restored for 24h0m0s after deletion, unless the brokers run low on disk space\n"+
+		"~ topic orders\n    partitions: 2 -> 3\n    replicas: 1 -> 2\n    retention.ms: 5000 -> (default)\n"+
+		"    segment.ms: (default) -> 7000\n\n0 to create, 1 to change, 1 to delete\nwarning: this plan deletes data in 1 topic\n2 partitions get other replicas\n")
 	if r := kvorum(t, append([]string{"apply", "--throttle", "1GB"}, at...)...); r.code != exitOK {
 		t.Fatalf("apply: %+v", r)
 	}

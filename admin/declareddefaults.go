@@ -1,0 +1,52 @@
+package admin
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"kvorum/admin/declared"
+	"kvorum/config"
+)
+
+// retentionDefaults returns the values that the retention configs have for a topic without overrides. It first reads them from
+// the given topics, which needs no permission on the cluster resource. If every topic overrides a config, it asks a broker. A value that
+// the principal may not read is left out.
+func (c *Cluster) retentionDefaults(ctx context.Context, topics map[string]declared.TopicState) (map[string]string, error) {
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	keys, names := declared.RetentionConfigs(), slices.Sorted(maps.Keys(topics))
+	overrides := func(topic, key string) bool {
+		_, set := topics[topic].Configs[key]
+		return set
+	}
+	var samples []string
+	for _, key := range keys {
+		if i := slices.IndexFunc(names, func(topic string) bool { return !overrides(topic, key) }); i >= 0 && !slices.Contains(samples, names[i]) {
+			samples = append(samples, names[i])
+		}
+	}
+	defaults := map[string]string{}
+	err := c.topicConfigs(ctx, samples, func(topic, key, value string) {
+		if slices.Contains(keys, key) && !overrides(topic, key) {
+			defaults[key] = value
+		}
+	}, keys...)
+	if err != nil || len(defaults) == len(keys) {
+		return defaults, err
+	}
+	brokers, err := c.registered(ctx)
+	up := slices.IndexFunc(brokers, func(b BrokerInfo) bool { return b.State == BrokerUp })
+	if err != nil || up < 0 {
+		return defaults, err
+	}
+	broker := config.Layers{Static: c.configsOf(ctx, &brokers[up])}
+	for _, key := range keys {
+		if _, known := defaults[key]; !known && len(broker.Static) > 0 {
+			value, _ := broker.Topic(nil, key)
+			defaults[key] = value.String()
+		}
+	}
+	return defaults, nil
+}
