@@ -36,14 +36,15 @@ var metadataKeys = table(ScopeNode, []Key{
 		Doc: "Allows a replica outside the ISR to become leader when no other is left; acknowledged records can be lost."},
 	{Name: "unclean.leader.election.interval.ms", Type: Long, Default: is("300000"), Valid: atLeast(1), Effect: OnController,
 		Internal: true, Doc: "Time between two looks for leaderless partitions that an unclean election would help."},
-	{Name: "unclean.recovery.manager.enabled", Type: Boolean, Default: is("false"), Effect: OnController, WhereSet: true,
-		Doc: "Whether unclean.recovery.strategy decides how a partition without an eligible replica gets a leader: the longest log " +
-			"leads, not the first live replica (KIP-966). The same on every controller. false: unclean.leader.election.enable decides, " +
-			"as in Kafka 4.3."},
+	{Name: "unclean.recovery.manager.enabled", Type: Boolean, Default: is("true"), Effect: OnController, WhereSet: true,
+		Doc: "Compares the replicas' logs to elect a leader when no replica is certain to hold every committed record (KIP-966). " +
+			"If it is not set, this applies to partitions whose replicas are all on kvorum brokers. An explicit true applies it to every " +
+			"partition. With false, elections follow Apache Kafka's rules and can lose acknowledged records. Use the same value on every controller."},
 	{Name: "unclean.recovery.strategy", Type: String, Default: is("Balanced"), Valid: oneOf("None", "Balanced", "Aggressive"),
 		Scopes: clusterWide, Effect: OnController, WhereSet: true, Doc: "With unclean.recovery.manager.enabled: " + recoveryDoc},
 	{Name: "unclean.recovery.timeout.ms", Type: Long, Default: is("300000"), Valid: atLeast(0), Effect: OnController, WhereSet: true,
-		Doc: "Longest time for which an unclean recovery waits for live replicas that do not say where their logs end."},
+		Doc: "Maximum time that an Aggressive recovery waits for a first log report if unclean.recovery.manager.enabled is explicitly true. " +
+			"Otherwise it waits at most 5 seconds. A Balanced recovery has no timeout."},
 	{Name: "num.partitions", Type: Int, Default: is("1"), Valid: atLeast(1), Effect: OnController,
 		Doc: "Partitions of a new topic whose creator left the count open."},
 	{Name: "default.replication.factor", Type: Int, Default: is("1"), Effect: OnController,
@@ -63,6 +64,6 @@ var metadataKeys = table(ScopeNode, []Key{
 })
 
 // recoveryDoc is what both keys called unclean.recovery.strategy say.
-const recoveryDoc = "Balanced elects the longest log once no replica is left that surely has all that was committed, and all that " +
-	"may have it are back. Aggressive does not wait for those that are away. None leaves it to an operator. " +
-	"Where it is set nowhere and unclean.leader.election.enable is true, it is Aggressive."
+const recoveryDoc = "Balanced waits until every replica has reported its log and elects the best one. Aggressive elects the best " +
+	"reachable replica, which can lose records. None leaves the election to an operator. " +
+	"If this config is not set and unclean.leader.election.enable is true, the strategy is Aggressive."

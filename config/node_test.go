@@ -78,7 +78,7 @@ func TestNodeDefaults(t *testing.T) {
 	if got, want := n.Cluster, (ClusterRules{
 		BrokerSessionTimeout: 9 * time.Second, NumPartitions: 1, DefaultReplicationFactor: 1,
 		DeleteTopicEnable: true, AutoLeaderRebalance: true, LeaderImbalanceCheckInterval: 5 * time.Minute,
-		UncleanLeaderElectionInterval: 5 * time.Minute, UncleanRecoveryTimeout: 5 * time.Minute,
+		UncleanLeaderElectionInterval: 5 * time.Minute, UncleanRecovery: true, UncleanRecoveryTimeout: 5 * time.Minute,
 		PropagationMaxWait: time.Second, FenceOnDeath: true, HangTimeout: 1200 * time.Millisecond, MaxInflight: 1024,
 	}); got != want {
 		t.Errorf("got  %+v\nwant %+v", got, want)

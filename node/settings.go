@@ -224,13 +224,24 @@ func randomSeed() [2]uint64 {
 	return [2]uint64{binary.LittleEndian.Uint64(b[:8]), binary.LittleEndian.Uint64(b[8:])}
 }
 
+// recoveryMode distinguishes an explicit unclean.recovery.manager.enabled=true from the default.
+func recoveryMode(node *config.Node) controller.RecoveryMode {
+	switch _, explicit := node.Static["unclean.recovery.manager.enabled"]; {
+	case !node.Cluster.UncleanRecovery:
+		return controller.RecoveryDisabled
+	case explicit:
+		return controller.RecoveryAlways
+	}
+	return controller.RecoveryWhereSupported
+}
+
 func settingsOf(node *config.Node, meta *nodedir.MetaProperties, identity *nodedir.Identity) controller.Settings {
 	s := controller.Settings{
 		ClusterID: meta.ClusterID, NodeID: meta.NodeID, Combined: node.Broker != nil,
 		SessionTimeoutMs:         node.Cluster.BrokerSessionTimeout.Milliseconds(),
 		FenceOnDeath:             node.Cluster.FenceOnDeath,
 		HangTimeoutMs:            node.Cluster.HangTimeout.Milliseconds(),
-		UncleanRecovery:          node.Cluster.UncleanRecovery,
+		UncleanRecovery:          recoveryMode(node),
 		UncleanRecoveryTimeoutMs: node.Cluster.UncleanRecoveryTimeout.Milliseconds(),
 		NumPartitions:            node.Cluster.NumPartitions,
 		DefaultReplicationFactor: node.Cluster.DefaultReplicationFactor,

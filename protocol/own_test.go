@@ -69,7 +69,7 @@ func TestOwnRequests(t *testing.T) {
 	logs := &GetReplicaLogInfoResponse{BrokerEpoch: 1 << 40,
 		Topics: []GetReplicaLogInfoResponseTopic{{TopicID: [16]byte{15: 1}, Partitions: []GetReplicaLogInfoResponseTopicPartition{
 			{Partition: 1, LastWrittenLeaderEpoch: 2, CurrentLeaderEpoch: 3, LogEndOffset: 1 << 33, ErrorCode: 4},
-			{Partition: 5, LastWrittenLeaderEpoch: -1, Epochs: []kafka.EpochStart{{Epoch: 1, Start: 2}, {Epoch: 3, Start: 1 << 33}}},
+			{Partition: 5, LastWrittenLeaderEpoch: -1, HighWatermark: 1 << 34, Epochs: []kafka.EpochStart{{Epoch: 1, Start: 2}, {Epoch: 3, Start: 1 << 33}}},
 		}}}}
 	read := &GetReplicaLogInfoResponse{}
 	if _, err := ReadResponse(AppendResponse(nil, 1, logs)[4:], read); err != nil || !reflect.DeepEqual(read, logs) {

@@ -83,6 +83,8 @@ type GetReplicaLogInfoResponseTopicPartition struct {
 	// Epochs are where the newest leader epochs of the log begin, ascending. The field is tagged, and not the
 	// KIP's: brokers of earlier releases leave it out.
 	Epochs []kafka.EpochStart
+	// HighWatermark is the replica's own high watermark. It is tagged too, and 0 if the broker leaves it out.
+	HighWatermark int64
 }
 
 // Default implements what protocol.Failure asks of elements.
@@ -108,7 +110,7 @@ func (r *GetReplicaLogInfoResponse) AppendTo(dst []byte) []byte {
 		for _, p := range t.Partitions {
 			dst = kbin.AppendInt32(kbin.AppendInt32(dst, p.Partition), p.LastWrittenLeaderEpoch)
 			dst = kbin.AppendInt64(kbin.AppendInt32(dst, p.CurrentLeaderEpoch), p.LogEndOffset)
-			dst = appendEpochsTag(kbin.AppendInt16(dst, p.ErrorCode), p.Epochs)
+			dst = p.appendTags(kbin.AppendInt16(dst, p.ErrorCode))
 		}
 		dst = append(dst, 0)
 	}
@@ -124,7 +126,7 @@ func (r *GetReplicaLogInfoResponse) ReadFrom(src []byte) error {
 		t.Partitions = readList(&b, func(p *GetReplicaLogInfoResponseTopicPartition) {
 			p.Partition, p.LastWrittenLeaderEpoch = b.Int32(), b.Int32()
 			p.CurrentLeaderEpoch, p.LogEndOffset, p.ErrorCode = b.Int32(), b.Int64(), b.Int16()
-			p.Epochs = readEpochsTag(&b)
+			p.readTags(&b)
 		})
 		skipTags(&b)
 	})
@@ -132,31 +134,35 @@ func (r *GetReplicaLogInfoResponse) ReadFrom(src []byte) error {
 	return b.Complete()
 }
 
-// The tag of a replica's epochs. Its value is the epoch and the offset of each.
-const tagEpochs, epochStartSize = 0, 4 + 8
+// The tagged fields of a replica.
+const (
+	tagEpochs        = 0 // the leader epoch and start offset of each epoch
+	tagHighWatermark = 1
+	epochStartSize   = 4 + 8
+)
 
-// appendEpochsTag appends the tagged fields of a replica.
-func appendEpochsTag(dst []byte, epochs []kafka.EpochStart) []byte {
-	if len(epochs) == 0 {
-		return append(dst, 0)
-	}
-	dst = kbin.AppendUvarint(append(dst, 1, tagEpochs), uint32(len(epochs)*epochStartSize))
-	for _, e := range epochs {
+func (p *GetReplicaLogInfoResponseTopicPartition) appendTags(dst []byte) []byte {
+	dst = kbin.AppendUvarint(append(dst, 2, tagEpochs), uint32(len(p.Epochs)*epochStartSize))
+	for _, e := range p.Epochs {
 		dst = kbin.AppendInt64(kbin.AppendInt32(dst, int32(e.Epoch)), int64(e.Start))
 	}
-	return dst
+	return kbin.AppendInt64(append(dst, tagHighWatermark, 8), p.HighWatermark)
 }
 
-// readEpochsTag reads them, and passes over those that it does not know.
-func readEpochsTag(b *kbin.Reader) (epochs []kafka.EpochStart) {
+// readTags skips the tags that it does not know.
+func (p *GetReplicaLogInfoResponseTopicPartition) readTags(b *kbin.Reader) {
 	for n := b.Uvarint(); n > 0 && b.Ok(); n-- {
 		tag := b.Uvarint()
 		value := kbin.Reader{Src: b.Span(int(b.Uvarint()))}
-		for tag == tagEpochs && len(value.Src) >= epochStartSize {
-			epochs = append(epochs, kafka.EpochStart{Epoch: kafka.LeaderEpoch(value.Int32()), Start: kafka.Offset(value.Int64())})
+		switch tag {
+		case tagEpochs:
+			for len(value.Src) >= epochStartSize {
+				p.Epochs = append(p.Epochs, kafka.EpochStart{Epoch: kafka.LeaderEpoch(value.Int32()), Start: kafka.Offset(value.Int64())})
+			}
+		case tagHighWatermark:
+			p.HighWatermark = value.Int64()
 		}
 	}
-	return epochs
 }
 
 // readList reads a compact array. It grows with what is there: the count of a response

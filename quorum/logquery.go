@@ -105,7 +105,7 @@ func logEnds(asked []controller.PartitionKey,
 				told[key] = controller.LogEnd{
 					Broker: kafka.BrokerEpoch(resp.BrokerEpoch), Current: kafka.LeaderEpoch(p.CurrentLeaderEpoch),
 					Last:   kafka.EpochOffset{Epoch: kafka.LeaderEpoch(p.LastWrittenLeaderEpoch), Offset: kafka.Offset(p.LogEndOffset)},
-					Epochs: p.Epochs,
+					Epochs: p.Epochs, HighWatermark: kafka.Offset(p.HighWatermark),
 				}
 			}
 		}

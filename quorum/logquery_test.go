@@ -86,7 +86,7 @@ func TestLogQuery(t *testing.T) {
 			out := protocol.GetReplicaLogInfoResponseTopic{TopicID: topic.TopicID}
 			for _, p := range append(topic.Partitions, 99) {
 				out.Partitions = append(out.Partitions, protocol.GetReplicaLogInfoResponseTopicPartition{
-					Partition: p, LastWrittenLeaderEpoch: 1, CurrentLeaderEpoch: 2, LogEndOffset: 100 + int64(p), Epochs: epochs,
+					Partition: p, LastWrittenLeaderEpoch: 1, CurrentLeaderEpoch: 2, LogEndOffset: 100 + int64(p), Epochs: epochs, HighWatermark: 70,
 				})
 			}
 			resp.Topics = append(resp.Topics, out)
@@ -95,7 +95,7 @@ func TestLogQuery(t *testing.T) {
 		return resp
 	})
 	end := func(offset kafka.Offset) controller.LogEnd {
-		return controller.LogEnd{Broker: 40, Current: 2, Last: kafka.EpochOffset{Epoch: 1, Offset: offset}, Epochs: epochs}
+		return controller.LogEnd{Broker: 40, Current: 2, Last: kafka.EpochOffset{Epoch: 1, Offset: offset}, Epochs: epochs, HighWatermark: 70}
 	}
 	want := map[controller.PartitionKey]controller.LogEnd{asked[0]: end(103), asked[2]: end(104)}
 	if got := queryOnce(t, asked, deaf, open); !reflect.DeepEqual(got.Logs, want) {

@@ -420,7 +420,7 @@ func (b *broker) registration() kmsg.Request {
 	l.Name, l.Host, l.Port = "PLAINTEXT", "localhost", uint16(9092+b.id)
 	req.Listeners = append(req.Listeners, l)
 	req.LogDirs = append(req.LogDirs, b.directory())
-	for _, r := range image.SupportedFeatures() {
+	for _, r := range image.BrokerFeatures() {
 		f := kmsg.NewBrokerRegistrationRequestFeature()
 		f.Name, f.MinSupportedVersion, f.MaxSupportedVersion = r.Name, r.MinSupportedVersion, r.MaxSupportedVersion
 		req.Features = append(req.Features, f)

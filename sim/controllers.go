@@ -84,6 +84,10 @@ func (c *controllerNode) config() quorum.Config {
 	if c.w.plan.Unbalanced {
 		balance = 0
 	}
+	recovery := controller.RecoveryWhereSupported
+	if c.w.plan.KafkaElections {
+		recovery = controller.RecoveryDisabled
+	}
 	return quorum.Config{
 		Self: c.id, DirectoryID: testlog.Directory(c.id), Incarnation: kafka.UUID{0: 7, 14: byte(c.lives), 15: byte(c.id)},
 		Endpoints: []image.Endpoint{testlog.Endpoint(c.id)},
@@ -91,11 +95,11 @@ func (c *controllerNode) config() quorum.Config {
 		Bootstrap: controller.BootstrapRecords(level, features, nil),
 		Settings: controller.Settings{
 			ClusterID: clusterID, NodeID: c.id, SessionTimeoutMs: sessionMs, NumPartitions: 1, DefaultReplicationFactor: 3,
-			DeleteTopicEnable: true, FenceOnDeath: c.w.plan.Deaths, UncleanRecovery: c.w.plan.Recovery, UncleanRecoveryTimeoutMs: 10 * sessionMs,
+			DeleteTopicEnable: true, FenceOnDeath: c.w.plan.Deaths, UncleanRecovery: recovery, UncleanRecoveryTimeoutMs: 10 * sessionMs,
 			ControllerFeatures: image.SupportedFeatures(), VoterIDs: c.w.firstVoters(),
 		},
 		BatchRecords: c.w.plan.BatchRecords,
-		MaxIdleMs:    500, BalanceIntervalMs: balance, UncleanIntervalMs: 3000, MaxParked: 100,
+		MaxIdleMs:    500, BalanceIntervalMs: balance, UncleanIntervalMs: 300_000, MaxParked: 100,
 		Seed: [2]uint64{c.w.seed, uint64(c.id)<<8 | uint64(c.lives)},
 	}
 }

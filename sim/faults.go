@@ -25,8 +25,8 @@ type Plan struct {
 	// Unbalanced is auto.leader.rebalance.enable=false: what is to elect leaders for
 	// other reasons is not helped by it.
 	Unbalanced bool
-	// Recovery is unclean.recovery.manager.enabled=true, with the strategy Balanced.
-	Recovery bool
+	// KafkaElections is unclean.recovery.manager.enabled=false; otherwise the controllers compare logs, as by default.
+	KafkaElections bool
 	// Groups is a world with group coordinators and their clients.
 	Groups bool
 	// Subscribers has consumers of the newer protocol among them.
@@ -131,7 +131,7 @@ func NewPlan(seed uint64) Plan {
 	p := draw(rnd, some)
 	p.Deaths, p.Flush, p.Unbalanced, p.Groups = deaths, flush, flush, groups
 	p.Subscribers = groups && seed%4 == 1
-	p.Recovery = seed%8 == 2
+	p.KafkaElections = seed%8 == 6
 	p.Transactions = seed%5 < 2
 	p.BatchRecords = [...]int{0, 0, 0, 0, 0, 2}[seed%6]
 	if seed%7 == 3 {

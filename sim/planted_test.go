@@ -130,7 +130,7 @@ func TestPlantedBugs(t *testing.T) {
 					p := NewPlanOf(seed, some...)
 					p.Deaths = slices.Contains(proofs, bug) || bug == planted.UnprovenCoordinator
 					p.Flush = slices.Contains(some, LoseAllPower)
-					p.Unbalanced = p.Flush
+					p.Unbalanced, p.KafkaElections = p.Flush, bug == planted.UncleanAtOnce
 					p.Groups = slices.Contains(ofGroups, bug)
 					p.Subscribers = bug == planted.GiveTaken || bug == planted.GiveTakenTasks
 					if bug == planted.RegistrationFirst {

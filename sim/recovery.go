@@ -41,7 +41,7 @@ func (b *broker) tell(c *controllerNode, q quorum.LogQuery) quorum.LogsTold {
 			if p.topicID == key.Topic && p.name.Partition == key.Partition {
 				ev.Logs[key] = controller.LogEnd{
 					Broker: b.epoch, Current: p.epoch, Last: kafka.EpochOffset{Epoch: p.log.LatestEpoch(), Offset: p.log.LogEnd()},
-					Epochs: p.log.NewestEpochs(),
+					Epochs: p.log.NewestEpochs(), HighWatermark: p.log.HighWatermark(),
 				}
 			}
 		}

@@ -105,7 +105,7 @@ func (c *controllerNode) checkUnclean(was, is *image.Image) {
 			continue
 		}
 		c.w.event("election that may lose data")
-		if c.w.plan.Recovery {
+		if !c.w.plan.KafkaElections {
 			c.checkLongest(is.TopicByName(name.Topic).ID, name.Partition, old, now, is)
 		}
 		for _, id := range now.Replicas { // who is fenced in the same step may be so after the election

@@ -27,7 +27,7 @@ func NewRegistration(
 		l.Name, l.Host, l.Port, l.SecurityProtocol = e.Name, e.Host, e.Port, e.SecurityProtocol
 		req.Listeners = append(req.Listeners, l)
 	}
-	for _, s := range image.SupportedFeatures() {
+	for _, s := range image.BrokerFeatures() {
 		f := kmsg.NewBrokerRegistrationRequestFeature()
 		f.Name, f.MinSupportedVersion, f.MaxSupportedVersion = s.Name, s.MinSupportedVersion, s.MaxSupportedVersion
 		req.Features = append(req.Features, f)

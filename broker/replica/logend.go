@@ -11,6 +11,8 @@ type LogEnd struct {
 	Last kafka.EpochOffset
 	// Epochs are where the newest ones begin, ascending.
 	Epochs []kafka.EpochStart
+	// HighWatermark proves that the records below it are committed.
+	HighWatermark kafka.Offset
 }
 
 // LogEnd tells it whoever leads.
@@ -25,5 +27,7 @@ func (p *Partition) LogEnd() (LogEnd, error) {
 		return LogEnd{}, err
 	}
 	at := p.position()
-	return LogEnd{Current: current, Last: kafka.EpochOffset{Epoch: at.LastEpoch, Offset: at.End}, Epochs: p.Log().NewestEpochs()}, nil
+	return LogEnd{
+		Current: current, Last: kafka.EpochOffset{Epoch: at.LastEpoch, Offset: at.End}, Epochs: p.Log().NewestEpochs(), HighWatermark: at.HighWatermark,
+	}, nil
 }

@@ -13,6 +13,15 @@ const (
 	FeatureStreamsVersion     = "streams.version"
 )
 
+// FeatureLogRecovery appears only in the registration of a kvorum broker and is never finalized. It tells the
+// controller that the broker answers GetReplicaLogInfo. Apache Kafka's controllers accept unknown features at level 0.
+const FeatureLogRecovery = "kvorum.log.recovery.version"
+
+// BrokerFeatures are the features that a broker of this binary registers with.
+func BrokerFeatures() []FeatureRange {
+	return append(SupportedFeatures(), FeatureRange{Name: FeatureLogRecovery, MaxSupportedVersion: 1})
+}
+
 // MetadataVersion is a level of metadata.version (MetadataVersion.java). It
 // decides at which version each record is written.
 type MetadataVersion int16

@@ -80,9 +80,7 @@ func (p *partitionPass) alterPartition(sender kafka.BrokerID, topic *image.Topic
 	c := p.change(ref, part)
 	c.isr = memberIDs(isr)
 	c.recovery = image.RecoveryState(asked.LeaderRecoveryState)
-	if p.topic.unclean {
-		c.election = electUnclean
-	}
+	p.allowUnclean(c)
 	if r := p.apply(ref, c); r != nil {
 		if r.Leader != leaderUnchanged && r.Leader != sender {
 			// The ISR finished a reassignment that takes the leadership away. The

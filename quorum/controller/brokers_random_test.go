@@ -24,7 +24,7 @@ func TestAnyHistoryKeepsTheInvariants(t *testing.T) {
 		}
 		h := &history{world: newWorld(t, level, features), t: t}
 		h.in.Settings.FenceOnDeath = rapid.Bool().Draw(t, "fence on death")
-		h.in.Settings.UncleanRecovery = rapid.Bool().Draw(t, "unclean recovery")
+		h.in.Settings.UncleanRecovery = rapid.SampledFrom([]RecoveryMode{RecoveryDisabled, RecoveryWhereSupported, RecoveryAlways}).Draw(t, "recovery")
 		h.start(1, 2, 3)
 		t.Repeat(map[string]func(*rapid.T){
 			"":            h.check,
@@ -91,10 +91,10 @@ func (h *history) anyDeath(t *rapid.T) {
 func (h *history) check(t *rapid.T) {
 	for topic := range h.in.Image.Topics() {
 		for id, p := range topic.Partitions() {
-			if err := checkPartition(h.in.Image, p); err != nil {
+			if err := checkPartition(h.in.Image, h.in.Settings, p); err != nil {
 				t.Fatalf("%s-%d %s: %v", topic.Name, id, partitionText(p), err)
 			}
-			if known := p.LastKnownELR; h.in.Settings.UncleanRecovery && len(without(known, slices.Concat(p.ISR, p.ELR))) != len(known) {
+			if known := p.LastKnownELR; h.in.Settings.UncleanRecovery == RecoveryAlways && len(without(known, slices.Concat(p.ISR, p.ELR))) != len(known) {
 				t.Fatalf("%s-%d %s: who is eligible is last known, too", topic.Name, id, partitionText(p))
 			}
 		}
@@ -141,6 +141,9 @@ func (h *history) anyRegistration(t *rapid.T) {
 	}
 	if rapid.Bool().Draw(t, "unclean") {
 		req.PreviousBrokerEpoch = -1
+	}
+	if rapid.Bool().Draw(t, "kvorum") {
+		asKvorum(req)
 	}
 	req.Version = rapid.Int16Range(2, 4).Draw(t, "version")
 	h.register(req)

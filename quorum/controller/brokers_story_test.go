@@ -73,7 +73,9 @@ func (s *story) begin(t *testing.T, d *datadriven.TestData) {
 	}
 	s.world = newWorld(t, image.MetadataVersion(level), features)
 	s.in.Settings.FenceOnDeath = d.HasArg("death")
-	s.in.Settings.UncleanRecovery, s.in.Settings.UncleanRecoveryTimeoutMs = d.HasArg("recovers"), 300_000
+	if d.HasArg("recovers") {
+		s.in.Settings.UncleanRecovery, s.in.Settings.UncleanRecoveryTimeoutMs = RecoveryAlways, 300_000
+	}
 }
 
 func (s *story) step(t *testing.T, d *datadriven.TestData) string {
@@ -141,8 +143,9 @@ func (s *story) step(t *testing.T, d *datadriven.TestData) string {
 		return answered(int16(s.assign(broker, dir(broker, byte(n)), s.in.Image.TopicByName(topic).ID, int32(p))[0]))
 	case "failover":
 		s.in.Sessions.Reset(s.in.Image, s.in.NowMs)
-		s.in.Sessions.Inherit(s.in.NowMs + worldTimeout)
 		s.in.Sessions.PresumeFenced(s.in.Image, s.in.NowMs+worldTimeout)
+		decision, _ := ElectUnclean(s.in)
+		s.apply(decision)
 		return ""
 	case "show":
 		return s.show()

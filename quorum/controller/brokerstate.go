@@ -87,11 +87,10 @@ func (p *partitionPass) unregisterBroker(b *image.Broker) {
 	p.records = append(p.records, message(&record.UnregisterBrokerRecord{BrokerID: b.ID, BrokerEpoch: b.Epoch}))
 }
 
-// restarted is a new incarnation of a broker. What the old one was in sync with
-// need not be on its disks: without ELR it just leaves the ISRs, with ELR an
-// unclean one also leaves the ELRs (handleBrokerShutdown).
+// restarted removes a new incarnation of a broker from every ISR. After an unclean shutdown the broker may have lost
+// records, so it also leaves every ELR (handleBrokerShutdown).
 func (p *partitionPass) restarted(id kafka.BrokerID, clean bool) {
-	if p.rules.elr && !clean && !planted.Is(planted.UncleanStays) {
+	if !clean && !planted.Is(planted.UncleanStays) {
 		p.update(uncleanShutdown(id), id, inISR(id))
 		p.update(uncleanShutdown(id), id, inELR(id))
 		return

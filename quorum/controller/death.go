@@ -46,7 +46,7 @@ func ElectHeldBack(in Input, id kafka.BrokerID) (d Decision, more bool) {
 		if len(pass.records) >= maxElections {
 			return pass.decision(), true
 		}
-		pass.updateOne(isrUpdate{kafka.NoLeader, kafka.NoLeader, kafka.NoLeader}, ref, part)
+		pass.updateOne(noUpdate, ref, part)
 	}
 	return pass.decision(), false
 }

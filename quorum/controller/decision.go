@@ -105,7 +105,7 @@ type Settings struct {
 	SessionTimeoutMs         int64                // broker.session.timeout.ms
 	FenceOnDeath             bool                 // kvorum.broker.fence.on.death
 	HangTimeoutMs            int64                // kvorum.broker.hang.timeout.ms; 0: hanging brokers are left to their sessions
-	UncleanRecovery          bool                 // unclean.recovery.manager.enabled
+	UncleanRecovery          RecoveryMode         // unclean.recovery.manager.enabled
 	UncleanRecoveryTimeoutMs int64                // unclean.recovery.timeout.ms
 	NumPartitions            int32                // num.partitions
 	DefaultReplicationFactor int16                // default.replication.factor

@@ -248,7 +248,7 @@ func checkTouched(before, after *image.Image, records []record.Message) error {
 		if err := checkBrokers(after); err != nil {
 			return err
 		}
-		return checkInvariants(before, after)
+		return checkInvariants(before, after, &Settings{})
 	}
 	for id := range topics {
 		topic := after.Topic(id)
@@ -256,7 +256,7 @@ func checkTouched(before, after *image.Image, records []record.Message) error {
 			continue
 		}
 		for n, p := range topic.Partitions() {
-			err := checkPartition(after, p)
+			err := checkPartition(after, &Settings{}, p)
 			if err == nil && len(p.Replicas) == 0 {
 				err = fmt.Errorf("there are no replicas")
 			}

@@ -71,13 +71,52 @@ func (a *directoryAssignment) assign(topic *image.Topic, id kafka.PartitionID, d
 		return errors.NotLeaderOrFollower
 	}
 	ref := partitionRef{topic, id}
-	c := a.pass.change(ref, a.pass.current(ref, part))
+	online := a.broker.HasDirectory(dir)
+	if online && !a.broker.HasDirectory(a.pass.current(ref, part).Directory(a.broker.ID)) {
+		a.replaceDisk(ref, part)
+	}
+	if !online {
+		a.place(ref, part, dir)
+		a.offline = append(a.offline, ref)
+		return errors.None
+	}
+	// Until the partition has a leader, the unassigned directory is the only record that this replica started from an
+	// empty disk. An unclean election without log reports depends on it, so the broker has to repeat the request.
+	if now := a.pass.current(ref, part); now.Directory(a.broker.ID) == kafka.DirectoryUnassigned && leaderless(now) && a.protects(ref, now) {
+		return errors.LeaderNotAvailable
+	}
+	a.place(ref, part, dir)
+	return errors.None
+}
+
+// protects reports whether other replicas have to be protected from one whose disk was replaced.
+func (a *directoryAssignment) protects(ref partitionRef, part *image.Partition) bool {
+	return len(part.Replicas) > 1 && a.pass.change(ref, part).protective
+}
+
+// replaceDisk handles a replica whose previous directory is no longer registered. The replica may be empty, so it loses
+// every claim to leadership before its new directory makes it electable, even if the broker shut down cleanly.
+func (a *directoryAssignment) replaceDisk(ref partitionRef, base *image.Partition) {
+	part := a.pass.current(ref, base)
+	if !a.protects(ref, part) {
+		return
+	}
+	c := a.pass.changeAs(uncleanShutdown(a.broker.ID), ref, part)
+	c.mayEmptyISR, c.diskReplaced = true, a.broker.ID
+	a.pass.apply(ref, c)
+	if leaderless(a.pass.current(ref, base)) {
+		a.place(ref, base, kafka.DirectoryUnassigned)
+	}
+}
+
+// place records the replica's directory, and holds the election that this may have made possible.
+func (a *directoryAssignment) place(ref partitionRef, base *image.Partition, dir kafka.DirectoryID) {
+	c := a.pass.change(ref, a.pass.current(ref, base))
 	c.directories = map[kafka.BrokerID]kafka.DirectoryID{a.broker.ID: dir}
 	a.pass.apply(ref, c)
-	if !a.broker.HasDirectory(dir) {
-		a.offline = append(a.offline, ref)
+	if part := a.pass.current(ref, base); leaderless(part) {
+		a.pass.updateOne(noUpdate, ref, part)
 	}
-	return errors.None
 }
 
 // leave takes the broker out of one partition's ISR.

@@ -1,10 +1,13 @@
 package controller
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/record"
 	"kvorum/protocol/errors"
 )
 
@@ -98,7 +101,7 @@ func (p *partitionPass) electLeader(in Input, topic *image.Topic, name string, i
 	c.election = electPreferred
 	if kind == askUnclean {
 		c.election, c.cleanOnly = electUnclean, false // an operator knows what it costs
-		c.longest, _ = longestLog(in, ref.key(), part, c.mayLead)
+		c.candidates = reportsFor(in, ref.key(), part, c.mayLead).candidates(part)
 	}
 	if p.apply(ref, c) == nil {
 		if kind == askPreferred {
@@ -132,27 +135,21 @@ func BalanceLeaders(in Input) (decision Decision, more bool) {
 	return pass.decision(), false
 }
 
-// ElectUnclean elects leaders for partitions that have none and whose topics
-// allow to lose data for that (unclean.leader.election.enable), at most
-// maxElections, and names those for an unclean recovery. A topic may allow it
-// long after its partitions lost their leaders: this is the periodic pass that
-// notices. Not atomic.
-func ElectUnclean(in Input) (decision Decision, more bool) {
-	pass := newPartitionPass(in)
-	for ref, part := range partitionsOf(in.Image, kafka.NoLeader) {
-		if part.Leader != kafka.NoLeader {
-			continue
+// ElectUnclean holds every election that is possible for partitions without a leader, at most maxElections, and names
+// the partitions that a recovery could help. The loop calls it periodically, when the controller becomes active, and
+// after records for which EnablesElections is true. Not atomic.
+func ElectUnclean(in Input) (decision Decision, more bool) { return ElectHeldBack(in, kafka.NoLeader) }
+
+// EnablesElections reports whether a decision changes the rules for partitions that it does not itself change, so that
+// some of them may be able to get a leader now.
+func EnablesElections(d Decision) bool {
+	return slices.ContainsFunc(d.Records, func(m record.Message) bool {
+		switch r := m.Record.(type) {
+		case *record.ConfigRecord:
+			return r.Name == "unclean.leader.election.enable" || r.Name == "unclean.recovery.strategy"
+		case *record.RegisterBrokerRecord, *record.UnregisterBrokerRecord, *record.FeatureLevelRecord:
+			return true // the directories and features of a broker decide whether its replicas may lead or be compared
 		}
-		if len(pass.records) >= maxElections {
-			return pass.decision(), true
-		}
-		c := pass.change(ref, part)
-		if pass.topic.unclean {
-			c.election = electUnclean
-		} else if pass.topic.recovery <= recoveryNone {
-			continue
-		}
-		pass.apply(ref, c)
-	}
-	return pass.decision(), false
+		return false
+	})
 }

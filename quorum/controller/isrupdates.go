@@ -32,6 +32,8 @@ type partitionPass struct {
 	// none is; presumed names those that were before (heldBack).
 	dead     kafka.BrokerID
 	presumed func(kafka.BrokerID) bool
+	// reportsLogs caches which brokers support log-based recovery.
+	reportsLogs map[kafka.BrokerID]bool
 }
 
 // PartitionKey names a partition.
@@ -73,6 +75,9 @@ type isrUpdate struct {
 	unclean kafka.BrokerID
 }
 
+// noUpdate changes the standing of no broker.
+var noUpdate = isrUpdate{kafka.NoLeader, kafka.NoLeader, kafka.NoLeader}
+
 func removing(id kafka.BrokerID) isrUpdate { return isrUpdate{id, kafka.NoLeader, kafka.NoLeader} }
 func adding(id kafka.BrokerID) isrUpdate   { return isrUpdate{kafka.NoLeader, id, kafka.NoLeader} }
 func uncleanShutdown(id kafka.BrokerID) isrUpdate {
@@ -93,14 +98,15 @@ func (p *partitionPass) update(u isrUpdate, broker kafka.BrokerID, affected func
 
 func (p *partitionPass) updateOne(u isrUpdate, ref partitionRef, part *image.Partition) {
 	c := p.changeAs(u, ref, part)
-	c.uncleanShutdown = u.unclean
-	if slices.Contains(part.ISR, u.remove) || slices.Contains(part.ISR, u.unclean) {
-		c.isr = without(part.ISR, []kafka.BrokerID{u.remove, u.unclean})
-	}
-	if p.topic.unclean {
+	p.allowUnclean(c)
+	p.apply(ref, c)
+}
+
+// allowUnclean applies unclean.leader.election.enable to a partition whose logs are not compared.
+func (p *partitionPass) allowUnclean(c *partitionChange) {
+	if p.topic.unclean && !c.recovers() {
 		c.election = electUnclean
 	}
-	p.apply(ref, c)
 }
 
 // partitionRef is a place in an image.
@@ -141,7 +147,7 @@ func (p *partitionPass) current(ref partitionRef, base *image.Partition) *image.
 // change begins a change of a partition, with the election rules of its topic
 // and leaders that the image knows to be active.
 func (p *partitionPass) change(ref partitionRef, part *image.Partition) *partitionChange {
-	return p.changeAs(isrUpdate{kafka.NoLeader, kafka.NoLeader, kafka.NoLeader}, ref, part)
+	return p.changeAs(noUpdate, ref, part)
 }
 
 func (p *partitionPass) changeAs(u isrUpdate, ref partitionRef, part *image.Partition) *partitionChange {
@@ -150,7 +156,11 @@ func (p *partitionPass) changeAs(u isrUpdate, ref partitionRef, part *image.Part
 	c.minISR = p.topic.minISR
 	c.mayLead = p.leaderAcceptor(part, u)
 	c.cleanOnly = p.heldBack(part)
-	c.recovers = p.topic.recovery != recoveryOff
+	c.strategy, c.protective = p.strategyFor(part), p.topic.recovery != recoveryOff
+	c.uncleanShutdown, c.mayEmptyISR = u.unclean, u.unclean != kafka.NoLeader && c.recovers()
+	if slices.Contains(part.ISR, u.remove) || slices.Contains(part.ISR, u.unclean) {
+		c.isr = without(part.ISR, []kafka.BrokerID{u.remove, u.unclean})
+	}
 	return c
 }
 
@@ -197,11 +207,10 @@ func (p *partitionPass) lookAt(t *image.Topic, part *image.Partition) {
 		factor = len(first.Replicas)
 	}
 	p.topic = topicRules{
-		topic:  t,
-		minISR: min(minInSyncReplicas(p.img, p.settings, t.Name), factor),
-	}
-	if p.topic.recovery = recoveryStrategyOf(p.img, p.settings, t.Name); p.topic.recovery == recoveryOff {
-		p.topic.unclean = uncleanElection(p.img, p.settings, t.Name)
+		topic:    t,
+		minISR:   min(minInSyncReplicas(p.img, p.settings, t.Name), factor),
+		unclean:  uncleanElection(p.img, p.settings, t.Name),
+		recovery: recoveryStrategyOf(p.img, p.settings, t.Name),
 	}
 }
 

@@ -20,8 +20,7 @@ const (
 	// electPreferred is the online election, but the first replica goes first.
 	electPreferred election = iota + 1
 	// electUnclean is the online election, but a partition without such a replica
-	// gets the one with the longest log, where that is known, or else any that may lead.
-	// What it does not have is lost.
+	// gets one of partitionChange.candidates. Records that the new leader lacks are lost.
 	electUnclean
 )
 
@@ -48,11 +47,17 @@ type partitionChange struct {
 	election election
 	// cleanOnly forbids elections that may lose data, whatever election says.
 	cleanOnly bool
-	// recovers says that unclean recovery takes the place of the last known leader and
-	// of the first replica that lives.
-	recovers bool
-	// longest is the replica with the longest log, kafka.NoLeader if that is not known.
-	longest kafka.BrokerID
+	// strategy says whether and when the replicas' logs are compared. If they are, the last known leader is not elected.
+	strategy recoveryStrategy
+	// candidates are the replicas from which an unclean election chooses; nil means all that may lead.
+	candidates []kafka.BrokerID
+	// protective enables the rules that protect records beyond Apache Kafka's and need no comparison of logs.
+	protective bool
+	// mayEmptyISR lets the last member leave the ISR without the ELR feature, because it may have lost records.
+	mayEmptyISR bool
+	// diskReplaced is a replica that has lost its log directory and must not remain the last known leader, or
+	// kafka.NoLeader.
+	diskReplaced kafka.BrokerID
 	// lossy is set by an election that may have lost data.
 	lossy bool
 	// uncleanShutdown is a broker that lost data and leaves the ELR as well, or
@@ -90,7 +95,7 @@ func rulesOf(img *image.Image) partitionRules {
 func newPartitionChange(topicID kafka.TopicID, id kafka.PartitionID, old *image.Partition, rules partitionRules) *partitionChange {
 	return &partitionChange{
 		old: old, topicID: topicID, id: id, rules: rules,
-		uncleanShutdown: kafka.NoLeader, longest: kafka.NoLeader,
+		uncleanShutdown: kafka.NoLeader, diskReplaced: kafka.NoLeader,
 		isr: old.ISR, replicas: old.Replicas, removing: old.Removing, adding: old.Adding, elr: old.ELR,
 		recovery: old.Recovery,
 	}
@@ -110,7 +115,7 @@ func (c *partitionChange) record() *record.PartitionChangeRecord {
 	c.writeELR(r)
 	// Without ELR the last member stays in the ISR, so that it can be elected
 	// when it comes back.
-	if r.ISR == nil && (len(c.isr) > 0 || c.rules.elr) && !slices.Equal(c.isr, c.old.ISR) {
+	if r.ISR == nil && (len(c.isr) > 0 || c.rules.elr || c.mayEmptyISR) && !slices.Equal(c.isr, c.old.ISR) {
 		r.ISR = nonNil(c.isr)
 	}
 	c.bumpForISRShrink(r)
@@ -196,6 +201,9 @@ func (c *partitionChange) electLeader() (leader kafka.BrokerID, unclean bool) {
 	if i := slices.IndexFunc(c.replicas, c.validLeader); i >= 0 {
 		return c.replicas[i], false
 	}
+	if c.protective && !c.recovers() && len(c.replicas) == 1 && c.mayLead(c.replicas[0]) {
+		return c.replicas[0], true // no other replica can hold more, so there is nothing to wait for
+	}
 	if c.cleanOnly {
 		return kafka.NoLeader, false
 	}
@@ -203,14 +211,26 @@ func (c *partitionChange) electLeader() (leader kafka.BrokerID, unclean bool) {
 		return c.old.LastKnownELR[0], true
 	}
 	if c.election == electUnclean {
-		if c.mayLead(c.longest) {
-			return c.longest, true
-		}
-		if i := slices.IndexFunc(c.replicas, c.mayLead); i >= 0 {
-			return c.replicas[i], true
-		}
+		leader = c.uncleanLeader()
+		return leader, leader != kafka.NoLeader
 	}
 	return kafka.NoLeader, false
+}
+
+// uncleanLeader is the first candidate that may lead, or kafka.NoLeader. A replica without an assigned directory comes
+// last: it is new, or its disk was replaced (see directoryAssignment.assign).
+func (c *partitionChange) uncleanLeader() kafka.BrokerID {
+	leader := kafka.NoLeader
+	for _, id := range orOld(c.candidates, c.replicas) {
+		switch {
+		case !c.mayLead(id):
+		case !c.protective || c.directoryOf(id) != kafka.DirectoryUnassigned:
+			return id
+		case leader == kafka.NoLeader:
+			leader = id
+		}
+	}
+	return leader
 }
 
 func (c *partitionChange) validLeader(id kafka.BrokerID) bool {
@@ -222,7 +242,7 @@ func (c *partitionChange) validLeader(id kafka.BrokerID) bool {
 // ELR on, a partition without ISR and ELR goes back to it (KIP-966 "balanced
 // recovery"), unless a reassignment has taken its replica away since.
 func (c *partitionChange) mayElectLastKnown() bool {
-	if !c.rules.elr || c.recovers || len(c.isr) > 0 || len(c.elr) > 0 || len(c.old.LastKnownELR) != 1 {
+	if !c.rules.elr || c.recovers() || len(c.isr) > 0 || len(c.elr) > 0 || len(c.old.LastKnownELR) != 1 {
 		return false
 	}
 	last := c.old.LastKnownELR[0]
@@ -257,12 +277,14 @@ func (c *partitionChange) writeLastKnownLeader(r *record.PartitionChangeRecord) 
 	if !c.rules.elr {
 		return
 	}
-	if c.recovers {
+	if c.recovers() {
 		c.writeLastKnownELR(r)
 		return
 	}
 	switch {
-	case r.Leader == kafka.NoLeader && c.old.Leader != kafka.NoLeader:
+	case slices.Contains(c.old.LastKnownELR, c.diskReplaced):
+		r.LastKnownELR = without(c.old.LastKnownELR, []kafka.BrokerID{c.diskReplaced})
+	case r.Leader == kafka.NoLeader && c.old.Leader != c.diskReplaced && c.old.Leader != kafka.NoLeader:
 		r.LastKnownELR = []kafka.BrokerID{c.old.Leader}
 	case (r.Leader >= 0 || c.old.Leader != kafka.NoLeader) && len(c.old.LastKnownELR) > 0:
 		r.LastKnownELR = []kafka.BrokerID{}
@@ -290,16 +312,20 @@ func (c *partitionChange) writeAssignment(r *record.PartitionChangeRecord) {
 func (c *partitionChange) wishedDirectories() []kafka.DirectoryID {
 	dirs := make([]kafka.DirectoryID, len(c.replicas))
 	for i, id := range c.replicas {
-		switch dir, given := c.directories[id]; {
-		case given:
-			dirs[i] = dir
-		case slices.Contains(c.old.Replicas, id):
-			dirs[i] = c.old.Directory(id)
-		default:
-			dirs[i] = c.rules.defaultDirectory(id)
-		}
+		dirs[i] = c.directoryOf(id)
 	}
 	return dirs
+}
+
+// directoryOf is the directory of a replica after the change.
+func (c *partitionChange) directoryOf(id kafka.BrokerID) kafka.DirectoryID {
+	switch dir, given := c.directories[id]; {
+	case given:
+		return dir
+	case slices.Contains(c.old.Replicas, id):
+		return c.old.Directory(id)
+	}
+	return c.rules.defaultDirectory(id)
 }
 
 // currentDirectories are a partition's directories, one for each replica.

@@ -39,7 +39,7 @@ func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRe
 		}
 		resp.Topics = append(resp.Topics, answer)
 	}
-	return Decision{Records: pass.records, Atomic: true}, resp
+	return Decision{Records: pass.records, Recover: pass.recover, Atomic: true}, resp
 }
 
 func (p *partitionPass) reassign(topic *image.Topic, name string, asked *kmsg.AlterPartitionAssignmentsRequestTopicPartition, mayResize bool) *errors.Error {
@@ -107,15 +107,16 @@ func (p *partitionPass) cancelReassignment(ref partitionRef, c *partitionChange)
 		return errors.New(errors.InvalidReplicaAssignment, "Invalid replica assignment: addingReplicas contains all replicas.")
 	}
 	if len(c.isr) == 0 {
-		if !p.topic.unclean {
+		if !p.topic.unclean || c.recovers() && c.strategy != recoveryAggressive {
 			return errors.New(errors.InvalidReplicaAssignment, "Unable to revert partition assignment for %s:%d because "+
 				"it would require an unclean leader election.", ref.topic.Name, ref.id)
 		}
-		c.isr = c.replicas[:1:1]
+		// If logs are compared, the ISR stays empty and a recovery elects the best of the original replicas.
+		if c.mayEmptyISR = c.recovers(); !c.mayEmptyISR {
+			c.isr = c.replicas[:1:1]
+		}
 	}
-	if p.topic.unclean {
-		c.election = electUnclean
-	}
+	p.allowUnclean(c)
 	return nil
 }
 

@@ -7,36 +7,49 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 )
 
-// Unclean recovery (KIP-966): a partition of which no replica is left that surely has
-// all that was committed is given to the one with the longest log, and not to the first
-// that lives. docs/design/0009-unclean-recovery.md argues each rule.
+// Log-based recovery (the unclean recovery of KIP-966) elects a leader for a partition that has no replica left that
+// is certain to hold every committed record. The controller compares the replicas' logs and elects the best one.
+// docs/design/0009-unclean-recovery.md gives the reason for each rule.
 
-// recoveryStrategy is what unclean.recovery.strategy says of a topic.
+// RecoveryMode is the setting of unclean.recovery.manager.enabled.
+type RecoveryMode int8
+
+const (
+	// RecoveryDisabled is an explicit false: elections follow Apache Kafka's rules.
+	RecoveryDisabled RecoveryMode = iota
+	// RecoveryWhereSupported is the default: a partition uses log-based recovery if all of its brokers have registered
+	// with image.FeatureLogRecovery.
+	RecoveryWhereSupported
+	// RecoveryAlways is an explicit true. It includes brokers of releases that report their logs but do not register
+	// the feature.
+	RecoveryAlways
+)
+
+// recoveryStrategy is the effective unclean.recovery.strategy of a partition.
 type recoveryStrategy int8
 
 const (
-	// recoveryOff: unclean.recovery.manager.enabled is false.
+	// recoveryOff does not compare logs.
 	recoveryOff recoveryStrategy = iota
-	// recoveryNone leaves it to an operator (ElectLeaders).
+	// recoveryNone leaves the election to an operator (ElectLeaders).
 	recoveryNone
-	// recoveryBalanced waits until there is nobody left to wait for, and until everybody
-	// is back who may have all that was committed.
+	// recoveryBalanced elects only when every replica has reported its log.
 	recoveryBalanced
-	// recoveryAggressive takes what is there.
+	// recoveryAggressive elects the best replica that is reachable.
 	recoveryAggressive
 )
 
-// aggressiveWaitMs is how long an aggressive recovery waits for live replicas that have
-// not said yet where their logs end, once another has.
+// aggressiveWaitMs is how long an aggressive recovery waits for live replicas that have not reported their logs.
 const aggressiveWaitMs = 5_000
 
-// recoveryStrategyOf is the effective strategy of a topic.
+// recoveryStrategyOf is the strategy that a topic's configuration asks for.
 func recoveryStrategyOf(img *image.Image, s *Settings, topic string) recoveryStrategy {
-	if !s.UncleanRecovery {
+	if s.UncleanRecovery == RecoveryDisabled || planted.Is(planted.ElectLastLeader) {
 		return recoveryOff
 	}
 	value, ok := electionConfig(img, s, topic, "unclean.recovery.strategy")
@@ -49,36 +62,40 @@ func recoveryStrategyOf(img *image.Image, s *Settings, topic string) recoveryStr
 	return recoveryBalanced
 }
 
-// LogEnd is where a broker has said that the log of its replica ends.
-type LogEnd struct {
-	// Broker is the epoch of the process that said so.
-	Broker kafka.BrokerEpoch
-	// Current is the newest leader epoch that it knew: nothing of an older one comes into
-	// its log any more.
-	Current kafka.LeaderEpoch
-	Last    kafka.EpochOffset
-	// Epochs are where the newest ones of the log begin, ascending; none if the broker does not tell.
-	Epochs []kafka.EpochStart
+// strategyFor is the strategy of a partition of the current topic. A single replica needs no comparison, and Apache
+// Kafka's brokers cannot take part in one.
+func (p *partitionPass) strategyFor(part *image.Partition) recoveryStrategy {
+	if p.topic.recovery == recoveryOff || p.settings.UncleanRecovery == RecoveryAlways {
+		return p.topic.recovery
+	}
+	if len(part.Replicas) == 1 || slices.ContainsFunc(part.Replicas, p.cannotReportLogs) {
+		return recoveryOff
+	}
+	return p.topic.recovery
 }
 
-// lacks reports whether a log is known not to have the last record of another one.
-func (e LogEnd) lacks(other LogEnd) bool {
-	if other.Last.Epoch == kafka.NoEpoch {
-		return false
+// cannotReportLogs reports whether a broker is registered without support for log-based recovery.
+func (p *partitionPass) cannotReportLogs(id kafka.BrokerID) bool {
+	reports, known := p.reportsLogs[id]
+	if !known {
+		b := p.img.Broker(id)
+		reports = p.noteFeatures(id, b == nil || supportsLogRecovery(b.Features))
 	}
-	if e.Last.Offset < other.Last.Offset {
-		return true
-	}
-	for _, s := range slices.Backward(e.Epochs) {
-		if s.Start < other.Last.Offset {
-			return s.Epoch != other.Last.Epoch
-		}
-	}
-	return false
+	return !reports
 }
 
-// LogEnds are those of several partitions, by broker.
-type LogEnds map[PartitionKey]map[kafka.BrokerID]LogEnd
+// noteFeatures records whether a broker supports log-based recovery, and returns that.
+func (p *partitionPass) noteFeatures(id kafka.BrokerID, reportsLogs bool) bool {
+	if p.reportsLogs == nil {
+		p.reportsLogs = map[kafka.BrokerID]bool{}
+	}
+	p.reportsLogs[id] = reportsLogs
+	return reportsLogs
+}
+
+func supportsLogRecovery(features []image.FeatureRange) bool {
+	return slices.ContainsFunc(features, func(f image.FeatureRange) bool { return f.Name == image.FeatureLogRecovery })
+}
 
 // Recovery is a partition that waits for an unclean recovery since SinceMs.
 type Recovery struct {
@@ -119,11 +136,12 @@ func find(img *image.Image, key PartitionKey) (partitionRef, *image.Partition) {
 // too many of them has none, and is refused.
 func LogsWanted(in Input, req kmsg.Request) (keys []PartitionKey) {
 	elect, ok := req.(*kmsg.ElectLeadersRequest)
-	if !ok || elect.ElectionType != askUnclean || !in.Settings.UncleanRecovery || in.Logs != nil || in.Caller.mayCluster(opAlter) != nil {
+	if !ok || elect.ElectionType != askUnclean || in.Logs != nil || in.Caller.mayCluster(opAlter) != nil {
 		return nil
 	}
+	pass := newPartitionPass(in)
 	want := func(topic *image.Topic, id kafka.PartitionID) {
-		if part := topic.Partition(id); part != nil && leaderless(part) {
+		if part := topic.Partition(id); part != nil && leaderless(part) && pass.change(partitionRef{topic, id}, part).recovers() {
 			keys = append(keys, PartitionKey{topic.ID, id})
 		}
 	}
@@ -156,109 +174,70 @@ func RecoverLeaders(in Input, open []Recovery) (d Decision, again []Recovery) {
 			continue
 		}
 		c := pass.change(ref, part)
-		if c.cleanOnly || !pass.recoverable(part, c.mayLead) {
+		if !c.recoverable(part) {
 			continue
 		}
-		longest, silent := longestLog(in, r.PartitionKey, part, c.mayLead)
-		if !enough(in, pass.topic.recovery, part, longest, silent, in.NowMs-r.SinceMs) {
+		reports := reportsFor(in, r.PartitionKey, part, c.mayLead)
+		if !reports.enough(in.Settings, c.strategy, in.NowMs-r.SinceMs) {
 			again = append(again, r)
 			continue
 		}
-		c.election, c.longest = electUnclean, longest
+		c.election, c.cleanOnly, c.candidates = electUnclean, false, reports.candidates(part)
 		pass.apply(ref, c)
 	}
 	return pass.decision(), again
 }
 
-// collect notes a partition that a change leaves without a leader, if it could have one
-// by an unclean recovery.
+// collect notes a partition that a change leaves without a leader, if a recovery could elect one.
 func (p *partitionPass) collect(ref partitionRef, c *partitionChange, r *record.PartitionChangeRecord) {
-	if p.topic.recovery <= recoveryNone || c.cleanOnly {
+	if c.strategy <= recoveryNone {
 		return
 	}
 	part := c.old
 	if r != nil {
 		part = changed(part, r)
 	}
-	if leaderless(part) && p.recoverable(part, c.mayLead) {
+	if leaderless(part) && c.recoverable(part) {
 		p.recover = append(p.recover, ref.key())
 	}
 }
 
-// recoverable reports whether the strategy allows a recovery of a partition without a
-// leader with the replicas that may lead now.
-func (p *partitionPass) recoverable(part *image.Partition, mayLead func(kafka.BrokerID) bool) bool {
-	switch p.topic.recovery {
+// recovers reports whether log-based recovery replaces Apache Kafka's unclean elections for the partition.
+func (c *partitionChange) recovers() bool { return c.strategy != recoveryOff }
+
+// recoverable reports whether the strategy allows a recovery of a partition without a leader now.
+//
+// A balanced recovery needs every replica, and not only the last known ELR: a replica that restarted uncleanly may have
+// lost any number of records, so that even a replica that left the ISR long ago may hold more. For the same reason it
+// need not wait for the session of a broker that was presumed dead: that broker is back, and its log is compared too.
+func (c *partitionChange) recoverable(part *image.Partition) bool {
+	switch c.strategy {
 	case recoveryBalanced:
-		return len(part.ISR) == 0 && len(part.ELR) == 0 && !slices.ContainsFunc(mayHaveAll(part), func(id kafka.BrokerID) bool { return !mayLead(id) })
+		return len(part.ISR) == 0 && len(part.ELR) == 0 && len(c.unavailable(part.Replicas)) == 0
 	case recoveryAggressive:
-		return slices.ContainsFunc(part.Replicas, mayLead)
+		return !c.cleanOnly && slices.ContainsFunc(part.Replicas, c.mayLead)
 	}
 	return false
 }
 
-// mayHaveAll are the replicas that had all that was committed, and may have lost some of
-// it since: the last known ELR, or every replica where that is not known.
-func mayHaveAll(part *image.Partition) []kafka.BrokerID {
-	if known := slices.DeleteFunc(slices.Clone(part.LastKnownELR),
-		func(id kafka.BrokerID) bool { return !slices.Contains(part.Replicas, id) }); len(known) > 0 {
-		return known
-	}
-	return part.Replicas
+// unavailable are the replicas among ids that may not lead.
+func (c *partitionChange) unavailable(ids []kafka.BrokerID) []kafka.BrokerID {
+	return slices.DeleteFunc(slices.Clone(ids), c.mayLead)
 }
 
-// longestLog is the replica whose last leader epoch is the highest, and of those the one
-// whose log is the longest, kafka.NoLeader if no replica has told. silent are those that
-// may lead and have not.
-//
-// Where all have told that may have all, a log that has forked from the longest of theirs does not
-// count, however high its epoch: a later leader may have committed what it lacks, without a record of its own.
-//
-// What an earlier process of a broker has told does not count, for it may have lost some
-// of it; nor what was told in an older leader epoch, since the log may have grown or have
-// been cut after that; nor the word of a broker that has hung up since.
-func longestLog(in Input, key PartitionKey, part *image.Partition, mayLead func(kafka.BrokerID) bool) (longest kafka.BrokerID, silent []kafka.BrokerID) {
-	var heard []kafka.BrokerID
-	ends := in.Logs[key]
-	for _, id := range part.Replicas {
-		end, told := ends[id]
-		switch b := in.Image.Broker(id); {
-		case !mayLead(id):
-		case !told || end.Broker != b.Epoch || end.Current != part.LeaderEpoch || quiet(in, b):
-			silent = append(silent, id)
-		default:
-			heard = append(heard, id)
-		}
-	}
-	longestOf := func(counts func(kafka.BrokerID) bool) kafka.BrokerID {
-		best := kafka.NoLeader
-		for _, id := range heard {
-			if counts(id) && (best == kafka.NoLeader || kafka.Later(ends[id].Last, ends[best].Last)) {
-				best = id
-			}
-		}
-		return best
-	}
-	known := mayHaveAll(part)
-	if len(part.ISR) > 0 || len(part.ELR) > 0 || !containsAll(heard, known) {
-		known = heard // who is away may be the only one that has all
-	}
-	surest := longestOf(func(id kafka.BrokerID) bool { return slices.Contains(known, id) })
-	return longestOf(func(id kafka.BrokerID) bool { return id == surest || !ends[id].lacks(ends[surest]) }), silent
-}
-
-// enough reports whether what was told is enough to elect by after waitedMs. A balanced
-// recovery never goes on without a replica that may have all.
-func enough(in Input, s recoveryStrategy, part *image.Partition, longest kafka.BrokerID, silent []kafka.BrokerID, waitedMs int64) bool {
-	switch timeout := in.Settings.UncleanRecoveryTimeoutMs; {
-	case len(silent) == 0:
+// enough reports whether the reports are sufficient for an election after waitedMs.
+func (r logReports) enough(s *Settings, strategy recoveryStrategy, waitedMs int64) bool {
+	switch {
+	case len(r.silent) == 0:
 		return true
-	case s == recoveryBalanced:
-		return waitedMs >= timeout && !slices.ContainsFunc(mayHaveAll(part), func(id kafka.BrokerID) bool { return slices.Contains(silent, id) })
-	case longest != kafka.NoLeader:
-		return waitedMs >= min(aggressiveWaitMs, timeout)
+	case strategy == recoveryBalanced:
+		return false
+	case len(r.reported) == 0 && s.UncleanRecovery == RecoveryAlways:
+		return waitedMs >= s.UncleanRecoveryTimeoutMs
 	default:
-		return waitedMs >= timeout // then any replica that lives
+		// This also bounds the outage of a topic with unclean.leader.election.enable=true on a cluster whose controllers
+		// cannot connect to the brokers.
+		return waitedMs >= min(aggressiveWaitMs, s.UncleanRecoveryTimeoutMs)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // fenced.
 func newRecoveryWorld(t *testing.T, configs map[string]string) *world {
 	w := newWorld(t, image.MaxMetadataVersion, DefaultFeatures(image.MaxMetadataVersion))
-	w.in.Settings.UncleanRecovery, w.in.Settings.UncleanRecoveryTimeoutMs = true, 60_000
+	w.in.Settings.UncleanRecovery, w.in.Settings.UncleanRecoveryTimeoutMs = RecoveryAlways, 60_000
 	w.start(1, 2, 3)
 	w.topic(1, "a", configs, []kafka.BrokerID{1, 2, 3})
 	req, _ := alterRequest(w, 1, "a", 1)
@@ -126,11 +126,11 @@ func TestAForkedLogDoesNotLeadByItsEpoch(t *testing.T) {
 		other.Epochs = test.epochs
 		w.in.Logs = LogEnds{key: {2: w.end(2, test.known.Epoch, test.known.Offset), 3: other}}
 		lives := func(id kafka.BrokerID) bool { return id != 1 }
-		if got, _ := longestLog(w.in, key, &part, lives); got != test.want {
+		if got := reportsFor(w.in, key, &part, lives).best(&part); got != test.want {
 			t.Errorf("%s: broker %d leads, want %d", test.name, got, test.want)
 		}
 		part.LastKnownELR = []kafka.BrokerID{1, 2}
-		if got, _ := longestLog(w.in, key, &part, lives); got != 3 {
+		if got := reportsFor(w.in, key, &part, lives).best(&part); got != 3 {
 			t.Errorf("%s: broker %d leads while 1 is away, which may have all, and not the one of the highest epoch", test.name, got)
 		}
 	}
@@ -145,9 +145,9 @@ func TestRecoveryStrategies(t *testing.T) {
 		recover bool
 		leader  kafka.BrokerID
 	}{
-		{"off", func(w *world) { w.in.Settings.UncleanRecovery = false }, false, kafka.NoLeader},
+		{"off", func(w *world) { w.in.Settings.UncleanRecovery = RecoveryDisabled }, false, kafka.NoLeader},
 		{"off, unclean", func(w *world) {
-			w.in.Settings.UncleanRecovery, w.in.Settings.Static["unclean.leader.election.enable"] = false, "true"
+			w.in.Settings.UncleanRecovery, w.in.Settings.Static["unclean.leader.election.enable"] = RecoveryDisabled, "true"
 		}, false, 2},
 		{"on", func(*world) {}, false, kafka.NoLeader},
 		{"on, unclean", func(w *world) { w.in.Settings.Static["unclean.leader.election.enable"] = "true" }, true, kafka.NoLeader},
@@ -220,7 +220,7 @@ func TestALastKnownELREndsWithRecoveries(t *testing.T) {
 		}, nil},
 	} {
 		w := newWorld(t, image.MaxMetadataVersion, DefaultFeatures(image.MaxMetadataVersion))
-		w.in.Settings.UncleanRecovery = true
+		w.in.Settings.UncleanRecovery = RecoveryAlways
 		w.start(1, 2, 3)
 		w.topic(1, "a", map[string]string{"min.insync.replicas": "2"}, []kafka.BrokerID{1, 2, 3})
 		w.fence(3)
@@ -233,7 +233,7 @@ func TestALastKnownELREndsWithRecoveries(t *testing.T) {
 		if p := w.partition("a", 0); p.Leader != 1 || !slices.Equal(p.LastKnownELR, []kafka.BrokerID{2}) {
 			t.Fatal(partitionText(p))
 		}
-		w.in.Settings.UncleanRecovery = false
+		w.in.Settings.UncleanRecovery = RecoveryDisabled
 		test.then(w)
 		if p := w.partition("a", 0); !slices.Equal(p.LastKnownELR, test.want) {
 			t.Errorf("%s: %s, want the last known ELR %v", name, partitionText(p), test.want)

@@ -62,6 +62,7 @@ func registerBroker(in Input, req *kmsg.BrokerRegistrationRequest) ([]record.Mes
 		if existing != nil && !existing.Fenced && quiet(in, existing) {
 			pass.dead = id // replaced at once: checkRegistration
 		}
+		pass.noteFeatures(id, supportsLogRecovery(r.Features))
 		pass.restarted(id, clean)
 	}
 	return append(pass.records, record.Message{Record: r, Version: level.RegisterBrokerVersion()}), r.BrokerEpoch, nil

@@ -29,9 +29,6 @@ type Sessions struct {
 	// when their session would have expired. They were registered when they came in,
 	// and leave it soon after that time (Forgive).
 	presumed map[kafka.BrokerID]int64
-	// inheritedMs is until when an election may be waiting for the end of a session
-	// that only an earlier active controller knew of; 0 after Forgive.
-	inheritedMs int64
 }
 
 type session struct {
@@ -75,7 +72,6 @@ func NewSessions() *Sessions {
 func (s *Sessions) Reset(img *image.Image, nowMs int64) {
 	clear(s.brokers)
 	clear(s.presumed)
-	s.inheritedMs = 0
 	for b := range img.Brokers() {
 		if b.Fenced {
 			continue
@@ -114,9 +110,6 @@ func (s *Sessions) Excuse(pauseMs, nowMs int64) {
 	}
 	for id := range s.presumed {
 		s.presumed[id] += pauseMs
-	}
-	if s.inheritedMs > 0 {
-		s.inheritedMs += pauseMs
 	}
 }
 
@@ -187,20 +180,9 @@ func (s *Sessions) PresumeFenced(img *image.Image, untilMs int64) {
 	}
 }
 
-// Inherit notes that until untilMs elections may be held back, of partitions of any
-// broker, of which the log says nothing: those that a predecessor of this
-// controller held back for a broker that may be back and unfenced by now, and those
-// of an unfenced broker that it did not live to write. Nobody else will hold them.
-func (s *Sessions) Inherit(untilMs int64) { s.inheritedMs = untilMs }
-
-// NoLongerPresumed says whether elections that were held back are due, and of
-// whose partitions: of all brokers' (kafka.NoLeader) when what was inherited is over,
-// else of the broker with the lowest id that was presumed dead until before nowMs.
-// Forgive takes it out.
+// NoLongerPresumed returns the broker with the lowest ID that was presumed dead until before nowMs. The elections
+// that were held back for it are due. Forgive removes it.
 func (s *Sessions) NoLongerPresumed(nowMs int64) (whose kafka.BrokerID, due bool) {
-	if s.inheritedMs > 0 && s.inheritedMs < nowMs {
-		return kafka.NoLeader, true
-	}
 	for id, until := range s.presumed {
 		if until < nowMs && (!due || id < whose) {
 			whose, due = id, true
@@ -209,15 +191,8 @@ func (s *Sessions) NoLongerPresumed(nowMs int64) (whose kafka.BrokerID, due bool
 	return whose, due
 }
 
-// Forgive forgets that a broker was presumed dead, or with kafka.NoLeader what was
-// inherited.
-func (s *Sessions) Forgive(whose kafka.BrokerID) {
-	if whose == kafka.NoLeader {
-		s.inheritedMs = 0
-		return
-	}
-	delete(s.presumed, whose)
-}
+// Forgive forgets that a broker was presumed dead.
+func (s *Sessions) Forgive(id kafka.BrokerID) { delete(s.presumed, id) }
 
 // presumedDead reports whether a broker was fenced or replaced on proof of death
 // and its session would still stand.

@@ -64,7 +64,7 @@ func (w *world) apply(d Decision) {
 	if err := checkVersions(next, d.Records); err != nil {
 		w.t.Fatal(err)
 	}
-	if err := checkInvariants(before, next); err != nil {
+	if err := checkInvariants(before, next, w.in.Settings); err != nil {
 		w.t.Fatalf("%v\nafter %s", err, picture(next, d.Records))
 	}
 	w.log = append(w.log, d.Records...)
@@ -134,10 +134,10 @@ func checkVersions(im *image.Image, records []record.Message) error {
 }
 
 // checkInvariants reports what must never be, or never happen between two images.
-func checkInvariants(before, after *image.Image) error {
+func checkInvariants(before, after *image.Image, s *Settings) error {
 	for topic := range after.Topics() {
 		for id, p := range topic.Partitions() {
-			if err := checkPartition(after, p); err != nil {
+			if err := checkPartition(after, s, p); err != nil {
 				return fmt.Errorf("%s-%d %s: %w", topic.Name, id, partitionText(p), err)
 			}
 			old := before.Partition(topic.ID, id)
@@ -152,7 +152,7 @@ func checkInvariants(before, after *image.Image) error {
 	return nil
 }
 
-func checkPartition(im *image.Image, p *image.Partition) error {
+func checkPartition(im *image.Image, s *Settings, p *image.Partition) error {
 	overlap := func(a, b []kafka.BrokerID) bool { return len(without(a, b)) != len(a) }
 	switch leader := im.Broker(p.Leader); {
 	case hasDuplicates(p.Replicas) || hasDuplicates(p.ISR) || hasDuplicates(p.ELR):
@@ -169,7 +169,7 @@ func checkPartition(im *image.Image, p *image.Partition) error {
 		return fmt.Errorf("replicas that come or go are no replicas")
 	case overlap(p.ISR, p.ELR):
 		return fmt.Errorf("ISR and ELR overlap")
-	case len(p.ISR) == 0 && !im.ELREnabled():
+	case len(p.ISR) == 0 && !im.ELREnabled() && s.UncleanRecovery == RecoveryDisabled:
 		return fmt.Errorf("the ISR is empty")
 	case len(p.ELR) > 0 && !im.ELREnabled():
 		return fmt.Errorf("there is an ELR although the feature is off")

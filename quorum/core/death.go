@@ -139,8 +139,7 @@ func (c *Core) watchDeaths() {
 }
 
 // electHeldBack holds the elections that waited for the end of the session of
-// one broker that was presumed dead, or that this controller inherited; again asks
-// to be called once more.
+// one broker that was presumed dead; again asks to be called once more.
 func (c *Core) electHeldBack(in controller.Input) (d controller.Decision, again bool) {
 	whose, due := c.sessions.NoLongerPresumed(c.now)
 	if !due {

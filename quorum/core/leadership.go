@@ -127,9 +127,6 @@ func (c *Core) activateIfCaughtUp() {
 	c.sessions = controller.NewSessions()
 	c.sessions.Reset(c.pending, c.now)
 	s := &c.cfg.Settings
-	if !planted.Is(planted.ForgetHeldBack) {
-		c.sessions.Inherit(c.now + s.SessionTimeoutMs)
-	}
 	if s.FenceOnDeath {
 		c.sessions.PresumeFenced(c.pending, c.now+s.SessionTimeoutMs)
 		c.deaths.begin(c.pending, c.now, c.local)
@@ -137,6 +134,9 @@ func (c *Core) activateIfCaughtUp() {
 	c.replicas.begin()
 	c.brokers.begin()
 	c.timers = c.newTimers()
+	if !planted.Is(planted.ForgetHeldBack) {
+		c.electSoon() // the log does not say which elections and recoveries the previous controller had pending
+	}
 	c.changed = true
 	c.note(false, "active controller of epoch %d, log end %d", c.epoch, c.next)
 	if err := c.activate(); err != nil {

@@ -64,6 +64,9 @@ func (c *Core) apply(d controller.Decision) error {
 	}
 	c.enqueue(batches...)
 	c.stats.DecisionRecords += int64(len(d.Records))
+	if controller.EnablesElections(d) {
+		c.electSoon()
+	}
 	c.recoveries.begin(c.now, d.Recover)
 	return nil
 }

@@ -164,8 +164,7 @@ func (c *Core) endRound() {
 	if err := c.apply(d); err != nil {
 		c.note(true, "unclean recovery: %v", err)
 	} else if n := len(d.Records); n > 0 {
-		c.note(true, "unclean recovery: %d partitions without an eligible replica are led by the longest log that is left; "+
-			"records may be lost", n)
+		c.note(true, "unclean recovery: elected the replica with the best log for %d partitions that had no eligible replica", n)
 	}
 	if len(r.known) == 0 {
 		r.mute = nil
@@ -191,7 +190,7 @@ func (c *Core) stepLogsTold(ev LogsTold) {
 		r.mute = map[kafka.BrokerID]struct{}{}
 	}
 	r.mute[ev.Broker] = struct{}{}
-	c.note(true, "unclean recovery: broker %d does not say where its logs end: %s", ev.Broker, ev.Problem)
+	c.note(true, "unclean recovery: broker %d did not report its logs: %s", ev.Broker, ev.Problem)
 }
 
 // dropRecoveries is for a controller that is no longer active. The next one finds the

@@ -81,7 +81,9 @@ func (s *story) limit(n *simNode) {
 	if s.hangs {
 		n.core.cfg.Settings.HangTimeoutMs = 1200
 	}
-	n.core.cfg.Settings.UncleanRecovery, n.core.cfg.Settings.UncleanRecoveryTimeoutMs = s.recovers, 60_000
+	if s.recovers {
+		n.core.cfg.Settings.UncleanRecovery, n.core.cfg.Settings.UncleanRecoveryTimeoutMs = controller.RecoveryAlways, 60_000
+	}
 	if s.eligible {
 		n.core.cfg.BalanceIntervalMs = 0 // it would hold elections, too
 		n.core.cfg.Bootstrap = controller.BootstrapRecords(image.MaxMetadataVersion, controller.DefaultFeatures(image.MaxMetadataVersion), nil)

@@ -28,9 +28,21 @@ func (c *Core) newTimers() []timer {
 		timers = append(timers, timer{name: "balance leaders", every: c.cfg.BalanceIntervalMs, decide: controller.BalanceLeaders})
 	}
 	if c.cfg.UncleanIntervalMs > 0 {
-		timers = append(timers, timer{name: "unclean elections", every: c.cfg.UncleanIntervalMs, decide: controller.ElectUnclean})
+		timers = append(timers, timer{name: electionTimer, every: c.cfg.UncleanIntervalMs, decide: controller.ElectUnclean})
 	}
 	return timers
+}
+
+// electionTimer is the name of the timer that looks for partitions without a leader.
+const electionTimer = "unclean elections"
+
+// electSoon makes that timer due, so that an election does not wait for its interval.
+func (c *Core) electSoon() {
+	for i := range c.timers {
+		if c.timers[i].name == electionTimer {
+			c.timers[i].due = c.now
+		}
+	}
 }
 
 // sessionCheckMs is how often sessions are looked at: often enough that fencing

@@ -1,0 +1,90 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+	"kvorum/metadatalog/image"
+)
+
+// obstacle is the reason why a partition has no leader.
+type obstacle int8
+
+const (
+	// eligibleOffline: a replica in the ISR or ELR holds every committed record, and is offline.
+	eligibleOffline obstacle = iota
+	// candidatesOffline: replicas that may hold more records than the available ones are offline.
+	candidatesOffline
+	// reportsMissing: every replica is online, and the controller has not received all log reports.
+	reportsMissing
+	// operatorNeeded: no automatic election is possible.
+	operatorNeeded
+)
+
+// AwaitingReplicas explains each partition without a leader. Partitions that wait for the same brokers for the same
+// reason share a problem.
+func AwaitingReplicas(img *image.Image, s *Settings) []problem.Problem {
+	pass := newPartitionPass(Input{Image: img, Settings: s})
+	var all []problem.Problem
+	index := map[string]int{}
+	for ref, part := range partitionsOf(img, kafka.NoLeader) {
+		if !leaderless(part) {
+			continue
+		}
+		why, brokers := pass.change(ref, part).obstacle()
+		slices.Sort(brokers)
+		key := fmt.Sprint(why, brokers)
+		if _, ok := index[key]; !ok {
+			index[key], all = len(all), append(all, why.problem(brokers))
+		}
+		p := &all[index[key]]
+		p.Partitions = append(p.Partitions, kafka.TopicPartition{Topic: ref.topic.Name, Partition: ref.id}.String())
+	}
+	return all
+}
+
+// obstacle finds why the partition has no leader, and the brokers that it waits for.
+func (c *partitionChange) obstacle() (obstacle, []kafka.BrokerID) {
+	if eligible := c.unavailable(slices.Concat(c.isr, c.elr)); len(eligible) > 0 {
+		return eligibleOffline, eligible
+	}
+	awaited := c.unavailable(c.replicas)
+	switch {
+	case c.strategy == recoveryNone:
+		return operatorNeeded, awaited
+	case c.recovers() && len(awaited) == 0:
+		return reportsMissing, nil
+	case c.recovers(), len(c.replicas) == 1:
+		return candidatesOffline, awaited
+	case len(c.old.LastKnownELR) == 1 && slices.Contains(awaited, c.old.LastKnownELR[0]):
+		return candidatesOffline, slices.Clone(c.old.LastKnownELR)
+	}
+	return operatorNeeded, awaited
+}
+
+func (o obstacle) problem(brokers []kafka.BrokerID) problem.Problem {
+	p := problem.Problem{
+		Kind: problem.AwaitingReplicas, Brokers: kafka.Int32s(brokers),
+		Impact: "the partitions cannot be read or written; the election is delayed so that no acknowledged record is lost",
+	}
+	names := "broker " + strings.ReplaceAll(strings.Trim(fmt.Sprint(brokers), "[]"), " ", ", ")
+	switch o {
+	case eligibleOffline:
+		p.Summary = "the only replicas known to hold every acknowledged record are offline (" + names + ")"
+		p.Remedy = "start one of these brokers with its data"
+	case candidatesOffline:
+		p.Summary = "the election waits for replicas that may hold more records (" + names + ")"
+		p.Remedy = "start these brokers, with an empty disk if the data is lost"
+	case reportsMissing:
+		p.Summary = "the active controller is waiting for the replicas to report their logs"
+		p.Remedy = "if this lasts longer than a few seconds, look for \"did not report its logs\" in the active controller's log: " +
+			"controllers must be able to connect to the brokers' inter-broker listener"
+	case operatorNeeded:
+		p.Summary = "no replica is known to hold every acknowledged record, and an operator has to request the election"
+		p.Remedy = "start as many of the replicas as possible, then request an unclean election"
+	}
+	return p
+}

@@ -1,0 +1,143 @@
+package controller
+
+import (
+	"slices"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+)
+
+// This file compares the logs of a partition's replicas. Two logs that have a record of the same leader epoch at the
+// same offset are identical up to that record, so the start offsets of their epochs are enough to compare them.
+
+// LogEnd is what a broker has reported about the log of its replica.
+type LogEnd struct {
+	// Broker is the broker epoch of the process that reported.
+	Broker kafka.BrokerEpoch
+	// Current is the latest leader epoch that the broker knew. It appends no records of an older epoch afterwards.
+	Current kafka.LeaderEpoch
+	// Last is the log end offset and the latest leader epoch of the log, which need not have any records.
+	Last kafka.EpochOffset
+	// Epochs are the start offsets of the log's latest epochs, ascending. The first release does not report them.
+	Epochs []kafka.EpochStart
+	// HighWatermark is a lower bound of what is committed, and may be far behind after a restart.
+	HighWatermark kafka.Offset
+}
+
+// LogEnds are the reports for several partitions, by broker.
+type LogEnds map[PartitionKey]map[kafka.BrokerID]LogEnd
+
+// prefix identifies the records of the log before an offset by the epoch of the last of them. The epoch is
+// kafka.NoEpoch if the report does not reach back that far.
+func (e LogEnd) prefix(end kafka.Offset) kafka.EpochOffset {
+	for _, s := range slices.Backward(e.Epochs) {
+		if s.Start < end {
+			return kafka.EpochOffset{Epoch: s.Epoch, Offset: end}
+		}
+	}
+	if len(e.Epochs) == 0 && end == e.Last.Offset {
+		return e.Last
+	}
+	return kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: end}
+}
+
+// contains reports whether the log has all records of a prefix. It is false only if the report proves otherwise.
+func (e LogEnd) contains(p kafka.EpochOffset) bool {
+	if p.Offset <= 0 {
+		return true
+	}
+	if e.Last.Offset < p.Offset || e.Last.Epoch < p.Epoch {
+		return false
+	}
+	own := e.prefix(p.Offset).Epoch
+	return own == p.Epoch || own == kafka.NoEpoch || p.Epoch == kafka.NoEpoch
+}
+
+// logReports are the usable reports for one partition.
+type logReports struct {
+	logs map[kafka.BrokerID]LogEnd
+	// reported and silent are the replicas that may lead, in assignment order, with and without a usable report.
+	reported, silent []kafka.BrokerID
+}
+
+// reportsFor selects the usable reports. A report is unusable if it came from an earlier process of the broker, which
+// may have had more records; if it was made in an older leader epoch, because the log may have changed since; or if
+// the broker has closed its heartbeat connection since.
+func reportsFor(in Input, key PartitionKey, part *image.Partition, mayLead func(kafka.BrokerID) bool) logReports {
+	r := logReports{logs: in.Logs[key]}
+	for _, id := range part.Replicas {
+		end, ok := r.logs[id]
+		switch b := in.Image.Broker(id); {
+		case !mayLead(id):
+		case !ok || end.Broker != b.Epoch || end.Current != part.LeaderEpoch || quiet(in, b):
+			r.silent = append(r.silent, id)
+		default:
+			r.reported = append(r.reported, id)
+		}
+	}
+	return r
+}
+
+// candidates are the replicas from which an unclean election chooses: the one with the best log, or the silent ones if
+// no replica has reported any record, because those may have some.
+func (r logReports) candidates(part *image.Partition) []kafka.BrokerID {
+	best := r.best(part)
+	if best == kafka.NoLeader || r.logs[best].Last.Offset <= 0 && len(r.silent) > 0 {
+		return r.silent
+	}
+	return []kafka.BrokerID{best}
+}
+
+// best is the replica whose log contains the most of what may have been acknowledged, or kafka.NoLeader if no replica
+// has reported. If one log contains all the others it always wins. If the logs have forked, the evidence decides in
+// this order:
+//
+//  1. Records below a high watermark are committed.
+//  2. The replicas of the last known ELR were in sync last. A leader can commit records of an older epoch without
+//     writing any of its own, so a replica that led briefly in between has the highest epoch and lacks them
+//     (figure 8 of the Raft paper). This evidence counts only if every replica that was in sync last has reported.
+//  3. The branch with the higher leader epoch is the later one.
+func (r logReports) best(part *image.Partition) kafka.BrokerID {
+	left := slices.Clone(r.reported)
+	// require drops the logs that lack a prefix, unless all of them do.
+	require := func(p kafka.EpochOffset) {
+		lacks := func(id kafka.BrokerID) bool { return !r.logs[id].contains(p) }
+		if rest := slices.DeleteFunc(slices.Clone(left), lacks); len(rest) > 0 {
+			left = rest
+		}
+	}
+	committed := func(e LogEnd) kafka.EpochOffset { return e.prefix(min(e.HighWatermark, e.Last.Offset)) }
+	for _, e := range r.latestFirst(r.reported, committed) {
+		require(committed(e))
+	}
+	var inSyncLast []kafka.BrokerID
+	if len(part.ISR) == 0 && len(part.ELR) == 0 && containsAll(r.reported, part.LastKnownELR) {
+		inSyncLast = part.LastKnownELR
+	}
+	last := func(e LogEnd) kafka.EpochOffset { return e.Last }
+	for _, e := range slices.Concat(r.latestFirst(inSyncLast, last), r.latestFirst(r.reported, last)) {
+		require(e.prefix(e.Last.Offset))
+	}
+	if len(left) == 0 {
+		return kafka.NoLeader
+	}
+	return left[0]
+}
+
+// latestFirst lists the logs of some replicas in descending order of a position in them.
+func (r logReports) latestFirst(ids []kafka.BrokerID, position func(LogEnd) kafka.EpochOffset) []LogEnd {
+	logs := make([]LogEnd, len(ids))
+	for i, id := range ids {
+		logs[i] = r.logs[id]
+	}
+	slices.SortStableFunc(logs, func(a, b LogEnd) int {
+		switch x, y := position(a), position(b); {
+		case kafka.Later(x, y):
+			return -1
+		case kafka.Later(y, x):
+			return 1
+		}
+		return 0
+	})
+	return logs
+}
