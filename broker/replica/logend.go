@@ -7,7 +7,7 @@ type LogEnd struct {
 	// Current is the newest leader epoch that this broker knows. Nothing of an older one
 	// comes into the log any more: while the partition has no leader, this is its end.
 	Current kafka.LeaderEpoch
-	// Last is the epoch of the last record, or the one that a leader has begun.
+	// Last is the end of the log's intact prefix, with the epoch of its last record or the epoch that a leader has started.
 	Last kafka.EpochOffset
 	// Epochs are where the newest ones begin, ascending.
 	Epochs []kafka.EpochStart
@@ -26,8 +26,6 @@ func (p *Partition) LogEnd() (LogEnd, error) {
 	if err != nil {
 		return LogEnd{}, err
 	}
-	at := p.position()
-	return LogEnd{
-		Current: current, Last: kafka.EpochOffset{Epoch: at.LastEpoch, Offset: at.End}, Epochs: p.Log().NewestEpochs(), HighWatermark: at.HighWatermark,
-	}, nil
+	last, epochs := p.Log().IntactEnd()
+	return LogEnd{Current: current, Last: last, Epochs: epochs, HighWatermark: min(p.position().HighWatermark, last.Offset)}, nil
 }
