@@ -23,7 +23,7 @@ func (r *reader) topicctl(document mapping) {
 	}
 	switch at := r.at(n); {
 	case has("bootstrapAddrs", "zkAddrs"):
-		r.note(n, "this describes a cluster of topicctl, and is passed over: --brokers or a profile says which cluster is meant")
+		r.note(n, "this topicctl cluster config is skipped: --brokers or a profile selects the cluster")
 	case has("acls"):
 		if isEmpty(spec.get("acls")) {
 			r.gap(n, ScopeUsers, "acls is empty: restore its content, or remove the document")

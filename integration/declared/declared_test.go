@@ -4,9 +4,11 @@ package declared
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -56,15 +58,18 @@ quotas: [{user: <default>, delete: true}, {ip: 10.0.0.7, delete: true}]
 func TestApplyTwice(t *testing.T) {
 	properties := map[string]string{"authorizer.class.name": config.StandardAuthorizer, "super.users": "User:ANONYMOUS"}
 	t.Run("kvorum", func(t *testing.T) {
-		applyTwice(t, cluster.FormatSingleKvorum(t.Context(), t, properties))
+		retaining := maps.Clone(properties)
+		retaining["kvorum.topic.restore.min.free.percent"] = "0" // The test machine's disk may be nearly full.
+		applyTwice(t, cluster.FormatSingleKvorum(t.Context(), t, retaining), "it can be restored for 24h")
 	})
 	t.Run("Apache", func(t *testing.T) {
 		kit := peer.Require(t, peer.V44)
-		applyTwice(t, cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), properties))
+		applyTwice(t, cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), properties), "does not retain deleted topics")
 	})
 }
 
-func applyTwice(t *testing.T, s *cluster.Single) {
+// applyTwice applies, exports and prunes. forecast is what the plan must say about restoring a pruned topic.
+func applyTwice(t *testing.T, s *cluster.Single, forecast string) {
 	s.StartReady(t.Context(), t)
 	dir := t.TempDir()
 	write := func(name, text string) string {
@@ -86,7 +91,9 @@ func applyTwice(t *testing.T, s *cluster.Single) {
 	same(write("exported.yaml", kvorum(t, s.Bootstrap, "export")))
 
 	left := write("left.yaml", ownership)
-	kvorum(t, s.Bootstrap, "apply", "--prune", "-f", left)
+	if plan := kvorum(t, s.Bootstrap, "apply", "--prune", "-f", left); !strings.Contains(plan, forecast) {
+		t.Errorf("the plan does not contain %q:\n%s", forecast, plan)
+	}
 	if text := kvorum(t, s.Bootstrap, "export"); text != "{}\n" {
 		t.Errorf("after everything was deleted there is\n%s", text)
 	}
