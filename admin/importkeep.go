@@ -30,8 +30,12 @@ func (i *Import) checkTargets(p *ImportPlan) error {
 		case p.recovery == nil || meta.ClusterID != p.ClusterID || meta.NodeID != i.NodeID:
 			return fmt.Errorf("%s is already formatted: the import needs an empty directory, and leaves the old ones as they are", dir)
 		case dir == i.MetadataLogDir && meta.DirectoryID != own.DirectoryID:
-			return fmt.Errorf("%s has directory id %s, and the new quorum has controller %d with %s: name this directory as a copy when "+
-				"you plan the recovery, so that it can go on, or use an empty one", dir, meta.DirectoryID, i.NodeID, own.DirectoryID)
+			return fmt.Errorf("%s has directory id %s, but the new quorum expects controller %d with %s: to keep its partitions, "+
+				"run the recovery again with a new output directory and name this directory as a copy; otherwise use an empty directory",
+				dir, meta.DirectoryID, i.NodeID, own.DirectoryID)
+		case dir != i.MetadataLogDir && meta.DirectoryID == own.DirectoryID:
+			return fmt.Errorf("the new quorum expects the metadata log of controller %d in %s, but metadata.log.dir is %s: "+
+				"run the recovery again, and list the initial controllers with a new directory id for this one", i.NodeID, dir, i.MetadataLogDir)
 		}
 		if err := checkStopped(dir); err != nil {
 			return err

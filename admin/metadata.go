@@ -33,6 +33,9 @@ type Metadata struct {
 	alone       bool               // Path is a checkpoint
 }
 
+// errNoMetadataLog is wrapped by the error for a directory without a store, segments or checkpoints.
+var errNoMetadataLog = errors.New("holds no metadata log")
+
 // logSegment is one .log file.
 type logSegment struct {
 	base kafka.Offset // kafka.NoOffset if the file's name does not say
@@ -92,7 +95,7 @@ func (m *Metadata) openDir(dir string, pending bool) error {
 	store := filepath.Join(dir, nodedir.StoreDir)
 	if !isDir(store) {
 		if len(m.segments) == 0 && len(m.checkpoints) == 0 {
-			return fmt.Errorf("%s holds no metadata log: name a controller's metadata.log.dir or log.dirs, a .log or a .checkpoint", dir)
+			return fmt.Errorf("%s %w: name a controller's metadata.log.dir or log.dirs, a .log or a .checkpoint", dir, errNoMetadataLog)
 		}
 		return nil
 	}

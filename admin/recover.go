@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"math"
+	"slices"
 
 	"kvorum/broker/recovery"
 	"kvorum/internal/kafka"
@@ -19,7 +20,8 @@ type Recovery struct {
 	// FromBrokers has the broker that knows most give its copy.
 	FromBrokers bool
 	// Copies are .checkpoint files under their own names, directories of stopped nodes, and those
-	// of Apache's brokers, which may run.
+	// of Apache's brokers, which may run. They may also be backups, and the log directories of stopped
+	// nodes that have lost their metadata log but not their partitions.
 	Copies []string
 	// Take is the copy that is taken though others know more; "" for the one that knows most.
 	Take string
@@ -59,6 +61,15 @@ type RecoveryPlan struct {
 	// are those without a leader.
 	Doubtful []string `json:"partitions_in_doubt"`
 	Offline  []string `json:"partitions_offline"`
+	// Deferred counts the partitions whose leader the new quorum elects by comparing the logs of the replicas.
+	Deferred int `json:"deferred"`
+	// WithoutMetadata are the log directories that have no metadata log. Their nodes keep their partitions.
+	WithoutMetadata []string `json:"directories_without_metadata,omitempty"`
+	// Stray are the partitions in those directories that the copy does not assign to their node. The broker renames
+	// their directories and does not serve them.
+	Stray []string `json:"partitions_stray,omitempty"`
+	// WithoutSecrets is true if the copy is a backup that has no users, delegation tokens or sensitive configs.
+	WithoutSecrets bool `json:"without_secrets,omitempty"`
 	// Problem says why nothing can be written yet, "" if it can.
 	Problem string   `json:"problem,omitempty"`
 	Written []string `json:"written,omitempty"`
@@ -66,8 +77,11 @@ type RecoveryPlan struct {
 	refusal error             // Problem, with its advice
 	heard   kafka.LeaderEpoch // the highest of any copy or broker
 	image   *image.Image
-	odd     recovery.Brokers
-	ends    logEnds
+	// committed is image without the records that its controller did not know to be committed; nil if there are none.
+	committed *image.Image
+	bare      []bareDirectory
+	odd       recovery.Brokers
+	ends      logEnds
 }
 
 // Refusal is why nothing can be written yet, nil if it can.
@@ -83,11 +97,14 @@ func (r *Recovery) Plan(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	if plan.ClusterID == "" {
 		return nil, advise(NameCluster, "no copy says which cluster it is of")
 	}
-	if plan.Controllers, err = r.controllers(state, plan.Copies); err != nil {
+	if plan.Controllers, err = r.controllers(state, plan); err != nil {
 		return nil, err
 	}
 	plan.image = state.Image
 	plan.Topics, plan.Partitions = plan.image.TopicCount(), plan.image.PartitionCount()
+	if err := plan.findStrays(); err != nil {
+		return nil, err
+	}
 	plan.look(ctx, a, r)
 	id, err := kafka.RandomUUID(rand.Reader)
 	if err != nil {
@@ -105,7 +122,7 @@ func (p *RecoveryPlan) begin(id kafka.UUID, epoch kafka.LeaderEpoch) {
 }
 
 // controllers are those of the new quorum.
-func (r *Recovery) controllers(state *State, copies []RecoveryCopy) (voters []nodedir.Voter, err error) {
+func (r *Recovery) controllers(state *State, plan *RecoveryPlan) (voters []nodedir.Voter, err error) {
 	listener := "CONTROLLER"
 	if state.Voters != nil {
 		if voters, err = votersOfLog(state.Voters); err != nil {
@@ -126,7 +143,8 @@ func (r *Recovery) controllers(state *State, copies []RecoveryCopy) (voters []no
 		return nil, advise(NameInitialVoters, "the metadata has kraft.version 0, which says nothing of where the controllers are")
 	}
 	for i := range voters {
-		if survives(&voters[i], copies) {
+		if id, ok := plan.survivingDirectory(&voters[i], state.Image); ok {
+			voters[i].DirectoryID = id
 			continue
 		}
 		if voters[i].DirectoryID, err = kafka.RandomUUID(rand.Reader); err != nil {
@@ -136,35 +154,54 @@ func (r *Recovery) controllers(state *State, copies []RecoveryCopy) (voters []no
 	return voters, nil
 }
 
-// survives reports whether the directory of a controller is among the copies. It keeps its id then, by
-// which a node that is a broker as well finds its partitions again.
-func survives(v *nodedir.Voter, copies []RecoveryCopy) bool {
-	for i := range copies {
-		if c := &copies[i]; c.controller && c.node == v.ID && c.directory == v.DirectoryID {
-			return true
+// survivingDirectory returns the id of a controller's metadata log directory, if the operator named that directory.
+// The new quorum keeps the id, because the broker of a combined node finds its partitions by it.
+func (p *RecoveryPlan) survivingDirectory(v *nodedir.Voter, im *image.Image) (kafka.DirectoryID, bool) {
+	var registered, replacements []kafka.DirectoryID
+	if b := im.Broker(kafka.BrokerID(v.ID)); b != nil {
+		registered = b.Directories
+	}
+	for _, d := range p.bare {
+		if d.meta.NodeID == v.ID && d.meta.DirectoryID == v.DirectoryID {
+			return v.DirectoryID, true
+		}
+		if d.meta.NodeID == v.ID && !slices.Contains(registered, d.meta.DirectoryID) {
+			replacements = append(replacements, d.meta.DirectoryID)
 		}
 	}
-	return false
+	if len(replacements) == 1 && !replacements[0].Reserved() { // the disk was replaced after the copy was made
+		return replacements[0], true
+	}
+	return v.DirectoryID, slices.ContainsFunc(p.Copies, func(c RecoveryCopy) bool {
+		return c.controller && c.node == v.ID && c.directory == v.DirectoryID
+	})
 }
 
 // judge says whether the copy that is taken will do.
 func (p *RecoveryPlan) judge(r *Recovery) {
 	last := p.image.At().Offset
 	var ahead, missing []kafka.BrokerID
-	p.odd = recovery.Brokers{Gone: map[kafka.BrokerID]bool{}, Ahead: map[kafka.BrokerID]bool{}, Fenced: map[kafka.BrokerID]bool{}}
+	p.odd = recovery.Brokers{
+		Gone: map[kafka.BrokerID]bool{}, Ahead: map[kafka.BrokerID]bool{}, Fenced: map[kafka.BrokerID]bool{}, Stopped: map[kafka.BrokerID]bool{},
+		ELR: p.image.ELREnabled(),
+	}
+	// If a broker has lost its metadata, the copy may be so old that the brokers it shows as fenced have returned since.
+	outdated := slices.ContainsFunc(p.Brokers, func(b RecoveryBroker) bool { return b.lostMetadata })
 	lost := map[kafka.BrokerID]bool{}
 	for _, id := range r.Lost {
 		lost[id] = true
 	}
 	for _, b := range p.Brokers {
-		p.odd.Fenced[b.ID] = b.Fenced
+		p.odd.Fenced[b.ID], p.odd.Stopped[b.ID] = b.Fenced, b.stopped
 		switch {
+		case b.lostMetadata:
+			p.odd.Ahead[b.ID] = true
 		case b.Offset > last:
 			p.odd.Ahead[b.ID] = true
 			ahead = append(ahead, b.ID)
 		case b.Offset == kafka.NoOffset:
 			p.odd.Gone[b.ID] = true
-			if !b.Fenced && !lost[b.ID] {
+			if (!b.Fenced || outdated) && !lost[b.ID] {
 				missing = append(missing, b.ID)
 			}
 		}
@@ -172,10 +209,11 @@ func (p *RecoveryPlan) judge(r *Recovery) {
 	p.refusal, p.Problem = nil, ""
 	switch {
 	case len(ahead) > 0 && r.Take == "":
-		p.refusal = fmt.Errorf("brokers %v know more than the newest copy, which ends at offset %d: take a copy of one of them along",
-			ahead, last+1)
+		p.refusal = advise(NameBrokers, "brokers %v know more than the newest copy, which ends at offset %d: name the log directory of one of them "+
+			"(stop a combined node first), or fetch the copy of a running kvorum broker", ahead, last+1)
 	case len(missing) > 0:
-		p.refusal = advise(NameLost, "brokers %v do not answer, and may know more than the newest copy: start them, or give them up", missing)
+		p.refusal = advise(NameLost, "brokers %v do not answer, and may know more than the newest copy: start them, "+
+			"name their log directories, or give them up if their disks are lost", missing)
 	default:
 		return
 	}

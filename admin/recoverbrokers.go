@@ -26,6 +26,9 @@ type RecoveryBroker struct {
 
 	address string           // at which it answers
 	answer  *recovery.Answer // nil if it is not kvorum's, or a controller as well
+	// stopped is true if the broker's log directory was named. lostMetadata is true if that directory has no metadata
+	// log, so that the broker may have acted on any number of records that no copy has.
+	stopped, lostMetadata bool
 }
 
 // look asks the brokers how far they are, and says what that means for the copy that is taken.
@@ -38,15 +41,35 @@ func (p *RecoveryPlan) look(ctx context.Context, a Access, r *Recovery) {
 			p.heard = max(p.heard, b.answer.Heard)
 			p.LastAnswerMs = max(p.LastAnswerMs, now.UnixMilli()-b.answer.SilentMs)
 		}
-		own := slices.IndexFunc(p.Copies, func(c RecoveryCopy) bool { return c.whole && c.node == kafka.NodeID(b.ID) })
-		if b.Offset == kafka.NoOffset && own >= 0 {
-			b.Offset, b.Why = p.Copies[own].EndOffset-1, "is stopped, and its copy was read"
+		if b.Offset == kafka.NoOffset {
+			p.readStopped(b)
 		}
 	}
 	p.judge(r)
 	p.ends = a.askEnds(ctx, p)
 	p.settle()
 }
+
+// readStopped describes a broker that does not answer by its log directories, if the operator named any.
+func (p *RecoveryPlan) readStopped(b *RecoveryBroker) {
+	node := kafka.NodeID(b.ID)
+	bare := func(is func(kafka.DirectoryID) bool) bool {
+		return slices.ContainsFunc(p.bare, func(d bareDirectory) bool { return d.meta.NodeID == node && is(d.meta.DirectoryID) })
+	}
+	// If the same directory is named both with and without a metadata log, the one with the log is an old copy of it.
+	own := slices.IndexFunc(p.Copies, func(c RecoveryCopy) bool {
+		return c.whole && c.node == node && !bare(func(id kafka.DirectoryID) bool { return id == c.directory })
+	})
+	switch {
+	case own >= 0:
+		b.stopped, b.Offset, b.Why = true, p.Copies[own].EndOffset-1, "is stopped, and its copy was read"
+	case bare(func(kafka.DirectoryID) bool { return true }):
+		b.stopped, b.lostMetadata, b.Why = true, true, "is stopped, and has its partitions but no metadata log"
+	}
+}
+
+// Stopped reports whether the broker does not run and its log directory was read instead.
+func (b *RecoveryBroker) Stopped() bool { return b.stopped }
 
 // lostPatience is how long a broker is waited for that was given up. It counts all the same if it answers.
 const lostPatience = time.Second

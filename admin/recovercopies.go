@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
 )
 
@@ -26,6 +28,8 @@ type RecoveryCopy struct {
 	node              kafka.NodeID
 	directory         kafka.DirectoryID
 	whole, controller bool
+	committed         *image.Image // see RecoveryPlan.committed
+	withoutSecrets    bool
 }
 
 func (c *RecoveryCopy) end() kafka.EpochOffset {
@@ -58,31 +62,34 @@ func (p *RecoveryPlan) gather(ctx context.Context, a Access, r *Recovery) (taken
 // from its beginning, so that the longest has what all of them have; what an old leader alone had is of an
 // older epoch.
 func (p *RecoveryPlan) read(paths []string, take string) (taken *State, err error) {
-	if len(paths) == 0 {
-		return nil, errors.New("no copy of the metadata is named")
-	}
 	var newest *State
 	var longest kafka.EpochOffset
 	for _, path := range paths {
-		state, c, err := readCopy(path)
+		bare, err := p.noteBare(path)
 		if err != nil {
 			return nil, err
 		}
-		if c.cluster != "" && p.ClusterID != "" && c.cluster != p.ClusterID {
-			return nil, fmt.Errorf("%s is of cluster %s, and not of %s", path, c.cluster, p.ClusterID)
+		state, c, err := readCopy(path)
+		if bare && errors.Is(err, errNoMetadataLog) {
+			continue
 		}
-		p.ClusterID = cmp.Or(p.ClusterID, c.cluster)
+		if err == nil {
+			err = p.noteCluster(path, c.cluster)
+		}
+		if err != nil {
+			return nil, err
+		}
 		p.Copies = append(p.Copies, c)
 		p.heard = max(p.heard, c.highest)
 		if newest == nil || kafka.Later(c.end(), longest) {
 			newest, longest = state, c.end()
-			if take == "" {
-				taken, p.TakenFrom = state, path
-			}
 		}
-		if take == path {
-			taken, p.TakenFrom = state, path
+		if take == path || take == "" && newest == state {
+			taken, p.TakenFrom, p.committed, p.WithoutSecrets = state, path, c.committed, c.withoutSecrets
 		}
+	}
+	if newest == nil {
+		return nil, errors.New("no copy of the metadata is named: name a backup, a .checkpoint file, or a log directory that has its metadata log")
 	}
 	if taken == nil {
 		return nil, fmt.Errorf("%s is to be taken, and is not among the copies %v", take, paths)
@@ -96,7 +103,58 @@ func (p *RecoveryPlan) read(paths []string, take string) (taken *State, err erro
 	})
 }
 
-func readCopy(path string) (state *State, c RecoveryCopy, err error) {
+// noteCluster checks that everything the operator named belongs to one cluster. cluster is empty if path does not say.
+func (p *RecoveryPlan) noteCluster(path, cluster string) error {
+	if cluster != "" && p.ClusterID != "" && cluster != p.ClusterID {
+		return fmt.Errorf("%s is of cluster %s, and not of %s", path, cluster, p.ClusterID)
+	}
+	p.ClusterID = cmp.Or(p.ClusterID, cluster)
+	return nil
+}
+
+// copyOf describes a copy whose node and cluster are not known yet.
+func copyOf(path string, state *State) RecoveryCopy {
+	at := state.Image.At()
+	return RecoveryCopy{Path: path, EndOffset: at.Offset + 1, LastEpoch: at.Epoch, LastChangeMs: at.TimestampMs, highest: at.Epoch, node: kafka.NoNode}
+}
+
+// readCopy reads a backup, a checkpoint or a log directory.
+func readCopy(path string) (*State, RecoveryCopy, error) {
+	if _, err := os.Stat(filepath.Join(path, backupFile)); err == nil {
+		backup, state, err := ReadBackup(path)
+		if err != nil {
+			return nil, RecoveryCopy{}, err
+		}
+		c := copyOf(path, state)
+		c.cluster, c.withoutSecrets = backup.ClusterID, backup.WithoutSecrets
+		return state, c, nil
+	}
+	state, c, err := readLogCopy(path)
+	if err == nil && c.controller {
+		c.committed, err = committedImage(path, c.EndOffset)
+	}
+	return state, c, err
+}
+
+// committedImage returns what a stopped controller knew to be committed, or nil if that is everything up to end.
+func committedImage(path string, end kafka.Offset) (_ *image.Image, err error) {
+	m, err := OpenMetadata(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, m.Close()) }()
+	if m.store.EndOffset() >= end {
+		return nil, nil
+	}
+	state, err := m.StateAt(EndOfLog)
+	if err != nil {
+		return nil, err
+	}
+	return state.Image, nil
+}
+
+// readLogCopy includes the records that a controller did not know to be committed: they may have been acknowledged.
+func readLogCopy(path string) (state *State, c RecoveryCopy, err error) {
 	m, err := openPath(path, true)
 	if err != nil {
 		return nil, c, err
@@ -105,11 +163,10 @@ func readCopy(path string) (state *State, c RecoveryCopy, err error) {
 	if state, err = m.StateAt(EndOfLog); err != nil {
 		return nil, c, err
 	}
-	at := state.Image.At()
-	if at.Offset < 0 {
+	if state.Image.At().Offset < 0 {
 		return nil, c, fmt.Errorf("%s has no metadata; a .checkpoint file needs the name that it had, which says where it ends", path)
 	}
-	c = RecoveryCopy{Path: path, EndOffset: at.Offset + 1, LastEpoch: at.Epoch, LastChangeMs: at.TimestampMs, highest: at.Epoch, node: kafka.NoNode}
+	c = copyOf(path, state)
 	dir := m.Path
 	if m.stopped != nil {
 		c.highest, c.whole = max(c.highest, m.stopped.Epoch), true

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -69,12 +70,12 @@ func (e logEnds) add(broker kafka.BrokerID, told []recovery.Logs) {
 	}
 }
 
-// orphans are the partitions whose leaders are gone, in questions to their other replicas.
+// orphans are the partitions whose leader is gone or that have a replica ahead of the copy, as questions to their replicas.
 func (p *RecoveryPlan) orphans() map[kafka.BrokerID][][]recovery.Logs {
 	questions, asked := map[kafka.BrokerID][][]recovery.Logs{}, map[kafka.BrokerID]int{}
 	for t := range p.image.Topics() {
 		for id, part := range t.Partitions() {
-			if !p.odd.Gone[part.Leader] {
+			if !p.odd.Gone[part.Leader] && !slices.ContainsFunc(part.Replicas, func(b kafka.BrokerID) bool { return p.odd.Ahead[b] }) {
 				continue
 			}
 			for _, b := range part.Replicas {
@@ -99,15 +100,18 @@ func (p *RecoveryPlan) orphans() map[kafka.BrokerID][][]recovery.Logs {
 
 // settle says what becomes of the partitions.
 func (p *RecoveryPlan) settle() {
-	p.Moved, p.Doubtful, p.Offline = 0, []string{}, []string{}
+	p.Moved, p.Deferred, p.Doubtful, p.Offline = 0, 0, []string{}, []string{}
 	for m := range p.image.Records(0) {
 		old, is := m.Record.(*record.PartitionRecord)
 		if !is {
 			continue
 		}
 		_, fate, inDoubt := p.partition(old)
-		if fate == recovery.Moved {
+		switch fate {
+		case recovery.Moved:
 			p.Moved++
+		case recovery.Deferred:
+			p.Deferred++
 		}
 		if fate == recovery.Offline || inDoubt {
 			name := fmt.Sprintf("%s-%d", p.image.Topic(old.TopicID).Name, old.PartitionID)
@@ -126,6 +130,11 @@ func (p *RecoveryPlan) partition(old *record.PartitionRecord) (*record.Partition
 	minISR := 1
 	if p.odd.Concern(old.Replicas) {
 		minISR = minISROf(p.image, p.image.Topic(old.TopicID).Name)
+	}
+	if p.committed != nil {
+		if committed := p.committed.Partition(old.TopicID, old.PartitionID); committed != nil {
+			old = p.odd.KeepSurvivors(old, committed.ISR)
+		}
 	}
 	return p.odd.Partition(old, minISR, p.ends[logKey{old.TopicID, old.PartitionID}])
 }

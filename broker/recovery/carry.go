@@ -17,7 +17,8 @@ func (b Brokers) Carry(r record.Record, partition func(*record.PartitionRecord) 
 		later.NextProducerID += Jump * producerBlock
 		return &later
 	case *record.RegisterBrokerRecord:
-		if b.Gone[r.BrokerID] {
+		// Unfencing a stopped broker that is ahead of the copy triggers the elections that wait for its logs.
+		if b.Gone[r.BrokerID] || b.Stopped[r.BrokerID] && b.Ahead[r.BrokerID] {
 			fenced := *r
 			fenced.Fenced = true
 			return &fenced

@@ -143,6 +143,10 @@ func (w *world) control(q *quorum) {
 		return
 	}
 	p := q.last()
+	if len(p.ISR) == 0 {
+		w.electByLogs(q)
+		return
+	}
 	there := slices.DeleteFunc(slices.Clone(p.ISR), func(id kafka.BrokerID) bool { return !w.active(q, id) })
 	if len(there) == 0 || len(there) == len(p.ISR) && p.Leader != kafka.NoLeader {
 		return
@@ -154,6 +158,25 @@ func (w *world) control(q *quorum) {
 		}
 	})
 	w.tell("the quorum of epoch %d: %d leads in epoch %d, ISR %v", q.epoch, q.last().Leader, q.last().LeaderEpoch, there)
+}
+
+// electByLogs elects the longest log once every candidate is active and knows that the partition has no leader.
+func (w *world) electByLogs(q *quorum) {
+	p := q.last()
+	best := p.LastKnownELR[0]
+	for _, id := range p.LastKnownELR {
+		if !w.active(q, id) || w.members[id].view().LeaderEpoch != p.LeaderEpoch {
+			return
+		}
+		if kafka.Later(w.members[id].end(), w.members[best].end()) {
+			best = id
+		}
+	}
+	q.write(func(r *record.PartitionRecord) {
+		r.Leader, r.ISR, r.LastKnownELR = best, ids{best}, nil
+		r.LeaderEpoch++
+	})
+	w.tell("the quorum of epoch %d: %d has the longest log and leads", q.epoch, best)
 }
 
 // leads reports whether a broker leads as far as it knows.
@@ -345,7 +368,7 @@ func (w *world) startGivenUp(asked []int, p *pending) error {
 	w.tell("the recovery of epoch %d is given up, and its controllers start", p.epoch)
 	w.seen["given up, and started"]++
 	old := p.chosen.last().PartitionRecord
-	r, _, _ := Brokers{Gone: p.silent}.Partition(&old, w.minISR, p.ends)
+	r, _, _ := Brokers{Gone: p.silent, ELR: true}.Partition(&old, w.minISR, p.ends)
 	q := &quorum{start: Begin(p.chosen.end(), p.id), changes: []change{{p.epoch, *r}}, epoch: p.epoch + 1, alive: true}
 	for range 20 {
 		if err := w.under(asked, q); err != nil {
@@ -462,7 +485,7 @@ func endOf(q *quorum) kafka.EpochOffset {
 // form begins the new quorum.
 func (w *world) form(asked []int, p *pending) {
 	old := p.chosen.last().PartitionRecord
-	r, fate, inDoubt := Brokers{Gone: p.silent}.Partition(&old, w.minISR, p.ends)
+	r, fate, inDoubt := Brokers{Gone: p.silent, ELR: true}.Partition(&old, w.minISR, p.ends)
 	q := &quorum{start: Begin(p.chosen.end(), p.id), changes: []change{{p.epoch, *r}}, epoch: p.epoch + 1, alive: true}
 	w.quorums = append(w.quorums, q)
 	w.tell("a new quorum begins at %d, in epoch %d: %v are gone, %d leads in epoch %d, ISR %v", q.start, q.epoch, slices.Collect(maps.Keys(p.silent)),
@@ -479,7 +502,8 @@ func (w *world) form(asked []int, p *pending) {
 		}
 	}
 	for id := range p.silent { // a record that is lost may have deleted the topic there
-		if !slices.Contains(r.ISR, id) && w.rnd.IntN(2) == 0 || r.Leader != kafka.NoLeader && r.Leader != id && w.rnd.IntN(4) == 0 {
+		awaited := slices.Contains(r.ISR, id) || slices.Contains(r.LastKnownELR, id)
+		if !awaited && w.rnd.IntN(2) == 0 || r.Leader != kafka.NoLeader && r.Leader != id && w.rnd.IntN(4) == 0 {
 			w.members[id].log = nil
 			w.tell("%d has lost its log", id)
 		}

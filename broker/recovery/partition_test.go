@@ -37,7 +37,7 @@ func TestPartition(t *testing.T) {
 		// 3 may have deleted its log by a record that is lost: it is not to lead without having caught up.
 		{"a follower is gone", 1, ids{1, 2, 3}, ids{3}, nil, 1, nil, Kept, false, 1, ids{1, 2}, true},
 		// A lost record may have given out the next leader epoch.
-		{"a follower knows more", 1, ids{1, 2, 3}, nil, ids{3}, 1, nil, Kept, false, 1, ids{1, 2, 3}, true},
+		{"a follower knows more, and no replica reports its log", 1, ids{1, 2, 3}, nil, ids{3}, 1, nil, Kept, true, 1, ids{1, 2, 3}, true},
 		// 1 left 2 out of the ISR by a record that is lost, and went on with 3.
 		{"the leader is gone", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{2: at(epoch, 90), 3: at(epoch, 100)}, Moved, false, 3, ids{3}, true},
 		{"the leader is gone, and all have the same", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{2: at(epoch, 100), 3: at(epoch, 100)},
@@ -51,7 +51,7 @@ func TestPartition(t *testing.T) {
 			kafka.NoLeader, ids{1}, true},
 		{"a replica does not tell", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{3: at(epoch, 100)}, Moved, true, 2, ids{2, 3}, true},
 		{"one out of sync does not tell", 1, ids{1, 3}, ids{1}, nil, 2, ends{3: at(epoch, 100)}, Moved, true, 3, ids{3}, true},
-		{"all are gone", 1, ids{1, 2}, ids{1, 2, 3}, nil, 2, nil, Offline, true, kafka.NoLeader, ids{1, 2}, true},
+		{"all are gone", 1, ids{1, 2}, ids{1, 2, 3}, nil, 2, nil, Offline, true, kafka.NoLeader, ids{}, true},
 		{"it had no leader", kafka.NoLeader, ids{1}, ids{1}, nil, 1, nil, Offline, false, kafka.NoLeader, ids{1}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -87,5 +87,55 @@ func TestAFencedBrokerLeadsOnlyWithTheLongestLog(t *testing.T) {
 		if r.Leader != want || !slices.Equal(r.ISR, ids{want}) {
 			t.Errorf("2 has %d records and 3 has 100: leader %d, ISR %v", end, r.Leader, r.ISR)
 		}
+	}
+}
+
+func setOf(brokers ...kafka.BrokerID) map[kafka.BrokerID]bool {
+	set := map[kafka.BrokerID]bool{}
+	for _, id := range brokers {
+		set[id] = true
+	}
+	return set
+}
+
+// TestLogsDecideWhenTheCopyCannot starts from a copy in which broker 1 leads.
+func TestLogsDecideWhenTheCopyCannot(t *testing.T) {
+	told := map[kafka.BrokerID]kafka.EpochOffset{1: {Offset: 5}, 2: {Offset: 9}, 3: {Offset: 9}}
+	for _, c := range []struct {
+		name     string
+		isr, elr ids
+		brokers  Brokers
+		ends     map[kafka.BrokerID]kafka.EpochOffset
+
+		fate       Fate
+		leader     kafka.BrokerID
+		candidates ids
+	}{
+		{"every node lost its metadata", ids{1}, nil, Brokers{Ahead: setOf(1, 2, 3), Stopped: setOf(1, 2, 3)}, nil, Deferred, kafka.NoLeader, ids{1, 2, 3}},
+		{"only the leader kept its metadata", ids{1, 2, 3}, nil, Brokers{Ahead: setOf(2, 3), Stopped: setOf(1, 2, 3)}, nil, Deferred, kafka.NoLeader, ids{1, 2, 3}},
+		{"running brokers know more", ids{1}, nil, Brokers{Ahead: setOf(1, 2, 3)}, told, Deferred, kafka.NoLeader, ids{1, 2, 3}},
+		{"two stopped followers remain", ids{1, 2, 3}, nil, Brokers{Gone: setOf(1), Stopped: setOf(2, 3)}, nil, Deferred, kafka.NoLeader, ids{2, 3}},
+		{"one stopped follower remains", ids{1, 2, 3}, nil, Brokers{Gone: setOf(1, 2), Stopped: setOf(3)}, nil, Moved, 3, nil},
+		{"an eligible replica remains", ids{1}, ids{3}, Brokers{Gone: setOf(1, 2), Stopped: setOf(3)}, nil, Moved, 3, nil},
+		{"the whole ISR is gone", ids{1, 2}, nil, Brokers{Gone: setOf(1, 2), Stopped: setOf(3)}, nil, Offline, kafka.NoLeader, ids{1, 2}},
+	} {
+		c.brokers.ELR = true
+		old := &record.PartitionRecord{Replicas: ids{1, 2, 3}, ISR: c.isr, EligibleLeaderReplicas: c.elr, Leader: 1}
+		r, fate, _ := c.brokers.Partition(old, 2, c.ends)
+		if fate != c.fate || r.Leader != c.leader || !slices.Equal(r.LastKnownELR, c.candidates) || (len(r.ISR) == 0) != (c.leader == kafka.NoLeader) {
+			t.Errorf("%s: fate %d, partition %+v", c.name, fate, r)
+		}
+	}
+}
+
+func TestUncommittedRecordsDoNotDropTheOnlySurvivor(t *testing.T) {
+	latest := &record.PartitionRecord{Replicas: ids{1, 2, 3}, ISR: ids{1, 2}, Leader: 1}
+	b := Brokers{Gone: setOf(1, 2), Stopped: setOf(3)}
+	if r, fate, _ := b.Partition(b.KeepSurvivors(latest, ids{3, 1, 2}), 2, nil); fate != Moved || r.Leader != 3 || !slices.Equal(r.ISR, ids{3}) {
+		t.Errorf("fate %d, partition %+v", fate, r)
+	}
+	// The records may have been committed after all, so a replica that they left in the ISR is preferred.
+	if r := (Brokers{Gone: setOf(1)}).KeepSurvivors(latest, ids{3, 1, 2}); !slices.Equal(r.ISR, ids{1, 2}) {
+		t.Errorf("ISR %v", r.ISR)
 	}
 }

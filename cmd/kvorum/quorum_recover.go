@@ -35,9 +35,13 @@ func quorumRecovery(from *brokerFlags, execute bool) *cobra.Command {
 			"kvorum's answers. Then --brokers is left out. A copy is\n\n" +
 			"  - the log directory of a controller that is left, and stopped; it can go on with its directory\n" +
 			"  - the log directory of a broker that is stopped, or of one of Apache's, which may run\n" +
-			"  - a file __cluster_metadata-0/*.checkpoint, under its own name",
+			"  - a file __cluster_metadata-0/*.checkpoint, under its own name\n" +
+			"  - a directory written by `kvorum quorum backup`\n\n" +
+			"Also name the log directory of every stopped node that has lost its metadata log but still has its\n" +
+			"partitions. The node keeps them, and the new quorum elects the replicas with the most complete logs.",
 		Example: "  kvorum quorum recover plan --brokers host1:9092,host2:9092\n" +
-			"  kvorum quorum recover plan --cluster-id ID /var/lib/kafka/logs",
+			"  kvorum quorum recover plan --cluster-id ID /var/lib/kafka/logs\n" +
+			"  kvorum quorum recover plan backup node-1/data node-2/data node-3/data",
 	}
 	if execute {
 		cmd.Use, cmd.Short = "execute [COPY...] --to DIR", "Write what the controllers of a new quorum begin with"
@@ -160,7 +164,7 @@ func recoveryBrokers(p *admin.RecoveryPlan) [][]string {
 	for _, b := range p.Brokers {
 		state := "answers"
 		switch {
-		case b.Why != "" && b.Offset != kafka.NoOffset:
+		case b.Stopped():
 			state = b.Why
 		case b.Why != "" && b.Fenced:
 			state = "was gone before the controllers: " + b.Why
@@ -191,11 +195,21 @@ func recoveryRows(p *admin.RecoveryPlan) [][]string {
 	if p.Moved > 0 {
 		rows = append(rows, []string{"new leaders", fmt.Sprintf("%d partitions, whose leaders are lost, are led by the longest log", p.Moved)})
 	}
+	if p.Deferred > 0 {
+		rows = append(rows, []string{"elections", fmt.Sprintf("%d partitions get the leader with the most complete log once their replicas run", p.Deferred)})
+	}
+	if len(p.Stray) > 0 {
+		rows = append(rows, []string{"set aside", someOf(p.Stray) + ": the copy does not assign them to the broker, which renames their directories to *-stray"})
+	}
+	if p.WithoutSecrets {
+		rows = append(rows, []string{"no secrets", "the backup has no users, delegation tokens or sensitive configs; they must be created again"})
+	}
 	if len(p.Doubtful) > 0 {
 		rows = append(rows, []string{"in doubt", someOf(p.Doubtful) + ": a broker that does not answer may have taken records alone"})
 	}
 	if len(p.Offline) > 0 {
-		rows = append(rows, []string{"no leader", someOf(p.Offline) + ": they wait for a replica that is gone, or for `kvorum partitions elect --unclean`"})
+		rows = append(rows, []string{"no leader", someOf(p.Offline) +
+			": they wait for the lost replicas, or for `kvorum partitions elect --unclean --topics TOPIC`"})
 	}
 	for _, dir := range p.Written {
 		rows = append(rows, []string{"written", dir})
