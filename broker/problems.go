@@ -10,5 +10,8 @@ func (b *Broker) Problems() []problem.Problem {
 	if b.cfg.ControllerProblems != nil {
 		all = append(all, b.cfg.ControllerProblems()...)
 	}
+	if b.fetcher != nil {
+		all = append(all, b.fetcher.Problems()...)
+	}
 	return all
 }

@@ -71,6 +71,8 @@ type Fetcher struct {
 	epoch   atomic.Int32 // the highest that the core has heard of
 	saving  sync.Mutex   // held while a snapshot is written
 
+	divergence atomic.Pointer[string] // the core's last Divergence; nil if it is empty
+
 	mu     sync.Mutex
 	header snapshot.Header // the newest control records
 }
@@ -151,6 +153,9 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 	started := time.Now()
 	var ev core.Event = core.Started{}
 	for ctx.Err() == nil {
+		if ev == (core.Started{}) || ev == (core.Tick{}) && f.core.Failing() {
+			f.anchor()
+		}
 		if f.core.Failing() {
 			f.lookAround()
 			f.rememberInSilence()
@@ -160,6 +165,7 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 		f.core.Obey(f.promised())
 		out := f.core.Step(time.Since(started).Milliseconds(), ev)
 		f.epoch.Store(int32(f.core.Epoch()))
+		f.noteDivergence()
 		if out.Note != "" {
 			f.logger.Warn(out.Note)
 		}

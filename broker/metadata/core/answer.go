@@ -1,6 +1,8 @@
 package core
 
 import (
+	"fmt"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
@@ -38,7 +40,10 @@ func (c *Observer) stepFetched(nowMs int64, ev Fetched, out *Effects) {
 		c.begin(nowMs, kafka.EpochOffset{Offset: kafka.Offset(part.SnapshotID.EndOffset), Epoch: kafka.LeaderEpoch(part.SnapshotID.Epoch)}, out)
 	case part.DivergingEpoch.Epoch >= 0:
 		c.diverge(nowMs, kafka.Offset(part.DivergingEpoch.EndOffset), kafka.LeaderEpoch(part.DivergingEpoch.Epoch), out)
+	case c.history.anchor != nil:
+		c.compareAnchor(nowMs, ev.Address, part, out)
 	default:
+		c.history.forked = ""
 		c.take(nowMs, ev.Address, part, out)
 	}
 }
@@ -51,6 +56,7 @@ func (c *Observer) follow(nowMs int64, address kafka.Endpoint, told Leader, code
 		c.retry(nowMs, out, "controller %s is at epoch %d, of a quorum that was given up for another one: it is not followed", address, told.Epoch)
 		return false
 	}
+	c.noteLeaderEpoch(nowMs, told)
 	if told.Epoch < c.epoch {
 		c.retry(nowMs, out, "controller %s is at epoch %d, and epoch %d is known: it is behind", address, told.Epoch, c.epoch)
 		return false
@@ -151,7 +157,8 @@ func (c *Observer) stepStored(ev Stored) {
 // stored log everything was committed: a quorum that has something else there is
 // not the one that this broker belongs to, or has lost what it committed.
 func (c *Observer) diverge(nowMs int64, end kafka.Offset, epoch kafka.LeaderEpoch, out *Effects) {
-	if end < c.end {
+	if end < c.end || c.history.anchor != nil {
+		c.history.forked = fmt.Sprintf("the controllers' metadata log diverges at offset %d, below the committed offset %d", min(end, c.end-1), c.end)
 		c.retry(nowMs, out, "the controllers' metadata log parts from this broker's at offset %d of epoch %d, and the log here is committed "+
 			"up to %d: the controllers have lost metadata; the broker goes on with what it has", end, epoch, c.end)
 		return

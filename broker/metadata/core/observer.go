@@ -66,6 +66,7 @@ type Observer struct {
 
 	peers    peerTurn
 	promise  recovery.Promise
+	history  history
 	download *download // of a snapshot; nil if there is none
 	busy     bool
 	dueMs    int64
@@ -137,9 +138,12 @@ func (c *Observer) act(nowMs int64, out *Effects) {
 			return
 		}
 		out.Address = c.target()
-		if c.download != nil {
+		switch {
+		case c.download != nil:
 			out.Snapshot = c.snapshotRequest()
-		} else {
+		case c.history.anchor != nil:
+			out.Fetch = c.anchorRequest()
+		default:
 			out.Fetch = c.fetchRequest()
 		}
 	}

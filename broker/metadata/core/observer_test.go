@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -42,6 +43,13 @@ func TestHowTheMetadataLogIsFetched(t *testing.T) {
 				d.ScanArgs(t, "epoch", &epoch)
 				c.Obey(recovery.Promise{Recovery: kafka.UUID{1}, Epoch: kafka.LeaderEpoch(epoch)})
 				return ""
+			}
+			if d.Cmd == "anchor" { // the last stored batch has one record
+				c.Anchor(batch.AppendData(nil, c.end-1, c.lastEpoch, 1, [][]byte{[]byte("record")}))
+				return ""
+			}
+			if d.Cmd == "divergence" {
+				return cmp.Or(c.Divergence(), "none")
 			}
 			var now int64
 			d.ScanArgs(t, "at", &now)

@@ -29,6 +29,9 @@ func (c *Observer) snapshotRequest() *kmsg.FetchSnapshotRequest {
 
 // begin starts to fetch a snapshot.
 func (c *Observer) begin(nowMs int64, id kafka.EpochOffset, out *Effects) {
+	if !c.admitSnapshot(nowMs, id, out) {
+		return
+	}
 	if id.Offset <= c.end {
 		c.retry(nowMs, out, "the controllers offer a snapshot that ends at offset %d to a broker whose log ends at %d", id.Offset, c.end)
 		return

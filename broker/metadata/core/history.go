@@ -1,0 +1,107 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/recovery"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+)
+
+// Controllers that were restored from an old copy reuse offsets and epochs. Once their log has grown past this
+// broker's, a Fetch cannot tell the two histories apart. So after a start and after every failure the broker fetches
+// its last stored batch, the anchor, again, and follows the controllers only if they return the same batch.
+
+// staleLeaderMs is how long a leader with an old epoch must answer before it counts as restored from an old copy. A
+// leader that was merely deposed finds out within an election timeout.
+const staleLeaderMs = 3_000
+
+// history is what the Observer knows about whether the controllers have the log that this broker has.
+type history struct {
+	anchor *fingerprint // of the last stored batch, while it must be compared; otherwise nil
+	// forked says how the controllers' log differs, and stale that their epoch is too old. Both are empty normally.
+	forked, stale string
+	// staleSinceMs is when a leader first answered with an old epoch; nil if the last answer had a current epoch.
+	staleSinceMs *int64
+}
+
+// fingerprint identifies a batch. The checksum covers its timestamps and records.
+type fingerprint struct {
+	base  kafka.Offset
+	epoch kafka.LeaderEpoch
+	crc   uint32
+}
+
+func fingerprintOf(v batch.View) fingerprint { return fingerprint{v.BaseOffset(), v.Epoch(), v.CRC()} }
+
+// Anchor makes the Observer compare last, the last stored batch, with the controllers' log before it takes anything
+// else from them. It is called between two steps, while no request is in flight.
+func (c *Observer) Anchor(last batch.View) {
+	if c.download == nil && last.EndOffset() == c.end {
+		anchor := fingerprintOf(last)
+		c.history.anchor = &anchor
+		c.stored(c.end, c.lastEpoch)
+	}
+}
+
+// Divergence says why the controllers are known to have lost committed metadata. It is empty if they are not.
+func (c *Observer) Divergence() string { return cmp.Or(c.history.forked, c.history.stale) }
+
+// anchorRequest is a Fetch that starts at the anchor. The log may have grown since Anchor, by batches from peers.
+func (c *Observer) anchorRequest() *kmsg.FetchRequest {
+	req, anchor := c.fetchRequest(), c.history.anchor
+	part := &req.Topics[0].Partitions[0]
+	part.FetchOffset, part.LastFetchedEpoch = int64(anchor.base), int32(anchor.epoch)
+	return req
+}
+
+// compareAnchor handles the response to anchorRequest.
+func (c *Observer) compareAnchor(nowMs int64, address kafka.Endpoint, part *kmsg.FetchResponseTopicPartition, out *Effects) {
+	first, _, err := batch.Next(part.RecordBatches)
+	switch {
+	case err != nil || first.CheckCRC() != nil:
+		c.retry(nowMs, out, "controller %s did not return the committed batch at offset %d", address, c.history.anchor.base)
+	case fingerprintOf(first) != *c.history.anchor:
+		c.history.forked = fmt.Sprintf("the controllers' metadata log has different records at the committed offset %d", c.history.anchor.base)
+		c.retry(nowMs, out, "%s", c.history.forked)
+	default:
+		c.history.anchor, c.history.forked = nil, ""
+		c.failing, c.dueMs = 0, nowMs
+	}
+}
+
+// admitSnapshot reports whether a snapshot that the controllers offer may replace the log. After a divergence only the
+// snapshot of a quorum recovery may.
+func (c *Observer) admitSnapshot(nowMs int64, id kafka.EpochOffset, out *Effects) bool {
+	h := &c.history
+	if id.Offset > c.end && id.Epoch < c.lastEpoch {
+		h.forked = fmt.Sprintf("the controllers' snapshot at offset %d has epoch %d, older than the committed epoch %d", id.Offset, id.Epoch, c.lastEpoch)
+	}
+	if h.forked != "" && int64(id.Epoch) < int64(c.lastEpoch)+recovery.Jump {
+		c.retry(nowMs, out, "%s", h.forked)
+		return false
+	}
+	anchored := h.anchor != nil
+	h.anchor, h.forked = nil, ""
+	if anchored && id.Offset <= c.end { // the controllers have deleted the anchor, so there is nothing to compare
+		c.failing, c.dueMs = 0, nowMs
+		return false
+	}
+	return true
+}
+
+// noteLeaderEpoch detects a quorum whose leader stays in an epoch older than one that this broker has seen.
+func (c *Observer) noteLeaderEpoch(nowMs int64, told Leader) {
+	switch h := &c.history; {
+	case told.Epoch >= c.epoch:
+		h.stale, h.staleSinceMs = "", nil
+	case told.ID < 0:
+	case h.staleSinceMs == nil:
+		h.staleSinceMs = &nowMs
+	case nowMs-*h.staleSinceMs >= staleLeaderMs && told.Epoch < c.lastEpoch:
+		h.stale = fmt.Sprintf("the active controller has epoch %d, older than the committed epoch %d", told.Epoch, c.lastEpoch)
+	}
+}
