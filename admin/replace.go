@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,6 +49,9 @@ type ReplacePlan struct {
 	Replaced bool `json:"replaced"`
 
 	voters []nodedir.Voter
+	// lostMetadataLog is true if the directory is formatted but its metadata log is gone. It keeps its id and its
+	// partitions, and becomes a new raft replica through a new identity.
+	lostMetadataLog bool
 }
 
 // Plan asks the quorum and looks at the directory; nothing is written. It refuses
@@ -124,11 +128,19 @@ func (r *Replace) inspect(plan *ReplacePlan) error {
 			r.MetadataLogDir, meta.NodeID, meta.ClusterID, r.NodeID, plan.ClusterID)
 	}
 	plan.NewDirectoryID = meta.DirectoryID
+	metadata := filepath.Join(r.MetadataLogDir, nodedir.MetadataDir)
+	if _, err := nodedir.ReadIdentity(metadata); errors.Is(err, nodedir.ErrNotFormatted) {
+		plan.lostMetadataLog = true
+		return refuseLeftovers(metadata)
+	}
 	return nil
 }
 
 // Format formats the directory as the plan says, which notes its new id.
 func (r *Replace) Format(plan *ReplacePlan) error {
+	if plan.lostMetadataLog {
+		return r.format(plan).writeIdentity(filepath.Join(r.MetadataLogDir, nodedir.MetadataDir), plan.NewDirectoryID)
+	}
 	if !plan.Format {
 		return nil
 	}

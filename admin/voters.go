@@ -34,6 +34,7 @@ type VoterChange struct {
 	Done bool `json:"done"`
 
 	voteless bool // all that is left is to unregister it
+	observed bool // DirectoryID was looked up among the observers, and not given by the operator
 }
 
 // cluster is the id that the quorum has to have, nil if any will do.
@@ -110,7 +111,7 @@ func (s *QuorumStatus) unsettled(add bool, id kafka.NodeID) time.Duration {
 	switch {
 	case slices.ContainsFunc(s.Voters, func(v QuorumReplica) bool { return v.ID != s.Leader && v.CaughtUpMs < 0 }):
 		return settlePatience
-	case add && !slices.ContainsFunc(s.Voters, is) && !slices.ContainsFunc(s.Observers, is):
+	case add && !slices.ContainsFunc(s.Voters, is) && !s.follows(id, time.Now()):
 		return appearPatience
 	}
 	return 0
@@ -140,12 +141,15 @@ func (s *QuorumStatus) change(add bool, id kafka.NodeID, now time.Time) (*VoterC
 	case plan.voteless && s.follows(id, now):
 		return nil, advise(ShowQuorum, "controller %d has no vote, and still runs: when it is stopped, this command unregisters it", id)
 	case plan.voteless:
+	case add && voter >= 0 && slices.Contains(behind, fmt.Sprint(id)):
+		return nil, fmt.Errorf("controller %d is part of the quorum already, with directory %s, but is not running: start it, or if its disk is lost, "+
+			"replace the controller (docs/repair.md#a-controllers-disk-is-lost)", id, s.Voters[voter].DirectoryID)
 	case add && voter >= 0:
 		return nil, fmt.Errorf("controller %d is part of the quorum already, with directory %s", id, s.Voters[voter].DirectoryID)
-	case add && observer < 0:
+	case add && !s.follows(id, now):
 		return nil, advise(AddController, "no controller %d follows the quorum: it has to run first, formatted to join this cluster", id)
 	case add:
-		plan.DirectoryID = s.Observers[observer].DirectoryID
+		plan.DirectoryID, plan.observed = s.Observers[observer].DirectoryID, true
 	case voter < 0:
 		return nil, advise(ShowQuorum, "the quorum has no controller %d", id)
 	case len(s.Voters) == 1:
@@ -201,6 +205,12 @@ func (a Access) changeVoters(ctx context.Context, plan *VoterChange, controllers
 		switch {
 		case err == nil, asked && plan.Add && code == errors.DuplicateVoter, asked && !plan.Add && code == errors.VoterNotFound:
 			return nil // an earlier question was heard, and its answer lost
+		case code == errors.InvalidVoterKey && plan.observed: // the controller has come back with a new disk since the plan was made
+			again, err := a.PlanVoterChange(ctx, true, plan.NodeID)
+			if err != nil {
+				return err
+			}
+			plan.DirectoryID = again.DirectoryID
 		case code != errors.UnknownServerError && code != errors.NotController && code != errors.NotLeaderOrFollower:
 			return inItsWords(err)
 		}

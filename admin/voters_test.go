@@ -52,7 +52,7 @@ func TestPlanVoterChangeByAnyClock(t *testing.T) {
 func TestPlanVoterChange(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
 	replica := func(id kafka.NodeID, caughtUp time.Time) QuorumReplica {
-		return QuorumReplica{ID: id, DirectoryID: kafka.DirectoryID{15: byte(id)}, CaughtUpMs: caughtUp.UnixMilli()}
+		return QuorumReplica{ID: id, DirectoryID: kafka.DirectoryID{15: byte(id)}, CaughtUpMs: caughtUp.UnixMilli(), LastFetchMs: caughtUp.UnixMilli()}
 	}
 	long := now.Add(-time.Hour)
 	three := []QuorumReplica{replica(1, now), replica(2, now), replica(3, now)}
@@ -69,6 +69,8 @@ func TestPlanVoterChange(t *testing.T) {
 		{"a fourth", three, true, 4, []kafka.NodeID{1, 2, 3, 4}, ""},
 		{"a fourth while one is lost", lost, true, 4, []kafka.NodeID{1, 2, 3, 4}, ""},
 		{"one that votes", three, true, 3, nil, "part of the quorum already"},
+		{"a voter whose disk is lost", lost, true, 3, nil, "replace the controller"},
+		{"an observer whose disk is lost", three, true, 6, nil, "has to run first"},
 		{"one that does not run", three, true, 5, nil, "has to run first"},
 		{"to remove one", three, false, 2, []kafka.NodeID{1, 3}, ""},
 		{"to remove the active one", three, false, 1, []kafka.NodeID{2, 3}, ""},
@@ -77,7 +79,7 @@ func TestPlanVoterChange(t *testing.T) {
 		{"to remove a stranger", three, false, 9, nil, "no controller 9"},
 		{"to remove the only one", three[:1], false, 1, nil, "the only one"},
 	} {
-		s := &QuorumStatus{ClusterID: "c", Leader: 1, Voters: test.voters, Observers: []QuorumReplica{replaced, replica(4, now), replaced}}
+		s := &QuorumStatus{ClusterID: "c", Leader: 1, Voters: test.voters, Observers: []QuorumReplica{replaced, replica(4, now), replaced, replica(6, long)}}
 		plan, err := s.change(test.add, test.id, now)
 		switch {
 		case test.says == "" && (err != nil || !slices.Equal(plan.Voters, test.after) || plan.DirectoryID != (kafka.DirectoryID{15: byte(test.id)})):
@@ -91,7 +93,9 @@ func TestPlanVoterChange(t *testing.T) {
 // TestForeseenVoters: a plan of several changes counts on those before.
 func TestForeseenVoters(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
-	replica := func(id kafka.NodeID) QuorumReplica { return QuorumReplica{ID: id, CaughtUpMs: now.UnixMilli()} }
+	replica := func(id kafka.NodeID) QuorumReplica {
+		return QuorumReplica{ID: id, CaughtUpMs: now.UnixMilli(), LastFetchMs: now.UnixMilli()}
+	}
 	s := &QuorumStatus{Leader: 1, Voters: []QuorumReplica{replica(1)}, Observers: []QuorumReplica{replica(2), replica(3)}}
 	for i, want := range [][]kafka.NodeID{{1, 2}, {1, 2, 3}, {1, 3}, {3}} {
 		plan, err := s.change(i < 2, []kafka.NodeID{2, 3, 2, 1}[i], now)

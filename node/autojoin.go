@@ -62,18 +62,27 @@ func (c *controllerRole) requestVote(ctx context.Context) error {
 	if state.Voters == nil {
 		return stderrors.New("the metadata log says nothing of the controllers yet")
 	}
+	var req kmsg.Request = c.wanted
+	for _, v := range state.Voters.Voters {
+		// After an interrupted replacement, the voter set still has this node's lost directory.
+		if v.VoterID == c.meta.NodeID && v.VoterDirectoryID != c.meta.DirectoryID {
+			remove := kmsg.NewPtrRemoveRaftVoterRequest()
+			remove.ClusterID, remove.VoterID, remove.VoterDirectoryID = c.wanted.ClusterID, c.wanted.VoterID, v.VoterDirectoryID
+			req = remove
+		}
+	}
 	for _, v := range state.Voters.Voters {
 		for _, e := range v.Endpoints {
 			if v.VoterID != state.Leader || e.Name != c.cfg.ControllerListener.Name {
 				continue
 			}
-			return c.requestVoteAt(ctx, c.cfg.ControllerListener.At(config.Endpoint{Host: e.Host, Port: e.Port}))
+			return c.requestVoteAt(ctx, c.cfg.ControllerListener.At(config.Endpoint{Host: e.Host, Port: e.Port}), req)
 		}
 	}
 	return stderrors.New("no other controller is active")
 }
 
-func (c *controllerRole) requestVoteAt(ctx context.Context, leader kafka.Endpoint) error {
+func (c *controllerRole) requestVoteAt(ctx context.Context, leader kafka.Endpoint, req kmsg.Request) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*voteTime)
 	defer cancel()
 	conn, err := link.Open(ctx, leader, link.Options{
@@ -83,14 +92,20 @@ func (c *controllerRole) requestVoteAt(ctx context.Context, leader kafka.Endpoin
 		return err
 	}
 	defer conn.Close()
-	answer, err := conn.Do(ctx, c.wanted)
+	answer, err := conn.Do(ctx, req)
 	if err != nil {
 		return err
 	}
-	resp := answer.(*kmsg.AddRaftVoterResponse)
-	code := errors.Code(resp.ErrorCode)
-	if code != errors.None && code != errors.DuplicateVoter && resp.ErrorMessage != nil {
-		return stderrors.New(*resp.ErrorMessage)
+	var code errors.Code
+	var message *string
+	switch resp := answer.(type) {
+	case *kmsg.AddRaftVoterResponse:
+		code, message = errors.Code(resp.ErrorCode), resp.ErrorMessage
+	case *kmsg.RemoveRaftVoterResponse:
+		code, message = errors.Code(resp.ErrorCode), resp.ErrorMessage
+	}
+	if code != errors.None && code != errors.DuplicateVoter && message != nil {
+		return stderrors.New(*message)
 	}
 	if code == errors.DuplicateVoter {
 		return nil // it is being done

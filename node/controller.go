@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -40,6 +41,7 @@ type controllerRole struct {
 	sockets   sockets
 	address   net.Addr   // of the first listener
 	own       netip.Addr // from where this node's broker reaches it
+	instance  uint64     // of the controller's identity
 	store     *metadatalog.Store
 	log       *raft.Host
 	migration *run.Runner          // nil unless the cluster leaves ZooKeeper
@@ -49,6 +51,8 @@ type controllerRole struct {
 	serving   chan struct{} // closed when the listeners accept
 	// wanted asks for a vote; nil where nobody does so by himself.
 	wanted *kmsg.AddRaftVoterRequest
+	// rescued is the checkpoint that was written from memory after the metadata log was deleted; nil if there is none.
+	rescued atomic.Pointer[string]
 	// ahead reads the newest snapshot while raft starts.
 	ahead *quorum.ReadAhead
 	// certificates are what the listeners with TLS show, by their names.
@@ -71,14 +75,15 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	if err != nil {
 		return nil, err
 	}
-	raftConfig.Disk = n.disk
+	autoJoin := identity.Joins && n.cfg.Raft.AutoJoin && !identity.Removed
+	raftConfig.Disk, raftConfig.ReplacesLost = n.disk, autoJoin
 	if err := n.disk.AwaitRoom(ctx); err != nil {
 		return nil, err
 	}
 	if err := n.refuseSecondQuorum(ctx, identity); err != nil {
 		return nil, err
 	}
-	c := &controllerRole{running: n, expiry: certificateExpiry(raftConfig.Renewed), serving: make(chan struct{})}
+	c := &controllerRole{running: n, instance: identity.Instance, expiry: certificateExpiry(raftConfig.Renewed), serving: make(chan struct{})}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.close())
@@ -110,7 +115,7 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	if c.ctl, err = quorum.New(cfg); err != nil {
 		return nil, err
 	}
-	if identity.Joins && n.cfg.Raft.AutoJoin && !identity.Removed {
+	if autoJoin {
 		c.wanted = voterRequest(n.meta, cfg.Core.Endpoints)
 	}
 	return c, nil
@@ -128,6 +133,9 @@ func ownAddress(a net.Addr) netip.Addr {
 func (c *controllerRole) openLog(ctx context.Context, cfg raft.Config) (err error) {
 	o := metadatalog.Options{Log: cfg.Logger, NoRoom: c.disk.NoRoom}
 	if c.store, err = metadatalog.Open(filepath.Join(cfg.Dir, nodedir.StoreDir), o); err != nil {
+		return err
+	}
+	if err := c.checkMark(); err != nil {
 		return err
 	}
 	if c.ahead, err = quorum.BeginToRead(cfg.Dir); err != nil {
@@ -210,6 +218,16 @@ func (c *controllerRole) run(ctx context.Context) error {
 	group, after := errgroup.WithContext(after)
 	group.Go(func() error { return c.ctl.Run(after) })
 	group.Go(func() error { return c.serve(after) })
+	group.Go(func() error {
+		c.rescueMetadata(after)
+		return nil
+	})
+	if c.cfg.Broker != nil {
+		group.Go(func() error {
+			c.keepMark(after)
+			return nil
+		})
+	}
 	if c.wanted != nil {
 		group.Go(func() error {
 			c.askForVote(after)

@@ -15,6 +15,7 @@ import (
 	"kvorum/broker"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 	"kvorum/node/dashboards"
 	"kvorum/quorum"
 )
@@ -39,6 +40,7 @@ type observed struct {
 	controller *quorum.Controller
 	raft       func(io.Writer) // Raft's own metrics in Prometheus' text format
 	broker     *broker.Broker
+	problems   func() []problem.Problem
 	disk       *diskspace.Disk // of the metadata log
 	phase      string          // why the node does not serve; "" when it does
 	migration  prometheus.Collector
@@ -128,17 +130,32 @@ func (o *observed) health(ctx context.Context) *health {
 		h.Broker, h.Alive = &b, h.Alive && b.Alive
 		h.Reasons = append(h.Reasons, b.NotReady...)
 	}
+	h.Reasons = append(h.Reasons, o.metadataProblems()...)
 	if o.phase != "" {
 		h.Reasons = append(h.Reasons, o.phase)
 	}
 	h.Disks = o.disks()
 	for _, d := range h.Disks {
-		if problem := d.Problem(); problem != "" {
-			h.Reasons = append(h.Reasons, problem)
+		if reason := d.Problem(); reason != "" {
+			h.Reasons = append(h.Reasons, reason)
 		}
 	}
 	h.Ready = h.Alive && len(h.Reasons) == 0
 	return h
+}
+
+// metadataProblems describes the problems that cut the whole node off from the cluster's metadata. Problems of single
+// partitions do not make a node unready.
+func (o *observed) metadataProblems() (reasons []string) {
+	if o.problems == nil {
+		return nil
+	}
+	for _, p := range o.problems() {
+		if p.Kind == problem.MetadataDiverged || p.Kind == problem.ControllerStorageLost {
+			reasons = append(reasons, p.Summary+"; "+p.Remedy)
+		}
+	}
+	return reasons
 }
 
 // answer writes the health, with 200 where it is good and 503 where it is not.

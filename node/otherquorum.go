@@ -42,13 +42,18 @@ func (n *running) refuseSecondQuorum(ctx context.Context, identity *nodedir.Iden
 	asking.Wait()
 	for i, other := range found {
 		if other != nil && other.ErrorCode == 0 && other.ClusterID == n.meta.ClusterID && other.ControllerID >= 0 {
-			return fmt.Errorf("cluster %s has a quorum already, in which controller %d is active, as %s says; this controller is formatted "+
-				"to begin another one. Format it again, in empty directories: with --no-initial-controllers it joins that quorum, where "+
-				"`kvorum quorum add %d` gives it a vote; a cluster of its own has an id of its own",
-				n.meta.ClusterID, other.ControllerID, n.cfg.BootstrapServers[i], n.meta.NodeID)
+			return fmt.Errorf("cluster %s has a quorum already (%s reports active controller %d), but this controller is formatted to start "+
+				"another one: empty its log directories, list all controllers in kvorum.raft.voters, and then %s",
+				n.meta.ClusterID, n.cfg.BootstrapServers[i], other.ControllerID, joinAdvice(n.meta))
 		}
 	}
 	return nil
+}
+
+// joinAdvice says how a node with empty directories becomes a voter of the running quorum.
+func joinAdvice(meta *nodedir.MetaProperties) string {
+	return fmt.Sprintf("run `kvorum storage replace-controller -c server.properties` if controller %d is a voter whose disk was lost; "+
+		"to add a new controller, format it with --no-initial-controllers, start it, and run `kvorum quorum add %[1]d`", meta.NodeID)
 }
 
 // describeController asks a controller for its cluster, nil where nobody answers.

@@ -14,7 +14,7 @@ func TestSecondQuorumOfACluster(t *testing.T) {
 	first, stop := runNode(t, combined(t))
 	second := combined(t, "node.id=2", "controller.quorum.bootstrap.servers=127.0.0.1:1,"+first.Controller.String())
 	err := node.Run(t.Context(), second, node.Options{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
-	if err == nil || !strings.Contains(err.Error(), "has a quorum already, in which controller 1 is active") {
+	if err == nil || !strings.Contains(err.Error(), "reports active controller 1") || !strings.Contains(err.Error(), "replace-controller") {
 		t.Errorf("the second quorum: %v", err)
 	}
 	if err := stop(); err != nil {

@@ -15,6 +15,8 @@ import (
 // with the same text are merged.
 func (c *controllerRole) Problems() []problem.Problem {
 	var all []problem.Problem
+	all = append(all, c.ctl.OfflinePartitions()...)
+	all = append(all, c.storageProblems()...)
 	return all
 }
 

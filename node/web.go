@@ -114,14 +114,14 @@ func (w *web) put(c *controllerRole, b *brokerRole, phase string) {
 	o := w.always
 	o.phase = phase
 	if c != nil {
-		o.controller, o.raft, o.expiry = c.ctl, c.log.WriteMetrics, c.expiry
+		o.controller, o.raft, o.expiry, o.problems = c.ctl, c.log.WriteMetrics, c.expiry, c.Problems
 		o.certificates = broker.Certificates(slices.Collect(maps.Values(c.certificates)))
 		if c.migration != nil {
 			o.migration = migrationCollector{c.migration.Status}
 		}
 	}
 	if b != nil {
-		o.broker = b.Broker
+		o.broker, o.problems = b.Broker, b.Problems // which include those of the controller
 	}
 	mux := o.handler()
 	if w.pages != nil {

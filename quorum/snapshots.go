@@ -5,6 +5,7 @@ import (
 	stderrors "errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -189,6 +190,23 @@ func (c *Controller) dropOldSnapshots() {
 	if err := c.snapshots.clean(c.log.Store()); err != nil {
 		c.logger.Error("drop old snapshots", "error", err)
 	}
+}
+
+// SaveSnapshotIn writes the committed image to a checkpoint in an existing directory and returns the file's path.
+func (c *Controller) SaveSnapshotIn(dir string) (string, error) {
+	state := c.State()
+	if state.Image.At().Offset < 0 {
+		return "", stderrors.New("the controller has no metadata yet")
+	}
+	target, err := openSnapshots(dir, c.cfg.Snapshots, c.logger)
+	if err == nil {
+		err = target.save(state)
+	}
+	if err != nil {
+		return "", err
+	}
+	id, _, _ := target.Range()
+	return filepath.Join(dir, snapshot.Name(id)), nil
 }
 
 func (s *snapshotCatalog) save(state *core.State) error {

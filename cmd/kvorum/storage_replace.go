@@ -41,6 +41,8 @@ func storageReplace() *cobra.Command {
 			"its server.properties and log.dirs empty, while the other controllers run; then start\n" +
 			"`kvorum server`. It asks the others for the ids, formats the directory unless it is\n" +
 			"formatted already, and has the quorum remove the old directory and add the new one.\n\n" +
+			"If only __cluster_metadata-0 is lost, leave the rest of log.dirs in place: the broker of a\n" +
+			"combined node keeps its partitions.\n\n" +
 			"It connects to the other controllers with this node's own TLS and SASL settings.\n\n" +
 			"It refuses while the lost controller still answers. After a failure run it again. It needs\n" +
 			"a majority of the controllers: a quorum that has lost more cannot do this.",
@@ -134,8 +136,8 @@ func refuseMember(cfg *config.Node) error {
 		return err
 	}
 	if member {
-		return fmt.Errorf("%s has its place in the quorum already: start it with `kvorum server`; "+
-			"if `kvorum server` says that it has lost data, move %s away and run this command again", dir, cfg.MetadataLogDir)
+		return fmt.Errorf("%[1]s has its place in the quorum already: start it with `kvorum server`; "+
+			"if `kvorum server` says that it has lost data, move %[1]s out of the log directory and run this command again", dir)
 	}
 	return nil
 }

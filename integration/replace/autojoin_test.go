@@ -26,6 +26,26 @@ func TestAutoJoin(t *testing.T) {
 	s.node(0).Stop(t)
 }
 
+// TestAutoJoinReplacesALostDisk formats a voter again. It takes the place of its old directory without an operator.
+func TestAutoJoinReplacesALostDisk(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	s := begin(ctx, t)
+	lost := s.node(2)
+	old := s.status(lost.ID).directory(lost.ID)
+	lost.Kill()
+	s.loseDisk(lost)
+	lost.Properties["controller.quorum.auto.join.enable"] = "true"
+	lost.Format(ctx, t, s.q.ClusterID, "--no-initial-controllers")
+	lost.Start(t)
+	s.wait("the new directory votes", func() bool {
+		status, err := s.ask()
+		return err == nil && status.directory(lost.ID) != old && status.directory(lost.ID) != ""
+	})
+	s.node(0).Kill()
+	s.create("needs-the-new-voter")
+}
+
 // leaves removes a controller and stops it for good. The cluster forgets it with the second removal.
 func (s *story) leaves(id int32) {
 	s.t.Helper()

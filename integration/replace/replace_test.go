@@ -160,7 +160,7 @@ func (s *story) endOnCopy(n *cluster.Node, old string) {
 		n.Start(s.t)
 		select {
 		case <-n.Process().Done():
-			for _, words := range []string{"put back from an old copy", "move the directory away", "storage replace-controller"} {
+			for _, words := range []string{"put back from an old copy", "move the directory __cluster_metadata-0", "storage replace-controller"} {
 				if said := n.Process().Tail(); !strings.Contains(said, words) {
 					s.t.Errorf("it ended without %q:\n%s", words, said)
 				}

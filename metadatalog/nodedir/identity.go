@@ -103,7 +103,9 @@ func ReadIdentity(metadataDir string) (*Identity, error) {
 			return nil, fmt.Errorf("%s: %w as a kvorum controller: it is one of Apache Kafka's, "+
 				"which `kvorum storage format --import` continues in a new directory (docs/migration-kraft.md)", metadataDir, ErrNotFormatted)
 		}
-		return nil, fmt.Errorf("%s: %w as a kvorum controller: run `kvorum storage format` first", metadataDir, ErrNotFormatted)
+		return nil, fmt.Errorf("%s: %w as a kvorum controller: if this controller has lost its metadata log, run "+
+			"`kvorum storage replace-controller -c server.properties`, or `kvorum quorum recover` if a majority has (docs/repair.md); "+
+			"for a new controller, run `kvorum storage format` on an empty directory", metadataDir, ErrNotFormatted)
 	}
 	if err != nil {
 		return nil, err

@@ -236,9 +236,15 @@ func (c *Core) pursue(r *voterRequest, q *voters.Quorum) {
 		r.written = c.end()
 	}
 	if r.written > 0 {
-		if c.end() >= r.written && (r.early || r.add && q.Added(r.who) || !r.add && q.Removed(r.who.Node)) {
+		// A step ends when the other voters have applied it. Until then they would count votes by the old membership.
+		followed := x.step == nil && (r.add && q.Added(r.who) || !r.add && q.Removed(r.who.Node))
+		if c.end() >= r.written && (r.early || followed) {
 			c.answerVoterRequest(nil)
 		}
+		return
+	}
+	if now, replaced := c.replacedDirectory(r.who, q); r.add && replaced {
+		c.answerVoterRequest(errors.New(errors.InvalidVoterKey, "%v is gone: the controller now follows with directory %s", r.who, now))
 		return
 	}
 	may, except := q.MayRemove, r.who
@@ -258,6 +264,14 @@ func (c *Core) pursue(r *voterRequest, q *voters.Quorum) {
 	default:
 		c.decideVoters(r)
 	}
+}
+
+// replacedDirectory reports whether a controller that followed earlier has come back with another directory, which it
+// returns. Waiting for the old directory to catch up would never end.
+func (c *Core) replacedDirectory(who voters.Controller, q *voters.Quorum) (kafka.DirectoryID, bool) {
+	now, follows := q.Following[who.Node]
+	seen := c.replicas.positions[replicaKey{who.Node, who.Directory}] != nil
+	return now, follows && now != who.Directory && seen && q.Current(voters.Controller{Node: who.Node, Directory: now})
 }
 
 // decideVoters writes the voter set that a request asks for.

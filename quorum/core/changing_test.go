@@ -124,6 +124,9 @@ func TestVoterIsAddedAndRemoved(t *testing.T) {
 	}
 	l.waits(7)
 	l.raft(true, []kafka.NodeID{1, 2, 3, 4})
+	l.now += voterCheckMs
+	l.hear(2, 3, 4)
+	l.waits(7) // the other voters have not applied the change
 	l.took(voters.Promote, 4)
 	if code, text := l.answered(7); code != errors.None {
 		t.Errorf("to add 4: %s %s", code, text)
@@ -317,6 +320,7 @@ func TestClientsThatAreGone(t *testing.T) {
 	l.commit(rules.Command{Kind: rules.Append, Epoch: out.Append.Epoch, Base: out.Append.Base, Batches: out.Append.Batches})
 	l.waits(3)
 	l.raft(true, []kafka.NodeID{1, 2, 3, 4})
+	l.took(voters.Promote, 4)
 	if code, text := l.answered(3); code != errors.None || len(l.written) != 2 {
 		t.Errorf("to add 4 again: %s %s, %d voter sets", code, text, len(l.written))
 	}
@@ -401,5 +405,21 @@ func TestUpdateVoter(t *testing.T) {
 	want := []record.VoterEndpoint{{Name: testlog.Endpoint(2).Name, Host: "elsewhere", Port: 9}}
 	if got := l.written[1].Voters[1].Endpoints; !slices.EqualFunc(got, want, sameEndpoint) {
 		t.Errorf("the voter set has %v", got)
+	}
+}
+
+func TestAddVoterDoesNotWaitForAReplacedDirectory(t *testing.T) {
+	l := ready(t)
+	l.hear(4)
+	l.now += 2 * currentMs
+	l.hear(2, 3)
+	l.ask(1, addVoter(4))
+	l.waits(1)
+	replaced := voters.Controller{Node: 4, Directory: loneDirectory(4, 1)}
+	l.step(Membership{Directories: l.core.members, Observers: []Observer{{Controller: replaced}}})
+	l.now += voterCheckMs
+	l.step(Fetched{Replica: 4, Directory: replaced.Directory, Offset: l.core.end()})
+	if code, text := l.answered(1); code != errors.InvalidVoterKey || !strings.Contains(text, replaced.Directory.String()) {
+		t.Errorf("%s %s", code, text)
 	}
 }

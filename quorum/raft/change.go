@@ -203,9 +203,18 @@ func (h *Host) changeMembers(ctx context.Context, patience time.Duration, change
 	return nil
 }
 
+// changeVoters changes the membership and waits until the other voters have applied the change.
+func (h *Host) changeVoters(ctx context.Context, change func(context.Context, *roster) error) error {
+	if err := h.changeMembers(ctx, changeTimeout, change); err != nil {
+		return err
+	}
+	h.awaitApplied(ctx, *h.members.Load())
+	return nil
+}
+
 // Promote implements Quorum.
 func (h *Host) Promote(ctx context.Context, node kafka.NodeID, directory kafka.DirectoryID) error {
-	return h.changeMembers(ctx, changeTimeout, func(ctx context.Context, r *roster) error {
+	return h.changeVoters(ctx, func(ctx context.Context, r *roster) error {
 		if indexOf(r.voting, node, directory) >= 0 {
 			return nil
 		}
@@ -232,7 +241,7 @@ func (h *Host) Promote(ctx context.Context, node kafka.NodeID, directory kafka.D
 
 // Remove implements Quorum.
 func (h *Host) Remove(ctx context.Context, node kafka.NodeID, directory kafka.DirectoryID) error {
-	return h.changeMembers(ctx, changeTimeout, func(ctx context.Context, r *roster) error {
+	return h.changeVoters(ctx, func(ctx context.Context, r *roster) error {
 		from := &r.voting
 		i := indexOf(*from, node, directory)
 		if i < 0 {

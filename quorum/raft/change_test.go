@@ -94,7 +94,15 @@ func grown(t *testing.T) (c *testCluster, leader *testNode, claim answered) {
 		if id == 2 {
 			c.change(func(ctx context.Context, h *Host) error { return h.Begin(ctx, kafka.NoNode) })
 		}
-		leader, claim = c.change(n.promote)
+		leader, claim = c.change(func(ctx context.Context, h *Host) error {
+			err := n.promote(ctx, h)
+			for _, other := range c.nodes {
+				if members := other.host.Members(); err == nil && len(members) != id {
+					t.Errorf("Promote returned while controller %d had the voters %v", other.cfg.NodeID, members)
+				}
+			}
+			return err
+		})
 		if first.Alone() {
 			t.Errorf("with %d controllers the first is alone", id)
 		}

@@ -64,6 +64,8 @@ type Config struct {
 	// the running one of Peers, of which only nodes and addresses are known, and
 	// follows it without a vote until it is given one.
 	Joins bool
+	// ReplacesLost lets a controller that Joins take the place of a voter with the same node id, unless that voter runs.
+	ReplacesLost bool
 	// Known is where other controllers may be found, which the quorum has got since the
 	// directory was formatted.
 	Known map[kafka.NodeID]string

@@ -32,6 +32,8 @@ type fitness struct {
 	// stalled: writes wait for room. Nothing is sent that only a leader or a
 	// candidate sends, so that the others elect one of themselves.
 	stalled atomic.Bool
+	// lost: the replica's files were deleted. No message is sent or accepted from then on.
+	lost atomic.Bool
 	// low: there is little room. Others lead if they can.
 	low atomic.Bool
 	// behind: the controller has yet to read the log that it found or got. It could not be active before.
@@ -44,6 +46,9 @@ type fitness struct {
 
 // sends reports whether a message may leave. To lose one is always safe in raft.
 func (f *fitness) sends(t raftpb.MessageType, now time.Time) bool {
+	if f.lost.Load() {
+		return false
+	}
 	switch t {
 	case raftpb.RequestVote, raftpb.RequestPreVote:
 		// Who asks for votes without having asked whether he would get them was told to lead.

@@ -75,7 +75,7 @@ func (b *bridge) Panicf(format string, args ...any) {
 		b.log.Error(fmt.Sprintf("this controller had acknowledged the metadata up to raft index %v, and its directory has it up to %v: "+
 			"the directory was put back from an old copy, "+
 			"or has lost its end. What it promised to the other controllers is gone, so that it must not go on: "+
-			"move the directory away and run `kvorum storage replace-controller`", args...))
+			"move the directory __cluster_metadata-0 out of the log directory and run `kvorum storage replace-controller`", args...))
 		exit(1)
 	}
 	text := fmt.Sprintf(format, args...)

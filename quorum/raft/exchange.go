@@ -17,7 +17,7 @@ type exchange struct {
 	// runs with; otherwise it is what the sender has heard so far.
 	settled bool
 	// replace: the sender asks to take the place of the member with its node id.
-	// Only an operator's command sets it.
+	// Only an operator's command and auto-join set it.
 	replace bool
 	// observe: the sender asks to follow raft's log without a vote, if it is no member
 	// yet. Binaries that know no changing quorums do not answer it. In an answer: another

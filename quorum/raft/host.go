@@ -60,6 +60,8 @@ type Host struct {
 	moved    chan struct{}            // of 1: membership changed
 	expelled chan struct{}            // of 1: this replica was removed
 	left     chan struct{}            // closed when that is noted
+	// storageLost is closed when the replica's files were deleted or replaced.
+	storageLost chan struct{}
 	// addresses is where others are; roster is the whole membership, as a leader knows it.
 	addresses *addresses
 	roster    atomic.Pointer[roster]
@@ -91,7 +93,7 @@ func New(cfg Config, store *metadatalog.Store) (*Host, error) {
 	h := &Host{
 		cfg: cfg, self: cfg.replica(), id: cfg.replica().ID(), store: store,
 		moved: make(chan struct{}, 1), expelled: make(chan struct{}, 1), left: make(chan struct{}), bereft: make(chan struct{}, 1),
-		called:    make(chan raftpb.MessageBatch, 1),
+		called: make(chan raftpb.MessageBatch, 1), storageLost: make(chan struct{}),
 		addresses: newAddresses(cfg.addressOf, cfg.TLS != nil),
 	}
 	h.addresses.read(cfg.Logged)
@@ -331,6 +333,8 @@ func (h *Host) serve() {
 	h.wait.Go(func() { h.proposer.run(ctx) })
 	h.wait.Go(func() { h.watch(ctx) })
 	h.wait.Go(func() { h.watchRoster(ctx) })
+	pinned := h.pinStorage()
+	h.wait.Go(func() { h.watchStorage(ctx, pinned) })
 	if h.file.Observer {
 		h.wait.Go(func() { h.announce(ctx) })
 	}

@@ -78,9 +78,15 @@ func (h *Host) join(ctx context.Context) error {
 				continue
 			}
 			e, err := h.tellLeader(ctx, p.NodeID)
+			replaces := h.cfg.ReplacesLost && slices.ContainsFunc(e.members, func(r Replica) bool { return r.NodeID == h.self.NodeID })
 			switch {
 			case err == nil && !e.settled:
 				err = errors.New("its own quorum is not formed yet")
+			case err == nil && replaces:
+				if e, err = h.askForPlace(ctx); err == nil {
+					h.cfg.Logger.Info("raft: this controller replaces its lost directory in the quorum", "voters", fmt.Sprint(e.members))
+					return h.takePlace(ctx, e)
+				}
 			case err == nil && e.why != "":
 				err = errors.New(e.why)
 			case err == nil:
@@ -120,8 +126,7 @@ func (h *Host) observe(ctx context.Context, by Replica) error {
 		}
 		for _, v := range r.voting {
 			if v.NodeID == by.NodeID || v.DirectoryID == by.DirectoryID {
-				return fmt.Errorf("%v votes in this quorum, so that %v cannot join it: remove it first, or replace its lost disk "+
-					"(`kvorum storage replace-controller`)", v, by)
+				return fmt.Errorf("%v is a voter; if its disk is lost, stop the new controller and run `kvorum storage replace-controller`", v)
 			}
 		}
 		if err := h.cutImported(ctx); err != nil {

@@ -63,10 +63,18 @@ func (l *leadership) able(able bool) {
 	}
 }
 
+// withdraw takes this replica out of the quorum for the rest of the process: it neither leads nor knows a leader.
+func (l *leadership) withdraw() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.fit.lost.Store(true)
+	l.publish()
+}
+
 // publish delivers what holds now. mu is held.
 func (l *leadership) publish() {
 	n := l.raft
-	if l.unable && n.Self {
+	if l.unable && n.Self || l.fit.lost.Load() {
 		n.Self, n.Leader = false, kafka.NoNode
 	}
 	l.now.Store(&n)

@@ -61,9 +61,7 @@ func Replace(ctx context.Context, cfg Config, store *metadatalog.Store) error {
 	for {
 		e, err := h.askForPlace(ctx)
 		if err == nil {
-			m := newMembership(cfg.ClusterID, h.self, e.members, e.origin)
-			m.Join = true
-			return m.write(cfg.Dir)
+			return h.takePlace(ctx, e)
 		}
 		if ctx.Err() != nil {
 			return fmt.Errorf("raft: node %d was not replaced: %w", cfg.NodeID, last)
@@ -71,6 +69,19 @@ func Replace(ctx context.Context, cfg Config, store *metadatalog.Store) error {
 		last = err
 		clock.Rest(ctx, replaceEvery)
 	}
+}
+
+// takePlace stores the membership in which this replica has replaced the lost one, and waits until the other voters
+// have applied it.
+func (h *Host) takePlace(ctx context.Context, e exchange) error {
+	h.file = newMembership(h.cfg.ClusterID, h.self, e.members, e.origin)
+	h.file.Join = true
+	if err := h.writeMembership(); err != nil {
+		return fmt.Errorf("raft: write the membership: %w", err)
+	}
+	h.publishMembers(e.members)
+	h.awaitApplied(ctx, e.members)
+	return nil
 }
 
 // askForPlace asks each of the others once, until one answers that this replica

@@ -140,6 +140,9 @@ func (t *transport) receive(sender ReplicaID, p purpose, frame []byte) error {
 	if t.net.expelled != nil && t.net.expelled(sender) {
 		return errRemoved // it dials again, and is told: it may have the entry that removes it, and not know that it is committed
 	}
+	if t.fit.lost.Load() {
+		return nil
+	}
 	now := time.Now()
 	t.heard.Store(now.UnixNano())
 	if p == purposeChunks {

@@ -1,0 +1,37 @@
+package node_test
+
+import (
+	"context"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"kvorum/config"
+	"kvorum/internal/clock"
+	"kvorum/metadatalog/nodedir"
+)
+
+func TestDeletedMetadataLogIsReportedOverHTTP(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	cfg := combined(t)
+	cfg.MetricsListener = &config.Endpoint{Host: "127.0.0.1"}
+	at, stop := runNode(t, cfg)
+	if err := os.RemoveAll(filepath.Join(cfg.MetadataLogDir, nodedir.MetadataDir)); err != nil {
+		t.Fatal(err)
+	}
+	for clock.Rest(ctx, 20*time.Millisecond) {
+		if _, body := get(ctx, t, at.HTTP, "/health"); strings.Contains(body, ".checkpoint") && strings.Contains(body, `"active":false`) {
+			break
+		}
+	}
+	if status, body := get(ctx, t, at.HTTP, "/ready"); status != http.StatusServiceUnavailable || !strings.Contains(body, "was deleted or replaced") {
+		t.Errorf("/ready returned %d: %s", status, body)
+	}
+	if err := stop(); err != nil {
+		t.Error(err)
+	}
+}
