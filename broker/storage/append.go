@@ -129,6 +129,9 @@ func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
 			return Appended{}, fmt.Errorf("append to the follower's log of %s: a batch at offset %d where %d or more is next", l.options.Partition,
 				v.BaseOffset(), next)
 		}
+		if err := l.admitTruncated(v); err != nil {
+			return Appended{}, err
+		}
 		r.add(v)
 		next = v.EndOffset()
 	}

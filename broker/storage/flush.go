@@ -24,6 +24,9 @@ func (l *Log) Flush() error {
 	if err == nil {
 		err = l.syncPending(w)
 	}
+	if err == nil {
+		err = l.removeTruncationMarker()
+	}
 	if err != nil {
 		return l.fail(fmt.Errorf("flush the log of %s: %w", l.options.Partition, err))
 	}

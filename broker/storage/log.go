@@ -132,6 +132,7 @@ type Log struct {
 	// flushing serialises fsyncs; it is taken outside of appending.
 	flushing      sync.Mutex
 	recoveryPoint atomic.Int64
+	truncation    atomic.Pointer[truncationMarker] // not nil while the marker file may exist
 }
 
 const noUnstable = int64(1<<63 - 1)

@@ -26,6 +26,9 @@ func Open(o Options) (*Log, error) {
 	if err == nil {
 		err = l.leaveDamage()
 	}
+	if err == nil {
+		err = l.flushTruncation()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open the log of %s in %s: %w", o.Partition, o.Dir, err)
 	}
@@ -87,6 +90,9 @@ func (l *Log) load() error {
 		return err
 	}
 	l.findSnapshots(names)
+	if err := l.loadTruncationMarker(names); err != nil {
+		return err
+	}
 	if err := l.readList(names, all); err != nil {
 		return err
 	}

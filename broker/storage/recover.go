@@ -151,6 +151,8 @@ func (l *Log) recoverBatch(s *segment, w *walker, position, size int64, end kafk
 		return h, err
 	case h.base < end:
 		return h, w.wrong(position, batch.ErrCorrupt, "base offset %d, before %d", h.base, end)
+	case end >= l.options.RecoveryPoint && l.wasTruncated(h.base, h.epoch):
+		return h, w.wrong(position, batch.ErrCorrupt, "offset %d, which was truncated before the crash", h.base)
 	case int64(h.last-s.base) > math.MaxInt32:
 		return h, w.wrong(position, batch.ErrCorrupt, "offsets to %d, too far from the segment's base", h.last)
 	}

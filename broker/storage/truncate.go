@@ -12,12 +12,14 @@ import (
 // TruncateTo drops every batch that ends after an offset, so that the log ends
 // at it, or before it where it is inside a batch or a gap. An offset at or after
 // the end drops nothing but epochs that begin there. The high watermark follows
-// the end. The cut is durable after the next Flush, which it asks for and does not
-// wait for: that writes all else of the segment too, while producers wait for this
-// follower. A crash before it has the bytes checked (see Options.LowerRecoveryPoint).
+// the end. The truncation is durable when TruncateTo returns. The remaining records
+// may not be: it requests a Flush and does not wait for it (see truncationMarker).
 func (l *Log) TruncateTo(to kafka.Offset) error {
 	if to < 0 {
 		panic(fmt.Sprintf("storage: truncate %s to offset %d", l.options.Partition, to))
+	}
+	if err := l.flushTruncation(); err != nil { // There is only one marker at a time.
+		return err
 	}
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
@@ -97,6 +99,7 @@ func (l *Log) truncate(to kafka.Offset) error {
 		return err
 	}
 	s := kept[keep-1]
+	marker := l.markerFor(s, to)
 	end, err := l.cutSegment(s, to)
 	if err != nil {
 		return err
@@ -104,7 +107,10 @@ func (l *Log) truncate(to kafka.Offset) error {
 	l.end.Store(int64(end))
 	l.start.Store(min(l.start.Load(), int64(end)))
 	l.forgetEpochs(end)
-	return l.rewindProducers(end)
+	if err := l.rewindProducers(end); err != nil {
+		return err
+	}
+	return l.persistTruncation(marker)
 }
 
 // cutPoint finds the first batch that ends after an offset: where it begins, or the
@@ -160,12 +166,16 @@ func (l *Log) startAt(at kafka.Offset) error {
 	if err := l.drop(old); err != nil {
 		return err
 	}
+	if err := l.removeTruncationMarker(); err != nil {
+		return err
+	}
 	s, err := createSegment(l.files, l.dir, at, "", l.options.NowMs)
 	if err != nil {
 		return err
 	}
 	l.newFiles = true
 	l.segments.Store(&[]*segment{s})
+	l.segmentCreated()
 	l.start.Store(int64(at))
 	l.end.Store(int64(at))
 	l.epochLock.Lock()

@@ -15,6 +15,7 @@ import (
 // appends none. The file system in memory cannot show this: its cuts are durable at once.
 func TestALossOfPowerBringsNoForkBack(t *testing.T) {
 	for name, then := range map[string]func(*Dirs) error{
+		"immediately":        func(d *Dirs) error { return d.unlock() },
 		"after a clean stop": func(d *Dirs) error { return d.Close(1) },
 		"after the chores have had their turn": func(d *Dirs) error {
 			stop := runDirs(d)
@@ -59,4 +60,33 @@ func endAfterLoss(t *testing.T, to kafka.Offset, then func(*Dirs) error, random 
 	d = mustOpenDirs(t, dirsOptions(t, vfs.Default, home))
 	defer func() { _ = d.Close(2) }()
 	return mustGet(t, d, part("t", 0)).LogEnd()
+}
+
+// The power loss is simulated by restoring the segment's old contents, which is the worst that it can do.
+func TestTruncationOfAnUnflushedLogIsDurableWithoutAFlush(t *testing.T) {
+	const batches, to = 30, 25
+	for name, refetch := range map[string]bool{"the fork is dropped": false, "records that were fetched again are retained": true} {
+		t.Run(name, func(t *testing.T) {
+			o := testOptions(t, vfs.Default, t.TempDir())
+			l := mustOpen(t, o)
+			all := appendN(t, l, batches, 1, maxSyncedOnTruncation/10, 0)
+			mustSucceed(t, l.TruncateTo(to))
+			if synced := l.active().synced.Load(); l.truncation.Load() == nil || synced > 0 {
+				t.Fatalf("the truncation wrote no marker, and flushed %d bytes", synced)
+			}
+			want := kafka.Offset(to)
+			if refetch {
+				_, err := l.AppendFollower(all[len(all)/batches*to:], testNow)
+				mustSucceed(t, err)
+				want = batches
+			}
+			mustSucceed(t, writeFile(l.fs(), l.active().log.name(), all))
+			reopened := mustOpen(t, o)
+			if names := listAll(t, l.fs(), o.Dir); reopened.LogEnd() != want || countSuffix(names, truncationFile) > 0 {
+				t.Errorf("the log ends at %d, want %d; its files are %v", reopened.LogEnd(), want, names)
+			}
+			l.Fail(errTakenOut)
+			mustSucceed(t, l.Close(), reopened.Close())
+		})
+	}
 }
