@@ -30,7 +30,7 @@ type GroupRebalance struct {
 
 // GroupCause is one thing for which a group rebalances. Kind is member_joined, member_left,
 // session_timeout, rebalance_timeout, member_changed, member_asked, topics_changed,
-// assignor_changed, config_changed, protocol_changed or coordinator_changed.
+// assignor_changed, config_changed, protocol_changed, coordinator_changed or write_failed.
 type GroupCause struct {
 	Kind       string `json:"kind"`
 	Member     string `json:"member_id,omitempty"`

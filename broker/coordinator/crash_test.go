@@ -82,6 +82,8 @@ func reader(ctx context.Context, t *testing.T, g *Groups, l *ledger, name string
 		member = j.MemberID
 		if s := g.sync(ctx, name, j); s.ErrorCode == 0 {
 			l.synced(t, name, j.Generation)
+		} else {
+			time.Sleep(time.Duration(1+rand.IntN(50)) * time.Millisecond) // the client's retry backoff
 		}
 		for ctx.Err() == nil && g.heartbeat(name, j) == errors.None {
 			time.Sleep(time.Duration(rand.IntN(1000)) * time.Millisecond)

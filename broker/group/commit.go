@@ -98,6 +98,9 @@ func (t *step) commit(q *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
 			if q.Version == 1 && p.Timestamp != -1 {
 				c.CommitMs = p.Timestamp
 			}
+			if expire != -1 {
+				c.TopicID = kafka.TopicID{} // the only record version with an expiry time has no topic ID
+			}
 			pc := code
 			if pc == errors.None {
 				pc = t.keep(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p.Partition)}, -1, &c)

@@ -3,6 +3,7 @@ package group
 import (
 	"bytes"
 	"encoding/hex"
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,6 +31,11 @@ const (
 	// maxGroupBytes bounds all protocols of a group's members.
 	maxProtocolBytes = 1 << 20
 	maxGroupBytes    = 64 << 20
+	// maxString is the length limit of a string in records and responses, in bytes. memberID adds idSuffixSize bytes to a prefix, so
+	// maxIDPrefix is the longest instance ID or client ID that a new member can have.
+	maxString    = math.MaxInt16
+	idSuffixSize = 37
+	maxIDPrefix  = maxString - idSuffixSize
 )
 
 // joining is a JoinGroup under way.
@@ -67,6 +73,9 @@ func (t *step) joinGroup(r Request, q *kmsg.JoinGroupRequest) {
 		t.refuseJoin(token, "", errors.InconsistentGroupProtocol)
 	case !exists && q.MemberID != "":
 		t.refuseJoin(token, q.MemberID, errors.UnknownMemberID)
+	case q.MemberID == "" && len(j.idPrefix()) > maxIDPrefix:
+		// Apache Kafka fails to serialize such a member ID, which it reports with this error.
+		t.refuseJoin(token, "", errors.UnknownServerError)
 	case !exists:
 		t.foundGroup(&j)
 	default:
@@ -150,8 +159,8 @@ func (g *group) isJoining(id string) bool {
 
 // joinNew handles a member without an id.
 func (t *step) joinNew(g *group, j *joining) {
+	id := memberID(j.idPrefix(), t.env.Random)
 	if instance := j.req.InstanceID; instance != nil {
-		id := memberID(*instance, t.env.Random)
 		if old, ok := g.static.Get(*instance); ok {
 			t.replaceStatic(g, j, g.member(old), id)
 		} else {
@@ -159,7 +168,6 @@ func (t *step) joinNew(g *group, j *joining) {
 		}
 		return
 	}
-	id := memberID(j.client.ID, t.env.Random)
 	if j.req.Version < 4 {
 		t.admit(g, j, id)
 		return
@@ -172,6 +180,14 @@ func (t *step) joinNew(g *group, j *joining) {
 	g.joining.Set(id, struct{}{})
 	t.setTimer(SessionTimer, g, id, j.req.SessionTimeoutMillis)
 	t.refuseJoin(j.token, id, errors.MemberIDRequired)
+}
+
+// idPrefix is what the ID of a new member starts with: its instance ID, or its client ID if it is not a static member.
+func (j *joining) idPrefix() string {
+	if j.req.InstanceID != nil {
+		return *j.req.InstanceID
+	}
+	return j.client.ID
 }
 
 // memberID makes an id: prefix, a dash and a random (version 4) UUID.

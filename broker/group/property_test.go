@@ -21,6 +21,16 @@ type population struct {
 	ids         map[string][]string // member ids that were given out, by group
 	generations map[string]int32    // the highest that was seen
 	settled     int                 // times that settle made a group stable
+	// collect receives the requests in place of the world, if it is not nil.
+	collect func(kmsg.Request)
+}
+
+func (p *population) request(client string, q kmsg.Request) {
+	if p.collect != nil {
+		p.collect(q)
+		return
+	}
+	p.world.request(client, q)
 }
 
 var (

@@ -135,7 +135,7 @@ type step struct {
 }
 
 // Step decides what an event leads to and folds it in. It is a Request, an Expire,
-// TopicsDeleted, TopicsRestored, core.Loaded, which begins all sessions anew, or core.Fired.
+// TopicsDeleted, TopicsRestored, core.Loaded, which begins all sessions anew, core.Fired, or core.RolledBack.
 func (s *State) Step(env Env, e core.Event) Effects {
 	if r, ok := e.(Request); ok {
 		return s.ask(env, r)
@@ -145,6 +145,8 @@ func (s *State) Step(env Env, e core.Event) Effects {
 	switch e := e.(type) {
 	case core.Fired:
 		t.fired(e.Timer)
+	case core.RolledBack:
+		t.rolledBack(e.Requests)
 	case core.Loaded:
 		t.loaded()
 	case Expire:

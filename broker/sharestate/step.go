@@ -60,6 +60,7 @@ func (s *state) Step(env core.Env, token core.Token, e core.Event) core.Effects 
 	case core.Loaded:
 		t.timer(coldTimer, t.world.ColdMs)
 		t.timer(pruneTimer, t.world.PruneMs)
+	case core.RolledBack: // no request waits in this state
 	case core.Fired:
 		t.fired(e.Timer)
 	default:

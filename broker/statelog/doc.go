@@ -13,8 +13,8 @@
 // # A new coordinator
 //
 //  1. A pure package has the State (core.State says what its methods owe): a fold of
-//     the records, and Step, which takes events of types of your own, core.Loaded and
-//     core.Fired. broker/group is one; jobs_test.go here is the smallest. List the
+//     the records, and Step, which takes events of types of your own, core.Loaded, core.Fired and
+//     core.RolledBack. broker/group is one; jobs_test.go here is the smallest. List the
 //     package with the pure ones of internal/lint.
 //  2. What is to be done outside, once a record is committed, is a task (core.Effects):
 //     a transaction's markers, say. Options.Do gets it, does it on goroutines that end

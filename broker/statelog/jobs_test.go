@@ -105,6 +105,14 @@ func (s *jobs) Step(env core.Env, token core.Token, e core.Event) (out core.Effe
 			}
 		}
 		answer(token, nil)
+	case core.RolledBack:
+		for _, r := range e.Requests {
+			if name, ok := r.Event.(start); ok {
+				if waits, _ := s.waiting.Get(string(name)); waits == r.Token {
+					s.waiting.Delete(string(name))
+				}
+			}
+		}
 	case core.Fired:
 		write(e.Timer.Of, nil)
 	case core.Loaded:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvorum/broker/statelog/core"
@@ -34,6 +35,9 @@ type shard struct {
 	waits     bool       // a goroutine waits for the high watermark
 	yields    bool       // a goroutine waits for another replica to lead
 	offers    bool       // one asks now and then, for as long as this one leads
+
+	// loadFailure is why the last attempt to load failed; nil if none has, or the partition is loaded.
+	loadFailure atomic.Pointer[core.Note]
 
 	mu         sync.Mutex
 	refused    errors.Code // what requests are told, None when they are taken
@@ -217,8 +221,10 @@ func (s *shard) tell(n core.Note) {
 	case core.Proven:
 		s.logger.Info("this broker still leads the partition: a record of its own is committed", "offset", int64(n.Offset))
 	case core.LoadedAll:
+		s.loadFailure.Store(nil)
 		s.logger.Info("loaded the coordinator's partition", "end", int64(n.Offset), "took", s.owner.Clock.Now().Sub(s.loadedAt))
 	case core.LoadFailed:
+		s.loadFailure.Store(new(n))
 		s.logger.Error("the coordinator's partition cannot be loaded; clients are told to wait, and it is tried again", "error", n.Err,
 			"pause", core.ReloadAfterMs*time.Millisecond)
 		if n.Damaged {
@@ -226,6 +232,8 @@ func (s *shard) tell(n core.Note) {
 		}
 	case core.Passed:
 		s.logger.Error("records of the coordinator's partition are damaged in all replicas, and left out", "from", int64(n.Offset), "to", int64(n.Wanted))
+	case core.Repaired:
+		s.logger.Warn("repaired an unreadable record of an earlier release while loading", "offset", int64(n.Offset), "defect", n.Err)
 	case core.AppendFailed:
 		s.logger.Warn("an append failed; its requests are answered with an error", "requests", n.Requests, "error", n.Err)
 	case core.Overtaken:

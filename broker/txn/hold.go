@@ -79,3 +79,21 @@ func (t *step) dismiss(id string) {
 		t.keep(id, stay)
 	}
 }
+
+// forgetFailed drops the held requests that a rollback has failed, so that they are neither carried out nor answered later.
+func (t *step) forgetFailed(requests []core.Failed) {
+	failed := make(map[core.Token]bool, len(requests))
+	for _, r := range requests {
+		failed[r.Token] = true
+	}
+	for _, id := range t.held.Keys() {
+		q, _ := t.held.Get(id)
+		switch stay := slices.DeleteFunc(slices.Clone(q.requests), func(r held) bool { return failed[r.token] }); {
+		case len(stay) == 0:
+			t.held.Delete(id)
+			t.stop(heldTimer, id)
+		case len(stay) < len(q.requests):
+			t.keep(id, stay)
+		}
+	}
+}

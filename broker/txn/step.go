@@ -130,6 +130,8 @@ func (t *step) take(token core.Token, e core.Event) {
 		t.overdue(token, e)
 	case core.Loaded:
 		t.resume()
+	case core.RolledBack:
+		t.forgetFailed(e.Requests)
 	case core.Fired:
 		t.fired(e.Timer)
 	default:

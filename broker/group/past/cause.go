@@ -24,6 +24,7 @@ const (
 	Setting     Why = "config_changed"
 	Protocol    Why = "protocol_changed" // of the group: classic or newer
 	Coordinator Why = "coordinator_changed"
+	WriteFailed Why = "write_failed" // the coordinator could not store the assignment
 )
 
 // Cause is one thing for which a group rebalances.
@@ -73,6 +74,7 @@ var does = map[Why]string{
 	Joined: "joined", Left: "left", TimedOut: "timed out", TooSlow: "was removed",
 	Changed: "has changed what it reads", Asked: "asked for it", Topics: "topics have changed", Assignor: "the assignor has changed",
 	Setting: "the group's configs have changed", Protocol: "the group's protocol has changed", Coordinator: "another broker coordinates the group",
+	WriteFailed: "the coordinator could not store the assignment",
 }
 
 // Did says what the member did, or what has happened.

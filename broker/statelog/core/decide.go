@@ -14,6 +14,8 @@ type decision struct {
 	event   Event    // nil of a marker
 	retryMs int64    // of a timer
 	effects Effects
+	// unreadable is why the loader would reject one of the records, or nil.
+	unreadable error
 }
 
 func (d *decision) marker() *Marker {
@@ -34,12 +36,14 @@ type deciding struct {
 	// moved are the timers that the first of the decisions, as many as looked, set or stop.
 	moved  map[Timer]struct{}
 	looked int
+	// probe is a scratch state that loads the records of the batch before they are appended. It is created on first use.
+	probe State
 }
 
 func (d *deciding) reset() {
 	clear(d.decisions)
 	clear(d.moved)
-	d.saved, d.decisions, d.bytes, d.looked = nil, d.decisions[:0], 0, 0
+	d.saved, d.probe, d.decisions, d.bytes, d.looked = nil, nil, d.decisions[:0], 0, 0
 }
 
 // moves reports whether one of the decisions sets or stops a timer.
@@ -80,13 +84,37 @@ func (c *Core) step(d *decision) Effects {
 	return c.state.Step(c.env, token, d.event)
 }
 
+// evaluate folds a new decision in and notes its effects.
+func (c *Core) evaluate(d *decision) {
+	d.effects = c.step(d)
+	if len(d.effects.Records) == 0 && !planted.Is(planted.LeakRejectedProducer) {
+		// A decision without records shares its batch, whose other records must not become part of its transaction.
+		d.effects.Transaction = nil
+	}
+	d.unreadable = c.checkReadable(d.effects.Records)
+}
+
+// checkReadable runs the loader on records that are about to be written. One record that the loader rejects would make the whole
+// partition unavailable after the next leader change. An empty state is sufficient, because compaction can leave any record first.
+func (c *Core) checkReadable(records []Record) error {
+	for _, r := range records {
+		if c.probe == nil {
+			c.probe = c.New()
+		}
+		if err := c.probe.Load(c.probe.End(), -1, r.Key, r.Value); err != nil {
+			return errors.New(errors.InvalidRecord, "the request needs a record that no coordinator could load: %v", err)
+		}
+	}
+	return nil
+}
+
 // decide folds an event in and adds what comes of it to the batch. What does not
 // fit goes into the next one.
 func (c *Core) decide(d decision) {
 	if c.saved == nil {
 		c.saved = c.state.Clone()
 	}
-	d.effects = c.step(&d)
+	c.evaluate(&d)
 	size := sizeOf(d.effects.Records)
 	alone := d.alone()
 	if len(c.decisions) > 0 && (alone || c.bytes+size > c.room()) {
@@ -104,7 +132,7 @@ func (c *Core) decide(d decision) {
 			return
 		}
 		c.saved = c.state.Clone()
-		d.effects = c.step(&d)
+		c.evaluate(&d)
 		size, alone = sizeOf(d.effects.Records), d.alone()
 	}
 	c.decisions, c.bytes = append(c.decisions, d), c.bytes+size
@@ -113,13 +141,26 @@ func (c *Core) decide(d decision) {
 	}
 }
 
-// alone reports whether the decision needs a batch of its own: of a producer, or
-// because it may be split.
+// alone reports whether the decision needs a batch of its own: it belongs to a producer, it may be split, or it will be rejected and must
+// not fail other requests.
 func (d *decision) alone() bool {
-	return d.marker() != nil || len(d.effects.Records) > 0 && (d.effects.Transaction != nil || d.effects.Splittable)
+	return d.marker() != nil || d.unreadable != nil || len(d.effects.Records) > 0 && (d.effects.Transaction != nil || d.effects.Splittable)
 }
 
-func (c *Core) room() int { return c.Log.MaxBatch() - batch.HeaderSize }
+// maxCompressedRecords limits the uncompressed size of the records in a compressed batch, in bytes. Earlier releases cannot load a larger
+// batch, and they may lead the partition during a rolling upgrade.
+const maxCompressedRecords = batch.DefaultInflateLimit
+
+// room is how many bytes of records are collected in one batch. A single decision may exceed it if its records compress.
+func (c *Core) room() int { return min(c.Log.MaxBatch()-batch.HeaderSize, maxCompressedRecords) }
+
+// maxUncompressed is the largest size of a batch before compression.
+func (c *Core) maxUncompressed() int {
+	if c.Compression.Codec == batch.None {
+		return c.Log.MaxBatch()
+	}
+	return batch.HeaderSize + maxCompressedRecords
+}
 
 // flush appends the batch. Then its answers and tasks wait for the high watermark and
 // its timers are set; or the append fails, and nothing of it has happened.
@@ -130,7 +171,6 @@ func (c *Core) flush() {
 	appended, err := c.append()
 	if err != nil {
 		c.rollBack(err, appended)
-		c.deciding.reset()
 		if lost(err) {
 			c.lost(err)
 		}
@@ -178,12 +218,15 @@ func (c *Core) append() (int, error) {
 	if m := c.decisions[0].marker(); m != nil {
 		return c.appendMarker(m)
 	}
+	if err := c.decisions[0].unreadable; err != nil {
+		return 0, err
+	}
 	if c.builder == nil {
 		c.builder = batch.NewBuilder(c.Compression)
 	}
 	b, now, at, n := c.builder, c.env.WallMs, c.saved.End(), 0
 	b.Reset()
-	o := AppendOptions{NowMs: now}
+	o, limit := AppendOptions{NowMs: now}, c.maxUncompressed()
 	begin := func() {
 		b.SetProducer(-1, -1, 0, false) // a sequence without a producer, as Apache's coordinators write it
 		if t := c.decisions[0].effects.Transaction; t != nil {
@@ -204,6 +247,10 @@ func (c *Core) append() (int, error) {
 				begin()
 			}
 			b.Add(now, r.Key, r.Value)
+			if b.Size() > limit {
+				c.builder = nil // releases its oversized buffers
+				return n, errors.New(errors.RecordListTooLarge, "the records of the request exceed the limit of %d bytes for a batch before compression", limit)
+			}
 		}
 	}
 	if b.Count() == 0 {
@@ -254,45 +301,3 @@ func (c *Core) put(at kafka.Offset, o AppendOptions) error {
 // keptBuffer is the largest buffer that is kept for the next batch, as
 // group.coordinator.cached.buffer.max.bytes is by default.
 const keptBuffer = 1 << 20
-
-// rollBack takes the decisions back. Of those that were split, the records that
-// are in the log stay.
-func (c *Core) rollBack(err error, appended int) {
-	if !planted.Is(planted.KeepRolledBack) {
-		c.state = c.saved
-	}
-	if appended > 0 {
-		c.state = c.saved.Clone()
-	}
-	partly := appended > 0
-	c.Tell(Note{What: AppendFailed, Err: err, Requests: len(c.decisions)})
-	code := appendError(err)
-	for i := range c.decisions {
-		d := &c.decisions[i]
-		for _, r := range d.effects.Records[:min(appended, len(d.effects.Records))] {
-			appended--
-			if err := c.state.Load(c.state.End(), -1, r.Key, r.Value); err != nil {
-				panic("statelog: a record of our own cannot be loaded: " + err.Error())
-			}
-		}
-		c.refuse(d, code)
-	}
-	if partly {
-		c.appended(c.state.End())
-	}
-}
-
-// refuse answers a decision that was taken back; a timer comes again.
-func (c *Core) refuse(d *decision, code errors.Code) {
-	if t, ok := d.event.(Fired); ok && d.request == nil {
-		after := d.retryMs
-		if after == 0 {
-			after = retryTimerMs
-		}
-		c.timers.set(TimerChange{Timer: t.Timer, AtMs: c.env.NowMs + after, RetryMs: d.retryMs})
-	}
-	if d.request != nil {
-		delete(c.parked, d.request.token)
-		d.request.fail(code)
-	}
-}

@@ -19,6 +19,8 @@ type load struct {
 	againMs   int64        // of a core that rests
 	data      []byte
 	scratch   []byte
+	// undecodable is the end offset of a batch that has a valid checksum and could not be loaded; 0 if there is none.
+	undecodable kafka.Offset
 }
 
 const (
@@ -55,7 +57,7 @@ func (c *Core) begin() {
 }
 
 func (c *Core) failed(err error) {
-	c.Tell(Note{What: LoadFailed, Err: err, Damaged: isDamage(err), Offset: c.load.from})
+	c.Tell(Note{What: LoadFailed, Err: err, Damaged: isDamage(err), Offset: c.load.from, Wanted: c.load.undecodable})
 	c.enter(resting, errors.CoordinatorLoadInProgress)
 	c.againMs = c.env.NowMs + ReloadAfterMs
 }
@@ -140,11 +142,38 @@ func (c *Core) fold(data []byte) error {
 		if c.committed == nil && v.EndOffset() > l.hw {
 			c.committed = c.state.Clone()
 		}
-		if l.scratch, err = LoadBatch(c.state, v, l.scratch); err != nil {
+		if l.scratch, err = LoadBatch(repairing{c.state, c.Tell}, v, l.scratch); err != nil {
+			l.undecodable = v.EndOffset()
 			return err
 		}
 		l.from = v.EndOffset()
 	}
+	return nil
+}
+
+// repairing loads records into a State, and lets a Repairer replace the records that the State rejects.
+type repairing struct {
+	State
+	tell func(Note)
+}
+
+// Load implements Fold.
+func (s repairing) Load(at kafka.Offset, producer kafka.ProducerID, key, value []byte) error {
+	defect := s.State.Load(at, producer, key, value)
+	repairer, can := s.State.(Repairer)
+	if defect == nil || !can {
+		return defect
+	}
+	replacement, ok := repairer.Repair(Record{key, value})
+	if !ok {
+		return defect
+	}
+	for _, r := range replacement {
+		if err := s.State.Load(at, producer, r.Key, r.Value); err != nil {
+			return err
+		}
+	}
+	s.tell(Note{What: Repaired, Offset: at, Err: defect})
 	return nil
 }
 
@@ -169,7 +198,8 @@ func LoadBatch(s Fold, v batch.View, scratch []byte) ([]byte, error) {
 	}
 	it := v.Records()
 	if v.Codec() != batch.None {
-		inflated, err := v.AppendInflated(scratch[:0], batch.DefaultInflateLimit)
+		// The limit is above the writer's, because earlier releases and Apache Kafka have written larger batches.
+		inflated, err := v.AppendInflated(scratch[:0], batch.MaxInflated)
 		if err != nil {
 			return scratch, err
 		}

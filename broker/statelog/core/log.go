@@ -56,7 +56,7 @@ func appendError(err error) errors.Code {
 	switch code := errors.CodeOf(err); {
 	case lost(err):
 		return errors.NotCoordinator
-	case code == errors.MessageTooLarge, code == errors.RecordListTooLarge, code == errors.InvalidFetchSize:
+	case code == errors.MessageTooLarge, code == errors.RecordListTooLarge, code == errors.InvalidFetchSize, code == errors.InvalidRecord:
 		return errors.UnknownServerError
 	case code == errors.InvalidProducerEpoch, code == errors.OutOfOrderSequenceNumber, code == errors.InvalidTxnState,
 		code == errors.ProducerFenced, code == errors.InvalidProducerIDMapping, code == errors.TransactionCoordinatorFenced:

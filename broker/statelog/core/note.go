@@ -9,8 +9,9 @@ type What uint8
 const (
 	Proven       What = iota // a record of its own is committed: Offset
 	LoadedAll                // the log has been read up to Offset
-	LoadFailed               // it could not be: Err; it is tried again after ReloadAfterMs
+	LoadFailed               // loading failed with Err, and is retried after ReloadAfterMs; Wanted is the end of an undecodable batch, or 0
 	Passed                   // records that nobody has are left out, from Offset up to Wanted
+	Repaired                 // the record at Offset, which an earlier release wrote, was repaired in memory: Err is its defect
 	Appended                 // Requests were decided, which has made After of Before
 	AppendFailed             // Requests were taken back: Err
 	Overtaken                // somebody else has appended: a batch is at Offset and not at Wanted

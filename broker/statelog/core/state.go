@@ -46,7 +46,14 @@ type Incomplete interface {
 	Lose()
 }
 
-// Event is something that happened: Loaded, Fired, or what the shell of this kind of
+// Repairer is a State that recognizes the unreadable records that earlier releases wrote.
+type Repairer interface {
+	// Repair returns the records to load in place of a record that Load has rejected. It reports false unless the record has
+	// exactly a known defect. The log is not changed.
+	Repair(r Record) (replacement []Record, ok bool)
+}
+
+// Event is something that happened: Loaded, Fired, RolledBack, or what the shell of this kind of
 // State has sent.
 type Event any
 
@@ -57,6 +64,17 @@ type Loaded struct{}
 
 // Fired says that a timer has reached its time.
 type Fired struct{ Timer Timer }
+
+// RolledBack reports that an append failed, and that the state is again what it was before the batch. The requests have received an error:
+// they are the requests of the batch and the earlier ones that the batch would have answered. The State must forget their tokens. The
+// effects may set timers and answer other requests, but must not contain records.
+type RolledBack struct{ Requests []Failed }
+
+// Failed is a request that received an error because of a rollback.
+type Failed struct {
+	Token Token
+	Event Event
+}
 
 // Env is what decisions need from the world, the same for all of one turn.
 type Env struct {
@@ -83,7 +101,7 @@ type Record struct {
 // order, before anything else; the timers are set when the append has succeeded; the
 // answers and tasks are given when everything up to End is committed. When the append
 // fails, the state before the Step is the right one, the effects are void, and the
-// request fails.
+// request fails, as does every request in Answers (see RolledBack).
 type Effects struct {
 	Records []Record
 	// Transaction is the open one that the records belong to; nil: none.

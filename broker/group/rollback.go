@@ -1,0 +1,62 @@
+package group
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/group/past"
+	"kvorum/broker/statelog/core"
+	"kvorum/protocol/errors"
+)
+
+// rolledBack forgets the JoinGroup and SyncGroup requests that a rollback has failed. A group whose assignment could not be stored
+// rebalances, as in Apache Kafka (GroupMetadataManager.classicGroupSyncToClassicGroup). Otherwise members that sync later would wait for an
+// assignment that the leader does not send again.
+func (t *step) rolledBack(requests []core.Failed) {
+	failed := map[core.Token]bool{}
+	unassigned := map[string]bool{} // for each affected group, whether the leader's SyncGroup failed
+	var affected []string
+	for _, r := range requests {
+		asked, _ := r.Event.(Asked)
+		id, assigns := t.waitsIn(asked.Body)
+		if _, seen := unassigned[id]; !seen {
+			affected = append(affected, id)
+		}
+		failed[r.Token], unassigned[id] = true, unassigned[id] || assigns
+	}
+	for _, id := range affected {
+		g := t.edit(id)
+		if g == nil {
+			continue
+		}
+		for _, m := range g.all() {
+			t.forgetFailed(g, m, failed)
+		}
+		if unassigned[id] {
+			t.because(id, past.Cause{Why: past.WriteFailed})
+			t.prepare(g)
+		}
+	}
+}
+
+// waitsIn returns the group in which a request may wait, or "" for requests that never wait. assigns reports whether the request carries
+// the assignment that the group is waiting for.
+func (t *step) waitsIn(q kmsg.Request) (id string, assigns bool) {
+	switch q := q.(type) {
+	case *kmsg.JoinGroupRequest:
+		return q.Group, false
+	case *kmsg.SyncGroupRequest:
+		g, ok := t.groups.Get(q.Group)
+		return q.Group, ok && g.phase == CompletingRebalance && g.leader == q.MemberID && g.validateSync(q) == errors.None
+	}
+	return "", false
+}
+
+// forgetFailed clears the failed tokens of a member and restarts its session, which was not watched while the member waited.
+func (t *step) forgetFailed(g *group, m *member, failed map[core.Token]bool) {
+	switch {
+	case failed[m.join]:
+		t.session(g, g.change(m, func(m *member) { m.join = 0 }))
+	case failed[m.sync]:
+		t.session(g, g.change(m, func(m *member) { m.sync = 0 }))
+	}
+}
