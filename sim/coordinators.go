@@ -200,6 +200,14 @@ func (g *coordination) turn() {
 	}
 }
 
+// commitAsFormerMember repeats a TxnOffsetCommit on behalf of a consumer that a rebalance has removed from the group. The coordinator
+// rejects it, and the ordinary commits that share its batch must stay outside of the transaction (LiveIsReplayed).
+func (g *coordination) commitAsFormerMember(q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard) {
+	stale := *q
+	stale.MemberID, stale.Generation = "former-member", 1
+	g.direct = append(g.direct, &statelog.Request{Event: group.Asked{Body: &stale, Guard: guard}, From: caller(func(any, errors.Code) {})})
+}
+
 // answers sends what the core has answered.
 func (g *coordination) answers() {
 	open := g.open[:0]

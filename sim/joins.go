@@ -89,5 +89,6 @@ func (p *partition) commitIn(id string, first producer.Beginning, offset int64, 
 				answer(0, errors.Code(a.Topics[0].Partitions[0].ErrorCode).Err())
 			}),
 		})
+		g.commitAsFormerMember(q, guard)
 	}, refuse)
 }
