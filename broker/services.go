@@ -192,6 +192,7 @@ func (b *Broker) openDirs(owner *logOwner) error {
 	b.dirs, err = storage.OpenDirs(storage.DirsOptions{
 		FS: vfs.Default, Directories: directories, Disks: b.disks, OpenFiles: maxOpenFiles(),
 		Config:          func(topic string) storage.LogConfig { return owner.replicas.TopicConfig(topic) },
+		AwaitConfig:     func(ctx context.Context) { owner.replicas.AwaitPublished(ctx) },
 		RecoveryThreads: first.RecoveryThreads, ProducerExpirationMs: first.ProducerExpirationMs, Times: times, Cleaner: first.Cleaner,
 		KeptFreePercent: node.Broker.RestoreFreePercent,
 		Clock:           clock.System, Random: rand.Reader, Logger: b.logger.With("component", "storage"),

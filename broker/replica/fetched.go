@@ -129,7 +129,8 @@ func (ps *Partitions) bounds(tp kafka.TopicPartition, epoch kafka.LeaderEpoch, a
 	if err != nil || !ok {
 		return a, err
 	}
-	start, ok, err := ps.listOffset(tp, epoch, EarliestLocal, ask)
+	// The local start of a tiered log is not its log start offset. Adopting it would make Apache Kafka delete the remote segments.
+	start, ok, err := ps.listOffset(tp, epoch, Earliest, ask)
 	if err != nil || !ok {
 		return a, err
 	}

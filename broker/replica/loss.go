@@ -154,7 +154,7 @@ func (p *Partition) hold(loss storage.Loss) {
 	p.owner.incarnations.Lost(p.name, loss)
 	p.mu.Lock()
 	forkedAt := p.forkedAt
-	p.forkedAt, p.epoch = nil, kafka.NoEpoch
+	p.forkedAt = nil
 	p.mu.Unlock()
 	// Records that the leader appended in place of lost ones have the same epoch and offsets as the follower's, so
 	// replication would never find the difference.
@@ -215,8 +215,7 @@ func (ps *Partitions) releaseHeld(before, im *image.Image, set *settings) {
 		}
 		p.warming.Lock()
 		if r, ok := ps.losses.get(p); ok && r.stage == lossHeld && p.Log() != nil {
-			topic := im.Topic(p.topicID)
-			p.become(&cold{assignment{topic, p.name.Partition, topic.Partition(p.name.Partition)}, im, set})
+			p.become(p.coldIn(im, set))
 		}
 		p.warming.Unlock()
 	}
@@ -294,7 +293,7 @@ func (ps *Partitions) LossProblems() []problem.Problem {
 		slices.SortFunc(partitions, func(a, b *Partition) int { return strings.Compare(a.name.String(), b.name.String()) })
 		one, first := lossProblems[stage], partitions[0]
 		one.Kind = problem.LogLost
-		one.Summary = fmt.Sprintf("Replicas on broker %d have lost records (%s: %s).", ps.self, first.name, all[first].Reason)
+		one.Summary = fmt.Sprintf("replicas on broker %d have lost records (%s: %s)", ps.self, first.name, all[first].Reason)
 		for _, p := range partitions {
 			one.Partitions = append(one.Partitions, p.name.String())
 		}

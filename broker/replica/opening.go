@@ -23,6 +23,12 @@ type cold struct {
 	settings *settings
 }
 
+// coldIn returns what a partition must become according to an image that contains it.
+func (p *Partition) coldIn(im *image.Image, set *settings) *cold {
+	topic := im.Topic(p.topicID)
+	return &cold{assignment{topic, p.name.Partition, topic.Partition(p.name.Partition)}, im, set}
+}
+
 // chill gives a cold partition a newer word to become; false where it is not cold
 // any more.
 func (p *Partition) chill(c *cold) bool {
@@ -48,21 +54,43 @@ func (p *Partition) warm() {
 // warming is held.
 func (p *Partition) become(c *cold) {
 	setting := c.settings.of(p.name.Topic)
-	if l := p.log.Load(); l != nil {
+	l := p.log.Load()
+	if l != nil {
 		l.SetConfig(setting.log)
-	} else if err := p.owner.openLog(p, c.assignment, c.image, c.settings); err != nil {
-		if stderrors.Is(err, errUnconfirmed) {
-			p.owner.logger.Warn("a log is not made before a controller confirms the partition", "partition", p.name)
-		} else {
-			p.owner.logger.Error("log could not be opened", "partition", p.name, "error", err)
-		}
-		p.mu.Lock()
-		p.gone = errors.KafkaStorageError.Err()
-		p.mu.Unlock()
+	}
+	if setting.log.Tiered {
+		p.refuseTiered(c.assignment, c.image)
 		return
+	}
+	p.endRefusal()
+	if l == nil {
+		if err := p.owner.openLog(p, c.assignment, c.image, c.settings); err != nil {
+			p.openFailed(err)
+			return
+		}
 	}
 	if p.checkHeld(c); p.fault() == nil {
 		p.assume(c.assignment, coreState(c.assignment, c.image, setting.minISR))
+	}
+}
+
+// openFailed takes a partition offline whose log could not be opened.
+func (p *Partition) openFailed(err error) {
+	if stderrors.Is(err, errUnconfirmed) {
+		p.owner.logger.Warn("a log is not made before a controller confirms the partition", "partition", p.name)
+	} else {
+		p.owner.logger.Error("log could not be opened", "partition", p.name, "error", err)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.gone = errors.KafkaStorageError.Err()
+}
+
+// AwaitPublished blocks until the first image has been published or ctx ends (storage.DirsOptions.AwaitConfig).
+func (ps *Partitions) AwaitPublished(ctx context.Context) {
+	select {
+	case <-ps.published:
+	case <-ctx.Done():
 	}
 }
 
@@ -119,5 +147,5 @@ func (ps *Partitions) revive(p *Partition) {
 	p.mu.Lock()
 	p.gone = nil
 	p.mu.Unlock()
-	p.become(&cold{assignment{topic, p.name.Partition, topic.Partition(p.name.Partition)}, im, ps.newSettings(im)})
+	p.become(p.coldIn(im, ps.newSettings(im)))
 }

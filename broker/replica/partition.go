@@ -24,6 +24,8 @@ type Partition struct {
 	// of role.
 	warming sync.Mutex
 	cold    atomic.Pointer[cold]
+	// wasRefused is true if this process assigned the replica to the lost directory because its topic was tiered. warming guards it.
+	wasRefused bool
 
 	// role is held shared during an append or a read and exclusively while the
 	// role changes: what began under one leader epoch has ended before the next

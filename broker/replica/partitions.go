@@ -92,6 +92,7 @@ type Partitions struct {
 	lease       atomic.Pointer[lease] // nil while pauses are not looked for
 	catchUp     func(context.Context)
 	counters    counters
+	published   chan struct{} // closed by the first Publish
 	chilled     chan struct{} // one slot: some partitions are cold
 
 	mu     sync.RWMutex
@@ -105,7 +106,7 @@ func New(c Config) *Partitions {
 		lagMaxMs: c.LagMax.Milliseconds(), controller: c.Controller, brokerEpoch: c.BrokerEpoch,
 		isrs: newReports(), homes: newReports(), moves: newMoves(), peers: c.Peers, rules: c.Fetch, rackAware: c.RackAware,
 		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted, catchUp: c.CatchUp,
-		hosted: map[kafka.TopicPartition]*Partition{}, chilled: make(chan struct{}, 1),
+		hosted: map[kafka.TopicPartition]*Partition{}, chilled: make(chan struct{}, 1), published: make(chan struct{}),
 		incarnations: c.Incarnations, losses: losses{wake: make(chan struct{}, 1), replicas: map[*Partition]lostReplica{}},
 	}
 	ps.sending = newThrottle(c.Clock, "leader.replication.throttled.rate", "leader.replication.throttled.replicas", c.ThrottleWindow)

@@ -116,6 +116,11 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, takeOut func([]
 	ps.reconfigure(c, im, set)
 	ps.moveRate.Store(set.layers.Number(moveRateKey))
 	ps.moves.signal()
+	select {
+	case <-ps.published:
+	default:
+		close(ps.published)
+	}
 }
 
 // keptOf is what has to be known of a partition to give it back.
@@ -214,6 +219,11 @@ func (p *Partition) end(why error) {
 	p.warming.Lock()
 	defer p.warming.Unlock()
 	p.cold.Store(nil)
+	p.stop(why)
+}
+
+// stop ends the partition's role and makes it respond to every request with why; warming is held.
+func (p *Partition) stop(why error) {
 	p.owner.fetchers.assign(p, kafka.NoLeader)
 	p.role.Lock()
 	defer p.role.Unlock()
@@ -221,6 +231,7 @@ func (p *Partition) end(why error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.gone, p.leader, p.follower = why, nil, nil
+	p.epoch = kafka.NoEpoch // If the partition comes back, it must take its role again even in the same leader epoch.
 	p.upset()
 }
 
@@ -278,7 +289,11 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 	if _, err := ps.dirs.Adopt(p.name, p.topicID, wanted); err != nil {
 		return err
 	}
-	expected := ps.dirs.Expected(p.name, p.topicID, wanted)
+	assigned := wanted
+	if p.wasRefused { // The assignment to the lost directory is then no evidence of a loss.
+		assigned = where
+	}
+	expected := ps.dirs.Expected(p.name, p.topicID, assigned)
 	if _, there := ps.dirs.Where(p.name); !there {
 		p.missing(expected)
 	}

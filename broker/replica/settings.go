@@ -12,8 +12,9 @@ import (
 
 // setting is what a topic's configuration means to its partitions here.
 type setting struct {
-	log    storage.LogConfig
-	minISR int
+	log     storage.LogConfig
+	minISR  int
+	support config.TopicSupport
 }
 
 // settings are the effective configurations of topics in one image.
@@ -68,7 +69,7 @@ func newSetting(layers config.Layers, own map[string]string) *setting {
 	// one only where the image has none.
 	shared := config.Layers{Cluster: layers.Cluster, Static: layers.Static}
 	min, _ := shared.Topic(own, "min.insync.replicas")
-	return &setting{log: storage.NewLogConfig(layers, own), minISR: int(min.Int)}
+	return &setting{log: storage.NewLogConfig(layers, own), minISR: int(min.Int), support: config.CheckTopicSupport(own)}
 }
 
 // reconfigure gives the partitions of topics whose configuration changed the new
@@ -97,6 +98,9 @@ func (ps *Partitions) reconfigure(c *image.Changes, im *image.Image, set *settin
 		configs := all || topics[p.name.Topic]
 		if c := p.cold.Load(); c != nil && p.chill(&cold{c.assignment, im, set}) {
 			continue
+		}
+		if topics[p.name.Topic] {
+			ps.applyTiering(p, im, set)
 		}
 		if p.Log() == nil || (!configs && len(brokers) == 0) {
 			continue

@@ -73,7 +73,7 @@ func (ps *Partitions) giveUp(ctx context.Context, p *Partition, im *image.Image)
 // there is no other one to lead.
 func (ps *Partitions) comeHome(p *Partition) {
 	state := ps.image.Load().Partition(p.topicID, p.name.Partition)
-	if state == nil || state.Directory(ps.self) != kafka.DirectoryLost || state.Leader == ps.self {
+	if state == nil || state.Directory(ps.self) != kafka.DirectoryLost || state.Leader == ps.self || p.refused() {
 		return
 	}
 	dir, ok := ps.dirs.Where(p.name)

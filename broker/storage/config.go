@@ -37,6 +37,9 @@ type LogConfig struct {
 	LogAppendTime     bool // message.timestamp.type
 	TimestampBeforeMs int64
 	TimestampAfterMs  int64
+
+	// Tiered is true if the topic uses tiered storage. Dirs does not open such a log.
+	Tiered bool
 }
 
 // rollMs is how long records may go into one segment. The active one is never
@@ -80,6 +83,10 @@ func NewLogConfig(layers config.Layers, topic map[string]string) LogConfig {
 	for _, policy := range value("cleanup.policy").List {
 		c.Compact = c.Compact || policy == "compact"
 		c.Delete = c.Delete || policy == "delete"
+	}
+	support := config.CheckTopicSupport(topic)
+	if c.Tiered = support.Tiered; c.Tiered || len(support.InvalidCleanup) > 0 {
+		c.Compact, c.Delete = false, false
 	}
 	switch c.CompressionType {
 	case "gzip", "lz4", "zstd":

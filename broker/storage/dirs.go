@@ -38,6 +38,9 @@ type DirsOptions struct {
 	// Config is the effective configuration of a topic when one of its logs is
 	// opened; SetConfig changes it later. It must not call Dirs.
 	Config func(topic string) LogConfig
+	// AwaitConfig blocks until Config knows the topics or ctx ends. Run opens no log before that, because opening the log of
+	// a tiered topic would change it. It may be nil.
+	AwaitConfig func(ctx context.Context)
 	// RecoveryThreads is num.recovery.threads.per.data.dir: how many logs of a
 	// directory are recovered or closed at a time.
 	//
@@ -365,6 +368,9 @@ func (d *Dirs) open(e *holding) (*Log, error) {
 	}
 	if err := e.home.offline(); err != nil {
 		return nil, err
+	}
+	if d.o.Config(e.partition.Topic).Tiered {
+		return nil, errors.New(errors.KafkaStorageError, "the log of %s is not opened, because its topic uses tiered storage", e.partition)
 	}
 	if e.err == nil {
 		l, err := d.openLog(e)

@@ -19,11 +19,11 @@ import (
 func (d *Dirs) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	for _, dir := range d.dirs {
-		work.Go(func() { d.recoverAll(ctx, dir) })
+		work.Go(func() { d.awaitConfig(ctx); d.recoverAll(ctx, dir) })
 	}
 	work.Go(func() { d.flushWanted(ctx) })
 	work.Go(func() { d.makeNew(ctx) })
-	work.Go(func() { d.runRetention(ctx) })
+	work.Go(func() { d.awaitConfig(ctx); d.runRetention(ctx) })
 	work.Go(func() { d.every(ctx, d.o.Times.ProducerExpiry, d.o.Times.ProducerExpiry, d.expireProducers) })
 	work.Go(func() {
 		d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, func() {
@@ -40,6 +40,12 @@ func (d *Dirs) Run(ctx context.Context) {
 	work.Go(func() { d.runCleaners(ctx) })
 	d.runCheckpoints(ctx)
 	work.Wait()
+}
+
+func (d *Dirs) awaitConfig(ctx context.Context) {
+	if d.o.AwaitConfig != nil {
+		d.o.AwaitConfig(ctx)
+	}
 }
 
 // runCheckpoints writes the checkpoints and handles failures of directories.
