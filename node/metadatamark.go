@@ -28,7 +28,7 @@ const (
 
 // metadataMark is an offset up to which the metadata log of a combined node was durable.
 type metadataMark struct {
-	// Instance is that of the controller's identity. A controller that was formatted again starts with an empty log.
+	// Instance is the controller's formatting instance. A controller that was formatted again starts with an empty log.
 	Instance  uint64       `json:"instance"`
 	EndOffset kafka.Offset `json:"end_offset"`
 }
