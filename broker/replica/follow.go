@@ -2,11 +2,13 @@ package replica
 
 import (
 	stderrors "errors"
+	"slices"
 
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
+	"kvorum/protocol/errors"
 )
 
 // question is what a fetcher asks for of one partition.
@@ -43,19 +45,22 @@ func (p *Partition) asks() (question, bool) {
 func (p *Partition) take(asked core.Ask, a core.Answer, records []byte) (bool, error) {
 	// A cut waits for every reader of the log; an append does not.
 	if a.OutOfRange || a.Diverging.Epoch != kafka.NoEpoch {
+		// A copy can take long, so it is made before the role lock is taken. Only this fetcher changes the log during
+		// the epoch, and the second decision below rejects the response if the epoch has changed meanwhile.
+		deed, ok := p.decide(asked, a)
+		if !ok {
+			return false, nil
+		}
+		if err := p.owner.backstop.preserveFollower(p, asked.LeaderEpoch, deed); err != nil {
+			return true, errors.New(errors.KafkaStorageError, "%v", err)
+		}
 		p.role.Lock()
 		defer p.role.Unlock()
 	} else {
 		p.role.RLock()
 		defer p.role.RUnlock()
 	}
-	p.mu.Lock()
-	if p.follower == nil || p.gone != nil {
-		p.mu.Unlock()
-		return false, nil
-	}
-	deed, ok := p.follower.Take(asked, a, p.position(), p.epochEnd)
-	p.mu.Unlock()
+	deed, ok := p.decide(asked, a)
 	if !ok {
 		return false, nil
 	}
@@ -63,6 +68,20 @@ func (p *Partition) take(asked core.Ask, a core.Answer, records []byte) (bool, e
 		return true, p.owner.failed(p, err)
 	}
 	return true, nil
+}
+
+// decide asks the follower core what to do with a fetch response.
+func (p *Partition) decide(asked core.Ask, a core.Answer) (core.Deed, bool) {
+	state := p.owner.image.Load().Partition(p.topicID, p.name.Partition)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.follower == nil || p.gone != nil {
+		return core.Deed{}, false
+	}
+	if state != nil {
+		p.follower.Observe(state.LeaderEpoch, state.Leader, slices.Contains(state.ISR, p.owner.self))
+	}
+	return p.follower.Take(asked, a, p.position(), p.epochEnd)
 }
 
 func (p *Partition) epochEnd(epoch kafka.LeaderEpoch) kafka.EpochOffset {

@@ -3,6 +3,7 @@ package replica
 import (
 	stderrors "errors"
 
+	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 )
@@ -77,7 +78,7 @@ func (p *Partition) align(m *move, l, future *storage.Log) error {
 	if future.TopicID() != p.topicID {
 		return stderrors.Join(storage.ErrNoLog, p.owner.dirs.StrayFuture(p.name))
 	}
-	if err := cutToAgree(l, future); err != nil {
+	if err := p.owner.backstop.cutToAgree(l, future); err != nil {
 		return err
 	}
 	ms.mu.Lock()
@@ -86,7 +87,21 @@ func (p *Partition) align(m *move, l, future *storage.Log) error {
 	return nil
 }
 
-func cutToAgree(l, future *storage.Log) error {
+// cutToAgree truncates a future log to the prefix that it shares with the current log. After a crash the future log may
+// hold records that the current log has lost, so they are set aside. They raise no alarm, because the leader usually has them.
+func (b *Backstop) cutToAgree(l, future *storage.Log) error {
+	truncate := func(to kafka.Offset) error {
+		if err := b.preserve(future, to, core.PossiblyCommitted); err != nil {
+			return err
+		}
+		return future.TruncateTo(to)
+	}
+	restart := func() error {
+		if err := b.preserve(future, l.LogStart(), core.PossiblyCommitted); err != nil {
+			return err
+		}
+		return future.TruncateFullyAndStartAt(l.LogStart())
+	}
 	for {
 		latest := future.LatestEpoch()
 		known := min(latest, l.LatestEpoch()) // a crash may have taken more from the current log
@@ -94,17 +109,17 @@ func cutToAgree(l, future *storage.Log) error {
 			if future.LogEnd() == future.LogStart() && future.LogEnd() <= l.LogEnd() {
 				return nil // it is empty
 			}
-			return future.TruncateFullyAndStartAt(l.LogStart())
+			return restart()
 		}
 		epoch, end := l.EpochEnd(known)
 		if epoch == latest {
-			return future.TruncateTo(min(end, l.LogEnd(), future.LogEnd()))
+			return truncate(min(end, l.LogEnd(), future.LogEnd()))
 		}
 		_, own := future.EpochEnd(epoch)
 		if epoch == kafka.NoEpoch || own == kafka.NoOffset || own >= future.LogEnd() {
-			return future.TruncateFullyAndStartAt(l.LogStart())
+			return restart()
 		}
-		if err := future.TruncateTo(min(end, own)); err != nil {
+		if err := truncate(min(end, own)); err != nil {
 			return err
 		}
 	}

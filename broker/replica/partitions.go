@@ -79,6 +79,7 @@ type Partitions struct {
 	sending, fetching *throttle
 	fetchers          *fetchers
 	journal           *journal
+	backstop          *Backstop
 	keepDeleted       time.Duration
 	moves             *moves
 	moveRate          atomic.Int64 // bytes per second
@@ -113,6 +114,7 @@ func New(c Config) *Partitions {
 	ps.fetching = newThrottle(c.Clock, "follower.replication.throttled.rate", "follower.replication.throttled.replicas", c.ThrottleWindow)
 	ps.fetchers = newFetchers(ps)
 	ps.journal = newJournal(ps, c.FS)
+	ps.backstop = newBackstop(ps, c.FS)
 	ps.image.Store(image.Empty())
 	ps.moveRate.Store(ps.newSettings(image.Empty()).layers.Number(moveRateKey))
 	return ps

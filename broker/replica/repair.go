@@ -17,7 +17,7 @@ import (
 // replica at a time and within the rate of moves, and exchanges the two when the copy is
 // whole. When that is so is decided in core; until then the damaged log is all that
 // anybody sees, and keeps what can be read of it. Its files are deleted after the exchange,
-// as those of a moved replica are: every record in them that counts is in the copy.
+// as those of a moved replica are: every record in them is in the copy or was set aside.
 
 // repairs are the replicas that could not be repaired yet. They belong to the goroutine.
 type repairs struct {

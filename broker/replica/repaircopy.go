@@ -171,6 +171,9 @@ func (c *copying) read(ctx context.Context, resp kmsg.Response) (core.Answer, []
 
 // do changes the copy.
 func (c *copying) do(d core.Deed, records []byte) error {
+	if err := c.ps.backstop.preserve(c.log, d.To, d.Discards); err != nil {
+		return err
+	}
 	if err := change(c.log, d, records, c.ps.clock.Now().UnixMilli()); err != nil {
 		return err
 	}
@@ -234,6 +237,13 @@ func (c *copying) exchange() (bool, error) {
 // exchangeLost is exchange where no log could be opened.
 func (c *copying) exchangeLost() (bool, error) {
 	p := c.p
+	tail, err := c.ps.dirs.UnreadableTail(c.log)
+	if err == nil {
+		err = c.ps.backstop.preserveTail(tail, core.CommitmentFrom(tail.Start, tail.HighWatermark))
+	}
+	if err != nil {
+		return false, err
+	}
 	p.role.Lock()
 	if !p.lost() || !c.ps.dirs.Repairing(p.name) {
 		p.role.Unlock()
@@ -253,6 +263,11 @@ const maxTail = 8 * moveChunk
 
 // addTail gives the copy what the log has after it, and reports whether both end there.
 func (c *copying) addTail(l *storage.Log) (bool, error) {
+	// A log that has diverged is not replaced. Its fetcher truncates it first, and sets the records aside.
+	if end := l.LogEnd(); end > max(l.LogStart(), c.log.LogStart()) && end <= c.log.LogEnd() &&
+		!core.TailFits(core.Position{LastEpoch: c.log.EpochAt(end - 1)}, l.EpochAt(end-1)) {
+		return false, nil
+	}
 	for added := 0; c.log.LogEnd() < l.LogEnd(); {
 		at := positionOf(c.log)
 		if added > maxTail || !core.TailFits(at, l.EpochAt(at.End-1)) {

@@ -57,10 +57,13 @@ func (p *Partition) assume(a assignment, s core.State) {
 func (p *Partition) follow(state *image.Partition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.leader, p.epoch, p.leaderID = nil, state.LeaderEpoch, state.Leader
 	if p.follower == nil {
 		p.follower = core.NewFollower(state.LeaderEpoch)
 	}
+	if p.leader != nil {
+		p.follower.Resigned(p.leader)
+	}
+	p.leader, p.epoch, p.leaderID = nil, state.LeaderEpoch, state.Leader
 	p.follower.Elected(state.LeaderEpoch)
 	p.upset()
 }

@@ -1,0 +1,186 @@
+package replica
+
+import (
+	"context"
+	stderrors "errors"
+	"fmt"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvorum/broker/replica/core"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+	"kvorum/internal/vfs"
+)
+
+// expiryInterval is how often expired copies are removed.
+const expiryInterval = time.Minute
+
+// Backstop sets records aside before a replica discards them, unless core has found them to be uncommitted.
+// It limits the damage of bugs and of unclean elections (docs/set-aside-records.md). It is safe for concurrent use.
+type Backstop struct {
+	*storage.SetAsideStore
+	ps *Partitions
+	// committed and possiblyCommitted count the copies made since the broker started.
+	committed, possiblyCommitted atomic.Int64
+
+	mu      sync.Mutex
+	blocked map[*Partition]blockage
+}
+
+// blockage is why a follower cannot make the truncation that the leader of an epoch requires.
+type blockage struct {
+	epoch kafka.LeaderEpoch
+	cause error
+}
+
+func newBackstop(ps *Partitions, fs vfs.FS) *Backstop {
+	b := &Backstop{SetAsideStore: storage.NewSetAsideStore(fs), ps: ps, blocked: map[*Partition]blockage{}}
+	for _, dir := range ps.dirs.Marks() {
+		if dir.Err != nil {
+			continue
+		}
+		if err := b.Load(dir.Path); err != nil {
+			ps.logger.Error("failed to load set-aside records", "directory", dir.Path, "error", err)
+		}
+	}
+	return b
+}
+
+// Backstop returns the set-aside records of this broker.
+func (ps *Partitions) Backstop() *Backstop { return ps.backstop }
+
+// preserve sets aside what truncating a log to an offset would remove. After an error the log must not be truncated.
+func (b *Backstop) preserve(l *storage.Log, to kafka.Offset, c core.Commitment) error {
+	if c == core.Uncommitted {
+		return nil
+	}
+	tail, err := l.Tail(to)
+	if err != nil {
+		return err
+	}
+	return b.preserveTail(tail, c)
+}
+
+func (b *Backstop) preserveTail(tail storage.Tail, c core.Commitment) error {
+	if c == core.Uncommitted || tail.Bytes() == 0 {
+		return nil
+	}
+	a, err := b.Add(tail, c == core.Committed, b.ps.clock.Now().UnixMilli())
+	if err != nil {
+		return err
+	}
+	log := b.ps.logger.With("partition", tail.Partition, "id", a.ID, "start_offset", a.StartOffset, "end_offset", a.EndOffset,
+		"high_watermark", a.HighWatermark, "path", a.Path)
+	if a.Committed {
+		b.committed.Add(1)
+		log.Error("committed records are missing from the leader's log and were set aside; see `kvorum partitions set-aside list`")
+	} else {
+		b.possiblyCommitted.Add(1)
+		log.Info("records above the high watermark were set aside before truncation", "retention", storage.SetAsideRetention)
+	}
+	return nil
+}
+
+// preserveFollower is preserve for a follower's own log. A failure is reported until an attempt succeeds or the leader epoch changes.
+func (b *Backstop) preserveFollower(p *Partition, epoch kafka.LeaderEpoch, d core.Deed) error {
+	l := p.Log()
+	err := b.preserve(l, d.To, d.Discards)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if err == nil || l.Err() != nil { // An offline log is reported as such.
+		delete(b.blocked, p)
+		return err
+	}
+	if _, known := b.blocked[p]; !known {
+		b.ps.logger.Error("replica stopped following because it cannot set records aside before truncation", "partition", p.name, "error", err)
+	}
+	b.blocked[p] = blockage{epoch, err}
+	return err
+}
+
+// blockages returns the followers that are still waiting to truncate, and forgets the others.
+func (b *Backstop) blockages() map[*Partition]blockage {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.blocked, func(p *Partition, why blockage) bool {
+		epoch, _ := p.LeaderEpoch()
+		return epoch != why.epoch || p.fault() != nil
+	})
+	return maps.Clone(b.blocked)
+}
+
+// run removes expired copies until ctx ends.
+func (b *Backstop) run(ctx context.Context) {
+	timer := b.ps.clock.NewTimer(expiryInterval)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C():
+		}
+		for _, a := range b.Expired(b.ps.clock.Now().UnixMilli(), b.ps.dirs.LowOnSpace) {
+			if err := b.Delete(a); err != nil {
+				b.ps.logger.Warn("failed to delete expired set-aside records", "path", a.Path, "error", err)
+			}
+		}
+		timer.Reset(expiryInterval)
+	}
+}
+
+// SetAsideCounts are the metrics of a Backstop.
+type SetAsideCounts struct {
+	Committed, PossiblyCommitted SetAsideUsage
+	// Blocked is the number of followers that cannot truncate.
+	Blocked int
+}
+
+// SetAsideUsage counts the copies of one kind: Made since the broker started, and Copies and Bytes on disk now.
+type SetAsideUsage struct{ Made, Copies, Bytes int64 }
+
+// Counts returns the current metrics.
+func (b *Backstop) Counts() SetAsideCounts {
+	c := SetAsideCounts{Blocked: len(b.blockages())}
+	c.Committed.Made, c.PossiblyCommitted.Made = b.committed.Load(), b.possiblyCommitted.Load()
+	for _, a := range b.List() {
+		usage := &c.PossiblyCommitted
+		if a.Committed {
+			usage = &c.Committed
+		}
+		usage.Copies++
+		usage.Bytes += a.Bytes
+	}
+	return c
+}
+
+// Problems reports committed records that were set aside, and followers that cannot truncate.
+func (b *Backstop) Problems() []problem.Problem {
+	var all []problem.Problem
+	for _, a := range b.List() {
+		if a.Committed {
+			all = append(all, problem.Problem{
+				Kind: problem.RecordsSetAside, Partitions: []string{a.TopicPartition().String()},
+				Summary: "committed records were truncated and set aside",
+				Impact:  "consumers cannot read these acknowledged records, and their offsets may now hold other records",
+				Remedy: "run `kvorum partitions set-aside list`, export the records that you need, and then delete the copies " +
+					"(docs/set-aside-records.md)",
+			})
+		}
+	}
+	for p, why := range b.blockages() {
+		remedy := fmt.Sprintf("fix the error on broker %d, which retries automatically: %v", b.ps.self, why.cause)
+		if stderrors.Is(why.cause, storage.ErrNoSpace) {
+			remedy = fmt.Sprintf("free disk space in %s on broker %d, which retries automatically", p.logDirectory(), b.ps.self)
+		}
+		all = append(all, problem.Problem{
+			Kind: problem.TruncationBlocked, Partitions: []string{p.name.String()}, Remedy: remedy,
+			Summary: "a replica stopped following because it cannot set aside the records that it must truncate",
+			Impact:  "the replica keeps its records but cannot rejoin the ISR",
+		})
+	}
+	return all
+}
