@@ -301,6 +301,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		collect(out, certificateMetrics, certificate, certificate.Listener())
 	}
 	c.logs(out)
+	c.setAside(out)
 	c.b.cluster(out, c.b.visible.Load())
 	c.groups(out)
 	c.shares(out)

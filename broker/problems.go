@@ -7,6 +7,7 @@ import "kvorum/internal/problem"
 // problems with the same text are merged.
 func (b *Broker) Problems() []problem.Problem {
 	var all []problem.Problem
+	all = append(all, b.replicas.Backstop().Problems()...)
 	if b.cfg.ControllerProblems != nil {
 		all = append(all, b.cfg.ControllerProblems()...)
 	}

@@ -123,7 +123,7 @@ func changed(body kmsg.Request) (n AuditResources, ok bool) {
 // subjects are what kvorum's own requests change, by their keys.
 var subjects = map[protocol.Key]string{
 	protocol.KeyRecoverQuorum: "recovery", protocol.KeyDeletedTopics: "topic", protocol.KeyRestoreTopic: "topic",
-	protocol.KeyRestoreUser: "user",
+	protocol.KeyRestoreUser: "user", protocol.KeySetAsideRecords: "set-aside-records",
 }
 
 // changedAccess is changed for who may do what, and for the nodes.

@@ -16,6 +16,7 @@ const (
 	KeyRestoreUser
 	KeyDescribeProblems
 	KeyReadMetadataLog
+	KeySetAsideRecords
 )
 
 // TagQuorumChanges is a tagged field of DescribeQuorum's response that only kvorum's controllers
@@ -55,6 +56,8 @@ var own = [...]API{
 	{Key: KeyRestoreUser, Name: "RestoreUser", Listeners: everywhere, OnBroker: alter, OnController: alter, Forwardable: true},
 	{Key: KeyDescribeProblems, Name: "DescribeProblems", Listeners: everywhere, OnBroker: describe, OnController: describe, Forwardable: true},
 	{Key: KeyReadMetadataLog, Name: "ReadMetadataLog", Listeners: everywhere, OnBroker: clusterAction, OnController: clusterAction, Forwardable: true},
+	{Key: KeySetAsideRecords, Name: "SetAsideRecords", Listeners: brokers,
+		OnBroker: in("DESCRIBE on CLUSTER or on each TOPIC to list, READ on the TOPIC to read, DELETE on the TOPIC to delete")},
 }
 
 // ownShapes are their shapes, as in shapes.txt.
@@ -67,6 +70,7 @@ const ownShapes = `20000 0-0 T
 20006 0-0 cdT
 20007 0-0 cdT
 20008 0-0 cdT
+20009 0-0 cdT
 `
 
 // NewRequest makes the request of a key, Kafka's or our own; nil if there is none.
@@ -78,7 +82,7 @@ func NewRequest(k Key) kmsg.Request {
 		return new(AlterMigrationRequest)
 	case KeyGetReplicaLogInfo:
 		return new(GetReplicaLogInfoRequest)
-	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog:
+	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog, KeySetAsideRecords:
 		return NewDocumentRequest(k, "", nil)
 	}
 	return kmsg.RequestForKey(int16(k))

@@ -25,6 +25,7 @@ func ownRequests() []kmsg.Request {
 		NewDocumentRequest(KeyRestoreUser, "alice", []byte(`[]`)),
 		NewDocumentRequest(KeyDescribeProblems, "", []byte(`{}`)),
 		NewDocumentRequest(KeyReadMetadataLog, "", []byte(`{}`)),
+		NewDocumentRequest(KeySetAsideRecords, "", []byte(`{}`)),
 	}
 }
 

@@ -114,7 +114,8 @@ func TestEveryRowIsComplete(t *testing.T) {
 	for i := range own {
 		a := &own[i]
 		rule := a.Rule(a.Listeners)
-		if !slices.Contains([]ListenerSet{controllers, brokers, everywhere}, a.Listeners) || rule.Operation == 0 || rule.Resource == 0 || a.Amplification() > 128 {
+		authorized := rule.Operation != 0 && rule.Resource != 0 || rule.Reason != ""
+		if !slices.Contains([]ListenerSet{controllers, brokers, everywhere}, a.Listeners) || !authorized || a.Amplification() > 128 {
 			t.Errorf("%s: %+v", a.Name, a)
 		}
 	}

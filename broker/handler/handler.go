@@ -92,6 +92,7 @@ type Replicas interface {
 	Fetch(context.Context, replica.FetchOptions, []replica.FetchPartition, []replica.FetchResult) []replica.FetchResult
 	// Guard is what a transactional batch has to be produced with.
 	Guard(kafka.TopicPartition, kafka.TopicID, producer.Beginning) (kafka.Guard, error)
+	Backstop() *replica.Backstop
 	AlterLogDir(tp kafka.TopicPartition, path string) error
 	DeleteRecords(context.Context, time.Duration, []replica.DeleteRecordsPartition,
 		[]replica.DeleteRecordsResult) []replica.DeleteRecordsResult
@@ -171,6 +172,7 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyGetReplicaLogInfo, h.guard(kind, reply(h.getReplicaLogInfo)))
 	out.Bind(protocol.KeyRecoverQuorum, h.guard(kind, reply(h.recoverQuorum)))
 	out.Bind(protocol.KeyDeletedTopics, h.guard(kind, reply(h.deletedTopics)))
+	out.Bind(protocol.KeySetAsideRecords, h.guard(kind, reply(h.setAsideRecords)))
 	out.Bind(protocol.KeyRestoreTopic, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyRestoreUser, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeProblems, h.guard(kind, h.describeProblems))

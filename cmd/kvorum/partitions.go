@@ -20,7 +20,7 @@ func partitionsCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "partitions", Short: "Move replicas between brokers and elect leaders", Args: cobra.NoArgs, RunE: needSubcommand}
 	flags.add(cmd)
 	cmd.AddCommand(partitionsMove(&flags), partitionsBalance(&flags), partitionsStatus(&flags),
-		partitionsWait(&flags), partitionsThrottle(&flags), partitionsCancel(&flags), partitionsElect(&flags))
+		partitionsWait(&flags), partitionsThrottle(&flags), partitionsCancel(&flags), partitionsElect(&flags), partitionsSetAside(&flags))
 	return cmd
 }
 

@@ -158,6 +158,16 @@ groups:
             others lead. When this alert has gone, end that with `kvorum cluster maintenance stop --broker ID`.
           manual: docs/repair.md#stored-records-are-damaged
 
+      - alert: KvorumRecordsSetAside
+        expr: sum by (cluster, instance) (kvorum_set_aside_copies{committed="true"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Committed records were truncated and set aside on {{ $labels.instance }}
+          description: >-
+            Consumers cannot read these acknowledged records. Find them with `kvorum partitions set-aside list`, and save them with
+            `kvorum partitions set-aside export ID`. Then `kvorum partitions set-aside delete ID` clears this alert.
+          manual: docs/set-aside-records.md#list-export-and-delete
+
       - alert: KvorumLeadersMoved
         expr: max by (cluster) (kafka_controller_preferred_replica_imbalance_count) > 0
         for: 1h

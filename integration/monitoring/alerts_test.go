@@ -5,6 +5,7 @@ package monitoring
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -151,8 +152,16 @@ func (s *story) brokerDies() {
 	b.Kill()
 	s.fires(nil, "KvorumNodeDown", "KvorumBrokersFenced", "KvorumOfflinePartitions", "KvorumUnderMinISR", "KvorumUnderReplicated",
 		"KvorumLeadersMoved")
+	// The broker returns with committed records that an earlier process set aside.
+	header := `{"version":1,"topic":"` + topic + `","committed":true}` + "\n"
+	if err := os.WriteFile(filepath.Join(b.DataDir(), "kvorum-set-aside-01.records"), []byte(header), 0o600); err != nil {
+		s.Fatal(err)
+	}
 	b.Start(s.T)
+	s.fires(nil, "KvorumRecordsSetAside")
 	s.resolves(nil, "KvorumNodeDown", "KvorumBrokersFenced", "KvorumOfflinePartitions", "KvorumUnderMinISR", "KvorumUnderReplicated")
+	s.run("partitions set-aside delete 01 --yes")
+	s.resolves(nil, "KvorumRecordsSetAside")
 	s.resolves(func() { s.run("partitions elect") }, "KvorumLeadersMoved")
 }
 

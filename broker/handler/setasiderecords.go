@@ -1,0 +1,63 @@
+package handler
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/storage"
+	"kvorum/protocol"
+	"kvorum/protocol/errors"
+)
+
+// maxSetAsideRead limits the memory that one read of set-aside records takes, in bytes.
+const maxSetAsideRead = 4 << 20
+
+// setAsideRecords (kvorum's own) lists, reads or deletes the records that this broker set aside before truncating them.
+func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
+	var q protocol.SetAsideQuery
+	store := h.cfg.Replicas.Backstop()
+	res := req.ResponseKind().(*protocol.DocumentResponse)
+	err := json.Unmarshal(req.Document, &q)
+	switch {
+	case err != nil:
+		err = errors.New(errors.InvalidRequest, "the request is not valid JSON: %v", err)
+	case q.Action == protocol.ListSetAside && req.Subject == "":
+		all := c.mayCluster(kmsg.ACLOperationDescribe)
+		res.Document, err = json.Marshal(slices.DeleteFunc(store.List(), func(a storage.SetAside) bool {
+			return !all && !c.mayTopic(kmsg.ACLOperationDescribe, a.Topic)
+		}))
+	case q.Action == protocol.ReadSetAside && req.Subject == "":
+		err = c.withSetAside(q.ID, kmsg.ACLOperationRead, func(a storage.SetAside) (err error) {
+			res.Data, err = store.Read(a, q.Position, maxSetAsideRead)
+			return err
+		})
+	case q.Action == protocol.DeleteSetAside && req.Subject == q.ID:
+		if err = c.withSetAside(q.ID, kmsg.ACLOperationDelete, store.Delete); err == nil {
+			h.cfg.Log.Info("set-aside records deleted", "id", q.ID, "principal", c.Principal.String())
+		}
+	default:
+		err = errors.New(errors.InvalidRequest, "action %q with subject %q is not supported", q.Action, req.Subject)
+	}
+	if err != nil {
+		return protocol.Failure(c.Request.Request, err)
+	}
+	return res
+}
+
+// withSetAside calls use for a copy if the principal is authorized for an operation on the copy's topic.
+func (c *call) withSetAside(id string, operation kmsg.ACLOperation, use func(storage.SetAside) error) error {
+	a, found := c.cfg.Replicas.Backstop().Find(id)
+	if !found {
+		return errors.New(errors.ResourceNotFound, "the broker has no set-aside records with ID %q", id)
+	}
+	if !c.mayTopic(operation, a.Topic) {
+		return errors.New(errors.TopicAuthorizationFailed, "%s is not authorized to %s the topic of these records", c.Principal, operation)
+	}
+	if err := use(a); err != nil {
+		return errors.New(errors.KafkaStorageError, "%v", err)
+	}
+	return nil
+}

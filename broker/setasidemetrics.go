@@ -1,0 +1,25 @@
+package broker
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"kvorum/broker/replica"
+)
+
+var setAsideMetrics = []metric[replica.SetAsideUsage]{
+	counter("kvorum_set_aside_truncations_total", "Truncations whose records were set aside, by whether they are known to have been committed.",
+		func(u replica.SetAsideUsage) int64 { return u.Made }, "committed"),
+	gauge("kvorum_set_aside_copies", "Copies of truncated records on disk.", func(u replica.SetAsideUsage) int64 { return u.Copies }, "committed"),
+	gauge("kvorum_set_aside_bytes", "Size of the copies of truncated records.", func(u replica.SetAsideUsage) int64 { return u.Bytes }, "committed"),
+}
+
+var blockedTruncationMetrics = []metric[int]{
+	gauge("kvorum_truncation_blocked_replicas", "Replicas that stopped following because they cannot set records aside.", func(n int) int { return n }),
+}
+
+func (c collector) setAside(out chan<- prometheus.Metric) {
+	counts := c.b.replicas.Backstop().Counts()
+	collect(out, setAsideMetrics, counts.Committed, "true")
+	collect(out, setAsideMetrics, counts.PossiblyCommitted, "false")
+	collect(out, blockedTruncationMetrics, counts.Blocked)
+}

@@ -1,0 +1,166 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/admin"
+)
+
+func partitionsSetAside(flags *brokerFlags) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "set-aside", Short: "List, export and delete records that replicas set aside before truncation", Args: cobra.NoArgs, RunE: needSubcommand,
+		Long: "A replica that must truncate records which may have been committed first copies them to a file.\n" +
+			"Copies of records that are known to have been committed remain until you delete them, and\n" +
+			"`kvorum cluster health` reports them. Other copies expire. See docs/set-aside-records.md.",
+	}
+	cmd.AddCommand(setAsideList(flags), setAsideExport(flags), setAsideDelete(flags))
+	return cmd
+}
+
+// withSetAside connects to the cluster and lists its set-aside records.
+func (f *brokerFlags) withSetAside(cmd *cobra.Command, run func(context.Context, *admin.Cluster, admin.SetAsideList) error) error {
+	return f.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+		list, err := c.ListSetAside(ctx)
+		if err != nil {
+			return err
+		}
+		return run(ctx, c, list)
+	})
+}
+
+func setAsideRows(copies []admin.SetAside) [][]string {
+	rows := [][]string{{"ID", "BROKER", "PARTITION", "OFFSETS", "COMMITTED", "SIZE", "SET ASIDE AT"}}
+	for _, a := range copies {
+		committed := "unknown"
+		if a.Committed {
+			committed = "yes"
+		}
+		offsets := fmt.Sprintf("%d-%d", a.StartOffset, a.EndOffset-1)
+		if a.EndOffset <= a.StartOffset {
+			offsets = "unreadable"
+		}
+		rows = append(rows, []string{
+			a.ID, fmt.Sprint(a.Broker), a.TopicPartition().String(), offsets, committed, bytesText(a.Bytes), moment(time.UnixMilli(a.CreatedMs)),
+		})
+	}
+	return rows
+}
+
+func setAsideList(flags *brokerFlags) *cobra.Command {
+	var out output
+	cmd := &cobra.Command{
+		Use: "list [TOPIC...]", Short: "List the set-aside records of all brokers",
+		Long: "List prints one row per copy. Brokers that set aside the same records show the same ID.\n" +
+			"COMMITTED is yes if some of the records were below the replica's high watermark.\n" +
+			"The exit status is 1 if a broker does not respond, because the list may be incomplete.",
+		Example: "  kvorum partitions set-aside list\n  kvorum partitions set-aside list orders -o json",
+		RunE: func(cmd *cobra.Command, topics []string) error {
+			return flags.withSetAside(cmd, func(_ context.Context, _ *admin.Cluster, list admin.SetAsideList) error {
+				copies := slices.DeleteFunc(list.Copies, func(a admin.SetAside) bool { return len(topics) > 0 && !slices.Contains(topics, a.Topic) })
+				return errors.Join(out.printOr(cmd, "No set-aside records found.", copies, setAsideRows(copies)), list.Incomplete)
+			})
+		},
+	}
+	out.add(cmd)
+	return cmd
+}
+
+func setAsideExport(flags *brokerFlags) *cobra.Command {
+	var layout string
+	var segment bool
+	cmd := &cobra.Command{
+		Use: "export ID", Short: "Print set-aside records", Args: cobra.ExactArgs(1),
+		Long: "Export prints the records of a copy in the formats of `kvorum topic consume`. It includes records of\n" +
+			"aborted and open transactions. It requires READ on the topic.\n\n" + formatHelp + ".",
+		Example: "  kvorum partitions set-aside export 5f0c2a9e71b3d846 > records.jsonl\n" +
+			"  kvorum partitions set-aside export 5f0c2a9e71b3d846 -f '%o %k %v\\n'\n" +
+			"  kvorum partitions set-aside export 5f0c2a9e71b3d846 --segment > 00000000000000000000.log",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			format, err := recordFormat("--format", layout)
+			if err != nil {
+				return err
+			}
+			return flags.withSetAside(cmd, func(ctx context.Context, c *admin.Cluster, list admin.SetAsideList) error {
+				copies, err := list.WithID(args[0])
+				if err != nil {
+					return err
+				}
+				if segment {
+					return c.CopySetAside(ctx, copies[0], cmd.OutOrStdout())
+				}
+				w := bufio.NewWriter(cmd.OutOrStdout())
+				var line []byte
+				err = c.ExportSetAside(ctx, copies[0], func(p *kgo.FetchPartition, r *kgo.Record) (err error) {
+					if line, err = format(line[:0], p, r); err == nil {
+						_, err = w.Write(line)
+					}
+					return err
+				})
+				return errors.Join(err, w.Flush())
+			})
+		},
+	}
+	cmd.Flags().StringVarP(&layout, "format", "f", jsonForm, "record format; json prints one object per line")
+	cmd.Flags().BoolVar(&segment, "segment", false, "write the raw record batches as a log segment, for kafka-dump-log.sh")
+	cmd.MarkFlagsMutuallyExclusive("format", "segment")
+	return cmd
+}
+
+type setAsideDeleteFlags struct {
+	dryRun, yes bool
+	out         output
+}
+
+func setAsideDelete(flags *brokerFlags) *cobra.Command {
+	var f setAsideDeleteFlags
+	cmd := &cobra.Command{
+		Use: "delete ID...", Short: "Permanently delete set-aside records", Args: cobra.MinimumNArgs(1),
+		Long: "Delete removes the copies with these IDs from every broker and prints them. They may be the only\n" +
+			"remaining copies of acknowledged records, so export them first. It requires DELETE on the topic.",
+		Example: "  kvorum partitions set-aside delete 5f0c2a9e71b3d846 --dry-run\n  kvorum partitions set-aside delete 5f0c2a9e71b3d846 --yes",
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			return flags.withSetAside(cmd, func(ctx context.Context, c *admin.Cluster, list admin.SetAsideList) error {
+				return f.run(ctx, cmd, c, list, ids)
+			})
+		},
+	}
+	addDryRun(cmd, &f.dryRun)
+	addYes(cmd, &f.yes)
+	f.out.add(cmd)
+	return cmd
+}
+
+func (f *setAsideDeleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, list admin.SetAsideList, ids []string) error {
+	var copies []admin.SetAside
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		found, err := list.WithID(id)
+		if err != nil {
+			return err
+		}
+		copies = append(copies, found...)
+	}
+	if f.dryRun {
+		fmt.Fprintln(cmd.ErrOrStderr(), "Dry run: these copies would be deleted.")
+		return errors.Join(f.out.print(cmd, copies, setAsideRows(copies)), list.Incomplete)
+	}
+	if !f.yes {
+		if err := errors.Join(writeTable(cmd.ErrOrStderr(), setAsideRows(copies)), confirm(cmd, "Permanently delete these records?")); err != nil {
+			return err
+		}
+	}
+	failures := list.Incomplete
+	copies = slices.DeleteFunc(copies, func(a admin.SetAside) bool {
+		err := c.DeleteSetAside(ctx, a)
+		failures = errors.Join(failures, err)
+		return err != nil
+	})
+	return errors.Join(f.out.printOr(cmd, "Nothing was deleted.", copies, setAsideRows(copies)), failures)
+}

@@ -1,0 +1,23 @@
+package protocol
+
+// SetAsideAction is what a SetAsideRecords request asks a broker to do.
+type SetAsideAction string
+
+// The actions of a SetAsideRecords request.
+const (
+	// ListSetAside returns the broker's copies as a JSON list of storage.SetAside.
+	ListSetAside SetAsideAction = "list"
+	// ReadSetAside returns a part of a copy's record batches in the Data of the response.
+	ReadSetAside SetAsideAction = "read"
+	// DeleteSetAside deletes a copy. The Subject of the request must be the copy's ID, for the audit log.
+	DeleteSetAside SetAsideAction = "delete"
+)
+
+// SetAsideQuery is the document of a SetAsideRecords request.
+type SetAsideQuery struct {
+	Action SetAsideAction `json:"action"`
+	// ID identifies the copy to read or delete.
+	ID string `json:"id,omitempty"`
+	// Position is the byte of the copy's record batches at which a read starts.
+	Position int64 `json:"position,omitempty"`
+}
