@@ -1,13 +1,20 @@
 package broker
 
-import "kvorum/internal/problem"
+import (
+	"maps"
+	"slices"
+
+	"kvorum/internal/problem"
+)
 
 // Problems collects what this node reports to `kvorum cluster health`. Every source must be safe for concurrent use and
 // must not block, also while the broker is starting or fenced. A source may return one problem per partition, because
 // problems with the same text are merged.
 func (b *Broker) Problems() []problem.Problem {
-	var all []problem.Problem
-	all = append(all, b.replicas.Backstop().Problems()...)
+	all := slices.Concat(b.replicas.Backstop().Problems(), b.replicas.LossProblems(), b.replicas.SupportProblems())
+	for _, topic := range slices.Sorted(maps.Keys(b.stateLogs)) {
+		all = append(all, b.stateLogs[topic].Problems()...)
+	}
 	if b.cfg.ControllerProblems != nil {
 		all = append(all, b.cfg.ControllerProblems()...)
 	}
