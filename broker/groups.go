@@ -68,7 +68,7 @@ func (l stateLog) Yield(ctx context.Context, damaged kafka.Offset) (kafka.Offset
 	return l.partition.Yield(ctx, damaged)
 }
 
-func groupConfig(r config.GroupRules) group.Config {
+func groupConfig(r config.GroupRules, restoreWindow time.Duration) group.Config {
 	return group.Config{
 		InitialRebalanceDelayMs: int32(r.InitialRebalanceDelay.Milliseconds()),
 		MinSessionTimeoutMs:     int32(r.MinSessionTimeout.Milliseconds()), MaxSessionTimeoutMs: int32(r.MaxSessionTimeout.Milliseconds()),
@@ -83,7 +83,7 @@ func groupConfig(r config.GroupRules) group.Config {
 		Streams: streamsRules(r.Streams),
 		Share: share.Rules{
 			MaxSize: r.Share.MaxSize, SessionTimeoutMs: int32(r.Share.Session.Milliseconds()),
-			Heartbeat: paceOf(r.Share.Heartbeat), AssignmentMs: int32(r.Share.Assignment.Milliseconds()),
+			Heartbeat: paceOf(r.Share.Heartbeat), AssignmentMs: int32(r.Share.Assignment.Milliseconds()), RestoreWindowMs: restoreWindow.Milliseconds(),
 		},
 	}
 }

@@ -90,7 +90,7 @@ func (b *Broker) openServices() {
 	})
 	b.openShareStates()
 	b.groups = coordinator.New(coordinator.Config{
-		Group: groupConfig(own.Group), CommitTimeout: own.Group.CommitTimeout,
+		Group: groupConfig(own.Group, own.RestoreWindow), CommitTimeout: own.Group.CommitTimeout,
 		Compression: batch.Codec(own.Offsets.Codec).Default(), Persister: b.persister, Random: rand.Reader, Clock: clock.System,
 		Logger: b.logger.With("component", "groups"),
 	})

@@ -17,7 +17,10 @@ import (
 func (b *Broker) openShareStates() {
 	own := b.cfg.Node.Broker.ShareState
 	b.shareStates = persister.New(persister.Config{
-		World: sharestate.World{Image: image.Empty(), Updates: own.Updates, ColdMs: own.Cold.Milliseconds(), PruneMs: own.Prune.Milliseconds()},
+		World: sharestate.World{
+			Image: image.Empty(), Updates: own.Updates, ColdMs: own.Cold.Milliseconds(), PruneMs: own.Prune.Milliseconds(),
+			RestoreWindowMs: b.cfg.Node.Broker.RestoreWindow.Milliseconds(),
+		},
 		Prune: b.pruneShareState, CommitTimeout: own.WriteTimeout, Compression: batch.Codec(own.Codec).Default(), Clock: clock.System,
 		Logger: b.logger.With("component", "share-coordinator"),
 	})

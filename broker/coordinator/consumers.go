@@ -68,6 +68,10 @@ func (g *Groups) do(ctx context.Context, p kafka.PartitionID, _ kafka.LeaderEpoc
 		g.tasks.Go(func() { g.initialize(ctx, p, task) })
 		return
 	}
+	if task, ok := task.(share.Verify); ok {
+		g.tasks.Go(func() { g.verify(ctx, p, task) })
+		return
+	}
 	look, ok := task.(consumer.LookUp)
 	if !ok {
 		return

@@ -147,15 +147,12 @@ func (g *Groups) DeleteShareGroupOffsets(
 	if len(deleting.Forget) == 0 {
 		return a
 	}
-	var questions []sharestate.Question
-	for _, t := range deleting.Forget {
-		for _, n := range t.Partitions {
-			questions = append(questions, sharestate.Question{Verb: sharestate.Delete, Part: sharestate.Part{Group: q.GroupID, Topic: t.ID, Partition: n}})
-		}
-	}
+	questions := questionsAbout(sharestate.Delete, q.GroupID, deleting.Forget)
 	failed := map[kafka.TopicID]error{}
 	for i, answer := range g.persister.Ask(ctx, questions) {
-		if answer.Err != nil {
+		// A share coordinator that has no state for a deleted topic rejects the request.
+		gone := errors.CodeOf(answer.Err) == errors.UnknownTopicOrPartition && !g.topicExists(questions[i].Topic)
+		if answer.Err != nil && !gone {
 			failed[questions[i].Topic] = answer.Err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/group/share"
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 )
@@ -99,6 +100,7 @@ func (t *step) dropKept(key string) {
 // topicsRestored commits again what was kept for topics, unless their groups have done so since.
 func (t *step) topicsRestored(topics map[kafka.TopicID]string) {
 	t.out.Splittable = true
+	t.tellShareGroups(share.TopicsRestored(topics), func(g *share.Group) bool { return g.Retains(topics) })
 	for _, key := range t.kept.Keys() {
 		r, err := parseKeptKey(key)
 		if err != nil {

@@ -60,16 +60,21 @@ func (t *step) forgetTopics(topics map[string]kafka.TopicID) {
 	for _, id := range topics {
 		gone[id] = true
 	}
+	t.tellShareGroups(share.TopicsDeleted(gone), func(g *share.Group) bool { return g.Keeps(gone) })
+}
+
+// tellShareGroups gives an event to the share groups that it affects.
+func (t *step) tellShareGroups(event any, affected func(*share.Group) bool) {
 	var readers []string
 	t.others.Scan(func(id string, o *other) bool {
-		if o.served == shareGroups && o.Group.(*share.Group).Keeps(gone) {
+		if o.served == shareGroups && affected(o.Group.(*share.Group)) {
 			readers = append(readers, id)
 		}
 		return true
 	})
 	for _, id := range readers {
 		o := t.own(id)
-		t.turn(o, Request{}, func(turn *kind.Turn) { o.Hear(turn, share.TopicsDeleted(gone)) })
+		t.turn(o, Request{}, func(turn *kind.Turn) { o.Hear(turn, event) })
 	}
 }
 

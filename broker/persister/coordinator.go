@@ -72,8 +72,7 @@ func (c *Coordinator) Close() {
 }
 
 // Follow tells states of the topics as they are after a change of the metadata; there is one
-// caller. A partition that is loading does not hear that topics are gone: what it has of them is
-// in nobody's way.
+// caller. A partition that is loading misses the deletion of topics, and finds their state when it has loaded.
 func (c *Coordinator) Follow(changes *image.Changes) {
 	next := *c.world.Load()
 	next.Image = changes.New

@@ -94,6 +94,8 @@ func (t *step) check(q *Question, d *deliveries) error {
 		return errors.FencedLeaderEpoch.Err()
 	case begins && d != nil && q.StateEpoch < d.newestState && !planted.Is(planted.AnyShareState):
 		return errors.FencedStateEpoch.Err()
+	case q.Verb == Delete && d != nil:
+		return nil // also if the topic is deleted and its state is retained
 	}
 	if topic := t.world.Image.Topic(q.Topic); topic == nil || int(q.Partition) >= topic.PartitionCount() {
 		return errors.UnknownTopicOrPartition.Err()

@@ -18,13 +18,12 @@ type World struct {
 	// share.coordinator.state.topic.prune.interval.ms.
 	Updates         int
 	ColdMs, PruneMs int64
+	// RestoreWindowMs is kvorum.topic.restore.window.ms.
+	RestoreWindowMs int64
 }
 
 // Defaults are Kafka's.
 var Defaults = World{Image: image.Empty(), Updates: 500, ColdMs: 300_000, PruneMs: 300_000}
-
-// TopicsDeleted is the event that topics are gone, and with them what groups have read of them.
-type TopicsDeleted map[kafka.TopicID]bool
 
 // Prune is a task: no record before an offset is needed any more.
 type Prune struct{ Before kafka.Offset }
@@ -33,6 +32,7 @@ type Prune struct{ Before kafka.Offset }
 const (
 	coldTimer core.TimerKind = iota // quiet partitions are to get snapshots
 	pruneTimer
+	retentionTimer // the restore window of a deleted topic ends; Of is the 16 bytes of its ID
 )
 
 // step is one decision under way.
@@ -60,6 +60,7 @@ func (s *state) Step(env core.Env, token core.Token, e core.Event) core.Effects 
 	case core.Loaded:
 		t.timer(coldTimer, t.world.ColdMs)
 		t.timer(pruneTimer, t.world.PruneMs)
+		t.resumeRetention()
 	case core.RolledBack: // no request waits in this state
 	case core.Fired:
 		t.fired(e.Timer)
@@ -84,6 +85,8 @@ func (t *step) fired(timer core.Timer) {
 	case coldTimer:
 		t.refresh()
 		t.timer(coldTimer, t.world.ColdMs)
+	case retentionTimer:
+		t.endRetention(timer)
 	case pruneTimer:
 		if before := t.needed(); before > t.cut {
 			t.cut = before
@@ -112,14 +115,6 @@ func (t *step) delete(part string) {
 func (t *step) append(r core.Record) {
 	t.out.Records = append(t.out.Records, r)
 	t.bytes += len(r.Key) + len(r.Value)
-}
-
-func (t *step) topicsDeleted(gone TopicsDeleted) {
-	for _, part := range t.parts.Keys() {
-		if p, err := parseKey(part); err == nil && gone[p.Topic] {
-			t.delete(part)
-		}
-	}
 }
 
 // refresh gives partitions that have been quiet a new snapshot, so that what lies before it in

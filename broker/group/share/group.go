@@ -37,6 +37,8 @@ type seen struct {
 	given bool
 	// toldMs is when it was last told of partitions.
 	toldMs int64
+	// retained are the deleted topics whose restore window is running, without partitions. It is replaced, never changed.
+	retained Parts
 }
 
 var _ kind.Group = (*Group)(nil)

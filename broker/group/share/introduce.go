@@ -157,8 +157,11 @@ func (g *Group) Hear(t *kind.Turn, e any) {
 			}
 		}
 	case TopicsDeleted:
-		gone := func(id kafka.TopicID) bool { return e[id] }
-		next = progress{p.making.drop(gone), p.made.drop(gone), p.unmaking.drop(gone)}
+		next = g.topicsDeleted(t, e)
+	case TopicsRestored:
+		next = g.topicsRestored(t, e)
+	case Missing:
+		next.made = p.made.without(Parts{}.with(e...))
 	default:
 		return
 	}

@@ -129,8 +129,9 @@ func (g *Group) deleteOffsets(t *kind.Turn, q *kmsg.DeleteShareGroupOffsetsReque
 	return a
 }
 
-// dissolve has everything forgotten. Of topics that are gone the share coordinator has nothing, and
-// refuses to forget it.
+// dissolve has the share coordinator delete all state of the group. It has none for deleted topics, unless they are retained. Retained
+// topics stay initialized until it confirms, so that the group cannot be deleted before: a later group with the same name would be fenced
+// by the epoch of that state.
 func (g *Group) dissolve(t *kind.Turn, a *Deleting) {
 	p := g.progress
 	again := slices.Clone(p.making)
@@ -144,6 +145,8 @@ func (g *Group) dissolve(t *kind.Turn, a *Deleting) {
 	for _, topic := range a.Forget {
 		next.unmaking = append(next.unmaking, Part{ID: topic.ID, Name: topic.Name})
 	}
+	next.made = p.made.drop(func(id kafka.TopicID) bool { return !topicsOf(g.retained)(id) })
+	a.Forget = a.Forget.with(next.made...)
 	if len(p.made)+len(p.making) > 0 {
 		g.save(t, next)
 	}

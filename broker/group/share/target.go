@@ -14,6 +14,7 @@ type Rules struct {
 	SessionTimeoutMs int32 // group.share.session.timeout.ms
 	Heartbeat        kind.Pace
 	AssignmentMs     int32 // group.share.assignment.interval.ms
+	RestoreWindowMs  int64 // kvorum.topic.restore.window.ms
 }
 
 // Defaults are Kafka's.
@@ -95,8 +96,8 @@ func (g *Group) lacks(topics *kind.Topics) bool {
 	})
 	assigned = Parts{}.with(assigned...)
 	for _, t := range g.progress.made {
-		_, subscribed := g.topics.Get(t.Name)
-		if subscribed && topics.Topic(t.ID) != nil && !slices.Equal(t.Partitions, assigned.of(t.ID)) {
+		// The name on record is outdated if the topic was restored under another name.
+		if is := topics.Topic(t.ID); is != nil && g.reads(is.Name) && !slices.Equal(t.Partitions, assigned.of(t.ID)) {
 			return true
 		}
 	}

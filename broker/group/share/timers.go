@@ -8,9 +8,10 @@ import (
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/past"
 	"kvorum/broker/statelog/core"
+	"kvorum/internal/kafka"
 )
 
-// SessionTimer is the only kind of timer: until a member is heard of.
+// SessionTimer ends the session of a member that has sent no heartbeat.
 const SessionTimer core.TimerKind = 32
 
 // Begin implements kind.Group: all sessions begin anew, and what the coordinator before has not
@@ -18,6 +19,9 @@ const SessionTimer core.TimerKind = 32
 func (g *Group) Begin(t *kind.Turn) {
 	kind.Each(g.members, func(m *Member) { g.session(t, m) })
 	g.resume(t)
+	if rules(t).RestoreWindowMs > 0 {
+		g.retain(t, func(id kafka.TopicID) bool { return t.Topics.Topic(id) == nil })
+	}
 }
 
 func (g *Group) session(t *kind.Turn, m *Member) {
@@ -26,7 +30,9 @@ func (g *Group) session(t *kind.Turn, m *Member) {
 
 // Fired implements kind.Group.
 func (g *Group) Fired(t *kind.Turn, timer core.Timer) {
-	if m := g.member(timer.Part); m != nil {
+	if timer.Kind == retentionTimer {
+		g.endRetention(t, timer)
+	} else if m := g.member(timer.Part); m != nil {
 		g.expel(t, m, past.TimedOut, fmt.Sprintf("no heartbeat for %d ms", t.Int("share.session.timeout.ms", rules(t).SessionTimeoutMs)))
 	}
 }
