@@ -41,6 +41,7 @@ const (
 	ShowReplicas     Step = "show the replicas of partitions"
 	ShowHealth       Step = "show the health of the cluster"
 	ShowQuorum       Step = "show the quorum"
+	ShowControllers  Step = "show the state of each controller"
 	ShowMoves        Step = "show partitions that are being moved"
 	ShowRebalances   Step = "show why a group has rebalanced"
 	VerifyStorage    Step = "verify the storage of a broker"
@@ -53,6 +54,8 @@ const (
 	TrimTopics        Step = "delete records"
 	MovePartitions    Step = "move partitions"
 	Replicate         Step = "give a topic more replicas"
+	Rebalance         Step = "spread partitions over all brokers"
+	RaiseMinISR       Step = "set min.insync.replicas=2 for a topic, or for the cluster"
 	EndMoves          Step = "wait for moves, or cancel them"
 	EmptyBroker       Step = "give a broker's replicas to others"
 	ElectUnclean      Step = "elect leaders that lack records"
@@ -75,7 +78,7 @@ const (
 // Advice is a step and what it is about; what it does not concern is zero.
 type Advice struct {
 	Step      Step
-	Topic     string
+	Topic     string // with ElectUnclean and Replicate, one or more topics separated by commas
 	Partition int32
 	Offset    int64
 	Broker    int32

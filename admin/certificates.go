@@ -23,7 +23,7 @@ func (c *Cluster) Certificates(ctx context.Context) ([]Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	quorum := c.askForControllers(ctx)
+	quorum := c.askForControllers(ctx, c.access.Brokers[0])
 	nodes = append(nodes, quorum.beside(nodes)...)
 	ends := make([]time.Time, len(nodes))
 	eachBroker(nodes, func(i int, b *BrokerInfo) { ends[i] = c.certificateEnd(ctx, b.address()) })

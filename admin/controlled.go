@@ -82,6 +82,11 @@ func (c *Cluster) noController(ctx context.Context) *NoController {
 	if !errors.As(err, &none) {
 		return nil
 	}
+	if other, ok := c.access.quorumElsewhere(ctx); ok {
+		none.Isolated, none.Connected = c.access.Brokers[0], other.address
+	} else if ctx.Err() != nil {
+		return nil // The other brokers had no time to respond.
+	}
 	c.controlled.none.Store(none)
 	return none
 }

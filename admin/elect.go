@@ -51,6 +51,30 @@ func (c *Cluster) PlanElect(ctx context.Context, topics []string, unclean bool) 
 	return plan, nil
 }
 
+// UncleanElection is an election for a partition without a leader.
+type UncleanElection struct {
+	Election
+	// Candidates are the reachable replicas. The controller elects one of them, and fails if there are none.
+	Candidates []int32 `json:"candidates"`
+	// Unreachable are the other replicas. Acknowledged records that only they hold are lost.
+	Unreachable []int32 `json:"unreachable"`
+}
+
+// DescribeUnclean adds to a plan of unclean elections which replicas can be elected and which are given up.
+func (c *Cluster) DescribeUnclean(ctx context.Context, plan []Election) ([]UncleanElection, error) {
+	m, err := c.metadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	described, live := make([]UncleanElection, len(plan)), m.Brokers.NodeIDs()
+	for i, e := range plan {
+		p := m.Topics[e.Topic].Partitions[e.Partition]
+		candidates := reachableReplicas(p, live)
+		described[i] = UncleanElection{Election: e, Candidates: candidates, Unreachable: without(p.Replicas, candidates)}
+	}
+	return described, nil
+}
+
 // Elect holds the elections of a plan. One that somebody else has held meanwhile is no
 // error. Where some fail, the error is Failures, by TOPIC-PARTITION.
 func (c *Cluster) Elect(ctx context.Context, plan []Election, unclean bool) error {

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,8 +24,6 @@ func TestHowReplicasComeBack(t *testing.T) {
 		{"a directory is offline", 3, []int32{1, 3}, "at min ISR", failed},
 		{"both", 3, []int32{3}, "under min ISR", missing + "; " + failed},
 		{"a replica is slow", 1, []int32{1, 2}, "at min ISR", behind},
-		{"the last replica in sync is in an offline directory", -1, []int32{2}, "offline",
-			failed + "; if none of these comes back, an unclean election loses records"},
 	} {
 		p := kadm.PartitionDetail{Topic: "orders", Leader: c.leader, Replicas: []int32{1, 2, 3}, ISR: c.isr}
 		topics := kadm.TopicDetails{"orders": {Topic: "orders", Partitions: kadm.PartitionDetails{0: p}}}
@@ -32,6 +31,64 @@ func TestHowReplicasComeBack(t *testing.T) {
 		h.lookAtPartitions(topics, map[string]int{"orders": 2}, nil, []int32{2})
 		if len(h.Findings) != 1 || h.Findings[0].Problem != c.problem || h.Findings[0].Remedy != c.remedies {
 			t.Errorf("%s: %+v; want %s, and %q to do", c.what, h.Findings, c.problem, c.remedies)
+		}
+	}
+}
+
+// TestOfflineAdvice uses no report from the controller unless a case has one, as on Apache Kafka. Brokers 1 and 2 are down.
+func TestOfflineAdvice(t *testing.T) {
+	report := Finding{Kind: "awaiting-replicas", Problem: "the election waits", Remedy: "start them", Brokers: []int32{1, 2}, Partitions: []string{"orders-0"}}
+	for _, c := range []struct {
+		what          string
+		replicas, isr []int32
+		offline       []int32 // replicas in a failed directory
+		outage        outage
+		awaited       []int32
+		remedy        string // its beginning
+		elect         bool
+	}{
+		{what: "the ISR", replicas: []int32{1, 2, 3}, isr: []int32{2}, awaited: []int32{2}, elect: true,
+			remedy: "start the brokers that are missing (broker 2). Only if broker 2 cannot return, elect a reachable replica, which may be behind or empty"},
+		{what: "the ELR", replicas: []int32{1, 2, 3}, outage: outage{eligible: map[place][]int32{{"orders", 0}: {1}}}, awaited: []int32{1}, elect: true,
+			remedy: "start the brokers that are missing (broker 1)."},
+		{what: "no eligible replica is known", replicas: []int32{1, 2, 3}, awaited: []int32{1, 2}, elect: true,
+			remedy: "start the brokers that are missing (broker 1, 2)."},
+		{what: "the controller's report", replicas: []int32{1, 2, 3}, outage: outage{reported: []Finding{report}}, awaited: []int32{1, 2}, elect: true,
+			remedy: "start them. Only if broker 1, 2 cannot return, elect the best reachable replica. This permanently loses"},
+		{what: "a failed disk", replicas: []int32{3, 4}, isr: []int32{4}, offline: []int32{4}, outage: outage{failedDisks: []int32{4}},
+			awaited: []int32{4}, elect: true, remedy: "mend or replace the disk that has failed (broker 4)"},
+		{what: "no reachable replica", replicas: []int32{1, 2}, isr: []int32{1}, awaited: []int32{1},
+			remedy: "start the brokers that are missing (broker 1). No replica is reachable"},
+		{what: "no controller", replicas: []int32{1, 3}, isr: []int32{1}, outage: outage{noController: true}, awaited: []int32{1},
+			remedy: "start the brokers that are missing (broker 1). No leader can be elected until"},
+	} {
+		p := kadm.PartitionDetail{Topic: "orders", Leader: -1, Replicas: c.replicas, ISR: c.isr, OfflineReplicas: c.offline}
+		h := &Health{Brokers: []int32{3, 4}, Missing: []int32{1, 2}}
+		h.lookAtOffline(kadm.TopicDetails{"orders": {Topic: "orders", Partitions: kadm.PartitionDetails{0: p}}}, &c.outage)
+		if len(h.Findings) != 1 {
+			t.Fatalf("%s: %+v", c.what, h.Findings)
+		}
+		f := h.Findings[0]
+		elect := slices.Equal(f.Advice, []Advice{{Step: ElectUnclean, Topic: "orders"}})
+		if f.Problem != "offline" || !slices.Equal(f.Brokers, c.awaited) || !strings.HasPrefix(f.Remedy, c.remedy) || elect != c.elect {
+			t.Errorf("%s: %+v", c.what, f)
+		}
+	}
+}
+
+func TestLaggingControllersDoNotHideTheActiveOne(t *testing.T) {
+	for voters, want := range map[int32]string{
+		3: "controller 1 is active and 2 of 3 controllers are up to date; one more failure loses the quorum",
+		5: "controller 1 is active and 4 of 5 controllers are up to date; the quorum is lost after 2 more failures",
+	} {
+		p := kmsg.DescribeQuorumResponseTopicPartition{LeaderID: 1}
+		for id := range voters {
+			p.CurrentVoters = append(p.CurrentVoters, kmsg.DescribeQuorumResponseTopicPartitionReplicaState{ReplicaID: id + 1, LastCaughtUpTimestamp: 1000})
+		}
+		p.CurrentVoters[1].LastCaughtUpTimestamp = -1
+		topic := kmsg.DescribeQuorumResponseTopic{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{p}}
+		if v := viewOf(&kmsg.DescribeQuorumResponse{Topics: []kmsg.DescribeQuorumResponseTopic{topic}}); v.wrong == nil || v.wrong.Meaning != want {
+			t.Errorf("with %d voters: %+v", voters, v.wrong)
 		}
 	}
 }

@@ -24,14 +24,26 @@ type quorumView struct {
 	// leader is the active controller, and reportsProblems is true if it serves DescribeProblems.
 	leader          int32
 	reportsProblems bool
+	// through is the address of the broker that described the quorum if the first broker is isolated, and otherwise empty.
+	through string
 }
 
 // lookAtQuorum finds the controllers, and what is wrong with them. It looks twice if
 // something is: one that has just become active has not heard of the others yet.
 func (c *Cluster) lookAtQuorum(ctx context.Context) quorumView {
-	found := c.askForControllers(ctx)
-	if found.wrong != nil && clock.Rest(ctx, time.Second) {
-		found = c.askForControllers(ctx)
+	seed := c.access.Brokers[0]
+	found := c.askForControllers(ctx, seed)
+	if found.wrong == nil || !clock.Rest(ctx, time.Second) {
+		return found
+	}
+	var other describedQuorum
+	if !found.active {
+		other, _ = c.access.quorumElsewhere(ctx)
+	}
+	// The first broker is asked last, so that an election in the meantime does not make it look isolated.
+	if found = c.askForControllers(ctx, seed); !found.active && other.quorum != nil {
+		found = viewOf(other.quorum)
+		found.through = other.address
 	}
 	return found
 }
@@ -39,15 +51,15 @@ func (c *Cluster) lookAtQuorum(ctx context.Context) quorumView {
 // askForControllers asks a broker for the controllers, through the active one. What other
 // answers than of the quorum mean, such as of a cluster that still runs on ZooKeeper,
 // is nothing that is wrong.
-func (c *Cluster) askForControllers(ctx context.Context) quorumView {
-	resp, _, err := quorumFrom(ctx, c.access.Brokers[0], false, patience, c.access.reach()...)
+func (c *Cluster) askForControllers(ctx context.Context, address string) quorumView {
+	resp, _, err := quorumFrom(ctx, address, false, patience, c.access.reach()...)
 	var none *NoController
 	if errors.As(err, &none) {
 		f := &Finding{
 			Of: OfControllers, Problem: "no controller is active", Partitions: []string{},
 			Meaning: "brokers serve by the last metadata that they have; nothing can be created or changed, and a broker that dies is not replaced as leader",
 			Remedy:  "start the controllers, of which a majority has to run, with room on their disks",
-			Advice:  []Advice{{Step: ShowQuorum}},
+			Advice:  []Advice{{Step: ShowControllers}},
 		}
 		if none.Said != "" {
 			f.Problem += " (" + none.Said + ")"
@@ -57,6 +69,11 @@ func (c *Cluster) askForControllers(ctx context.Context) quorumView {
 	if err != nil {
 		return quorumView{active: true}
 	}
+	return viewOf(resp)
+}
+
+// viewOf evaluates the active controller's description of the quorum.
+func viewOf(resp *kmsg.DescribeQuorumResponse) quorumView {
 	status := &QuorumStatus{}
 	status.fill(&resp.Topics[0].Partitions[0], nil, time.Now())
 	found, behind := quorumView{active: true, nodes: resp.Nodes}, status.behind(time.Now())
@@ -64,10 +81,14 @@ func (c *Cluster) askForControllers(ctx context.Context) quorumView {
 	if len(behind) == 0 {
 		return found
 	}
+	current, margin := len(status.Voters)-len(behind), "one more failure loses the quorum"
+	if spare := current - (len(status.Voters)/2 + 1); spare > 0 {
+		margin = fmt.Sprintf("the quorum is lost after %d more failures", spare+1)
+	}
 	found.wrong = &Finding{
 		Of: OfControllers, Problem: "controllers are behind or gone: " + strings.Join(behind, ", "), Partitions: []string{},
-		Meaning: fmt.Sprintf("%d of %d follow, and without a majority none is active", len(status.Voters)-len(behind), len(status.Voters)),
-		Remedy:  "start those that are gone. One that runs and stays behind may have a full disk, which its log and /health name",
+		Meaning: fmt.Sprintf("controller %d is active and %d of %d controllers are up to date; %s", status.Leader, current, len(status.Voters), margin),
+		Remedy:  "start the stopped controllers. If one is running, check its log and /health for a full disk or a network failure",
 		Advice:  []Advice{{Step: ShowQuorum}},
 	}
 	return found
@@ -89,9 +110,11 @@ func (v *quorumView) beside(brokers []BrokerInfo) []BrokerInfo {
 // knows any more and that still have replicas.
 func (h *Health) lookAtBrokers(brokers []BrokerInfo, topics kadm.TopicDetails) {
 	leads, keeps := map[int32][]string{}, map[int32][]string{}
+	widest := 0 // the highest replication factor
 	for _, t := range topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
 			leads[p.Leader] = append(leads[p.Leader], nameOfPartition(p.Topic, p.Partition))
+			widest = max(widest, len(p.Replicas))
 			for _, r := range p.Replicas {
 				keeps[r] = append(keeps[r], nameOfPartition(p.Topic, p.Partition))
 			}
@@ -103,18 +126,23 @@ func (h *Health) lookAtBrokers(brokers []BrokerInfo, topics kadm.TopicDetails) {
 			delete(keeps, b.ID)
 			continue
 		}
-		h.Missing = append(h.Missing, b.ID)
+		if h.Missing = append(h.Missing, b.ID); b.State == BrokerFenced {
+			h.fenced = append(h.fenced, b.ID)
+		}
 		h.Findings = append(h.Findings, brokerFinding(&b, leads[b.ID], keeps[b.ID]))
 		delete(keeps, b.ID)
 	}
 	for _, id := range slices.Sorted(maps.Keys(keeps)) {
 		h.Missing = append(h.Missing, id)
-		h.Findings = append(h.Findings, Finding{
+		f := Finding{
 			Of: OfBroker, Problem: fmt.Sprintf("broker %d is not registered and has replicas", id), Partitions: keeps[id],
 			Meaning: "these partitions have fewer copies than asked for",
-			Remedy:  "start the broker, or give them other replicas",
-			Advice:  []Advice{{Step: MovePartitions}},
-		})
+			Remedy:  "start the broker, or start another one that can take over its replicas",
+		}
+		if widest <= len(h.Brokers) {
+			f.Remedy, f.Advice = "start the broker, or reassign its replicas", []Advice{{Step: EmptyBroker, Broker: id}}
+		}
+		h.Findings = append(h.Findings, f)
 	}
 	slices.Sort(h.Missing)
 }

@@ -8,10 +8,6 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// stateReplicas is how many replicas coordinators keep what they know in, where there are as many brokers: Kafka's
-// default for each of their topics.
-const stateReplicas = 3
-
 // stateTopics are the topics of coordinators, each with what is lost with its last replica.
 var stateTopics = []struct{ name, of, keeps string }{
 	{kafka.OffsetsTopic, OfGroups, "committed offsets"},
@@ -19,10 +15,19 @@ var stateTopics = []struct{ name, of, keeps string }{
 	{kafka.ShareStateTopic, OfGroups, "the positions of share groups"},
 }
 
+func isStateTopic(name string) bool {
+	for _, topic := range stateTopics {
+		if topic.name == name {
+			return true
+		}
+	}
+	return false
+}
+
 // lookAtStateTopics warns of coordinators' topics that have fewer replicas than the brokers that live could keep, as
 // after a cluster has grown: such topics are made once, by the first client that needs them.
 func (h *Health) lookAtStateTopics(topics kadm.TopicDetails) {
-	could := min(stateReplicas, len(h.Brokers))
+	could := min(safeReplicas, len(h.Brokers))
 	for _, topic := range stateTopics {
 		few, found := could, []string{}
 		for _, p := range topics[topic.name].Partitions.Sorted() {

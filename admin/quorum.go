@@ -152,37 +152,45 @@ func DescribeQuorum(ctx context.Context, bootstrap string, controllers bool, tim
 func (a Access) DescribeQuorum(ctx context.Context, controllers bool) (
 	*kmsg.DescribeQuorumResponse, *kmsg.DescribeClusterResponse, error,
 ) {
-	type described struct {
-		quorum  *kmsg.DescribeQuorumResponse
-		cluster *kmsg.DescribeClusterResponse
-	}
-	addresses := a.Brokers
-	got, failed := first(ctx, addresses, func(ctx context.Context, address string) (described, error) {
-		quorum, cluster, err := quorumFrom(ctx, address, controllers, a.Timeout, a.reach()...)
-		return described{quorum, cluster}, err
-	}, func(described) {})
+	got, err := a.describeQuorum(ctx, controllers)
+	return got.quorum, got.cluster, err
+}
+
+func (a Access) describeQuorum(ctx context.Context, controllers bool) (describedQuorum, error) {
+	got, failed := a.firstQuorum(ctx, a.Brokers, controllers)
 	if failed == nil {
-		return got.quorum, got.cluster, nil
+		return got, nil
 	}
+	if !controllers && stderrors.As(stderrors.Join(failed...), new(*NoController)) {
+		if got, ok := a.quorumElsewhere(ctx); ok {
+			return got, nil
+		}
+	}
+	return got, a.noQuorum(ctx, controllers, failed)
+}
+
+// noQuorum explains why none of a.Brokers has described the quorum.
+func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) error {
+	addresses := a.Brokers
 	all := reasons(addresses, failed)
 	var none *NoController
 	switch {
 	case stderrors.Is(stderrors.Join(failed...), ErrOnZooKeeper):
-		return nil, nil, ErrOnZooKeeper
+		return ErrOnZooKeeper
 	case !controllers && stderrors.As(stderrors.Join(failed...), &none):
-		return nil, nil, none
+		return none
 	case !controllers && slices.ContainsFunc(failed, func(err error) bool { return errors.CodeOf(err) == errors.ClusterAuthorizationFailed }):
-		return nil, nil, &refusal{kerr.ClusterAuthorizationFailed, "the state of the quorum is for those who may DESCRIBE the cluster", stderrors.Join(failed...)}
+		return &refusal{kerr.ClusterAuthorizationFailed, "the state of the quorum is for those who may DESCRIBE the cluster", stderrors.Join(failed...)}
 	case !controllers:
-		return nil, nil, unreached(addresses, failed)
+		return unreached(addresses, failed)
 	case stderrors.As(stderrors.Join(failed...), &none):
-		return nil, nil, fmt.Errorf("no controller is active: %s. A majority of the controllers has to run, with room on their disks: "+
+		return fmt.Errorf("no controller is active: %s. A majority of the controllers has to run, with room on their disks: "+
 			"start those that are gone. Brokers go on serving meanwhile",
 			reasons(addresses, a.withDisks(ctx, failed)))
 	case slices.ContainsFunc(failed, refusedLogin):
-		return nil, nil, fmt.Errorf("no controller lets this client in at %s: are the name, the password and the mechanism right?", all)
+		return fmt.Errorf("no controller lets this client in at %s: are the name, the password and the mechanism right?", all)
 	}
-	return nil, nil, advise(ShowHealth, "no controller answers at %s: are they running, and %w? "+
+	return advise(ShowHealth, "no controller answers at %s: are they running, and %w? "+
 		"A majority has to run; brokers go on serving without them", all, advise(CorrectControllers, "are the addresses right"))
 }
 
@@ -202,9 +210,14 @@ func withoutQuorum(ctx context.Context, address string, more ...kgo.Opt) bool {
 type NoController struct {
 	// Said is what the node said of it, which may be nothing.
 	Said string
+	// Isolated and Connected are set if only the broker at Isolated reaches no controller, and the one at Connected does.
+	Isolated, Connected string
 }
 
 func (e *NoController) Error() string {
+	if e.Connected != "" {
+		return fmt.Sprintf("the broker at %s cannot reach the active controller, but the broker at %s can: connect to that one", e.Isolated, e.Connected)
+	}
 	text := "no controller is active"
 	if e.Said != "" {
 		text += " (" + e.Said + ")"
@@ -212,8 +225,13 @@ func (e *NoController) Error() string {
 	return text + ", and this needs one. Brokers go on serving"
 }
 
-// Advice is to ask the controllers themselves.
-func (e *NoController) Advice() Advice { return Advice{Step: ShowQuorum} }
+// Advice is to ask the controllers themselves, or to use another broker.
+func (e *NoController) Advice() Advice {
+	if e.Connected != "" {
+		return Advice{Step: NameBrokers}
+	}
+	return Advice{Step: ShowControllers}
+}
 
 // quorumFrom asks the broker at address; or the controller there who is active,
 // and that one.
@@ -268,10 +286,10 @@ func notActive(resp *kmsg.DescribeQuorumResponse, err error, controllers bool, a
 	case code == errors.NotController, code == errors.NotLeaderOrFollower: // it was active, and has lost its majority
 		return &NoController{}
 	case controllers && code == errors.UnknownServerError:
-		return &NoController{fmt.Sprintf("it takes the one at %s for active: %s", address, reason(err))}
+		return &NoController{Said: fmt.Sprintf("it takes the one at %s for active: %s", address, reason(err))}
 	case !controllers && code == errors.RequestTimedOut && resp.ErrorMessage != nil:
 		_, said, _ := strings.Cut(*resp.ErrorMessage, "no controller is active: ")
-		return &NoController{said}
+		return &NoController{Said: said}
 	case !controllers && (timedOut(err) || code == errors.RequestTimedOut):
 		return &NoController{}
 	}

@@ -51,9 +51,12 @@ func (a Access) route(ctx context.Context, key protocol.Key) (Access, error) {
 	if !a.ThroughBrokers {
 		return a, nil
 	}
-	quorum, _, err := a.DescribeQuorum(ctx, false)
+	found, err := a.describeQuorum(ctx, false)
 	notForwarded := stderrors.New("the brokers cannot forward this request, because they or the controllers run Apache Kafka or an earlier release")
-	if err == nil && protocol.ServesOwnRequest(&quorum.UnknownTags, key) {
+	if err == nil && protocol.ServesOwnRequest(&found.quorum.UnknownTags, key) {
+		if !slices.Contains(a.Brokers, found.address) { // The given brokers are isolated.
+			a.Brokers = []string{found.address}
+		}
 		if address, refused := a.forwarder(ctx, key); address != "" {
 			a.Brokers = slices.Concat([]string{address}, slices.DeleteFunc(slices.Clone(a.Brokers), func(b string) bool { return b == address }))
 			return a, nil
@@ -63,7 +66,7 @@ func (a Access) route(ctx context.Context, key protocol.Key) (Access, error) {
 		}
 	}
 	onZooKeeper := err != nil
-	direct, err := a.toControllers(quorum, err)
+	direct, err := a.toControllers(found.quorum, err)
 	if err != nil || onZooKeeper {
 		return direct, err
 	}

@@ -13,9 +13,20 @@ import (
 // topicsPerRequest bounds one DescribeConfigs.
 const topicsPerRequest = 1000
 
+const minISRKey = "min.insync.replicas"
+
 // topicConfigs gives do the values of some configs of topics, where they have one. It asks for
 // these alone: a cluster may have many topics, and a topic has dozens of configs.
 func (c *Cluster) topicConfigs(ctx context.Context, topics []string, do func(topic, key, value string), keys ...string) error {
+	return c.eachTopicConfig(ctx, topics, func(topic string, config *kmsg.DescribeConfigsResponseResourceConfig) {
+		if value := text(config.Value); value != "" {
+			do(topic, config.Name, value)
+		}
+	}, keys...)
+}
+
+// eachTopicConfig is topicConfigs for callers that need more than the value, such as its source.
+func (c *Cluster) eachTopicConfig(ctx context.Context, topics []string, do func(string, *kmsg.DescribeConfigsResponseResourceConfig), keys ...string) error {
 	for some := range slices.Chunk(topics, topicsPerRequest) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		for _, topic := range some {
@@ -30,10 +41,8 @@ func (c *Cluster) topicConfigs(ctx context.Context, topics []string, do func(top
 			return fmt.Errorf("describe the configs of the topics: %w", err)
 		}
 		for _, r := range answer.Resources {
-			for _, f := range r.Configs {
-				if value := text(f.Value); value != "" {
-					do(r.ResourceName, f.Name, value)
-				}
+			for i := range r.Configs {
+				do(r.ResourceName, &r.Configs[i])
 			}
 		}
 	}
@@ -58,7 +67,6 @@ func (l throttleLists) add(topic, key, value string) {
 
 // checkedConfigs reads what Health goes by: min.insync.replicas, and the lists of throttled replicas.
 func (c *Cluster) checkedConfigs(ctx context.Context, topics []string) (minISR map[string]int, throttled throttleLists, err error) {
-	const minISRKey = "min.insync.replicas"
 	minISR, throttled = map[string]int{}, throttleLists{}
 	err = c.topicConfigs(ctx, topics, func(topic, key, value string) {
 		if key != minISRKey {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -34,20 +35,20 @@ var commands = map[admin.Step]string{
 	admin.ListTokens:       "`kvorum token list` shows those there are",
 	admin.ListTransactions: "`kvorum transaction list` shows those there are",
 	admin.FindHanging:      "`kvorum transaction find-hanging` shows those there are",
-	admin.ListPartitions:   "`kvorum topic list` shows the topics, `kvorum topic describe` their partitions",
-	admin.ListMetadata:     "`kvorum metadata tree` lists what there is",
-	admin.ShowReplicas:     "`kvorum topic describe` shows them",
+	admin.ListPartitions:   "`kvorum topic list` shows the topics, `kvorum topic describe TOPIC` their partitions",
+	admin.ListMetadata:     "`kvorum metadata tree PATH` lists the nodes of a log on disk",
 	admin.ShowHealth:       "`kvorum cluster health` tells more",
-	admin.ShowQuorum:       "`kvorum quorum status --bootstrap-controller HOST:PORT,...` tells more",
+	admin.ShowQuorum:       "`kvorum quorum status` shows each controller",
+	admin.ShowControllers:  "`kvorum quorum status -c server.properties`, run on any node, shows the state of each controller",
 	admin.ShowMoves:        "`kvorum partitions status` shows it",
 	admin.ShowRebalances:   "`kvorum group describe GROUP` tells the reason of each rebalance",
-	admin.VerifyStorage:    "`kvorum storage verify` on its broker lists what is damaged",
+	admin.VerifyStorage:    "`kvorum storage verify DIR` on its broker lists the corrupt records",
 
-	admin.CreateTopic:       "create it with `kvorum topic create`, or use --allow-auto-topic-creation",
-	admin.TrimTopics:        "`kvorum topic trim` deletes records",
-	admin.MovePartitions:    "`kvorum partitions move` moves replicas",
+	admin.CreateTopic:       "create it with `kvorum topic create TOPIC`, or use --allow-auto-topic-creation",
+	admin.TrimTopics:        "`kvorum topic trim TOPIC --offset OFFSET` deletes records",
+	admin.MovePartitions:    "`kvorum partitions balance --by bytes` evens out disk usage",
 	admin.EndMoves:          "(`kvorum partitions wait`, `kvorum partitions cancel`)",
-	admin.ElectUnclean:      "`kvorum partitions elect --unclean`",
+	admin.Rebalance:         "`kvorum partitions balance`",
 	admin.EndThrottle:       "`kvorum partitions throttle off`",
 	admin.RollMigrationBack: "`kvorum migrate rollback`",
 	admin.AddController:     "`kvorum storage format --no-initial-controllers` prepares it",
@@ -55,15 +56,24 @@ var commands = map[admin.Step]string{
 	admin.AcceptLoss:        "use --accept-loss",
 	admin.EndTransactions:   "--transactions commit or abort ends them",
 	admin.TakeName:          "use --as for another one, or --replace to delete that topic",
-	admin.MakeUser:          "`kvorum user create` makes one with a new password",
-	admin.GiveUpRecovery:    "`kvorum quorum recover abort` gives one up",
+	admin.MakeUser:          "`kvorum user create NAME` creates the user with a new password",
+	admin.GiveUpRecovery:    "`kvorum quorum recover abort DIR` aborts a recovery",
 
-	admin.ResolveTransactions: "`kvorum transaction resolve`",
+	admin.ResolveTransactions: "`kvorum transaction list --states Unknown` lists them, and `kvorum transaction resolve ID --commit` or --abort ends one",
 }
 
 // command is how a step is taken here.
 func command(a admin.Advice) string {
 	switch a.Step {
+	case admin.ShowReplicas:
+		return fmt.Sprintf("`kvorum topic describe %s` shows the replicas", cmp.Or(a.Topic, "TOPIC"))
+	case admin.ElectUnclean:
+		return fmt.Sprintf("`kvorum partitions elect --unclean --topics %s`", cmp.Or(a.Topic, "TOPIC"))
+	case admin.RaiseMinISR:
+		if a.Topic == "" {
+			return "`kvorum cluster config set min.insync.replicas=2`"
+		}
+		return fmt.Sprintf("`kvorum topic alter-config %s --set min.insync.replicas=2`", a.Topic)
 	case admin.EmptyBroker:
 		return fmt.Sprintf("`kvorum partitions balance --without %d`", a.Broker)
 	case admin.Replicate:
@@ -75,7 +85,7 @@ func command(a admin.Advice) string {
 	case admin.LeadElsewhere:
 		return fmt.Sprintf("`kvorum cluster maintenance start --broker %d` has other brokers lead", a.Broker)
 	case admin.ReadAfterDamage:
-		return fmt.Sprintf("read on after them with `kvorum topic consume %s -p %d -o %d`; `kvorum storage verify` on broker %d lists what is damaged",
+		return fmt.Sprintf("read on after them with `kvorum topic consume %s -p %d -o %d`; `kvorum storage verify DIR` on broker %d lists what is damaged",
 			a.Topic, a.Partition, a.Offset, a.Broker)
 	}
 	return commands[a.Step]

@@ -7,6 +7,7 @@ import (
 	"go/parser"
 	"go/token"
 	"strconv"
+	"strings"
 	"testing"
 
 	"kvorum/admin"
@@ -28,14 +29,33 @@ func TestEachStepHasACommand(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if steps++; command(admin.Advice{Step: admin.Step(text)}) == "" {
+		steps++
+		how := command(admin.Advice{Step: admin.Step(text), Topic: "orders"})
+		if how == "" {
 			t.Errorf("no command to %s", text)
+		}
+		for _, line := range recommendedCommands(how) {
+			target, rest, err := rootCommand().Find(line)
+			if err == nil {
+				err = errors.Join(target.ParseFlags(rest), target.ValidateArgs(target.Flags().Args()), target.ValidateRequiredFlags())
+			}
+			if err != nil {
+				t.Errorf("the command to %s, %q, is incomplete: %v", text, line, err)
+			}
 		}
 		return true
 	})
 	if steps < 30 {
 		t.Errorf("%d steps found", steps)
 	}
+}
+
+// recommendedCommands returns the arguments of each command that text recommends.
+func recommendedCommands(text string) (lines [][]string) {
+	for _, quoted := range recommendedCommand.FindAllString(text, -1) {
+		lines = append(lines, strings.Fields(strings.Trim(quoted, "`"))[1:])
+	}
+	return lines
 }
 
 type advice struct {

@@ -26,6 +26,11 @@ func clusterHealth(flags *brokerFlags) *cobra.Command {
 			"wrong. Leaders that are not the preferred ones are counted, but they are no fault. It warns of\n" +
 			"transactions that should have ended, as readers of committed records stop there, and of groups that\n" +
 			"rebalance in circles.\n\n" +
+			"kvorum's nodes also report problems that only they can detect, such as a lost log. For offline\n" +
+			"partitions, health names the replicas that the election waits for.\n\n" +
+			"While all brokers run, it prints advisories that do not change the exit status: topics with one\n" +
+			"replica on a cluster of several brokers, min.insync.replicas=1 with three or more replicas, and\n" +
+			"brokers without partitions.\n\n" +
 			"It warns 30 days before a certificate ends, of those that it is shown; with the addresses of\n" +
 			"kvorum.metrics.listener in the profile, of those of all listeners and of the Raft port.",
 		Example: "  kvorum cluster health\n  kvorum cluster health -o json\n  kvorum cluster health || page-somebody",
@@ -40,12 +45,16 @@ func clusterHealth(flags *brokerFlags) *cobra.Command {
 					return err
 				}
 				h.AddNodes(c.Nodes(ctx, asked, nodePatience))
-				withCommands(h.Findings)
-				withCommands(h.Warnings)
+				for _, findings := range [][]admin.Finding{h.Findings, h.Warnings} {
+					withCommands(findings)
+					for i := range findings {
+						findings[i].Remedy = flags.withConnection(cmd, findings[i].Remedy)
+					}
+				}
 				if !out.table() {
 					err = out.print(cmd, h, nil)
 				} else {
-					showHealth(cmd, h)
+					showHealth(cmd, flags, h)
 				}
 				if err == nil && !h.Healthy {
 					err = unhealthyError("the cluster is not healthy")
@@ -68,7 +77,7 @@ func (f *brokerFlags) ownMetrics(cmd *cobra.Command) ([]string, error) {
 	return p.Metrics, err
 }
 
-func showHealth(cmd *cobra.Command, h *admin.Health) {
+func showHealth(cmd *cobra.Command, flags *brokerFlags, h *admin.Health) {
 	w := cmd.OutOrStdout()
 	state := "healthy"
 	if !h.Healthy {
@@ -90,7 +99,11 @@ func showHealth(cmd *cobra.Command, h *admin.Health) {
 		showReport(w, &f)
 	}
 	if h.NotPreferred > 0 {
-		fmt.Fprintf(w, "\n%s not led by the preferred replica: `kvorum partitions elect` changes that\n", are(h.NotPreferred, "partition"))
+		remedy := "resolve the problems above first"
+		if h.Healthy {
+			remedy = flags.withConnection(cmd, "`kvorum partitions elect` changes that")
+		}
+		fmt.Fprintf(w, "\n%s not led by the preferred replica: %s\n", are(h.NotPreferred, "partition"), remedy)
 	}
 }
 

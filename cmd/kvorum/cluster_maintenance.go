@@ -190,7 +190,7 @@ func showMaintenance(cmd *cobra.Command, out *output, m *admin.Maintenance, judg
 		return unhealthyError(fmt.Sprintf("broker %d does not answer, and %s offline without it: start it (`kvorum cluster health` says more)",
 			m.Broker, are(len(m.Alone), "partition")))
 	case len(m.Alone) > 0:
-		return unhealthyError(fmt.Sprintf("%s would be offline without broker %d: give them another replica (`kvorum partitions move`), "+
+		return unhealthyError(fmt.Sprintf("%s would be offline without broker %d: add replicas (`kvorum partitions balance --topics TOPIC --replicas 3`), "+
 			"or wait until one is in sync", count(len(m.Alone), "partition"), m.Broker))
 	case !m.Off():
 		return unhealthyError(fmt.Sprintf("broker %d leads %s and is the first replica of %d: `kvorum cluster maintenance start` moves them",

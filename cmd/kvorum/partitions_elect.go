@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -11,15 +12,24 @@ import (
 	"kvorum/admin"
 )
 
+const electHelp = `Elect moves leadership to the first replica of each partition, where that is in sync.
+
+With --unclean it elects leaders for offline partitions instead of waiting for replicas that may hold
+more records. Acknowledged records that only unreachable replicas hold are lost, so first start every
+broker that "kvorum cluster health" names, and use --unclean only for brokers that cannot return.
+--dry-run lists the candidates and the replicas that would be given up.
+
+kvorum's controllers compare the logs of the reachable replicas and elect the best one; they elect an
+empty replica only if no reachable replica has data. Logs are not compared if the controllers or one of
+the partition's brokers run Apache Kafka or an earlier release, or with
+unclean.recovery.manager.enabled=false. The new leader may then be behind or empty.`
+
 func partitionsElect(flags *brokerFlags) *cobra.Command {
 	var topics []string
 	var unclean, dryRun bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "elect", Short: "Give leadership to the preferred replicas", Args: cobra.NoArgs,
-		Long: "Elect moves leadership to the first replica of each partition, where that is in sync. With\n" +
-			"--unclean it gives partitions without a leader to any replica that lives: records that only\n" +
-			"the others have are lost.",
+		Use: "elect", Short: "Give leadership to the preferred replicas", Args: cobra.NoArgs, Long: electHelp,
 		Example: "  kvorum partitions elect --dry-run\n  kvorum partitions elect --topics orders\n" +
 			"  kvorum partitions elect --unclean --topics orders --dry-run",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -31,30 +41,78 @@ func partitionsElect(flags *brokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				var described []admin.UncleanElection
+				if unclean {
+					if described, err = c.DescribeUnclean(ctx, plan); err != nil {
+						return err
+					}
+				}
 				failed := admin.Failures{}
+				hasFailed := func(e admin.Election) bool { return failed[partitionName(e.Topic, e.Partition)] != nil }
 				if !dryRun && len(plan) > 0 {
 					if err = c.Elect(ctx, plan, unclean); err != nil && !errors.As(err, &failed) {
 						return err
 					}
-					plan = slices.DeleteFunc(plan, func(e admin.Election) bool { return failed[partitionName(e.Topic, e.Partition)] != nil })
+					if plan = slices.DeleteFunc(plan, hasFailed); len(plan) == 0 {
+						return err
+					}
 				}
-				rows := [][]string{{"PARTITION", "LEADER", "PREFERRED"}}
-				for _, e := range plan {
-					rows = append(rows, []string{partitionName(e.Topic, e.Partition), known(int64(e.Leader)), strconv.Itoa(int(e.Preferred))})
+				if unclean {
+					described = slices.DeleteFunc(described, func(e admin.UncleanElection) bool { return hasFailed(e.Election) })
+					return errors.Join(showUncleanElections(cmd, &out, described, dryRun), err)
 				}
-				if len(failed) > 0 && len(plan) == 0 {
-					return err
-				}
-				if printed := out.printOr(cmd, "no leader would change", plan, rows); printed != nil || len(plan) == 0 || !out.table() {
-					return errors.Join(printed, err)
-				}
-				return errors.Join(err, say(cmd, dryRun, "get another leader", "another leader elected", []string{"\n" + partitionCount(len(plan))}))
+				return errors.Join(showElections(cmd, &out, plan, dryRun), err)
 			})
 		},
 	}
 	cmd.Flags().StringSliceVar(&topics, "topics", nil, "topics, separated by commas (default: all)")
-	cmd.Flags().BoolVar(&unclean, "unclean", false, "elect a replica that may lack records, where there is no leader")
+	cmd.Flags().BoolVar(&unclean, "unclean", false, "give up the unreachable replicas of offline partitions and elect a reachable one; may lose records")
 	addDryRun(cmd, &dryRun)
 	out.add(cmd)
 	return cmd
+}
+
+func electionRow(e admin.Election) []string {
+	return []string{partitionName(e.Topic, e.Partition), known(int64(e.Leader)), strconv.Itoa(int(e.Preferred))}
+}
+
+func sayElected(cmd *cobra.Command, dryRun bool, partitions int) error {
+	return say(cmd, dryRun, "get another leader", "another leader elected", []string{"\n" + partitionCount(partitions)})
+}
+
+func showElections(cmd *cobra.Command, out *output, plan []admin.Election, dryRun bool) error {
+	rows := [][]string{{"PARTITION", "LEADER", "PREFERRED"}}
+	for _, e := range plan {
+		rows = append(rows, electionRow(e))
+	}
+	if err := out.printOr(cmd, "no leader would change", plan, rows); err != nil || len(plan) == 0 || !out.table() {
+		return err
+	}
+	return sayElected(cmd, dryRun, len(plan))
+}
+
+func showUncleanElections(cmd *cobra.Command, out *output, plan []admin.UncleanElection, dryRun bool) error {
+	rows, impossible := [][]string{{"PARTITION", "LEADER", "PREFERRED", "CANDIDATES", "GIVEN UP"}}, 0
+	for _, e := range plan {
+		givenUp := e.Unreachable
+		if len(e.Candidates) == 0 {
+			givenUp, impossible = nil, impossible+1
+		}
+		rows = append(rows, append(electionRow(e.Election), ids(e.Candidates), ids(givenUp)))
+	}
+	if err := out.printOr(cmd, "no leader would change", plan, rows); err != nil || len(plan) == 0 || !out.table() {
+		return err
+	}
+	if impossible > 0 {
+		fmt.Fprintf(cmd.OutOrStdout(), "\n%s: no replica is reachable, so no leader can be elected\n", partitionCount(impossible))
+	}
+	if impossible == len(plan) {
+		return nil
+	}
+	if err := sayElected(cmd, dryRun, len(plan)-impossible); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), "The controller elects one of the candidates (the best log, if it can compare them). "+
+		"Acknowledged records that the new leader lacks are lost, including all that only the given-up replicas hold.")
+	return err
 }

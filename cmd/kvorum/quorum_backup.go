@@ -22,8 +22,9 @@ func quorumBackup() *cobra.Command {
 			"users and quotas, but no records. DIR must be new or empty. It has a snapshot, which Kafka's tools and\n" +
 			"`kvorum metadata` read, and backup.json, which says what is in it. Unless --without-secrets is given, it has\n" +
 			"hashed passwords and configs such as those of key stores. Its files are for their owner only: keep copies\n" +
-			"as you keep passwords.",
-		Example: "  kvorum quorum backup /backup/$(date +%F) --bootstrap-controller host1:9093",
+			"as you keep passwords.\n\nThe principal must be a super user or have CLUSTER_ACTION on the cluster.",
+		Example: "  kvorum quorum backup /backup/$(date +%F)\n  kvorum quorum backup /backup/$(date +%F) -b host1:9092\n" +
+			"  kvorum quorum backup /backup/$(date +%F) --bootstrap-controller host1:9093",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			access, err := from.access(cmd)
 			if err != nil {

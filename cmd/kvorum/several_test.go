@@ -68,7 +68,7 @@ func TestMistakesWithBroker(t *testing.T) {
 		{"topic analyze a*", "topic a* does not exist: `kvorum topic list` shows those there are"},
 		{"topic clone a* b", "topic a* does not exist: `kvorum topic list` shows those there are"},
 		{"topic produce a*", `no topic can be named "a*"`},
-		{"topic produce gone", "topic gone does not exist: create it with `kvorum topic create`, or use --allow-auto-topic-creation"},
+		{"topic produce gone", "topic gone does not exist: create it with `kvorum topic create TOPIC`, or use --allow-auto-topic-creation"},
 		{"topic trim a --offset end -p 77", "topic a has no partition 77: its partitions are 0 to 2"},
 		{"topic create b -c retention=1", "create topic b: Unknown topic config name: retention: did you mean retention.ms?"},
 		{"topic create b -c log.retention.hours=1 --dry-run", "create topic b: Unknown topic config name: log.retention.hours: did you mean retention.ms?"},

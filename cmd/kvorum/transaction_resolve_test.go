@@ -46,7 +46,7 @@ func TestUnknownTransaction(t *testing.T) {
 		}
 	}
 	if r := kvorum(t, "cluster", "health", "-b", brokers.Bootstrap); !strings.Contains(r.stdout, "warning: unknown transactions: ") ||
-		!strings.Contains(r.stdout, "`kvorum transaction resolve`") {
+		!strings.Contains(r.stdout, "`kvorum transaction resolve ID --commit -b "+brokers.Bootstrap+"`") {
 		t.Errorf("health: %+v", r)
 	}
 	for _, c := range [][2]string{

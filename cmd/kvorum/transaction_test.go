@@ -109,7 +109,7 @@ func TestHangingTransaction(t *testing.T) {
 	}
 	const warning = "warning: late transactions: readers of committed records stop at transactions that should have ended long ago, in a-0\n"
 	if r := kvorum(t, "cluster", "health", "-b", brokers.Bootstrap); !strings.Contains(r.stdout, warning) ||
-		!strings.Contains(r.stdout, "`kvorum transaction find-hanging`") {
+		!strings.Contains(r.stdout, "`kvorum transaction find-hanging -b "+brokers.Bootstrap+"`") {
 		t.Errorf("health: %+v", r)
 	}
 	said := tells(t, brokers.Bootstrap, "transaction find-hanging")

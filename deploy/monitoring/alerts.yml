@@ -12,7 +12,7 @@ groups:
           summary: No controller is active
           description: >-
             Brokers go on serving, but nothing can be created or changed, and nobody takes over from a broker that dies.
-            `kvorum quorum status --bootstrap-controller HOST:9093,HOST:9093,HOST:9093` says what is the matter with each
+            `kvorum quorum status -c server.properties`, run on a node, says what is the matter with each
             controller. Start those that do not run.
           manual: docs/repair.md#no-controller-is-active
 
@@ -24,7 +24,7 @@ groups:
           summary: "{{ $value }} controllers are active in one cluster"
           description: >-
             Either a controller was formatted as a quorum of its own, or nodes of two clusters have the same label `cluster`.
-            `kvorum quorum status --bootstrap-controller HOST:9093`, asked of each controller by itself, shows who belongs together.
+            `kvorum quorum status -c server.properties --bootstrap-controller HOST:9093`, run on a node for each controller, shows its quorum.
           manual: docs/run.md#format
 
       - alert: KvorumBrokerWithoutController
@@ -35,7 +35,7 @@ groups:
           summary: The broker {{ $labels.instance }} has no active controller
           description: >-
             It serves by the metadata that it has; one that was just started may not serve at all. On its machine,
-            `kvorum quorum status --bootstrap-controller HOST:9093,HOST:9093,HOST:9093` says whether there is no active
+            `kvorum quorum status -c server.properties`, run on a node, says whether there is no active
             controller or the broker does not reach it.
           manual: docs/failures.md#all-controllers-are-gone
 

@@ -17,6 +17,9 @@ import (
 func TestCommandsThroughTheProfile(t *testing.T) {
 	ctx := t.Context()
 	d := cluster.StartReference(ctx, t)
+	if out := d.Must(ctx, "kvorum cluster health"); out != "healthy: 6 partitions, brokers 1,2,3\n" {
+		t.Errorf("health prints more than the README says:\n%s", out)
+	}
 	const flags = " -b 10.0.0.2:9092 --command-config admin.properties"
 	for _, c := range []struct{ line, want string }{
 		{"kvorum quorum status", "leader"},

@@ -69,6 +69,7 @@ for n in 1 2 3; do
     KAFKA_KVORUM_RAFT_LISTENER=127.0.0.$n:9094
     KAFKA_KVORUM_RAFT_VOTERS=1@127.0.0.1:9094,2@127.0.0.2:9094,3@127.0.0.3:9094
     KAFKA_LOG_DIRS=/tmp/data-$n
+    KAFKA_MIN_INSYNC_REPLICAS=2
   )
   start 2> "$root/../$n.log" &
 done

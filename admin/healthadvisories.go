@@ -1,0 +1,135 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// safeReplicas is the replication factor that tolerates the loss of a broker with min.insync.replicas=2.
+	safeReplicas = 3
+	// namedTopics is the number of topics that an advisory names in its text.
+	namedTopics = 5
+)
+
+// lookAtDurability warns about settings under which one failure loses records, and about unused brokers. The caller
+// skips it while a broker or the quorum is down, because the recommended commands would fail.
+func (h *Health) lookAtDurability(ctx context.Context, c *Cluster, topics kadm.TopicDetails, minISR map[string]int) error {
+	h.lookAtStateTopics(topics)
+	h.lookAtSingleReplicas(topics)
+	var weak []string
+	for _, t := range topics.Sorted() {
+		if minISR[t.Topic] == 1 && slices.ContainsFunc(t.Partitions.Sorted(), func(p kadm.PartitionDetail) bool { return len(p.Replicas) >= safeReplicas }) {
+			weak = append(weak, t.Topic)
+		}
+	}
+	overridden := map[string]bool{}
+	err := c.eachTopicConfig(ctx, weak, func(topic string, config *kmsg.DescribeConfigsResponseResourceConfig) {
+		overridden[topic] = config.Source == kmsg.ConfigSourceDynamicTopicConfig || config.Source == kmsg.ConfigSourceDynamicBrokerConfig
+	}, minISRKey)
+	if err != nil {
+		return err
+	}
+	h.lookAtMinISR(topics, weak, overridden)
+	h.lookAtEmptyBrokers(topics)
+	return nil
+}
+
+// lookAtSingleReplicas warns about topics with one replica. lookAtStateTopics covers the coordinators' topics.
+func (h *Health) lookAtSingleReplicas(topics kadm.TopicDetails) {
+	if len(h.Brokers) < 2 {
+		return
+	}
+	var names, partitions []string
+	replicas := min(safeReplicas, len(h.Brokers))
+	for _, t := range topics.Sorted() {
+		single, most := []string{}, 0
+		for _, p := range t.Partitions.Sorted() {
+			if most = max(most, len(p.Replicas)); len(p.Replicas) == 1 {
+				single = append(single, nameOfPartition(p.Topic, p.Partition))
+			}
+		}
+		if len(single) > 0 && !isStateTopic(t.Topic) {
+			// The command sets the replication factor of every partition, and must not lower any.
+			names, partitions, replicas = append(names, t.Topic), append(partitions, single...), max(replicas, most)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	f := Finding{
+		Of: OfPartitions, Problem: "replication factor 1", Partitions: partitions,
+		Meaning: "one stopped broker makes partitions of " + topicList(names) + " unavailable, and one lost disk loses their records",
+		Remedy:  "add replicas, and set default.replication.factor in server.properties for new topics",
+	}
+	f.Advice = []Advice{{Step: Replicate, Topic: f.topicsArgument(names), Replicas: replicas}}
+	h.Warnings = append(h.Warnings, f)
+}
+
+// lookAtMinISR warns about the weak topics, which have min.insync.replicas=1 although they have three replicas. A
+// cluster-level config does not affect the overridden ones.
+func (h *Health) lookAtMinISR(topics kadm.TopicDetails, weak []string, overridden map[string]bool) {
+	if len(weak) == 0 {
+		return
+	}
+	f := Finding{
+		Of: OfPartitions, Problem: "min.insync.replicas=1 with three or more replicas",
+		Meaning: "if the followers are out of sync, a write with acks=all to " + topicList(weak) + " is acknowledged by one broker alone, " +
+			"and is lost with that broker's disk",
+		Remedy: "set min.insync.replicas=2",
+	}
+	var own []Advice
+	for _, topic := range weak {
+		for _, p := range topics[topic].Partitions.Sorted() {
+			f.Partitions = append(f.Partitions, nameOfPartition(topic, p.Partition))
+		}
+		if overridden[topic] {
+			own = append(own, Advice{Step: RaiseMinISR, Topic: topic})
+		}
+	}
+	if len(own) < len(weak) {
+		f.Advice = []Advice{{Step: RaiseMinISR}}
+		f.Remedy += "; as the cluster default, it also makes topics with two replicas reject acks=all while one replica is down"
+	}
+	if len(own) > namedTopics {
+		f.Remedy += fmt.Sprintf("; %d topics override the default, so check again for the rest", len(own))
+	}
+	f.Advice = append(f.Advice, own[:min(len(own), namedTopics)]...)
+	h.Warnings = append(h.Warnings, f)
+}
+
+// lookAtEmptyBrokers warns about brokers without replicas in a cluster that has partitions.
+func (h *Health) lookAtEmptyBrokers(topics kadm.TopicDetails) {
+	replicas, most := map[int32]int{}, 0
+	topics.EachPartition(func(p kadm.PartitionDetail) {
+		for _, id := range p.Replicas {
+			replicas[id]++
+			most = max(most, replicas[id])
+		}
+	})
+	empty := slices.DeleteFunc(slices.Clone(h.Brokers), func(id int32) bool { return replicas[id] > 0 })
+	if len(empty) == 0 || most == 0 {
+		return
+	}
+	f := Finding{
+		Of: OfBroker, Problem: "no partitions on broker " + commaList(empty), Partitions: []string{}, Brokers: empty,
+		Meaning: "existing partitions are not reassigned automatically, so the other brokers carry all of the load",
+		Remedy:  "create topics or add partitions, because no broker has a replica to spare",
+	}
+	if most > 1 {
+		f.Remedy, f.Advice = "rebalance the partitions, unless the broker is being decommissioned", []Advice{{Step: Rebalance}}
+	}
+	h.Warnings = append(h.Warnings, f)
+}
+
+func topicList(names []string) string {
+	if len(names) > namedTopics {
+		return fmt.Sprintf("%s and %d more topics", strings.Join(names[:namedTopics], ", "), len(names)-namedTopics)
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,174 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/problem"
+)
+
+// outage is what a health check knows about why partitions have no leader.
+type outage struct {
+	// reported are the active controller's explanations, of kind problem.AwaitingReplicas.
+	reported []Finding
+	// eligible has the ELR of each partition or, if that is empty, its last known ELR.
+	eligible map[place][]int32
+	// failedDisks are the brokers with an offline log directory.
+	failedDisks []int32
+	// noController is true if no controller is active, so that no election is possible.
+	noController bool
+}
+
+// offlineGroup is a set of partitions that wait for the same brokers for the same reason.
+type offlineGroup struct {
+	awaited []int32
+	report  *Finding // nil if the controller gave no explanation, as with Apache Kafka
+	// electable is true if each partition has a reachable replica. An unclean election fails otherwise.
+	electable  bool
+	partitions []string
+	topics     []string
+}
+
+// takeElectionReports removes the findings that explain offline partitions, and returns them.
+func (h *Health) takeElectionReports() (reports []Finding) {
+	h.Findings = slices.DeleteFunc(h.Findings, func(f Finding) bool {
+		if f.Kind == string(problem.AwaitingReplicas) {
+			reports = append(reports, f)
+		}
+		return f.Kind == string(problem.AwaitingReplicas)
+	})
+	return reports
+}
+
+// eligibleReplicas reads outage.eligible for the offline partitions. The result is incomplete if the brokers do not
+// serve DescribeTopicPartitions; those brokers have no ELR either.
+func (c *Cluster) eligibleReplicas(ctx context.Context, topics kadm.TopicDetails) map[place][]int32 {
+	eligible, offline := map[place][]int32{}, map[string]bool{}
+	topics.EachPartition(func(p kadm.PartitionDetail) {
+		if p.Leader < 0 {
+			offline[p.Topic] = true
+		}
+	})
+	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	for _, topic := range slices.Sorted(maps.Keys(offline)) {
+		req.Topics = append(req.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: topic})
+	}
+	ctx, cancel := c.within(ctx)
+	defer cancel()
+	for more := len(offline) > 0; more; {
+		resp, err := req.RequestWith(ctx, c.client)
+		if err != nil {
+			break
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				at := place{text(t.Topic), p.Partition}
+				if eligible[at] = p.EligibleLeaderReplicas; len(eligible[at]) == 0 {
+					eligible[at] = p.LastKnownELR
+				}
+			}
+		}
+		if more = resp.NextCursor != nil; more {
+			req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: resp.NextCursor.Topic, Partition: resp.NextCursor.Partition}
+		}
+	}
+	return eligible
+}
+
+// lookAtOffline adds a finding for each group of partitions without a leader.
+func (h *Health) lookAtOffline(topics kadm.TopicDetails, o *outage) {
+	reports := map[string]*Finding{}
+	for i := range o.reported {
+		for _, name := range o.reported[i].Partitions {
+			reports[name] = &o.reported[i]
+		}
+	}
+	var groups []*offlineGroup
+	byKey := map[string]*offlineGroup{}
+	for _, t := range topics.Sorted() {
+		for _, p := range t.Partitions.Sorted() {
+			if p.Leader >= 0 {
+				continue
+			}
+			name, reachable := nameOfPartition(p.Topic, p.Partition), reachableReplicas(p, h.Brokers)
+			g := &offlineGroup{report: reports[name], electable: len(reachable) > 0}
+			if g.report != nil {
+				g.awaited = g.report.Brokers
+			} else if g.awaited = without(slices.Concat(p.ISR, o.eligible[place{p.Topic, p.Partition}]), reachable); len(g.awaited) == 0 {
+				g.awaited = without(p.Replicas, reachable)
+			}
+			g.awaited = slices.Compact(slices.Sorted(slices.Values(g.awaited)))
+			key := fmt.Sprintf("%p %v %t", g.report, g.awaited, g.electable)
+			if byKey[key] == nil {
+				byKey[key], groups = g, append(groups, g)
+			}
+			g = byKey[key]
+			g.partitions, g.topics = append(g.partitions, name), append(g.topics, p.Topic)
+		}
+	}
+	for _, g := range groups {
+		h.Findings = append(h.Findings, h.offlineFinding(g, o))
+	}
+}
+
+// reachableReplicas are the replicas of a partition that are on one of the live brokers, in a working log directory.
+func reachableReplicas(p kadm.PartitionDetail, live []int32) []int32 {
+	return slices.DeleteFunc(without(p.Replicas, p.OfflineReplicas), func(id int32) bool { return !slices.Contains(live, id) })
+}
+
+// offlineFinding recommends the step that loses nothing first, and an unclean election only if one can succeed.
+func (h *Health) offlineFinding(g *offlineGroup, o *outage) Finding {
+	f := Finding{
+		Of: OfPartitions, Problem: "offline", Partitions: g.partitions, Brokers: g.awaited,
+		Meaning: "without a leader nothing can be written or read", Remedy: h.bringBack(g.awaited, o.failedDisks),
+	}
+	names, elected := "broker "+commaList(g.awaited), "a reachable replica, which may be behind or empty"
+	switch {
+	case g.report != nil:
+		f.Kind, f.ReportedBy, f.Meaning = g.report.Kind, g.report.ReportedBy, f.Meaning+"; "+g.report.Problem
+		elected = "the best reachable replica"
+		if stopped := without(h.Missing, h.fenced); len(without(g.awaited, stopped)) == 0 { // its advice assumes that they are stopped
+			f.Remedy = g.report.Remedy
+		}
+	case len(g.awaited) > 0:
+		f.Meaning += "; " + names + " may hold records that no available replica has"
+	default:
+		f.Remedy = "check again in a few seconds, because every replica is running"
+	}
+	switch {
+	case o.noController:
+		f.Remedy += ". No leader can be elected until a controller is active"
+	case !g.electable:
+		f.Remedy += ". No replica is reachable, so an election is impossible. If the data of every replica is lost, " +
+			"start the brokers with empty disks (docs/repair.md) and check again"
+	default:
+		if len(g.awaited) > 0 {
+			f.Remedy += fmt.Sprintf(". Only if %s cannot return, elect %s. This permanently loses the acknowledged records that only %s holds",
+				names, elected, names)
+		} else {
+			f.Remedy += ". As a last resort, elect " + elected + ". This loses the acknowledged records that the new leader lacks"
+		}
+		f.Remedy += ". The command applies to every offline partition of its topics, and --dry-run lists them"
+		f.Advice = []Advice{{Step: ElectUnclean, Topic: f.topicsArgument(slices.Compact(g.topics))}}
+	}
+	return f
+}
+
+// maxAdvisedTopics keeps a recommended command within the length that a shell accepts.
+const maxAdvisedTopics = 100
+
+// topicsArgument joins topics for Advice.Topic. If it has to omit some, it says so in the remedy.
+func (f *Finding) topicsArgument(topics []string) string {
+	if len(topics) > maxAdvisedTopics {
+		f.Remedy += fmt.Sprintf(". The command covers %d of the %d topics; check again for the rest", maxAdvisedTopics, len(topics))
+	}
+	return strings.Join(topics[:min(len(topics), maxAdvisedTopics)], ",")
+}
+
+func commaList(ids []int32) string { return strings.ReplaceAll(idList(ids), ",", ", ") }
