@@ -260,6 +260,9 @@ func TestALogIsCutWhileItMoves(t *testing.T) {
 	if future, err := w.dirs.Future(tp("orders", 0)); err != nil || future.LogEnd() != 6 || future.LatestEpoch() != 1 {
 		t.Fatal("the future log was not cut", err)
 	}
+	if a, _ := w.onlyCopy(); a.Committed || a.StartOffset != 5 || a.EndOffset != 10 {
+		t.Fatalf("the future log's tail was set aside as %+v", a)
+	}
 	w.publish(in("orders", 0, second.ID, kafka.DirectoryID{0: 8, 1: byte(other)}))
 	w.advance()
 	if w.home("orders") != second.ID || p.Log().LogEnd() != 6 || p.Log().LatestEpoch() != 1 {

@@ -28,7 +28,7 @@ type truncationMarker struct {
 	epoch kafka.LeaderEpoch
 }
 
-// markerFor returns the marker for truncating a segment to an offset, or nil if the segment is to be fsynced instead.
+// markerFor returns the marker for truncating a segment to an offset, or nil if the segment should be fsynced instead.
 func (l *Log) markerFor(s *segment, to kafka.Offset) *truncationMarker {
 	h, found, err := s.find(to)
 	// Recovery does not truncate below the recovery point. An error is left to the truncation itself to handle.
