@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/vfs"
 )
 
 // A new log costs nothing on the disk when it is made, because a topic may have
@@ -14,15 +15,14 @@ import (
 //	begin          the log is in memory
 //	makeDir        its directory and partition.metadata, not fsynced: by the chores
 //	               of Dirs soon after, or by the first append
-//	first append   its segment's file
-//	first Flush    fsyncs partition.metadata, the names in the directory, and the
-//	               directory's own, before the recovery point moves off the start
+//	first append   fsyncs partition.metadata and its name, then creates the segment's file
+//	first Flush    fsyncs the names in the directory, and the directory's own, before
+//	               the recovery point moves off the start
 //
-// So a power loss before the first Flush may leave no directory, one without
-// partition.metadata, or one with an empty one; the end of the process, between
-// two steps, an empty directory or file. Nothing that counts as durable is lost with it,
-// as with records that were not flushed; and no record that does outlives the id of
-// its topic. Dirs.Stray deletes what is empty, and the log is made again.
+// A crash before the first append may leave no directory, or one without a topic ID.
+// Such a directory has no records: Dirs.Stray deletes it, and the log is created again.
+// A record never reaches the disk before the topic ID does. Otherwise a power loss could
+// turn the only surviving copy of acknowledged records into a stray.
 
 // Make makes the directory of a log that is new, if nothing has yet.
 func (l *Log) Make() error {
@@ -41,6 +41,12 @@ func (l *Log) Make() error {
 func (l *Log) prepare() error {
 	l.newFiles = true
 	if err := l.makeDir(); err != nil {
+		return err
+	}
+	if err := checkpoint.SyncTopicID(l.fs(), l.dir); err != nil {
+		return err
+	}
+	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
 		return err
 	}
 	first := l.active().log

@@ -108,7 +108,7 @@ func TestNewLogsSurviveACrash(t *testing.T) {
 			crashed := o
 			crashed.FS = image
 			name := fmt.Sprintf("image %d before %v of %s, %d%%", images, op.Kind, op.Path, percent)
-			torn += checkMade(t, crashed, name, want, percent == 100)
+			torn += checkMade(t, crashed, name, want)
 		}
 		return nil
 	}
@@ -152,7 +152,7 @@ func TestNewLogsSurviveACrash(t *testing.T) {
 
 // checkMade starts on an image as a broker does, and returns how many directories
 // did not say whose they are.
-func checkMade(t *testing.T, o DirsOptions, name string, want [2]kafka.Offset, processOnly bool) (torn int) {
+func checkMade(t *testing.T, o DirsOptions, name string, want [2]kafka.Offset) (torn int) {
 	d, err := OpenDirs(o)
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
@@ -170,8 +170,8 @@ func checkMade(t *testing.T, o DirsOptions, name string, want [2]kafka.Offset, p
 			t.Fatalf("%s: %v", name, err)
 		}
 	}
-	if n := countSuffix(listAll(t, o.FS, "/a"), "-stray"); n > 0 && processOnly {
-		t.Fatalf("%s: the end of the process left %d directories with records and without a topic", name, n)
+	if n := countSuffix(listAll(t, o.FS, "/a"), "-stray"); n > 0 {
+		t.Fatalf("%s: the crash left %d directories with records and without a topic", name, n)
 	}
 	for i, end := range want {
 		l, err := d.Create(part("t", i), topicA, NewLogConfig(config.Layers{}, nil), kafka.DirectoryUnassigned)

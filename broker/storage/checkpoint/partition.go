@@ -32,8 +32,8 @@ func ReadTopicID(fs vfs.FS, dir string) (id kafka.TopicID, ok bool, err error) {
 // WriteTopicID gives a new partition's directory its partition.metadata. It is written
 // once, in place, and not fsynced, so that the end of the process may leave it empty, and
 // a power loss missing, too: both are what ReadTopicID takes for no file, and nothing else
-// is in the directory yet. SyncTopicID rules that out before anything in there may count
-// as durable: making a partition costs no fsync that way.
+// is in the directory yet. SyncTopicID rules that out before the first append, so
+// creating a partition costs no fsync.
 func WriteTopicID(fs vfs.FS, dir string, id kafka.TopicID) error {
 	path := fs.PathJoin(dir, PartitionMetadata)
 	f, err := vfs.Create(fs, path)
