@@ -42,9 +42,9 @@ var jumping = map[string]string{
 	"log.message.timestamp.before.max.ms": fmt.Sprint((2 * jumpLength).Milliseconds()),
 }
 
-// clocked is a six whose nodes have wall clocks that a test sets.
+// clocked is a testbed whose nodes have wall clocks that a test sets.
 type clocked struct {
-	*six
+	*testbed
 	clocks   []string        // files by node
 	stamping *kgo.Client     // writes to and reads stampedTopic, whose brokers say what time it is
 	leads    map[int32]int32 // a partition of it by its leader
@@ -61,7 +61,7 @@ func startClocked(t *testing.T) *clocked {
 			t.Fatal(err)
 		}
 	}
-	c.six = startSixOf(t, makeup{
+	c.testbed = startTestbed(t, makeup{
 		binary: cluster.PlantedBinary(t), properties: jumping,
 		under: func(host int) []string { return []string{"env", "KVORUM_CLOCK=" + c.clocks[host]} },
 	})

@@ -18,7 +18,7 @@ import (
 )
 
 // renewals are part of the plans of closed clusters.
-var renewals = share{10, (*six).renew}
+var renewals = share{10, (*testbed).renew}
 
 // closedRounds are those of closed clusters: KVORUM_CLOSED_ROUNDS, by default a tenth of the others'.
 func closedRounds(t *testing.T) int {
@@ -28,7 +28,9 @@ func closedRounds(t *testing.T) int {
 
 // TestSixClosed is TestSix where every connection has TLS and a login that ends every few seconds,
 // and where all certificates are renewed now and then. 35 s for one round.
-func TestSixClosed(t *testing.T) { startSixOf(t, makeup{closed: true}).play(closedRounds(t), renewals) }
+func TestSixClosed(t *testing.T) {
+	startTestbed(t, makeup{closed: true}).play(closedRounds(t), renewals)
+}
 
 // TestSixMixed is TestSixClosed with one or two brokers of Apache's, as the seed says. 60 s for one
 // round.
@@ -36,11 +38,11 @@ func TestSixMixed(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
 	apache := []*peer.Kit{kit, kit}
 	more := rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 5)).IntN(2)
-	startSixOf(t, makeup{closed: true, apache: apache[:1+more]}).play(closedRounds(t), renewals)
+	startTestbed(t, makeup{closed: true, apache: apache[:1+more]}).play(closedRounds(t), renewals)
 }
 
 // renew gives all nodes another certificate. No write fails until each of them shows it.
-func (s *six) renew() {
+func (s *testbed) renew() {
 	s.tell("renew", "all certificates", func() {
 		before := s.load.refused.count()
 		next := s.closed.Renew(s.t, "first") // Apache's brokers take none of another name
@@ -59,7 +61,7 @@ func (s *six) renew() {
 }
 
 // shows reports whether a node has a certificate in use.
-func (s *six) shows(address string, want *x509.Certificate) bool {
+func (s *testbed) shows(address string, want *x509.Certificate) bool {
 	s.t.Helper()
 	conn, err := (&tls.Dialer{Config: s.closed.TLS}).DialContext(s.ctx, "tcp", address)
 	if err != nil {
@@ -72,7 +74,7 @@ func (s *six) shows(address string, want *x509.Certificate) bool {
 // haveApacheRead tells Apache's brokers that their key store has changed, as kafka-configs does:
 // they do not look by themselves. One that is slow to find the controller after the last fault
 // is fenced for a moment, and in nobody's metadata: so each is asked at its address, and again.
-func (s *six) haveApacheRead() {
+func (s *testbed) haveApacheRead() {
 	s.t.Helper()
 	for _, n := range s.nodes {
 		apache, ok := n.(*peer.Node)
@@ -86,7 +88,7 @@ func (s *six) haveApacheRead() {
 }
 
 // nameKeyStore sets a broker's key store to the file that it has.
-func (s *six) nameKeyStore(ctx context.Context, apache *peer.Node) error {
+func (s *testbed) nameKeyStore(ctx context.Context, apache *peer.Node) error {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(apache.ID),

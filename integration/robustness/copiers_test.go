@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	ordersTopic  = "orders"
+	ordersTopic  = "incoming"
 	copiesTopic  = "copies"
 	copiersGroup = "copiers"
 	copierCount  = 2
@@ -33,7 +33,7 @@ const (
 // copiers read orders and copy them by transactions, in which they commit how far they have
 // read. Readers follow the copies.
 type copiers struct {
-	*six
+	*testbed
 	history *history.Transactions
 	admin   *kadm.Client
 	// full ends the orders, and done the rest.
@@ -54,14 +54,13 @@ func TestCopiers(t *testing.T) {
 	c.check()
 }
 
-func startCopiers(s *six) *copiers {
+func startCopiers(s *testbed) *copiers {
 	s.t.Helper()
-	c := &copiers{six: s, history: history.NewTransactions()}
+	c := &copiers{testbed: s, history: history.NewTransactions()}
 	client := c.client()
 	c.admin = kadm.NewClient(client)
-	min := "2"
 	for _, topic := range []string{ordersTopic, copiesTopic} {
-		create(s.ctx, s.t, c.admin, partitions, sixBrokers, map[string]*string{"min.insync.replicas": &min}, topic)
+		create(s.ctx, s.t, c.admin, partitions, sixBrokers, nil, topic)
 	}
 	ordering, full := context.WithCancel(s.ctx)
 	working, done := context.WithCancel(s.ctx)

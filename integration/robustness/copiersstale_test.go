@@ -20,20 +20,16 @@ import (
 func TestAStaleLeaderSendsNobodyBack(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), recovery)
 	defer cancel()
-	nodes := cluster.StartKvorumCombined(ctx, t, 3, map[string]string{"broker.session.timeout.ms": "2000", "broker.heartbeat.interval.ms": "300"})
-	var bootstrap []string
-	for _, n := range nodes {
-		bootstrap = append(bootstrap, n.Client)
-	}
-	load := &nodeLoad{bootstrap: bootstrap}
+	d := cluster.StartReference(ctx, t)
+	ctx, nodes := d.Context(ctx), d.Nodes
+	load := &nodeLoad{bootstrap: d.Bootstrap(), enter: d.Security}
 	client, err := load.client(kgo.DefaultProduceTopic(ordersTopic), kgo.AllowIdempotentProduceCancellation())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	min := "2"
-	create(ctx, t, admin, 1, 3, map[string]*string{"min.insync.replicas": &min}, ordersTopic)
+	create(ctx, t, admin, 1, 3, nil, ordersTopic)
 	write := func() int64 {
 		t.Helper()
 		r, err := client.ProduceSync(ctx, kgo.StringRecord("order")).First()

@@ -15,16 +15,16 @@ import (
 // of rounds have their share, and at least one of each.
 type share struct {
 	full int
-	do   func(*six)
+	do   func(*testbed)
 }
 
 var faultShare = []share{
-	{300, (*six).killOne},
-	{50, (*six).killAll},
-	{100, (*six).pause},
-	{20, (*six).cutOneWay},
-	{20, (*six).cutToRing},
-	{20, (*six).isolate},
+	{300, (*testbed).killOne},
+	{50, (*testbed).killAll},
+	{100, (*testbed).pause},
+	{20, (*testbed).cutOneWay},
+	{20, (*testbed).cutToRing},
+	{20, (*testbed).isolate},
 }
 
 // TestSix lets every kind of fault happen to three controllers and three brokers under
@@ -34,11 +34,11 @@ var faultShare = []share{
 func TestSix(t *testing.T) { startSix(t).play(number(t, "KVORUM_ROUNDS", 2)) }
 
 // play lets the faults of so many rounds happen, and more of them, and checks what is left.
-func (s *six) play(rounds int, more ...share) {
+func (s *testbed) play(rounds int, more ...share) {
 	s.t.Helper()
-	var plan []func(*six)
+	var plan []func(*testbed)
 	for _, f := range slices.Concat(faultShare, more) {
-		plan = append(plan, slices.Repeat([]func(*six){f.do}, max(1, f.full*rounds/200))...)
+		plan = append(plan, slices.Repeat([]func(*testbed){f.do}, max(1, f.full*rounds/200))...)
 	}
 	s.random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
 	for _, fault := range plan {
@@ -50,16 +50,18 @@ func (s *six) play(rounds int, more ...share) {
 
 // longest is how long a pause or a partition lasts at most: longer than a session.
 // KVORUM_LONGEST says otherwise, in seconds.
-func (s *six) longest() time.Duration {
+func (s *testbed) longest() time.Duration {
 	return time.Duration(number(s.t, "KVORUM_LONGEST", 3)) * time.Second
 }
 
-func (s *six) upTo(d time.Duration) time.Duration { return time.Duration(s.random.Int64N(int64(d))) }
+func (s *testbed) upTo(d time.Duration) time.Duration {
+	return time.Duration(s.random.Int64N(int64(d)))
+}
 
-func (s *six) any() cluster.Server { return s.nodes[s.random.IntN(sixNodes)] }
+func (s *testbed) any() cluster.Server { return s.nodes[s.random.IntN(len(s.nodes))] }
 
 // killOne kills a node and starts it again a moment later.
-func (s *six) killOne() {
+func (s *testbed) killOne() {
 	n, away := s.any(), s.upTo(600*time.Millisecond)
 	s.tell("kill", n.String(), func() {
 		n.Kill()
@@ -70,8 +72,8 @@ func (s *six) killOne() {
 }
 
 // killAll kills all nodes and starts them in any order.
-func (s *six) killAll() {
-	order := s.random.Perm(sixNodes)
+func (s *testbed) killAll() {
+	order := s.random.Perm(len(s.nodes))
 	s.tell("kill all", fmt.Sprintf("all, started in the order %v", order), func() {
 		for _, i := range order {
 			s.nodes[i].Kill()
@@ -86,7 +88,7 @@ func (s *six) killAll() {
 }
 
 // pause stops a node's threads for a while.
-func (s *six) pause() {
+func (s *testbed) pause() {
 	n, length := s.any(), s.upTo(s.longest())
 	s.tell("pause", n.String(), func() {
 		n.Pause()
@@ -96,22 +98,23 @@ func (s *six) pause() {
 }
 
 // cutOneWay drops what one node sends to another.
-func (s *six) cutOneWay() {
-	pair := s.random.Perm(sixNodes)[:2]
+func (s *testbed) cutOneWay() {
+	pair := s.random.Perm(len(s.nodes))[:2]
 	s.partition("one way", fmt.Sprintf("from %s to %s", s.nodes[pair[0]], s.nodes[pair[1]]), func() { s.network.Cut(pair[0], pair[1]) })
 }
 
-// cutToRing lets each node talk to two others only.
-func (s *six) cutToRing() {
-	ring := s.random.Perm(sixNodes)
+// cutToRing lets each node talk to two others only. A ring of three has no cuts, so three nodes form a chain.
+func (s *testbed) cutToRing() {
+	ring := s.random.Perm(len(s.nodes))
 	var names []string
 	for _, i := range ring {
 		names = append(names, s.nodes[i].String())
 	}
 	s.partition("ring", strings.Join(names, ", "), func() {
+		size := max(4, len(ring))
 		for i := range ring {
 			for j := range ring {
-				if far := (i - j + sixNodes) % sixNodes; far > 1 && far < sixNodes-1 {
+				if far := (i - j + size) % size; far > 1 && far < size-1 {
 					s.network.Cut(ring[i], ring[j])
 				}
 			}
@@ -120,10 +123,10 @@ func (s *six) cutToRing() {
 }
 
 // isolate cuts a node off from all others and from the clients.
-func (s *six) isolate() {
-	n := s.random.IntN(sixNodes)
+func (s *testbed) isolate() {
+	n := s.random.IntN(len(s.nodes))
 	s.partition("isolate", s.nodes[n].String(), func() {
-		for other := network.Outside; other < sixNodes; other++ {
+		for other := network.Outside; other < len(s.nodes); other++ {
 			if other != n {
 				s.network.Cut(n, other)
 				s.network.Cut(other, n)
@@ -132,7 +135,7 @@ func (s *six) isolate() {
 	})
 }
 
-func (s *six) partition(kind, what string, cut func()) {
+func (s *testbed) partition(kind, what string, cut func()) {
 	length := time.Second + s.upTo(s.longest()-time.Second)
 	s.tell(kind, what, func() {
 		cut()
@@ -143,8 +146,10 @@ func (s *six) partition(kind, what string, cut func()) {
 
 // TestRollingRestart stops and starts each of six nodes in order under load: no client
 // is told an error. 5 s.
-func TestRollingRestart(t *testing.T) {
-	s := startSix(t)
+func TestRollingRestart(t *testing.T) { startSix(t).roll() }
+
+func (s *testbed) roll() {
+	t := s.t
 	for range max(1, number(t, "KVORUM_ROUNDS", 1)/20) {
 		for _, n := range s.nodes {
 			s.awaitInSync()

@@ -41,7 +41,7 @@ func TestKillNode(t *testing.T) {
 	rounds, seed := number(t, "KVORUM_ROUNDS", nodeKills), number(t, "KVORUM_SEED", 1)
 	random := rand.New(rand.NewPCG(uint64(seed), 1))
 	node := startSingle(ctx, t)
-	l := startNodeLoad(ctx, t, nil, node.Bootstrap)
+	l := startNodeLoad(ctx, t, node.Bootstrap)
 	l.untilAfter(t, time.Now())
 	var recoveries []time.Duration
 	for range rounds {
@@ -146,7 +146,7 @@ func (l *nodeLoad) options(more ...kgo.Opt) []kgo.Opt {
 
 // startNodeLoad makes the records' topic, with as many replicas as there are brokers,
 // and starts the clients.
-func startNodeLoad(ctx context.Context, t *testing.T, configs map[string]*string, bootstrap ...string) *nodeLoad {
+func startNodeLoad(ctx context.Context, t *testing.T, bootstrap ...string) *nodeLoad {
 	t.Helper()
 	l := &nodeLoad{bootstrap: bootstrap, enter: peer.Entry(ctx), history: history.New(), group: history.NewGroup()}
 	client, err := l.client()
@@ -154,7 +154,7 @@ func startNodeLoad(ctx context.Context, t *testing.T, configs map[string]*string
 		t.Fatal(err)
 	}
 	defer client.Close()
-	create(ctx, t, kadm.NewClient(client), partitions, int16(len(bootstrap)), configs, recordsTopic)
+	create(ctx, t, kadm.NewClient(client), partitions, int16(len(bootstrap)), nil, recordsTopic)
 	ctx, l.stop = context.WithCancel(ctx)
 	t.Cleanup(l.finish)
 	for p := range producers {
@@ -212,7 +212,11 @@ func (l *nodeLoad) produce(ctx context.Context, t *testing.T, sender int) {
 func (l *nodeLoad) consume(ctx context.Context, t *testing.T, member int) {
 	random := rand.New(rand.NewPCG(uint64(member), 3))
 	for life := 0; ctx.Err() == nil; life++ {
-		if err := l.live(ctx, fmt.Sprintf("member%d-%d", member, life), time.Duration(1000+random.IntN(4000))*time.Millisecond); err != nil {
+		length := time.Duration(1000+random.IntN(4000)) * time.Millisecond
+		if member == 0 { // One member has to outlast the default group.initial.rebalance.delay.ms, or the group never consumes.
+			length += 20 * time.Second
+		}
+		if err := l.live(ctx, fmt.Sprintf("member%d-%d", member, life), length); err != nil {
 			t.Error(err)
 			return
 		}

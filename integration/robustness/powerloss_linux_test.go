@@ -20,28 +20,31 @@ const (
 	loseAllFull     = 15
 )
 
-// powered is a six whose nodes' disks lose what was not synced when their power is taken.
+// powered is a testbed whose nodes' disks lose what was not synced when their power is taken.
 type powered struct {
-	*six
+	*testbed
 	journals []string // by node
 	lost     powerloss.Lost
 }
 
 // startPowered starts one, with a planted bug ("" for none), on disks that now and then
 // freeze for up to a time ("" for never).
-func startPowered(t *testing.T, bug, freeze string, properties map[string]string) *powered {
+func startPowered(t *testing.T, m makeup, bug, freeze string) *powered {
 	t.Helper()
-	// Of the cluster, so that it holds for the offsets of groups too: with 1 no replica is eligible but the last one in sync.
+	// These tests require every acknowledged record, so each must be on a second broker. The reference cluster has
+	// this setting already. TestCorrelatedFaults (integration/durability) covers power loss with min.insync.replicas=1.
 	all := map[string]string{"min.insync.replicas": "2"}
-	maps.Copy(all, properties)
+	maps.Copy(all, m.properties)
 	p := &powered{}
 	top := t.TempDir() // on the device of the nodes' directories
 	for host := range sixNodes {
 		p.journals = append(p.journals, filepath.Join(top, fmt.Sprint(host)))
 	}
-	p.six = startSixOf(t, makeup{binary: cluster.PlantedBinary(t), properties: all, under: func(host int) []string {
+	m.binary, m.properties = cluster.PlantedBinary(t), all
+	m.under = func(host int) []string {
 		return []string{"env", "KVORUM_POWERLOSS=" + p.journals[host], "KVORUM_PLANTED=" + bug, "KVORUM_FREEZE=" + freeze}
-	}})
+	}
+	p.testbed = startTestbed(t, m)
 	return p
 }
 
@@ -78,7 +81,7 @@ func (p *powered) cutPower(nodes []int, losing int) {
 }
 
 // loseOne takes the power from one node.
-func (p *powered) loseOne() { p.cutPower([]int{p.random.IntN(sixNodes)}, 1) }
+func (p *powered) loseOne() { p.cutPower([]int{p.random.IntN(len(p.nodes))}, 1) }
 
 // loseSeveral takes it from one broker and some controllers, and kills others.
 func (p *powered) loseSeveral() {
@@ -106,7 +109,13 @@ func TestPowerLoss(t *testing.T) {
 	share := func(full int) int { return max(1, full*rounds/200) }
 	plan := slices.Concat(slices.Repeat([]func(*powered){(*powered).loseOne}, share(loseOneFull)),
 		slices.Repeat([]func(*powered){(*powered).loseSeveral}, share(loseSeveralFull)))
-	losePower(t, "", nil, plan)
+	losePower(t, makeup{}, "", plan)
+}
+
+// TestReferencePowerLoss cuts the power of one node of the reference cluster at a time, and kills up to two others with it.
+func TestReferencePowerLoss(t *testing.T) {
+	loss := func(p *powered) { p.cutPower(p.random.Perm(len(p.nodes))[:1+p.random.IntN(len(p.nodes))], 1) }
+	losePower(t, makeup{reference: true}, "", slices.Repeat([]func(*powered){loss}, max(2, closedRounds(t)/4)))
 }
 
 // TestPowerLossOfAll takes the power from all nodes at once, where each batch is fsynced
@@ -114,13 +123,14 @@ func TestPowerLoss(t *testing.T) {
 // so that controllers change while brokers come back: after such a loss partitions
 // may stay without a leader. 20 s for one loss.
 func TestPowerLossOfAll(t *testing.T) {
-	losePower(t, "2s", flushed, slices.Repeat([]func(*powered){(*powered).loseAll}, max(1, loseAllFull*number(t, "KVORUM_ROUNDS", 2)/200)))
+	plan := slices.Repeat([]func(*powered){(*powered).loseAll}, max(1, loseAllFull*number(t, "KVORUM_ROUNDS", 2)/200))
+	losePower(t, makeup{properties: flushed}, "2s", plan)
 }
 
 // losePower plays the losses of a plan in any order.
-func losePower(t *testing.T, freeze string, properties map[string]string, plan []func(*powered)) {
+func losePower(t *testing.T, m makeup, freeze string, plan []func(*powered)) {
 	t.Helper()
-	p := startPowered(t, "", freeze, properties)
+	p := startPowered(t, m, "", freeze)
 	p.random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
 	for _, fault := range plan {
 		p.awaitInSync()
@@ -138,7 +148,7 @@ func losePower(t *testing.T, freeze string, properties map[string]string, plan [
 // TestPowerLossFindsABug lets brokers go on as who they were after a loss of power: one
 // of them then leads without what it lost, and the history must tell. 10 s.
 func TestPowerLossFindsABug(t *testing.T) {
-	p := startPowered(t, "resume after a power loss", "", nil)
+	p := startPowered(t, makeup{}, "resume after a power loss", "")
 	for range 20 {
 		p.awaitInSync()
 		p.load.finish() // the later times nothing is written, and what is not synced may still be lost

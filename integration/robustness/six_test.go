@@ -26,9 +26,9 @@ const (
 	sixNodes       = sixControllers + sixBrokers
 )
 
-// six is three controllers and three brokers, each a process in a network namespace
-// of its own: hosts 0 to 2 and 3 to 5.
-type six struct {
+// testbed is a cluster under load, with each process in its own network namespace. It is either
+// three controllers (hosts 0 to 2) and three brokers (hosts 3 to 5), or the reference cluster.
+type testbed struct {
 	t         *testing.T
 	ctx       context.Context
 	network   *network.Network
@@ -43,6 +43,7 @@ type six struct {
 
 // makeup is what six nodes are beside the usual ones, which are this tree's and open to everybody.
 type makeup struct {
+	reference  bool                    // The README's three combined nodes replace the six. Only binary and under apply.
 	closed     bool                    // every connection has TLS, and a login that ends every few seconds
 	apache     []*peer.Kit             // the last brokers are of these
 	binary     string                  // another kvorum
@@ -51,44 +52,70 @@ type makeup struct {
 }
 
 // startSix starts the nodes and the clients, and waits until they work.
-func startSix(t *testing.T) *six {
+func startSix(t *testing.T) *testbed {
 	t.Helper()
-	return startSixOf(t, makeup{})
+	return startTestbed(t, makeup{})
 }
 
-// startSixOf is startSix of other nodes.
-func startSixOf(t *testing.T, m makeup) *six {
+// startTestbed starts the nodes of a makeup and the clients, and waits until the clients are served.
+func startTestbed(t *testing.T, m makeup) *testbed {
 	t.Helper()
-	s := &six{t: t, ctx: t.Context(), network: network.New(t, sixNodes), random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 4))}
-	// Sessions are short: pauses and partitions are to outlast some, and not to take all
-	// the time.
-	properties := map[string]string{"broker.session.timeout.ms": "2000", "broker.heartbeat.interval.ms": "300"}
-	maps.Copy(properties, m.properties)
-	options := cluster.Options{Size: sixControllers, Binary: m.binary, Properties: properties}
-	var hosts []string
-	for host := range sixNodes {
+	hosts, start := sixNodes, (*testbed).startProcesses
+	if m.reference {
+		hosts, start = sixBrokers, (*testbed).startReference
+	}
+	s := &testbed{t: t, ctx: t.Context(), network: network.New(t, hosts), random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 4))}
+	var places []cluster.Place
+	for host := range hosts {
 		wrap := s.network.Wrap(host)
 		if m.under != nil {
 			wrap = append(wrap, m.under(host)...)
 		}
-		hosts = append(hosts, s.network.Address(host))
-		options.Places = append(options.Places, cluster.Place{Host: hosts[host], Wrap: wrap})
+		places = append(places, cluster.Place{Host: s.network.Address(host), Wrap: wrap})
 	}
-	if m.closed {
-		s.closed = cluster.NewClosed(t, hosts...)
-		s.ctx, options.Scram = peer.Entering(s.ctx, s.closed.Client()...), s.closed.Scram()
-		maps.Copy(properties, s.closed.Properties())
+	if m.binary == "" {
+		m.binary = cluster.Binary(t)
 	}
-	s.startNodes(options, m.apache)
-	min := "2"
-	s.load = startNodeLoad(s.ctx, t, map[string]*string{"min.insync.replicas": &min}, s.addresses[sixControllers:]...)
+	start(s, m, places)
+	s.load = startNodeLoad(s.ctx, t, s.addresses[s.firstBroker():]...)
 	s.load.untilAfter(t, time.Now())
 	s.began = time.Now()
 	return s
 }
 
+// firstBroker is the index of the first broker in nodes. The brokers are the last nodes.
+func (s *testbed) firstBroker() int { return len(s.nodes) - sixBrokers }
+
+func (s *testbed) startReference(m makeup, places []cluster.Place) {
+	s.t.Helper()
+	d := cluster.FormatReference(s.ctx, s.t, m.binary, places)
+	d.Start(s.ctx)
+	s.ctx, s.addresses = d.Context(s.ctx), d.Bootstrap()
+	for _, n := range d.Nodes {
+		s.nodes = append(s.nodes, n)
+	}
+}
+
+func (s *testbed) startProcesses(m makeup, places []cluster.Place) {
+	s.t.Helper()
+	// Sessions are short, so that brief pauses and partitions outlast them. The reference cluster has the default.
+	properties := map[string]string{"broker.session.timeout.ms": "2000", "broker.heartbeat.interval.ms": "300"}
+	maps.Copy(properties, m.properties)
+	options := cluster.Options{Size: sixControllers, Binary: m.binary, Properties: properties, Places: places}
+	if m.closed {
+		var hosts []string
+		for _, p := range places {
+			hosts = append(hosts, p.Host)
+		}
+		s.closed = cluster.NewClosed(s.t, hosts...)
+		s.ctx, options.Scram = peer.Entering(s.ctx, s.closed.Client()...), s.closed.Scram()
+		maps.Copy(properties, s.closed.Properties())
+	}
+	s.startNodes(options, m.apache)
+}
+
 // startNodes starts the controllers, and brokers of either make.
-func (s *six) startNodes(options cluster.Options, apache []*peer.Kit) {
+func (s *testbed) startNodes(options cluster.Options, apache []*peer.Kit) {
 	s.t.Helper()
 	q := cluster.StartKvorum(s.ctx, s.t, options)
 	for i, c := range q.Controllers {
@@ -111,7 +138,7 @@ func (s *six) startNodes(options cluster.Options, apache []*peer.Kit) {
 // awaitInSync waits until every broker says that every replica is in every ISR, of the
 // leader that the others name, too: one that was cut off knows nothing of its successors
 // for a moment, and answers from the past, as any of Kafka's does.
-func (s *six) awaitInSync() {
+func (s *testbed) awaitInSync() {
 	s.t.Helper()
 	deadline := time.Now().Add(recovery)
 	for {
@@ -168,14 +195,14 @@ func inSync(ctx context.Context, address string) (view string) {
 
 // validate ends the traffic and compares what the clients were told with what the
 // cluster has, and the replicas with each other.
-func (s *six) validate() {
+func (s *testbed) validate() {
 	s.t.Helper()
 	s.load.untilAfter(s.t, time.Now())
 	s.load.finish()
 	s.awaitInSync()
 	s.load.check(s.ctx, s.t)
 	var dirs []string
-	for _, b := range s.nodes[sixControllers:] {
+	for _, b := range s.nodes[s.firstBroker():] {
 		dirs = append(dirs, b.DataDir())
 	}
 	total := cluster.SameBytes(s.ctx, s.t, dirs, recordsTopic, partitions)
@@ -193,7 +220,7 @@ type chapter struct {
 
 // tell lets a fault happen, which ends when do returns, waits until the clients are
 // served again, and writes it down.
-func (s *six) tell(kind, what string, do func()) {
+func (s *testbed) tell(kind, what string, do func()) {
 	s.t.Helper()
 	s.load.refused.takeGap()
 	began := time.Now()
@@ -214,7 +241,7 @@ func (s *six) tell(kind, what string, do func()) {
 }
 
 // report is the timeline of the faults, and what they cost, as text.
-func (s *six) report() string {
+func (s *testbed) report() string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "seed %d\n%9s  %-8s %9s %9s %9s  %s\n", number(s.t, "KVORUM_SEED", 1), "at", "fault", "lasted", "gap", "again", "what")
 	byKind := map[string][]chapter{}
