@@ -20,16 +20,32 @@ func BuildCommit(revision string) (binary, commit string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	if binary, err = buildCommit(root, commit); err != nil {
+	if binary, err = buildCommit(root, commit, filepath.Join(root, ".cache", "integration", "kvorum-previous")); err != nil {
 		return "", "", fmt.Errorf("the commit %s does not build as a kvorum that runs nodes: %w", commit, err)
 	}
 	return binary, commit, nil
 }
 
+// BuildRelease is BuildCommit for a released commit. The binary is kept for later test runs.
+func BuildRelease(commit string) (binary string, err error) {
+	root, err := git("rev-parse", "--show-toplevel")
+	if err != nil {
+		return "", err
+	}
+	binary = filepath.Join(root, ".cache", "integration", "kvorum-"+commit)
+	if _, err := os.Stat(binary); err == nil {
+		return binary, nil
+	}
+	built, err := buildCommit(root, commit, binary+".new")
+	if err != nil {
+		return "", fmt.Errorf("build the release %s: %w", commit, err)
+	}
+	return binary, os.Rename(built, binary)
+}
+
 // buildCommit unpacks the tree at one place, so that the build cache serves the next time, and removes it again.
-func buildCommit(root, commit string) (string, error) {
-	cache := filepath.Join(root, ".cache", "integration")
-	tree, binary := filepath.Join(cache, "previous"), filepath.Join(cache, "kvorum-previous")
+func buildCommit(root, commit, binary string) (string, error) {
+	tree := filepath.Join(root, ".cache", "integration", "previous")
 	defer os.RemoveAll(tree)
 	if err := errors.Join(os.RemoveAll(tree), os.MkdirAll(tree, 0o755)); err != nil {
 		return "", err

@@ -124,9 +124,6 @@ func FormatSixProcesses(ctx context.Context, t testing.TB, binary string) *Deplo
 	return d
 }
 
-// latestRelease is the release version that storage format uses by default.
-const latestRelease = "4.4"
-
 // Start starts a newly formatted cluster, creates the profile and Topic, and waits until the
 // cluster is healthy.
 func (d *Deployment) Start(ctx context.Context) {

@@ -142,6 +142,9 @@ func FormatKvorum(ctx context.Context, t testing.TB, o Options) *Quorum {
 // earlier commits can all be in. Single nodes begin where kvorum does.
 const everybodys = "4.3"
 
+// latestRelease, as Options.ReleaseVersion, leaves the choice to storage format.
+const latestRelease = "latest"
+
 // formatKvorum formats a quorum. change may change the properties of each node, and
 // returns the address of its listener for clients, if it has one.
 func formatKvorum(ctx context.Context, t testing.TB, o Options, change func(i int, properties map[string]string) (client string)) *Quorum {
@@ -182,7 +185,9 @@ func formatKvorum(ctx context.Context, t testing.TB, o Options, change func(i in
 		n := &Node{ID: o.id(i), Binary: binary, Dir: filepath.Join(dir, fmt.Sprintf("controller-%d", i+1)), Address: address, Client: client,
 			Properties: p, Wrap: o.wrap(i)}
 		release := o.ReleaseVersion
-		if release == "" && p["zookeeper.metadata.migration.enable"] != "true" {
+		if release == latestRelease {
+			release = ""
+		} else if release == "" && p["zookeeper.metadata.migration.enable"] != "true" {
 			release = everybodys
 		}
 		n.Format(ctx, t, q.ClusterID, "--initial-controllers", initial, "--release-version", release, "--add-scram", o.Scram)

@@ -67,7 +67,7 @@ func (s *Shell) On(n *Node) *Shell {
 	return there
 }
 
-// Localize replaces the documentation's addresses in a text with those of the test.
+// Localize replaces the documentation's addresses in a text with the test's addresses.
 func (s *Shell) Localize(text string) string { return s.addresses.Replace(text) }
 
 // Run runs a command line and returns its standard output and standard error together. If the

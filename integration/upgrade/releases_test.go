@@ -1,0 +1,203 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/history"
+	"kvorum/integration/kit/peer"
+)
+
+// releases are the commits whose data every later version has to open.
+var releases = []string{"9c5ee7c", "9e5e26f"}
+
+// TestDirectoriesOfReleasesOpenIntact fills six processes of each release and upgrades them in
+// three ways. Records, committed offsets, transactions and configs must be unchanged, the same
+// idempotent producer must continue, and the cluster must become healthy without an operator.
+func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
+	peer.Wanted(t)
+	for _, release := range releases {
+		t.Run(release, func(t *testing.T) {
+			binary, err := cluster.BuildRelease(release)
+			if err != nil {
+				t.Skipf("skipped: nothing to upgrade from: %v", err)
+			}
+			for name, upgrade := range map[string]func(*released){
+				"rolling restart": (*released).roll,
+				"clean shutdown":  func(r *released) { r.restartAll(func(n *cluster.Node) { n.Stop(r.t) }) },
+				"crash":           func(r *released) { r.restartAll((*cluster.Node).Kill) },
+			} {
+				t.Run(name, func(t *testing.T) {
+					r := startRelease(t, binary)
+					upgrade(r)
+					r.Install(cluster.Binary(t))
+					r.AwaitHealthy(r.ctx)
+					r.verify()
+				})
+			}
+		})
+	}
+}
+
+const (
+	group             = "readers"
+	committedOffset   = 7
+	segmentBytes      = "1048576" // The smallest that a topic accepts.
+	transactionsTopic = "transactions"
+)
+
+// released is a cluster that a release has formatted and filled.
+type released struct {
+	*cluster.Deployment
+	t             *testing.T
+	ctx           context.Context
+	producer      *kgo.Client
+	history       *history.History
+	written       int
+	transactional bool // Whether the release has transactions.
+}
+
+func startRelease(t *testing.T, binary string) *released {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	t.Cleanup(cancel)
+	r := &released{Deployment: cluster.FormatSixProcesses(ctx, t, binary), t: t, ctx: ctx, history: history.New()}
+	r.Start(ctx)
+	r.producer = r.client(kgo.DefaultProduceTopic(cluster.Topic), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.AllowIdempotentProduceCancellation())
+	admin := kadm.NewClient(r.producer)
+	_, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "segment.bytes", Value: new(segmentBytes)}}, cluster.Topic)
+	r.check(err)
+	// A second segment gives each partition a closed one, with its indexes and a producer snapshot.
+	for segments := 0; segments < 2*cluster.TopicPartitions; {
+		r.write()
+		found, err := filepath.Glob(filepath.Join(r.Brokers[0].DataDir(), cluster.Topic+"-*", "*.log"))
+		r.check(err)
+		segments = len(found)
+	}
+	var offsets kadm.Offsets
+	offsets.AddOffset(cluster.Topic, 0, committedOffset, -1)
+	r.check(cluster.Until(ctx, patience, func(ctx context.Context) error { return admin.CommitAllOffsets(ctx, group, offsets) }))
+	if r.transactional = announces(ctx, t, r.Brokers[0].Client, kmsg.EndTxn); r.transactional {
+		_, err := admin.CreateTopic(ctx, 1, 3, nil, transactionsTopic)
+		r.check(err)
+		r.transact("aborted", kgo.TryAbort)
+		r.transact("committed", kgo.TryCommit)
+	}
+	r.AwaitHealthy(ctx)
+	return r
+}
+
+func (r *released) check(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *released) client(options ...kgo.Opt) *kgo.Client {
+	return r.Client(append(options, kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(100*time.Millisecond))...)
+}
+
+// write produces about 300 KB to each partition. The keys provide the size.
+func (r *released) write() {
+	r.t.Helper()
+	var records []*kgo.Record
+	for range 10 * cluster.TopicPartitions {
+		value := fmt.Sprint("record-", r.written)
+		r.written++
+		r.history.Sent(value)
+		records = append(records, kgo.KeyStringRecord(strings.Repeat("k", 30_000), value))
+	}
+	r.check(r.producer.ProduceSync(r.ctx, records...).FirstErr())
+	for _, record := range records {
+		r.history.Acked(string(record.Value), history.Position{Partition: record.Partition, Offset: record.Offset})
+	}
+}
+
+func (r *released) transact(value string, end kgo.TransactionEndTry) {
+	r.t.Helper()
+	client := r.client(kgo.TransactionalID("writer"), kgo.DefaultProduceTopic(transactionsTopic))
+	r.check(client.BeginTransaction())
+	r.check(client.ProduceSync(r.ctx, kgo.StringRecord(value)).FirstErr())
+	r.check(client.EndTransaction(r.ctx, end))
+}
+
+// roll upgrades the controllers and then the brokers, one at a time, and writes after each.
+func (r *released) roll() {
+	for _, n := range r.Nodes {
+		n.Stop(r.t)
+		n.Binary = cluster.Binary(r.t)
+		n.Start(r.t)
+		r.AwaitHealthy(r.ctx)
+		r.write()
+	}
+}
+
+// restartAll stops the brokers and then the controllers, and starts all with the new binary.
+func (r *released) restartAll(stop func(*cluster.Node)) {
+	for _, n := range slices.Backward(r.Nodes) {
+		stop(n)
+	}
+	for _, n := range r.Nodes {
+		n.Binary = cluster.Binary(r.t)
+		n.Start(r.t)
+	}
+}
+
+func (r *released) verify() {
+	r.write()
+	records := map[history.Position]string{}
+	for _, record := range r.consume(cluster.Topic, r.written) {
+		records[history.Position{Partition: record.Partition, Offset: record.Offset}] = string(record.Value)
+	}
+	if violations := r.history.CheckRecords(records); len(violations) > 0 {
+		r.t.Errorf("%d violations, such as %s", len(violations), violations[0])
+	}
+	var offsets kadm.OffsetResponses
+	r.check(cluster.Until(r.ctx, patience, func(ctx context.Context) (err error) {
+		offsets, err = kadm.NewClient(r.producer).FetchOffsets(ctx, group)
+		return errors.Join(err, offsets.Error())
+	}))
+	if got, _ := offsets.Lookup(cluster.Topic, 0); got.At != committedOffset {
+		r.t.Errorf("the group's offset is %d, want %d", got.At, committedOffset)
+	}
+	if out := r.Must(r.ctx, "kvorum topic describe "+cluster.Topic+" -o json"); !strings.Contains(out, segmentBytes) {
+		r.t.Errorf("the topic has lost its segment.bytes:\n%s", out)
+	}
+	if r.transactional {
+		r.transact("upgraded", kgo.TryCommit)
+		if got := r.consume(transactionsTopic, 2); string(got[0].Value) != "committed" || string(got[1].Value) != "upgraded" {
+			r.t.Errorf("the committed records are %s and %s", got[0].Value, got[1].Value)
+		}
+	}
+	var dirs []string
+	for _, b := range r.Brokers {
+		dirs = append(dirs, b.DataDir())
+	}
+	cluster.SameBytes(r.ctx, r.t, dirs, cluster.Topic, cluster.TopicPartitions)
+}
+
+// consume reads at least n committed records from the start of a topic.
+func (r *released) consume(topic string, n int) (records []*kgo.Record) {
+	r.t.Helper()
+	client := r.client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond))
+	for len(records) < n {
+		fetches := client.PollFetches(r.ctx)
+		if err := fetches.Err(); err != nil {
+			r.t.Fatalf("read %d of %d records of %s: %v", len(records), n, topic, err)
+		}
+		records = append(records, fetches.Records()...)
+	}
+	return records
+}
