@@ -41,6 +41,10 @@ type History struct {
 	topics map[string]topicHistory
 	sent   map[string]bool       // values
 	acked  map[Position][]string // values by the position that the acknowledgement named
+
+	// Crash sets these fields.
+	sentBeforeCrash map[string]bool
+	disks           []map[Position]string
 }
 
 // New returns an empty history.
@@ -145,10 +149,14 @@ func (h *History) checkTopics(have map[string]kafka.TopicID) []string {
 
 func (h *History) checkRecords(have map[Position]string) []string {
 	var out []string
+	forks := h.forks(have)
 	for at, values := range h.acked {
 		got, exists := have[at]
+		fork, forked := forks[at.Partition]
 		for _, value := range values {
 			switch {
+			case !h.required(value, at):
+			case forked && at.Offset >= fork && h.sentBeforeCrash[value]: // The record is on the losing branch.
 			case !exists:
 				out = append(out, fmt.Sprintf("lost-write: %s was acknowledged at %v, where nothing is", value, at))
 			case got != value:

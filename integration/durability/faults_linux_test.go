@@ -1,0 +1,107 @@
+package durability
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/internal/vfs/powerloss"
+)
+
+// prepareFault does what the scenario's fault needs while the cluster runs. The function that it
+// returns damages the victim's disk once all nodes are down.
+func (r *round) prepareFault() (damage func()) {
+	n := r.damaged
+	switch r.fault {
+	case emptyDisk:
+		return func() { r.emptyDisk(n) }
+	case staleDisk:
+		backup := r.backUp(n)
+		return func() { r.check(errors.Join(os.RemoveAll(n.DataDir()), os.Rename(backup, n.DataDir()))) }
+	case missingTail:
+		return func() {
+			r.loseUnsynced(n)
+			r.truncateLogs(n)
+		}
+	case missingDirectory:
+		name := r.choosePartition(n)
+		return func() {
+			r.logf("%s loses the directory %s", n, name)
+			r.check(os.RemoveAll(filepath.Join(n.DataDir(), name)))
+		}
+	}
+	return func() {}
+}
+
+// backUp copies a node's log directory, either after a clean shutdown or as a disk snapshot does.
+func (r *round) backUp(n *cluster.Node) string {
+	backup := filepath.Join(n.Dir, "backup")
+	if r.random.IntN(2) == 0 {
+		r.logf("copying the disk of %s after a clean shutdown", n)
+		n.Stop(r.t)
+		r.check(os.CopyFS(backup, os.DirFS(n.DataDir())))
+		n.Start(r.t)
+		r.AwaitHealthy(r.ctx)
+		return backup
+	}
+	r.logf("taking a snapshot of the disk of %s", n)
+	n.Pause()
+	defer n.Resume()
+	// SIGSTOP takes effect asynchronously, so a file can still disappear during the first attempt.
+	r.await("the disk is copied", func(context.Context) error {
+		return errors.Join(os.RemoveAll(backup), os.CopyFS(backup, os.DirFS(n.DataDir())))
+	})
+	return backup
+}
+
+// loseUnsynced undoes a random part of what a node has not synced. The node then starts as after a reboot.
+func (r *round) loseUnsynced(n *cluster.Node) {
+	_, err := powerloss.Lose(r.journals[n], r.random)
+	r.check(err)
+}
+
+// truncateLogs cuts each partition's last segment at a random byte. After a clean shutdown, this
+// models a disk that acknowledged an fsync without performing it.
+func (r *round) truncateLogs(n *cluster.Node) {
+	for _, dir := range slices.Concat(partitionDirs(r.t, n.DataDir(), cluster.Topic), partitionDirs(r.t, n.DataDir(), offsetsTopic)) {
+		segments := glob(r.t, dir, "*.log")
+		if len(segments) == 0 {
+			continue
+		}
+		last := segments[len(segments)-1]
+		info, err := os.Stat(last)
+		r.check(err)
+		r.check(os.Truncate(last, r.random.Int64N(max(1, info.Size()))))
+	}
+}
+
+// choosePartition returns the name of a partition directory with data. A controller has only the
+// metadata log. For a broker, most rounds choose a partition that the broker leads.
+func (r *round) choosePartition(n *cluster.Node) string {
+	if n.Client == "" {
+		return metadataLogDir
+	}
+	topics, err := r.admin.ListTopicsWithInternal(r.ctx, cluster.Topic, offsetsTopic)
+	r.check(err)
+	var all, led []string
+	topics.EachPartition(func(p kadm.PartitionDetail) {
+		name := fmt.Sprint(p.Topic, "-", p.Partition)
+		if len(readLog(r.t, filepath.Join(n.DataDir(), name))) == 0 && p.Topic == offsetsTopic {
+			return
+		}
+		if all = append(all, name); p.Leader == n.ID {
+			led = append(led, name)
+		}
+	})
+	if r.random.IntN(4) > 0 && len(led) > 0 {
+		all = led
+	}
+	slices.Sort(all)
+	return all[r.random.IntN(len(all))]
+}
