@@ -27,5 +27,9 @@ func (p *Partition) LogEnd() (LogEnd, error) {
 		return LogEnd{}, err
 	}
 	last, epochs := p.Log().IntactEnd()
-	return LogEnd{Current: current, Last: last, Epochs: epochs, HighWatermark: min(p.position().HighWatermark, last.Offset)}, nil
+	committed := min(p.position().HighWatermark, last.Offset)
+	if last.Epoch == kafka.NoEpoch { // A log without an intact prefix must not outrank another log by its high watermark.
+		committed = 0
+	}
+	return LogEnd{Current: current, Last: last, Epochs: epochs, HighWatermark: committed}, nil
 }

@@ -2,12 +2,14 @@ package replica
 
 import (
 	"context"
+	stderrors "errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 
+	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
@@ -37,6 +39,8 @@ const (
 	lossHeld
 	// lossRecovering: the replica waits for a leader or fetches from one. The entry is removed when it rejoins the ISR.
 	lossRecovering
+	// lossRetained: the replica's incomplete log was renamed to a stray, which may have records that the leader lacks.
+	lossRetained
 	// lossPermanent: the replica was elected, so no other replica restores the records.
 	lossPermanent
 )
@@ -44,12 +48,16 @@ const (
 type lostReplica struct {
 	storage.Loss
 	stage lossStage
+	// retained is the incomplete log in stage lossRetained, until it has been compared with the log that replaced it.
+	// inSync is true once that comparison is possible.
+	retained *storage.Retained
+	inSync   bool
 }
 
 // losses are the replicas that have lost records, at most one entry per hosted partition. mu is never held during a call
 // that takes another lock.
 type losses struct {
-	wake chan struct{} // one slot: an entry is in stage lossReported
+	wake chan struct{} // one slot: runLosses has work
 
 	mu       sync.Mutex
 	replicas map[*Partition]lostReplica
@@ -63,9 +71,31 @@ func (ls *losses) get(p *Partition) (lostReplica, bool) {
 }
 
 func (ls *losses) set(p *Partition, loss storage.Loss, stage lossStage) {
+	ls.put(p, lostReplica{Loss: loss, stage: stage})
+}
+
+func (ls *losses) put(p *Partition, r lostReplica) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	ls.replicas[p] = lostReplica{loss, stage}
+	ls.replicas[p] = r
+	if r.stage == lossReported || r.inSync {
+		select {
+		case ls.wake <- struct{}{}:
+		default: // runLosses is about to look.
+		}
+	}
+}
+
+// takeRetained returns the incomplete log of a replica that is in sync again. It returns each log only once.
+func (ls *losses) takeRetained(p *Partition) *storage.Retained {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	r := ls.replicas[p]
+	if !r.inSync {
+		return nil
+	}
+	ls.replicas[p] = lostReplica{Loss: r.Loss, stage: r.stage}
+	return r.retained
 }
 
 func (ls *losses) remove(p *Partition) {
@@ -111,10 +141,6 @@ func (p *Partition) reportLoss(reason string) {
 	p.gone = p.errHeld()
 	p.upset()
 	p.owner.losses.set(p, storage.Loss{Reason: reason, Running: true}, lossReported)
-	select {
-	case p.owner.losses.wake <- struct{}{}:
-	default: // runLosses is about to look.
-	}
 }
 
 // checkFollower returns an error if a follower's fetch proves that this leader has lost records; mu is held.
@@ -127,16 +153,19 @@ func (p *Partition) checkFollower(id kafka.BrokerID, in *FetchPartition) error {
 	return p.gone
 }
 
-// runLosses records the losses that reportLoss found, until ctx ends.
+// runLosses records the losses that reportLoss found and examines retained logs, until ctx ends.
 func (ps *Partitions) runLosses(ctx context.Context) {
-	for ctx.Err() == nil {
+	for stopping := false; !stopping; {
 		select {
 		case <-ps.losses.wake:
 		case <-ctx.Done(): // A pending loss must still prevent a clean shutdown marker.
+			stopping = true
 		}
 		for p, r := range ps.losses.all() {
 			if r.stage == lossReported {
 				p.hold(r.Loss)
+			} else if retained := ps.losses.takeRetained(p); retained != nil {
+				p.setAsideUnique(retained)
 			}
 		}
 	}
@@ -225,6 +254,9 @@ func (ps *Partitions) releaseHeld(before, im *image.Image, set *settings) {
 func (p *Partition) trackLoss(state *image.Partition) {
 	r, ok := p.owner.losses.get(p)
 	switch {
+	case r.retained != nil && slices.Contains(state.ISR, p.owner.self):
+		r.inSync = true
+		p.owner.losses.put(p, r)
 	case !ok || r.stage != lossRecovering || state.Leader == kafka.NoLeader:
 	case state.Leader == p.owner.self:
 		p.owner.losses.set(p, r.Loss, lossPermanent)
@@ -251,7 +283,11 @@ func (p *Partition) closeGap(a assignment) bool {
 	default:
 		p.owner.logger.Warn("retaining an incomplete log as a stray and fetching the partition again", "partition", p.name, "gap", gap)
 		p.owner.moves.drop(p)
-		fault = p.replaceLog(a, p.owner.dirs.Stray(p.name))
+		retained, err := p.owner.dirs.Retain(p.Log())
+		fault = p.replaceLog(a, err)
+		if r, lost := p.owner.losses.get(p); lost && fault == nil {
+			p.owner.losses.put(p, lostReplica{Loss: r.Loss, stage: lossRetained, retained: retained})
+		}
 	}
 	if fault != nil {
 		p.mu.Lock()
@@ -259,6 +295,20 @@ func (p *Partition) closeGap(a assignment) bool {
 		p.gone = fault
 	}
 	return fault == nil
+}
+
+// setAsideUnique hands the records to the backstop that only the incomplete log has, so that health reports them and an
+// operator can export them. The replica must be in sync, because its new log stands for the leader's.
+func (p *Partition) setAsideUnique(retained *storage.Retained) {
+	old, err := retained.Open()
+	if err == nil {
+		from := old.CommonEnd(p.Log())
+		err = stderrors.Join(p.owner.backstop.preserve(old, from, core.CommitmentFrom(from, old.HighWatermark())), old.Close())
+	}
+	if err != nil {
+		p.owner.logger.Error("cannot set aside the records that only an incomplete log has; they remain in its -stray directory",
+			"partition", p.name, "error", err)
+	}
 }
 
 // lossProblems has the text for each stage. Only an offline replica makes the cluster unhealthy by itself.
@@ -269,7 +319,11 @@ var lossProblems = [...]problem.Problem{
 	},
 	lossRecovering: {
 		Warning: true, Impact: "The replicas are out of sync until they have fetched the records from a leader.",
-		Remedy: "Check the broker's disk, and find out what removed the files. An incomplete log is retained in a directory whose name ends in -stray.",
+		Remedy: "Check the broker's disk, and find out what removed the files.",
+	},
+	lossRetained: {
+		Warning: true, Impact: "The broker fetches the partitions again. The incomplete logs use disk space and may contain records that no leader has.",
+		Remedy: "Inspect the directories whose names end in -stray, and delete them when you no longer need them. Restarting the broker clears this warning.",
 	},
 	lossPermanent: {
 		Warning: true, Impact: "No available replica had more records, so this broker became leader. Consumers cannot read the lost records.",

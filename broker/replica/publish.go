@@ -179,19 +179,18 @@ func (ps *Partitions) setStraysAside(im *image.Image) {
 		return topic != nil && topic.Partition(tp.Partition) != nil && hosts(topic.Partition(tp.Partition), ps.self)
 	}
 	ps.dirs.ForgetUnless(assigned)
-	inParallel(ps.dirs.All(), func(l storage.Stored) {
+	var strays []kafka.TopicPartition
+	for _, l := range ps.dirs.All() {
 		if assigned(l.Partition) {
-			return
+			continue
 		}
 		ps.logger.Warn("log is of no partition of this broker and is kept aside", "path", l.Path)
-		setAside := ps.dirs.Stray
-		if l.Future {
-			setAside = ps.dirs.StrayFuture
-		}
-		if err := setAside(l.Partition); err != nil {
-			ps.logger.Error("stray log could not be renamed", "path", l.Path, "error", err)
-		}
-	})
+		strays = append(strays, l.Partition)
+	}
+	// One call renames current and future logs, and writes the checkpoints once for all of them.
+	if err := ps.dirs.SetAside(strays...); err != nil {
+		ps.logger.Error("stray log could not be renamed", "error", err)
+	}
 }
 
 // remove ends a partition here: its topic was deleted, or its replica moved to

@@ -1,0 +1,50 @@
+package storage
+
+import (
+	"fmt"
+	"sort"
+
+	"kvorum/internal/kafka"
+)
+
+// Retained is a log that was renamed to a stray because it has a gap.
+type Retained struct{ options Options }
+
+// Retain is Stray for an open log whose records are still of interest.
+func (d *Dirs) Retain(l *Log) (*Retained, error) {
+	d.mu.RLock()
+	e := d.holdings[l.Partition()]
+	d.mu.RUnlock()
+	if e == nil {
+		return nil, fmt.Errorf("retain %s: %w", l.Partition(), ErrNoLog)
+	}
+	if err := d.Stray(l.Partition()); err != nil {
+		return nil, err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return &Retained{Options{
+		Partition: l.Partition(), TopicID: l.TopicID(), Dir: d.o.FS.PathJoin(e.home.Path, e.name), Files: d.files, Config: l.Config(),
+		LogStart: l.LogStart(), RecoveryPoint: l.RecoveryPoint(), HighWatermark: l.HighWatermark(), Disk: e.home.disk,
+		ProducerExpirationMs: l.options.ProducerExpirationMs, NowMs: d.wallMs(),
+		Lost: func(Loss) {}, // The segment list keeps recovery from truncating the log at the gap.
+	}}, nil
+}
+
+// Open opens the retained log. The caller closes it.
+func (r *Retained) Open() (*Log, error) {
+	l, err := Open(r.options)
+	if err == nil {
+		l.SetHighWatermark(r.options.HighWatermark)
+	}
+	return l, err
+}
+
+// CommonEnd returns the offset from which other does not have this log's records. Two replicas that have the same leader
+// epoch at an offset are identical up to that offset. Records below the start of either log count as common.
+func (l *Log) CommonEnd(other *Log) kafka.Offset {
+	start, end := max(l.LogStart(), other.LogStart()), min(l.LogEnd(), other.LogEnd())
+	return start + kafka.Offset(sort.Search(int(max(end-start, 0)), func(i int) bool {
+		return l.EpochAt(start+kafka.Offset(i)) != other.EpochAt(start+kafka.Offset(i))
+	}))
+}
