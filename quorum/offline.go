@@ -12,5 +12,5 @@ func (c *Controller) OfflinePartitions() []problem.Problem {
 	if !state.Active {
 		return nil
 	}
-	return controller.AwaitingReplicas(state.Image, &c.cfg.Core.Settings)
+	return controller.AwaitingReplicas(state.Image, &c.cfg.Core.Settings, state.SilentReplicas)
 }

@@ -25,8 +25,8 @@ const (
 )
 
 // AwaitingReplicas explains each partition without a leader. Partitions that wait for the same brokers for the same
-// reason share a problem.
-func AwaitingReplicas(img *image.Image, s *Settings) []problem.Problem {
+// reason share a problem. silent are the brokers that failed to report a log in the last round of a recovery.
+func AwaitingReplicas(img *image.Image, s *Settings, silent []kafka.BrokerID) []problem.Problem {
 	pass := newPartitionPass(Input{Image: img, Settings: s})
 	var all []problem.Problem
 	index := map[string]int{}
@@ -35,6 +35,9 @@ func AwaitingReplicas(img *image.Image, s *Settings) []problem.Problem {
 			continue
 		}
 		why, brokers := pass.change(ref, part).obstacle()
+		if why == reportsMissing {
+			brokers = slices.DeleteFunc(slices.Clone(part.Replicas), func(id kafka.BrokerID) bool { return !slices.Contains(silent, id) })
+		}
 		slices.Sort(brokers)
 		key := fmt.Sprint(why, brokers)
 		if _, ok := index[key]; !ok {
@@ -80,8 +83,11 @@ func (o obstacle) problem(brokers []kafka.BrokerID) problem.Problem {
 		p.Remedy = "start these brokers, with an empty disk if the data is lost"
 	case reportsMissing:
 		p.Summary = "the active controller is waiting for the replicas to report their logs"
-		p.Remedy = "if this lasts longer than a few seconds, look for \"did not report its logs\" in the active controller's log: " +
-			"controllers must be able to connect to the brokers' inter-broker listener"
+		if len(brokers) > 0 {
+			p.Summary += " (" + names + ")"
+		}
+		p.Remedy = "if this lasts longer than a few seconds, check in these brokers' logs whether they can open the partitions, and look for " +
+			"\"did not report its logs\" in the active controller's log: it must be able to connect to the inter-broker listener"
 	case operatorNeeded:
 		p.Summary = "no replica is known to hold every acknowledged record, and an operator has to request the election"
 		p.Remedy = "start as many of the replicas as possible, then request an unclean election"

@@ -95,7 +95,7 @@ func (r logReports) candidates(part *image.Partition) []kafka.BrokerID {
 //  1. Records below a high watermark are committed.
 //  2. The replicas of the last known ELR were in sync last. A leader can commit records of an older epoch without
 //     writing any of its own, so a replica that led briefly in between has the highest epoch and lacks them
-//     (figure 8 of the Raft paper). This evidence counts only if every replica that was in sync last has reported.
+//     (figure 8 of the Raft paper).
 //  3. The branch with the higher leader epoch is the later one.
 func (r logReports) best(part *image.Partition) kafka.BrokerID {
 	left := slices.Clone(r.reported)
@@ -106,14 +106,13 @@ func (r logReports) best(part *image.Partition) kafka.BrokerID {
 			left = rest
 		}
 	}
+	// A log without an epoch is empty or lacks its first records, so it is no evidence against an intact log.
+	witnesses := slices.DeleteFunc(slices.Clone(r.reported), func(id kafka.BrokerID) bool { return r.logs[id].Last.Epoch == kafka.NoEpoch })
 	committed := func(e LogEnd) kafka.EpochOffset { return e.prefix(min(e.HighWatermark, e.Last.Offset)) }
-	for _, e := range r.latestFirst(r.reported, committed) {
+	for _, e := range r.latestFirst(witnesses, committed) {
 		require(committed(e))
 	}
-	var inSyncLast []kafka.BrokerID
-	if len(part.ISR) == 0 && len(part.ELR) == 0 && containsAll(r.reported, part.LastKnownELR) {
-		inSyncLast = part.LastKnownELR
-	}
+	inSyncLast := slices.DeleteFunc(witnesses, func(id kafka.BrokerID) bool { return !slices.Contains(part.LastKnownELR, id) })
 	last := func(e LogEnd) kafka.EpochOffset { return e.Last }
 	for _, e := range slices.Concat(r.latestFirst(inSyncLast, last), r.latestFirst(r.reported, last)) {
 		require(e.prefix(e.Last.Offset))

@@ -24,9 +24,10 @@ func TestBestLogHoldsWhatMayBeAcknowledged(t *testing.T) {
 		others    []LogEnd
 		want      int // 0 is lastKnown
 	}{
-		"an empty disk loses":                 {logOf(0, 0), []LogEnd{logOf(50, 50, 0, 0), logOf(60, 0, 0, 0)}, 2},
-		"an empty log with an epoch loses":    {logOf(0, 0, 5, 0), []LogEnd{logOf(50, 0, 0, 0)}, 1},
-		"an epoch without records is no fork": {logOf(100, 0, 1, 0, 2, 100), []LogEnd{logOf(200, 0, 1, 0, 3, 100)}, 1},
+		"an empty disk loses":                   {logOf(0, 0), []LogEnd{logOf(50, 50, 0, 0), logOf(60, 0, 0, 0)}, 2},
+		"a log without its first records loses": {logOf(100, 100), []LogEnd{logOf(90, 0, 0, 0)}, 1},
+		"an empty log with an epoch loses":      {logOf(0, 0, 5, 0), []LogEnd{logOf(50, 0, 0, 0)}, 1},
+		"an epoch without records is no fork":   {logOf(100, 0, 1, 0, 2, 100), []LogEnd{logOf(200, 0, 1, 0, 3, 100)}, 1},
 		"a stale copy of an uncommitted tail loses against a high watermark": {
 			logOf(120, 100, 1, 0), []LogEnd{logOf(110, 105, 1, 0, 2, 100)}, 1},
 		"a high watermark beats the higher epoch of a brief leader": {

@@ -284,7 +284,7 @@ func (h *history) anyRecovery(t *rapid.T) {
 	var open []Recovery
 	h.in.Logs = LogEnds{}
 	for ref, p := range partitionsOf(h.in.Image, kafka.NoLeader) {
-		open = append(open, Recovery{ref.key(), h.in.NowMs - rapid.Int64Range(0, 10_000).Draw(t, "waited")})
+		open = append(open, Recovery{PartitionKey: ref.key(), SinceMs: h.in.NowMs - rapid.Int64Range(0, 10_000).Draw(t, "waited")})
 		h.in.Logs[ref.key()] = map[kafka.BrokerID]LogEnd{}
 		for _, id := range p.Replicas {
 			if b := h.in.Image.Broker(id); b != nil && rapid.Bool().Draw(t, "tells") {

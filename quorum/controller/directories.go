@@ -98,7 +98,10 @@ func (a *directoryAssignment) protects(ref partitionRef, part *image.Partition) 
 // every claim to leadership before its new directory makes it electable, even if the broker shut down cleanly.
 func (a *directoryAssignment) replaceDisk(ref partitionRef, base *image.Partition) {
 	part := a.pass.current(ref, base)
-	if !a.protects(ref, part) {
+	// A kvorum broker also reports an intact replica as lost, to make it hand over leadership. If the replica has really
+	// lost records, the broker registers as after an unclean shutdown.
+	withdrawn := part.Directory(a.broker.ID) == kafka.DirectoryLost && supportsLogRecovery(a.broker.Features)
+	if withdrawn || !a.protects(ref, part) {
 		return
 	}
 	c := a.pass.changeAs(uncleanShutdown(a.broker.ID), ref, part)

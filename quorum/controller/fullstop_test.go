@@ -87,7 +87,7 @@ func (s *fullStop) bootOnAnotherDirectory(id kafka.BrokerID, clean bool) errors.
 // follow applies a decision and runs the recoveries that it names, as the controller's loop does.
 func (s *fullStop) follow(d Decision) {
 	if s.apply(d); len(d.Recover) > 0 {
-		d, _ = RecoverLeaders(s.withReports(), []Recovery{{s.key, s.in.NowMs}})
+		d, _ = RecoverLeaders(s.withReports(), []Recovery{{PartitionKey: s.key, SinceMs: s.in.NowMs}})
 		s.apply(d)
 	}
 }
@@ -123,7 +123,7 @@ func (s *fullStop) wantLeader(want kafka.BrokerID) {
 func (s *fullStop) wantAwaited(brokers ...int32) {
 	s.t.Helper()
 	s.wantLeader(kafka.NoLeader)
-	all := AwaitingReplicas(s.in.Image, s.in.Settings)
+	all := AwaitingReplicas(s.in.Image, s.in.Settings, nil)
 	if len(all) != 1 || !slices.Equal(all[0].Brokers, brokers) || !slices.Equal(all[0].Partitions, []string{"a-0"}) {
 		s.t.Fatalf("at %s: %+v, want brokers %v", s.in.Image.MetadataVersion(), all, brokers)
 	}
@@ -170,6 +170,27 @@ func TestElectionWaitsForAMissingReplicaUntilTheOperatorGivesItUp(t *testing.T) 
 			t.Errorf("the new directory is not recorded although there is a leader: %v", codes)
 		}
 	}
+}
+
+func TestReplicaThatDoesNotReportIsNamed(t *testing.T) {
+	s := newFullStop(t, image.MaxMetadataVersion, nil)
+	s.bootClean(1)
+	s.bootClean(2)
+	s.apache = []kafka.BrokerID{2} // it stops answering
+	s.bootUnclean(3, 10)
+	_, again := RecoverLeaders(s.withReports(), []Recovery{{PartitionKey: s.key}})
+	if all := AwaitingReplicas(s.in.Image, s.in.Settings, again[0].Silent); len(all) != 1 || !slices.Equal(all[0].Brokers, []int32{2}) {
+		t.Errorf("%+v", all)
+	}
+}
+
+func TestWithdrawnReplicaStaysEligible(t *testing.T) {
+	s := newFullStop(t, image.MaxMetadataVersion, nil)
+	s.bootClean(3)
+	s.assign(3, kafka.DirectoryLost, s.key.Topic, 0)
+	s.wantAwaited(3)
+	s.assign(3, dir(3, 0), s.key.Topic, 0)
+	s.wantLeader(3)
 }
 
 func TestIntactLastLeaderDoesNotWait(t *testing.T) {

@@ -44,8 +44,9 @@ const (
 	recoveryAggressive
 )
 
-// aggressiveWaitMs is how long an aggressive recovery waits for live replicas that have not reported their logs.
-const aggressiveWaitMs = 5_000
+// ReportWaitMs is how long an aggressive recovery, or an election that an operator has requested, waits
+// for live replicas that have not reported their logs.
+const ReportWaitMs = 5_000
 
 // recoveryStrategyOf is the strategy that a topic's configuration asks for.
 func recoveryStrategyOf(img *image.Image, s *Settings, topic string) recoveryStrategy {
@@ -101,6 +102,8 @@ func supportsLogRecovery(features []image.FeatureRange) bool {
 type Recovery struct {
 	PartitionKey
 	SinceMs int64
+	// Silent are the live replicas that did not report in the last round.
+	Silent []kafka.BrokerID
 }
 
 // ReplicasToAsk names for each broker the partitions of which it has a replica that may
@@ -163,6 +166,15 @@ func LogsWanted(in Input, req kmsg.Request) (keys []PartitionKey) {
 	return keys
 }
 
+// ReportsMissing reports whether a live replica of one of the partitions has no usable report in in.Logs.
+func ReportsMissing(in Input, keys []PartitionKey) bool {
+	pass := newPartitionPass(in)
+	return slices.ContainsFunc(keys, func(key PartitionKey) bool {
+		ref, part := find(in.Image, key)
+		return part != nil && len(reportsFor(in, key, part, pass.change(ref, part).mayLead).silent) > 0
+	})
+}
+
 // RecoverLeaders elects by in.Logs, which the replicas of ReplicasToAsk have told. again
 // are the partitions for which that was not enough; the others have a leader, or what
 // they wait for brings them up again (Decision.Recover). Not atomic.
@@ -179,6 +191,7 @@ func RecoverLeaders(in Input, open []Recovery) (d Decision, again []Recovery) {
 		}
 		reports := reportsFor(in, r.PartitionKey, part, c.mayLead)
 		if !reports.enough(in.Settings, c.strategy, in.NowMs-r.SinceMs) {
+			r.Silent = reports.silent
 			again = append(again, r)
 			continue
 		}
@@ -237,7 +250,7 @@ func (r logReports) enough(s *Settings, strategy recoveryStrategy, waitedMs int6
 	default:
 		// This also bounds the outage of a topic with unclean.leader.election.enable=true on a cluster whose controllers
 		// cannot connect to the brokers.
-		return waitedMs >= min(aggressiveWaitMs, s.UncleanRecoveryTimeoutMs)
+		return waitedMs >= min(ReportWaitMs, s.UncleanRecoveryTimeoutMs)
 	}
 }
 

@@ -57,18 +57,18 @@ func TestLongestLog(t *testing.T) {
 			told := logs{2: w.end(2, 0, 10), 3: w.end(3, 0, 11)}
 			w.in.Sessions.HangUp(3, w.in.Image.Broker(3).Epoch)
 			return told
-		}, aggressiveWaitMs, 2},
+		}, ReportWaitMs, 2},
 		{"an earlier process", func(w *world) logs {
 			old := w.end(3, 0, 11)
 			old.Broker--
 			return logs{2: w.end(2, 0, 10), 3: old}
-		}, aggressiveWaitMs, 2},
+		}, ReportWaitMs, 2},
 		{"an earlier leader epoch", func(w *world) logs {
 			old := w.end(3, 0, 11)
 			old.Current--
 			return logs{2: w.end(2, 0, 10), 3: old}
-		}, aggressiveWaitMs, 2},
-		{"one is awaited", func(w *world) logs { return logs{2: w.end(2, 0, 10)} }, aggressiveWaitMs - 1, again},
+		}, ReportWaitMs, 2},
+		{"one is awaited", func(w *world) logs { return logs{2: w.end(2, 0, 10)} }, ReportWaitMs - 1, again},
 		{"nobody says anything", func(*world) logs { return nil }, 59_999, again},
 		{"nobody ever says anything", func(*world) logs { return nil }, 60_000, 2},
 		{"a clean one is possible", func(w *world) logs {
@@ -81,7 +81,7 @@ func TestLongestLog(t *testing.T) {
 			w := newRecoveryWorld(t, map[string]string{"unclean.recovery.strategy": "Aggressive"})
 			key := PartitionKey{w.in.Image.TopicByName("a").ID, 0}
 			w.in.Logs = LogEnds{key: test.told(w)}
-			d, waits := RecoverLeaders(w.in, []Recovery{{key, w.in.NowMs - test.waited}})
+			d, waits := RecoverLeaders(w.in, []Recovery{{PartitionKey: key, SinceMs: w.in.NowMs - test.waited}})
 			w.apply(d)
 			got := w.partition("a", 0)
 			if len(waits) > 0 != (test.want == again) || test.want != again && got.Leader != test.want || test.want == again && got.Leader != kafka.NoLeader {
@@ -130,8 +130,8 @@ func TestAForkedLogDoesNotLeadByItsEpoch(t *testing.T) {
 			t.Errorf("%s: broker %d leads, want %d", test.name, got, test.want)
 		}
 		part.LastKnownELR = []kafka.BrokerID{1, 2}
-		if got := reportsFor(w.in, key, &part, lives).best(&part); got != 3 {
-			t.Errorf("%s: broker %d leads while 1 is away, which may have all, and not the one of the highest epoch", test.name, got)
+		if got := reportsFor(w.in, key, &part, lives).best(&part); got != test.want {
+			t.Errorf("%s: broker %d leads while broker 1 is down, want %d", test.name, got, test.want)
 		}
 	}
 }

@@ -278,6 +278,7 @@ func (c *Core) State() *State {
 		Voters:         c.voters,
 		KRaftVersion:   c.kraft,
 		CommittedBytes: c.committedBytes,
+		SilentReplicas: c.recoveries.silent,
 
 		UnprobedBrokers: c.unprobed(),
 		BrokersInSight:  c.deaths.inSight(),

@@ -64,6 +64,8 @@ type Request struct {
 	DeadlineMs int64
 	// logs are what replicas were asked for before it could be decided, nil before that.
 	logs controller.LogEnds
+	// reportsDueMs is when an election stops waiting for live replicas that have not reported their logs.
+	reportsDueMs int64
 }
 
 // MigrationBatch is one batch of records that a migration from ZooKeeper appends
@@ -323,6 +325,8 @@ type State struct {
 	// BrokersInSight counts the brokers whose death this active controller would
 	// notice at once.
 	BrokersInSight int
+	// SilentReplicas are the live brokers that failed to report a log in the last round of a recovery.
+	SilentReplicas []kafka.BrokerID
 	// CommittedBytes counts committed bytes since the last Loaded or start.
 	CommittedBytes int64
 	Stats          Stats

@@ -34,6 +34,8 @@ type recoveries struct {
 	// held are requests that cannot be decided before a round has asked for wanted.
 	held   []Request
 	wanted []controller.PartitionKey
+	// heldDueMs is when the round for the held requests begins.
+	heldDueMs int64
 
 	// The round: its number, which no later one has, what it is for, and who has not
 	// answered. logs is nil between rounds.
@@ -42,6 +44,8 @@ type recoveries struct {
 	asked   []Request
 	awaited map[kafka.BrokerID]struct{}
 	logs    controller.LogEnds
+	// silent are the brokers whose reports were missing in the last round. The slice is published and never modified.
+	silent []kafka.BrokerID
 	// mute are the brokers of which the log says that they do not answer.
 	mute map[kafka.BrokerID]struct{}
 }
@@ -72,8 +76,11 @@ func (r *recoveries) wait(w controller.Recovery, dueMs int64) {
 	}
 }
 
-// hold keeps a request until the next round has asked for keys.
-func (r *recoveries) hold(ev Request, keys []controller.PartitionKey) {
+// hold keeps a request until the next round, which begins at dueMs at the latest, has asked for keys.
+func (r *recoveries) hold(ev Request, keys []controller.PartitionKey, dueMs int64) {
+	if len(r.held) == 0 || dueMs < r.heldDueMs {
+		r.heldDueMs = dueMs
+	}
 	r.held, r.wanted = append(r.held, ev), append(r.wanted, keys...)
 }
 
@@ -104,6 +111,9 @@ func (r *recoveries) nextMs() int64 {
 	if r.logs != nil {
 		return 0
 	}
+	if len(r.held) > 0 && (r.dueMs == 0 || r.heldDueMs < r.dueMs) {
+		return r.heldDueMs
+	}
 	return r.dueMs
 }
 
@@ -116,7 +126,7 @@ func (c *Core) recover() {
 	if r.logs != nil {
 		c.endRound()
 	}
-	if len(r.held) == 0 && (r.dueMs == 0 || c.now < r.dueMs) {
+	if due := r.nextMs(); due == 0 || c.now < due {
 		return
 	}
 	r.number++
@@ -148,6 +158,13 @@ func (c *Core) endRound() {
 	round, asked, logs := r.round, r.asked, r.logs
 	r.round, r.asked, r.logs = nil, nil, nil
 	for _, ev := range asked {
+		in := c.input(ev.Caller)
+		keys := controller.LogsWanted(in, ev.Body)
+		// A broker that has just started may need a moment to report, and it may hold the best log.
+		if in.Logs = logs; c.now < ev.reportsDueMs && controller.ReportsMissing(in, keys) {
+			r.hold(ev, keys, c.now+minRecoveryPauseMs)
+			continue
+		}
 		ev.logs = logs
 		c.stepRequest(ev)
 	}
@@ -157,9 +174,15 @@ func (c *Core) endRound() {
 	for _, w := range round {
 		delete(r.known, w.PartitionKey)
 	}
+	var silent []kafka.BrokerID
 	for _, w := range again {
+		silent = append(silent, w.Silent...)
 		r.known[w.PartitionKey] = struct{}{}
 		r.wait(w, c.now+min(max((c.now-w.SinceMs)/4, minRecoveryPauseMs), maxRecoveryPauseMs))
+	}
+	slices.Sort(silent)
+	if silent = slices.Compact(silent); len(round) > 0 && !slices.Equal(silent, r.silent) {
+		r.silent, c.changed = silent, true
 	}
 	if err := c.apply(d); err != nil {
 		c.note(true, "unclean recovery: %v", err)

@@ -142,7 +142,8 @@ func (c *Core) stepRequest(ev Request) {
 	in := c.input(ev.Caller)
 	in.Image, in.Logs = c.visible(), ev.logs
 	if keys := controller.LogsWanted(in, ev.Body); len(keys) > 0 && c.transaction == nil {
-		c.recoveries.hold(ev, keys)
+		ev.reportsDueMs = c.now + min(controller.ReportWaitMs, (ev.DeadlineMs-c.now)/2)
+		c.recoveries.hold(ev, keys, c.now)
 		return
 	}
 	spent := c.mutations.of(c.now, c.pending, ev.Caller, ev.Body)
