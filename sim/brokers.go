@@ -3,7 +3,6 @@ package sim
 import (
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/incarnation"
@@ -33,28 +32,19 @@ type broker struct {
 	slandered int
 	hungUp    int // the last life in which a connection was closed, by it or in its name
 
-	// On disk: the file system of the partitions, the checkpoints beside them,
-	// which are written in one durable step, and the metadata log, the last of whose
-	// pieces are in the process's memory alone if they are not fsynced at once.
-	fs          *vfs.MemFS
-	checkpoints map[kafka.TopicPartition]checkpoint
-	metadata    [][]byte
-	unsynced    int // of metadata
-	// memory is as whom it writes, nil before the first start; clean says that it was
-	// closed in order. A kill costs no page cache: who comes back from it goes on as
-	// who it was (with a new incarnation the controllers would have to take every kill
-	// for a loss, and three kills for the loss of everything).
-	memory *incarnation.Memory
-	clean  bool
+	// absent is a machine that cannot be started.
+	absent bool
+
+	// A kill loses no page cache, so a killed broker continues as the same incarnation. With a new incarnation the
+	// controllers would have to treat every kill as a loss of records.
+	disk
+	backup *disk // nil if there is none
 	// failed says that the disk of the partitions has failed since, which is noted in the
 	// directory of the metadata log.
 	failed bool
 	// boots counts the losses of power.
-	boots int
-	// journal holds the expansions of ISRs that were proposed and not decided; each
-	// is durable before it is sent.
-	journal map[kafka.TopicPartition]*core.Proposal
-	hidden  string // a directory that is not where it was
+	boots  int
+	hidden string // a directory that is not where it was
 
 	// In memory.
 	files      *storage.Files
@@ -87,9 +77,6 @@ type broker struct {
 	sharing
 }
 
-// checkpoint is what the checkpoint files know of a partition.
-type checkpoint struct{ highWatermark, recovery kafka.Offset }
-
 // waiting is a request without an answer, and when it is given up.
 type waiting struct {
 	call  uint64
@@ -117,8 +104,7 @@ func (q *waiting) done(call uint64) bool {
 }
 
 func (w *World) newBroker(id kafka.BrokerID) *broker {
-	return &broker{w: w, id: id, fs: vfs.NewCrashableMem(), checkpoints: map[kafka.TopicPartition]checkpoint{},
-		journal: map[kafka.TopicPartition]*core.Proposal{}}
+	return &broker{w: w, id: id, disk: newDisk(0)}
 }
 
 func (b *broker) node() node { return node(b.id) }
@@ -131,6 +117,9 @@ func (b *broker) wallClock() int64 { return b.w.now + b.skew }
 // comes back from a kill is who it was, and serves from the image that it has, with
 // or without controllers.
 func (b *broker) start() {
+	if b.absent {
+		return
+	}
 	b.up, b.dark, b.paused, b.unfenced, b.stopping = true, false, false, false, false
 	b.lives++
 	b.startedAt = b.w.now
@@ -158,7 +147,9 @@ func (b *broker) start() {
 }
 
 // directory is the id of the broker's only log directory.
-func (b *broker) directory() kafka.DirectoryID { return kafka.DirectoryID{0: 2, 15: byte(b.id)} }
+func (b *broker) directory() kafka.DirectoryID {
+	return kafka.DirectoryID{0: 2, 14: b.generation, 15: byte(b.id)}
+}
 
 // metadataDirectory is that of the one in which the broker's metadata log is.
 func (b *broker) metadataDirectory() kafka.DirectoryID {
@@ -169,7 +160,7 @@ func (b *broker) metadataDirectory() kafka.DirectoryID {
 func (b *broker) remember() incarnation.Start {
 	found := incarnation.Found{
 		Path: fmt.Sprintf("broker %d", b.id), ID: b.directory(), Memory: b.memory,
-		Place: incarnation.Place{Boot: fmt.Sprint(b.boots)}, Clean: b.clean,
+		Place: incarnation.Place{Boot: fmt.Sprint(b.boots), Inode: b.inode}, Clean: b.clean,
 	}
 	log := incarnation.Found{Path: found.Path + "'s metadata", ID: b.metadataDirectory(), Place: found.Place, Synced: true}
 	if b.memory != nil {
@@ -181,7 +172,7 @@ func (b *broker) remember() incarnation.Start {
 		log.Memory = &beside
 	}
 	fresh := kafka.UUID{0: 5, 13: byte(b.lives >> 8), 14: byte(b.lives), 15: byte(b.id)}
-	begun := incarnation.Begin(true, []incarnation.Found{found, log}, fresh)
+	begun := b.verifyLogs(incarnation.Begin(true, []incarnation.Found{found, log}, fresh), fresh)
 	b.memory = &incarnation.Memory{
 		ID: begun.ID, Epoch: begun.Epoch, Previous: begun.Previous,
 		Directories: []kafka.DirectoryID{found.ID, log.ID}, Place: found.Place,
@@ -398,6 +389,7 @@ func (b *broker) report() {
 		})
 		return
 	}
+	b.reportDirectory()
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
 	req.Version = 1
 	req.BrokerID, req.BrokerEpoch, req.CurrentMetadataOffset = int32(b.id), int64(b.epoch), int64(b.published)-1

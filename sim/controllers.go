@@ -79,7 +79,9 @@ func (c *controllerNode) node() node {
 
 func (c *controllerNode) config() quorum.Config {
 	features := controller.DefaultFeatures(level)
-	features["eligible.leader.replicas.version"] = 1
+	if features[image.FeatureELRVersion] = 1; c.w.plan.WithoutELR {
+		delete(features, image.FeatureELRVersion)
+	}
 	balance := int64(5000)
 	if c.w.plan.Unbalanced {
 		balance = 0

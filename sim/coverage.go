@@ -39,6 +39,8 @@ var Events = []string{
 	"late leader refused by a share coordinator", "late share state refused", "late share-partition refused",
 	"lock of a shared record expired", "shared record buried", "shared records acknowledged", "sharer came too late", "sharer gone",
 	"coordinator heard late of its successor", "index written back before its log",
+	"full stop", "disk replaced", "stale disk restored", "partition directory removed", "lost log detected", "replica given up",
+	"records lost on every disk", "truncated records set aside", "committed records set aside", "earlier batch recognised",
 }
 
 // Add adds the counts of another run.

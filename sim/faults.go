@@ -27,6 +27,10 @@ type Plan struct {
 	Unbalanced bool
 	// KafkaElections is unclean.recovery.manager.enabled=false; otherwise the controllers compare logs, as by default.
 	KafkaElections bool
+	// FullStops is a world with default settings whose faults are correlated and may destroy records on every disk.
+	FullStops bool
+	// WithoutELR is a cluster that has not enabled eligible leader replicas, as after a migration from ZooKeeper.
+	WithoutELR bool
 	// Groups is a world with group coordinators and their clients.
 	Groups bool
 	// Subscribers has consumers of the newer protocol among them.
@@ -83,6 +87,8 @@ const (
 	SucceedCoordinator
 	KillAround
 	LoseQuorum
+	FullStop
+	BackUpDisk
 )
 
 // kinds are the faults that a plan is drawn from; what is there twice happens
@@ -96,7 +102,7 @@ var faultNames = [...]string{"kill a broker", "cut a broker's power", "pause a b
 	"kill a broker that comes back cut off", "cut the power of a broker that is proposed for an ISR", "start a second process of a broker",
 	"hide a log from a broker that finds no controllers", "let a broker's disk fail", "take a replica away and give it back",
 	"cut a broker's power after a burst that nobody has fetched", "let a coordinator hear late of its successor",
-	"kill a controller around a change of the quorum", "lose all controllers"}
+	"kill a controller around a change of the quorum", "lose all controllers", "stop everything and damage a disk", "back up a disk"}
 
 // String says what happens and when.
 func (f Fault) String() string {
@@ -115,6 +121,9 @@ func NewPlan(seed uint64) Plan {
 	}
 	if len(some) < 3 {
 		some = kinds
+	}
+	if seed%4 == 3 {
+		return fullStopPlan(seed, draw(rnd, append(slices.Clone(some), Slander, FullStop, FullStop, FullStop, BackUpDisk, BackUpDisk)))
 	}
 	deaths := seed%2 == 0
 	if deaths {
@@ -147,6 +156,12 @@ func NewPlan(seed uint64) Plan {
 		p.add(rand.New(rand.NewPCG(seed, 11)), KillAround, KillAround, LoseQuorum)
 	}
 	p.Shares = seed%11 == 7
+	return p
+}
+
+// fullStopPlan gives a plan the default settings and the oracle that full stops need.
+func fullStopPlan(seed uint64, p Plan) Plan {
+	p.FullStops, p.Deaths, p.WithoutELR = true, true, seed%3 == 0
 	return p
 }
 
@@ -189,11 +204,15 @@ func (w *World) faults() {
 			u.end()
 		}
 	}
+	w.advanceFullStop()
 	w.endAmbush()
 	w.tellSuccession()
 	for w.next < len(w.plan.Faults) && w.plan.Faults[w.next].At <= w.step {
 		f := w.plan.Faults[w.next]
 		w.next++
+		if w.stop.suspendsFaults() {
+			continue
+		}
 		if end := w.inject(f); end != nil {
 			w.open = append(w.open, undo{w.step + f.Lasts, end})
 		}
@@ -230,6 +249,10 @@ func (w *World) inject(f Fault) (end func()) {
 		w.quorum.layTrap(f)
 	case LoseQuorum:
 		w.loseQuorum(f)
+	case FullStop:
+		w.beginFullStop(f)
+	case BackUpDisk:
+		b.backUp()
 	case KillControllers:
 		w.event("controllers all gone")
 		return w.downControllers()
@@ -303,8 +326,12 @@ func (w *World) down(b *broker, how func()) (end func()) {
 }
 
 // lose is down for what takes records that the broker has not flushed, if the promises to
-// clients bear that now.
+// clients bear that now. A world with full stops has no such bound.
 func (w *World) lose(b *broker, how func()) (end func()) {
+	if w.plan.FullStops {
+		defer w.forfeitWhatNoDiskHolds(w.brokers)
+		return w.down(b, how)
+	}
 	if !w.power.allows(b, w.step) {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 func (w *World) heal() {
 	w.healing = true
 	w.tell("all faults end")
+	w.endFullStop()
 	for _, u := range w.open {
 		u.end()
 	}

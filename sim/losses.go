@@ -66,11 +66,11 @@ func (b *broker) writeBack(dir string) {
 		case info.IsDir():
 			b.writeBack(file)
 		case b.w.chance(3):
-			syncFile(b, file)
+			syncPath(b.fs, file)
 		}
 	}
 	if b.w.chance(2) {
-		syncFile(b, dir)
+		syncPath(b.fs, dir)
 	}
 }
 

@@ -93,7 +93,7 @@ func (b *broker) without(name kafka.TopicPartition) {
 		if err := b.fs.RemoveAll("/" + name.String()); err != nil {
 			panic(err)
 		}
-		syncFile(b, "/")
+		syncPath(b.fs, "/")
 		delete(b.checkpoints, name)
 		delete(b.journal, name)
 		b.w.event("replica removed")

@@ -2,7 +2,9 @@ package sim
 
 import (
 	"path"
+	"slices"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/replica/core"
@@ -53,7 +55,7 @@ func (b *broker) open(name kafka.TopicPartition, id kafka.TopicID) *partition {
 	if err := b.fs.MkdirAll(dir, 0o755); err != nil {
 		panic(err)
 	}
-	syncFile(b, "/")
+	syncPath(b.fs, "/")
 	c := b.checkpoints[name]
 	p := &partition{b: b, name: name, topicID: id, epoch: kafka.NoEpoch, leaderID: kafka.NoLeader}
 	o := storage.Options{Partition: name, TopicID: id, Dir: dir, Files: b.files, Config: b.w.logConfig(), RecoveryPoint: c.recovery,
@@ -63,6 +65,7 @@ func (b *broker) open(name kafka.TopicPartition, id kafka.TopicID) *partition {
 			b.checkpoints[name] = c
 			return nil
 		}}
+	b.watchLoss(&o)
 	log, err := storage.Open(o)
 	if err != nil {
 		b.w.fail("Recovery", "broker %d cannot open %s: %v", b.id, path.Base(dir), err)
@@ -75,8 +78,8 @@ func (b *broker) open(name kafka.TopicPartition, id kafka.TopicID) *partition {
 	return p
 }
 
-func syncFile(b *broker, name string) {
-	f, err := b.fs.OpenDir(name)
+func syncPath(fs vfs.FS, name string) {
+	f, err := fs.OpenDir(name)
 	if err == nil {
 		err = f.Sync()
 	}
@@ -115,10 +118,15 @@ func (p *partition) assume(im *image.Image, state *image.Partition) {
 	case leads:
 		p.carryOut(p.leader.Step(core.ImageChanged{State: s, NowMs: p.b.w.now}))
 	case p.follower == nil:
+		if p.follower = core.NewFollower(state.LeaderEpoch); p.leader != nil {
+			p.follower.Resigned(p.leader)
+		}
 		p.resign()
-		p.follower = core.NewFollower(state.LeaderEpoch)
 	default:
 		p.follower.Elected(state.LeaderEpoch)
+	}
+	if p.follower != nil {
+		p.follower.Observe(state.LeaderEpoch, state.Leader, slices.Contains(state.ISR, p.b.id))
 	}
 }
 
@@ -341,6 +349,7 @@ func (b *broker) serve(
 		a.Fenced = true
 		return a, nil, true
 	}
+	p.checkNoLossProven(from, ask)
 	a.HighWatermark, a.LogStart, a.LogEnd = p.log.HighWatermark(), p.log.LogStart(), p.log.LogEnd()
 	if ask.LastEpoch != kafka.NoEpoch {
 		switch e, end := p.log.EpochEnd(ask.LastEpoch); {
@@ -399,6 +408,7 @@ func (p *partition) take(ask core.Ask, a core.Answer, records []byte) {
 	case d.Truncate:
 		p.b.w.tell("broker %d cuts %s from %d to %d", p.b.id, p.name, p.log.LogEnd(), d.To)
 		p.b.w.event("follower truncated")
+		p.setAside(d)
 		err = p.log.TruncateTo(d.To)
 	case d.Restart:
 		err = p.log.TruncateFullyAndStartAt(d.To)

@@ -87,6 +87,10 @@ var focus = map[planted.Bug][]FaultKind{
 	planted.LateShareStarts:        {KillBroker, PauseBroker, ElectPreferred, SlowDown},
 	planted.SnapshotOfNews:         {KillBroker, PauseBroker, ElectPreferred, SlowDown},
 	planted.PruneToNewest:          {KillBroker, PauseBroker, ElectPreferred, SlowDown},
+	planted.ElectLastLeader:        {FullStop, BackUpDisk},
+	planted.TrustLostLog:           {FullStop},
+	planted.DeleteTruncated:        {FullStop, Isolate},
+	planted.SnapshotLastBatch:      {FullStop, StopBroker},
 	planted.KeepLocks:              {KillBroker, PauseBroker, ElectPreferred, SlowDown},
 }
 
@@ -128,6 +132,9 @@ func TestPlantedBugs(t *testing.T) {
 			if some := focus[bug]; some != nil {
 				plan = func(seed uint64) Plan {
 					p := NewPlanOf(seed, some...)
+					if slices.Contains(some, FullStop) {
+						return fullStopPlan(seed, p)
+					}
 					p.Deaths = slices.Contains(proofs, bug) || bug == planted.UnprovenCoordinator
 					p.Flush = slices.Contains(some, LoseAllPower)
 					p.Unbalanced, p.KafkaElections = p.Flush, bug == planted.UncleanAtOnce

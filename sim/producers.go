@@ -79,10 +79,21 @@ type lane struct {
 	// epoch is the newest leader epoch that the client has seen: it does not go back
 	// to the leader of an older one (KIP-320).
 	epoch kafka.LeaderEpoch
+	// recent are the last acknowledged batches, which a client with several requests in flight may send again.
+	recent []sentBatch
 }
 
-func newClient(i int) *client {
-	p := &client{id: kafka.ProducerID(1000 + i)}
+// sentBatch is an acknowledged batch.
+type sentBatch struct {
+	records         []byte
+	sequence, count int32
+}
+
+// maxInFlight is max.in.flight.requests.per.connection of an idempotent producer.
+const maxInFlight = 5
+
+func newClient(id kafka.ProducerID) *client {
+	p := &client{id: id}
 	for _, name := range names() {
 		p.lanes = append(p.lanes, &lane{name: name})
 	}
@@ -96,10 +107,30 @@ func (p *client) chore(w *World) {
 	if to == nil || l.batch == nil && w.healing {
 		return
 	}
+	if l.batch == nil && w.plan.FullStops && len(l.recent) > 0 && w.chance(4) {
+		p.repeat(w, l, to, l.recent[w.rnd.IntN(len(l.recent))])
+		return
+	}
 	if l.batch == nil {
 		p.fill(w, l)
 	}
-	l.produce(w, to, func(at kafka.Offset, err error) { p.answered(w, l, to, at, err) })
+	l.produce(w, to, func(at kafka.Offset, err error) {
+		if sent := (sentBatch{l.batch, l.next, l.count}); p.answered(w, l.name, to, sent, at, err) {
+			l.recent = append(l.recent[max(0, len(l.recent)+1-maxInFlight):], sent)
+			l.next, l.batch = l.next+l.count, nil
+			w.event("acknowledged")
+		}
+	})
+}
+
+// repeat sends an earlier batch again, as if its response had been lost. The leader must return its original offset.
+func (p *client) repeat(w *World, l *lane, to *broker, sent sentBatch) {
+	records := slices.Clone(sent.records)
+	l.ask(w, to, func(q *partition, answer func(kafka.Offset, error)) { q.produce(records, answer) }, func(at kafka.Offset, err error) {
+		if p.answered(w, l.name, to, sent, at, err) {
+			w.event("earlier batch recognised")
+		}
+	})
 }
 
 // leader is whom a lane's next request goes to; nil while it waits for an answer, or
@@ -166,19 +197,18 @@ func (p *client) fill(w *World, l *lane) {
 	l.batch = b.AppendTo(nil, 0, kafka.NoEpoch)
 }
 
-// answered takes the answer: what is acknowledged is for ever.
-func (p *client) answered(w *World, l *lane, from *broker, at kafka.Offset, err error) {
-	switch code := errors.CodeOf(err); code {
+// answered checks the response to a batch, and reports whether it is an acknowledgement.
+func (p *client) answered(w *World, name kafka.TopicPartition, from *broker, sent sentBatch, at kafka.Offset, err error) bool {
+	switch errors.CodeOf(err) {
 	case errors.None:
-		w.truth.acknowledged(w, l.name, at, p.id, l.next, l.count)
-		l.next, l.batch = l.next+l.count, nil
-		w.event("acknowledged")
+		w.truth.acknowledged(w, name, at, p.id, sent.sequence, sent.count)
 	case errors.OutOfOrderSequenceNumber, errors.InvalidProducerEpoch, errors.CorruptMessage, errors.DuplicateSequenceNumber:
 		w.fail("Idempotence", "producer %d, which has one request at a time, got %v from broker %d for sequence %d of %s; %s",
-			p.id, err, from.id, l.next, l.name, w.describe())
+			p.id, err, from.id, sent.sequence, name, w.describe())
 	default:
 		w.event("produce retried")
 	}
+	return err == nil
 }
 
 // leaderOf asks any live broker who leads a partition, as Metadata does.
@@ -203,7 +233,7 @@ func (w *World) createTopics() {
 		if next++; next%64 == 1 {
 			for _, name := range w.topics() {
 				if c := w.activeController(); c != nil && !made[name] {
-					w.ask(outside, c, createTopic(name), func(r kmsg.Response) {
+					w.ask(outside, c, w.createTopic(name), func(r kmsg.Response) {
 						if resp, ok := r.(*kmsg.CreateTopicsResponse); ok {
 							made[name] = resp.Topics[0].ErrorCode == 0 || errors.Code(resp.Topics[0].ErrorCode) == errors.TopicAlreadyExists
 						}
@@ -219,7 +249,7 @@ func (w *World) createTopics() {
 	})
 }
 
-func createTopic(name string) kmsg.Request {
+func (w *World) createTopic(name string) kmsg.Request {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version = 7
 	t := kmsg.NewCreateTopicsRequestTopic()
@@ -229,6 +259,9 @@ func createTopic(name string) kmsg.Request {
 	}
 	c := kmsg.NewCreateTopicsRequestTopicConfig()
 	value := "2"
+	if w.plan.FullStops && name == topics[1] {
+		value = "1" // the default
+	}
 	c.Name, c.Value = "min.insync.replicas", &value
 	t.Configs = append(t.Configs, c)
 	req.Topics = append(req.Topics, t)

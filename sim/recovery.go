@@ -50,9 +50,8 @@ func (b *broker) tell(c *controllerNode, q quorum.LogQuery) quorum.LogsTold {
 	return ev
 }
 
-// checkLongest checks that no replica whose log is longer than that of an elected leader
-// had told so in the leader epoch that ends with the election. One outside of the last known ELR
-// is passed over if it has forked: whether the leader has all that was committed is checked elsewhere.
+// checkLongest checks that no replica had reported a log that continues the log of the elected leader. Between forked logs
+// the choice is checked by LeaderCompleteness.
 func (c *controllerNode) checkLongest(topic kafka.TopicID, id kafka.PartitionID, old, now *image.Partition, is *image.Image) {
 	told := func(broker kafka.BrokerID) (controller.LogEnd, bool) {
 		end, ok := c.told[replicaKey{controller.PartitionKey{Topic: topic, Partition: id}, broker}]
@@ -62,7 +61,7 @@ func (c *controllerNode) checkLongest(topic kafka.TopicID, id kafka.PartitionID,
 	leader, _ := told(now.Leader)
 	for _, other := range now.Replicas {
 		end, ok := told(other)
-		if ok && kafka.Later(end.Last, leader.Last) && (slices.Contains(old.LastKnownELR, other) || continues(end, leader.Last)) {
+		if ok && end.Last.Offset > leader.Last.Offset && continues(end, leader.Last) {
 			c.w.fail("TheLongestLogLeads", "controller %d elected broker %d, whose log ends at %v, for partition %d, and that of broker %d at %v",
 				c.id, now.Leader, leader.Last, id, other, end.Last)
 		}

@@ -133,7 +133,7 @@ func (b *broker) hide(dir string) {
 		panic(err)
 	}
 	b.hidden = dir
-	syncFile(b, "/")
+	syncPath(b.fs, "/")
 }
 
 func (b *broker) show() {
@@ -144,7 +144,7 @@ func (b *broker) show() {
 		panic(err)
 	}
 	b.hidden = ""
-	syncFile(b, "/")
+	syncPath(b.fs, "/")
 }
 
 // has says whether the broker has a log of a partition.

@@ -30,6 +30,8 @@ import (
 //	TransactionsEndAsDecided each transaction is in a log in one piece, and ends in each as its producer was told
 //	MarkersFollowDecisions       no partition has the end of a transaction before that is committed
 //	ReadCommitted        readers of committed records get those of committed transactions, and no others
+//	CommittedRecordsAreSetAside  a follower truncates committed records only after it has made a durable copy
+//	NoFalseAlarm                 no broker reports lost records if none are lost
 //	MetadataLogMatching          every node has the same state at the same offset
 //	LogMatching                  below the high watermark replicas are the same bytes, and find each record
 type truth struct {
@@ -50,6 +52,8 @@ type committedLog struct {
 	batches []entry
 	end     kafka.Offset
 	next    map[kafka.ProducerID]int32
+	// forfeited are batches that were committed, and then lost on every disk or given up by the operator.
+	forfeited []entry
 }
 
 // entry is a committed batch.

@@ -45,7 +45,7 @@ func (p *partition) burst() {
 	}
 	for _, name := range files {
 		if strings.HasSuffix(name, ".index") {
-			syncFile(p.b, path.Join(dir, name))
+			syncPath(p.b.fs, path.Join(dir, name))
 		}
 	}
 	w.event("index written back before its log")

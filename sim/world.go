@@ -55,6 +55,8 @@ type World struct {
 	past         *lostQuorum     // the last one that was lost, nil if none was
 	ambush       *ambush         // nil: there is none
 	succession   *succession     // nil: there is none
+	stop         *fullStop       // nil: there is none
+	acksAtStop   int             // how many acknowledgements there were when the last full stop began
 	requests     map[uint64]*controllerRequest
 	lastRequest  uint64
 
@@ -116,7 +118,7 @@ func New(seed uint64, plan Plan) *World {
 		w.brokers = append(w.brokers, w.newBroker(kafka.BrokerID(i)))
 	}
 	for i := range producerCount {
-		w.producers = append(w.producers, newClient(i))
+		w.producers = append(w.producers, newClient(kafka.ProducerID(1000+i)))
 	}
 	for range consumerCount {
 		w.consumers = append(w.consumers, newConsumer())

@@ -1,0 +1,158 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/incarnation"
+	"kvorum/broker/replica/core"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	kvfs "kvorum/internal/vfs"
+)
+
+// disk is everything that a broker has stored. An operator can copy it, restore the copy, or replace it.
+type disk struct {
+	// generation counts replacements and is part of the directory ID. inode differs between a disk and its copy.
+	generation byte
+	inode      uint64
+
+	// fs holds the partitions. The checkpoints beside them are written in one durable step.
+	fs          *vfs.MemFS
+	checkpoints map[kafka.TopicPartition]checkpoint
+	// inventory lists the partitions whose logs the broker has opened.
+	inventory map[kafka.TopicPartition]kafka.TopicID
+	// metadata is the metadata log. Its last unsynced pieces are only in the memory of the process.
+	metadata [][]byte
+	unsynced int
+	// memory is the incarnation that writes, nil before the first start. clean is the mark of a clean shutdown.
+	memory *incarnation.Memory
+	clean  bool
+	// journal holds the ISR expansions that were proposed and not decided. Each is durable before it is sent.
+	journal map[kafka.TopicPartition]*core.Proposal
+}
+
+// checkpoint is what the checkpoint files know of a partition.
+type checkpoint struct{ highWatermark, recovery kafka.Offset }
+
+func newDisk(generation byte) disk {
+	return disk{
+		generation: generation, fs: vfs.NewCrashableMem(), checkpoints: map[kafka.TopicPartition]checkpoint{},
+		inventory: map[kafka.TopicPartition]kafka.TopicID{}, journal: map[kafka.TopicPartition]*core.Proposal{},
+	}
+}
+
+// copied returns a durable copy that shares nothing mutable with the disk.
+func (d *disk) copied(inode uint64) disk {
+	c := *d
+	c.inode, c.fs = inode, vfs.NewCrashableMem()
+	c.checkpoints, c.inventory, c.journal = maps.Clone(d.checkpoints), maps.Clone(d.inventory), maps.Clone(d.journal)
+	c.metadata = slices.Clone(d.metadata)
+	if d.memory != nil {
+		c.memory = new(*d.memory)
+	}
+	copyTree(d.fs, c.fs, "/")
+	return c
+}
+
+func copyTree(from, to *vfs.MemFS, dir string) {
+	names, err := from.List(dir)
+	must(err)
+	for _, name := range names {
+		file := from.PathJoin(dir, name)
+		info, err := from.Stat(file)
+		must(err)
+		if info.IsDir() {
+			must(to.MkdirAll(file, 0o755))
+			copyTree(from, to, file)
+		} else {
+			must(kvfs.Replace(to, file, contents(from, file)))
+		}
+	}
+	syncPath(to, dir)
+}
+
+// must stops the run on an error of the in-memory file system, which only a bug in the simulator can cause.
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+// backUp copies the disk, whether or not the broker is running.
+func (b *broker) backUp() {
+	b.w.tell("the disk of broker %d is backed up", b.id)
+	b.backup = new(b.copied(uint64(b.w.step) + 1))
+}
+
+// restoreBackup replaces the disk of a stopped broker with its last backup, if there is one.
+func (b *broker) restoreBackup() {
+	if b.backup != nil {
+		b.w.tell("broker %d is restored from its backup", b.id)
+		b.w.event("stale disk restored")
+		b.disk, b.backup = *b.backup, nil
+	}
+}
+
+// replaceDisk gives a stopped broker an empty disk with a new directory ID.
+func (b *broker) replaceDisk() {
+	b.w.tell("broker %d gets an empty disk", b.id)
+	b.w.event("disk replaced")
+	b.disk, b.backup = newDisk(b.generation+1), nil
+}
+
+// removeDirectory deletes the directory of one partition on a stopped broker.
+func (b *broker) removeDirectory(name kafka.TopicPartition) {
+	b.w.tell("the directory of %s on broker %d is removed", name, b.id)
+	b.w.event("partition directory removed")
+	must(b.fs.RemoveAll("/" + name.String()))
+	syncPath(b.fs, "/")
+}
+
+// verifyLogs opens the logs in the inventory, and returns the identity that the broker must register with.
+func (b *broker) verifyLogs(begun incarnation.Start, fresh kafka.UUID) incarnation.Start {
+	for _, name := range everything() {
+		id, listed := b.inventory[name]
+		if !listed {
+			continue
+		}
+		p := b.open(name, id)
+		if b.partitions = append(b.partitions, p); p.log.Loss() != nil {
+			b.w.event("lost log detected")
+			begun, _ = begun.AfterLoss(fresh, false)
+		}
+	}
+	return begun
+}
+
+// watchLoss enables the detection of lost records for a log, in the worlds whose faults can cause them.
+func (b *broker) watchLoss(o *storage.Options) {
+	if !b.w.plan.FullStops {
+		return
+	}
+	_, o.HadSegments = b.inventory[o.Partition]
+	o.HighWatermark, o.Lost = b.checkpoints[o.Partition].highWatermark, func(storage.Loss) {}
+	b.inventory[o.Partition] = o.TopicID
+}
+
+// reportDirectory tells the controller about the replicas that the image has in another directory.
+func (b *broker) reportDirectory() {
+	if b.generation == 0 || !b.confirmed {
+		return
+	}
+	dir := kmsg.AssignReplicasToDirsRequestDirectory{ID: b.directory()}
+	for _, p := range b.partitions {
+		if partitionIn(b.replay.Image(), p.name).Directory(b.id) != b.directory() {
+			dir.Topics = append(dir.Topics, kmsg.AssignReplicasToDirsRequestDirectoryTopic{
+				TopicID: p.topicID, Partitions: []kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{{Partition: int32(p.name.Partition)}},
+			})
+		}
+	}
+	if len(dir.Topics) > 0 {
+		req := &kmsg.AssignReplicasToDirsRequest{BrokerID: int32(b.id), BrokerEpoch: int64(b.epoch), Directories: []kmsg.AssignReplicasToDirsRequestDirectory{dir}}
+		b.w.ask(b.node(), b.someController(), req, func(kmsg.Response) {})
+	}
+}

@@ -1,0 +1,185 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
+)
+
+// A full stop is a correlated fault. All nodes stop, one disk is damaged, and the nodes return in any order. Other
+// faults continue meanwhile, except while a machine is absent: the operator who gives it up first makes sure that
+// the remaining brokers are running.
+
+// stopMode is how the nodes stop.
+type stopMode int
+
+const (
+	stopOneByOne stopMode = iota // controlled shutdowns, so that the ISR shrinks to one replica
+	stopTogether                 // clean shutdowns without a controller's permission
+	stopKilled
+	stopPowerLoss
+	stopModes
+)
+
+// damage is what happens to the victim's disk while everything is down.
+type damage int
+
+const (
+	undamaged damage = iota
+	emptyDisk
+	staleDisk
+	unflushedTailLost
+	directoryRemoved
+	neverReturns // the machine is replaced after the operator has given it up
+	returnsLate  // the machine returns with its records after the operator has given it up
+	damages
+)
+
+// fullStop is a full stop in progress.
+type fullStop struct {
+	rnd    *rand.Rand
+	mode   stopMode
+	damage damage
+	victim *broker
+	// running are the brokers that have yet to shut down, in order. The first one has time until deadline.
+	running  []*broker
+	deadline int
+	down     bool
+	givenUp  bool
+}
+
+const (
+	// shutdownSteps is how long a controlled shutdown may take.
+	shutdownSteps = 3000
+	// acksBetweenStops lets most full stops wait for new records. The others interrupt the previous recovery.
+	acksBetweenStops = 40
+)
+
+func (w *World) beginFullStop(f Fault) {
+	rnd := rand.New(rand.NewPCG(uint64(f.A), uint64(f.B)))
+	if w.stop != nil || w.coverage["acknowledged"] < w.acksAtStop+acksBetweenStops && rnd.IntN(4) > 0 {
+		return
+	}
+	s := &fullStop{rnd: rnd, mode: stopMode(rnd.IntN(int(stopModes))), damage: damage(rnd.IntN(int(damages))), victim: w.brokers[rnd.IntN(brokerCount)]}
+	if s.mode == stopOneByOne {
+		for _, i := range rnd.Perm(brokerCount) {
+			s.running = append(s.running, w.brokers[i])
+		}
+	}
+	s.deadline = w.step + shutdownSteps
+	w.stop, w.acksAtStop = s, w.coverage["acknowledged"]
+	w.tell("a full stop begins: mode %d, damage %d to broker %d", s.mode, s.damage, s.victim.id)
+}
+
+// advanceFullStop takes the next step of the full stop in progress.
+func (w *World) advanceFullStop() {
+	switch s := w.stop; {
+	case s == nil:
+	case len(s.running) > 0:
+		if b := s.running[0]; b.up && w.step < s.deadline {
+			b.stopping = true
+		} else {
+			s.running, s.deadline = s.running[1:], w.step+shutdownSteps
+		}
+	case !s.down:
+		w.stopEverything(s)
+	case w.step%256 != 0:
+	case s.victim.absent:
+		w.giveUp(s)
+	case w.allInSync():
+		w.stop = nil
+	}
+}
+
+// suspendsFaults reports whether faults that are due now are skipped.
+func (s *fullStop) suspendsFaults() bool { return s != nil && s.down }
+
+func (w *World) stopEverything(s *fullStop) {
+	w.event("full stop")
+	w.open = append(w.open, undo{w.step + s.rnd.IntN(4000), w.downControllers()})
+	for _, b := range w.brokers {
+		switch {
+		case s.mode == stopPowerLoss, b == s.victim && s.damage == unflushedTailLost:
+			b.losePower()
+		case !b.up:
+		case s.mode == stopKilled:
+			b.kill()
+		default:
+			b.stopped()
+		}
+		w.open = append(w.open, undo{w.step + s.rnd.IntN(12_000), func() {
+			if !b.up {
+				b.start()
+			}
+		}})
+	}
+	switch s.damage {
+	case emptyDisk:
+		s.victim.replaceDisk()
+	case staleDisk:
+		s.victim.restoreBackup()
+	case directoryRemoved:
+		s.victim.removeDirectory(names()[s.rnd.IntN(len(names()))])
+	case neverReturns, returnsLate:
+		s.victim.absent = true
+	}
+	w.forfeitWhatNoDiskHolds(w.brokers)
+	if s.down = s.victim.absent; !s.down {
+		w.stop = nil
+	}
+}
+
+// giveUp is the operator who runs `kvorum partitions elect --unclean` until every partition has a leader.
+func (w *World) giveUp(s *fullStop) {
+	c := w.activeController()
+	others := slices.DeleteFunc(slices.Clone(w.brokers), func(b *broker) bool { return b.absent })
+	if c == nil || len(w.open) > 0 || !c.state.Image.Broker(s.victim.id).Fenced || !w.serving(c, others) {
+		return
+	}
+	if slices.ContainsFunc(names(), func(name kafka.TopicPartition) bool { return partitionIn(c.state.Image, name).Leader == kafka.NoLeader }) {
+		if !s.givenUp {
+			s.givenUp = true
+			w.event("replica given up")
+			w.forfeitWhatNoDiskHolds(others)
+		}
+		req := kmsg.NewPtrElectLeadersRequest()
+		req.Version, req.ElectionType, req.TimeoutMillis = 2, 1, 1000
+		w.ask(outside, c, req, func(kmsg.Response) {})
+		return
+	}
+	if s.victim.absent = false; s.damage == neverReturns {
+		s.victim.replaceDisk()
+	}
+	s.victim.start()
+}
+
+// serving reports whether brokers are unfenced and know the latest leader epoch of every partition.
+func (w *World) serving(c *controllerNode, brokers []*broker) bool {
+	for _, b := range brokers {
+		if me := c.state.Image.Broker(b.id); !b.up || me.Epoch != b.epoch || !me.Active() || !c.stands(b.id, b.epoch) {
+			return false
+		}
+		for _, name := range names() {
+			state := partitionIn(c.state.Image, name)
+			if p := b.partition(name); p == nil || p.epoch != state.LeaderEpoch || !c.state.Image.Broker(b.id).HasDirectory(state.Directory(b.id)) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// endFullStop lets an absent machine return, and restarts brokers that are shutting down, when all faults end.
+func (w *World) endFullStop() {
+	if s := w.stop; s != nil {
+		w.stop, s.victim.absent = nil, false
+		for _, b := range w.brokers {
+			if b.stopping {
+				w.stopAnyway(b)
+			}
+		}
+	}
+}

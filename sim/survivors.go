@@ -1,0 +1,141 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kvorum/broker/replica/core"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+)
+
+// The oracle for faults that destroy data. After such a fault it reads the segment files of every disk. Committed
+// records that no disk holds are forfeited. All others stay committed, so the usual invariants require every later
+// leader to have them: a record that survives only as a set-aside copy counts as lost.
+
+// forfeitWhatNoDiskHolds shortens each committed log to the longest prefix that one of the brokers has on its disk.
+func (w *World) forfeitWhatNoDiskHolds(brokers []*broker) {
+	lost := false
+	for _, name := range names() {
+		known, held := w.truth.logs[name], 0
+		for _, b := range brokers {
+			stored, n := storedBatches(b.fs, "/"+name.String()), 0
+			for n < min(len(stored), len(known.batches)) && stored[n] == known.batches[n] {
+				n++
+			}
+			held = max(held, n)
+		}
+		if held < len(known.batches) {
+			w.tell("%s is lost from offset %d to %d", name, known.batches[held].base, known.end)
+			known.forfeit(held)
+			lost = true
+		}
+	}
+	if lost {
+		w.event("records lost on every disk")
+		w.restartClients()
+		for _, b := range w.brokers {
+			b.backup = nil // it may hold forfeited records, and either of two acknowledged histories is allowed to win
+		}
+	}
+}
+
+// storedBatches reads the valid batches at the start of a partition directory, without the product's recovery code.
+func storedBatches(fs vfs.FS, dir string) (stored []entry) {
+	files, _ := fs.List(dir) // a missing directory holds nothing
+	slices.Sort(files)
+	for _, file := range files {
+		if len(file) != len("00000000000000000000.log") || file[20:] != ".log" {
+			continue
+		}
+		for v, err := range batch.All(contents(fs, fs.PathJoin(dir, file))) {
+			if err != nil || v.CheckCRC() != nil {
+				return stored
+			}
+			stored = append(stored, entryOf(v))
+		}
+	}
+	return stored
+}
+
+// forfeit drops the committed batches from an index on.
+func (l *committedLog) forfeit(from int) {
+	for _, e := range l.batches[from:] {
+		l.next[e.producer] -= int32(e.end - e.base)
+	}
+	l.forfeited = append(l.forfeited, l.batches[from:]...)
+	l.end, l.batches = l.batches[from].base, l.batches[:from]
+}
+
+// restartClients replaces the clients, whose sequence numbers and positions may refer to forfeited records.
+func (w *World) restartClients() {
+	for i, old := range w.producers {
+		for _, l := range old.lanes {
+			l.waiting = waiting{}
+		}
+		w.producers[i] = newClient(old.id + producerCount)
+	}
+	for i := range w.consumers {
+		w.consumers[i] = newConsumer()
+	}
+}
+
+// setAside copies the records that a truncation removes, as the follower's core has decided. It checks that records
+// which were ever committed can be read from the copy, and that no other records raise an alarm.
+func (p *partition) setAside(d core.Deed) {
+	w, known := p.b.w, p.b.w.truth.logs[p.name]
+	if d.To >= p.log.LogEnd() {
+		return
+	}
+	var copied []entry
+	if d.Discards != core.Uncommitted {
+		copied = p.copyTail(d)
+		w.event("truncated records set aside")
+	}
+	committed := false
+	for _, e := range storedBatches(p.b.fs, "/"+p.name.String()) {
+		if e.base < d.To || !known.has(e) && !slices.Contains(known.forfeited, e) {
+			continue
+		}
+		if committed = true; !slices.Contains(copied, e) {
+			w.fail("CommittedRecordsAreSetAside", "broker %d deletes %v of %s, which was committed", p.b.id, e, p.name)
+		}
+	}
+	if committed {
+		w.event("committed records set aside")
+	} else if d.Discards == core.Committed {
+		w.fail("NoFalseAlarm", "broker %d reports the records of %s from offset %d as committed, with high watermark %d",
+			p.b.id, p.name, d.To, p.log.HighWatermark())
+	}
+}
+
+// copyTail sets the records aside and returns what a power loss would leave of the copy.
+func (p *partition) copyTail(d core.Deed) (copied []entry) {
+	tail, err := p.log.Tail(d.To)
+	must(err)
+	added, err := storage.NewSetAsideStore(p.b.fs).Add(tail, d.Discards == core.Committed, p.b.wallClock())
+	must(err)
+	durable := storage.NewSetAsideStore(p.b.fs.CrashClone(vfs.CrashCloneCfg{}))
+	must(durable.Load("/"))
+	found, ok := durable.Find(added.ID)
+	if !ok {
+		return nil
+	}
+	data, err := durable.Read(found, 0, found.Bytes)
+	must(err)
+	for v, err := range batch.All(data) {
+		must(err)
+		copied = append(copied, entryOf(v))
+	}
+	return copied
+}
+
+// checkNoLossProven checks the leader's second line of defense. In this world a broker detects every loss when it
+// starts, so a fetch must never appear to prove one.
+func (p *partition) checkNoLossProven(follower kafka.BrokerID, ask core.Ask) {
+	if p.leader.ProvesLoss(follower, ask.LastEpoch, ask.Offset, p.log.LogEnd()) {
+		p.b.w.fail("NoFalseAlarm", "broker %d concludes from fetch %+v of broker %d that it has lost records of %s", p.b.id, ask, follower, p.name)
+	}
+}
