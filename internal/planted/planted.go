@@ -240,8 +240,6 @@ const (
 	PruneToNewest
 	// KeepLocks leaves records with members that have held them for too long.
 	KeepLocks
-	// Bugs is their number.
-	Bugs
 	// ElectLastLeader elects the last known leader after a full stop without comparing the replicas' logs.
 	ElectLastLeader
 	// TrustLostLog lets a broker remain leader or in sync although a log is missing or shorter than its checkpoints.
@@ -253,6 +251,8 @@ const (
 	SnapshotLastBatch
 	// LeakRejectedProducer lets a rejected transactional request leave its producer ID in the coordinator's open batch.
 	LeakRejectedProducer
+	// Bugs is their number.
+	Bugs
 )
 
 var names = [...]string{"none", "commit under min ISR", "forget the proposed ISR", "commit by the answer", "forget the journal",
