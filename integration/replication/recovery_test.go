@@ -80,7 +80,7 @@ func TestLongestLogLeads(t *testing.T) {
 			n++
 		})
 	}
-	if n := logged(t, q, "led by the longest log"); n != 1 {
+	if n := logged(t, q, "elected the replica with the best log"); n != 1 {
 		t.Errorf("%d unclean recoveries", n)
 	}
 }

@@ -308,7 +308,7 @@ func (h *history) anyRecovery(t *rapid.T) {
 		if now.Leader != old.Leader && (!leaderless(old) || slices.ContainsFunc(eligible, clean) && !slices.Contains(eligible, now.Leader)) {
 			t.Fatalf("%s became %s", partitionText(old), partitionText(now))
 		}
-		if slices.Contains(again, r) && !leaderless(now) {
+		if slices.ContainsFunc(again, func(a Recovery) bool { return a.PartitionKey == r.PartitionKey }) && !leaderless(now) {
 			t.Fatalf("%s is asked for again", partitionText(now))
 		}
 	}
