@@ -284,6 +284,7 @@ func (d *Dirs) scan(dir *directory) error {
 		}
 	}
 	d.checkCopies(dir)
+	d.dropStaleCheckpoints(dir, recovery, high)
 	return nil
 }
 
@@ -405,7 +406,7 @@ func (d *Dirs) openLog(e *holding) (*Log, error) {
 	}
 	e.flushedMs.Store(d.nowMs())
 	e.log.Store(l)
-	if l.Loss() != nil && l.LogEnd() < e.recovery { // Otherwise recovery would trust new records that were never flushed.
+	if l.Loss() != nil && l.LogEnd() < e.recovery { // A periodic checkpoint may have restored the old recovery point meanwhile.
 		d.probe(e.home)
 	}
 	l.SetProducerExpiration(d.tuning.Load().ProducerExpirationMs) // Tune may have come meanwhile

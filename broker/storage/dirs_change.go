@@ -158,11 +158,7 @@ func (d *Dirs) syncRenamed(renamed map[*directory]bool) (errs []error) {
 			continue
 		}
 		// A checkpoint of the removed log would make a new partition of the same name look truncated after a kill.
-		for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart, checkpoint.HighWatermark} {
-			if err := d.writeCheckpoint(home, name, false); err != nil {
-				d.diskError(home, err)
-			}
-		}
+		d.refreshCheckpoints(home)
 	}
 	return errs
 }

@@ -35,6 +35,28 @@ func (d *Dirs) openInventory(dir *directory, checkpoints ...checkpoint.Offsets) 
 	return nil
 }
 
+// dropStaleCheckpoints removes partitions without a directory from the checkpoints while the directory is scanned. The
+// inventory retains the evidence of the loss, and a new log of such a partition must not inherit the old recovery point.
+func (d *Dirs) dropStaleCheckpoints(dir *directory, checkpoints ...checkpoint.Offsets) {
+	for _, offsets := range checkpoints {
+		for p, offset := range offsets {
+			if e := d.holdings[p]; dir.inventory != nil && offset > 0 && (e == nil || e.home != dir) {
+				d.refreshCheckpoints(dir)
+				return
+			}
+		}
+	}
+}
+
+// refreshCheckpoints durably writes the checkpoints of a directory that have changed.
+func (d *Dirs) refreshCheckpoints(dir *directory) {
+	for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart, checkpoint.HighWatermark} {
+		if err := d.writeCheckpoint(dir, name, false); err != nil {
+			d.diskError(dir, err)
+		}
+	}
+}
+
 // inventoryWritten logs a failed write. The next change rewrites the whole file, so the directory stays online.
 func (d *Dirs) inventoryWritten(dir *directory, err error) {
 	if err != nil {

@@ -36,6 +36,12 @@ func (l *Log) verify() error {
 		return nil
 	}
 	l.reportLoss(l.lossReason())
+	// Above a stale recovery point, recovery would trust new records that were never flushed.
+	if o := &l.options; l.LogEnd() < o.RecoveryPoint && o.LowerRecoveryPoint != nil {
+		if err := o.LowerRecoveryPoint(l, l.RecoveryPoint()); err != nil {
+			return err
+		}
+	}
 	return l.relist()
 }
 

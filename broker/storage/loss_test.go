@@ -155,6 +155,18 @@ func TestALogShorterThanItsCheckpointsIsALoss(t *testing.T) {
 	}
 }
 
+func TestOpenLowersAStaleRecoveryPoint(t *testing.T) {
+	o, lowered := testOptions(t, vfs.Default, t.TempDir()), kafka.NoOffset
+	o.RecoveryPoint, o.Lost = 40, func(Loss) {}
+	o.LowerRecoveryPoint = func(_ *Log, to kafka.Offset) error {
+		lowered = to
+		return nil
+	}
+	if err := mustOpen(t, o).Close(); err != nil || lowered != 0 {
+		t.Errorf("the recovery point was lowered to %d, want 0 (%v)", lowered, err)
+	}
+}
+
 func TestACorruptBatchLengthIsNotTruncated(t *testing.T) {
 	w := newWatched(t)
 	w.stop(true)
@@ -196,6 +208,9 @@ func TestAMissingDirectoryIsExpected(t *testing.T) {
 			w.start()
 			if w.Expected(watchedPartition, topicA, kafka.DirectoryUnassigned) == nil {
 				t.Errorf("%s: the missing directory is not a loss", name)
+			}
+			if points, err := checkpoint.ReadOffsets(vfs.Default, filepath.Join(w.root, checkpoint.RecoveryPoint)); err != nil || len(points) > 0 {
+				t.Errorf("%s: a new log would inherit the recovery point: %v, %v", name, points, err)
 			}
 			w.stop(true)
 		}
