@@ -91,6 +91,7 @@ var focus = map[planted.Bug][]FaultKind{
 	planted.TrustLostLog:           {FullStop},
 	planted.DeleteTruncated:        {FullStop, Isolate},
 	planted.SnapshotLastBatch:      {FullStop, StopBroker},
+	planted.LeakRejectedProducer:   {KillBroker, PauseBroker, SlowDown},
 	planted.KeepLocks:              {KillBroker, PauseBroker, ElectPreferred, SlowDown},
 }
 
@@ -101,21 +102,22 @@ var proofs = []planted.Bug{planted.ProofFromSilence, planted.OneRefusal, planted
 // ofGroups are the bugs of group coordinators, which only some worlds have.
 var ofGroups = []planted.Bug{planted.AnswerUncommitted, planted.AnyHighWatermark, planted.ReadUncommitted, planted.ShowInherited,
 	planted.UnprovenCoordinator, planted.KeepRolledBack, planted.ForgetTombstones,
-	planted.ForgetGenerations, planted.AnyGenerationCommits, planted.ObsoleteEpoch, planted.ForgetGroups, planted.GiveTaken, planted.GiveTakenTasks}
+	planted.ForgetGenerations, planted.AnyGenerationCommits, planted.ObsoleteEpoch, planted.ForgetGroups, planted.GiveTaken, planted.GiveTakenTasks,
+	planted.LeakRejectedProducer}
 
 // ofTransactions are the bugs of transactions, which only some worlds have.
 var ofTransactions = []planted.Bug{planted.MarkerWithoutEpoch, planted.DelayedEndTxn, planted.AnyCoordinatorEpoch,
 	planted.ShowOpenTransactions, planted.ForgetAborted, planted.LoseAborted, planted.ForgetNextOfProducer,
 	planted.ForgetLeaderless, planted.ForgetGroups, planted.ForgetDecisions, planted.RefuseRepeatedMarkers, planted.MarkBeforeCommit,
 	planted.TwoEpochsAtOnce, planted.LookAtProducerFirst, planted.ConfuseLateCommit, planted.FenceNobody, planted.VerifyNothing, planted.KeepGuards,
-	planted.RefuseAtOnce, planted.UnknownWhileLoading}
+	planted.RefuseAtOnce, planted.UnknownWhileLoading, planted.LeakRejectedProducer}
 
 // ofShares are the bugs of share groups, which only some worlds have.
 var ofShares = []planted.Bug{planted.AnyShareLeader, planted.AnyShareState, planted.LateShareStarts, planted.SnapshotOfNews,
 	planted.PruneToNewest, planted.KeepLocks}
 
 // rare are the bugs that few seeds find, each with one that does: the search begins there, and takes a minute less.
-var rare = map[planted.Bug]uint64{planted.ForgetNextOfProducer: 240, planted.ForgetLeaderless: 141}
+var rare = map[planted.Bug]uint64{planted.ForgetNextOfProducer: 240, planted.ForgetLeaderless: 141, planted.ForgetHeldBack: 59}
 
 // TestPlantedBugs plants one bug after the other: the simulator must find each
 // within KVORUM_SEEDS seeds from KVORUM_SEED on, or 1,000.
