@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"kvorum/internal/clock"
@@ -18,7 +19,8 @@ import (
 
 // The broker of a combined node has no copy of the metadata to compare its controller's with. If the metadata logs of
 // all nodes were restored from an old copy, the brokers would follow outdated leaders and truncate their partitions. A
-// mark outside the metadata log's directory detects that at startup (docs/formats/recovery.md).
+// mark in every log directory detects that at startup, even if metadata.log.dir is a separate volume that was restored
+// together with its own mark (docs/formats/recovery.md).
 
 const (
 	markFile = "kvorum-metadata-mark"
@@ -33,9 +35,25 @@ type metadataMark struct {
 	EndOffset kafka.Offset `json:"end_offset"`
 }
 
-// checkMark fails if the metadata log ends before the mark.
+// markDirs returns the directories that hold a copy of the mark.
+func (c *controllerRole) markDirs() []string {
+	others := slices.DeleteFunc(slices.Clone(c.cfg.LogDirs), func(dir string) bool { return dir == c.cfg.MetadataLogDir })
+	return append([]string{c.cfg.MetadataLogDir}, others...)
+}
+
+// checkMark fails if the metadata log ends before any copy of the mark.
 func (c *controllerRole) checkMark() error {
-	path := filepath.Join(c.cfg.MetadataLogDir, markFile)
+	for _, dir := range c.markDirs() {
+		if err := c.checkMarkIn(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkMarkIn ignores a mark that it cannot read, so that a failed log directory does not prevent a start.
+func (c *controllerRole) checkMarkIn(dir string) error {
+	path := filepath.Join(dir, markFile)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -57,31 +75,42 @@ func (c *controllerRole) checkMark() error {
 	return nil
 }
 
-// keepMark advances the mark periodically, and once more when ctx ends.
+// keepMark advances the mark periodically, and once more when ctx ends. A failed log directory does not affect the
+// other copies, and is logged only once.
 func (c *controllerRole) keepMark(ctx context.Context) {
-	var marked kafka.Offset
+	marked, failing := map[string]kafka.Offset{}, map[string]bool{}
 	for running := true; running; {
 		running = clock.Rest(ctx, markEvery)
 		end := c.store.EndOffset()
-		if end == marked || c.disk.Status().State != diskspace.Enough || c.storageLost() {
+		behind := slices.DeleteFunc(c.markDirs(), func(dir string) bool { return marked[dir] == end })
+		if len(behind) == 0 || c.disk.Status().State != diskspace.Enough || c.storageLost() {
 			continue
 		}
-		if err := c.writeMark(end); err != nil {
+		// The metadata log becomes durable first, so that a power loss cannot leave the mark ahead of it.
+		if err := c.store.Sync(); err != nil {
 			c.options.Logger.Warn("cannot write the metadata mark", "error", err)
 			continue
 		}
-		marked = end
+		for _, dir := range behind {
+			err := c.writeMark(dir, end)
+			if err == nil {
+				marked[dir] = end
+			} else if !failing[dir] {
+				c.options.Logger.Warn("cannot write the metadata mark", "directory", dir, "error", err)
+			}
+			failing[dir] = err != nil
+		}
 	}
 }
 
-// writeMark makes the metadata log durable first, so that a power loss cannot leave the mark ahead of it.
-func (c *controllerRole) writeMark(end kafka.Offset) error {
-	text, err := json.Marshal(metadataMark{Instance: c.instance, EndOffset: end})
-	if err == nil {
-		err = c.store.Sync()
+// writeMark writes only to a formatted directory, because any other may be the mount point of a missing disk.
+func (c *controllerRole) writeMark(dir string, end kafka.Offset) error {
+	if _, err := nodedir.ReadMeta(dir); err != nil {
+		return err
 	}
+	text, err := json.Marshal(metadataMark{Instance: c.instance, EndOffset: end})
 	if err != nil {
 		return err
 	}
-	return nodedir.WriteFile(filepath.Join(c.cfg.MetadataLogDir, markFile), append(text, '\n'))
+	return nodedir.WriteFile(filepath.Join(dir, markFile), append(text, '\n'))
 }

@@ -9,13 +9,33 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/config"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/node"
 )
 
 func TestCombinedNodeRejectsAnOldCopyOfItsMetadataLog(t *testing.T) {
 	cfg := combined(t)
-	log, old := filepath.Join(cfg.MetadataLogDir, nodedir.MetadataDir), filepath.Join(t.TempDir(), "old")
+	checkRestoreIsRejected(t, cfg, filepath.Join(cfg.MetadataLogDir, nodedir.MetadataDir))
+}
+
+// The restored volume has an old mark, and the mark in the first log directory can be neither read nor written.
+func TestCombinedNodeRejectsAnOldCopyOfItsMetadataVolume(t *testing.T) {
+	failed := t.TempDir()
+	cfg := combined(t, "metadata.log.dir="+filepath.Join(t.TempDir(), "metadata"), "log.dirs="+failed+","+t.TempDir())
+	if err := os.Mkdir(filepath.Join(failed, "kvorum-metadata-mark.tmp"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(failed, "kvorum-metadata-mark"), []byte("corrupt"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	checkRestoreIsRejected(t, cfg, cfg.MetadataLogDir)
+}
+
+// checkRestoreIsRejected runs a node twice, and then replaces the directory log with its copy from the first run.
+func checkRestoreIsRejected(t *testing.T, cfg *config.Node, log string) {
+	t.Helper()
+	old := filepath.Join(t.TempDir(), "old")
 	_, stop := runNode(t, cfg)
 	if err := errors.Join(stop(), os.CopyFS(old, os.DirFS(log))); err != nil {
 		t.Fatal(err)
