@@ -82,13 +82,17 @@ func openPath(path string, pending bool) (*Metadata, error) {
 }
 
 // openDir opens the store, or else the segments, of a directory, and lists its
-// checkpoints.
+// checkpoints. If a log directory has no metadata log, it lists the checkpoints
+// that the controller saved in the log directory itself.
 func (m *Metadata) openDir(dir string, pending bool) error {
-	if inner := filepath.Join(dir, nodedir.MetadataDir); isDir(inner) {
-		dir = inner
+	hasLog, err := hasMetadataLog(dir)
+	if err != nil {
+		return fmt.Errorf("open metadata: %w", err)
+	}
+	if hasLog {
+		dir = filepath.Join(dir, nodedir.MetadataDir)
 	}
 	m.Path = dir
-	var err error
 	if m.segments, m.checkpoints, err = listMetadataDir(dir); err != nil {
 		return fmt.Errorf("open metadata: %w", err)
 	}
@@ -128,6 +132,16 @@ func (m *Metadata) Close() error {
 		return nil
 	}
 	return m.stopped.Close()
+}
+
+// hasMetadataLog reports whether the __cluster_metadata-0 in a log directory holds a store, segments or checkpoints.
+func hasMetadataLog(logDir string) (bool, error) {
+	dir := filepath.Join(logDir, nodedir.MetadataDir)
+	if !isDir(dir) {
+		return false, nil
+	}
+	segments, checkpoints, err := listMetadataDir(dir)
+	return len(segments)+len(checkpoints) > 0 || isDir(filepath.Join(dir, nodedir.StoreDir)), err
 }
 
 // listMetadataDir finds the segments and snapshots of a __cluster_metadata-0,

@@ -102,9 +102,7 @@ func (r *Recovery) Plan(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	}
 	plan.image = state.Image
 	plan.Topics, plan.Partitions = plan.image.TopicCount(), plan.image.PartitionCount()
-	if err := plan.findStrays(); err != nil {
-		return nil, err
-	}
+	plan.findStrays()
 	plan.look(ctx, a, r)
 	id, err := kafka.RandomUUID(rand.Reader)
 	if err != nil {

@@ -18,6 +18,8 @@ import (
 type bareDirectory struct {
 	path string
 	meta *nodedir.MetaProperties
+	// partitions are those that have a directory in it.
+	partitions []kafka.TopicPartition
 }
 
 // noteBare reports whether path is a bare directory, and adds it to the plan if so.
@@ -32,33 +34,60 @@ func (p *RecoveryPlan) noteBare(path string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if log := filepath.Join(path, nodedir.MetadataDir); isDir(log) {
-		segments, checkpoints, err := listMetadataDir(log)
-		if err != nil || len(segments)+len(checkpoints) > 0 || isDir(filepath.Join(log, nodedir.StoreDir)) {
-			return false, err
-		}
+	if hasLog, err := hasMetadataLog(path); hasLog || err != nil {
+		return false, err
 	}
 	if err := errors.Join(checkStopped(path), p.noteCluster(path, meta.ClusterID)); err != nil {
 		return false, err
 	}
-	p.bare, p.WithoutMetadata = append(p.bare, bareDirectory{path, meta}), append(p.WithoutMetadata, path)
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return false, fmt.Errorf("list the partitions of node %d: %w", meta.NodeID, err)
+	}
+	d := bareDirectory{path: path, meta: meta}
+	for _, e := range entries {
+		if tp, ok := storage.PartitionOf(e.Name()); ok && e.IsDir() {
+			d.partitions = append(d.partitions, tp)
+		}
+	}
+	p.bare, p.WithoutMetadata = append(p.bare, d), append(p.WithoutMetadata, path)
 	return true, nil
 }
 
-// findStrays lists the partitions in bare directories that were created or reassigned after the copy was made.
-func (p *RecoveryPlan) findStrays() error {
+// survivesBare reports whether a broker's bare directories are its original disks, and not empty replacements. A
+// registered directory id is no proof if the broker should have replicas: a disk can be formatted with the old id.
+func (p *RecoveryPlan) survivesBare(id kafka.BrokerID) bool {
+	registered := false
 	for _, d := range p.bare {
-		entries, err := os.ReadDir(d.path)
-		if err != nil {
-			return fmt.Errorf("list the partitions of node %d: %w", d.meta.NodeID, err)
+		if d.meta.NodeID != kafka.NodeID(id) {
+			continue
 		}
-		for _, e := range entries {
-			tp, ok := storage.PartitionOf(e.Name())
-			if !ok || !e.IsDir() {
-				continue
+		if len(d.partitions) > 0 {
+			return true
+		}
+		registered = registered || slices.Contains(p.image.Broker(id).Directories, d.meta.DirectoryID)
+	}
+	return registered && !p.hasReplicas(id)
+}
+
+// hasReplicas reports whether the copy assigns any partition to a broker.
+func (p *RecoveryPlan) hasReplicas(id kafka.BrokerID) bool {
+	for t := range p.image.Topics() {
+		for _, part := range t.Partitions() {
+			if slices.Contains(part.Replicas, id) {
+				return true
 			}
+		}
+	}
+	return false
+}
+
+// findStrays lists the partitions in bare directories that were created or reassigned after the copy was made.
+func (p *RecoveryPlan) findStrays() {
+	for _, d := range p.bare {
+		for _, tp := range d.partitions {
 			// A directory whose topic id cannot be read is a stray to the broker, too.
-			id, _, _ := dirfiles.ReadTopicID(vfs.Default, filepath.Join(d.path, e.Name()))
+			id, _, _ := dirfiles.ReadTopicID(vfs.Default, filepath.Join(d.path, tp.String()))
 			if part := p.image.Partition(id, tp.Partition); part == nil || !slices.Contains(part.Replicas, kafka.BrokerID(d.meta.NodeID)) {
 				p.Stray = append(p.Stray, tp.String())
 			}
@@ -66,5 +95,4 @@ func (p *RecoveryPlan) findStrays() error {
 	}
 	slices.Sort(p.Stray)
 	p.Stray = slices.Compact(p.Stray)
-	return nil
 }

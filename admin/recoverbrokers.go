@@ -42,7 +42,7 @@ func (p *RecoveryPlan) look(ctx context.Context, a Access, r *Recovery) {
 			p.LastAnswerMs = max(p.LastAnswerMs, now.UnixMilli()-b.answer.SilentMs)
 		}
 		if b.Offset == kafka.NoOffset {
-			p.readStopped(b)
+			p.readStopped(b, slices.Contains(r.Lost, b.ID))
 		}
 	}
 	p.judge(r)
@@ -50,8 +50,9 @@ func (p *RecoveryPlan) look(ctx context.Context, a Access, r *Recovery) {
 	p.settle()
 }
 
-// readStopped describes a broker that does not answer by its log directories, if the operator named any.
-func (p *RecoveryPlan) readStopped(b *RecoveryBroker) {
+// readStopped describes a broker that does not answer by its log directories, if the operator named any. A broker
+// without a metadata log remains gone if the operator gave it up (lost), or if its disks were replaced.
+func (p *RecoveryPlan) readStopped(b *RecoveryBroker, lost bool) {
 	node := kafka.NodeID(b.ID)
 	bare := func(is func(kafka.DirectoryID) bool) bool {
 		return slices.ContainsFunc(p.bare, func(d bareDirectory) bool { return d.meta.NodeID == node && is(d.meta.DirectoryID) })
@@ -63,8 +64,10 @@ func (p *RecoveryPlan) readStopped(b *RecoveryBroker) {
 	switch {
 	case own >= 0:
 		b.stopped, b.Offset, b.Why = true, p.Copies[own].EndOffset-1, "is stopped, and its copy was read"
-	case bare(func(kafka.DirectoryID) bool { return true }):
+	case !lost && p.survivesBare(b.ID):
 		b.stopped, b.lostMetadata, b.Why = true, true, "is stopped, and has its partitions but no metadata log"
+	case !lost && bare(func(kafka.DirectoryID) bool { return true }):
+		b.Why = "the named log directories hold no partitions and no metadata log"
 	}
 }
 
