@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
@@ -46,9 +48,11 @@ func (c *Cluster) changedUsers(ctx context.Context, request protocol.CredentialC
 	if err != nil {
 		return nil, err
 	}
-	resp, err := c.access.askNode(ctx, "broker", c.access.Brokers[0], protocol.NewDocumentRequest(protocol.KeyRestoreUser, "", document))
-	if err != nil {
-		return nil, err
+	resp, failed := first(ctx, c.access.Brokers, func(ctx context.Context, address string) (kmsg.Response, error) {
+		return c.access.askNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyRestoreUser, "", document))
+	}, func(kmsg.Response) {})
+	if failed != nil {
+		return nil, failed[0]
 	}
 	result := resp.(*protocol.DocumentResponse)
 	if err := documentError(result); err != nil {

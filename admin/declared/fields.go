@@ -21,8 +21,6 @@ type reader struct {
 	plain    map[string]string // plainName of each field's name, for it is asked for again and again
 	// lookup has the variables that a text may name, as files of topicctl do; nil: none.
 	lookup func(string) (string, bool)
-	// aliased holds the nodes of the current document that are, or contain, the target of an alias.
-	aliased map[*yaml.Node]bool
 	// skipped holds the resources of other kinds that were already inspected. Aliases can list one resource many times.
 	skipped map[*yaml.Node]bool
 }

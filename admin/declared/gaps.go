@@ -68,7 +68,7 @@ func anyNode(n *yaml.Node, match func(*yaml.Node) bool) bool {
 // wrong indentation and a missing document separator.
 func (r *reader) extraFields(document mapping, known ...string) {
 	for _, e := range document.entries {
-		if !slices.Contains(known, e.key.Value) && !r.isTemplate(e) {
+		if !slices.Contains(known, e.key.Value) && !r.isTemplate(document, e) {
 			r.gap(e.key, ScopeAll, "the field %s is skipped: check its spelling and indentation, or start a new document with ---", e.key.Value)
 		}
 	}

@@ -67,6 +67,7 @@ func TestIncompleteInputStopsPrune(t *testing.T) {
 		{"topics", "topics: []", "topics is empty"},
 		{"topics", "topics:\n- shop-b\n-", "f:3: cannot prune, because declarations may be missing: this list item is empty"},
 		{"topics", "topcis: &all {shop-a: }", "the field topcis is skipped"},
+		{"topics", "topcis: &all [&a {name: shop-a}, {<<: *a, name: shop-b}]", "the field topcis is skipped"},
 		{"topics", "topics:\n  shop-a:\n    configs:", "configs has no value"},
 		{"topics", "topics: {<<: [{shop-b: }, [shop-a]]}", "<< merges a mapping"},
 		{"users", "users: {}", "users is empty"},

@@ -61,8 +61,6 @@ func (r *reader) documents(text string, lookup func(string) (string, bool)) {
 
 // document reads one in the form that it has.
 func (r *reader) document(n *yaml.Node, lookup func(string) (string, bool)) {
-	r.aliased = map[*yaml.Node]bool{}
-	collectAliased(n, r.aliased)
 	switch top := r.mapping(n, "the file"); {
 	case !isNull(top.get("apiVersion")) && !isNull(top.get("kind")):
 		r.kubernetes(top)
@@ -109,7 +107,7 @@ func (r *reader) native(top mapping) {
 	rest := &yaml.Node{Kind: yaml.MappingNode, Line: top.node.Line}
 	for _, e := range top.entries {
 		switch {
-		case r.isTemplate(e):
+		case r.isTemplate(top, e):
 		case e.value.Anchor != "" && !r.isSection(e.key.Value):
 			r.gap(e.key, ScopeAll, "the field %[1]s is skipped, and no alias refers to it: check its spelling, or rename it to x-%[1]s", e.key.Value)
 		default:
@@ -120,32 +118,20 @@ func (r *reader) native(top mapping) {
 }
 
 // isTemplate reports whether a top-level field exists only for aliases to refer to. Either its name starts with x-, as in Compose
-// files, or it has an anchor and an alias in the document uses its content.
-func (r *reader) isTemplate(e entry) bool {
+// files, or it has an anchor and an alias in another field uses its content.
+func (r *reader) isTemplate(top mapping, e entry) bool {
 	if strings.HasPrefix(e.key.Value, "x-") {
 		return true
 	}
-	return e.value.Anchor != "" && r.aliased[e.value] && !r.isSection(e.key.Value)
-}
-
-// collectAliased marks every node that is, or contains, the target of an alias in the document.
-func collectAliased(document *yaml.Node, aliased map[*yaml.Node]bool) {
-	anyNode(document, func(n *yaml.Node) bool {
-		if n.Kind == yaml.AliasNode {
-			aliased[n.Alias] = true
-		}
+	if e.value.Anchor == "" || r.isSection(e.key.Value) {
+		return false
+	}
+	content := map[*yaml.Node]bool{}
+	anyNode(e.value, func(n *yaml.Node) bool {
+		content[n] = true
 		return false
 	})
-	var markParents func(n *yaml.Node) bool
-	markParents = func(n *yaml.Node) bool {
-		for _, child := range n.Content {
-			if markParents(child) {
-				aliased[n] = true
-			}
-		}
-		return aliased[n]
-	}
-	markParents(document)
+	return anyNode(top.node, func(n *yaml.Node) bool { return n.Kind == yaml.AliasNode && content[n.Alias] && !content[n] })
 }
 
 var yamlError = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)$`)
