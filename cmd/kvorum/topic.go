@@ -155,7 +155,7 @@ func topicDelete(flags *brokerFlags) *cobra.Command {
 		Long: "Delete removes topics from the cluster. kvorum brokers retain the records for kvorum.topic.restore.window.ms, as\n" +
 			"long as kvorum.topic.restore.min.free.percent of their disk is free. Apache Kafka brokers retain nothing. Before it\n" +
 			"deletes, and with --dry-run, the command reports whether `kvorum topic restore` will be able to restore each topic.\n" +
-			"--purge removes the records immediately, and cannot be undone.\n\n" +
+			"--purge removes the records immediately, and cannot be undone. Set-aside records are not removed.\n\n" +
 			patternHelp + ". What patterns\nhave found is shown first, and deleted when you say so, or at once with --yes.",
 		Example: "  kvorum topic delete orders --dry-run\n  kvorum topic delete orders\n  kvorum topic delete customers --purge\n" +
 			"  kvorum topic delete 'test-*' --yes",

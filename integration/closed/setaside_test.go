@@ -63,6 +63,8 @@ func TestSetAsideRecords(t *testing.T) {
 	if got := d.Must(ctx, export+auditor); got != "11 12 13 14 15 16 17 18 19 20 " {
 		t.Fatalf("exported %q", got)
 	}
+	d.Must(ctx, "kvorum topic delete payments --purge")
+	denied(export+auditor, "also needs ALTER on the cluster")
 	d.Must(ctx, remove+" --yes")
 	d.AwaitHealthy(ctx)
 }
