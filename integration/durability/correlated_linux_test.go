@@ -183,8 +183,18 @@ func (r *round) noteSurvivingData() {
 // only after the controllers have fenced the absent brokers and had time for elections.
 func (r *round) returnAll() {
 	slow := r.random.IntN(2) == 0
-	for _, i := range r.order {
+	order := r.order
+	// A voter that was restored from an old copy can help to elect a controller that lacks committed metadata.
+	// docs/guarantees.md lists this limit, and tells the operator to start such a node last.
+	staleVoter := r.fault == staleDisk && r.damaged.Address != ""
+	if staleVoter {
+		order = append(slices.DeleteFunc(slices.Clone(order), func(i int) bool { return i == r.victim }), r.victim)
+	}
+	for _, i := range order {
 		n := r.Nodes[i]
+		if n == r.damaged && staleVoter {
+			r.awaitActiveController()
+		}
 		if n == r.damaged && r.fault == neverReturns {
 			continue
 		}
@@ -211,6 +221,18 @@ func (r *round) returnAll() {
 		time.Sleep(time.Duration(r.random.Int64N(int64(electionWindow))))
 	}
 }
+
+func (r *round) awaitActiveController() {
+	r.await("the intact controllers have elected a leader", func(ctx context.Context) error {
+		if out, _ := r.Run(ctx, "kvorum quorum status"); !activeController.MatchString(out) { // The exit status is 2 while a voter is down.
+			return errors.New(out)
+		}
+		return nil
+	})
+}
+
+// activeController matches the leader's row in the output of `kvorum quorum status`.
+var activeController = regexp.MustCompile(`(?m)^\d+ +leader `)
 
 // electionWindow gives the controllers time for an election that they should not hold. No
 // assertion depends on its length.
