@@ -327,7 +327,8 @@ var lossProblems = [...]problem.Problem{
 	},
 	lossPermanent: {
 		Warning: true, Impact: "No available replica had more records, so this broker became leader. Consumers cannot read the lost records.",
-		Remedy: "Produce the records again from their source if you need them. Restarting the broker clears this warning.",
+		Remedy: "Check `kvorum partitions set-aside list` for a copy before you produce the records again from their source. " +
+			"Restarting the broker clears this warning.",
 	},
 }
 

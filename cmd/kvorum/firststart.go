@@ -62,7 +62,8 @@ func (s *settings) unformatted(logger *slog.Logger) (fresh []string, err error) 
 	clusterID := s.environment.ClusterID
 	switch {
 	case used == "" && clusterID == "":
-		return nil, fmt.Errorf("%s: %w: run `kvorum storage format` first, or set %s, the id of the cluster that this new node belongs to",
+		return nil, fmt.Errorf("%s: %w: run `kvorum storage format` first, or set %s, the id of the cluster that this new node belongs to; "+
+			"for a controller that has lost its disk, run `kvorum storage replace-controller` instead (docs/repair.md)",
 			fresh[0], nodedir.ErrNotFormatted, config.ClusterVariable)
 	case used == "":
 		return fresh, nil

@@ -63,6 +63,11 @@ func TestSetAsideRecords(t *testing.T) {
 	if got := d.Must(ctx, export+auditor); got != "11 12 13 14 15 16 17 18 19 20 " {
 		t.Fatalf("exported %q", got)
 	}
+	const format = ` -f '%k{base64} %v{base64}\n'`
+	d.Must(ctx, "kvorum topic create recovered --partitions 1 && kvorum partitions set-aside export "+copies[0].ID+format+" | kvorum topic produce recovered"+format)
+	if got := d.Must(ctx, "kvorum topic consume recovered -o :end -f '%v '"); got != "11 12 13 14 15 16 17 18 19 20 " {
+		t.Fatalf("produced again: %q", got)
+	}
 	d.Must(ctx, "kvorum topic delete payments --purge")
 	denied(export+auditor, "also needs ALTER on the cluster")
 	d.Must(ctx, remove+" --yes")

@@ -259,7 +259,8 @@ func (n *network) objection(h hello) string {
 	case h.purpose == purposeRefused:
 		return "a connection cannot begin with a refusal"
 	case h.target != n.id:
-		return fmt.Sprintf("I am replica %016x, not %016x: one of us was formatted anew", uint64(n.id), uint64(h.target))
+		return fmt.Sprintf("this is replica %016x, not %016x: one of the two controllers was formatted again; "+
+			"if it lost its disk, stop it and run `kvorum storage replace-controller`", uint64(n.id), uint64(h.target))
 	case h.sender == n.id || h.sender == 0:
 		return fmt.Sprintf("replica %016x is not another one", uint64(h.sender))
 	case n.expelled != nil && n.expelled(h.sender):

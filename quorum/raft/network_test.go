@@ -82,7 +82,7 @@ func TestStrangersEndOnlyTheirConnection(t *testing.T) {
 		{"a newer version", frameOf([]byte("KVRM\x00\x02")), ""},
 		{"another cluster", changed(func(h *hello) { h.cluster = "another" }), "another"},
 		{"another node", changed(func(h *hello) { h.targetNode = 7 }), "I am node 1"},
-		{"another formatting", changed(func(h *hello) { h.target++ }), "formatted anew"},
+		{"another formatting", changed(func(h *hello) { h.target++ }), "kvorum storage replace-controller"},
 		{"itself", changed(func(h *hello) { h.sender = n.cfg.replica().ID() }), "not another one"},
 		{"nobody", changed(func(h *hello) { h.sender = 0 }), "not another one"},
 		{"a refusal", changed(func(h *hello) { h.purpose = purposeRefused }), "refusal"},
