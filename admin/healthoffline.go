@@ -154,7 +154,7 @@ func (h *Health) offlineFinding(g *offlineGroup, o *outage) Finding {
 		} else {
 			f.Remedy += ". As a last resort, elect " + elected + ". This loses the acknowledged records that the new leader lacks"
 		}
-		f.Remedy += ". The command applies to every offline partition of its topics, and --dry-run lists them"
+		f.Remedy += ". The command applies to every offline partition of its topics, and a dry run lists them"
 		f.Advice = []Advice{{Step: ElectUnclean, Topic: f.topicsArgument(slices.Compact(g.topics))}}
 	}
 	return f

@@ -302,7 +302,7 @@ func (p *Partition) closeGap(a assignment) bool {
 func (p *Partition) setAsideUnique(retained *storage.Retained) {
 	old, err := retained.Open()
 	if err == nil {
-		from := old.CommonEnd(p.Log())
+		from := old.DivergenceOffset(p.Log())
 		err = stderrors.Join(p.owner.backstop.preserve(old, from, core.CommitmentFrom(from, old.HighWatermark())), old.Close())
 	}
 	if err != nil {

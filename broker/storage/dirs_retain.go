@@ -40,9 +40,9 @@ func (r *Retained) Open() (*Log, error) {
 	return l, err
 }
 
-// CommonEnd returns the offset from which other does not have this log's records. Two replicas that have the same leader
+// DivergenceOffset returns the offset from which other does not have this log's records. Two replicas that have the same leader
 // epoch at an offset are identical up to that offset. Records below the start of either log count as common.
-func (l *Log) CommonEnd(other *Log) kafka.Offset {
+func (l *Log) DivergenceOffset(other *Log) kafka.Offset {
 	start, end := max(l.LogStart(), other.LogStart()), min(l.LogEnd(), other.LogEnd())
 	return start + kafka.Offset(sort.Search(int(max(end-start, 0)), func(i int) bool {
 		return l.EpochAt(start+kafka.Offset(i)) != other.EpochAt(start+kafka.Offset(i))

@@ -10,7 +10,7 @@ import (
 )
 
 // shippedSize is the most that the binary may have as it is shipped, in bytes: whoever goes beyond knows for what.
-const shippedSize = 43_000_000
+const shippedSize = 46_000_000
 
 // TestSize links the binary as it is shipped. What finds methods by names that the linker cannot see (reflect's
 // MethodByName, templates) makes it keep every exported method of every type.

@@ -64,7 +64,8 @@ func TestSetAsideRecords(t *testing.T) {
 		t.Fatalf("exported %q", got)
 	}
 	const format = ` -f '%k{base64} %v{base64}\n'`
-	d.Must(ctx, "kvorum topic create recovered --partitions 1 && kvorum partitions set-aside export "+copies[0].ID+format+" | kvorum topic produce recovered"+format)
+	d.Must(ctx, "kvorum topic create recovered --partitions 1")
+	d.Must(ctx, "kvorum partitions set-aside export "+copies[0].ID+format+" | kvorum topic produce recovered"+format)
 	if got := d.Must(ctx, "kvorum topic consume recovered -o :end -f '%v '"); got != "11 12 13 14 15 16 17 18 19 20 " {
 		t.Fatalf("produced again: %q", got)
 	}

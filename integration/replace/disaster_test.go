@@ -133,7 +133,8 @@ func TestMetadataLogsDeletedWhileNodesRun(t *testing.T) {
 		d.remove(n.DataDir(), nodedir.MetadataDir)
 	}
 	for _, n := range d.Nodes {
-		d.Await(d.ctx, "kvorum cluster health --timeout 2s", fmt.Sprintf("controller %d in data/%s was deleted or replaced; the controller saved", n.ID, nodedir.MetadataDir))
+		d.Await(d.ctx, "kvorum cluster health --timeout 2s",
+			fmt.Sprintf("controller %d in data/%s was deleted or replaced; the controller saved", n.ID, nodedir.MetadataDir))
 	}
 	if out, err := d.Run(d.ctx, "kvorum topic create ghost --timeout 1s"); err == nil {
 		t.Errorf("controllers without a metadata log acknowledged a change: %s", out)
