@@ -95,8 +95,8 @@ func (b *broker) impostorRequest(as impostor) kmsg.Request {
 	return req
 }
 
-// checkUnclean checks that an election that may lose data waits until the sessions of all
-// replicas would have ended: what proves a broker dead can be false.
+// checkUnclean checks the elections that may lose data. If logs are not compared, they must wait until the sessions of all
+// replicas would have ended, because a proof of death can be false.
 func (c *controllerNode) checkUnclean(was, is *image.Image) {
 	for _, name := range everything() {
 		old, now := partitionIn(was, name), partitionIn(is, name)
@@ -107,6 +107,7 @@ func (c *controllerNode) checkUnclean(was, is *image.Image) {
 		c.w.event("election that may lose data")
 		if !c.w.plan.KafkaElections {
 			c.checkLongest(is.TopicByName(name.Topic).ID, name.Partition, old, now, is)
+			continue // it has a report of every replica, or the operator has requested it
 		}
 		for _, id := range now.Replicas { // who is fenced in the same step may be so after the election
 			if r := was.Broker(id); id != now.Leader && r != nil && r.Fenced && !r.InControlledShutdown && c.stands(id, r.Epoch) {
