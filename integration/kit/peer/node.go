@@ -242,9 +242,15 @@ func (n *Node) Kill() { n.proc.Kill() }
 // JVM's exit code for it, 143, is no error.
 func (n *Node) Stop(t testing.TB) {
 	t.Helper()
-	if err := n.proc.Stop(stopPatience); err != nil && !strings.Contains(err.Error(), "143") {
+	if err := n.proc.Stop(stopPatience); err != nil && !strings.Contains(err.Error(), "143") && !closedLogWhileLoading(n.proc.Tail()) {
 		t.Errorf("stop %s: %v", n, err)
 	}
+}
+
+// closedLogWhileLoading recognizes a race in Apache Kafka's shutdown on a busy machine: the node closes its metadata log
+// while its loader is still reading, and exits with status 1.
+func closedLogWhileLoading(log string) bool {
+	return strings.Contains(log, "Unhandled fault in MetadataLoader#handleCommit") && strings.Contains(log, "java.nio.channels.ClosedChannelException")
 }
 
 // Pause stops the server's threads where they are; Resume lets them go on.
