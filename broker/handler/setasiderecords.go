@@ -58,7 +58,7 @@ func (c *call) withSetAside(id string, operation kmsg.ACLOperation, use func(sto
 	}
 	// The ACLs of a name may have been granted for a later topic, and must not open the records of a deleted one.
 	if topic := c.image.TopicByName(a.Topic); (topic == nil || topic.ID != a.TopicID) && !c.mayCluster(kmsg.ACLOperationAlter) {
-		return errors.New(errors.ClusterAuthorizationFailed, "the topic of these records was deleted, so %s also needs ALTER on the cluster", c.Principal)
+		return errors.New(errors.TopicAuthorizationFailed, "the topic of these records was deleted, so %s also needs ALTER on the cluster", c.Principal)
 	}
 	if err := use(a); err != nil {
 		return errors.New(errors.KafkaStorageError, "%v", err)
