@@ -13,7 +13,12 @@ import (
 // the topic keeps.
 func (ps *Partitions) TopicConfig(topic string) storage.LogConfig {
 	im := ps.image.Load()
-	config := ps.newSettings(im).of(topic).log
+	set := ps.lastSettings.Load()
+	if set == nil || set.image != im {
+		set = ps.newSettings(im)
+		ps.lastSettings.Store(set)
+	}
+	config := set.of(topic).log
 	if im.At().Offset == kafka.NoOffset {
 		config.Delete, config.Compact = false, false
 	}

@@ -86,7 +86,9 @@ type Partitions struct {
 
 	image  atomic.Pointer[image.Image] // the last one that was published
 	layers atomic.Pointer[nodeLayers]  // the last ones, which most images share
-	judged bool                        // strays were looked for
+	// lastSettings spares TopicConfig from parsing the configs of a topic again for each of its partitions.
+	lastSettings atomic.Pointer[settings]
+	judged       bool // strays were looked for
 	// unconfirmed says that no live quorum stands behind the image: see Distrust.
 	unconfirmed atomic.Bool
 	acksAll     bool                  // while unconfirmed
