@@ -30,9 +30,10 @@ func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
 	for _, release := range releases {
 		t.Run(release, func(t *testing.T) {
 			binary, err := cluster.BuildRelease(release)
-			if err != nil {
+			if errors.Is(err, cluster.ErrNoCommit) {
 				t.Skipf("skipped: nothing to upgrade from: %v", err)
 			}
+			peer.Available(t, "kvorum "+release, err)
 			for name, upgrade := range map[string]func(*released){
 				"rolling restart": (*released).roll,
 				"clean shutdown":  func(r *released) { r.restartAll(func(n *cluster.Node) { n.Stop(r.t) }) },

@@ -26,8 +26,15 @@ func BuildCommit(revision string) (binary, commit string, err error) {
 	return binary, commit, nil
 }
 
+// ErrNoCommit means that the checkout does not have a commit, as in a shallow clone or a source archive.
+var ErrNoCommit = errors.New("the commit is not in this checkout")
+
 // BuildRelease is BuildCommit for a released commit. The binary is kept for later test runs.
+// If the commit is missing, the error wraps ErrNoCommit.
 func BuildRelease(commit string) (binary string, err error) {
+	if _, err := git("rev-parse", "--verify", commit+"^{commit}"); err != nil {
+		return "", fmt.Errorf("build the release %s: %w: %w", commit, ErrNoCommit, err)
+	}
 	root, err := git("rev-parse", "--show-toplevel")
 	if err != nil {
 		return "", err
