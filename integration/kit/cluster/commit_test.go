@@ -1,0 +1,13 @@
+package cluster
+
+import (
+	"errors"
+	"strings"
+	"testing"
+)
+
+func TestBuildReleaseReportsAMissingCommit(t *testing.T) {
+	if _, err := BuildRelease(strings.Repeat("0", 40)); !errors.Is(err, ErrNoCommit) {
+		t.Errorf("got %v, want ErrNoCommit", err)
+	}
+}
