@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 )
 
@@ -27,14 +26,20 @@ const (
 // that each partition has every record once and in order.
 func TestProducersAreAhead(t *testing.T) {
 	python := peer.Python(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*recovery)
-	defer cancel()
 	session := map[string]string{"broker.session.timeout.ms": "2000", "broker.heartbeat.interval.ms": "300"}
-	nodes := cluster.StartKvorumCombined(ctx, t, 3, session)
-	load := &nodeLoad{}
-	for _, n := range nodes {
-		load.bootstrap = append(load.bootstrap, n.Client)
-	}
+	killLeadersOfPipelinedProducers(t, python, startCombined(t.Context(), t, session))
+}
+
+// TestReferenceProducersAreAhead is TestProducersAreAhead on the reference cluster.
+func TestReferenceProducersAreAhead(t *testing.T) {
+	python := peer.Python(t)
+	killLeadersOfPipelinedProducers(t, python, startCombinedReference(t.Context(), t))
+}
+
+func killLeadersOfPipelinedProducers(t *testing.T, python string, c combined) {
+	ctx, cancel := context.WithTimeout(peer.Entering(t.Context(), c.security...), 2*recovery)
+	defer cancel()
+	load := &nodeLoad{bootstrap: c.bootstrap, enter: c.security}
 	client, err := load.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(10_000))
 	if err != nil {
 		t.Fatal(err)
@@ -47,7 +52,7 @@ func TestProducersAreAhead(t *testing.T) {
 		create(ctx, t, admin, aheadPartitions, 3, map[string]*string{"min.insync.replicas": &min}, topic)
 	}
 	written := make([]func() int, len(topics))
-	written[0] = writeAheadByLibrdkafka(ctx, t, python, strings.Join(load.bootstrap, ","), topics[0])
+	written[0] = writeAheadByLibrdkafka(ctx, t, python, c.clientConfig, topics[0])
 	written[1] = writeAhead(ctx, t, client, topics[1])
 	for round := range aheadKills {
 		time.Sleep(2 * time.Second)
@@ -55,7 +60,7 @@ func TestProducersAreAhead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		leader := nodes[found[topics[round%len(topics)]].Partitions[0].Leader-1]
+		leader := c.nodes[found[topics[round%len(topics)]].Partitions[0].Leader-1]
 		leader.Kill()
 		time.Sleep(time.Second)
 		leader.Start(t)
@@ -67,9 +72,10 @@ func TestProducersAreAhead(t *testing.T) {
 }
 
 // writeAheadByLibrdkafka writes until stop, which returns how many records each partition has.
-func writeAheadByLibrdkafka(ctx context.Context, t *testing.T, python, bootstrap, topic string) (stop func() int) {
+func writeAheadByLibrdkafka(ctx context.Context, t *testing.T, python string, c clientConfig, topic string) (stop func() int) {
 	t.Helper()
-	cmd := exec.CommandContext(ctx, python, filepath.Join("programs", "ahead.py"), bootstrap, topic, fmt.Sprint(aheadPartitions))
+	arguments := []string{filepath.Join("programs", "ahead.py"), strings.Join(c.bootstrap, ","), topic, fmt.Sprint(aheadPartitions)}
+	cmd := exec.CommandContext(ctx, python, append(arguments, c.librdkafka...)...)
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, os.Stderr
 	in, err := cmd.StdinPipe()

@@ -18,7 +18,7 @@ import (
 // back counts as one.
 const (
 	jumpsFull       = 20 // of each node, forward and as many back
-	wrongStartsFull = 40
+	wrongStartsFull = 20 // with a clock that is ahead, and as many with one that is behind
 )
 
 const (
@@ -51,7 +51,7 @@ type clocked struct {
 	member   *kgo.Client     // of a group that nobody joins or leaves
 }
 
-func startClocked(t *testing.T) *clocked {
+func startClocked(t *testing.T, m makeup) *clocked {
 	t.Helper()
 	c := &clocked{leads: map[int32]int32{}}
 	dir := t.TempDir()
@@ -61,10 +61,9 @@ func startClocked(t *testing.T) *clocked {
 			t.Fatal(err)
 		}
 	}
-	c.testbed = startTestbed(t, makeup{
-		binary: cluster.PlantedBinary(t), properties: jumping,
-		under: func(host int) []string { return []string{"env", "KVORUM_CLOCK=" + c.clocks[host]} },
-	})
+	m.binary = cluster.PlantedBinary(t)
+	m.under = func(host int) []string { return []string{"env", "KVORUM_CLOCK=" + c.clocks[host]} }
+	c.testbed = startTestbed(t, m)
 	c.startStamping()
 	c.startMember()
 	c.awaitInSync()
@@ -170,11 +169,8 @@ func (c *clocked) jump(node int, by time.Duration) {
 
 // startWrong kills a node and starts it with a wrong clock, which is set right under
 // load.
-func (c *clocked) startWrong() {
-	node, by := c.random.IntN(sixNodes), jumpLength
-	if c.random.IntN(2) == 0 {
-		by = -by
-	}
+func (c *clocked) startWrong(by time.Duration) {
+	node := c.random.IntN(len(c.nodes))
 	c.tell("kill", fmt.Sprintf("%s, started with its clock off by %v, then set", c.nodes[node], by), func() {
 		c.nodes[node].Kill()
 		c.set(node, by)
@@ -191,8 +187,14 @@ func (c *clocked) startWrong() {
 // no session ends, of a broker or of a group's member, no leader changes, no replica
 // leaves an ISR, and no write fails. Then nodes start with a wrong clock and get a
 // right one. 8 s for KVORUM_ROUNDS=20, and the time to build the program that can.
-func TestClockJumps(t *testing.T) {
-	c := startClocked(t)
+func TestClockJumps(t *testing.T) { jumpClocks(t, makeup{properties: jumping}) }
+
+// TestReferenceClockJumps is TestClockJumps on the reference cluster, where nodes also have to
+// accept each other's certificates with a wrong clock.
+func TestReferenceClockJumps(t *testing.T) { jumpClocks(t, makeup{reference: true}) }
+
+func jumpClocks(t *testing.T, m makeup) {
+	c := startClocked(t, m)
 	defer c.stamping.Close()
 	defer c.member.Close()
 	rounds := number(t, "KVORUM_ROUNDS", 2)
@@ -200,7 +202,7 @@ func TestClockJumps(t *testing.T) {
 	name, generation := c.member.GroupMetadata()
 	before := c.load.views(c.ctx)
 	for range share(jumpsFull) {
-		for _, node := range c.random.Perm(sixNodes) {
+		for _, node := range c.random.Perm(len(c.nodes)) {
 			c.jump(node, jumpLength)
 			c.jump(node, -jumpLength)
 		}
@@ -213,7 +215,8 @@ func TestClockJumps(t *testing.T) {
 		t.Errorf("a member had to join again because clocks jumped: it was %q of generation %d and is %q of %d", name, generation, n, g)
 	}
 	for range share(wrongStartsFull) {
-		c.startWrong()
+		c.startWrong(jumpLength)
+		c.startWrong(-jumpLength)
 	}
 	c.validate()
 	for _, e := range c.load.refused.errors {

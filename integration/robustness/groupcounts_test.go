@@ -52,8 +52,9 @@ func (g *groups) count(ctx context.Context) *counts {
 
 func (c *counts) start(i int) {
 	c.t.Helper()
-	c.instances[i] = peer.StartStreams(c.t, peer.V44, filepath.Join("..", "clients", "programs", "Streams.java"), strings.Join(c.bootstrap, ","),
-		countedTopic, countsTopic, c.dirs[i], "streams", fmt.Sprint("replication.factor=", c.replicas), "producer.transaction.timeout.ms=5000")
+	arguments := []string{strings.Join(c.bootstrap, ","), countedTopic, countsTopic, c.dirs[i], "streams",
+		fmt.Sprint("replication.factor=", c.replicas), "producer.transaction.timeout.ms=5000"}
+	c.instances[i] = peer.StartStreams(c.t, peer.V44, filepath.Join("..", "clients", "programs", "Streams.java"), append(arguments, c.java...)...)
 }
 
 // restart kills an instance and starts it again.

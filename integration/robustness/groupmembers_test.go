@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -29,14 +30,15 @@ func newReaders(group string, options ...kgo.Opt) *readers {
 }
 
 // join starts members of each make, and two of a classic group.
-func (g *groups) join(ctx context.Context) {
+func (g *groups) join(ctx context.Context, crashes int) {
 	g.t.Helper()
 	arguments := func(count string) []string {
 		return []string{strings.Join(g.bootstrap, ","), jobsTopic, workersGroup, count}
 	}
-	python := append([]string{filepath.Join("programs", "members.py")}, arguments("1")...)
+	java := slices.Concat(arguments("2"), []string{strconv.Itoa(crashes)}, g.java)
+	python := slices.Concat([]string{filepath.Join("programs", "members.py")}, arguments("1"), g.librdkafka)
 	g.programs = append(g.programs,
-		peer.Require(g.t, peer.V44).Follow(g.t, g.heard(), filepath.Join("programs", "Members.java"), arguments("2")...),
+		peer.Require(g.t, peer.V44).Follow(g.t, g.heard(), filepath.Join("programs", "Members.java"), java...),
 		peer.Follow(g.t, g.heard(), peer.Python(g.t), python...))
 	for member := range 2 {
 		g.running.Go(func() { g.franz(ctx, g.workers, member) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -29,21 +30,23 @@ const (
 	groupNodes     = 3
 	// groupSession is how long a member that says nothing has its partitions.
 	groupSession = 6 * time.Second
+	// unlimitedCrashes lets the Java consumers stop without leaving their group any number of times.
+	unlimitedCrashes = math.MaxInt32
 )
 
 // groups are a consumer group with members of three makes, a classic one, and an application of
 // Kafka Streams.
 type groups struct {
-	t         *testing.T
-	ctx       context.Context
-	bootstrap []string
-	replicas  int         // of each topic
-	asking    *kgo.Client // of admin
-	admin     *kadm.Client
-	random    *rand.Rand
-	workers   *readers
-	classics  *readers
-	counts    *counts
+	clientConfig
+	t        *testing.T
+	ctx      context.Context
+	replicas int         // of each topic
+	asking   *kgo.Client // of admin
+	admin    *kadm.Client
+	random   *rand.Rand
+	workers  *readers
+	classics *readers
+	counts   *counts
 	// full ends what is written, and done the members in this process.
 	full, done       context.CancelFunc
 	writing, running sync.WaitGroup
@@ -55,16 +58,23 @@ type groups struct {
 // newer protocols whose members come and go: no partition has two owners at a time, no committed
 // offset is lost, each record is counted once, and nobody stands still. 40 s for one round.
 func TestGroups(t *testing.T) {
-	nodes := cluster.StartKvorumCombined(t.Context(), t, groupNodes, groupProperties())
-	var bootstrap []string
-	for _, n := range nodes {
-		bootstrap = append(bootstrap, n.Client)
-	}
-	g := startGroups(t, groupNodes, bootstrap...)
-	rounds := closedRounds(t)
+	peer.Require(t, peer.V44)
+	runGroupFaults(t, startCombined(t.Context(), t, groupProperties()), unlimitedCrashes)
+}
+
+// TestReferenceGroups is TestGroups on the reference cluster. A consumer that crashes keeps its
+// partitions for the default session timeout of 45 s, so each Java consumer crashes only once.
+func TestReferenceGroups(t *testing.T) {
+	peer.Require(t, peer.V44)
+	runGroupFaults(t, startCombinedReference(t.Context(), t), 1)
+}
+
+func runGroupFaults(t *testing.T, c combined, crashes int) {
+	g := startGroups(t, groupNodes, c.clientConfig, crashes)
+	rounds := groupRounds(t)
 	kinds := map[string]int{}
 	for round := range rounds {
-		kind := g.fault(nodes, g.coordinator(nodes))
+		kind := g.fault(c.nodes, g.coordinator(c.nodes))
 		kinds[kind]++
 		if round%4 == 3 {
 			g.counts.restart(round / 4)
@@ -73,6 +83,12 @@ func TestGroups(t *testing.T) {
 	}
 	g.finish()
 	g.check(fmt.Sprintf("%d rounds %v", rounds, kinds))
+}
+
+// groupRounds is closedRounds with a default of at least two, because a round is a single fault.
+func groupRounds(t *testing.T) int {
+	t.Helper()
+	return number(t, "KVORUM_CLOSED_ROUNDS", max(2, closedRounds(t)))
 }
 
 // groupProperties are those of brokers whose members are away soon, and heard often.
@@ -90,9 +106,9 @@ func groupProperties() map[string]string {
 }
 
 // newGroups makes the topics. The contexts are of what is written, and of the members.
-func newGroups(t *testing.T, replicas int, bootstrap []string, topics ...string) (g *groups, writing, working context.Context) {
+func newGroups(t *testing.T, replicas int, c clientConfig, topics ...string) (g *groups, writing, working context.Context) {
 	t.Helper()
-	g = &groups{t: t, ctx: t.Context(), bootstrap: bootstrap, replicas: replicas,
+	g = &groups{clientConfig: c, t: t, ctx: peer.Entering(t.Context(), c.security...), replicas: replicas,
 		random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 848))}
 	client := g.client()
 	g.asking, g.admin = client, kadm.NewClient(client)
@@ -112,14 +128,15 @@ func newGroups(t *testing.T, replicas int, bootstrap []string, topics ...string)
 	return g, writing, working
 }
 
-// startGroups makes the topics and starts the members, and waits until they work.
-func startGroups(t *testing.T, replicas int, bootstrap ...string) *groups {
+// startGroups makes the topics and starts the members, and waits until they work. Each Java
+// consumer stops without leaving its group at most crashes times.
+func startGroups(t *testing.T, replicas int, c clientConfig, crashes int) *groups {
 	t.Helper()
-	g, writing, working := newGroups(t, replicas, bootstrap, jobsTopic, countedTopic, countsTopic)
+	g, writing, working := newGroups(t, replicas, c, jobsTopic, countedTopic, countsTopic)
 	g.workers = newReaders(workersGroup, kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer()))
 	g.classics = newReaders(classicsGroup, kgo.SessionTimeout(groupSession), kgo.RebalanceTimeout(groupSession), kgo.HeartbeatInterval(300*time.Millisecond))
 	g.writing.Go(func() { g.write(writing) })
-	g.join(working)
+	g.join(working, crashes)
 	g.running.Go(func() { g.describe(working) })
 	g.counts = g.count(working)
 	g.await("the groups begin", g.progress())
@@ -128,7 +145,7 @@ func startGroups(t *testing.T, replicas int, bootstrap ...string) *groups {
 
 // client is one that does not wait long for a node that is away. The caller closes it.
 func (g *groups) client(options ...kgo.Opt) *kgo.Client {
-	client, err := (&nodeLoad{bootstrap: g.bootstrap}).client(options...)
+	client, err := (&nodeLoad{bootstrap: g.bootstrap, enter: g.security}).client(options...)
 	if err != nil {
 		panic(err) // the options are wrong
 	}

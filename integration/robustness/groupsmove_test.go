@@ -47,6 +47,10 @@ func startPair(t *testing.T, properties map[string]string) *pair {
 	return p
 }
 
+func (p *pair) clientConfig() clientConfig {
+	return clientConfig{bootstrap: []string{p.ours.Client, p.theirs.Listener}}
+}
+
 // change gives the groups to each of them in turn by reassignment, and for KVORUM_CLOSED_ROUNDS starts a
 // broker of kvorum's on the directories of Apache's, too, and Apache's on them again.
 func (p *pair) change(t *testing.T, move func(to int32), goOn func(where string)) {
@@ -77,7 +81,7 @@ func (p *pair) change(t *testing.T, move func(to int32), goOn func(where string)
 // back. 40 s.
 func TestGroupsChangeCoordinators(t *testing.T) {
 	p := startPair(t, groupProperties())
-	g := startGroups(t, 1, p.ours.Client, p.theirs.Listener)
+	g := startGroups(t, 1, p.clientConfig(), unlimitedCrashes)
 	epochs, changes := map[string]int32{}, 0
 	p.change(t, func(to int32) { g.moveLeaders(to, "__consumer_offsets") }, func(where string) {
 		changes++
@@ -92,7 +96,7 @@ func TestGroupsChangeCoordinators(t *testing.T) {
 // and back, with the state of its deliveries and half of what it reads: see TestShares. 40 s.
 func TestSharesChangeCoordinators(t *testing.T) {
 	p := startPair(t, shareProperties())
-	s := startShares(t, 1, p.ours.Client, p.theirs.Listener)
+	s := startShares(t, 1, p.clientConfig(), deliveries)
 	epoch, changes := int32(0), 0
 	p.change(t, func(to int32) { s.moveLeaders(to, "__consumer_offsets", "__share_group_state", jobsTopic) }, func(where string) {
 		changes++

@@ -1,6 +1,8 @@
 package robustness
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -8,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/vfs/powerloss"
@@ -98,7 +102,7 @@ func (p *powered) loseSeveral() {
 var flushed = map[string]string{"log.flush.interval.messages": "1"}
 
 // loseAll takes it from all.
-func (p *powered) loseAll() { p.cutPower(p.random.Perm(sixNodes), sixNodes) }
+func (p *powered) loseAll() { p.cutPower(p.random.Perm(len(p.nodes)), len(p.nodes)) }
 
 // TestPowerLoss takes the power from nodes under the load of TestSix, within the bound
 // under which nothing acknowledged may be lost: from fewer brokers at once than
@@ -109,13 +113,13 @@ func TestPowerLoss(t *testing.T) {
 	share := func(full int) int { return max(1, full*rounds/200) }
 	plan := slices.Concat(slices.Repeat([]func(*powered){(*powered).loseOne}, share(loseOneFull)),
 		slices.Repeat([]func(*powered){(*powered).loseSeveral}, share(loseSeveralFull)))
-	losePower(t, makeup{}, "", plan)
+	startPowered(t, makeup{}, "", "").losePower(plan)
 }
 
 // TestReferencePowerLoss cuts the power of one node of the reference cluster at a time, and kills up to two others with it.
 func TestReferencePowerLoss(t *testing.T) {
 	loss := func(p *powered) { p.cutPower(p.random.Perm(len(p.nodes))[:1+p.random.IntN(len(p.nodes))], 1) }
-	losePower(t, makeup{reference: true}, "", slices.Repeat([]func(*powered){loss}, max(2, closedRounds(t)/4)))
+	startPowered(t, makeup{reference: true}, "", "").losePower(slices.Repeat([]func(*powered){loss}, max(2, closedRounds(t)/4)))
 }
 
 // TestPowerLossOfAll takes the power from all nodes at once, where each batch is fsynced
@@ -123,14 +127,42 @@ func TestReferencePowerLoss(t *testing.T) {
 // so that controllers change while brokers come back: after such a loss partitions
 // may stay without a leader. 20 s for one loss.
 func TestPowerLossOfAll(t *testing.T) {
-	plan := slices.Repeat([]func(*powered){(*powered).loseAll}, max(1, loseAllFull*number(t, "KVORUM_ROUNDS", 2)/200))
-	losePower(t, makeup{properties: flushed}, "2s", plan)
+	startPowered(t, makeup{properties: flushed}, "", "2s").losePower(lossesOfAll(t))
+}
+
+// TestReferencePowerLossOfAll is TestPowerLossOfAll on the reference cluster. The brokers keep their
+// defaults, and the topics that must survive the loss of every page cache have flush.messages=1.
+func TestReferencePowerLossOfAll(t *testing.T) {
+	p := startPowered(t, makeup{reference: true}, "", "2s")
+	client, err := p.load.client()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	flush := []kadm.AlterConfig{{Name: "flush.messages", Value: kadm.StringPtr("1")}}
+	err = cluster.Until(p.ctx, recovery, func(ctx context.Context) error {
+		responses, err := kadm.NewClient(client).AlterTopicConfigs(ctx, flush, recordsTopic, "__consumer_offsets")
+		for _, r := range responses {
+			err = errors.Join(err, r.Err)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatalf("set flush.messages: %v", err)
+	}
+	p.awaitInSync()                  // Each broker responds with the new config applied.
+	p.load.untilAfter(t, time.Now()) // The next append also flushes the records before it.
+	p.losePower(lossesOfAll(t))
+}
+
+func lossesOfAll(t *testing.T) []func(*powered) {
+	return slices.Repeat([]func(*powered){(*powered).loseAll}, max(1, loseAllFull*number(t, "KVORUM_ROUNDS", 2)/200))
 }
 
 // losePower plays the losses of a plan in any order.
-func losePower(t *testing.T, m makeup, freeze string, plan []func(*powered)) {
+func (p *powered) losePower(plan []func(*powered)) {
+	t := p.t
 	t.Helper()
-	p := startPowered(t, m, "", freeze)
 	p.random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
 	for _, fault := range plan {
 		p.awaitInSync()

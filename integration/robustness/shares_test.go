@@ -28,6 +28,8 @@ const (
 	lettersTopic = "dlq.jobs"
 	// deliveries is how often a record is given out.
 	deliveries = 3
+	// defaultDeliveries is the default of group.share.delivery.count.limit.
+	defaultDeliveries = 5
 	// sharedLock is how long a member has a record.
 	sharedLock = 3 * time.Second
 )
@@ -44,16 +46,21 @@ type shares struct {
 // letter, and none comes again after that. 30 s for one round.
 func TestShares(t *testing.T) {
 	peer.Require(t, peer.V44)
-	nodes := cluster.StartKvorumCombined(t.Context(), t, groupNodes, shareProperties())
-	var bootstrap []string
-	for _, n := range nodes {
-		bootstrap = append(bootstrap, n.Client)
-	}
-	s := startShares(t, groupNodes, bootstrap...)
-	rounds := closedRounds(t)
+	runShareFaults(t, startCombined(t.Context(), t, shareProperties()), deliveries)
+}
+
+// TestReferenceShares is TestShares on the reference cluster.
+func TestReferenceShares(t *testing.T) {
+	peer.Require(t, peer.V44)
+	runShareFaults(t, startCombinedReference(t.Context(), t), defaultDeliveries)
+}
+
+func runShareFaults(t *testing.T, c combined, deliveryLimit int) {
+	s := startShares(t, groupNodes, c.clientConfig, deliveryLimit)
+	rounds := groupRounds(t)
 	kinds := map[string]int{}
 	for round := range rounds {
-		kind := s.fault(nodes, s.leader(nodes))
+		kind := s.fault(c.nodes, s.leader(c.nodes))
 		kinds[kind]++
 		s.await(fmt.Sprintf("the share group goes on after a %s, round %d", kind, round+1), s.progress())
 	}
@@ -71,16 +78,16 @@ func shareProperties() map[string]string {
 }
 
 // startShares makes the topics and the group, starts its members, and waits until they work.
-func startShares(t *testing.T, replicas int, bootstrap ...string) *shares {
+func startShares(t *testing.T, replicas int, c clientConfig, deliveryLimit int) *shares {
 	t.Helper()
-	g, writing, working := newGroups(t, replicas, bootstrap, jobsTopic, lettersTopic)
-	s := &shares{groups: g, history: history.NewShares(deliveries)}
+	g, writing, working := newGroups(t, replicas, c, jobsTopic, lettersTopic)
+	s := &shares{groups: g, history: history.NewShares(deliveryLimit)}
 	s.raise()
 	s.configure(kmsg.ConfigResourceTypeTopic, lettersTopic, "errors.deadletterqueue.group.enable", "true")
 	s.configure(kmsg.ConfigResourceTypeGroupConfig, sharersGroup, "share.auto.offset.reset", "earliest")
 	s.configure(kmsg.ConfigResourceTypeGroupConfig, sharersGroup, "errors.deadletterqueue.topic.name", lettersTopic)
 	s.programs = append(s.programs, peer.Require(t, peer.V44).Follow(t, s.heard, filepath.Join("programs", "ShareMembers.java"),
-		strings.Join(bootstrap, ","), jobsTopic, sharersGroup, "2"))
+		append([]string{strings.Join(c.bootstrap, ","), jobsTopic, sharersGroup, "2"}, c.java...)...))
 	s.await("Java has started", func(context.Context) error { // which takes long beside others' work
 		if !s.begun.Load() {
 			return errors.New("it says nothing")

@@ -16,7 +16,7 @@ public final class Streams {
         Properties p = new Properties();
         p.putAll(Map.of("application.id", "counts", "bootstrap.servers", args[0], "state.dir", args[3], "processing.guarantee", "exactly_once_v2",
             "commit.interval.ms", "100", "statestore.cache.max.bytes", "0", "replication.factor", "1", "group.protocol", args[4]));
-        for (int i = 5; i < args.length; i++) p.put(args[i].split("=")[0], args[i].split("=")[1]);
+        for (int i = 5; i < args.length; i++) p.put(args[i].split("=")[0], args[i].split("=", 2)[1]);
         StreamsBuilder b = new StreamsBuilder();
         b.stream(args[1], Consumed.with(Serdes.String(), Serdes.String()))
             .groupByKey(Grouped.with(Serdes.String(), Serdes.String()))

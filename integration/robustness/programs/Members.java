@@ -2,6 +2,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collection;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
@@ -14,7 +15,8 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
- * Consumers that come and go: Members.java BOOTSTRAP TOPIC GROUP COUNT, until the input ends. It prints what happens to them, a line each:
+ * Consumers that come and go: Members.java BOOTSTRAP TOPIC GROUP COUNT CRASHES [KEY=VALUE...], until the input ends. Each consumer stops without leaving
+ * the group at most CRASHES times. It prints what happens to them, a line each:
  * microseconds, member, what, partition, and the offset of what was polled or is next.
  */
 public final class Members {
@@ -39,15 +41,19 @@ public final class Members {
 
     private static void live(String[] args, int member) {
         Random random = new Random(member);
+        int crashes = Integer.parseInt(args[4]);
+        Map<String, Object> configs = new HashMap<>(Map.of("bootstrap.servers", args[0], "group.id", args[2], "group.protocol", "consumer",
+                "enable.auto.commit", false, "auto.offset.reset", "earliest", "request.timeout.ms", 5000, "default.api.timeout.ms", 10_000));
+        for (int i = 5; i < args.length; i++) configs.put(args[i].split("=")[0], args[i].split("=", 2)[1]);
         for (int life = 0; !ended; life++) {
             String name = "java" + member + "-" + life;
-            try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(Map.of("bootstrap.servers", args[0], "group.id", args[2],
-                    "group.protocol", "consumer", "enable.auto.commit", false, "auto.offset.reset", "earliest", "request.timeout.ms", 5000,
-                    "default.api.timeout.ms", 10_000), new StringDeserializer(), new StringDeserializer())) {
+            try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(configs, new StringDeserializer(), new StringDeserializer())) {
                 consumer.subscribe(List.of(args[1]), listener(name));
                 for (long until = System.currentTimeMillis() + 3000 + random.nextInt(9000); System.currentTimeMillis() < until && !ended; ) read(consumer, name);
                 // One of three dies without a word.
-                if (random.nextInt(3) == 0) consumer.close(CloseOptions.groupMembershipOperation(CloseOptions.GroupMembershipOperation.REMAIN_IN_GROUP));
+                if (random.nextInt(3) == 0 && crashes-- > 0) {
+                    consumer.close(CloseOptions.groupMembershipOperation(CloseOptions.GroupMembershipOperation.REMAIN_IN_GROUP));
+                }
             } catch (KafkaException e) {
                 System.err.println(name + " begins anew after " + e);
             }

@@ -14,7 +14,7 @@ import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
- * Members of a share group that come and go: ShareMembers.java BOOTSTRAP TOPIC GROUP COUNT, until the input ends. The first letter of a record says what becomes
+ * Members of a share group that come and go: ShareMembers.java BOOTSTRAP TOPIC GROUP COUNT [KEY=VALUE...], until the input ends. The first letter of a record says what becomes
  * of it: a(ccept), r(elease when it comes for the first time), x (release always), j (reject), n (renew, then accept). For each delivery that is over there is a line:
  * member, partition, offset, count of deliveries, answer, and the microseconds when it was polled and confirmed; the last is 0 if it was not. It says "begun" when a member is ready to poll.
  */
@@ -40,11 +40,13 @@ public final class ShareMembers {
 
     private static void live(String[] args, int member) {
         Random random = new Random(member);
+        Map<String, Object> configs = new HashMap<>(Map.of("bootstrap.servers", args[0], "group.id", args[2],
+                "share.acknowledgement.mode", "explicit", "share.acquire.mode", member % 2 == 0 ? "batch_optimized" : "record_limit", "max.poll.records", 100,
+                "request.timeout.ms", 5000, "default.api.timeout.ms", 10_000));
+        for (int i = 4; i < args.length; i++) configs.put(args[i].split("=")[0], args[i].split("=", 2)[1]);
         for (int life = 0; !ended; life++) {
             String name = "java" + member + "-" + life;
-            try (KafkaShareConsumer<String, String> consumer = new KafkaShareConsumer<>(Map.of("bootstrap.servers", args[0], "group.id", args[2],
-                    "share.acknowledgement.mode", "explicit", "share.acquire.mode", member % 2 == 0 ? "batch_optimized" : "record_limit", "max.poll.records", 100,
-                    "request.timeout.ms", 5000, "default.api.timeout.ms", 10_000), new StringDeserializer(), new StringDeserializer())) {
+            try (KafkaShareConsumer<String, String> consumer = new KafkaShareConsumer<>(configs, new StringDeserializer(), new StringDeserializer())) {
                 consumer.subscribe(List.of(args[1]));
                 System.out.println("begun");
                 Map<String, Long> renewed = new HashMap<>();

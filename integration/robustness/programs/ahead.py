@@ -1,4 +1,4 @@
-"""librdkafka by confluent-kafka: ahead.py BOOTSTRAP TOPIC PARTITIONS
+"""librdkafka by confluent-kafka: ahead.py BOOTSTRAP TOPIC PARTITIONS [KEY=VALUE...]
 
 Writes 0, 1, 2... to each partition by an idempotent producer that has as many requests ahead as it may,
 until its input ends. Prints how many each has, once all are acknowledged.
@@ -10,9 +10,10 @@ import time
 from confluent_kafka import Producer
 
 bootstrap, topic, partitions = sys.argv[1], sys.argv[2], int(sys.argv[3])
+configs = dict(arg.split("=", 1) for arg in sys.argv[4:])
 failed = []
 producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "max.in.flight": 5, "linger.ms": 0,
-                     "batch.num.messages": 5, "socket.timeout.ms": 10000, "reconnect.backoff.max.ms": 500})
+                     "batch.num.messages": 5, "socket.timeout.ms": 10000, "reconnect.backoff.max.ms": 500, **configs})
 over = threading.Event()
 threading.Thread(target=lambda: (sys.stdin.read(), over.set()), daemon=True).start()
 count = 0

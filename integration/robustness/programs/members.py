@@ -1,4 +1,4 @@
-"""librdkafka by confluent-kafka: members.py BOOTSTRAP TOPIC GROUP COUNT
+"""librdkafka by confluent-kafka: members.py BOOTSTRAP TOPIC GROUP COUNT [KEY=VALUE...]
 
 Consumers that come and go until the input ends. It prints what happens to them, as Members.java does.
 """
@@ -10,6 +10,7 @@ import time
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 bootstrap, topic, group, count = sys.argv[1], sys.argv[2], sys.argv[3], int(sys.argv[4])
+configs = dict(arg.split("=", 1) for arg in sys.argv[5:])
 ended = threading.Event()
 speaking = threading.Lock()
 
@@ -43,7 +44,7 @@ def live(member):
         name = f"librdkafka{member}-{life}"
         tell = lambda what: lambda _, partitions: [say(name, what, p.partition) for p in partitions]
         consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "group.protocol": "consumer",
-                             "auto.offset.reset": "earliest", "enable.auto.commit": False})
+                             "auto.offset.reset": "earliest", "enable.auto.commit": False, **configs})
         consumer.subscribe([topic], on_assign=tell("assigned"), on_revoke=tell("revoked"), on_lost=tell("lost"))
         until = time.time() + draw.uniform(3, 12)
         while time.time() < until and not ended.is_set():
