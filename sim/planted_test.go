@@ -116,8 +116,13 @@ var ofTransactions = []planted.Bug{planted.MarkerWithoutEpoch, planted.DelayedEn
 var ofShares = []planted.Bug{planted.AnyShareLeader, planted.AnyShareState, planted.LateShareStarts, planted.SnapshotOfNews,
 	planted.PruneToNewest, planted.KeepLocks}
 
-// rare are the bugs that few seeds find, each with one that does: the search begins there, and takes a minute less.
-var rare = map[planted.Bug]uint64{planted.ForgetNextOfProducer: 240, planted.ForgetLeaderless: 141, planted.ForgetHeldBack: 59}
+// rare maps each bug that few seeds find to a seed that does. The search starts at that seed, which saves several
+// minutes. An outdated entry only makes the search longer.
+var rare = map[planted.Bug]uint64{
+	planted.ForgetNextOfProducer: 240, planted.ForgetLeaderless: 141, planted.ForgetHeldBack: 59, planted.IgnorePartitionEpoch: 155,
+	planted.UnprovenCoordinator: 38, planted.AnyCoordinatorEpoch: 554, planted.LoseAborted: 62, planted.KeepGuards: 83,
+	planted.LatePromotion: 135, planted.PromoteBehind: 47, planted.CutByLeaderOnly: 22, planted.AnswerAnyEpoch: 23,
+}
 
 // TestPlantedBugs plants one bug after the other: the simulator must find each
 // within KVORUM_SEEDS seeds from KVORUM_SEED on, or 1,000.
