@@ -3,6 +3,9 @@
 # The linter, by version, so that every machine reports the same findings.
 STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
+# Tests that run on one goroutine and are slow with the race detector.
+sequential='CrashImages|CrashKeepsPrefix|CrashWhileASegmentIsShortened|HugeBatch|ValidateLargeRecords'
+
 # times are the durations of the stages that ended well, for the end.
 times=()
 
