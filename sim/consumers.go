@@ -54,7 +54,7 @@ func (c *consumer) chore(w *World) {
 		b = w.brokers[w.read.IntN(brokerCount)] // whoever led once has its address still
 	}
 	p := b.partition(r.name)
-	if !b.up || b.paused || p == nil {
+	if !b.up || b.paused || p == nil || p.onAbandonedBranch() {
 		return
 	}
 	switch {

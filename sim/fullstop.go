@@ -144,6 +144,11 @@ func (w *World) giveUp(s *fullStop) {
 			s.givenUp = true
 			w.event("replica given up")
 			w.forfeitWhatNoDiskHolds(others)
+			for _, name := range names() {
+				if state := partitionIn(c.state.Image, name); state.Leader == kafka.NoLeader {
+					w.truth.logs[name].givenUpIn = state.LeaderEpoch
+				}
+			}
 		}
 		req := kmsg.NewPtrElectLeadersRequest()
 		req.Version, req.ElectionType, req.TimeoutMillis = 2, 1, 1000

@@ -159,6 +159,9 @@ func (l *lane) ask(w *World, to *broker, what func(q *partition, answer func(kaf
 	call := l.waiting.begin(w.now)
 	w.send(outside, to.node(), func() {
 		q, life := to.partition(l.name), to.lives
+		if q != nil && q.onAbandonedBranch() {
+			return
+		}
 		answer := func(at kafka.Offset, err error) {
 			if to.lives != life {
 				return

@@ -129,7 +129,7 @@ func (s *shares) decided(to *broker, q *sharestate.Question, a *sharestate.Answe
 	newest := s.newest(name)
 	switch q.Verb {
 	case sharestate.Initialize:
-		newest.begun = true
+		s.fates(to.w, name, q.StateEpoch).begun = true // A late response may be for an earlier state.
 	case sharestate.Write: // who is deposed may only answer late
 		epoch, late := kafka.LeaderEpoch(q.LeaderEpoch), q.StateEpoch < newest.state && newest.begun
 		if !deposed && (late || epoch < s.leaders[q.Partition]) {

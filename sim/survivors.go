@@ -69,6 +69,21 @@ func (l *committedLog) forfeit(from int) {
 	l.end, l.batches = l.batches[from].base, l.batches[:from]
 }
 
+// onAbandonedBranch reports whether a replica leads an epoch from before the operator gave it up. Such a leader has
+// restarted from its own metadata and not reached a controller yet. It serves the records whose loss the operator has
+// accepted, so neither the clients nor the oracle read from it. It must still set those records aside later.
+func (p *partition) onAbandonedBranch() bool { return p.epoch < p.b.w.truth.logs[p.name].givenUpIn }
+
+// forfeitBelow notes the batches that a leader on an abandoned branch commits by itself.
+func (p *partition) forfeitBelow(hw kafka.Offset) {
+	known := p.b.w.truth.logs[p.name]
+	for _, e := range storedBatches(p.b.fs, "/"+p.name.String()) {
+		if e.end <= hw && !known.has(e) && !slices.Contains(known.forfeited, e) {
+			known.forfeited = append(known.forfeited, e)
+		}
+	}
+}
+
 // restartClients replaces the clients, whose sequence numbers and positions may refer to forfeited records.
 func (w *World) restartClients() {
 	for i, old := range w.producers {

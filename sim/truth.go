@@ -54,6 +54,8 @@ type committedLog struct {
 	next    map[kafka.ProducerID]int32
 	// forfeited are batches that were committed, and then lost on every disk or given up by the operator.
 	forfeited []entry
+	// givenUpIn is the leader epoch in which the operator last gave up a replica.
+	givenUpIn kafka.LeaderEpoch
 }
 
 // entry is a committed batch.
@@ -98,6 +100,10 @@ func entryOf(v batch.View) entry {
 // known, after a look at the last batch that is.
 func (t *truth) committed(p *partition) {
 	known, hw := t.logs[p.name], p.log.HighWatermark()
+	if p.onAbandonedBranch() {
+		p.forfeitBelow(hw)
+		return
+	}
 	if hw <= known.end {
 		return
 	}
@@ -191,6 +197,7 @@ func (t *truth) elected(p *partition, epoch kafka.LeaderEpoch) {
 	t.leaders[key] = p.b.id
 	known, end := t.logs[p.name], p.log.LogEnd()
 	switch {
+	case p.onAbandonedBranch():
 	case p.deposed():
 		// A zombie of an old epoch, which leads nobody. What it may show is below its
 		// high watermark; behind that its log may be anything.
