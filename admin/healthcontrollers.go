@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/diskspace"
+	"kvorum/internal/problem"
+	"kvorum/protocol"
 )
 
 // reachTime is how long a controller may take: many clients cannot reach them at all, and
@@ -46,25 +48,40 @@ func controllerDisk(ctx context.Context, address string, more ...kgo.Opt) *kmsg.
 	return &dirs[0]
 }
 
-// withDisks are the reasons of controllers that know of no active one, where that of a
-// full disk is known.
+// withDisks replaces the errors of controllers that know of no active controller with the cause, if they report one.
 func (a Access) withDisks(ctx context.Context, failed []error) []error {
 	said := slices.Clone(failed)
 	var asked sync.WaitGroup
 	for i, err := range failed {
 		var none *NoController
-		if !stderrors.As(err, &none) || none.Said != "" {
+		if !stderrors.As(err, &none) {
 			continue
 		}
 		asked.Go(func() {
-			d := controllerDisk(ctx, a.Brokers[i], a.reach()...)
-			if d != nil && diskFinding(0, d, limitsOf(defaultLimits())) != nil {
-				said[i] = &NoController{Said: "it runs, and its disk is full: " + freeOf(d) + " for " + d.Dir}
+			if cause := a.whyNotElecting(ctx, a.Brokers[i]); cause != "" {
+				said[i] = &NoController{Said: cause}
 			}
 		})
 	}
 	asked.Wait()
 	return said
+}
+
+// whyNotElecting returns what keeps a running controller out of elections, or "" if it reports nothing.
+func (a Access) whyNotElecting(ctx context.Context, address string) string {
+	if d := controllerDisk(ctx, address, a.reach()...); d != nil && diskFinding(0, d, limitsOf(defaultLimits())) != nil {
+		return "it runs, and its disk is full: " + freeOf(d) + " for " + d.Dir
+	}
+	if serves, _ := a.servesOwn(ctx, address, reachTime, protocol.KeyDescribeProblems); !serves {
+		return ""
+	}
+	problems, _ := a.describeProblems(ctx, address, protocol.ProblemsQuery{}) // The caller has a less specific error.
+	for _, p := range problems {
+		if p.Kind == problem.ControllerRestored {
+			return p.Summary + "; " + p.Remedy
+		}
+	}
+	return ""
 }
 
 // controllerDiskFinding judges the disk of a controller; nil: it has room.

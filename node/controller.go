@@ -222,6 +222,14 @@ func (c *controllerRole) run(ctx context.Context) error {
 		c.rescueMetadata(after)
 		return nil
 	})
+	group.Go(func() error {
+		select {
+		case err := <-c.log.Diverged():
+			return err
+		case <-after.Done():
+			return nil
+		}
+	})
 	if c.cfg.Broker != nil {
 		group.Go(func() error {
 			c.keepMark(after)

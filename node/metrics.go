@@ -151,7 +151,7 @@ func (o *observed) metadataProblems() (reasons []string) {
 		return nil
 	}
 	for _, p := range o.problems() {
-		if p.Kind == problem.MetadataDiverged || p.Kind == problem.ControllerStorageLost {
+		if p.Kind == problem.MetadataDiverged || p.Kind == problem.ControllerStorageLost || p.Kind == problem.ControllerRestored {
 			reasons = append(reasons, p.Summary+"; "+p.Remedy)
 		}
 	}

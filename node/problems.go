@@ -2,12 +2,16 @@ package node
 
 import (
 	"context"
+	"fmt"
+	"path/filepath"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/problem"
+	"kvorum/metadatalog/nodedir"
 	"kvorum/protocol"
 	"kvorum/protocol/errors"
+	"kvorum/quorum/raft"
 )
 
 // Problems collects what this controller reports to `kvorum cluster health`, whether or not it is active. Every source
@@ -17,7 +21,22 @@ func (c *controllerRole) Problems() []problem.Problem {
 	var all []problem.Problem
 	all = append(all, c.ctl.OfflinePartitions()...)
 	all = append(all, c.storageProblems()...)
+	all = append(all, c.restoredProblems()...)
 	return all
+}
+
+// restoredProblems explains why a controller that runs on a copy of its metadata log does not vote.
+func (c *controllerRole) restoredProblems() []problem.Problem {
+	voters := c.log.AwaitedVoters()
+	if len(voters) == 0 {
+		return nil
+	}
+	return []problem.Problem{{
+		Kind:    problem.ControllerRestored,
+		Summary: fmt.Sprintf("the metadata log of controller %d is a copy, so it does not vote until the controllers %v run", c.cfg.ID, voters),
+		Impact:  "no controller can become active without a majority of the other voters",
+		Remedy:  raft.RestoredRemedy(filepath.Join(c.cfg.MetadataLogDir, nodedir.MetadataDir)),
+	}}
 }
 
 // describeProblems handles DescribeProblems on a controller.

@@ -183,26 +183,13 @@ func (r *round) noteSurvivingData() {
 // only after the controllers have fenced the absent brokers and had time for elections.
 func (r *round) returnAll() {
 	slow := r.random.IntN(2) == 0
-	order := r.order
-	// A voter that was restored from an old copy can help to elect a controller that lacks committed metadata.
-	// docs/guarantees.md lists this limit, and tells the operator to start such a node last.
-	staleVoter := r.fault == staleDisk && r.damaged.Address != ""
-	if staleVoter {
-		order = append(slices.DeleteFunc(slices.Clone(order), func(i int) bool { return i == r.victim }), r.victim)
-	}
-	for _, i := range order {
+	for _, i := range r.order {
 		n := r.Nodes[i]
-		if n == r.damaged && staleVoter {
-			r.awaitActiveController()
-		}
 		if n == r.damaged && r.fault == neverReturns {
 			continue
 		}
 		if slow && n.Client != "" && r.hasQuorum() && len(running(r.Brokers)) > 0 {
 			r.await("the absent brokers are fenced", func(ctx context.Context) error {
-				if !r.hasQuorum() { // A stale controller has exited in the meantime.
-					return nil
-				}
 				return r.liveBrokersAre(ctx, running(r.Brokers))
 			})
 			time.Sleep(electionWindow)
@@ -221,18 +208,6 @@ func (r *round) returnAll() {
 		time.Sleep(time.Duration(r.random.Int64N(int64(electionWindow))))
 	}
 }
-
-func (r *round) awaitActiveController() {
-	r.await("the intact controllers have elected a leader", func(ctx context.Context) error {
-		if out, _ := r.Run(ctx, "kvorum quorum status"); !activeController.MatchString(out) { // The exit status is 2 while a voter is down.
-			return errors.New(out)
-		}
-		return nil
-	})
-}
-
-// activeController matches the leader's row in the output of `kvorum quorum status`.
-var activeController = regexp.MustCompile(`(?m)^\d+ +leader `)
 
 // electionWindow gives the controllers time for an election that they should not hold. No
 // assertion depends on its length.
@@ -255,7 +230,11 @@ func running(nodes []*cluster.Node) []*cluster.Node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *cluster.Node) bool { return !n.Running() })
 }
 
-func (r *round) hasQuorum() bool { return len(running(r.Controllers)) > len(r.Controllers)/2 }
+// hasQuorum reports whether the running controllers can elect a leader. A restored one votes only if all others run.
+func (r *round) hasQuorum() bool {
+	voters := slices.DeleteFunc(running(r.Controllers), func(n *cluster.Node) bool { return n == r.damaged && r.fault == staleDisk })
+	return len(voters) > len(r.Controllers)/2
+}
 
 // await waits for a condition, and repairs the victim as soon as that is needed and possible.
 func (r *round) await(what string, condition func(context.Context) error) {

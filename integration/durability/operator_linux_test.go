@@ -35,6 +35,7 @@ const (
 	lostBrokerDisk     = "A broker's disk is lost"
 	lostControllerDisk = "A controller's disk is lost"
 	lostMetadataLog    = "A controller's metadata log is lost"
+	lostAllMetadata    = "All nodes have lost their metadata"
 )
 
 const metadataLogDir = kafka.MetadataTopic + "-0"
@@ -164,7 +165,9 @@ func (o *operator) removeMetadataLog(n *cluster.Node) {
 
 // onNode reports whether a command of the page runs in a node's directory. All others use the profile.
 func onNode(c manual.Command) bool {
-	return slices.ContainsFunc(strings.Fields(c.Line), func(word string) bool { return word == "server.properties" || word == "data" })
+	return slices.ContainsFunc(strings.Fields(c.Line), func(word string) bool {
+		return word == "server.properties" || word == "data" || strings.HasPrefix(word, "data/")
+	})
 }
 
 // run runs one command of the page. The node is the one that the procedure repairs.

@@ -21,17 +21,18 @@ import (
 
 // procedures has a test for each heading of the repair page under which there are commands.
 var procedures = map[string]func(*procedure){
-	lostBrokerDisk:                             (*procedure).brokerDiskIsLost,
-	"A broker's disk is full":                  (*procedure).brokerDiskIsFull,
-	"Stored records are damaged":               (*procedure).recordsAreCorrupt,
-	"A topic was deleted by mistake":           (*procedure).topicWasDeleted,
-	"A controller is down":                     (*procedure).controllerIsDown,
-	lostControllerDisk:                         (*procedure).controllerDiskIsLost,
-	lostMetadataLog:                            (*procedure).metadataLogIsLost,
-	"No controller is active":                  (*procedure).noControllerIsActive,
-	"The disks of most controllers are lost":   (*procedure).mostDisksAreLost,
-	"All nodes have lost their metadata":       (*procedure).allMetadataIsLost,
-	"Recover the quorum from separate brokers": (*procedure).recoverFromBrokers,
+	lostBrokerDisk:                                   (*procedure).brokerDiskIsLost,
+	"A broker's disk is full":                        (*procedure).brokerDiskIsFull,
+	"Stored records are damaged":                     (*procedure).recordsAreCorrupt,
+	"A topic was deleted by mistake":                 (*procedure).topicWasDeleted,
+	"A controller is down":                           (*procedure).controllerIsDown,
+	lostControllerDisk:                               (*procedure).controllerDiskIsLost,
+	lostMetadataLog:                                  (*procedure).metadataLogIsLost,
+	"No controller is active":                        (*procedure).noControllerIsActive,
+	"The disks of most controllers are lost":         (*procedure).mostDisksAreLost,
+	"A controller was moved or restored from a copy": (*procedure).controllerWasMoved,
+	lostAllMetadata:                                  (*procedure).allMetadataIsLost,
+	"Recover the quorum from separate brokers":       (*procedure).recoverFromBrokers,
 }
 
 // TestRepairProcedures causes each failure of the repair page and runs the page's commands as they

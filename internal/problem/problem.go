@@ -24,6 +24,8 @@ const (
 	MetadataDiverged Kind = "metadata-diverged"
 	// ControllerStorageLost is a running controller whose log directory was deleted or replaced.
 	ControllerStorageLost Kind = "controller-storage-lost"
+	// ControllerRestored is a controller that runs on a copy of its metadata log, and waits for other voters before it votes.
+	ControllerRestored Kind = "controller-restored"
 )
 
 // Problem is one condition on one node. It carries its own text, so that a client of an older release can display a

@@ -52,11 +52,19 @@ func ReadStart(fs FS, path string, limit int64) ([]byte, error) {
 // Replace makes data the contents of path in one durable step: it is written
 // beside it as path.tmp, fsynced, renamed, and the directory fsynced.
 func Replace(fs FS, path string, data []byte) error {
+	return ReplaceWith(fs, path, func(string) ([]byte, error) { return data, nil })
+}
+
+// ReplaceWith is Replace for contents that depend on the new file. It calls contents with the path of the temporary file.
+func ReplaceWith(fs FS, path string, contents func(temporary string) ([]byte, error)) error {
 	f, err := Create(fs, path+".tmp")
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(append([]byte(nil), data...))
+	data, err := contents(path + ".tmp")
+	if err == nil {
+		_, err = f.Write(append([]byte(nil), data...))
+	}
 	if err == nil {
 		err = f.Sync()
 	}

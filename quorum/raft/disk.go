@@ -32,8 +32,10 @@ type fitness struct {
 	// stalled: writes wait for room. Nothing is sent that only a leader or a
 	// candidate sends, so that the others elect one of themselves.
 	stalled atomic.Bool
-	// lost: the replica's files were deleted. No message is sent or accepted from then on.
+	// lost: the replica's files were deleted, or it has diverged. No message is sent or accepted from then on.
 	lost atomic.Bool
+	// gate restricts the votes of a replica that was restored from a copy. It is nil for any other replica.
+	gate atomic.Pointer[voteGate]
 	// low: there is little room. Others lead if they can.
 	low atomic.Bool
 	// behind: the controller has yet to read the log that it found or got. It could not be active before.

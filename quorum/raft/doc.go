@@ -21,6 +21,7 @@
 //     change.go, anew.go: how it changes; addresses.go: where the others are;
 //     lone.go: who leads without an election timeout; handover.go: how a leader leaves it;
 //     pulse.go: what raft's clock goes by; orphan.go: why it need not wait for a leader that is dead.
+//   - restored.go, votegate.go, divergence.go: protection from a voter that was restored from an old copy.
 //   - machine.go, stream.go: the replicated state machine on the store, by the rules of
 //     quorum/raft/rules.
 //   - log.go, proposer.go, leadership.go: what the quorum's loop sees.

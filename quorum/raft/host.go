@@ -62,6 +62,10 @@ type Host struct {
 	left     chan struct{}            // closed when that is noted
 	// storageLost is closed when the replica's files were deleted or replaced.
 	storageLost chan struct{}
+	// divergence checks received messages. Its finding goes to watch through contradicted, and then to the caller through diverged.
+	divergence   *divergenceCheck
+	contradicted chan string
+	diverged     chan error
 	// addresses is where others are; roster is the whole membership, as a leader knows it.
 	addresses *addresses
 	roster    atomic.Pointer[roster]
@@ -94,6 +98,7 @@ func New(cfg Config, store *metadatalog.Store) (*Host, error) {
 		cfg: cfg, self: cfg.replica(), id: cfg.replica().ID(), store: store,
 		moved: make(chan struct{}, 1), expelled: make(chan struct{}, 1), left: make(chan struct{}), bereft: make(chan struct{}, 1),
 		called: make(chan raftpb.MessageBatch, 1), storageLost: make(chan struct{}),
+		contradicted: make(chan string, 1), diverged: make(chan error, 1),
 		addresses: newAddresses(cfg.addressOf, cfg.TLS != nil),
 	}
 	h.addresses.read(cfg.Logged)
@@ -127,6 +132,9 @@ func (h *Host) Start(ctx context.Context) (err error) {
 	}
 	if h.file != nil && h.file.Removed {
 		return fmt.Errorf("raft: %w, and %s is of no use to it any more", errRemoved, h.cfg.Dir)
+	}
+	if h.file != nil && h.file.Diverged != "" {
+		return h.divergedError()
 	}
 	if h.file != nil {
 		h.publishMembers(h.file.replicas())
@@ -307,9 +315,15 @@ func (h *Host) run() (err error) {
 	if err := h.node.StartOnDiskReplica(first, h.file.Join && !known, create, h.replicaConfig()); err != nil {
 		return fmt.Errorf("raft: start the replica: %w", err)
 	}
-	if err := h.checkLog(); err != nil {
+	log, err := h.node.GetLogReader(ShardID)
+	if err != nil {
+		return fmt.Errorf("raft: read the raft log: %w", err)
+	}
+	if err := h.checkLog(log); err != nil {
 		return err
 	}
+	h.divergence = newDivergenceCheck(log, h.machine, h.nodeOf)
+	h.checkRestored()
 	if !h.file.Started {
 		h.file.Started = true
 		if err := h.writeMembership(); err != nil {
@@ -323,7 +337,7 @@ func (h *Host) run() (err error) {
 // serve opens the network and the state machine to raft, and starts the
 // goroutines that Close ends.
 func (h *Host) serve() {
-	h.factory.created.open()
+	h.factory.created.open(h.checkDivergence)
 	ctx, stop := context.WithCancel(context.Background())
 	h.stop = stop
 	session := h.node.GetNoOPSession(ShardID)
@@ -335,6 +349,9 @@ func (h *Host) serve() {
 	h.wait.Go(func() { h.watchRoster(ctx) })
 	pinned := h.pinStorage()
 	h.wait.Go(func() { h.watchStorage(ctx, pinned) })
+	if h.fit.gate.Load() != nil {
+		h.wait.Go(func() { h.awaitCatchUp(ctx) })
+	}
 	if h.file.Observer {
 		h.wait.Go(func() { h.announce(ctx) })
 	}
@@ -358,11 +375,7 @@ func (h *Host) serve() {
 // checkLog compares raft's log with the store, before either is used. Both are
 // written so that the log is never behind: a log that is has lost its end, with
 // votes and entries that a majority counts on.
-func (h *Host) checkLog() error {
-	log, err := h.node.GetLogReader(ShardID)
-	if err != nil {
-		return fmt.Errorf("raft: read the raft log: %w", err)
-	}
+func (h *Host) checkLog(log dragonboat.ReadonlyLogReader) error {
 	first, last := log.GetRange()
 	snapshot := log.Snapshot()
 	last = max(last, snapshot.Index)
@@ -449,6 +462,7 @@ func (h *Host) Close() {
 	if h.node != nil {
 		h.node.Close()
 		h.node = nil
+		h.renewInode()
 	}
 	h.replacing.Unlock()
 	if h.unwatch != nil {

@@ -47,6 +47,8 @@ type machine struct {
 	awaitRoom func()
 
 	state atomic.Pointer[State]
+	// applied is the raft index of the last applied command. Unlike the store's, it can be read without waiting for a write.
+	applied atomic.Uint64
 }
 
 // newMachine makes the machine of a store and reads its state. base is the
@@ -63,6 +65,7 @@ func (m *machine) load() error {
 		return err
 	}
 	m.state.Store(&s)
+	m.applied.Store(m.store.AppliedIndex())
 	return nil
 }
 
@@ -102,6 +105,7 @@ func (m *machine) Update(entries []statemachine.Entry) ([]statemachine.Entry, er
 			return nil, fmt.Errorf("apply raft index %d at offset %d: %w", e.Index, m.store.EndOffset(), err)
 		}
 		e.Result = statemachine.Result{Value: value, Data: m.outcome()}
+		m.applied.Store(e.Index)
 	}
 	// Rejected commands change nothing, but a log that is cut behind the last
 	// one must not be asked for it again.

@@ -58,6 +58,9 @@ func (h *Host) watch(ctx context.Context) {
 		case <-h.expelled:
 			h.leave()
 			continue
+		case why := <-h.contradicted:
+			h.noteDivergence(why)
+			continue
 		case <-h.moved:
 		}
 		members, change, follows, err := h.appliedMembers()

@@ -45,6 +45,8 @@ type membership struct {
 	// where other controllers took raft messages then: their quorum can be joined anew.
 	Removed bool                    `json:"removed,omitempty"`
 	Others  map[kafka.NodeID]string `json:"others,omitempty"`
+	// Diverged describes how a leader contradicted this replica's committed entries. Such a replica does not start.
+	Diverged string `json:"diverged,omitempty"`
 	// Started is set before the first message of raft leaves or enters: from
 	// then on raft's files must be there.
 	Started bool `json:"started"`

@@ -83,7 +83,8 @@ func (l *line) watch() {
 // own conclusions.
 func (r *route) SendMessageBatch(batch raftpb.MessageBatch) error {
 	now := time.Now()
-	batch = filter(batch, func(m *raftpb.Message) bool { return r.t.fit.sends(m.Type, now) && !r.mayWait(m) })
+	gate := r.t.fit.gate.Load()
+	batch = filter(batch, func(m *raftpb.Message) bool { return r.t.fit.sends(m.Type, now) && gate.passes(m) && !r.mayWait(m) })
 	if len(batch.Requests) == 0 || !r.connected(now, slices.ContainsFunc(batch.Requests, elects)) {
 		return nil
 	}

@@ -33,6 +33,8 @@ type transport struct {
 	expelled func()
 	// called, of 1, gets what tells this replica to lead, besides raft.
 	called chan<- raftpb.MessageBatch
+	// consistent reports whether received messages agree with the committed entries of this replica.
+	consistent func([]raftpb.Message) bool
 
 	// delivering is held for reading while dragonboat takes a frame: after Close
 	// it must get none, not even one that is under way.
@@ -79,7 +81,8 @@ func (t *transport) Close() error {
 }
 
 // open lets raft messages in and out.
-func (t *transport) open() {
+func (t *transport) open(consistent func([]raftpb.Message) bool) {
+	t.consistent = consistent
 	var r receiver = t
 	t.net.raft.Store(&r)
 }
@@ -159,11 +162,15 @@ func (t *transport) receive(sender ReplicaID, p purpose, frame []byte) error {
 	if err != nil {
 		return err
 	}
+	if !t.consistent(batch.Requests) {
+		return nil
+	}
 	if l := t.line(sender); l != nil {
 		l.note(batch.Requests)
 	}
 	t.pulse.hear(sender, batch.Requests, now)
-	t.hand(filter(batch, func(m *raftpb.Message) bool { return t.fit.takes(m.Type) }))
+	gate := t.fit.gate.Load()
+	t.hand(filter(batch, func(m *raftpb.Message) bool { return t.fit.takes(m.Type) && gate.passes(m) }))
 	return nil
 }
 

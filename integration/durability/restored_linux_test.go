@@ -1,0 +1,131 @@
+package durability
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/manual"
+	"kvorum/quorum/raft"
+)
+
+// copyDisk copies the log directory of a stopped node, and returns the function that puts the copy in its place.
+func (o *operator) copyDisk(n *cluster.Node) (restore func()) {
+	backup := filepath.Join(n.Dir, "backup")
+	o.check(os.CopyFS(backup, os.DirFS(n.DataDir())))
+	return func() { o.check(errors.Join(os.RemoveAll(n.DataDir()), os.Rename(backup, n.DataDir()))) }
+}
+
+// activeController matches the leader's row in the output of `kvorum quorum status`.
+var activeController = regexp.MustCompile(`(?m)^\d+ +leader `)
+
+func (o *operator) awaitActiveController(n *cluster.Node) {
+	o.await("a controller is active", func(ctx context.Context) error {
+		// The exit status is 2 while a voter is down.
+		if out, _ := o.On(n).Run(ctx, "kvorum quorum status -c server.properties"); !activeController.MatchString(out) {
+			return errors.New(out)
+		}
+		return nil
+	})
+}
+
+func (p *procedure) controllerWasMoved() {
+	p.start(p.reference())
+	moved, down := p.Nodes[0], p.Nodes[2]
+	for _, n := range p.Nodes {
+		n.Kill()
+	}
+	p.copyDisk(moved)()
+	moved.Start(p.t)
+	p.Nodes[1].Start(p.t)
+	for _, c := range p.next() {
+		p.await("the status names the missing controller", func(context.Context) error {
+			out, err := p.run(c, moved)
+			if !strings.Contains(out, "controller 1 is a copy, so it does not vote until the controllers [3] run") {
+				return errors.New(out)
+			}
+			return wantProblem(err)
+		})
+	}
+	p.once(moved)
+	p.awaitActiveController(moved)
+	down.Start(p.t)
+}
+
+// forgetCommits leaves all nodes stopped. Nodes 1 and 2 have acknowledged records and metadata changes while node 3 was
+// down, and node 1 is restored from an earlier copy.
+func (p *procedure) forgetCommits() (restored, intact, lagging *cluster.Node) {
+	p.start(p.reference())
+	restored, intact, lagging = p.Nodes[0], p.Nodes[1], p.Nodes[2]
+	restored.Stop(p.t)
+	restore := p.copyDisk(restored)
+	restored.Start(p.t)
+	p.AwaitHealthy(p.ctx)
+	lagging.Stop(p.t)
+	p.Must(p.ctx, "kvorum topic create before-restore --replicas 2")
+	p.awaitProgress()
+	p.stopProducers()
+	p.stopCommits()
+	intact.Kill()
+	restored.Kill()
+	restore()
+	return restored, intact, lagging
+}
+
+func TestRestoredNodeReturnsFirst(t *testing.T) {
+	t.Parallel()
+	p := &procedure{t: t}
+	restored, intact, lagging := p.forgetCommits()
+	restored.Start(t)
+	lagging.Start(t)
+	p.await("the restored node waits for the intact one", func(ctx context.Context) error {
+		if out, _ := p.On(restored).Run(ctx, "kvorum quorum status -c server.properties"); !strings.Contains(out, "until the controllers [2] run") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	intact.Start(t)
+	p.verify()
+	p.Must(p.ctx, "kvorum topic describe before-restore")
+}
+
+// TestDivergedControllersAreRecovered follows "The controllers have diverged" on the repair page.
+func TestDivergedControllersAreRecovered(t *testing.T) {
+	t.Parallel()
+	p := &procedure{t: t, blocks: manual.Read(t, repairPage).Section(t, lostAllMetadata)}
+	restored, intact, lagging := p.forgetCommits()
+	// Without this file, the copy is as undetectable as a snapshot of the block device.
+	p.check(os.Remove(filepath.Join(restored.DataDir(), metadataLogDir, raft.InodeFile)))
+	restored.Start(t)
+	lagging.Start(t)
+	p.awaitActiveController(restored)
+	intact.Start(t)
+	// Either side can win the next election, and the other side then finds its log contradicted.
+	p.await("a node reports the divergence", func(context.Context) error {
+		if slices.ContainsFunc(p.Nodes, func(n *cluster.Node) bool {
+			return !n.Running() && strings.Contains(n.Process().Tail(), "The controllers have diverged")
+		}) {
+			return nil
+		}
+		return errors.New("no node has exited with that error")
+	})
+
+	for _, n := range p.Nodes {
+		n.Kill()
+	}
+	p.check(os.Rename(filepath.Join(intact.DataDir(), metadataLogDir), filepath.Join(p.Dir, "backup")))
+	p.removeMetadataLog(restored)
+	p.removeMetadataLog(lagging)
+	p.next() // The moved directory replaces the backup that this block takes.
+	p.once()
+	p.once(p.Nodes...)
+	p.repeat(nil)
+	p.verify()
+	p.Must(p.ctx, "kvorum topic describe before-restore")
+}

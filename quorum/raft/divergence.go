@@ -1,0 +1,112 @@
+package raft
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/lni/dragonboat/v4"
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"kvorum/internal/kafka"
+)
+
+// A snapshot of a block device retains inodes, so a voter that is restored from one votes normally, and the quorum can
+// lose committed entries. Dragonboat assumes that this cannot happen: a follower that has those entries acknowledges the
+// new leader's different ones without storing them. This file stops such a follower, so that its entries can be recovered.
+
+// errDiverged is the error of a replica whose committed entries the leader contradicts.
+var errDiverged = errors.New("the controllers have committed different metadata, probably because one of them was restored from an old disk snapshot: " +
+	"keep this directory, do not force any leader election, and follow docs/repair.md, \"The controllers have diverged\"")
+
+// divergenceCheck compares what a leader sends with what this replica has applied.
+type divergenceCheck struct {
+	log     dragonboat.ReadonlyLogReader
+	machine *machine
+	nodeOf  func(ReplicaID) kafka.NodeID
+	// term is the highest term that this replica has seen. The leader of an earlier term may lack committed entries.
+	term atomic.Uint64
+}
+
+func newDivergenceCheck(log dragonboat.ReadonlyLogReader, m *machine, nodeOf func(ReplicaID) kafka.NodeID) *divergenceCheck {
+	c := &divergenceCheck{log: log, machine: m, nodeOf: nodeOf}
+	state, _ := log.NodeState()
+	c.term.Store(state.Term)
+	return c
+}
+
+// contradiction describes how a received message contradicts a committed entry. It is empty if there is no proof of that.
+// It must see every message before raft does.
+func (c *divergenceCheck) contradiction(m *raftpb.Message) string {
+	if m.Type == raftpb.RequestPreVote || m.Type == raftpb.RequestPreVoteResp {
+		return "" // They carry a term that may never begin.
+	}
+	// The term is read last, so it is at least the term in which these were committed.
+	applied, state := c.machine.applied.Load(), c.machine.state.Load()
+	if c.raiseTerm(m.Term) > m.Term || m.Type != raftpb.Replicate {
+		return ""
+	}
+	if state.Epoch == state.Base+kafka.LeaderEpoch(m.Term) && state.Leader != kafka.NoNode {
+		if sender := c.nodeOf(ReplicaID(m.From)); sender != kafka.NoNode && sender != state.Leader {
+			return fmt.Sprintf("controller %d leads term %d, which controller %d has already led", sender, m.Term, state.Leader)
+		}
+	}
+	// In normal operation a leader sends only entries that are not applied yet, so the log is rarely read.
+	for _, theirs := range m.Entries {
+		if theirs.Index > applied {
+			break
+		}
+		ours, err := c.log.Entries(theirs.Index, theirs.Index+1, maxMessageFrame)
+		if err == nil && len(ours) == 1 && (ours[0].Term != theirs.Term || !bytes.Equal(ours[0].Cmd, theirs.Cmd)) {
+			return fmt.Sprintf("the leader of term %d has a different entry at the committed index %d", m.Term, theirs.Index)
+		}
+	}
+	return ""
+}
+
+// raiseTerm notes a term and returns the highest one.
+func (c *divergenceCheck) raiseTerm(term uint64) uint64 {
+	for {
+		highest := c.term.Load()
+		if term <= highest || c.term.CompareAndSwap(highest, term) {
+			return max(term, highest)
+		}
+	}
+}
+
+// checkDivergence withdraws this replica if one of the messages contradicts a committed entry. It reports whether raft may
+// receive them.
+func (h *Host) checkDivergence(messages []raftpb.Message) bool {
+	for i := range messages {
+		if why := h.divergence.contradiction(&messages[i]); why != "" {
+			h.leads.withdraw()
+			select {
+			case h.contradicted <- why:
+			default: // One reason is enough.
+			}
+			return false
+		}
+	}
+	return true
+}
+
+// noteDivergence makes the verdict durable, because a later leader may send nothing that reveals it. It runs in watch.
+func (h *Host) noteDivergence(why string) {
+	h.file.Diverged = why
+	if err := h.file.write(h.cfg.Dir); err != nil {
+		h.cfg.Logger.Error("raft: write the membership", "error", err)
+	}
+	select {
+	case h.diverged <- h.divergedError():
+	default:
+	}
+}
+
+func (h *Host) divergedError() error {
+	return fmt.Errorf("raft: %s: %s: %w", h.cfg.Dir, h.file.Diverged, errDiverged)
+}
+
+// Diverged delivers an error if the leader contradicts entries that this replica knows to be committed. The replica takes
+// no part in the quorum after that, and does not start again.
+func (h *Host) Diverged() <-chan error { return h.diverged }

@@ -1,0 +1,118 @@
+package raft
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// A replica that was restored from a copy may have forgotten entries that it acknowledged. Its vote could then elect a
+// leader that lacks a committed entry. This file detects a copy, and votegate.go restricts its votes until it has caught
+// up with a leader (docs/design/0001-raft-identity.md).
+
+// InodeFile is a file in the metadata log's directory that contains its own inode number and creation time. A copy of it
+// does not match its contents.
+const InodeFile = "kvorum-inode"
+
+// restoredCheckEvery is how often a restored replica checks whether it can vote normally.
+const restoredCheckEvery = 50 * time.Millisecond
+
+// inodeOf returns what the inode file at path should contain.
+func inodeOf(path string) ([]byte, error) {
+	p, err := vfs.PlaceOf(vfs.Default, path)
+	return fmt.Appendf(nil, "inode=%d\ncreated=%d\n", p.Inode, p.Born), err
+}
+
+func (h *Host) inodeFile() string { return filepath.Join(h.cfg.Dir, InodeFile) }
+
+// isCopy reports whether the inode file was copied. A directory without the file is trusted, because earlier releases
+// did not write it, and because deleting it is how an operator accepts a copy.
+func (h *Host) isCopy() bool {
+	recorded, err := os.ReadFile(h.inodeFile())
+	if errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	actual, statErr := inodeOf(h.inodeFile())
+	if errors.Is(statErr, vfs.ErrNoPlace) {
+		return false
+	}
+	return err != nil || statErr != nil || !bytes.Equal(recorded, actual)
+}
+
+// recordInode replaces the inode file. Every replacement has a new inode, so an older copy is detected even if it is
+// written over the existing files. A failure only weakens that detection, and must not stop a controller whose disk is full.
+func (h *Host) recordInode() {
+	err := vfs.ReplaceWith(vfs.Default, h.inodeFile(), inodeOf)
+	if err != nil && !errors.Is(err, vfs.ErrNoPlace) {
+		h.cfg.Logger.Warn("raft: cannot write the inode file", "path", h.inodeFile(), "error", err)
+	}
+}
+
+// renewInode runs at shutdown, and outdates the copies that were made while the replica ran.
+func (h *Host) renewInode() {
+	if ran := h.stop != nil; ran && !h.fit.lost.Load() && !h.isCopy() {
+		h.recordInode()
+	}
+}
+
+// checkRestored runs before the replica exchanges any raft message.
+func (h *Host) checkRestored() {
+	if !h.file.Started || h.alone() || !h.isCopy() {
+		h.recordInode()
+		return
+	}
+	h.cfg.Logger.Warn("raft: the metadata log is a copy, restricting votes until it has caught up with a leader", "directory", h.cfg.Dir)
+	h.fit.gate.Store(newVoteGate(h.id, func() []Replica { return *h.members.Load() }))
+}
+
+// awaitCatchUp lifts the restriction when this replica has every committed entry again, or when an operator accepts the copy.
+func (h *Host) awaitCatchUp(ctx context.Context) {
+	reported := time.Now()
+	for !h.caughtUp(ctx) && h.isCopy() {
+		if !clock.Rest(ctx, restoredCheckEvery) {
+			return
+		}
+		if voters := h.AwaitedVoters(); len(voters) > 0 && time.Since(reported) >= reportEvery {
+			reported = time.Now()
+			h.cfg.Logger.Warn("raft: the metadata log is a copy, not voting until the other controllers run", "missing", fmt.Sprint(voters),
+				"remedy", RestoredRemedy(h.cfg.Dir))
+		}
+	}
+	h.recordInode()
+	h.fit.gate.Store(nil)
+	h.cfg.Logger.Info("raft: votes are no longer restricted")
+}
+
+// caughtUp reports whether a leader has confirmed that this replica has applied every committed entry.
+func (h *Host) caughtUp(ctx context.Context) bool {
+	if h.leads.now.Load().Leader == kafka.NoNode {
+		return false
+	}
+	done, _ := h.readIndex(ctx) // It fails only while the host closes.
+	return done
+}
+
+// AwaitedVoters returns the voters that have to run before a replica that was restored from a copy votes. It is empty for
+// any other replica, and while there is a leader.
+func (h *Host) AwaitedVoters() []kafka.NodeID {
+	gate := h.fit.gate.Load()
+	if gate == nil || h.leads.now.Load().Leader != kafka.NoNode {
+		return nil
+	}
+	return gate.missing()
+}
+
+// RestoredRemedy tells an operator what to do about AwaitedVoters. dir is the metadata log's directory.
+func RestoredRemedy(dir string) string {
+	return "start the missing controllers; if that is impossible and the copy was made after this controller last ran, delete " +
+		filepath.Join(dir, InodeFile) + ` (docs/repair.md, "A controller was moved or restored from a copy")`
+}
