@@ -19,8 +19,8 @@ import (
 type Recovery struct {
 	// FromBrokers has the broker that knows most give its copy.
 	FromBrokers bool
-	// Copies are .checkpoint files under their own names, directories of stopped nodes, and those
-	// of Apache's brokers, which may run. They may also be backups, and the log directories of stopped
+	// Copies are .checkpoint files under their own names, backups, log directories of stopped nodes, and
+	// log directories of Apache Kafka brokers, which may be running. They may also be log directories of stopped
 	// nodes that have lost their metadata log but not their partitions.
 	Copies []string
 	// Take is the copy that is taken though others know more; "" for the one that knows most.
@@ -68,6 +68,9 @@ type RecoveryPlan struct {
 	// Stray are the partitions in those directories that the copy does not assign to their node. The broker renames
 	// their directories and does not serve them.
 	Stray []string `json:"partitions_stray,omitempty"`
+	// Unverified are the stopped brokers whose named directories hold a metadata log but no partitions. The plan assumes
+	// that the partitions are intact on the broker's machine. If they are lost, the broker belongs in Recovery.Lost.
+	Unverified []kafka.BrokerID `json:"brokers_unverified,omitempty"`
 	// WithoutSecrets is true if the copy is a backup that has no users, delegation tokens or sensitive configs.
 	WithoutSecrets bool `json:"without_secrets,omitempty"`
 	// Problem says why nothing can be written yet, "" if it can.
@@ -87,7 +90,7 @@ type RecoveryPlan struct {
 // Refusal is why nothing can be written yet, nil if it can.
 func (p *RecoveryPlan) Refusal() error { return p.refusal }
 
-// Plan reads the copies, and asks the brokers of the newest how far they are. Nothing is written.
+// Plan reads the copies, and asks the brokers in the latest copy for their metadata offsets. Nothing is written.
 func (r *Recovery) Plan(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	plan := &RecoveryPlan{ClusterID: r.ClusterID, Doubtful: []string{}, Offline: []string{}}
 	state, err := plan.gather(ctx, a, r)
@@ -207,10 +210,10 @@ func (p *RecoveryPlan) judge(r *Recovery) {
 	p.refusal, p.Problem = nil, ""
 	switch {
 	case len(ahead) > 0 && r.Take == "":
-		p.refusal = advise(NameBrokers, "brokers %v know more than the newest copy, which ends at offset %d: name the log directory of one of them "+
+		p.refusal = advise(NameBrokers, "brokers %v are ahead of the latest copy, which ends at offset %d: name the log directory of one of them "+
 			"(stop a combined node first), or fetch the copy of a running kvorum broker", ahead, last+1)
 	case len(missing) > 0:
-		p.refusal = advise(NameLost, "brokers %v do not answer, and may know more than the newest copy: start them, "+
+		p.refusal = advise(NameLost, "brokers %v do not respond, and may be ahead of the latest copy: start them, "+
 			"name their log directories, or give them up if their disks are lost", missing)
 	default:
 		return

@@ -79,9 +79,9 @@ func TestRecoveryAsksWhoKnowsMore(t *testing.T) {
 		epoch  kafka.LeaderEpoch
 	}{
 		{"one that knows as much", RecoveryBroker{Offset: last}, Recovery{}, "", 0, 3},
-		{"one that knows more", RecoveryBroker{Offset: last + 1}, Recovery{}, "know more", 0, jumped},
+		{"one that knows more", RecoveryBroker{Offset: last + 1}, Recovery{}, "are ahead of", 0, jumped},
 		{"one that knows more, which is given up", RecoveryBroker{Offset: last + 1}, Recovery{Take: dir}, "", 0, jumped},
-		{"one that is silent", RecoveryBroker{Offset: kafka.NoOffset}, Recovery{}, "do not answer", 1, jumped},
+		{"one that is silent", RecoveryBroker{Offset: kafka.NoOffset}, Recovery{}, "do not respond", 1, jumped},
 		{"one that is lost", RecoveryBroker{Offset: kafka.NoOffset}, Recovery{Lost: []kafka.BrokerID{5}}, "", 1, jumped},
 		{"one that was gone before", RecoveryBroker{Offset: kafka.NoOffset, Fenced: true}, Recovery{}, "", 1, jumped},
 	} {

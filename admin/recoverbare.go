@@ -40,18 +40,35 @@ func (p *RecoveryPlan) noteBare(path string) (bool, error) {
 	if err := errors.Join(checkStopped(path), p.noteCluster(path, meta.ClusterID)); err != nil {
 		return false, err
 	}
-	entries, err := os.ReadDir(path)
-	if err != nil {
-		return false, fmt.Errorf("list the partitions of node %d: %w", meta.NodeID, err)
-	}
 	d := bareDirectory{path: path, meta: meta}
-	for _, e := range entries {
-		if tp, ok := storage.PartitionOf(e.Name()); ok && e.IsDir() {
-			d.partitions = append(d.partitions, tp)
-		}
+	if d.partitions, err = partitionsIn(path); err != nil {
+		return false, err
 	}
 	p.bare, p.WithoutMetadata = append(p.bare, d), append(p.WithoutMetadata, path)
 	return true, nil
+}
+
+// partitionsIn lists the partitions that have a directory in a log directory.
+func partitionsIn(logDir string) (partitions []kafka.TopicPartition, err error) {
+	entries, err := os.ReadDir(logDir)
+	if err != nil {
+		return nil, fmt.Errorf("list the partitions in %s: %w", logDir, err)
+	}
+	for _, e := range entries {
+		if tp, ok := storage.PartitionOf(e.Name()); ok && e.IsDir() {
+			partitions = append(partitions, tp)
+		}
+	}
+	return partitions, nil
+}
+
+// showsNoReplicas reports whether a broker should have replicas, but none of its named directories holds a partition.
+// Either the partitions are lost, or the operator has copied only the metadata; the files cannot tell which.
+func (p *RecoveryPlan) showsNoReplicas(id kafka.BrokerID) bool {
+	node := kafka.NodeID(id)
+	return !slices.ContainsFunc(p.Copies, func(c RecoveryCopy) bool { return c.node == node && c.hasPartitions }) &&
+		!slices.ContainsFunc(p.bare, func(d bareDirectory) bool { return d.meta.NodeID == node && len(d.partitions) > 0 }) &&
+		p.hasReplicas(id)
 }
 
 // survivesBare reports whether a broker's bare directories are its original disks, and not empty replacements. A

@@ -83,3 +83,32 @@ func TestRecoveryDoesNotCountEmptyDisksAsSurvivors(t *testing.T) {
 		})
 	}
 }
+
+func TestRecoveryDoesNotVouchForPartitionsThatItCannotSee(t *testing.T) {
+	part := onBroker()
+	part.Replicas, part.ISR, part.Leader = []kafka.BrokerID{3}, []kafka.BrokerID{3}, 3
+	register := record.Message{Version: 3, Record: &record.RegisterBrokerRecord{BrokerID: 3, LogDirs: []kafka.UUID{directoryID(3)}}}
+	node := importer(t, 3, oldController(t, 3, 1, func(l *oldLog) { l.begin().records(1, register, topic("a"), record.Message{Record: part}) }),
+		oldController(t, 1, 1, func(l *oldLog) { l.begin() }))
+	if _, err := node.Run(); err != nil {
+		t.Fatal(err)
+	}
+	check := func(name string, lost, unverified []kafka.BrokerID, doubtful []string, copies ...string) {
+		t.Helper()
+		plan, err := (&Recovery{Copies: append(copies, node.MetadataLogDir), Lost: lost}).Plan(t.Context(), Access{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if plan.Problem != "" || !slices.Equal(plan.Unverified, unverified) || !slices.Equal(plan.Doubtful, doubtful) {
+			t.Errorf("%s: problem %q, unverified %v, in doubt %v", name, plan.Problem, plan.Unverified, plan.Doubtful)
+		}
+	}
+	three := []kafka.BrokerID{3}
+	check("only metadata", nil, three, nil)
+	check("only metadata, given up", three, nil, []string{"a-0"})
+	check("partitions in another directory", nil, nil, nil, bareLogDir(t, 3, directoryID(9), "a-0"))
+	if err := os.Mkdir(filepath.Join(node.MetadataLogDir, "a-0"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	check("partitions next to the metadata", nil, nil, nil)
+}

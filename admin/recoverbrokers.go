@@ -33,7 +33,7 @@ type RecoveryBroker struct {
 
 // look asks the brokers how far they are, and says what that means for the copy that is taken.
 func (p *RecoveryPlan) look(ctx context.Context, a Access, r *Recovery) {
-	p.Brokers = a.hearBrokers(ctx, p.image, r.Lost)
+	p.Brokers, p.Unverified = a.hearBrokers(ctx, p.image, r.Lost), nil
 	now := time.Now()
 	for i := range p.Brokers {
 		b := &p.Brokers[i]
@@ -51,7 +51,8 @@ func (p *RecoveryPlan) look(ctx context.Context, a Access, r *Recovery) {
 }
 
 // readStopped describes a broker that does not answer by its log directories, if the operator named any. A broker
-// without a metadata log remains gone if the operator gave it up (lost), or if its disks were replaced.
+// without a metadata log or without partitions remains gone if the operator gave it up (lost). So does a broker whose
+// disks were replaced.
 func (p *RecoveryPlan) readStopped(b *RecoveryBroker, lost bool) {
 	node := kafka.NodeID(b.ID)
 	bare := func(is func(kafka.DirectoryID) bool) bool {
@@ -61,7 +62,13 @@ func (p *RecoveryPlan) readStopped(b *RecoveryBroker, lost bool) {
 	own := slices.IndexFunc(p.Copies, func(c RecoveryCopy) bool {
 		return c.whole && c.node == node && !bare(func(id kafka.DirectoryID) bool { return id == c.directory })
 	})
+	empty := own >= 0 && p.showsNoReplicas(b.ID)
 	switch {
+	case empty && lost:
+		b.Why = "its metadata was read, and its partitions are given up"
+	case empty:
+		b.stopped, b.Offset, b.Why = true, p.Copies[own].EndOffset-1, "is stopped; its metadata was read, but the named directories hold no partitions"
+		p.Unverified = append(p.Unverified, b.ID)
 	case own >= 0:
 		b.stopped, b.Offset, b.Why = true, p.Copies[own].EndOffset-1, "is stopped, and its copy was read"
 	case !lost && p.survivesBare(b.ID):

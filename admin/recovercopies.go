@@ -30,6 +30,7 @@ type RecoveryCopy struct {
 	whole, controller bool
 	committed         *image.Image // see RecoveryPlan.committed
 	withoutSecrets    bool
+	hasPartitions     bool // its log directory holds at least one partition
 }
 
 func (c *RecoveryCopy) end() kafka.EpochOffset {
@@ -58,11 +59,11 @@ func (p *RecoveryPlan) gather(ctx context.Context, a Access, r *Recovery) (taken
 	})
 }
 
-// read takes the newest copy, or the one that is to be taken. Each has committed records of one history,
+// read takes the latest copy, or the one that is to be taken. Each has committed records of one history,
 // from its beginning, so that the longest has what all of them have; what an old leader alone had is of an
 // older epoch.
 func (p *RecoveryPlan) read(paths []string, take string) (taken *State, err error) {
-	var newest *State
+	var latest *State
 	var longest kafka.EpochOffset
 	for _, path := range paths {
 		bare, err := p.noteBare(path)
@@ -81,23 +82,23 @@ func (p *RecoveryPlan) read(paths []string, take string) (taken *State, err erro
 		}
 		p.Copies = append(p.Copies, c)
 		p.heard = max(p.heard, c.highest)
-		if newest == nil || kafka.Later(c.end(), longest) {
-			newest, longest = state, c.end()
+		if latest == nil || kafka.Later(c.end(), longest) {
+			latest, longest = state, c.end()
 		}
-		if take == path || take == "" && newest == state {
+		if take == path || take == "" && latest == state {
 			taken, p.TakenFrom, p.committed, p.WithoutSecrets = state, path, c.committed, c.withoutSecrets
 		}
 	}
-	if newest == nil {
+	if latest == nil {
 		return nil, errors.New("no copy of the metadata is named: name a backup, a .checkpoint file, or a log directory that has its metadata log")
 	}
 	if taken == nil {
 		return nil, fmt.Errorf("%s is to be taken, and is not among the copies %v", take, paths)
 	}
-	if taken == newest {
+	if taken == latest {
 		return taken, nil
 	}
-	return taken, Diff(newest, taken, "/", func(d Difference) error {
+	return taken, Diff(latest, taken, "/", func(d Difference) error {
 		p.Lost = append(p.Lost, d)
 		return nil
 	})
@@ -178,6 +179,11 @@ func readLogCopy(path string) (state *State, c RecoveryCopy, err error) {
 	}
 	if meta, err := nodedir.ReadMeta(filepath.Dir(dir)); err == nil {
 		c.cluster, c.node, c.directory = meta.ClusterID, meta.NodeID, meta.DirectoryID
+		partitions, err := partitionsIn(filepath.Dir(dir))
+		if err != nil {
+			return nil, c, err
+		}
+		c.hasPartitions = len(partitions) > 0
 	}
 	return state, c, nil
 }

@@ -369,7 +369,7 @@ func TestCombinedNodesLost(t *testing.T) {
 		}
 	}
 	to := filepath.Join(t.TempDir(), "new")
-	s.refused([]string{"do not answer"}, "quorum", "recover", "execute", left.DataDir(), "--to", to)
+	s.refused([]string{"do not respond"}, "quorum", "recover", "execute", left.DataDir(), "--to", to)
 	out, code := s.run("quorum", "recover", "execute", left.DataDir(), "--lost", "1,3", "--to", to)
 	if code != 0 || !strings.Contains(out, "its copy was read") {
 		t.Fatalf("the recovery: exit code %d\n%s", code, out)
