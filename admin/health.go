@@ -214,7 +214,7 @@ func (h *Health) bringBack(brokers, offline []int32) string {
 		steps = append(steps, "wait for the fenced brokers to rejoin, or check their logs (broker "+strings.Join(fenced, ", ")+")")
 	}
 	if len(failed) > 0 {
-		steps = append(steps, "mend or replace the disk that has failed (broker "+strings.Join(failed, ", ")+"), and start the broker again")
+		steps = append(steps, "repair or replace the failed disk (broker "+strings.Join(failed, ", ")+"), and start the broker again")
 	}
 	if len(behind) > 0 {
 		steps = append(steps, "wait for replicas that catch up, or look for a slow disk or network (broker "+strings.Join(behind, ", ")+")")

@@ -12,7 +12,7 @@ import (
 
 // TestHowReplicasComeBack: nobody is told to start a broker that runs.
 func TestHowReplicasComeBack(t *testing.T) {
-	const missing, failed = "start the brokers that are missing (broker 1)", "mend or replace the disk that has failed (broker 2), and start the broker again"
+	const missing, failed = "start the brokers that are missing (broker 1)", "repair or replace the failed disk (broker 2), and start the broker again"
 	const behind = "wait for replicas that catch up, or look for a slow disk or network (broker 3)"
 	for _, c := range []struct {
 		what              string
@@ -56,7 +56,7 @@ func TestOfflineAdvice(t *testing.T) {
 		{what: "the controller's report", replicas: []int32{1, 2, 3}, outage: outage{reported: []Finding{report}}, awaited: []int32{1, 2}, elect: true,
 			remedy: "start them. Only if broker 1, 2 cannot return, elect the best reachable replica. This permanently loses"},
 		{what: "a failed disk", replicas: []int32{3, 4}, isr: []int32{4}, offline: []int32{4}, outage: outage{failedDisks: []int32{4}},
-			awaited: []int32{4}, elect: true, remedy: "mend or replace the disk that has failed (broker 4)"},
+			awaited: []int32{4}, elect: true, remedy: "repair or replace the failed disk (broker 4)"},
 		{what: "no reachable replica", replicas: []int32{1, 2}, isr: []int32{1}, awaited: []int32{1},
 			remedy: "start the brokers that are missing (broker 1). No replica is reachable"},
 		{what: "no controller", replicas: []int32{1, 3}, isr: []int32{1}, outage: outage{noController: true}, awaited: []int32{1},

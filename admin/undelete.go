@@ -131,7 +131,7 @@ func (t *Topics) KeptFor(ctx context.Context) time.Duration {
 	if err != nil || len(brokers) == 0 {
 		return 0
 	}
-	ms, _ := strconv.ParseInt(t.cluster.configsOf(ctx, &brokers[0], restoreWindowKey)[restoreWindowKey], 10, 64) // "" where it is Apache's
+	ms, _ := strconv.ParseInt(t.cluster.configsOf(ctx, &brokers[0], restoreWindowKey)[restoreWindowKey], 10, 64) // Apache Kafka has no such config
 	return time.Duration(ms) * time.Millisecond
 }
 
