@@ -78,6 +78,13 @@ func (b *Backup) Write(dir string, s *State) error {
 	if err := writeRecords(dir, id, header, s.Image, b.TakenMs, b.keep); err != nil {
 		return err
 	}
+	if !b.WithoutSecrets {
+		users := map[string]bool{} // A user has one credential for each SCRAM mechanism.
+		for c := range s.Image.ScramCredentials() {
+			users[c.User] = true
+		}
+		b.Users = len(users)
+	}
 	for range s.Image.ACLs() {
 		b.ACLs++
 	}
@@ -102,16 +109,11 @@ func (b *Backup) Write(dir string, s *State) error {
 	return os.Chmod(filepath.Join(dir, backupFile), 0o600)
 }
 
-// keep leaves secrets out, if that is wanted, and counts users.
+// keep omits secrets if WithoutSecrets is set.
 func (b *Backup) keep(r record.Record) record.Record {
 	secret := false
 	switch r := r.(type) {
-	case *record.UserScramCredentialRecord:
-		secret = true
-		if !b.WithoutSecrets {
-			b.Users++
-		}
-	case *record.DelegationTokenRecord:
+	case *record.UserScramCredentialRecord, *record.DelegationTokenRecord:
 		secret = true
 	case *record.ConfigRecord:
 		secret = secretConfig(image.ResourceType(r.ResourceType), r.Name)

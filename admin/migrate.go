@@ -24,6 +24,7 @@ import (
 	"kvorum/migration/mirror"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
+	"kvorum/protocol"
 	"kvorum/security/login"
 )
 
@@ -45,6 +46,11 @@ type Migration struct {
 	// Security is how brokers and controllers are reached that want TLS or a login; nil for
 	// others. ControllerSecurity is that of the controllers where they have another way.
 	Security, ControllerSecurity *login.Settings
+	// ControllerAccess, if not nil, replaces Controllers and ControllerSecurity. It may have ThroughBrokers.
+	ControllerAccess *Access
+	// ControllersSkipped, if not nil, makes the controllers optional for Plan: if they cannot be queried, Plan calls it
+	// with the reason instead of reporting a blocker.
+	ControllersSkipped func(error)
 	// PasswordSecret is the brokers' password.encoder.secret, "" for none.
 	PasswordSecret string
 	// Timeout bounds the connection to ZooKeeper and each request to a broker.
@@ -65,10 +71,14 @@ func (m *Migration) Plan(ctx context.Context) (*migration.Plan, error) {
 	}
 	m.askBrokers(ctx, f)
 	m.convert(f)
-	if m.Controllers != "" {
+	if m.Controllers != "" || m.ControllerAccess != nil {
 		f.Controllers = m.askControllers(ctx)
 		if v := f.Snapshot.Migration; v != nil && v.Value.Copied() && f.Controllers.Err == nil {
 			f.Controllers.OnlyInLog, f.Controllers.Err = m.onlyInLog(ctx, tree)
+		}
+		if f.Controllers.Err != nil && m.ControllersSkipped != nil {
+			m.ControllersSkipped(f.Controllers.Err)
+			f.Controllers = nil
 		}
 	}
 	return migration.NewPlan(f), ctx.Err()
@@ -76,6 +86,9 @@ func (m *Migration) Plan(ctx context.Context) (*migration.Plan, error) {
 
 // controllers is the way to the controllers that shall take over.
 func (m *Migration) controllers() Access {
+	if m.ControllerAccess != nil {
+		return *m.ControllerAccess
+	}
 	return Access{Brokers: strings.Split(m.Controllers, ","), Timeout: m.Timeout, Security: cmp.Or(m.ControllerSecurity, m.Security)}
 }
 
@@ -149,7 +162,7 @@ func (m *Migration) askBrokers(ctx context.Context, f *migration.Facts) {
 	for _, b := range f.Snapshot.Brokers {
 		ids = append(ids, b.ID)
 	}
-	a := Access{Brokers: strings.Split(m.Bootstrap, ","), Timeout: m.Timeout, Security: m.Security}
+	a := m.brokers()
 	if m.Bootstrap == "" {
 		a.Brokers = listening(f.Snapshot, spoken(m.Security))
 	}
@@ -243,7 +256,11 @@ func askBroker(ctx context.Context, adm *kadm.Client, id kafka.BrokerID) migrati
 }
 
 func (m *Migration) askControllers(ctx context.Context) *migration.ControllerFacts {
-	quorum, cluster, err := m.controllers().DescribeQuorum(ctx, true)
+	a, err := m.controllers().route(ctx, protocol.KeyDescribeMigration)
+	if err != nil {
+		return &migration.ControllerFacts{Err: err}
+	}
+	quorum, cluster, err := a.DescribeQuorum(ctx, !a.ThroughBrokers)
 	if err != nil {
 		return &migration.ControllerFacts{Err: err}
 	}

@@ -13,6 +13,7 @@ import (
 	"kvorum/migration/mirror"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
+	"kvorum/protocol"
 )
 
 // verifyTries is how often Verify looks at a ZooKeeper that is being written.
@@ -35,6 +36,8 @@ func (m *Migration) Verify(ctx context.Context, path string) (*mirror.Comparison
 			return nil, err
 		}
 		_ = metadata.Close() // only read
+	} else if _, err := m.controllers().route(ctx, protocol.KeyReadMetadataLog); err != nil {
+		return nil, err
 	}
 	z, err := m.openZooKeeper(ctx)
 	if err != nil {

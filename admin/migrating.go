@@ -88,7 +88,7 @@ func AlterMigration(ctx context.Context, bootstrap string, action protocol.Migra
 // AlterMigration is the function of that name, for controllers that want TLS or a login, too:
 // Brokers are those.
 func (a Access) AlterMigration(ctx context.Context, action protocol.MigrationAction) error {
-	a, err := a.Direct(ctx)
+	a, err := a.route(ctx, protocol.KeyAlterMigration)
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,9 @@ func (a Access) alterMigration(ctx context.Context, action protocol.MigrationAct
 		return true, fmt.Errorf("controller %d: %w", p.Node, err)
 	}
 	told := resp.(*protocol.AlterMigrationResponse)
-	return errors.Code(told.ErrorCode) == errors.NotController, failureOf(told.ErrorCode, told.ErrorMessage)
+	// A broker stops waiting for a forwarded request after a minute, which may be less than the client's timeout.
+	code := errors.Code(told.ErrorCode)
+	return code == errors.NotController || a.ThroughBrokers && code == errors.RequestTimedOut, failureOf(told.ErrorCode, told.ErrorMessage)
 }
 
 // answerSlack is what an answer may take beyond what it was given.

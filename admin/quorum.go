@@ -184,8 +184,8 @@ func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) 
 	case !controllers:
 		return unreached(addresses, failed)
 	case stderrors.As(stderrors.Join(failed...), &none):
-		return fmt.Errorf("no controller is active: %s. A majority of the controllers has to run, with room on their disks: "+
-			"start those that are gone. Brokers go on serving meanwhile",
+		return fmt.Errorf("no controller is active: %s. A majority of the controllers must be running and have free disk space: "+
+			"start the controllers that are down. Brokers continue to serve clients",
 			reasons(addresses, a.withDisks(ctx, failed)))
 	case slices.ContainsFunc(failed, refusedLogin):
 		return fmt.Errorf("no controller lets this client in at %s: are the name, the password and the mechanism right?", all)
@@ -195,7 +195,7 @@ func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) 
 }
 
 // ErrOnZooKeeper is why brokers in ZooKeeper mode say nothing of the quorum.
-var ErrOnZooKeeper = stderrors.New("these brokers run on ZooKeeper: they know of no quorum of controllers")
+var ErrOnZooKeeper = advise(ConfigureControllers, "these brokers run in ZooKeeper mode and do not know the controllers")
 
 // withoutQuorum reports whether a broker answers, and no question about the quorum.
 func withoutQuorum(ctx context.Context, address string, more ...kgo.Opt) bool {

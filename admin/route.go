@@ -15,16 +15,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Direct returns an Access whose Brokers are the controllers. With ThroughBrokers, it gets their addresses from the brokers.
-func (a Access) Direct(ctx context.Context) (Access, error) {
-	if !a.ThroughBrokers {
-		return a, nil
-	}
-	quorum, _, err := a.DescribeQuorum(ctx, false)
-	return a.toControllers(quorum, err)
-}
-
-// toControllers is Direct, given the outcome of DescribeQuorum through the brokers.
+// toControllers returns an Access whose Brokers are the controllers, given the outcome of DescribeQuorum through the brokers.
 func (a Access) toControllers(quorum *kmsg.DescribeQuorumResponse, err error) (Access, error) {
 	direct := Access{Timeout: a.Timeout, Security: a.ControllerSecurity}
 	if err == nil {
@@ -40,7 +31,7 @@ func (a Access) toControllers(quorum *kmsg.DescribeQuorumResponse, err error) (A
 		direct.Brokers = a.Controllers
 	}
 	if len(direct.Brokers) == 0 {
-		return direct, advise(NameControllers, "the brokers do not report the addresses of the controllers, which requires Kafka 3.9")
+		return direct, advise(ConfigureControllers, "the brokers do not report the addresses of the controllers, which requires Kafka 3.9")
 	}
 	return direct, nil
 }
@@ -67,12 +58,16 @@ func (a Access) route(ctx context.Context, key protocol.Key) (Access, error) {
 	}
 	onZooKeeper := err != nil
 	direct, err := a.toControllers(found.quorum, err)
-	if err != nil || onZooKeeper {
+	if err != nil {
 		return direct, err
 	}
-	_, failed := first(ctx, direct.Brokers, func(ctx context.Context, address string) (bool, error) {
-		return direct.servesOwn(ctx, address, min(a.Timeout, patience), key)
-	}, func(bool) {})
+	if spoken(direct.Security) == kafka.Plaintext && spoken(a.Security) != kafka.Plaintext && direct.RejectsClient(ctx) {
+		direct.Security = a.Security
+	}
+	if onZooKeeper {
+		return direct, nil
+	}
+	failed := direct.probeControllers(ctx)
 	if failed != nil {
 		return direct, advise(UseNodeSettings, "%w, and this client cannot connect to a controller: %s", notForwarded, reasons(direct.Brokers, failed))
 	}

@@ -48,7 +48,7 @@ func Tagged(tags *kmsg.Tags, tag uint32) (value []byte, ok bool) {
 // shaped and checked as Kafka's are.
 var own = [...]API{
 	{Key: KeyDescribeMigration, Name: "DescribeMigration", Listeners: everywhere, OnBroker: describe, OnController: describe, Forwardable: true},
-	{Key: KeyAlterMigration, Name: "AlterMigration", Listeners: controllers, OnController: alter},
+	{Key: KeyAlterMigration, Name: "AlterMigration", Listeners: everywhere, OnBroker: alter, OnController: alter, Forwardable: true},
 	{Key: KeyGetReplicaLogInfo, Name: "GetReplicaLogInfo", Listeners: brokers, OnBroker: clusterAction},
 	{Key: KeyRecoverQuorum, Name: "RecoverQuorum", Listeners: brokers, OnBroker: alter},
 	{Key: KeyDeletedTopics, Name: "DeletedTopics", Listeners: brokers, OnBroker: alter},

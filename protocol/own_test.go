@@ -92,11 +92,11 @@ func TestOwnRequestsAreNotAnnounced(t *testing.T) {
 		t.Error("a key beyond the last is known")
 	}
 	defer func() {
-		if r := recover(); r == nil || !strings.Contains(r.(string), "AlterMigration") {
-			t.Errorf("bound to a client's listener: %v", r)
+		if r := recover(); r == nil || !strings.Contains(r.(string), "RecoverQuorum") {
+			t.Errorf("bound to a controller listener: %v", r)
 		}
 	}()
-	NewHandlers[int](Broker).Bind(KeyAlterMigration, 1)
+	NewHandlers[int](Controller).Bind(KeyRecoverQuorum, 1)
 }
 
 // FuzzOwnAnswer: whatever a peer answers to our own requests is read or refused.

@@ -178,6 +178,7 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyDescribeProblems, h.guard(kind, h.describeProblems))
 	out.Bind(protocol.KeyReadMetadataLog, h.guard(kind, h.readMetadataLog))
 	out.Bind(protocol.KeyDescribeMigration, h.guard(kind, h.forward))
+	out.Bind(protocol.KeyAlterMigration, h.guard(kind, h.forward))
 	return out
 }
 

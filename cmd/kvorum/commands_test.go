@@ -23,6 +23,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv("KVORUM_TEST_MAIN") != "" {
 		main()
 	}
+	fallbackControllers = []string{"no-port"} // Tests must not connect to a controller that they did not start.
 	os.Exit(m.Run())
 }
 

@@ -54,9 +54,14 @@ func bootstrapServerAlias(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 // addLogin adds the flags that say as whom others are asked, and how long.
 func (f *brokerFlags) addLogin(flags *pflag.FlagSet, timeout time.Duration) {
 	flags.DurationVar(&f.timeout, "timeout", timeout, "how long to wait for each answer")
+	f.addProfile(flags)
+	flags.StringVar(&f.commandConfig, "command-config", "", "file with a client's properties (security.protocol, ssl.*, sasl.*), as Apache's tools take it")
+}
+
+// addProfile adds --profile and -X.
+func (f *brokerFlags) addProfile(flags *pflag.FlagSet) {
 	flags.StringVar(&f.profile, "profile", "", "profile to use (default: $"+profileVariable+", or the one in use)")
 	flags.StringArrayVarP(&f.options, "option", "X", nil, "KEY=VALUE as rpk takes them: brokers, timeout, profile, "+strings.Join(securityNames, ", "))
-	flags.StringVar(&f.commandConfig, "command-config", "", "file with a client's properties (security.protocol, ssl.*, sasl.*), as Apache's tools take it")
 }
 
 // asked is what -X says, with the flags that go before it.

@@ -79,7 +79,8 @@ func consoleCommand() *cobra.Command {
 }
 
 // controllersOf is how the controllers of the brokers' cluster are reached: by a file of their own, that of the profile
-// where the brokers are its, too, or as the brokers.
+// where the brokers are its, too, or as the brokers. It also adds the profile's controllers to brokers, because brokers in
+// ZooKeeper mode do not report them.
 func (f *brokerFlags) controllersOf(cmd *cobra.Command, brokers *admin.Access, file string) (*login.Settings, error) {
 	if file == "" && cmd.Flags().Changed("controller-config") {
 		return nil, usageError("--controller-config names no file")
@@ -88,12 +89,15 @@ func (f *brokerFlags) controllersOf(cmd *cobra.Command, brokers *admin.Access, f
 	if err != nil {
 		return nil, err
 	}
-	if file == "" && f.commandConfig == "" && len(a.security) == 0 && (a.profile != "" || f.brokers == "" && a.brokers == "") {
+	if a.profile != "" || f.brokers == "" && a.brokers == "" {
 		p, err := chosenProfile(a.profile)
 		if err != nil {
 			return nil, err
 		}
-		file = p.ControllerConfig
+		brokers.Controllers = p.Controllers
+		if file == "" && f.commandConfig == "" && len(a.security) == 0 {
+			file = p.ControllerConfig
+		}
 	}
 	if file == "" {
 		return brokers.Security, nil

@@ -5,14 +5,22 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
 	"kvorum/config"
+	"kvorum/protocol"
 	"kvorum/security/login"
 )
+
+// defaultController is where `kvorum dev` listens for controller requests.
+const defaultController = "127.0.0.1:9093"
+
+// fallbackControllers are tried if the profile has only brokers and they cannot reach the controllers. Tests replace them.
+var fallbackControllers = []string{defaultController}
 
 // controllerFlags are the flags of the commands that ask controllers.
 type controllerFlags struct {
@@ -30,8 +38,8 @@ func (f *controllerFlags) add(cmd *cobra.Command, timeout time.Duration) {
 // addAddresses is add for commands in which --bootstrap-server is not an alias of --brokers.
 func (f *controllerFlags) addAddresses(cmd *cobra.Command, timeout time.Duration) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.bootstrap, "bootstrap-controller", "127.0.0.1:9093",
-		"controllers to connect to, HOST:PORT separated by commas, preferably all of them; the default applies only without a profile")
+	flags.StringVar(&f.bootstrap, "bootstrap-controller", defaultController,
+		"controllers to connect to, HOST:PORT separated by commas, preferably all of them; a profile takes precedence over the default")
 	flags.StringVarP(&f.brokers, "brokers", "b", "", "reach the controllers through these brokers, HOST:PORT separated by commas (default: the profile's)")
 	flags.StringVarP(&f.nodeFile, "config", "c", "", "connect to the controllers with the addresses and the TLS and SASL settings of this server.properties")
 	cmd.MarkFlagsMutuallyExclusive("brokers", "bootstrap-controller")
@@ -45,12 +53,35 @@ func (f *controllerFlags) access(cmd *cobra.Command) (admin.Access, error) {
 	return w.controllers, err
 }
 
+// waysFor is ways for a command that sends requests with key, and that may use fallbackControllers. Commands that
+// change the quorum must not use it.
+func (f *controllerFlags) waysFor(cmd *cobra.Command, key protocol.Key, controllerConfig string) (ways, error) {
+	w, err := f.ways(cmd, controllerConfig)
+	if err != nil || !w.brokersOnlyProfile {
+		return w, err
+	}
+	controllers, clusterID, declined := w.controllers.Fallback(cmd.Context(), key, fallbackControllers)
+	switch {
+	case declined != nil:
+		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum:", explained(declined))
+	case clusterID != "":
+		fmt.Fprintf(cmd.ErrOrStderr(), "kvorum: the controllers cannot be reached through the brokers; using the controller at %s (cluster %s)\n",
+			strings.Join(controllers.Brokers, ","), clusterID)
+	}
+	w.controllers = controllers
+	return w, nil
+}
+
 // ways are those to the nodes of one cluster.
 type ways struct {
 	// controllers has ThroughBrokers if only the addresses of brokers are known.
 	controllers admin.Access
 	// brokers gives the way into the brokers; it may ask for a password.
 	brokers func() (*login.Settings, error)
+	// bootstrap are the brokers of the flags or the profile, separated by commas, or empty.
+	bootstrap string
+	// brokersOnlyProfile is true if no flag gave an address and the profile has no controllers.
+	brokersOnlyProfile bool
 }
 
 // ways settles how the nodes of a cluster are reached: by the addresses of --bootstrap-controller, --config or
@@ -83,22 +114,28 @@ func (f *controllerFlags) ways(cmd *cobra.Command, controllerConfig string) (w w
 		return w, err
 	}
 	shared := w.controllers.Security
-	w.brokers = func() (*login.Settings, error) {
+	w.bootstrap = cmp.Or(brokers, strings.Join(p.Brokers, ","))
+	w.brokers = sync.OnceValues(func() (*login.Settings, error) { // prompts for a password only once
 		if controllerConfig == "" && toBrokers == toControllers {
 			return shared, nil
 		}
 		return a.security.settings(cmd, toBrokers)
-	}
+	})
 	switch {
 	case onNode:
 		err = f.asNode(&w.controllers, named, controllerConfig+toControllers != "" || len(a.security) > 0)
 	case named:
 	case brokers != "":
-		err = w.throughBrokers(strings.Split(brokers, ","), nil)
+		err = w.throughBrokers(strings.Split(brokers, ","), p.Controllers)
 	case len(p.Controllers) > 0:
 		w.controllers.Brokers = p.Controllers
+		// Without settings of their own, the controllers either accept plaintext or are secured like the brokers.
+		if controllerConfig+toControllers == "" && toBrokers != "" && w.controllers.RejectsClient(cmd.Context()) {
+			w.controllers.Security, err = w.brokers()
+		}
 	case len(p.Brokers) > 0:
-		err = w.throughBrokers(p.Brokers, w.controllers.Brokers)
+		w.brokersOnlyProfile = true
+		err = w.throughBrokers(p.Brokers, nil)
 	}
 	return w, err
 }
@@ -111,7 +148,6 @@ func (w *ways) throughBrokers(brokers, fallback []string) error {
 		Brokers: brokers, Timeout: w.controllers.Timeout, Security: security,
 		ThroughBrokers: true, Controllers: fallback, ControllerSecurity: w.controllers.Security,
 	}
-	w.brokers = func() (*login.Settings, error) { return security, nil } // without a second password prompt
 	return err
 }
 

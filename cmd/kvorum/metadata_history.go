@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/protocol"
 )
 
 // historyFlags say whose metadata log is looked at: that of running controllers, or one on disk.
@@ -30,11 +33,11 @@ func (f *historyFlags) read(cmd *cobra.Command, do func(m *admin.Metadata, w io.
 	if f.path != "" {
 		return withMetadata(cmd, f.path, do)
 	}
-	access, err := f.controllers.access(cmd)
+	w, err := f.controllers.waysFor(cmd, protocol.KeyReadMetadataLog, "")
 	if err != nil {
 		return err
 	}
-	return access.History(cmd.Context(), func(m *admin.Metadata) error {
+	return w.controllers.History(cmd.Context(), func(m *admin.Metadata) error {
 		out := bufio.NewWriterSize(cmd.OutOrStdout(), 64<<10)
 		return errors.Join(do(m, out), out.Flush())
 	})
@@ -96,39 +99,31 @@ func metadataDiff() *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use: "diff BEFORE [AFTER [NODE]]", Short: "Print what is different between two places in the metadata's history", Args: cobra.RangeArgs(1, 3),
-		Long: "Diff compares the states of two places; AFTER is now if it is left out. Two .checkpoint files can be\n" +
-			"compared, too.\n" + historyPlaces,
-		Example: "  kvorum metadata diff @-1h\n  kvorum metadata diff @2026-01-31T12:00:00Z now /topics\n" +
+		Long: "Diff compares the states of two places; AFTER is now if it is left out. Either can also be\n" +
+			"a .checkpoint file or a directory written by `kvorum quorum backup`.\n" + historyPlaces,
+		Example: "  kvorum metadata diff @-1h\n  kvorum metadata diff @2026-01-31T12:00:00Z now /topics\n  kvorum metadata diff /backup/2026-01-31\n" +
 			"  kvorum metadata diff before-recovery/00000000000000104233-0000000007.checkpoint 00000000000001153012-0001048590.checkpoint",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if format != "text" && format != "json" {
 				return usageError(fmt.Sprintf("--output %q is neither text nor json", format))
 			}
-			each := func(w io.Writer) func(admin.Difference) error {
-				return func(d admin.Difference) error { return writeDifference(w, format, d) }
+			places := []string{args[0], "now"}
+			copy(places, args)
+			diff := func(m *admin.Metadata, w io.Writer) error {
+				before, err := stateOfPlace(cmd, m, places[0])
+				if err != nil {
+					return err
+				}
+				after, err := stateOfPlace(cmd, m, places[1])
+				if err != nil {
+					return err
+				}
+				return admin.Diff(before, after, nodeOf(args, 2), func(d admin.Difference) error { return writeDifference(w, format, d) })
 			}
-			if len(args) > 1 && isCheckpoint(args[0]) && isCheckpoint(args[1]) {
-				before, after, err := checkpointStates(args[0], args[1])
-				if err != nil {
-					return err
-				}
-				return admin.Diff(before, after, nodeOf(args, 2), each(cmd.OutOrStdout()))
+			if isSaved(places[0]) && isSaved(places[1]) {
+				return diff(nil, cmd.OutOrStdout())
 			}
-			return from.read(cmd, func(m *admin.Metadata, w io.Writer) error {
-				before, err := stateWhen(cmd, m, args[0])
-				if err != nil {
-					return err
-				}
-				then := "now"
-				if len(args) > 1 {
-					then = args[1]
-				}
-				after, err := stateWhen(cmd, m, then)
-				if err != nil {
-					return err
-				}
-				return admin.Diff(before, after, nodeOf(args, 2), each(w))
-			})
+			return from.read(cmd, diff)
 		},
 	}
 	from.add(cmd)
@@ -136,22 +131,31 @@ func metadataDiff() *cobra.Command {
 	return cmd
 }
 
-func isCheckpoint(path string) bool { return strings.HasSuffix(path, ".checkpoint") }
-
-// checkpointStates are the states of two files.
-func checkpointStates(paths ...string) (before, after *admin.State, err error) {
-	states := make([]*admin.State, len(paths))
-	for i, path := range paths {
-		m, err := admin.OpenMetadata(path)
-		if err == nil {
-			states[i], err = m.StateAt(admin.EndOfLog)
-			err = errors.Join(err, m.Close())
-		}
-		if err != nil {
-			return nil, nil, err
-		}
+// isSaved reports whether a place is a checkpoint file or a backup directory. An offset, a time or "now" keeps its
+// meaning even if a directory has that name.
+func isSaved(place string) bool {
+	if _, err := strconv.ParseInt(place, 10, 64); err == nil || place == "now" || strings.HasPrefix(place, "@") {
+		return false
 	}
-	return states[0], states[1], nil
+	info, err := os.Stat(place)
+	return err == nil && info.IsDir() || strings.HasSuffix(place, ".checkpoint")
+}
+
+// stateOfPlace is the state of a checkpoint file or a backup directory, or else the state of m at an offset or a time.
+func stateOfPlace(cmd *cobra.Command, m *admin.Metadata, place string) (*admin.State, error) {
+	switch {
+	case !isSaved(place):
+		return stateWhen(cmd, m, place)
+	case !strings.HasSuffix(place, ".checkpoint"):
+		_, state, err := admin.ReadBackup(place)
+		return state, err
+	}
+	checkpoint, err := admin.OpenMetadata(place)
+	if err != nil {
+		return nil, err
+	}
+	state, err := checkpoint.StateAt(admin.EndOfLog)
+	return state, errors.Join(err, checkpoint.Close())
 }
 
 func writeDifference(w io.Writer, format string, d admin.Difference) error {

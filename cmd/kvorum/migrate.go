@@ -46,6 +46,7 @@ type migrateFlags struct {
 	config        string // a file with the zookeeper.* keys
 	secretFile    string
 	commandConfig string
+	nodes         controllerFlags // -b, --profile and -X
 }
 
 // add gives a command the flags of ZooKeeper, and of the nodes that are asked.
@@ -61,9 +62,12 @@ func (f *migrateFlags) addBrokers(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.Bootstrap, "bootstrap-server", "", "brokers to ask, HOST:PORT separated by commas (default: those that ZooKeeper names)")
 }
 
-// addLogin gives a command the flag of how it gets into closed nodes.
+// addLogin adds the flags that select the cluster and the credentials for its nodes.
 func (f *migrateFlags) addLogin(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.commandConfig, "command-config", "", commandConfigOfNodes)
+	cmd.Flags().StringVarP(&f.nodes.brokers, "brokers", "b", "",
+		"find ZooKeeper and reach the controllers through these brokers, HOST:PORT separated by commas (default: the profile's)")
+	f.nodes.addProfile(cmd.Flags())
 }
 
 const commandConfigOfNodes = "file with a client's properties (security.protocol, ssl.*, sasl.*), for nodes that want TLS or a login"
@@ -145,12 +149,24 @@ func (f *migrateFlags) zooKeeper() (z config.ZooKeeper, err error) {
 	return z, nil
 }
 
-// plan makes the plan, and shows on stderr how far the reading is when it takes
-// longer than two seconds.
+// plan makes the plan for the cluster that the flags or the profile select.
 func (f *migrateFlags) plan(cmd *cobra.Command) (*migration.Plan, error) {
-	if err := f.load(cmd); err != nil {
+	if err := f.connect(cmd); err != nil {
 		return nil, err
 	}
+	var skipped error
+	if f.Controllers == "" { // A plan is usually made before the controllers exist.
+		f.ControllersSkipped = func(err error) { skipped = err }
+	}
+	p, err := f.read(cmd)
+	if skipped != nil {
+		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: the controllers were not checked:", explained(skipped))
+	}
+	return p, err
+}
+
+// read makes the plan, and reports its progress on stderr if that takes longer than two seconds.
+func (f *migrateFlags) read(cmd *cobra.Command) (*migration.Plan, error) {
 	defer f.watch(cmd)()
 	return f.Plan(cmd.Context())
 }
@@ -195,7 +211,7 @@ func migratePlan() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "plan", Short: "Say what a migration will convert, what stands in its way, and every line to change", Args: cobra.NoArgs,
 		Long: migrateLong + "\n\nPlan reads ZooKeeper and asks the brokers. It exits with 0 whatever it finds; preflight is for scripts.",
-		Example: "  kvorum migrate plan --zookeeper zk1:2181,zk2:2181/kafka\n" +
+		Example: "  kvorum migrate plan --zookeeper zk1:2181,zk2:2181/kafka\n  kvorum migrate plan -b broker1:9092\n" +
 			"  kvorum migrate plan --zookeeper-config server.properties --command-config client.properties -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			p, err := f.plan(cmd)

@@ -10,6 +10,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/migration/kraft"
+	"kvorum/protocol"
 )
 
 const migrateKRaftLong = `Commands for a cluster on Apache Kafka's own controllers (KRaft). An import moves it to
@@ -53,7 +54,7 @@ func migrateKRaftPlan() *cobra.Command {
 			if controllerConfig == "" && cmd.Flags().Changed("controller-config") {
 				return usageError("--controller-config names no file")
 			}
-			w, err := from.ways(cmd, controllerConfig)
+			w, err := from.waysFor(cmd, protocol.KeyReadMetadataLog, controllerConfig)
 			if err != nil {
 				return err
 			}
@@ -128,7 +129,7 @@ Secrets are compared and not shown. Nothing is changed.`,
 		Example: "  kvorum migrate kraft verify /old/controller-1 --bootstrap-controller c1:9093,c2:9093,c3:9093\n" +
 			"  kvorum migrate kraft verify /old/controller-1 --bootstrap-controller c1:9093 --command-config controller.properties",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			w, err := from.ways(cmd, "")
+			w, err := from.waysFor(cmd, protocol.KeyReadMetadataLog, "")
 			if err != nil {
 				return err
 			}

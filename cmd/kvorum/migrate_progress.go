@@ -27,14 +27,14 @@ func migrateStatus() *cobra.Command {
 		Example: "  kvorum migrate status --bootstrap-controller c1:9093,c2:9093,c3:9093\n" +
 			"  kvorum migrate status --watch\n  kvorum migrate status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			controllers, err := from.access(cmd)
+			w, err := from.waysFor(cmd, protocol.KeyDescribeMigration, "")
 			if err != nil {
 				return err
 			}
 			if watch {
-				return watchMigration(cmd, controllers, &out)
+				return watchMigration(cmd, w.controllers, &out)
 			}
-			p, _, err := controllers.MigrationProgress(cmd.Context())
+			p, _, err := w.controllers.MigrationProgress(cmd.Context())
 			if err != nil {
 				return unhealthy(err)
 			}
@@ -146,7 +146,7 @@ func migrateAlter(use, short, long string, action protocol.MigrationAction, does
 		Use: use, Short: short, Args: cobra.NoArgs, Long: long + "\n\nWithout --execute it says what it would do, and changes nothing.",
 		Example: fmt.Sprintf("  kvorum migrate %s\n  kvorum migrate %s --execute", use, use),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			w, err := from.ways(cmd, "")
+			w, err := from.waysFor(cmd, protocol.KeyAlterMigration, "")
 			if err != nil {
 				return err
 			}

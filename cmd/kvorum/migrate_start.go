@@ -25,11 +25,7 @@ func migrateStart() *cobra.Command {
 			if !notBegun(p) {
 				return nil
 			}
-			controllers, err := w.controllers.Direct(cmd.Context())
-			if err != nil {
-				return err
-			}
-			f.Controllers, f.ControllerSecurity = strings.Join(controllers.Brokers, ","), controllers.Security
+			f.ControllerAccess = &w.controllers
 			if f.Security, err = w.brokers(); err != nil {
 				return err
 			}
@@ -68,7 +64,10 @@ func startDoes(p *migrating.Progress) string {
 
 // passes makes preflight's checks, and prints what they found.
 func (f *migrateFlags) passes(cmd *cobra.Command, allow []string) error {
-	plan, err := f.plan(cmd)
+	if err := f.load(cmd); err != nil {
+		return err
+	}
+	plan, err := f.read(cmd)
 	if err != nil {
 		return err
 	}

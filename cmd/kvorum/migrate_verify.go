@@ -12,8 +12,8 @@ const migrateVerifyLong = `Verify compares ZooKeeper with the metadata log while
 write), item by item, at the offset that ZooKeeper's /migration names. It exits with
 2 if anything differs. Secrets are compared and not shown. Nothing is changed.
 
---bootstrap-controller names controllers that run: their log is fetched. If what they
-write changes meanwhile, verify looks again, and says so after five looks.
+The log is fetched from the running controllers of --bootstrap-controller, -b or the
+profile. If the metadata changes during the comparison, verify tries up to five times.
 --metadata is the log directory of a controller that is stopped, or a .checkpoint
 that ends at that offset.`
 
@@ -23,15 +23,20 @@ func migrateVerify() *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
 		Use: "verify", Short: "Compare what ZooKeeper holds with the metadata log, item by item", Args: cobra.NoArgs, Long: migrateVerifyLong,
-		Example: "  kvorum migrate verify --zookeeper zk1:2181/kafka --bootstrap-controller c1:9093,c2:9093,c3:9093\n" +
+		Example: "  kvorum migrate verify --profile prod\n" +
+			"  kvorum migrate verify --zookeeper zk1:2181/kafka --bootstrap-controller c1:9093,c2:9093,c3:9093\n" +
 			"  kvorum migrate verify --zookeeper zk1:2181/kafka --metadata /var/lib/kvorum/controller\n" +
 			"  kvorum migrate verify --zookeeper zk1:2181 --metadata DIR --password-encoder-secret-file secret -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if (path == "") == (f.Controllers == "") {
-				return usageError("one of --bootstrap-controller and --metadata is needed")
+			load := f.connect
+			if path != "" {
+				load = f.load
 			}
-			if err := f.load(cmd); err != nil {
+			if err := load(cmd); err != nil {
 				return err
+			}
+			if (path == "") == (f.Controllers+f.nodes.brokers == "" && f.ControllerAccess == nil) {
+				return usageError("use exactly one source for the metadata log: --metadata, or the running cluster (--bootstrap-controller, -b or a profile)")
 			}
 			c, err := f.verify(cmd, path)
 			if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/protocol"
 )
 
 func quorumBackup() *cobra.Command {
@@ -26,11 +27,11 @@ func quorumBackup() *cobra.Command {
 		Example: "  kvorum quorum backup /backup/$(date +%F)\n  kvorum quorum backup /backup/$(date +%F) -b host1:9092\n" +
 			"  kvorum quorum backup /backup/$(date +%F) --bootstrap-controller host1:9093",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			access, err := from.access(cmd)
+			w, err := from.waysFor(cmd, protocol.KeyReadMetadataLog, "")
 			if err != nil {
 				return err
 			}
-			b, err := access.Backup(cmd.Context(), args[0], withoutSecrets)
+			b, err := w.controllers.Backup(cmd.Context(), args[0], withoutSecrets)
 			if err != nil {
 				return err
 			}

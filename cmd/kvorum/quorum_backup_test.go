@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -65,5 +66,27 @@ func TestRestore(t *testing.T) {
 	}
 	if r := kvorum(t, "quorum", "restore", dir, "-b", broker); r.code != exitError || !strings.Contains(r.stderr, "is not what the backup has written") {
 		t.Errorf("a damaged backup: %+v", r)
+	}
+}
+
+func TestBackupCountsUsersAndCanBeCompared(t *testing.T) {
+	broker, dir := kvorumtest.Start(t), t.TempDir()
+	before, after := filepath.Join(dir, "before"), filepath.Join(dir, "after")
+	done(t, "quorum", "backup", before, "-b", broker)
+	done(t, "topic", "create", "orders", "-b", broker)
+	t.Setenv("PASSWORD", "secret")
+	done(t, "user", "create", "alice", "--password=env:PASSWORD", "-b", broker)
+	done(t, "quorum", "backup", after, "-b", broker)
+	b, state, err := admin.ReadBackup(after)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if credentials := len(slices.Collect(state.Image.ScramCredentials())); credentials != 2 || b.Users != 1 {
+		t.Errorf("the backup counts %d users for %d credentials, want 1 for 2", b.Users, credentials)
+	}
+	for _, args := range [][]string{{before, after}, {before, filepath.Join(after, b.File)}, {before}} {
+		if r := kvorum(t, append([]string{"metadata", "diff", "-b", broker}, args...)...); r.code != exitOK || !strings.Contains(r.stdout, "+ /topics/orders") {
+			t.Errorf("diff %v: %+v", args, r)
+		}
 	}
 }

@@ -39,6 +39,7 @@ func TestBrokersRegister(t *testing.T) {
 	waitUntil(t, "the copy", func() bool { return c.copied(ctx, t) })
 	createTopic(ctx, t, adm, "after")
 	shown(ctx, t, q)
+	throughProfiles(ctx, t, c, q)
 	active := q.Controllers[q.Active(ctx, t)].(*cluster.Node) // it has all of it
 	for _, controller := range q.Controllers {
 		controller.Stop(t)

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"kvorum/admin"
+	"kvorum/broker/kvorumtest"
+	"kvorum/config"
+	"kvorum/internal/kafka"
+	"kvorum/protocol"
+	"kvorum/protocol/link"
+)
+
+// saslControllerNode is a node whose controller listener requires SASL. Its listener at clients is not the inter-broker
+// listener, so it refuses to forward the metadata log.
+type saslControllerNode struct{ broker, clients, controller, credentials string }
+
+func startSASLControllerNode(t *testing.T) saslControllerNode {
+	t.Helper()
+	n := saslControllerNode{clients: freeAddress(t), controller: freeAddress(t), credentials: filepath.Join(t.TempDir(), "client.properties")}
+	write(t, n.credentials, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=M required username=node password=secret;\n")
+	n.broker = freeAddress(t)
+	kvorumtest.Start(t,
+		kvorumtest.Property("listeners", "PLAINTEXT://"+n.broker+",CLIENTS://"+n.clients+",CONTROLLER://"+n.controller),
+		kvorumtest.Property("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CLIENTS:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT"),
+		kvorumtest.Property("sasl.enabled.mechanisms", "PLAIN"), kvorumtest.Property("sasl.mechanism.controller.protocol", "PLAIN"),
+		kvorumtest.Property("listener.name.controller.plain.sasl.jaas.config",
+			`PlainLoginModule required username="node" password="secret" user_node="secret";`),
+	)
+	return n
+}
+
+func TestRoutesToTheControllers(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv(profileVariable, "")
+	secured, local, down := startSASLControllerNode(t), freeAddress(t), freeAddress(t)
+	localBroker := kvorumtest.Start(t, kvorumtest.Property("listeners", "PLAINTEXT://127.0.0.1:0,CONTROLLER://"+local))
+	defer func(was []string) { fallbackControllers = was }(fallbackControllers)
+	fallbackControllers = []string{local}
+
+	const usesLocal, noMigration = "using the controller at", "takes no part in a migration"
+	for _, c := range []struct {
+		name, profile, command string
+		code                   int
+		stderr                 string // empty: nothing is printed there
+	}{
+		{"running brokers need no fallback", "-b " + localBroker, "metadata at now /", exitOK, ""},
+		{"local brokers are down", "-b " + down, "metadata at now /", exitOK, usesLocal},
+		{"backup while local brokers are down", "-b " + down, "quorum backup " + t.TempDir(), exitOK, usesLocal},
+		{"migration while local brokers are down", "-b " + down, "migrate status", exitUnhealthy, noMigration},
+		{"quorum status never falls back", "-b " + down, "quorum status", exitUnhealthy, "no broker answers"},
+		{"-b never falls back", "-b " + down, "metadata at now / -b " + down, exitError, "no broker answers"},
+		{"other brokers are down", "-b no-such-host:no-port", "metadata at now /", exitError, "--bootstrap-controller"},
+		{"the local controller is of another cluster", "-b " + secured.clients, "metadata at now /", exitError, "it belongs to cluster"},
+		{"missing controller credentials", "-b " + down, "metadata at now / -b " + secured.clients, exitError, "--controller-config"},
+		{"controllers secured like the brokers", "-b " + down + " --command-config " + secured.credentials + " --controllers " + secured.controller,
+			"metadata at now /", exitOK, ""},
+		{"plaintext controllers and secured brokers", "-b " + down + " --command-config " + secured.credentials + " --controllers " + local,
+			"metadata at now /", exitOK, ""},
+		{"plan queries the brokers of -b", "-b " + down, "migrate plan -b " + secured.broker, exitError, "--zookeeper HOST:PORT"},
+		{"preflight queries the profile's brokers", "-b " + secured.broker, "migrate preflight --profile test", exitError, noMigration},
+		{"verify ignores an unrelated profile", "-b " + down, "migrate verify --zookeeper " + down, exitError, "not using the current profile"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			done(t, strings.Fields("profile create test "+c.profile)...)
+			r := kvorum(t, strings.Fields(c.command)...)
+			if r.code != c.code || !strings.Contains(r.stderr, c.stderr) || c.stderr == "" && r.stderr != "" {
+				t.Errorf("exit status %d and %q, want %d and %q", r.code, r.stderr, c.code, c.stderr)
+			}
+		})
+	}
+
+	// The client has no credentials for the controller listener, so only the broker can have delivered these errors.
+	through := admin.Access{Brokers: []string{secured.broker}, Timeout: time.Minute, ThroughBrokers: true}
+	if err := through.AlterMigration(t.Context(), protocol.FinalizeMigration); err == nil || !strings.Contains(err.Error(), noMigration) {
+		t.Errorf("finalize through a broker: %v", err)
+	}
+	at, err := config.ParseEndpoint(secured.broker)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn, err := link.Open(t.Context(), kafka.Endpoint{Host: at.Host, Port: at.Port}, link.Options{Dial: link.Through(nil), ClientID: "test", MaxAnswer: 1 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	resp, err := conn.Do(t.Context(), &protocol.AlterMigrationRequest{Action: protocol.FinalizeMigration, TimeoutMillis: 60_000})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if message := resp.(*protocol.AlterMigrationResponse).ErrorMessage; message == nil || !strings.Contains(*message, noMigration) {
+		t.Errorf("the broker did not forward AlterMigration: %+v", resp)
+	}
+}

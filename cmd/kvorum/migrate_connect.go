@@ -1,0 +1,60 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+)
+
+// connect is load for the commands that also query the brokers and controllers of the flags or the profile. The
+// current profile may describe another cluster than ZooKeeper does, so unless a flag selects it, it applies only if
+// the cluster IDs match.
+func (f *migrateFlags) connect(cmd *cobra.Command) error {
+	locate := f.ZooKeeper+f.config+f.Bootstrap+f.Controllers == ""
+	if err := f.load(cmd); err != nil {
+		return err
+	}
+	n := &f.nodes
+	n.timeout, n.commandConfig, n.bootstrap, n.brokers = f.Timeout, f.commandConfig, f.Controllers, cmp.Or(n.brokers, f.Bootstrap)
+	implicit := n.profile+n.brokers+f.Controllers == "" && len(n.options) == 0
+	m, err := f.withNodes(cmd, locate)
+	if err == nil && implicit && m.Bootstrap != "" {
+		err = m.CheckCluster(cmd.Context())
+	}
+	switch {
+	case err == nil:
+		f.Migration = m
+	case implicit:
+		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: not using the current profile:", explained(err))
+	default:
+		return err
+	}
+	return nil
+}
+
+// withNodes returns f.Migration with the addresses and credentials of the nodes. If locate is true, the nodes provide
+// the address of ZooKeeper.
+func (f *migrateFlags) withNodes(cmd *cobra.Command, locate bool) (admin.Migration, error) {
+	m := f.Migration
+	w, err := f.nodes.ways(cmd, "")
+	if err != nil {
+		return m, err
+	}
+	if m.Security, err = w.brokers(); err != nil {
+		return m, err
+	}
+	m.Bootstrap, m.Timeout = w.bootstrap, w.controllers.Timeout
+	if m.Bootstrap+m.Controllers == "" {
+		return m, nil
+	}
+	m.ControllerAccess = &w.controllers
+	if locate {
+		if m.ZooKeeper, err = m.LocateZooKeeper(cmd.Context()); err != nil {
+			return m, fmt.Errorf("cannot find ZooKeeper; give its address with --zookeeper HOST:PORT: %w", err)
+		}
+	}
+	return m, nil
+}
