@@ -55,7 +55,7 @@ func bootstrapServerAlias(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 func (f *brokerFlags) addLogin(flags *pflag.FlagSet, timeout time.Duration) {
 	flags.DurationVar(&f.timeout, "timeout", timeout, "how long to wait for each answer")
 	f.addProfile(flags)
-	flags.StringVar(&f.commandConfig, "command-config", "", "file with a client's properties (security.protocol, ssl.*, sasl.*), as Apache's tools take it")
+	flags.StringVar(&f.commandConfig, "command-config", "", "file with a client's properties (security.protocol, ssl.*, sasl.*), as for Apache Kafka's tools")
 }
 
 // addProfile adds --profile and -X.
