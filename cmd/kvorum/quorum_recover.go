@@ -200,7 +200,7 @@ func recoveryRows(p *admin.RecoveryPlan) [][]string {
 	}
 	for _, id := range p.Unverified {
 		rows = append(rows, []string{"not verified", fmt.Sprintf("this plan assumes that broker %d still has its partitions, although the named "+
-			"directories hold none; if they are lost, add %d to --lost to see which records are in doubt", id, id)})
+			"directories hold none; if they are lost, add %d to --lost to see which partitions are affected", id, id)})
 	}
 	if len(p.Stray) > 0 {
 		rows = append(rows, []string{"set aside", someOf(p.Stray) + ": the copy does not assign them to the broker, which renames their directories to *-stray"})
