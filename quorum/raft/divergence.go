@@ -91,6 +91,20 @@ func (h *Host) checkDivergence(messages []raftpb.Message) bool {
 	return true
 }
 
+// limitCommits keeps a single voter from announcing a commit that a power loss could undo. Dragonboat commits such a voter's
+// entries before it has saved them, and sends them to observers at the same time. The next heartbeat announces the rest.
+func (h *Host) limitCommits(messages []raftpb.Message) {
+	if !h.alone() {
+		return
+	}
+	_, saved := h.divergence.log.GetRange()
+	for i := range messages {
+		if m := &messages[i]; m.Type == raftpb.Replicate {
+			m.Commit = min(m.Commit, saved)
+		}
+	}
+}
+
 // noteDivergence makes the verdict durable, because a later leader may send nothing that reveals it. It runs in watch.
 func (h *Host) noteDivergence(why string) {
 	h.file.Diverged = why

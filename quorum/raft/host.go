@@ -337,7 +337,7 @@ func (h *Host) run() (err error) {
 // serve opens the network and the state machine to raft, and starts the
 // goroutines that Close ends.
 func (h *Host) serve() {
-	h.factory.created.open(h.checkDivergence)
+	h.factory.created.open(h)
 	ctx, stop := context.WithCancel(context.Background())
 	h.stop = stop
 	session := h.node.GetNoOPSession(ShardID)
@@ -349,9 +349,7 @@ func (h *Host) serve() {
 	h.wait.Go(func() { h.watchRoster(ctx) })
 	pinned := h.pinStorage()
 	h.wait.Go(func() { h.watchStorage(ctx, pinned) })
-	if h.fit.gate.Load() != nil {
-		h.wait.Go(func() { h.awaitCatchUp(ctx) })
-	}
+	h.wait.Go(func() { h.keepInode(ctx) })
 	if h.file.Observer {
 		h.wait.Go(func() { h.announce(ctx) })
 	}
@@ -462,7 +460,6 @@ func (h *Host) Close() {
 	if h.node != nil {
 		h.node.Close()
 		h.node = nil
-		h.renewInode()
 	}
 	h.replacing.Unlock()
 	if h.unwatch != nil {

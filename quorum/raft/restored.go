@@ -23,8 +23,12 @@ import (
 // does not match its contents.
 const InodeFile = "kvorum-inode"
 
-// restoredCheckEvery is how often a restored replica checks whether it can vote normally.
-const restoredCheckEvery = 50 * time.Millisecond
+const (
+	// restoredCheckEvery is how often a restored replica checks whether it can vote normally.
+	restoredCheckEvery = 50 * time.Millisecond
+	// renewInodeEvery bounds the age of a copy that is not detected when it is written over the files of a crashed replica.
+	renewInodeEvery = 10 * time.Second
+)
 
 // inodeOf returns what the inode file at path should contain.
 func inodeOf(path string) ([]byte, error) {
@@ -57,10 +61,21 @@ func (h *Host) recordInode() {
 	}
 }
 
-// renewInode runs at shutdown, and outdates the copies that were made while the replica ran.
+// renewInode outdates all existing copies, unless the directory is a copy itself.
 func (h *Host) renewInode() {
-	if ran := h.stop != nil; ran && !h.fit.lost.Load() && !h.isCopy() {
+	if !h.fit.lost.Load() && !h.fit.low.Load() && !h.isCopy() {
 		h.recordInode()
+	}
+}
+
+// keepInode renews the inode file periodically, and once more when ctx ends.
+func (h *Host) keepInode(ctx context.Context) {
+	if h.fit.gate.Load() != nil {
+		h.awaitCatchUp(ctx)
+	}
+	for running := true; running; {
+		running = clock.Rest(ctx, renewInodeEvery)
+		h.renewInode()
 	}
 }
 

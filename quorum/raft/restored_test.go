@@ -230,3 +230,20 @@ func TestVoteGate(t *testing.T) {
 		}
 	}
 }
+
+// hostOf returns a host that knows nothing but its voters. It is the first of them.
+func hostOf(voters ...Replica) *Host {
+	h := &Host{self: voters[0]}
+	h.members.Store(&voters)
+	return h
+}
+
+func TestSingleVoterAnnouncesOnlySavedCommits(t *testing.T) {
+	t.Parallel()
+	n, _ := startCluster(t, 1).lead()
+	_, saved := n.host.divergence.log.GetRange()
+	messages := []raftpb.Message{{Type: raftpb.Replicate, Commit: saved + 1}, {Type: raftpb.Replicate, Commit: saved - 1}}
+	if n.host.limitCommits(messages); messages[0].Commit != saved || messages[1].Commit != saved-1 {
+		t.Errorf("the commit indexes are %d and %d, and the log is saved up to %d", messages[0].Commit, messages[1].Commit, saved)
+	}
+}

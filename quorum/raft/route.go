@@ -88,6 +88,7 @@ func (r *route) SendMessageBatch(batch raftpb.MessageBatch) error {
 	if len(batch.Requests) == 0 || !r.connected(now, slices.ContainsFunc(batch.Requests, elects)) {
 		return nil
 	}
+	r.t.guard.limitCommits(batch.Requests)
 	if err := r.line.send(&batch); err != nil {
 		r.hangUp()
 	}

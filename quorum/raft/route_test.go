@@ -52,7 +52,7 @@ func routeTo(t *testing.T, config *tls.Config, stall time.Duration) (r *route, o
 	own := &network{cluster: testClusterID, self: from.replica(), id: from.replica().ID(), tls: config, stall: stall, logger: testLogger(t),
 		resolve: func(kafka.NodeID) (string, bool) { return other.listener.Addr().String(), true }}
 	own.raft.Store(&open)
-	conn, err := (&transport{net: own, fit: &fitness{}}).GetConnection(t.Context(), to.replica().address())
+	conn, err := (&transport{net: own, fit: &fitness{}, guard: hostOf(own.self, to.replica())}).GetConnection(t.Context(), to.replica().address())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,13 +33,19 @@ type transport struct {
 	expelled func()
 	// called, of 1, gets what tells this replica to lead, besides raft.
 	called chan<- raftpb.MessageBatch
-	// consistent reports whether received messages agree with the committed entries of this replica.
-	consistent func([]raftpb.Message) bool
+	// guard is set before the first message enters or leaves.
+	guard commitGuard
 
 	// delivering is held for reading while dragonboat takes a frame: after Close
 	// it must get none, not even one that is under way.
 	delivering sync.RWMutex
 	closed     bool
+}
+
+// commitGuard keeps replicas from disagreeing about committed entries (divergence.go).
+type commitGuard interface {
+	checkDivergence(received []raftpb.Message) (ok bool)
+	limitCommits(outgoing []raftpb.Message)
 }
 
 // transportFactory is dragonboat's way to get a transport of our own.
@@ -81,8 +87,8 @@ func (t *transport) Close() error {
 }
 
 // open lets raft messages in and out.
-func (t *transport) open(consistent func([]raftpb.Message) bool) {
-	t.consistent = consistent
+func (t *transport) open(guard commitGuard) {
+	t.guard = guard
 	var r receiver = t
 	t.net.raft.Store(&r)
 }
@@ -162,7 +168,7 @@ func (t *transport) receive(sender ReplicaID, p purpose, frame []byte) error {
 	if err != nil {
 		return err
 	}
-	if !t.consistent(batch.Requests) {
+	if !t.guard.checkDivergence(batch.Requests) {
 		return nil
 	}
 	if l := t.line(sender); l != nil {

@@ -65,7 +65,7 @@ func (g *voteGate) record(sender ReplicaID, end lastEntry) {
 	}
 }
 
-// isBest reports whether the candidate's log is known to be as up to date as that of every other voter. Raft itself
+// isBest reports whether the candidate's log is known to be as up to date as every other voter's log. Raft itself
 // compares it with this replica's log.
 func (g *voteGate) isBest(candidate ReplicaID) bool {
 	end, ok := g.ends[candidate]
