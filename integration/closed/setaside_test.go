@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -34,6 +35,10 @@ func TestSetAsideRecords(t *testing.T) {
 	d.Await(ctx, "kvorum partitions elect --unclean --topics payments; kvorum topic consume payments -o :end -f '<%v>' --timeout 2s", "<10>")
 	leader.Start(t)
 	d.Await(ctx, "kvorum cluster health", "committed records were truncated and set aside")
+	const logged = `level=ERROR msg="committed records are missing from the leader's log and were set aside`
+	if log, err := os.ReadFile(leader.Process().Log()); !strings.Contains(string(log), logged) {
+		t.Errorf("the log of %s lacks the error (%v)", leader, err)
+	}
 
 	var copies []admin.SetAside
 	if err := json.Unmarshal([]byte(d.Must(ctx, "kvorum partitions set-aside list payments -o json")), &copies); err != nil {

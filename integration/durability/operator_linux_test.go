@@ -158,9 +158,11 @@ func (o *operator) emptyDisk(n *cluster.Node) {
 	o.check(errors.Join(os.RemoveAll(n.DataDir()), os.Mkdir(n.DataDir(), 0o755)))
 }
 
+func metadataLogOf(n *cluster.Node) string { return filepath.Join(n.DataDir(), metadataLogDir) }
+
 func (o *operator) removeMetadataLog(n *cluster.Node) {
 	o.t.Helper()
-	o.check(os.RemoveAll(filepath.Join(n.DataDir(), metadataLogDir)))
+	o.check(os.RemoveAll(metadataLogOf(n)))
 }
 
 // onNode reports whether a command of the page runs in a node's directory. All others use the profile.

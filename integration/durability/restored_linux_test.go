@@ -3,6 +3,7 @@ package durability
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -11,7 +12,6 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/manual"
 	"kvorum/quorum/raft"
 )
 
@@ -98,34 +98,69 @@ func TestRestoredNodeReturnsFirst(t *testing.T) {
 // TestDivergedControllersAreRecovered follows "The controllers have diverged" on the repair page.
 func TestDivergedControllersAreRecovered(t *testing.T) {
 	t.Parallel()
-	p := &procedure{t: t, blocks: manual.Read(t, repairPage).Section(t, lostAllMetadata)}
+	p := &procedure{t: t}
 	restored, intact, lagging := p.forgetCommits()
 	// Without this file, the copy is as undetectable as a snapshot of the block device.
-	p.check(os.Remove(filepath.Join(restored.DataDir(), metadataLogDir, raft.InodeFile)))
+	p.check(os.Remove(filepath.Join(metadataLogOf(restored), raft.InodeFile)))
 	restored.Start(t)
 	lagging.Start(t)
 	p.awaitActiveController(restored)
 	intact.Start(t)
 	// Either side can win the next election, and the other side then finds its log contradicted.
-	p.await("a node reports the divergence", func(context.Context) error {
-		if slices.ContainsFunc(p.Nodes, func(n *cluster.Node) bool {
-			return !n.Running() && strings.Contains(n.Process().Tail(), "The controllers have diverged")
-		}) {
+	p.awaitExit("The controllers have diverged", p.Nodes...)
+	p.recoverWithLogOf(intact)
+	p.Must(p.ctx, "kvorum topic describe before-restore")
+}
+
+// TestAllMetadataLogsAreRestored follows "Controllers were restored from an old copy" on the repair page.
+func TestAllMetadataLogsAreRestored(t *testing.T) {
+	t.Parallel()
+	p := &procedure{t: t}
+	p.start(p.reference())
+	oldLog := func(n *cluster.Node) string { return filepath.Join(n.Dir, "old") }
+	for _, n := range p.Nodes {
+		n.Stop(t)
+		p.check(os.CopyFS(oldLog(n), os.DirFS(metadataLogOf(n))))
+		n.Start(t)
+		p.AwaitHealthy(p.ctx)
+	}
+	p.awaitProgress()
+	p.stopProducers()
+	p.stopCommits()
+	for _, n := range p.Nodes {
+		n.Stop(t)
+	}
+	for _, n := range p.Nodes {
+		p.removeMetadataLog(n)
+		p.check(os.Rename(oldLog(n), metadataLogOf(n)))
+		n.Start(t)
+		p.awaitExit("restored from an old copy", n)
+	}
+	p.recoverWithLogOf(p.Nodes[0])
+}
+
+// awaitExit waits until one of the nodes has exited with an error that contains text.
+func (o *operator) awaitExit(text string, nodes ...*cluster.Node) {
+	o.await("a node exits", func(context.Context) error {
+		if slices.ContainsFunc(nodes, func(n *cluster.Node) bool { return !n.Running() && strings.Contains(n.Process().Tail(), text) }) {
 			return nil
 		}
-		return errors.New("no node has exited with that error")
+		return fmt.Errorf("no node has exited with %q", text)
 	})
+}
 
+// recoverWithLogOf follows "All nodes have lost their metadata", with the metadata log of one node as the backup.
+func (p *procedure) recoverWithLogOf(source *cluster.Node) {
 	for _, n := range p.Nodes {
 		n.Kill()
 	}
-	p.check(os.Rename(filepath.Join(intact.DataDir(), metadataLogDir), filepath.Join(p.Dir, "backup")))
-	p.removeMetadataLog(restored)
-	p.removeMetadataLog(lagging)
-	p.next() // The moved directory replaces the backup that this block takes.
+	p.check(os.Rename(metadataLogOf(source), filepath.Join(p.Dir, "backup")))
+	for _, n := range p.Nodes {
+		p.removeMetadataLog(n)
+	}
+	p.blocks = p.page.Section(p.t, lostAllMetadata)[1:] // The first block takes a backup.
 	p.once()
 	p.once(p.Nodes...)
 	p.repeat(nil)
 	p.verify()
-	p.Must(p.ctx, "kvorum topic describe before-restore")
 }
