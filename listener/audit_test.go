@@ -127,7 +127,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 		}
 	}
 	for _, req := range []kmsg.Request{&kmsg.DeleteRecordsRequest{}, &kmsg.DeleteGroupsRequest{}, &kmsg.OffsetDeleteRequest{},
-		&kmsg.AlterReplicaLogDirsRequest{}} {
+		&kmsg.AlterReplicaLogDirsRequest{}, &protocol.AlterMigrationRequest{}} {
 		if _, ok := changed(req); !ok {
 			t.Errorf("%T is not audited", req)
 		}

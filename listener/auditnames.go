@@ -157,6 +157,8 @@ func changedAccess(body kmsg.Request) (n AuditResources, ok bool) {
 		n.add("controller", strconv.Itoa(int(r.VoterID)))
 	case *kmsg.RemoveRaftVoterRequest:
 		n.add("controller", strconv.Itoa(int(r.VoterID)))
+	case *protocol.AlterMigrationRequest:
+		n.add("migration", r.Action.String())
 	case *protocol.DocumentRequest:
 		if r.Subject == "" {
 			return n, false

@@ -1,6 +1,8 @@
 package protocol
 
 import (
+	"strconv"
+
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -167,6 +169,15 @@ const (
 	RollBackMigration                        // give ZooKeeper back to its brokers
 	StartMigration                           // begin it, where that waits for a person
 )
+
+// String returns the name of the action's subcommand.
+func (a MigrationAction) String() string {
+	names := [...]string{ResumeMigration: "resume", FinalizeMigration: "finalize", RollBackMigration: "rollback", StartMigration: "start"}
+	if a < 0 || int(a) >= len(names) {
+		return "action " + strconv.Itoa(int(a))
+	}
+	return names[a]
+}
 
 // AlterMigrationRequest asks the active controller to do something with the migration.
 type AlterMigrationRequest struct {
