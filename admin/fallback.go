@@ -17,8 +17,8 @@ import (
 // Fallback returns direct access to the controllers at addresses if requests with key cannot be routed through the
 // brokers of a, and a itself otherwise. The operator did not name these controllers, so they may belong to another
 // cluster: they are used only if they have the brokers' cluster ID or, when no broker reports it, if all brokers are on
-// this machine. clusterID is set if they are used, and declined explains why they must not be.
-// The Access is always usable.
+// this machine and the request changes nothing. clusterID is set if they are used, and declined explains why they must
+// not be. The Access is always usable.
 func (a Access) Fallback(ctx context.Context, key protocol.Key, addresses []string) (_ Access, clusterID string, declined error) {
 	probe := a
 	probe.Timeout = min(a.Timeout, patience)
@@ -26,7 +26,7 @@ func (a Access) Fallback(ctx context.Context, key protocol.Key, addresses []stri
 		return a, "", nil
 	}
 	want, failed := probe.clusterID(ctx, false)
-	if failed != nil && slices.ContainsFunc(a.Brokers, remote) {
+	if failed != nil && (key == protocol.KeyAlterMigration || slices.ContainsFunc(a.Brokers, remote)) {
 		return a, "", advise(ConfigureControllers, "the brokers are unavailable, so the controllers cannot be reached through them")
 	}
 	direct := Access{Brokers: addresses, Timeout: a.Timeout, Security: a.ControllerSecurity}
@@ -35,10 +35,23 @@ func (a Access) Fallback(ctx context.Context, key protocol.Key, addresses []stri
 	case failed != nil:
 		return a, "", nil
 	case want != "" && got != want:
-		return a, "", fmt.Errorf("not using the controller at %s: it belongs to cluster %s, and the brokers to cluster %s",
-			strings.Join(addresses, ","), got, want)
+		return a, "", otherCluster(addresses, got, want)
 	}
 	return direct, got, nil
+}
+
+// checkSameCluster returns an error if the brokers of a and the controllers report different cluster IDs.
+func (a Access) checkSameCluster(ctx context.Context, controllers Access) error {
+	want, _ := a.clusterID(ctx, false)
+	got, _ := controllers.clusterID(ctx, true) // The caller's own request reports a failure better.
+	if want != "" && got != "" && got != want {
+		return otherCluster(controllers.Brokers, got, want)
+	}
+	return nil
+}
+
+func otherCluster(controllers []string, theirs, brokers string) error {
+	return fmt.Errorf("not using the controller at %s: it belongs to cluster %s, and the brokers to cluster %s", strings.Join(controllers, ","), theirs, brokers)
 }
 
 // remote reports whether HOST:PORT is not a loopback address. It does not resolve host names.

@@ -58,7 +58,7 @@ func (c *Cluster) askForControllers(ctx context.Context, address string) quorumV
 		f := &Finding{
 			Of: OfControllers, Problem: "no controller is active", Partitions: []string{},
 			Meaning: "brokers serve by the last metadata that they have; nothing can be created or changed, and a broker that dies is not replaced as leader",
-			Remedy:  "start the controllers, of which a majority has to run, with room on their disks",
+			Remedy:  "start a majority of the controllers, with free space on their disks",
 			Advice:  []Advice{{Step: ShowControllers}},
 		}
 		if none.Said != "" {

@@ -64,8 +64,8 @@ func (a Access) route(ctx context.Context, key protocol.Key) (Access, error) {
 	if spoken(direct.Security) == kafka.Plaintext && spoken(a.Security) != kafka.Plaintext && direct.RejectsClient(ctx) {
 		direct.Security = a.Security
 	}
-	if onZooKeeper {
-		return direct, nil
+	if onZooKeeper { // The brokers have not named these controllers.
+		return direct, a.checkSameCluster(ctx, direct)
 	}
 	failed := direct.probeControllers(ctx)
 	if failed != nil {

@@ -51,6 +51,7 @@ func TestRoutesToTheControllers(t *testing.T) {
 		{"local brokers are down", "-b " + down, "metadata at now /", exitOK, usesLocal},
 		{"backup while local brokers are down", "-b " + down, "quorum backup " + t.TempDir(), exitOK, usesLocal},
 		{"migration while local brokers are down", "-b " + down, "migrate status", exitUnhealthy, noMigration},
+		{"a change needs a matching cluster ID", "-b " + down, "migrate finalize --execute", exitUnhealthy, "the brokers are unavailable"},
 		{"quorum status never falls back", "-b " + down, "quorum status", exitUnhealthy, "no broker answers"},
 		{"-b never falls back", "-b " + down, "metadata at now / -b " + down, exitError, "no broker answers"},
 		{"other brokers are down", "-b no-such-host:no-port", "metadata at now /", exitError, "--bootstrap-controller"},
@@ -63,6 +64,9 @@ func TestRoutesToTheControllers(t *testing.T) {
 		{"plan queries the brokers of -b", "-b " + down, "migrate plan -b " + secured.broker, exitError, "--zookeeper HOST:PORT"},
 		{"preflight queries the profile's brokers", "-b " + secured.broker, "migrate preflight --profile test", exitError, noMigration},
 		{"verify ignores an unrelated profile", "-b " + down, "migrate verify --zookeeper " + down, exitError, "not using the current profile"},
+		{"-X timeout does not select the profile", "-b " + down, "migrate verify -X timeout=1s --zookeeper " + down, exitError, "not using the current profile"},
+		{"--bootstrap-controller does not disable the lookup", "-b " + down, "migrate plan -b " + secured.broker + " --bootstrap-controller " + local,
+			exitError, "cannot find ZooKeeper"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			done(t, strings.Fields("profile create test "+c.profile)...)
@@ -71,6 +75,12 @@ func TestRoutesToTheControllers(t *testing.T) {
 				t.Errorf("exit status %d and %q, want %d and %q", r.code, r.stderr, c.code, c.stderr)
 			}
 		})
+	}
+
+	done(t, "profile", "create", "test", "-b", down)
+	r := kvorum(t, "migrate", "verify", "--zookeeper", down, "--command-config", secured.credentials, "--timeout", "1s")
+	if strings.Contains(r.stderr, "not using the current profile") {
+		t.Errorf("credentials for ZooKeeper's cluster were tried on the profile's brokers: %s", r.stderr)
 	}
 
 	// The client has no credentials for the controller listener, so only the broker can have delivered these errors.

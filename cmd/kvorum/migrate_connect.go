@@ -13,13 +13,22 @@ import (
 // current profile may describe another cluster than ZooKeeper does, so unless a flag selects it, it applies only if
 // the cluster IDs match.
 func (f *migrateFlags) connect(cmd *cobra.Command) error {
-	locate := f.ZooKeeper+f.config+f.Bootstrap+f.Controllers == ""
+	n := &f.nodes
+	options, err := n.settle(cmd)
+	if err != nil {
+		return err
+	}
+	namesZooKeeper, namesCluster := f.ZooKeeper+f.config != "", n.brokers+options.brokers+options.profile != ""
+	// Scripts that use only --bootstrap-server and --bootstrap-controller rely on the default address of ZooKeeper.
+	locate := !namesZooKeeper && (namesCluster || f.Bootstrap+f.Controllers == "")
+	implicit := !namesCluster && f.Bootstrap+f.Controllers == ""
 	if err := f.load(cmd); err != nil {
 		return err
 	}
-	n := &f.nodes
+	if implicit && namesZooKeeper && (f.commandConfig != "" || len(options.security) > 0) {
+		return nil // These credentials are for ZooKeeper's cluster, so they must not be sent to the profile's brokers.
+	}
 	n.timeout, n.commandConfig, n.bootstrap, n.brokers = f.Timeout, f.commandConfig, f.Controllers, cmp.Or(n.brokers, f.Bootstrap)
-	implicit := n.profile+n.brokers+f.Controllers == "" && len(n.options) == 0
 	m, err := f.withNodes(cmd, locate)
 	if err == nil && implicit && m.Bootstrap != "" {
 		err = m.CheckCluster(cmd.Context())

@@ -22,6 +22,9 @@ func throughProfiles(ctx context.Context, t *testing.T, c *Cluster, q *cluster.Q
 	}
 	const advice = "or create the profile with --controllers"
 	brokers, withSecret := " -b "+c.Brokers[0].Listener, " --password-encoder-secret-file "+secret
+	unrelated := cluster.FormatSingleKvorum(ctx, t, nil)
+	unrelated.StartReady(ctx, t)
+	defer unrelated.Stop(t)
 	for _, step := range []struct {
 		line, want string
 		fails      bool
@@ -34,6 +37,8 @@ func throughProfiles(ctx context.Context, t *testing.T, c *Cluster, q *cluster.Q
 		{"migrate verify" + withSecret, "nodes compared", false},
 		{"migrate rollback --profile test" + brokers, "Nothing was changed", false},
 		{"migrate finalize --execute", "still in ZooKeeper mode", true},
+		{"profile create unrelated --controllers " + unrelated.ControllerListener + " -b " + unrelated.Bootstrap, "unrelated", false},
+		{"migrate rollback --profile unrelated" + brokers, "it belongs to cluster", true},
 	} {
 		cmd := exec.CommandContext(ctx, cluster.Binary(t), strings.Fields(step.line)...)
 		cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+dir, "KVORUM_PROFILE=")

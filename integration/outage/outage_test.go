@@ -154,7 +154,7 @@ func TestCommandsDuringAnOutage(t *testing.T) {
 	o.says(0, "cluster brokers", "\n101 127.0.0.1 "+port(brokers[0].Client)+" - no answer ")
 
 	q.Controllers[0].Start(t)
-	o.awaits(unhealthy, "quorum status", "no controller is active", "A majority of the controllers has to run")
+	o.awaits(unhealthy, "quorum status", "no controller is active", "A majority of the controllers must be running")
 	o.says(unhealthy, "cluster health", "no controller is active")
 	for _, c := range q.Controllers[1:] {
 		c.Start(t)
