@@ -38,10 +38,13 @@ const (
 // Acknowledge takes a member's verdicts: all of them or, with an error, none. They count once the write of the
 // ticket is made; without one there is nothing to write (SharePartition.acknowledge).
 func (p *Partition) Acknowledge(nowMs int64, rules Rules, member MemberID, acks []Acknowledgement) (Ticket, error) {
-	before := kafka.NoOffset
+	before, waits := kafka.NoOffset, false
 	for _, a := range acks {
 		if a.Last < p.start {
-			continue // the log's start or another leader has moved over it
+			// The start offset has moved past these records. If an expired lock moved it and that is not stored yet, the
+			// next leader would deliver them again, so the response waits for a write.
+			waits = waits || p.owed || p.writing != 0
+			continue
 		}
 		if a.First <= before {
 			return 0, errors.New(errors.InvalidRecordState, "offset %d is acknowledged twice", a.First)
@@ -51,7 +54,6 @@ func (p *Partition) Acknowledge(nowMs int64, rules Rules, member MemberID, acks 
 		}
 		before = a.Last
 	}
-	moved := false
 	for _, a := range acks {
 		for from, verdict := range a.verdicts() {
 			p.change(from, func(r *run) {
@@ -60,12 +62,12 @@ func (p *Partition) Acknowledge(nowMs int64, rules Rules, member MemberID, acks 
 					return
 				}
 				p.move(r, verdict, rules)
-				moved = true
+				waits = true
 			})
 		}
 	}
 	p.settle()
-	if !moved {
+	if !waits {
 		return 0, nil
 	}
 	p.owed = true

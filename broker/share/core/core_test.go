@@ -293,6 +293,24 @@ func TestRefusedAcknowledgements(t *testing.T) {
 	})
 }
 
+func TestLateAcknowledgementWaitsForTheStartOffset(t *testing.T) {
+	rules := usual
+	rules.MaxDeliveries = 1
+	p := mustLoad(t, Stored{}, rules)
+	fetch(p, rules, tens(1), Fetch{Member: "a", Max: 10, Size: 10})
+	p.Expire(rules.LockMs, rules)
+	late := []Acknowledgement{{Range{0, 9}, []Verdict{Accept}}}
+	if ticket, err := p.Acknowledge(0, rules, "a", late); ticket == 0 || err != nil {
+		t.Fatalf("before the write: ticket %d, error %v", ticket, err)
+	}
+	if s := write(t, p, true); s.Start != 10 {
+		t.Errorf("the stored start offset is %d", s.Start)
+	}
+	if ticket, err := p.Acknowledge(0, rules, "a", late); ticket != 0 || err != nil {
+		t.Errorf("after the write: ticket %d, error %v", ticket, err)
+	}
+}
+
 func TestRenewedLocksEndLater(t *testing.T) {
 	p := mustLoad(t, Stored{}, usual)
 	fetch(p, usual, tens(1), Fetch{Member: "a", Max: 10, Size: 10})
