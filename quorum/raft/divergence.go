@@ -20,18 +20,20 @@ import (
 var errDiverged = errors.New("the controllers have committed different metadata, probably because one of them was restored from an old disk snapshot: " +
 	"keep this directory, do not force any leader election, and follow docs/repair.md, \"The controllers have diverged\"")
 
-// divergenceCheck compares what a leader sends with what this replica has applied.
+// divergenceCheck compares what a leader sends with what this replica knows to be committed.
 type divergenceCheck struct {
 	log     dragonboat.ReadonlyLogReader
 	machine *machine
 	nodeOf  func(ReplicaID) kafka.NodeID
+	// committedAtStart also covers the empty entries that begin a term, which the state machine never sees.
+	committedAtStart uint64
 	// term is the highest term that this replica has seen. The leader of an earlier term may lack committed entries.
 	term atomic.Uint64
 }
 
 func newDivergenceCheck(log dragonboat.ReadonlyLogReader, m *machine, nodeOf func(ReplicaID) kafka.NodeID) *divergenceCheck {
-	c := &divergenceCheck{log: log, machine: m, nodeOf: nodeOf}
 	state, _ := log.NodeState()
+	c := &divergenceCheck{log: log, machine: m, nodeOf: nodeOf, committedAtStart: state.Commit}
 	c.term.Store(state.Term)
 	return c
 }
@@ -43,7 +45,7 @@ func (c *divergenceCheck) contradiction(m *raftpb.Message) string {
 		return "" // They carry a term that may never begin.
 	}
 	// The term is read last, so it is at least the term in which these were committed.
-	applied, state := c.machine.applied.Load(), c.machine.state.Load()
+	committed, state := max(c.committedAtStart, c.machine.applied.Load()), c.machine.state.Load()
 	if c.raiseTerm(m.Term) > m.Term || m.Type != raftpb.Replicate {
 		return ""
 	}
@@ -52,9 +54,9 @@ func (c *divergenceCheck) contradiction(m *raftpb.Message) string {
 			return fmt.Sprintf("controller %d leads term %d, which controller %d has already led", sender, m.Term, state.Leader)
 		}
 	}
-	// In normal operation a leader sends only entries that are not applied yet, so the log is rarely read.
+	// In normal operation a leader sends only entries that are not committed yet, so the log is rarely read.
 	for _, theirs := range m.Entries {
-		if theirs.Index > applied {
+		if theirs.Index > committed {
 			break
 		}
 		ours, err := c.log.Entries(theirs.Index, theirs.Index+1, maxMessageFrame)

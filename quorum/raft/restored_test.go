@@ -195,6 +195,23 @@ func TestContradiction(t *testing.T) {
 	}
 }
 
+// A leader that probes for the end of the common log may reach only the follower's last entry, which can be empty.
+func TestContradictionOfAnEmptyEntry(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, 1).nodes[0]
+	if err := n.host.ReadBarrier(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	_, last := n.host.divergence.log.GetRange()
+	n.stop()
+	n.mustStart()
+	const term = 100
+	m := raftpb.Message{Type: raftpb.Replicate, Term: term, LogIndex: last - 1, Entries: []raftpb.Entry{{Index: last, Term: term}}}
+	if n.host.divergence.contradiction(&m) == "" {
+		t.Error("the contradiction is not detected")
+	}
+}
+
 func TestVoteGate(t *testing.T) {
 	var voters []Replica
 	for node := range 3 {
