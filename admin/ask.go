@@ -96,6 +96,9 @@ func unreached(addresses []string, failed []error) error {
 	case slices.ContainsFunc(failed, refusedLogin):
 		said := fmt.Sprintf("no broker lets this client in at %s: are the name, the password and the mechanism right?", all)
 		return &refusal{kerr.SaslAuthenticationFailed, said, stderrors.Join(failed...)}
+	case slices.ContainsFunc(failed, silent):
+		return advise(ShowControllers, "no broker answers at %s: is one running, and are the addresses right? "+
+			"A broker that is starting may be waiting for an active controller", all)
 	case slices.ContainsFunc(failed, unexplained):
 		return fmt.Errorf("no broker answers at %s: is one running, and are the addresses right?", all)
 	}
@@ -106,6 +109,9 @@ func unreached(addresses []string, failed []error) error {
 func refusedLogin(err error) bool {
 	return stderrors.Is(err, kerr.SaslAuthenticationFailed) || stderrors.Is(err, kerr.UnsupportedSaslMechanism)
 }
+
+// silent reports whether a node did not respond in time, as opposed to refusing the connection.
+func silent(err error) bool { return timedOut(err) || stderrors.Is(err, errSilent) }
 
 // unexplained reports whether there may be no broker at all, for what a failure says.
 func unexplained(err error) bool {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"crypto/x509"
 	"fmt"
 	"syscall"
@@ -22,6 +23,7 @@ func TestWhatIsWrongAtTheDoor(t *testing.T) {
 			"no broker lets this client in at a:1 (connection refused), b:2 (it does not take the login): are the name, the password and the mechanism right?"},
 		{[]error{fmt.Errorf("dial: %w", syscall.ECONNREFUSED), errController},
 			"no broker answers at a:1 (connection refused), b:2 (that is a controller: name the port of a broker)" + runs},
+		{[]error{context.DeadlineExceeded}, "no broker answers at a:1 (no answer)" + runs + " A broker that is starting may be waiting for an active controller"},
 		{[]error{errController}, "no broker answers at a:1 (that is a controller: name the port of a broker)"},
 		{[]error{kerr.IllegalSaslState}, "no broker answers at a:1 (nobody logs in at this port: is security.protocol the right one for it?)"},
 		{[]error{fmt.Errorf("not trusted: %w", x509.UnknownAuthorityError{})},
