@@ -59,9 +59,9 @@ func (ps *Partitions) Reopened(l *storage.Log) {
 	}
 	p.role.Lock()
 	defer p.role.Unlock()
-	p.log.Store(l)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.switchLog(l)
 	if p.leader == nil || p.gone != nil {
 		return
 	}

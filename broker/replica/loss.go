@@ -143,6 +143,15 @@ func (p *Partition) reportLoss(reason string) {
 	p.owner.losses.set(p, storage.Loss{Reason: reason, Running: true}, lossReported)
 }
 
+// switchLog replaces the log of a running replica with one that was just opened; role and mu are held. If the new log has
+// lost records, the replica goes offline first, so that followers never receive its log start offset.
+func (p *Partition) switchLog(l *storage.Log) {
+	if loss := l.Loss(); loss != nil {
+		p.reportLoss(loss.Reason)
+	}
+	p.log.Store(l)
+}
+
 // checkFollower returns an error if a follower's fetch proves that this leader has lost records; mu is held.
 func (p *Partition) checkFollower(id kafka.BrokerID, in *FetchPartition) error {
 	if !p.leader.ProvesLoss(id, in.LastEpoch, in.Offset, p.Log().LogEnd()) {
@@ -204,7 +213,8 @@ func (p *Partition) checkHeld(c *cold) {
 	fault := p.errHeld()
 	if p.owner.incarnations.Registered(c.image) {
 		fault = nil
-		if dropped, err := p.owner.dirs.DropVanished(p.name); dropped {
+		err := p.owner.dirs.DropVanished(p.name)
+		if _, exists := p.owner.dirs.Where(p.name); !exists {
 			fault = p.replaceLog(c.assignment, err)
 		}
 		if p.owner.losses.set(p, r.Loss, lossRecovering); r.Suspected {
@@ -237,6 +247,7 @@ func (ps *Partitions) releaseHeld(before, im *image.Image, set *settings) {
 	if old == nil || own == nil || old.IncarnationID == own.IncarnationID {
 		return
 	}
+	ps.dropVanished()
 	for _, p := range ps.Hosted() {
 		// A log that is opened later must be checked against this image.
 		if c := p.cold.Load(); c != nil && p.chill(&cold{c.assignment, im, set}) {
@@ -247,6 +258,20 @@ func (ps *Partitions) releaseHeld(before, im *image.Image, set *settings) {
 			p.become(p.coldIn(im, set))
 		}
 		p.warming.Unlock()
+	}
+}
+
+// dropVanished removes the logs of all held replicas whose directories no longer exist. Leaving that to checkHeld would
+// rewrite the checkpoints once per partition.
+func (ps *Partitions) dropVanished() {
+	var held []kafka.TopicPartition
+	for p, r := range ps.losses.all() {
+		if r.stage == lossHeld && p.Log() != nil && p.cold.Load() == nil {
+			held = append(held, p.name)
+		}
+	}
+	if err := ps.dirs.DropVanished(held...); err != nil {
+		ps.logger.Error("cannot remove the logs whose directories no longer exist", "error", err)
 	}
 }
 

@@ -2,10 +2,16 @@ package replica
 
 import (
 	"context"
+	stderrors "errors"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -45,9 +51,7 @@ func TestRecordsThatOnlyAnIncompleteLogHasAreSetAside(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.publish(isr("a", 0, other, self))
-	stopped, cancel := context.WithCancel(t.Context())
-	cancel()
-	w.ps.runLosses(stopped)
+	w.recordLosses()
 	if all := w.ps.Backstop().List(); len(all) != 1 || !all[0].Committed || all[0].StartOffset != 4 || all[0].EndOffset != 6 {
 		t.Errorf("set aside: %+v, want the committed offsets 4 to 6", all)
 	}
@@ -68,9 +72,7 @@ func TestALeaderThatLacksItsFollowersRecordsGivesUp(t *testing.T) {
 	}
 	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errors.KafkaStorageError)
 
-	stopped, cancel := context.WithCancel(t.Context())
-	cancel()
-	w.ps.runLosses(stopped) // A broker that is shutting down still records the loss.
+	w.recordLosses() // A broker that is shutting down still records the loss.
 	if len(lifecycle.losses) != 1 || !lifecycle.losses[0].Running {
 		t.Fatalf("recorded losses: %v", lifecycle.losses)
 	}
@@ -88,5 +90,141 @@ func TestALeaderThatLacksItsFollowersRecordsGivesUp(t *testing.T) {
 	w.publish(isr("a", 0, other, self))
 	if found := w.ps.LossProblems(); len(found) != 1 || !found[0].Warning || !strings.Contains(found[0].Remedy, "-stray") {
 		t.Errorf("the retained log is not reported: %+v", found)
+	}
+}
+
+// recordLosses does the pending work of runLosses.
+func (w *world) recordLosses() {
+	stopped, cancel := context.WithCancel(w.t.Context())
+	cancel()
+	w.ps.runLosses(stopped)
+}
+
+func TestAReopenedLogThatLostRecordsIsNotServed(t *testing.T) {
+	w, lifecycle := newWorld(t), new(renewals)
+	w.ps.incarnations = lifecycle
+	w.alone("a", 1)
+	w.mustProduce("a", 3)
+	old := w.led("a").Log()
+	if err := w.fs.Remove(w.fs.PathJoin(old.Dir(), "00000000000000000000.log")); err != nil {
+		t.Fatal(err)
+	}
+	l, err := storage.Open(storage.Options{
+		Partition: old.Partition(), TopicID: old.TopicID(), Dir: old.Dir(), Files: storage.NewFiles(w.fs, openFiles), Config: old.Config(),
+		HighWatermark: old.HighWatermark(), Lost: func(storage.Loss) {},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.ps.Reopened(l)
+	wantCode(t, w.fetch(consume(0), from("a", 0, 0))[0].Err, errors.KafkaStorageError)
+	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errors.KafkaStorageError)
+	w.recordLosses()
+	if len(lifecycle.losses) != 1 || !lifecycle.losses[0].Running {
+		t.Errorf("recorded losses: %v", lifecycle.losses)
+	}
+}
+
+func TestAnIncompleteFutureLogEndsTheMove(t *testing.T) {
+	target := storage.Directory{Path: "/more", ID: kafka.DirectoryID{9}}
+	w := newWideWorld(t, target)
+	w.alone("a", 1)
+	w.mustProduce("a", 3)
+	p := w.led("a")
+	if err := w.dirs.BeginMove(p.name, target.ID); err != nil {
+		t.Fatal(err)
+	}
+	future, err := w.dirs.Future(p.name)
+	if err == nil {
+		err = future.MarkGap(0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, done, err := p.finishMove(&move{to: target.ID})
+	if _, moving := w.dirs.FutureIn(p.name); done || moving || !stderrors.Is(err, storage.ErrNoLog) {
+		t.Errorf("done %t, still moving %t, error %v; want the move to end without success", done, moving, err)
+	}
+}
+
+func TestAStoppedPartitionTakesNoRole(t *testing.T) {
+	w := newWorld(t)
+	w.alone("a", 1)
+	p := w.led("a")
+	a := p.coldIn(w.image, nil).assignment
+	next := *a.state
+	next.LeaderEpoch++
+	a.state = &next
+	var stopping sync.WaitGroup
+	stopping.Go(func() { p.end(p.errHeld()) })
+	p.assume(a, coreState(a, w.image, 1)) // The race detector checks this call.
+	stopping.Wait()
+	p.assume(a, coreState(a, w.image, 1))
+	if epoch, leads := p.LeaderEpoch(); leads || epoch != kafka.NoEpoch {
+		t.Errorf("the stopped partition has leader epoch %d, leads %t", epoch, leads)
+	}
+}
+
+// newCheckpointWorld has loss detection and a topic "a" of five partitions whose records are in the checkpoints. It counts
+// the later writes of the recovery point checkpoint.
+func newCheckpointWorld(t *testing.T) (*world, *atomic.Int32) {
+	w, writes := newWorld(t), new(atomic.Int32)
+	w.lost = func(p kafka.TopicPartition, loss storage.Loss) { t.Errorf("%s: %s", p, loss.Reason) }
+	w.alone("a", 5)
+	for _, p := range w.ps.Hosted() {
+		if _, err := p.Log().AppendLeader(someRecords(1), 0, storage.AppendOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.fs = errorfs.Wrap(w.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpRename && strings.Contains(op.Path, checkpoint.RecoveryPoint) {
+			writes.Add(1)
+		}
+		return nil
+	}))
+	w.restart(w.image)
+	w.openAll()
+	return w, writes
+}
+
+func (w *world) openAll() {
+	for _, p := range w.ps.Hosted() {
+		p.warm()
+	}
+}
+
+func TestLogsOfARecreatedTopicAreRenamedTogether(t *testing.T) {
+	w, writes := newCheckpointWorld(t)
+	id := topicID("recreated")
+	records := []record.Record{&record.RemoveTopicRecord{TopicID: topicID("a")}, &record.TopicRecord{Name: "a", TopicID: id}}
+	for i := range 5 {
+		records = append(records, partition("recreated", i, self))
+	}
+	d := image.NewDelta(w.image)
+	for _, r := range records {
+		if err := d.Replay(r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.restart(d.Apply(image.Position{Offset: w.image.At().Offset + kafka.Offset(len(records))}))
+	w.openAll()
+	if l := w.led("a").Log(); l.TopicID() != id || l.LogEnd() != 0 || writes.Load() != 2 {
+		t.Errorf("topic ID %s, log end %d, %d checkpoint writes; want one for the shutdown and one for the strays", l.TopicID(), l.LogEnd(), writes.Load())
+	}
+}
+
+func TestVanishedLogsAreDroppedTogether(t *testing.T) {
+	w, writes := newCheckpointWorld(t)
+	w.ps.incarnations = new(renewals)
+	for _, p := range w.ps.Hosted() {
+		if err := w.fs.RemoveAll(p.Log().Dir()); err != nil {
+			t.Fatal(err)
+		}
+		w.ps.Vanished(p.name)
+	}
+	w.recordLosses()
+	w.publish(&record.RegisterBrokerRecord{BrokerID: self, BrokerEpoch: 50, IncarnationID: renewedID})
+	if offset := w.mustProduce("a", 1); offset != 0 || writes.Load() != 1 {
+		t.Errorf("produced at offset %d after %d checkpoint writes, want 0 and 1", offset, writes.Load())
 	}
 }

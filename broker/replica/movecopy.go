@@ -2,6 +2,7 @@ package replica
 
 import (
 	stderrors "errors"
+	"fmt"
 
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
@@ -27,6 +28,10 @@ func (p *Partition) copyChunk(m *move) (int, error) {
 	future, err := p.owner.dirs.Future(p.name)
 	if err != nil {
 		return 0, err
+	}
+	if gap, ok := future.Gap(); ok { // The copy must not replace the intact log, so the move ends.
+		lost := fmt.Errorf("the future log of %s has lost records from offset %d: %w", p.name, gap, storage.ErrNoLog)
+		return 0, stderrors.Join(lost, p.owner.dirs.StrayFuture(p.name))
 	}
 	if err := p.align(m, l, future); err != nil {
 		return 0, err
@@ -159,6 +164,6 @@ func (p *Partition) finishMove(m *move) (copied int, done bool, err error) {
 	if p.leader != nil {
 		l.AssignEpochStart(p.epoch, l.LogEnd()) // where the epoch has no record yet
 	}
-	p.log.Store(l)
+	p.switchLog(l)
 	return copied, err == nil, err
 }

@@ -172,7 +172,8 @@ func inParallel[T any](all []T, f func(T)) {
 }
 
 // setStraysAside renames the logs that the image does not have here: of a topic
-// that it does not know, or of a partition whose replicas are elsewhere.
+// that it does not know, or of a partition whose replicas are elsewhere. It also renames the logs
+// that are known to belong to an earlier topic of the same name, which openLog would rename one at a time.
 func (ps *Partitions) setStraysAside(im *image.Image) {
 	assigned := func(tp kafka.TopicPartition) bool {
 		topic := im.TopicByName(tp.Topic)
@@ -181,7 +182,8 @@ func (ps *Partitions) setStraysAside(im *image.Image) {
 	ps.dirs.ForgetUnless(assigned)
 	var strays []kafka.TopicPartition
 	for _, l := range ps.dirs.All() {
-		if assigned(l.Partition) {
+		// A hosted partition is left to openLog, which may be replacing its log concurrently.
+		if assigned(l.Partition) && (ps.known(l.Partition) != nil || !ps.dirs.OfAnotherTopic(l, im.TopicByName(l.Partition.Topic).ID)) {
 			continue
 		}
 		ps.logger.Warn("log is of no partition of this broker and is kept aside", "path", l.Path)

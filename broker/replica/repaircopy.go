@@ -229,7 +229,9 @@ func (c *copying) exchange() (bool, error) {
 	}
 	l, err := dirs.FinishMove(p.name)
 	if l != nil {
-		p.log.Store(l)
+		p.mu.Lock()
+		p.switchLog(l)
+		p.mu.Unlock()
 	}
 	return err == nil, err
 }

@@ -33,14 +33,16 @@ func (p *Partition) assume(a assignment, s core.State) {
 		p.mu.Unlock()
 		return
 	}
+	outdated := a.state.LeaderEpoch < p.epoch
 	p.mu.Unlock()
-	if a.state.LeaderEpoch < p.epoch {
-		return // an older image says nothing new; only Publish writes epoch
+	if outdated {
+		return
 	}
 	// Appends of the old epoch end before the new one begins.
 	p.role.Lock()
 	defer p.role.Unlock()
-	if !p.closeGap(a) {
+	// A loss or a directory failure may have stopped the partition since the caller checked.
+	if p.fault() != nil || !p.closeGap(a) {
 		return
 	}
 	if leads {

@@ -48,6 +48,8 @@ type world struct {
 	// more are log directories beside /logs, and disks are watched.
 	more  []storage.Directory
 	disks map[string]*diskspace.Disk
+	// lost enables loss detection at the next start.
+	lost func(kafka.TopicPartition, storage.Loss)
 
 	requests chan kmsg.Request
 	answers  chan kmsg.Response
@@ -101,7 +103,7 @@ func (w *world) start(static map[string]string) {
 		FS: w.fs, Directories: directories, Disks: w.disks, OpenFiles: openFiles,
 		Config:          func(topic string) storage.LogConfig { return w.ps.TopicConfig(topic) },
 		RecoveryThreads: 2, ProducerExpirationMs: 86_400_000, Times: storage.DefaultDirsTimes,
-		Clock: clock.System, Random: rand.Reader, Reopened: func(l *storage.Log) { w.ps.Reopened(l) },
+		Clock: clock.System, Random: rand.Reader, Reopened: func(l *storage.Log) { w.ps.Reopened(l) }, Lost: w.lost,
 	})
 	if err != nil {
 		w.t.Fatal(err)

@@ -113,9 +113,9 @@ func (d *Dirs) choose(where kafka.DirectoryID) (*directory, error) {
 
 // Delete takes the logs of partitions out and renames their directories; the files
 // are removed after file.delete.delay.ms, by Run of this or a later process. The
-// renames are on the disk when it returns, by one fsync for all of a log directory:
-// the partitions do not come back. Who still uses a log is refused. Nothing is
-// done for a partition that no directory holds.
+// renames are durable when it returns. Each call fsyncs the affected log directories and
+// may rewrite their three checkpoints, so callers should pass all partitions in one call.
+// Later operations on the logs fail. A partition that no directory holds is skipped.
 func (d *Dirs) Delete(ps ...kafka.TopicPartition) error { return d.takeOut(deleting, ps) }
 
 // Stray takes the log of a partition out and keeps its directory under another
@@ -124,7 +124,7 @@ func (d *Dirs) Delete(ps ...kafka.TopicPartition) error { return d.takeOut(delet
 // topic's id is deleted: it was being made when the power failed.
 func (d *Dirs) Stray(p kafka.TopicPartition) error { return d.SetAside(p) }
 
-// SetAside is Stray for many partitions, with one fsync for all of a log directory.
+// SetAside is Stray for many partitions. Like Delete, it fsyncs each affected log directory and updates its checkpoints once.
 func (d *Dirs) SetAside(ps ...kafka.TopicPartition) error { return d.takeOut(stray, ps) }
 
 // errTakenOut is why a log is offline that was deleted.
@@ -132,7 +132,7 @@ var errTakenOut = stderrors.New("the partition was taken out of the log director
 
 func (d *Dirs) takeOut(kind dirKind, ps []kafka.TopicPartition) error {
 	var errs []error
-	renamed := map[*directory]bool{}
+	renamed := renames{}
 	for _, p := range ps {
 		errs = append(errs, d.dropFuture(p, kind))
 		e := d.leave(p)
@@ -141,16 +141,27 @@ func (d *Dirs) takeOut(kind dirKind, ps []kafka.TopicPartition) error {
 		}
 		done, err := d.retire(e, kind)
 		if done {
-			renamed[e.home] = true
+			renamed.add(e)
 		}
 		errs = append(errs, err)
 	}
 	return stderrors.Join(append(errs, d.syncRenamed(renamed)...)...)
 }
 
+// renames has the log directories in which logs were renamed. The value is true if the checkpoints must be rewritten.
+type renames map[*directory]bool
+
+// add records a log that was removed. A log that never had records has no checkpoint above 0, which is harmless to leave.
+func (r renames) add(e *holding) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	l := e.log.Load()
+	r[e.home] = r[e.home] || max(e.start, e.recovery, e.high) > 0 || l != nil && (l.LogEnd() > 0 || l.cuts.Load() > 0)
+}
+
 // syncRenamed makes the names in log directories durable, and removes the renamed logs from the checkpoints.
-func (d *Dirs) syncRenamed(renamed map[*directory]bool) (errs []error) {
-	for home := range renamed {
+func (d *Dirs) syncRenamed(renamed renames) (errs []error) {
+	for home, checkpointed := range renamed {
 		if err := home.sync(d.o.FS); err != nil {
 			err = fmt.Errorf("fsync log directory %s after a rename: %w", home.Path, err)
 			d.diskError(home, err)
@@ -158,7 +169,9 @@ func (d *Dirs) syncRenamed(renamed map[*directory]bool) (errs []error) {
 			continue
 		}
 		// A checkpoint of the removed log would make a new partition of the same name look truncated after a kill.
-		d.refreshCheckpoints(home)
+		if checkpointed {
+			d.refreshCheckpoints(home)
+		}
 	}
 	return errs
 }

@@ -100,11 +100,12 @@ func (d *Dirs) Keep(keepMs int64, logs ...Kept) error {
 	unwanted := slices.Clone(d.unwanted)
 	d.mu.RUnlock()
 	var errs []error
-	renamed := map[*directory]bool{}
+	var purged []kafka.TopicPartition
+	renamed := renames{}
 	for _, k := range logs {
 		p := kafka.TopicPartition{Topic: k.Topic, Partition: k.Partition}
 		if slices.Contains(unwanted, k.TopicID) {
-			errs = append(errs, d.Delete(p))
+			purged = append(purged, p)
 			continue
 		}
 		errs = append(errs, d.dropFuture(p, deleting))
@@ -115,10 +116,11 @@ func (d *Dirs) Keep(keepMs int64, logs ...Kept) error {
 		k.LeftMs = keepMs
 		done, err := d.keepLog(e, k)
 		if done {
-			renamed[e.home] = true
+			renamed.add(e)
 		}
 		errs = append(errs, err)
 	}
+	errs = append(errs, d.Delete(purged...))
 	return stderrors.Join(append(errs, d.syncRenamed(renamed)...)...)
 }
 

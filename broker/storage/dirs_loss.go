@@ -57,11 +57,35 @@ func (d *Dirs) refreshCheckpoints(dir *directory) {
 	}
 }
 
-// inventoryWritten logs a failed write. The next change rewrites the whole file, so the directory stays online.
+// inventoryWritten logs a failed write. The directory stays online, because retryInventories rewrites the whole file.
 func (d *Dirs) inventoryWritten(dir *directory, err error) {
 	if err != nil {
 		d.o.Logger.Warn("cannot write the partition inventory", "path", dir.Path, "error", err)
 	}
+}
+
+// retryInventories rewrites the inventories whose last write failed.
+func (d *Dirs) retryInventories() {
+	for _, dir := range d.dirs {
+		if dir.inventory != nil && dir.offline() == nil {
+			_ = dir.inventory.retry() // The first failure was logged.
+		}
+	}
+}
+
+// OfAnotherTopic reports whether both the inventory and partition.metadata assign a current log to a different topic. It
+// reads the file only if the inventory does, so it is cheap enough to call for every log at startup.
+func (d *Dirs) OfAnotherTopic(s Stored, topic kafka.TopicID) bool {
+	for _, dir := range d.dirs {
+		if dir.ID != s.Directory || dir.inventory == nil || s.Future {
+			continue
+		}
+		if e, ok := dir.inventory.get(s.Partition); ok && !e.topic.IsZero() && e.topic != topic {
+			id, err := d.TopicIDOf(s)
+			return err == nil && id == e.topic
+		}
+	}
+	return false
 }
 
 // listed returns the inventory entry of a partition, unless the entry belongs to another topic of the same name.
@@ -217,10 +241,7 @@ func (d *Dirs) vanished(p kafka.TopicPartition) bool {
 	return errors.Is(err, errNotExist)
 }
 
-// DropVanished closes and removes the log of a partition whose directory no longer exists, and reports whether it did.
-func (d *Dirs) DropVanished(p kafka.TopicPartition) (bool, error) {
-	if !d.vanished(p) {
-		return false, nil
-	}
-	return true, d.Delete(p)
+// DropVanished closes and removes the logs of the given partitions if their directories no longer exist.
+func (d *Dirs) DropVanished(ps ...kafka.TopicPartition) error {
+	return d.Delete(slices.DeleteFunc(slices.Clone(ps), func(p kafka.TopicPartition) bool { return !d.vanished(p) })...)
 }

@@ -34,6 +34,7 @@ func (d *Dirs) Run(ctx context.Context) {
 			d.makeWaiting()
 			d.retryRefused(ctx)
 			d.findVanished()
+			d.retryInventories()
 		})
 	})
 	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.mindKept) }) // apart: it waits for fsyncs
@@ -153,9 +154,9 @@ func signal(c chan struct{}) {
 	}
 }
 
-// flushWanted flushes logs whose segment became full, so that a crash leaves
-// little to be recovered (UnifiedLog.roll), and those that were cut, so that a loss
-// of power does not bring a fork back.
+// flushWanted flushes logs that have rolled a segment, so that a crash leaves little to
+// recover (UnifiedLog.roll). It also flushes truncated logs. The truncation is already
+// durable, and the flush syncs the remaining records and removes the truncation marker.
 func (d *Dirs) flushWanted(ctx context.Context) {
 	for {
 		select {

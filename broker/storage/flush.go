@@ -48,6 +48,7 @@ type pendingWork struct {
 	sizes     []int64
 	snapshots []kafka.Offset
 	newDir    bool
+	topicID   bool
 	names     bool
 	epochs    *checkpoint.Epochs // nil: their file is right
 }
@@ -57,7 +58,7 @@ type pendingWork struct {
 func (l *Log) pending() (pendingWork, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	w := pendingWork{end: l.LogEnd(), names: l.newFiles, newDir: l.newDir}
+	w := pendingWork{end: l.LogEnd(), names: l.newFiles, newDir: l.newDir, topicID: l.newDir && !l.idSynced}
 	if l.fresh() {
 		return pendingWork{end: w.end}, nil // a log without a file has nothing to lose
 	}
@@ -82,7 +83,7 @@ func (l *Log) pending() (pendingWork, error) {
 // syncPending fsyncs without the append lock. The index of the last segment may
 // stay behind: recovery builds it anew.
 func (l *Log) syncPending(w pendingWork) error {
-	if w.newDir {
+	if w.topicID {
 		if err := checkpoint.SyncTopicID(l.fs(), l.dir); err != nil {
 			return err
 		}

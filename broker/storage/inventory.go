@@ -40,8 +40,10 @@ type inventory struct {
 	entries map[kafka.TopicPartition]inventoryEntry
 	lines   int
 	size    int64
-	// stale is true if the file does not match entries, because it is torn or a write failed.
+	// stale is true if the file that was read does not match entries, for example because it is torn.
 	stale bool
+	// failed is true if the last write failed. The file must then be rewritten.
+	failed bool
 }
 
 // readInventory reads the inventory of a log directory. existed is false if there is no file.
@@ -126,12 +128,15 @@ func (inv *inventory) remove(p kafka.TopicPartition) error {
 		return nil
 	}
 	delete(inv.entries, p)
+	if inv.failed { // Deleting a topic on a full disk must not format the inventory once per partition; retry writes it.
+		return nil
+	}
 	return inv.write(fmt.Appendf(nil, "remove %s\n", p))
 }
 
 // write appends a line for a change that entries already has; mu is held.
 func (inv *inventory) write(line []byte) error {
-	if inv.stale || inv.lines > 2*len(inv.entries)+inventorySlack {
+	if inv.stale || inv.failed || inv.lines > 2*len(inv.entries)+inventorySlack {
 		return inv.rewrite()
 	}
 	f, err := vfs.OpenReadWrite(inv.fs, inv.path)
@@ -139,7 +144,7 @@ func (inv *inventory) write(line []byte) error {
 		_, err = f.WriteAt(line, inv.size)
 		err = errors.Join(err, f.Close())
 	}
-	inv.size, inv.lines, inv.stale = inv.size+int64(len(line)), inv.lines+1, err != nil
+	inv.size, inv.lines, inv.failed = inv.size+int64(len(line)), inv.lines+1, err != nil
 	return err
 }
 
@@ -150,8 +155,18 @@ func (inv *inventory) rewrite() error {
 		text = e.appendLine(text, p)
 	}
 	err := vfs.Replace(inv.fs, inv.path, text)
-	inv.size, inv.lines, inv.stale = int64(len(text)), len(inv.entries)+1, err != nil
+	inv.size, inv.lines, inv.stale, inv.failed = int64(len(text)), len(inv.entries)+1, false, err != nil
 	return err
+}
+
+// retry rewrites the file if the last write failed.
+func (inv *inventory) retry() error {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	if !inv.failed {
+		return nil
+	}
+	return inv.rewrite()
 }
 
 // sync makes the inventory durable.

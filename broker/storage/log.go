@@ -113,6 +113,7 @@ type Log struct {
 	appending sync.Mutex
 	unmade    bool           // the log's directory is not there yet
 	newDir    bool           // the directory or its partition.metadata may not be fsynced
+	idSynced  bool           // persistTopicID has fsynced partition.metadata, so Flush need not
 	unflushed int64          // records since the recovery point
 	newFiles  bool           // names in the directory that are not fsynced
 	snapshots []kafka.Offset // of the producers, ascending

@@ -258,7 +258,8 @@ func TestADirectoryRemovedAtRunTimeIsReported(t *testing.T) {
 	w.checkpointAll(checkpoint.HighWatermark)
 	w.dirs[0].listedAt = time.Time{} // The removal may fall into the same tick of the file system's clock.
 	w.findVanished()
-	dropped, err := w.DropVanished(watchedPartition)
+	err := w.DropVanished(watchedPartition)
+	dropped := len(w.All()) == 0
 	if len(w.vanished) != 1 || !dropped || err != nil || len(w.Online()) != 1 {
 		t.Errorf("vanished %v, dropped %t, error %v, online directories %v", w.vanished, dropped, err, w.Online())
 	}

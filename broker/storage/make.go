@@ -16,6 +16,7 @@ import (
 //	makeDir        its directory and partition.metadata, not fsynced: by the chores
 //	               of Dirs soon after, or by the first append
 //	first append   fsyncs partition.metadata and its name, then creates the segment's file
+//	               (startAt does the same for a follower that starts at a later offset)
 //	first Flush    fsyncs the names in the directory, and the directory's own, before
 //	               the recovery point moves off the start
 //
@@ -40,13 +41,7 @@ func (l *Log) Make() error {
 // prepare makes what the first segment's first append needs; appending is held.
 func (l *Log) prepare() error {
 	l.newFiles = true
-	if err := l.makeDir(); err != nil {
-		return err
-	}
-	if err := checkpoint.SyncTopicID(l.fs(), l.dir); err != nil {
-		return err
-	}
-	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+	if err := l.persistTopicID(); err != nil {
 		return err
 	}
 	first := l.active().log
@@ -55,6 +50,22 @@ func (l *Log) prepare() error {
 	}
 	first.release()
 	l.segmentCreated()
+	return nil
+}
+
+// persistTopicID creates the directory if necessary, and makes partition.metadata and its name durable. It must precede the
+// creation of the first segment file; appending is held.
+func (l *Log) persistTopicID() error {
+	if err := l.makeDir(); err != nil || !l.newDir || l.idSynced {
+		return err
+	}
+	if err := checkpoint.SyncTopicID(l.fs(), l.dir); err != nil {
+		return err
+	}
+	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+		return err
+	}
+	l.idSynced = true
 	return nil
 }
 

@@ -159,7 +159,7 @@ func (l *Log) cutSegment(s *segment, to kafka.Offset) (kafka.Offset, error) {
 
 // startAt drops all segments and begins one.
 func (l *Log) startAt(at kafka.Offset) error {
-	if err := l.makeDir(); err != nil {
+	if err := l.persistTopicID(); err != nil {
 		return err
 	}
 	old := *l.segments.Load()
