@@ -184,7 +184,7 @@ func (p *RecoveryPlan) judge(r *Recovery) {
 	var ahead, missing []kafka.BrokerID
 	p.odd = recovery.Brokers{
 		Gone: map[kafka.BrokerID]bool{}, Ahead: map[kafka.BrokerID]bool{}, Fenced: map[kafka.BrokerID]bool{}, Stopped: map[kafka.BrokerID]bool{},
-		ELR: p.image.ELREnabled(),
+		GivenUp: map[kafka.BrokerID]bool{}, ELR: p.image.ELREnabled(),
 	}
 	// If a broker has lost its metadata, the copy may be so old that the brokers it shows as fenced have returned since.
 	outdated := slices.ContainsFunc(p.Brokers, func(b RecoveryBroker) bool { return b.lostMetadata })
@@ -201,7 +201,7 @@ func (p *RecoveryPlan) judge(r *Recovery) {
 			p.odd.Ahead[b.ID] = true
 			ahead = append(ahead, b.ID)
 		case b.Offset == kafka.NoOffset:
-			p.odd.Gone[b.ID] = true
+			p.odd.Gone[b.ID], p.odd.GivenUp[b.ID] = true, lost[b.ID]
 			if (!b.Fenced || outdated) && !lost[b.ID] {
 				missing = append(missing, b.ID)
 			}

@@ -1,6 +1,11 @@
 package recovery
 
-import "kvorum/metadatalog/record"
+import (
+	"slices"
+
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/record"
+)
 
 // producerBlock is how many producer ids a record gives out.
 const producerBlock = 1000
@@ -21,6 +26,9 @@ func (b Brokers) Carry(r record.Record, partition func(*record.PartitionRecord) 
 		if b.Gone[r.BrokerID] || b.Stopped[r.BrokerID] && b.Ahead[r.BrokerID] {
 			fenced := *r
 			fenced.Fenced = true
+			if b.GivenUp[r.BrokerID] && !slices.ContainsFunc(r.Features, func(f record.FeatureRange) bool { return f.Name == image.FeatureGivenUp }) {
+				fenced.Features = append(slices.Clone(r.Features), record.FeatureRange{Name: image.FeatureGivenUp, MaxSupportedVersion: 1})
+			}
 			return &fenced
 		}
 	case *record.PartitionRecord:

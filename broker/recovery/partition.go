@@ -21,7 +21,7 @@ const (
 	// another one although it lacks records.
 	Offline
 	// Deferred is a partition that starts without a leader. The new active controller compares the logs of the
-	// remaining replicas once all of them run, and elects the best one.
+	// remaining replicas once all of them run, and elects the best one. It does not wait for Brokers.GivenUp.
 	Deferred
 )
 
@@ -29,6 +29,8 @@ const (
 type Brokers struct {
 	// Gone do not answer, and nobody waits for them. Ahead act by records that the new quorum has not.
 	Gone, Ahead map[kafka.BrokerID]bool
+	// GivenUp are the brokers in Gone that the operator has declared lost. The others were already fenced in the copy.
+	GivenUp map[kafka.BrokerID]bool
 	// Fenced are so in the copy, whether they answer or not.
 	Fenced map[kafka.BrokerID]bool
 	// Stopped are kvorum brokers whose log directories were read. They report their logs once they run again.
@@ -82,6 +84,9 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 	switch {
 	case logsDecide && (len(inSync) > 0 || gone == 0):
 		b.awaitLogs(&next, left)
+		if slices.ContainsFunc(old.Replicas, func(id kafka.BrokerID) bool { return b.Gone[id] && !(b.ELR && b.GivenUp[id]) }) {
+			return &next, Offline, inDoubt
+		}
 		return &next, Deferred, inDoubt
 	case old.Leader != kafka.NoLeader && !isGone(old.Leader):
 		if !planted.Is(planted.KeepGoneInSync) {
@@ -105,8 +110,8 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 	return &next, Moved, inDoubt || silent || forked(next.Leader, inSync, ends)
 }
 
-// awaitLogs leaves a partition without leader, ISR and ELR. The controller then waits for the candidates, or for all
-// replicas if ELR is disabled, and elects the best log.
+// awaitLogs leaves a partition without leader, ISR and ELR. The controller then waits for all replicas and elects the best
+// log. If ELR is enabled, it does not wait for a broker that was given up, unless that broker is one of the candidates.
 func (b Brokers) awaitLogs(r *record.PartitionRecord, candidates []kafka.BrokerID) {
 	r.Leader, r.ISR, r.EligibleLeaderReplicas, r.LastKnownELR = kafka.NoLeader, []kafka.BrokerID{}, nil, nil
 	if b.ELR {

@@ -114,7 +114,9 @@ func TestLogsDecideWhenTheCopyCannot(t *testing.T) {
 		{"every node lost its metadata", ids{1}, nil, Brokers{Ahead: setOf(1, 2, 3), Stopped: setOf(1, 2, 3)}, nil, Deferred, kafka.NoLeader, ids{1, 2, 3}},
 		{"only the leader kept its metadata", ids{1, 2, 3}, nil, Brokers{Ahead: setOf(2, 3), Stopped: setOf(1, 2, 3)}, nil, Deferred, kafka.NoLeader, ids{1, 2, 3}},
 		{"running brokers know more", ids{1}, nil, Brokers{Ahead: setOf(1, 2, 3)}, told, Deferred, kafka.NoLeader, ids{1, 2, 3}},
-		{"two stopped followers remain", ids{1, 2, 3}, nil, Brokers{Gone: setOf(1), Stopped: setOf(2, 3)}, nil, Deferred, kafka.NoLeader, ids{2, 3}},
+		{"two stopped followers remain", ids{1, 2, 3}, nil, Brokers{Gone: setOf(1), GivenUp: setOf(1), Stopped: setOf(2, 3)}, nil,
+			Deferred, kafka.NoLeader, ids{2, 3}},
+		{"the missing broker was not given up", ids{1, 2, 3}, nil, Brokers{Gone: setOf(1), Stopped: setOf(2, 3)}, nil, Offline, kafka.NoLeader, ids{2, 3}},
 		{"one stopped follower remains", ids{1, 2, 3}, nil, Brokers{Gone: setOf(1, 2), Stopped: setOf(3)}, nil, Moved, 3, nil},
 		{"an eligible replica remains", ids{1}, ids{3}, Brokers{Gone: setOf(1, 2), Stopped: setOf(3)}, nil, Moved, 3, nil},
 		{"the whole ISR is gone", ids{1, 2}, nil, Brokers{Gone: setOf(1, 2), Stopped: setOf(3)}, nil, Offline, kafka.NoLeader, ids{1, 2}},
@@ -137,5 +139,23 @@ func TestUncommittedRecordsDoNotDropTheOnlySurvivor(t *testing.T) {
 	// The records may have been committed after all, so a replica that they left in the ISR is preferred.
 	if r := (Brokers{Gone: setOf(1)}).KeepSurvivors(latest, ids{3, 1, 2}); !slices.Equal(r.ISR, ids{1, 2}) {
 		t.Errorf("ISR %v", r.ISR)
+	}
+}
+
+func TestElectionWaitsForAGivenUpBrokerWithoutELR(t *testing.T) {
+	b := Brokers{Gone: setOf(1), GivenUp: setOf(1), Stopped: setOf(2, 3)}
+	if r, fate, _ := b.Partition(&record.PartitionRecord{Replicas: ids{1, 2, 3}, ISR: ids{1, 2, 3}, Leader: 1}, 2, nil); fate != Offline {
+		t.Errorf("fate %d, partition %+v", fate, r)
+	}
+}
+
+func TestOnlyGivenUpBrokersAreMarked(t *testing.T) {
+	b := Brokers{Gone: setOf(1, 2), GivenUp: setOf(1)}
+	for id, want := range map[kafka.BrokerID]int{1: 1, 2: 0, 3: 0} {
+		// A second recovery must not repeat the mark.
+		r := b.Carry(b.Carry(&record.RegisterBrokerRecord{BrokerID: id}, nil), nil).(*record.RegisterBrokerRecord)
+		if len(r.Features) != want {
+			t.Errorf("broker %d has the features %v", id, r.Features)
+		}
 	}
 }

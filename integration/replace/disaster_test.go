@@ -178,3 +178,32 @@ func TestControllersRestoredFromAnOldCopy(t *testing.T) {
 	d.checkRecords()
 	d.Must(ctx, "kvorum topic create afterwards --replicas 3 && kvorum topic describe afterwards && kvorum topic describe later")
 }
+
+// TestRecoveryElectsLeadersWithoutALostBroker recovers from two stopped brokers. The third led partitions and never returns.
+func TestRecoveryElectsLeadersWithoutALostBroker(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	t.Cleanup(cancel)
+	d := &disaster{Deployment: cluster.FormatSixProcesses(ctx, t, cluster.Binary(t)), t: t, ctx: ctx}
+	d.Start(ctx)
+	d.produce()
+	for _, n := range d.Controllers { // The controllers go first, so that the leaders stay as they are.
+		n.Kill()
+	}
+	for _, n := range d.Brokers {
+		n.Kill()
+	}
+	for _, n := range d.Controllers[1:] {
+		d.remove(n.DataDir())
+	}
+	lost, left := d.Brokers[0], d.Brokers[1:]
+	plan := d.recover(fmt.Sprintf("%s %s %s --lost %d", d.Controllers[0].DataDir(), left[0].DataDir(), left[1].DataDir(), lost.ID))
+	if !strings.Contains(plan, "elections") {
+		t.Fatalf("the plan defers no election:\n%s", plan)
+	}
+	for _, n := range left {
+		n.Start(t)
+	}
+	count := fmt.Sprintf(`echo "read $(kvorum topic consume %s -o :end -f '%%k\n' --timeout 2s 2>/dev/null | wc -l) records"`, cluster.Topic)
+	d.Await(ctx, count, fmt.Sprintf("read %d records", d.records))
+}

@@ -17,6 +17,10 @@ const (
 // controller that the broker answers GetReplicaLogInfo. Apache Kafka's controllers accept unknown features at level 0.
 const FeatureLogRecovery = "kvorum.log.recovery.version"
 
+// FeatureGivenUp is added by a quorum recovery to the registration of a broker that the operator has declared lost. It is
+// never finalized, and it disappears when the broker registers again.
+const FeatureGivenUp = "kvorum.given.up"
+
 // BrokerFeatures are the features that a broker of this binary registers with.
 func BrokerFeatures() []FeatureRange {
 	return append(SupportedFeatures(), FeatureRange{Name: FeatureLogRecovery, MaxSupportedVersion: 1})

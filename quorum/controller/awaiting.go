@@ -18,7 +18,7 @@ const (
 	eligibleOffline obstacle = iota
 	// candidatesOffline: replicas that may hold more records than the available ones are offline.
 	candidatesOffline
-	// reportsMissing: every replica is online, and the controller has not received all log reports.
+	// reportsMissing: every awaited replica is online, and the controller has not received all log reports.
 	reportsMissing
 	// operatorNeeded: no automatic election is possible.
 	operatorNeeded
@@ -34,7 +34,7 @@ func AwaitingReplicas(img *image.Image, s *Settings, silent []kafka.BrokerID) []
 		if !leaderless(part) {
 			continue
 		}
-		why, brokers := pass.change(ref, part).obstacle()
+		why, brokers := pass.change(ref, part).obstacle(img)
 		if why == reportsMissing {
 			brokers = slices.DeleteFunc(slices.Clone(part.Replicas), func(id kafka.BrokerID) bool { return !slices.Contains(silent, id) })
 		}
@@ -50,11 +50,11 @@ func AwaitingReplicas(img *image.Image, s *Settings, silent []kafka.BrokerID) []
 }
 
 // obstacle finds why the partition has no leader, and the brokers that it waits for.
-func (c *partitionChange) obstacle() (obstacle, []kafka.BrokerID) {
+func (c *partitionChange) obstacle(img *image.Image) (obstacle, []kafka.BrokerID) {
 	if eligible := c.unavailable(slices.Concat(c.isr, c.elr)); len(eligible) > 0 {
 		return eligibleOffline, eligible
 	}
-	awaited := c.unavailable(c.replicas)
+	awaited := c.awaited(img, c.old)
 	switch {
 	case c.strategy == recoveryNone:
 		return operatorNeeded, awaited
@@ -86,8 +86,9 @@ func (o obstacle) problem(brokers []kafka.BrokerID) problem.Problem {
 		if len(brokers) > 0 {
 			p.Summary += " (" + names + ")"
 		}
-		p.Remedy = "if this lasts longer than a few seconds, check in these brokers' logs whether they can open the partitions, and look for " +
-			"\"did not report its logs\" in the active controller's log: it must be able to connect to the inter-broker listener"
+		p.Remedy = "if this lasts longer than a few seconds, check these brokers' logs: a replica whose log is corrupt and cannot be opened " +
+			"never reports, and is repaired only after another replica is elected. Also look for \"did not report its logs\" in the " +
+			"active controller's log: it must be able to connect to the inter-broker listener"
 	case operatorNeeded:
 		p.Summary = "no replica is known to hold every acknowledged record, and an operator has to request the election"
 		p.Remedy = "start as many of the replicas as possible, then request an unclean election"

@@ -265,3 +265,39 @@ func TestSingleReplicaLeadsAsSoonAsItsNewDirectoryIsKnown(t *testing.T) {
 		}
 	}
 }
+
+// giveUp leaves the cluster as a quorum recovery does in which broker 3 was declared lost.
+func (s *fullStop) giveUp(candidates ...kafka.BrokerID) {
+	b := s.in.Image.Broker(3)
+	s.apply(Decision{Records: []record.Message{
+		{Version: 3, Record: &record.RegisterBrokerRecord{
+			BrokerID: 3, IncarnationID: b.IncarnationID, BrokerEpoch: b.Epoch, EndPoints: b.Endpoints, LogDirs: b.Directories, Fenced: true,
+			Features: append(slices.Clone(b.Features), image.FeatureRange{Name: image.FeatureGivenUp, MaxSupportedVersion: 1}),
+		}},
+		{Version: 2, Record: &record.PartitionRecord{
+			TopicID: s.key.Topic, Replicas: []kafka.BrokerID{3, 1, 2}, Directories: []kafka.DirectoryID{dir(3, 0), dir(1, 0), dir(2, 0)},
+			Leader: kafka.NoLeader, LeaderEpoch: 100, PartitionEpoch: 100, LastKnownELR: candidates,
+		}},
+	}})
+}
+
+func TestElectionDoesNotWaitForABrokerGivenUpInAQuorumRecovery(t *testing.T) {
+	for _, apache := range [][]kafka.BrokerID{nil, {3}} {
+		s := newFullStop(t, image.MaxMetadataVersion, nil, apache...)
+		s.giveUp(1, 2)
+		s.bootClean(1)
+		s.wantAwaited(2)
+		s.bootClean(2)
+		s.wantLeader(2)
+	}
+}
+
+func TestElectionWaitsForAGivenUpBrokerThatMayHaveBeenInSyncAlone(t *testing.T) {
+	for _, candidates := range [][]kafka.BrokerID{nil, {3}} {
+		s := newFullStop(t, image.MaxMetadataVersion, nil)
+		s.giveUp(candidates...)
+		s.bootClean(1)
+		s.bootClean(2)
+		s.wantAwaited(3)
+	}
+}

@@ -69,10 +69,22 @@ func (p *partitionPass) strategyFor(part *image.Partition) recoveryStrategy {
 	if p.topic.recovery == recoveryOff || p.settings.UncleanRecovery == RecoveryAlways {
 		return p.topic.recovery
 	}
-	if len(part.Replicas) == 1 || slices.ContainsFunc(part.Replicas, p.cannotReportLogs) {
+	preventsComparison := func(id kafka.BrokerID) bool { return p.cannotReportLogs(id) && !givenUp(p.img, part, id) }
+	if len(part.Replicas) == 1 || slices.ContainsFunc(part.Replicas, preventsComparison) {
 		return recoveryOff
 	}
 	return p.topic.recovery
+}
+
+// givenUp reports whether an election may proceed without a replica, because the operator has declared its broker lost
+// in a quorum recovery. The last known ELR must name other replicas only: otherwise the lost broker may be the only
+// one that was in sync, and the operator has to request the election.
+func givenUp(img *image.Image, part *image.Partition, id kafka.BrokerID) bool {
+	if len(part.LastKnownELR) == 0 || slices.Contains(part.LastKnownELR, id) {
+		return false
+	}
+	b := img.Broker(id)
+	return b != nil && b.Fenced && slices.ContainsFunc(b.Features, func(f image.FeatureRange) bool { return f.Name == image.FeatureGivenUp })
 }
 
 // cannotReportLogs reports whether a broker is registered without support for log-based recovery.
@@ -186,7 +198,7 @@ func RecoverLeaders(in Input, open []Recovery) (d Decision, again []Recovery) {
 			continue
 		}
 		c := pass.change(ref, part)
-		if !c.recoverable(part) {
+		if !c.recoverable(in.Image, part) {
 			continue
 		}
 		reports := reportsFor(in, r.PartitionKey, part, c.mayLead)
@@ -210,7 +222,7 @@ func (p *partitionPass) collect(ref partitionRef, c *partitionChange, r *record.
 	if r != nil {
 		part = changed(part, r)
 	}
-	if leaderless(part) && c.recoverable(part) {
+	if leaderless(part) && c.recoverable(p.img, part) {
 		p.recover = append(p.recover, ref.key())
 	}
 }
@@ -223,14 +235,19 @@ func (c *partitionChange) recovers() bool { return c.strategy != recoveryOff }
 // A balanced recovery needs every replica, and not only the last known ELR: a replica that restarted uncleanly may have
 // lost any number of records, so that even a replica that left the ISR long ago may hold more. For the same reason it
 // need not wait for the session of a broker that was presumed dead: that broker is back, and its log is compared too.
-func (c *partitionChange) recoverable(part *image.Partition) bool {
+func (c *partitionChange) recoverable(img *image.Image, part *image.Partition) bool {
 	switch c.strategy {
 	case recoveryBalanced:
-		return len(part.ISR) == 0 && len(part.ELR) == 0 && len(c.unavailable(part.Replicas)) == 0
+		return len(part.ISR) == 0 && len(part.ELR) == 0 && len(c.awaited(img, part)) == 0
 	case recoveryAggressive:
 		return !c.cleanOnly && slices.ContainsFunc(part.Replicas, c.mayLead)
 	}
 	return false
+}
+
+// awaited are the unavailable replicas that a balanced recovery waits for.
+func (c *partitionChange) awaited(img *image.Image, part *image.Partition) []kafka.BrokerID {
+	return slices.DeleteFunc(c.unavailable(part.Replicas), func(id kafka.BrokerID) bool { return givenUp(img, part, id) })
 }
 
 // unavailable are the replicas among ids that may not lead.
