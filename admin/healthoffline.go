@@ -30,7 +30,9 @@ type offlineGroup struct {
 	awaited []int32
 	report  *Finding // nil if the controller gave no explanation, as with Apache Kafka
 	// electable is true if each partition has a reachable replica. An unclean election fails otherwise.
-	electable  bool
+	electable bool
+	// unreported is true if the awaited replicas are reachable, so that only their log reports are missing.
+	unreported bool
 	partitions []string
 	topics     []string
 }
@@ -100,11 +102,12 @@ func (h *Health) lookAtOffline(topics kadm.TopicDetails, o *outage) {
 			g := &offlineGroup{report: reports[name], electable: len(reachable) > 0}
 			if g.report != nil {
 				g.awaited = g.report.Brokers
+				g.unreported = len(g.awaited) > 0 && len(without(g.awaited, reachable)) == 0
 			} else if g.awaited = without(slices.Concat(p.ISR, o.eligible[place{p.Topic, p.Partition}]), reachable); len(g.awaited) == 0 {
 				g.awaited = without(p.Replicas, reachable)
 			}
 			g.awaited = slices.Compact(slices.Sorted(slices.Values(g.awaited)))
-			key := fmt.Sprintf("%p %v %t", g.report, g.awaited, g.electable)
+			key := fmt.Sprintf("%p %v %t %t", g.report, g.awaited, g.electable, g.unreported)
 			if byKey[key] == nil {
 				byKey[key], groups = g, append(groups, g)
 			}
@@ -133,7 +136,8 @@ func (h *Health) offlineFinding(g *offlineGroup, o *outage) Finding {
 	case g.report != nil:
 		f.Kind, f.ReportedBy, f.Meaning = g.report.Kind, g.report.ReportedBy, f.Meaning+"; "+g.report.Problem
 		elected = "the best reachable replica"
-		if stopped := without(h.Missing, h.fenced); len(without(g.awaited, stopped)) == 0 { // its advice assumes that they are stopped
+		// The controller's other advice assumes that the brokers are stopped.
+		if stopped := without(h.Missing, h.fenced); g.unreported || len(without(g.awaited, stopped)) == 0 {
 			f.Remedy = g.report.Remedy
 		}
 	case len(g.awaited) > 0:
@@ -148,10 +152,14 @@ func (h *Health) offlineFinding(g *offlineGroup, o *outage) Finding {
 		f.Remedy += ". No replica is reachable, so an election is impossible. If the data of every replica is lost, " +
 			"start the brokers with empty disks (docs/repair.md) and check again"
 	default:
-		if len(g.awaited) > 0 {
+		switch {
+		case g.unreported:
+			f.Remedy += fmt.Sprintf(". Only if %s cannot open its log, elect the best of the other replicas. "+
+				"This loses the acknowledged records that only %s holds", names, names)
+		case len(g.awaited) > 0:
 			f.Remedy += fmt.Sprintf(". Only if %s cannot return, elect %s. This permanently loses the acknowledged records that only %s holds",
 				names, elected, names)
-		} else {
+		default:
 			f.Remedy += ". As a last resort, elect " + elected + ". This loses the acknowledged records that the new leader lacks"
 		}
 		f.Remedy += ". The command applies to every offline partition of its topics, and a dry run lists them"
