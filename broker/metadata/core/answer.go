@@ -39,7 +39,7 @@ func (c *Observer) stepFetched(nowMs int64, ev Fetched, out *Effects) {
 	case part.SnapshotID.Epoch >= 0 && part.SnapshotID.EndOffset >= 0:
 		c.begin(nowMs, kafka.EpochOffset{Offset: kafka.Offset(part.SnapshotID.EndOffset), Epoch: kafka.LeaderEpoch(part.SnapshotID.Epoch)}, out)
 	case part.DivergingEpoch.Epoch >= 0:
-		c.diverge(nowMs, kafka.Offset(part.DivergingEpoch.EndOffset), kafka.LeaderEpoch(part.DivergingEpoch.Epoch), out)
+		c.diverge(nowMs, kafka.Offset(part.DivergingEpoch.EndOffset), out)
 	case c.history.anchor != nil:
 		c.compareAnchor(nowMs, ev.Address, part, out)
 	default:
@@ -156,11 +156,9 @@ func (c *Observer) stepStored(ev Stored) {
 // diverge drops the tail, which is not what the leader has. Below the end of the
 // stored log everything was committed: a quorum that has something else there is
 // not the one that this broker belongs to, or has lost what it committed.
-func (c *Observer) diverge(nowMs int64, end kafka.Offset, epoch kafka.LeaderEpoch, out *Effects) {
+func (c *Observer) diverge(nowMs int64, end kafka.Offset, out *Effects) {
 	if end < c.end || c.history.anchor != nil {
-		c.history.forked = fmt.Sprintf("the controllers' metadata log diverges at offset %d, below the committed offset %d", min(end, c.end-1), c.end)
-		c.retry(nowMs, out, "the controllers' metadata log parts from this broker's at offset %d of epoch %d, and the log here is committed "+
-			"up to %d: the controllers have lost metadata; the broker goes on with what it has", end, epoch, c.end)
+		c.retryForked(nowMs, out, fmt.Sprintf("the controllers' metadata log diverges at offset %d, below the committed offset %d", min(end, c.end-1), c.end))
 		return
 	}
 	c.stored(c.end, c.lastEpoch)

@@ -19,11 +19,16 @@ import (
 // leader that was merely deposed finds out within an election timeout.
 const staleLeaderMs = 3_000
 
+// forkNoteMs is the interval at which a lasting divergence is logged.
+const forkNoteMs = 60_000
+
 // history is what the Observer knows about whether the controllers have the log that this broker has.
 type history struct {
 	anchor *fingerprint // of the last stored batch, while it must be compared; otherwise nil
 	// forked says how the controllers' log differs, and stale that their epoch is too old. Both are empty normally.
 	forked, stale string
+	// forkNotedMs is when forked was last logged.
+	forkNotedMs int64
 	// staleSinceMs is when a leader first answered with an old epoch; nil if the last answer had a current epoch.
 	staleSinceMs *int64
 }
@@ -50,6 +55,18 @@ func (c *Observer) Anchor(last batch.View) {
 // Divergence says why the controllers are known to have lost committed metadata. It is empty if they are not.
 func (c *Observer) Divergence() string { return cmp.Or(c.history.forked, c.history.stale) }
 
+// retryForked records a divergence and schedules the next Fetch. It limits its own warnings, because each redirect from a
+// follower to the leader resets the failure count by which retry does so.
+func (c *Observer) retryForked(nowMs int64, out *Effects, reason string) {
+	h := &c.history
+	if h.forked == "" || nowMs-h.forkNotedMs >= forkNoteMs {
+		out.Note = reason + ": the controllers have lost metadata, so the broker does not follow them; see docs/repair.md"
+		h.forkNotedMs = nowMs
+	}
+	h.forked = reason
+	c.backOff(nowMs)
+}
+
 // anchorRequest is a Fetch that starts at the anchor. The log may have grown since Anchor, by batches from peers.
 func (c *Observer) anchorRequest() *kmsg.FetchRequest {
 	req, anchor := c.fetchRequest(), c.history.anchor
@@ -65,8 +82,7 @@ func (c *Observer) compareAnchor(nowMs int64, address kafka.Endpoint, part *kmsg
 	case err != nil || first.CheckCRC() != nil:
 		c.retry(nowMs, out, "controller %s did not return the committed batch at offset %d", address, c.history.anchor.base)
 	case fingerprintOf(first) != *c.history.anchor:
-		c.history.forked = fmt.Sprintf("the controllers' metadata log has different records at the committed offset %d", c.history.anchor.base)
-		c.retry(nowMs, out, "%s", c.history.forked)
+		c.retryForked(nowMs, out, fmt.Sprintf("the controllers' metadata log has different records at the committed offset %d", c.history.anchor.base))
 	default:
 		c.history.anchor, c.history.forked = nil, ""
 		c.failing, c.dueMs = 0, nowMs
@@ -77,11 +93,12 @@ func (c *Observer) compareAnchor(nowMs int64, address kafka.Endpoint, part *kmsg
 // snapshot of a quorum recovery may.
 func (c *Observer) admitSnapshot(nowMs int64, id kafka.EpochOffset, out *Effects) bool {
 	h := &c.history
+	forked := h.forked
 	if id.Offset > c.end && id.Epoch < c.lastEpoch {
-		h.forked = fmt.Sprintf("the controllers' snapshot at offset %d has epoch %d, older than the committed epoch %d", id.Offset, id.Epoch, c.lastEpoch)
+		forked = fmt.Sprintf("the controllers' snapshot at offset %d has epoch %d, older than the committed epoch %d", id.Offset, id.Epoch, c.lastEpoch)
 	}
-	if h.forked != "" && int64(id.Epoch) < int64(c.lastEpoch)+recovery.Jump {
-		c.retry(nowMs, out, "%s", h.forked)
+	if forked != "" && int64(id.Epoch) < int64(c.lastEpoch)+recovery.Jump {
+		c.retryForked(nowMs, out, forked)
 		return false
 	}
 	anchored := h.anchor != nil

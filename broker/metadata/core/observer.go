@@ -183,11 +183,16 @@ func (c *Observer) unanswered(nowMs int64, out *Effects, format string, err erro
 
 // retry rests before the next request, which goes to somebody else.
 func (c *Observer) retry(nowMs int64, out *Effects, format string, args ...any) {
-	c.busy = false
-	c.failing++
-	if c.failing == 1 {
+	if c.failing == 0 {
 		out.Note = fmt.Sprintf(format, args...)
 	}
+	c.backOff(nowMs)
+}
+
+// backOff counts a failure and delays the next request, which goes to another controller.
+func (c *Observer) backOff(nowMs int64) {
+	c.busy = false
+	c.failing++
 	c.leader = Leader{ID: kafka.NoNode}
 	c.peers.controllerFailed(len(c.cfg.Quorum.Bootstrap))
 	c.dueMs = nowMs + min(c.cfg.BackoffMs<<min(c.failing-1, 6), maxFailurePause)
