@@ -53,9 +53,20 @@ func (a Access) MigrationProgress(ctx context.Context) (p *progress.Progress, ad
 		}
 	}
 	if p == nil {
-		return nil, "", fmt.Errorf("no controller says where the migration stands: %w", stderrors.Join(problems...))
+		return nil, "", migrationUnknown(problems)
 	}
 	return p, address, nil
+}
+
+// migrationUnknown explains why no controller has returned a status. Controllers have no error code for a migration
+// that is not configured, so the config's name in their message identifies that case.
+func migrationUnknown(problems []error) error {
+	for _, err := range problems {
+		if !strings.Contains(err.Error(), "zookeeper.metadata.migration.enable is not set") {
+			return fmt.Errorf("no controller reported the migration status: %w", stderrors.Join(problems...))
+		}
+	}
+	return fmt.Errorf("no migration is configured: %w", stderrors.Join(problems...))
 }
 
 // migrationAt asks one controller.

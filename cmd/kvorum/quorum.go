@@ -169,9 +169,9 @@ func wayBack(s *admin.QuorumStatus) string {
 	case s.Changed == nil:
 		return ""
 	case *s.Changed:
-		return "controllers have been added or removed: earlier releases that cannot do that do not start in this quorum\n"
+		return "downgrade: a controller has been added or removed, so releases without dynamic quorum support cannot run these controllers\n"
 	default:
-		return "controllers can go back to the release before, until the first one is added or removed\n"
+		return "downgrade: no controller has been added or removed, so releases without dynamic quorum support can still run these controllers\n"
 	}
 }
 

@@ -196,14 +196,14 @@ func recoveryRows(p *admin.RecoveryPlan) [][]string {
 		rows = append(rows, []string{"new leaders", fmt.Sprintf("%d partitions, whose leaders are lost, are led by the longest log", p.Moved)})
 	}
 	if p.Deferred > 0 {
-		rows = append(rows, []string{"elections", fmt.Sprintf("%d partitions get the leader with the most complete log once their replicas run", p.Deferred)})
+		rows = append(rows, []string{"elections", fmt.Sprintf("%d partitions get the leader with the most complete log once their remaining replicas run", p.Deferred)})
 	}
 	for _, id := range p.Unverified {
 		rows = append(rows, []string{"not verified", fmt.Sprintf("this plan assumes that broker %d still has its partitions, although the named "+
 			"directories hold none; if they are lost, add %d to --lost to see which partitions are affected", id, id)})
 	}
 	if len(p.Stray) > 0 {
-		rows = append(rows, []string{"set aside", someOf(p.Stray) + ": the copy does not assign them to the broker, which renames their directories to *-stray"})
+		rows = append(rows, []string{"stray", someOf(p.Stray) + ": the copy does not assign them to the broker, which renames their directories to *-stray"})
 	}
 	if p.WithoutSecrets {
 		rows = append(rows, []string{"no secrets", "the backup has no users, delegation tokens or sensitive configs; they must be created again"})

@@ -12,7 +12,10 @@ func TestQuorumThroughBrokers(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv(profileVariable, "")
 	done(t, "profile", "create", "test", "--brokers", kvorumtest.Start(t))
-	if r := kvorum(t, "quorum", "status"); r.code != exitOK || !strings.Contains(r.stdout, "leader") || !strings.Contains(r.stdout, "go back") {
+	if r := kvorum(t, "quorum", "status"); r.code != exitOK || !strings.Contains(r.stdout, "leader") || !strings.Contains(r.stdout, "can still run") {
+		t.Errorf("%+v", r)
+	}
+	if r := kvorum(t, "migrate", "status"); r.code != exitUnhealthy || !strings.Contains(r.stderr, "no migration is configured") {
 		t.Errorf("%+v", r)
 	}
 	if r := kvorum(t, "quorum", "remove", "1"); r.code != exitError || !strings.Contains(r.stderr, "the only one") {
