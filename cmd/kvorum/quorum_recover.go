@@ -196,7 +196,8 @@ func recoveryRows(p *admin.RecoveryPlan) [][]string {
 		rows = append(rows, []string{"new leaders", fmt.Sprintf("%d partitions, whose leaders are lost, are led by the longest log", p.Moved)})
 	}
 	if p.Deferred > 0 {
-		rows = append(rows, []string{"elections", fmt.Sprintf("%d partitions get the leader with the most complete log once their remaining replicas run", p.Deferred)})
+		rows = append(rows, []string{"elections",
+			fmt.Sprintf("%d partitions get the leader with the most complete log once their remaining replicas run", p.Deferred)})
 	}
 	for _, id := range p.Unverified {
 		rows = append(rows, []string{"not verified", fmt.Sprintf("this plan assumes that broker %d still has its partitions, although the named "+

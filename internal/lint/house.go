@@ -75,9 +75,9 @@ var house = []floor{
 			"metadatalog/image", "metadatalog/loader", "metadatalog/replay", "protocol", "protocol/link", "security", "snapshot"),
 	}},
 	{named, "brokers: they know controllers by the wire alone", []row{
-		pure("broker/incarnation"), // the rules of a start, which the simulator goes by, too
-		pure("broker/peerlog"),     // one broker asks, one answers, by the same rules
-		pure("broker/recovery"),    // what brokers promise when a new quorum is begun; admin asks for it
+		pure("broker/incarnation"),                   // the rules of a start, which the simulator goes by, too
+		pure("broker/peerlog"),                       // one broker asks, one answers, by the same rules
+		pure("broker/recovery", "metadatalog/image"), // what brokers promise when a new quorum is begun; admin asks for it
 		pure("broker/metadata/core", "broker/peerlog", "broker/recovery"),
 		room("broker/metadata", "broker/metadata/core", "broker/incarnation", "broker/recovery", "metadatalog", "metadatalog/image",
 			"metadatalog/loader", "metadatalog/nodedir", "protocol/link", "snapshot"),
