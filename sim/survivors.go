@@ -21,7 +21,7 @@ func (w *World) forfeitWhatNoDiskHolds(brokers []*broker) {
 	for _, name := range names() {
 		known, held := w.truth.logs[name], 0
 		for _, b := range brokers {
-			held = max(held, known.commonPrefix(storedBatches(b.fs, "/"+name.String())))
+			held = max(held, known.committedPrefix(storedBatches(b.fs, "/"+name.String())))
 		}
 		if held < len(known.batches) {
 			w.tell("%s is lost from offset %d to %d", name, known.batches[held].base, known.end)
@@ -42,7 +42,7 @@ func (w *World) forfeitUnprovableBranch(name kafka.TopicPartition, lastInSync []
 	for _, id := range lastInSync {
 		b := w.brokers[id]
 		stored := storedBatches(b.fs, "/"+name.String())
-		fork := known.commonPrefix(stored)
+		fork := known.committedPrefix(stored)
 		if restored := b.inode != 0; b.absent || !restored || fork == len(stored) || fork == len(known.batches) {
 			continue
 		}
@@ -57,8 +57,8 @@ func (w *World) forfeitUnprovableBranch(name kafka.TopicPartition, lastInSync []
 	}
 }
 
-// commonPrefix counts the leading batches of a stored log that are committed.
-func (l *committedLog) commonPrefix(stored []entry) (n int) {
+// committedPrefix counts the leading batches of a stored log that are committed.
+func (l *committedLog) committedPrefix(stored []entry) (n int) {
 	for n < min(len(stored), len(l.batches)) && stored[n] == l.batches[n] {
 		n++
 	}
