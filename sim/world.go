@@ -225,14 +225,18 @@ const patience = 60_000
 func (w *World) calm(what string, done func() bool) { w.calmly(what, done, w.describe) }
 
 func (w *World) calmly(what string, done func() bool, describe func() string) {
-	for range patience {
+	steps := patience
+	if w.plan.Shares {
+		steps *= 2 // A share group whose offsets were just reset has to consume every record again.
+	}
+	for range steps {
 		if w.step%16 == 0 && done() {
 			return
 		}
 		w.step++
 		w.something()
 	}
-	w.fail("Liveness", "%s did not come about within %d steps without faults; %s", what, patience, describe())
+	w.fail("Liveness", "%s did not come about within %d steps without faults; %s", what, steps, describe())
 }
 
 // describe says where everything stands.
