@@ -24,11 +24,12 @@ type pages struct {
 const spare = 1 << 30
 
 // use reads as much of a file without content as there is free memory. The short
-// form and systems that do not tell their free memory do without.
+// form and systems that do not tell their free memory do without. KVORUM_BENCH_COLD skips
+// it too, for hosts that reclaim cached pages as fast as they are read.
 func (p *pages) use(t *testing.T) {
 	t.Helper()
 	n := freeMemory() - spare
-	if !full || n <= 0 {
+	if !full || n <= 0 || os.Getenv("KVORUM_BENCH_COLD") != "" {
 		return
 	}
 	if p.file == nil {
