@@ -16,6 +16,7 @@ type sharer struct {
 	waiting waiting
 	from    kafka.TopicPartition
 	held    []core.Delivery
+	givenIn kafka.LeaderEpoch // the epoch of the leader that delivered held
 }
 
 func (s *shares) bear() *sharer {
@@ -90,13 +91,13 @@ func (m *sharer) fetch(w *World) {
 		p.retire = false
 		given := p.give(m.id, 1+w.shares.rnd.Int64N(20))
 		w.shares.given(p, given)
-		tell(func() { m.held = given })
+		tell(func() { m.held, m.givenIn = given, p.epoch })
 	})
 }
 
 // acknowledge says what has become of the records that it holds, or of the first ones.
 func (m *sharer) acknowledge(w *World) {
-	some := m.held
+	some, givenIn := m.held, m.givenIn
 	if w.shares.rnd.IntN(4) == 0 {
 		some = some[:1]
 	}
@@ -118,7 +119,7 @@ func (m *sharer) acknowledge(w *World) {
 		}
 		answered := func(err error) {
 			if err == nil {
-				p.fates.confirmed(p.epoch, some, said)
+				p.fates.confirmed(p.epoch, givenIn, some, said)
 				w.event("shared records acknowledged")
 			}
 			tell(func() { m.told(said, err) })
@@ -195,14 +196,15 @@ func (f *fates) said(all []core.Acknowledgement) {
 }
 
 // confirmed notes that a leader has told the member of some records that what it has said of them is stored.
-func (f *fates) confirmed(by kafka.LeaderEpoch, of []core.Delivery, all []core.Acknowledgement) {
+func (f *fates) confirmed(by, givenIn kafka.LeaderEpoch, of []core.Delivery, all []core.Acknowledgement) {
 	for i, a := range all {
 		f.each(a.Range, func(at kafka.Offset, o *fate) {
 			switch verdictOn(a, at) {
 			case core.Accept, core.Reject:
 				o.done = min(o.done, by)
 			case core.Release:
-				if n := of[i].Count; n > o.counted {
+				// A delivery count that came from a deposed leader says nothing about the count that this leader has stored.
+				if n := of[i].Count; n > o.counted && givenIn == by {
 					o.counted, o.countedIn = n, by
 				}
 			}
