@@ -147,7 +147,6 @@ func (w *World) giveUp(s *fullStop) {
 			for _, name := range names() {
 				if state := partitionIn(c.state.Image, name); state.Leader == kafka.NoLeader {
 					w.truth.logs[name].givenUpIn = state.LeaderEpoch
-					w.forfeitUnprovableBranch(name, state.LastKnownELR)
 				}
 			}
 		}

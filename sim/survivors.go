@@ -21,7 +21,11 @@ func (w *World) forfeitWhatNoDiskHolds(brokers []*broker) {
 	for _, name := range names() {
 		known, held := w.truth.logs[name], 0
 		for _, b := range brokers {
-			held = max(held, known.committedPrefix(storedBatches(b.fs, "/"+name.String())))
+			stored, n := storedBatches(b.fs, "/"+name.String()), 0
+			for n < min(len(stored), len(known.batches)) && stored[n] == known.batches[n] {
+				n++
+			}
+			held = max(held, n)
 		}
 		if held < len(known.batches) {
 			w.tell("%s is lost from offset %d to %d", name, known.batches[held].base, known.end)
@@ -31,38 +35,11 @@ func (w *World) forfeitWhatNoDiskHolds(brokers []*broker) {
 	}
 	if lost {
 		w.event("records lost on every disk")
-		w.afterForfeit()
-	}
-}
-
-// forfeitUnprovableBranch applies a limit in docs/guarantees.md. If a replica that was in sync last has been restored to a
-// forked log, and no remaining high watermark is above the fork, the controller cannot tell which branch was committed.
-func (w *World) forfeitUnprovableBranch(name kafka.TopicPartition, lastInSync []kafka.BrokerID) {
-	known := w.truth.logs[name]
-	for _, id := range lastInSync {
-		b := w.brokers[id]
-		stored := storedBatches(b.fs, "/"+name.String())
-		fork := known.committedPrefix(stored)
-		if restored := b.inode != 0; b.absent || !restored || fork == len(stored) || fork == len(known.batches) {
-			continue
-		}
-		proven := slices.ContainsFunc(w.brokers, func(other *broker) bool {
-			return !other.absent && other.partition(name).log.HighWatermark() > known.batches[fork].base
-		})
-		if !proven {
-			w.tell("the logs of %s have forked at offset %d, and either branch may win", name, known.batches[fork].base)
-			known.forfeit(fork)
-			w.afterForfeit()
+		w.restartClients()
+		for _, b := range w.brokers {
+			b.backup = nil // it may hold forfeited records, and either of two acknowledged histories is allowed to win
 		}
 	}
-}
-
-// committedPrefix counts the leading batches of a stored log that are committed.
-func (l *committedLog) committedPrefix(stored []entry) (n int) {
-	for n < min(len(stored), len(l.batches)) && stored[n] == l.batches[n] {
-		n++
-	}
-	return n
 }
 
 // storedBatches reads the valid batches at the start of a partition directory, without the product's recovery code.
@@ -107,11 +84,8 @@ func (p *partition) forfeitBelow(hw kafka.Offset) {
 	}
 }
 
-// afterForfeit replaces the clients, whose sequence numbers and positions may refer to forfeited records.
-func (w *World) afterForfeit() {
-	for _, b := range w.brokers {
-		b.backup = nil // It may hold forfeited records, and either of two acknowledged histories is allowed to win.
-	}
+// restartClients replaces the clients, whose sequence numbers and positions may refer to forfeited records.
+func (w *World) restartClients() {
 	for i, old := range w.producers {
 		for _, l := range old.lanes {
 			l.waiting = waiting{}

@@ -93,10 +93,11 @@ func (r logReports) candidates(part *image.Partition) []kafka.BrokerID {
 // this order:
 //
 //  1. Records below a high watermark are committed.
-//  2. The replicas of the last known ELR were in sync last. A leader can commit records of an older epoch without
+//  2. A log that has reached the last leader's epoch is a prefix of that leader's log.
+//  3. The replicas of the last known ELR were in sync last. A leader can commit records of an older epoch without
 //     writing any of its own, so a replica that led briefly in between has the highest epoch and lacks them
 //     (figure 8 of the Raft paper).
-//  3. The branch with the higher leader epoch is the later one.
+//  4. The branch with the higher leader epoch is the later one.
 func (r logReports) best(part *image.Partition) kafka.BrokerID {
 	left := slices.Clone(r.reported)
 	// require drops the logs that lack a prefix, unless all of them do.
@@ -112,9 +113,11 @@ func (r logReports) best(part *image.Partition) kafka.BrokerID {
 	for _, e := range r.latestFirst(witnesses, committed) {
 		require(committed(e))
 	}
+	// The partition's epoch was raised when it lost its leader. This evidence holds even if a disk was restored from a copy.
+	withLastLeader := slices.DeleteFunc(slices.Clone(witnesses), func(id kafka.BrokerID) bool { return r.logs[id].Last.Epoch != part.LeaderEpoch-1 })
 	inSyncLast := slices.DeleteFunc(witnesses, func(id kafka.BrokerID) bool { return !slices.Contains(part.LastKnownELR, id) })
 	last := func(e LogEnd) kafka.EpochOffset { return e.Last }
-	for _, e := range slices.Concat(r.latestFirst(inSyncLast, last), r.latestFirst(r.reported, last)) {
+	for _, e := range slices.Concat(r.latestFirst(withLastLeader, last), r.latestFirst(inSyncLast, last), r.latestFirst(r.reported, last)) {
 		require(e.prefix(e.Last.Offset))
 	}
 	if len(left) == 0 {

@@ -30,6 +30,8 @@ func TestBestLogHoldsWhatMayBeAcknowledged(t *testing.T) {
 		"an epoch without records is no fork":   {logOf(100, 0, 1, 0, 2, 100), []LogEnd{logOf(200, 0, 1, 0, 3, 100)}, 1},
 		"a stale copy of an uncommitted tail loses against a high watermark": {
 			logOf(120, 100, 1, 0), []LogEnd{logOf(110, 105, 1, 0, 2, 100)}, 1},
+		"a stale copy of an uncommitted tail loses against the last leader's epoch": {
+			logOf(120, 100, 1, 0), []LogEnd{logOf(110, 100, 1, 0, 9, 100)}, 1},
 		"a high watermark beats the higher epoch of a brief leader": {
 			logOf(0, 0), []LogEnd{logOf(130, 100, 1, 0, 2, 100), logOf(110, 110, 1, 0)}, 2},
 		"without other evidence the higher epoch wins": {
@@ -46,7 +48,7 @@ func TestBestLogHoldsWhatMayBeAcknowledged(t *testing.T) {
 				id := (first + i) % len(logs)
 				r.logs[kafka.BrokerID(id)], r.reported = logs[id], append(r.reported, kafka.BrokerID(id))
 			}
-			if got := r.best(&image.Partition{LastKnownELR: []kafka.BrokerID{0}}); int(got) != test.want {
+			if got := r.best(&image.Partition{LeaderEpoch: 10, LastKnownELR: []kafka.BrokerID{0}}); int(got) != test.want {
 				t.Errorf("%s: with replicas %v, log %d wins, want %d", name, r.reported, got, test.want)
 			}
 		}
