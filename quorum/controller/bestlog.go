@@ -113,11 +113,13 @@ func (r logReports) best(part *image.Partition) kafka.BrokerID {
 	for _, e := range r.latestFirst(witnesses, committed) {
 		require(committed(e))
 	}
-	// The partition's epoch was raised when it lost its leader. This evidence holds even if a disk was restored from a copy.
-	withLastLeader := slices.DeleteFunc(slices.Clone(witnesses), func(id kafka.BrokerID) bool { return r.logs[id].Last.Epoch != part.LeaderEpoch-1 })
-	inSyncLast := slices.DeleteFunc(witnesses, func(id kafka.BrokerID) bool { return !slices.Contains(part.LastKnownELR, id) })
 	last := func(e LogEnd) kafka.EpochOffset { return e.Last }
-	for _, e := range slices.Concat(r.latestFirst(withLastLeader, last), r.latestFirst(inSyncLast, last), r.latestFirst(r.reported, last)) {
+	// The partition's epoch was raised when it lost its leader. This evidence holds even if a disk was restored from a copy.
+	if latest := r.latestFirst(witnesses, last); len(latest) > 0 && latest[0].Last.Epoch == part.LeaderEpoch-1 {
+		require(latest[0].prefix(latest[0].Last.Offset))
+	}
+	inSyncLast := slices.DeleteFunc(witnesses, func(id kafka.BrokerID) bool { return !slices.Contains(part.LastKnownELR, id) })
+	for _, e := range slices.Concat(r.latestFirst(inSyncLast, last), r.latestFirst(r.reported, last)) {
 		require(e.prefix(e.Last.Offset))
 	}
 	if len(left) == 0 {
