@@ -13,7 +13,6 @@ import (
 
 	"kvorum/internal/diskspace"
 	"kvorum/internal/problem"
-	"kvorum/protocol"
 )
 
 // reachTime is how long a controller may take: many clients cannot reach them at all, and
@@ -48,8 +47,8 @@ func controllerDisk(ctx context.Context, address string, more ...kgo.Opt) *kmsg.
 	return &dirs[0]
 }
 
-// withDisks replaces the errors of controllers that know of no active controller with the cause, if they report one.
-func (a Access) withDisks(ctx context.Context, failed []error) []error {
+// withCauses replaces the errors of controllers that know of no active controller with the cause, if they report one.
+func (a Access) withCauses(ctx context.Context, failed []error) []error {
 	said := slices.Clone(failed)
 	var asked sync.WaitGroup
 	for i, err := range failed {
@@ -72,10 +71,7 @@ func (a Access) whyNotElecting(ctx context.Context, address string) string {
 	if d := controllerDisk(ctx, address, a.reach()...); d != nil && diskFinding(0, d, limitsOf(defaultLimits())) != nil {
 		return "it runs, and its disk is full: " + freeOf(d) + " for " + d.Dir
 	}
-	if serves, _ := a.servesOwn(ctx, address, reachTime, protocol.KeyDescribeProblems); !serves {
-		return ""
-	}
-	problems, _ := a.describeProblems(ctx, address, protocol.ProblemsQuery{}) // The caller has a less specific error.
+	problems, _ := a.controllerProblems(ctx, address) // The caller has a less specific error.
 	for _, p := range problems {
 		if p.Kind == problem.ControllerRestored {
 			return p.Summary + "; " + p.Remedy

@@ -61,13 +61,19 @@ func (c *Cluster) collectProblems(ctx context.Context, brokers, controllers []Br
 // dedicatedControllerReport is empty if the controller does not admit this client, as is usual on a secured cluster.
 func (c *Cluster) dedicatedControllerReport(ctx context.Context, controller *BrokerInfo) nodeReport {
 	r := nodeReport{node: controller.ID, controller: true}
-	if serves, _ := c.access.servesOwn(ctx, controller.address(), reachTime, protocol.KeyDescribeProblems); serves {
-		r.problems, r.err = c.access.describeProblems(ctx, controller.address(), protocol.ProblemsQuery{})
-	}
+	r.problems, r.err = c.access.controllerProblems(ctx, controller.address())
 	if errors.CodeOf(r.err) == errors.ClusterAuthorizationFailed {
 		r.err = nil
 	}
 	return r
+}
+
+// controllerProblems returns nothing if the controller at address is unreachable or does not support the request.
+func (a Access) controllerProblems(ctx context.Context, address string) ([]problem.Problem, error) {
+	if serves, _ := a.servesOwn(ctx, address, reachTime, protocol.KeyDescribeProblems); !serves {
+		return nil, nil
+	}
+	return a.describeProblems(ctx, address, protocol.ProblemsQuery{})
 }
 
 // servesOwn reports whether the listener at address serves one of kvorum's own requests.

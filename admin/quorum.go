@@ -186,7 +186,7 @@ func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) 
 	case stderrors.As(stderrors.Join(failed...), &none):
 		return fmt.Errorf("no controller is active: %s. A majority of the controllers must be running and have free disk space: "+
 			"start the controllers that are down. Brokers that were already serving clients continue to do so",
-			reasons(addresses, a.withDisks(ctx, failed)))
+			reasons(addresses, a.withCauses(ctx, failed)))
 	case slices.ContainsFunc(failed, refusedLogin):
 		return fmt.Errorf("no controller lets this client in at %s: are the name, the password and the mechanism right?", all)
 	}
