@@ -26,7 +26,7 @@ func (b Brokers) Carry(r record.Record, partition func(*record.PartitionRecord) 
 		if b.Gone[r.BrokerID] || b.Stopped[r.BrokerID] && b.Ahead[r.BrokerID] {
 			fenced := *r
 			fenced.Fenced = true
-			if b.GivenUp[r.BrokerID] && !slices.ContainsFunc(r.Features, func(f record.FeatureRange) bool { return f.Name == image.FeatureGivenUp }) {
+			if b.GivenUp[r.BrokerID] && !image.HasFeature(r.Features, image.FeatureGivenUp) {
 				fenced.Features = append(slices.Clone(r.Features), record.FeatureRange{Name: image.FeatureGivenUp, MaxSupportedVersion: 1})
 			}
 			return &fenced

@@ -1,6 +1,9 @@
 package image
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // The names of Kafka's features (KIP-584).
 const (
@@ -20,6 +23,11 @@ const FeatureLogRecovery = "kvorum.log.recovery.version"
 // FeatureGivenUp is added by a quorum recovery to the registration of a broker that the operator has declared lost. It is
 // never finalized, and it disappears when the broker registers again.
 const FeatureGivenUp = "kvorum.given.up"
+
+// HasFeature reports whether the features of a registration include the named one.
+func HasFeature(features []FeatureRange, name string) bool {
+	return slices.ContainsFunc(features, func(f FeatureRange) bool { return f.Name == name })
+}
 
 // BrokerFeatures are the features that a broker of this binary registers with.
 func BrokerFeatures() []FeatureRange {

@@ -84,7 +84,7 @@ func givenUp(img *image.Image, part *image.Partition, id kafka.BrokerID) bool {
 		return false
 	}
 	b := img.Broker(id)
-	return b != nil && b.Fenced && slices.ContainsFunc(b.Features, func(f image.FeatureRange) bool { return f.Name == image.FeatureGivenUp })
+	return b != nil && b.Fenced && image.HasFeature(b.Features, image.FeatureGivenUp)
 }
 
 // cannotReportLogs reports whether a broker is registered without support for log-based recovery.
@@ -107,7 +107,7 @@ func (p *partitionPass) noteFeatures(id kafka.BrokerID, reportsLogs bool) bool {
 }
 
 func supportsLogRecovery(features []image.FeatureRange) bool {
-	return slices.ContainsFunc(features, func(f image.FeatureRange) bool { return f.Name == image.FeatureLogRecovery })
+	return image.HasFeature(features, image.FeatureLogRecovery)
 }
 
 // Recovery is a partition that waits for an unclean recovery since SinceMs.
