@@ -2,7 +2,6 @@ package durability
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -22,8 +21,8 @@ func (r *round) prepareFault() (damage func()) {
 	case emptyDisk:
 		return func() { r.emptyDisk(n) }
 	case staleDisk:
-		backup := r.backUp(n)
-		return func() { r.check(errors.Join(os.RemoveAll(n.DataDir()), os.Rename(backup, n.DataDir()))) }
+		r.backUp(n)
+		return func() { r.restoreDisk(n) }
 	case missingTail:
 		return func() {
 			r.loseUnsynced(n)
@@ -40,24 +39,20 @@ func (r *round) prepareFault() (damage func()) {
 }
 
 // backUp copies a node's log directory, either after a clean shutdown or as a disk snapshot does.
-func (r *round) backUp(n *cluster.Node) string {
-	backup := filepath.Join(n.Dir, "backup")
+func (r *round) backUp(n *cluster.Node) {
 	if r.random.IntN(2) == 0 {
 		r.logf("copying the disk of %s after a clean shutdown", n)
 		n.Stop(r.t)
-		r.check(os.CopyFS(backup, os.DirFS(n.DataDir())))
+		r.check(copyDisk(n))
 		n.Start(r.t)
 		r.AwaitHealthy(r.ctx)
-		return backup
+		return
 	}
 	r.logf("taking a snapshot of the disk of %s", n)
 	n.Pause()
 	defer n.Resume()
 	// SIGSTOP takes effect asynchronously, so a file can still disappear during the first attempt.
-	r.await("the disk is copied", func(context.Context) error {
-		return errors.Join(os.RemoveAll(backup), os.CopyFS(backup, os.DirFS(n.DataDir())))
-	})
-	return backup
+	r.await("the disk is copied", func(context.Context) error { return copyDisk(n) })
 }
 
 // loseUnsynced undoes a random part of what a node has not synced. The node then starts as after a reboot.

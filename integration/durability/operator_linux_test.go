@@ -158,6 +158,19 @@ func (o *operator) emptyDisk(n *cluster.Node) {
 	o.check(errors.Join(os.RemoveAll(n.DataDir()), os.Mkdir(n.DataDir(), 0o755)))
 }
 
+func backupOf(n *cluster.Node) string { return filepath.Join(n.Dir, "backup") }
+
+// copyDisk copies the log directory of a node that is stopped or paused.
+func copyDisk(n *cluster.Node) error {
+	return errors.Join(os.RemoveAll(backupOf(n)), os.CopyFS(backupOf(n), os.DirFS(n.DataDir())))
+}
+
+// restoreDisk replaces the log directory of a stopped node with the copy that copyDisk made.
+func (o *operator) restoreDisk(n *cluster.Node) {
+	o.t.Helper()
+	o.check(errors.Join(os.RemoveAll(n.DataDir()), os.Rename(backupOf(n), n.DataDir())))
+}
+
 func metadataLogOf(n *cluster.Node) string { return filepath.Join(n.DataDir(), metadataLogDir) }
 
 func (o *operator) removeMetadataLog(n *cluster.Node) {

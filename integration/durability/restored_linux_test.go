@@ -15,13 +15,6 @@ import (
 	"kvorum/quorum/raft"
 )
 
-// copyDisk copies the log directory of a stopped node, and returns the function that puts the copy in its place.
-func (o *operator) copyDisk(n *cluster.Node) (restore func()) {
-	backup := filepath.Join(n.Dir, "backup")
-	o.check(os.CopyFS(backup, os.DirFS(n.DataDir())))
-	return func() { o.check(errors.Join(os.RemoveAll(n.DataDir()), os.Rename(backup, n.DataDir()))) }
-}
-
 // activeController matches the leader's row in the output of `kvorum quorum status`.
 var activeController = regexp.MustCompile(`(?m)^\d+ +leader `)
 
@@ -41,7 +34,8 @@ func (p *procedure) controllerWasMoved() {
 	for _, n := range p.Nodes {
 		n.Kill()
 	}
-	p.copyDisk(moved)()
+	p.check(copyDisk(moved))
+	p.restoreDisk(moved)
 	moved.Start(p.t)
 	p.Nodes[1].Start(p.t)
 	for _, c := range p.next() {
@@ -64,7 +58,7 @@ func (p *procedure) forgetCommits() (restored, intact, lagging *cluster.Node) {
 	p.start(p.reference())
 	restored, intact, lagging = p.Nodes[0], p.Nodes[1], p.Nodes[2]
 	restored.Stop(p.t)
-	restore := p.copyDisk(restored)
+	p.check(copyDisk(restored))
 	restored.Start(p.t)
 	p.AwaitHealthy(p.ctx)
 	lagging.Stop(p.t)
@@ -74,7 +68,7 @@ func (p *procedure) forgetCommits() (restored, intact, lagging *cluster.Node) {
 	p.stopCommits()
 	intact.Kill()
 	restored.Kill()
-	restore()
+	p.restoreDisk(restored)
 	return restored, intact, lagging
 }
 

@@ -1,7 +1,6 @@
 package raft
 
 import (
-	"os"
 	"testing"
 	"time"
 )
@@ -18,13 +17,8 @@ func TestCopiedDisk(t *testing.T) {
 		n = c.nodes[1]
 	}
 	n.stop()
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(n.cfg.Dir)); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.start(); err != nil {
-		t.Fatal(err)
-	}
+	dir := n.copyDir()
+	n.mustStart()
 	leader, claim = c.lead()
 	_, claim = c.write(leader, claim, 5, 100)
 	c.caughtUp(claim.End)
