@@ -59,9 +59,8 @@ func (p *RecoveryPlan) gather(ctx context.Context, a Access, r *Recovery) (taken
 	})
 }
 
-// read takes the latest copy, or the one that is to be taken. Each has committed records of one history,
-// from its beginning, so that the longest has what all of them have; what an old leader alone had is of an
-// older epoch.
+// read selects the copy that take names, or else the latest one. All copies hold the committed records of one history from
+// its beginning, so the latest contains the others. Records that only a deposed leader had are in an older epoch.
 func (p *RecoveryPlan) read(paths []string, take string) (taken *State, err error) {
 	var latest *State
 	var longest kafka.EpochOffset

@@ -75,7 +75,7 @@ var house = []floor{
 			"metadatalog/image", "metadatalog/loader", "metadatalog/replay", "protocol", "protocol/link", "security", "snapshot"),
 	}},
 	{named, "brokers: they know controllers by the wire alone", []row{
-		pure("broker/incarnation"),                   // the rules of a start, which the simulator goes by, too
+		pure("broker/incarnation"),                   // the startup rules, which the simulator also uses
 		pure("broker/peerlog"),                       // one broker asks, one answers, by the same rules
 		pure("broker/recovery", "metadatalog/image"), // what brokers promise when a new quorum is begun; admin asks for it
 		pure("broker/metadata/core", "broker/peerlog", "broker/recovery"),
