@@ -12,33 +12,33 @@ test:
 lint:
 	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go vet ./...; go run "$$STATICCHECK" ./...; go test ./internal/lint'
 
-# The side by side figures of docs/benchmarks.md; they want a quiet machine and an hour. `make microbench` is every package's own benchmarks.
+# The side by side figures of docs/reference/benchmarks.md; they want a quiet machine and an hour. `make microbench` is every package's own benchmarks.
 bench:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/benchmarks.md go test -count 1 -timeout 3h -v ./integration/bench
+	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 3h -v ./integration/bench
 
 # The part of one node: 20 minutes, 20 GB of disk.
 bench-node:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/benchmarks.md go test -count 1 -timeout 1h -v -run 'TestNode' ./integration/bench
+	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 1h -v -run 'TestNode' ./integration/bench
 
 # Of it what TLS and logins cost: five minutes.
 bench-closed:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/benchmarks.md go test -count 1 -timeout 1h -v -run 'TestNodeTraffic/(peer|closed)' ./integration/bench
+	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 1h -v -run 'TestNodeTraffic/(peer|closed)' ./integration/bench
 
 # A node's resident memory over ten minutes of load.
 bench-memory:
-	KVORUM_BENCH=1 KVORUM_BENCH_MEMORY=1 KVORUM_BENCH_TABLE=docs/benchmarks.md go test -count 1 -timeout 30m -v -run TestNodeMemory ./integration/bench
+	KVORUM_BENCH=1 KVORUM_BENCH_MEMORY=1 KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 30m -v -run TestNodeMemory ./integration/bench
 
 # Six nodes with three replicas of everything: about 20 minutes.
 bench-replication:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/benchmarks.md go test -count 1 -timeout 1h -v -run '^TestReplication(BesideIdle)?$$' ./integration/bench
+	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 1h -v -run '^TestReplication(BesideIdle)?$$' ./integration/bench
 
 # Transactions on six nodes of each make, and Kafka Streams: ten minutes.
 bench-transactions:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/benchmarks.md go test -count 1 -timeout 1h -v -run '^TestReplicationTransactions$$' ./integration/bench
+	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 1h -v -run '^TestReplicationTransactions$$' ./integration/bench
 
 # Groups of 1,000 consumers, heartbeats of 10,000, and share groups: ten minutes.
 bench-groups:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/benchmarks.md go test -count 1 -timeout 30m -v -run '^TestNode(Groups|Shares)$$' ./integration/bench
+	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 30m -v -run '^TestNode(Groups|Shares)$$' ./integration/bench
 
 # How long partitions stand unread when consumers come and go, on eight nodes at once that wait most of the time: ten minutes.
 bench-readers:
@@ -46,7 +46,7 @@ bench-readers:
 
 # Small requests: processor time of each, for a few busy connections and for 1,000.
 bench-requests:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/benchmarks.md go test -count 1 -timeout 30m -v -run '^TestNodeRequests$$' ./integration/bench
+	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 30m -v -run '^TestNodeRequests$$' ./integration/bench
 
 # This tree's kvorum beside that of another commit (or another binary: COMMIT=FILE), in alternating pairs of 15 s; it fails where this one is slower.
 COMMIT ?= HEAD~1
@@ -54,7 +54,7 @@ PAIRS ?= 20
 bench-commits:
 	KVORUM_BENCH=1 KVORUM_BENCH_COMMIT=$(COMMIT) KVORUM_BENCH_PAIRS=$(PAIRS) go test -count 1 -timeout 2h -v -run '^TestCommits' ./integration/bench
 
-# What docs/sizing.md says to provision: two minutes; the table is in the log.
+# What docs/operate/sizing.md says to provision: two minutes; the table is in the log.
 bench-provision:
 	KVORUM_BENCH=1 go test -count 1 -timeout 30m -v -run TestProvision ./integration/bench
 
@@ -62,7 +62,7 @@ bench-provision:
 bench-console:
 	KVORUM_PEERS=required go test -run '^$$' -bench LargeCluster -benchtime 20x ./integration/browser
 
-# The pictures of docs/console.md, of a cluster that is in use for six minutes; Debian's chromium and fonts-liberation are needed.
+# The pictures of docs/operate/console.md, of a cluster that is in use for six minutes; Debian's chromium and fonts-liberation are needed.
 pictures:
 	KVORUM_PICTURES=$(CURDIR)/docs/pictures KVORUM_PEERS=required go test -count 1 -timeout 20m -v -run '^TestPictures$$' ./integration/browser
 

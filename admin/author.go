@@ -23,7 +23,7 @@ type Author struct {
 	TimeMs    int64  `json:"time_ms"` // when it was answered
 }
 
-// Authors are the changes of nodes' audit files (docs/audit.md).
+// Authors are the changes of nodes' audit files (docs/operate/audit.md).
 type Authors struct {
 	events []authored // by time
 }

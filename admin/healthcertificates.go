@@ -152,7 +152,7 @@ func (c *Cluster) lookAtOpenPorts(ctx context.Context, brokers []BrokerInfo) []F
 			Of: OfBroker, Partitions: []string{},
 			Problem: fmt.Sprintf("broker %d has an authorizer and an open port: %s", brokers[i].ID, ports),
 			Meaning: "whoever reaches it can act as a node of the cluster, and so in the name of any user",
-			Remedy:  "move clients and nodes to closed listeners, and take this one away: docs/security.md#close-a-cluster-that-runs has the steps",
+			Remedy:  "move clients and nodes to closed listeners, and take this one away: docs/operate/security.md#close-a-cluster-that-runs has the steps",
 		})
 	}
 	return warnings

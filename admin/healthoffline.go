@@ -150,7 +150,7 @@ func (h *Health) offlineFinding(g *offlineGroup, o *outage) Finding {
 		f.Remedy += ". No leader can be elected until a controller is active"
 	case !g.electable:
 		f.Remedy += ". No replica is reachable, so an election is impossible. If the data of every replica is lost, " +
-			"start the brokers with empty disks (docs/repair.md) and check again"
+			"start the brokers with empty disks (docs/operate/repair.md) and check again"
 	default:
 		switch {
 		case g.unreported:

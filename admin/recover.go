@@ -15,7 +15,7 @@ import (
 
 // Recovery begins a new quorum with what copies of the metadata have, where a majority of the
 // controllers is lost for good. Every broker has such a copy. See
-// docs/design/0011-lost-majority.md.
+// docs/internals/design/0011-lost-majority.md.
 type Recovery struct {
 	// FromBrokers has the broker that knows most give its copy.
 	FromBrokers bool

@@ -105,7 +105,7 @@ func (a Access) hearBrokers(ctx context.Context, im *image.Image, lost []kafka.B
 }
 
 // hearBroker asks a broker for its image's offset, which is in the answer to ApiVersions
-// (docs/design/0003-applied-offset.md), at whichever of its listeners answers.
+// (docs/internals/design/0003-applied-offset.md), at whichever of its listeners answers.
 func (a Access) hearBroker(ctx context.Context, b *image.Broker) RecoveryBroker {
 	heard := RecoveryBroker{ID: b.ID, Offset: kafka.NoOffset, Fenced: b.Fenced}
 	addresses := make([]string, len(b.Endpoints))

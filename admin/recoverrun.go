@@ -22,7 +22,7 @@ import (
 // interrupted goes on with the same.
 const begunFile = "recovery.json"
 
-// begun is its content (docs/formats/recovery.md).
+// begun is its content (docs/internals/formats/recovery.md).
 type begun struct {
 	Recovery    kafka.UUID        `json:"recovery"`
 	Epoch       kafka.LeaderEpoch `json:"epoch"`

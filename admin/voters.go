@@ -143,7 +143,7 @@ func (s *QuorumStatus) change(add bool, id kafka.NodeID, now time.Time) (*VoterC
 	case plan.voteless:
 	case add && voter >= 0 && slices.Contains(behind, fmt.Sprint(id)):
 		return nil, fmt.Errorf("controller %d is part of the quorum already, with directory %s, but is not running: start it, or if its disk is lost, "+
-			"replace the controller (docs/repair.md#a-controllers-disk-is-lost)", id, s.Voters[voter].DirectoryID)
+			"replace the controller (docs/operate/repair.md#a-controllers-disk-is-lost)", id, s.Voters[voter].DirectoryID)
 	case add && voter >= 0:
 		return nil, fmt.Errorf("controller %d is part of the quorum already, with directory %s", id, s.Voters[voter].DirectoryID)
 	case add && !s.follows(id, now):

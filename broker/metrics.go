@@ -21,7 +21,7 @@ import (
 
 // The metrics of a broker have the names of Kafka's beans: "kafka_", the type
 // without Kafka in front and Metrics at the end, the name, all in snake case; a
-// meter (...PerSec) is a counter (..._total). docs/metrics.md has the table.
+// meter (...PerSec) is a counter (..._total). docs/operate/monitoring.md has the table.
 // What kvorum alone has begins with "kvorum_".
 
 // metric is a value that is read from a T.

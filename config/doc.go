@@ -2,7 +2,7 @@
 // called, its type, default, range and scope, and what it does here. Every
 // other reading of a configuration comes from it: server.properties at start,
 // CreateTopics and AlterConfigs on the active controller, DescribeConfigs, and
-// docs/configuration.md.
+// docs/reference/configuration.md.
 //
 // Names, types, defaults, ranges and error texts are Apache Kafka 4.3's
 // (LogConfig, AbstractKafkaConfig, DynamicBrokerConfig, GroupConfig,

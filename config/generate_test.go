@@ -2,4 +2,4 @@ package config
 
 import "flag"
 
-var update = flag.Bool("update", false, "write docs/configuration.md")
+var update = flag.Bool("update", false, "write docs/reference/configuration.md")

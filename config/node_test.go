@@ -153,7 +153,7 @@ func TestNodeRefuses(t *testing.T) {
 		{"node.id=1", "node.idd=1", "line 2: unknown key node.idd; did you mean node.id?"},
 		{"", "num.partition=1", "line 6: unknown key num.partition; did you mean num.partitions?"},
 		{"", "kvorum.raft.voter=1", "line 6: unknown key kvorum.raft.voter; did you mean kvorum.raft.voters?"},
-		{"", "something.else.entirely=1", "line 6: unknown key something.else.entirely; see docs/configuration.md for all keys"},
+		{"", "something.else.entirely=1", "line 6: unknown key something.else.entirely; see docs/reference/configuration.md for all keys"},
 		{"", "retention.ms=1", "line 6: retention.ms is a key of topics; its default for all topics is log.retention.ms"},
 		{"", "zookeeper.sync.time.ms=1", "line 6: zookeeper.sync.time.ms is not a key any more: " +
 			"only a controller of a cluster that leaves ZooKeeper speaks with it, and has no such setting; remove the line"},
@@ -204,9 +204,9 @@ func TestNodeRefuses(t *testing.T) {
 		{"", "kvorum.raft.voters=1@localhost:1,1@127.0.0.1:2\nkvorum.raft.listener=localhost:1",
 			"line 6: kvorum.raft.voters: 1@127.0.0.1:2 and 1@localhost:1 share an id or an address"},
 		{"", "kvorum.raft.listener=:9095", "line 6: kvorum.raft.listener=:9095 can be reached from other machines without TLS; " +
-			"set kvorum.raft.tls.certificate.file, .key.file and .ca.file (docs/run.md has the commands that make them)"},
+			"set kvorum.raft.tls.certificate.file, .key.file and .ca.file (docs/operate/cluster.md has the commands that make them)"},
 		{"", "kvorum.raft.listener=localhost:9095\nkvorum.raft.voters=1@far:1", "line 7: kvorum.raft.voters: 1@far:1 is on another machine and " +
-			"there is no TLS; set kvorum.raft.tls.certificate.file, .key.file and .ca.file (docs/run.md has the commands that make them)"},
+			"there is no TLS; set kvorum.raft.tls.certificate.file, .key.file and .ca.file (docs/operate/cluster.md has the commands that make them)"},
 		{"", "kvorum.raft.tls.key.file=k", "kvorum.raft.tls.certificate.file, kvorum.raft.tls.key.file and kvorum.raft.tls.ca.file go together; set all three"},
 		{"", "kvorum.raft.heartbeat.ticks=7",
 			"kvorum.raft.election.ticks=30 is less than five times kvorum.raft.heartbeat.ticks=7; a late heartbeat would start an election"},
@@ -223,7 +223,7 @@ func TestNodeRefuses(t *testing.T) {
 		{"", "group.consumer.max.session.timeout.ms=44999",
 			"the defaults of groups do not agree: consumer.session.timeout.ms must be less than or equal to group.consumer.max.session.timeout.ms"},
 		{"", "queued.max.request.bytes=5", "line 6: queued.max.request.bytes=5 is less than 67108864; the largest requests could never be read"},
-		{"", "bogus=1\nnum.partitions=x", "line 6: unknown key bogus; see docs/configuration.md for all keys\n" +
+		{"", "bogus=1\nnum.partitions=x", "line 6: unknown key bogus; see docs/reference/configuration.md for all keys\n" +
 			"line 7: Invalid value x for configuration num.partitions: Not a number of type INT"},
 	} {
 		text := one + c.to
@@ -336,10 +336,10 @@ func TestEveryRowIsWhole(t *testing.T) {
 	}
 }
 
-// TestReferenceIsCurrent keeps docs/configuration.md in step with the
+// TestReferenceIsCurrent keeps docs/reference/configuration.md in step with the
 // registry; -update writes it.
 func TestReferenceIsCurrent(t *testing.T) {
-	const file = "../docs/configuration.md"
+	const file = "../docs/reference/configuration.md"
 	if *update {
 		if err := os.WriteFile(file, []byte(Reference()), 0o644); err != nil {
 			t.Fatal(err)

@@ -233,7 +233,7 @@ func (p *nodeParser) unknown(name string) {
 		p.fail(name, "unknown key %s; did you mean %s?", name, meant)
 		return
 	}
-	p.fail(name, "unknown key %s; see docs/configuration.md for all keys", name)
+	p.fail(name, "unknown key %s; see docs/reference/configuration.md for all keys", name)
 }
 
 func (p *nodeParser) value(name string) Value { return p.layers.value(nodeIndex[name]) }

@@ -59,7 +59,7 @@ func (p *nodeParser) raft(n *Node) {
 }
 
 func (p *nodeParser) loopbackOnly(r Raft) {
-	const remedy = "set kvorum.raft.tls.certificate.file, .key.file and .ca.file (docs/run.md has the commands that make them)"
+	const remedy = "set kvorum.raft.tls.certificate.file, .key.file and .ca.file (docs/operate/cluster.md has the commands that make them)"
 	if r.Listener != nil && !r.Listener.Loopback() {
 		p.fail("kvorum.raft.listener", "kvorum.raft.listener=%s can be reached from other machines without TLS; %s", r.Listener, remedy)
 	}

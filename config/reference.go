@@ -64,7 +64,7 @@ brokers, that before the file, and that before the default. A stored value that 
 ignored with a warning.
 `
 
-// Reference is the text of docs/configuration.md.
+// Reference is the text of docs/reference/configuration.md.
 func Reference() string {
 	var b strings.Builder
 	b.WriteString(referenceHead)

@@ -17,5 +17,5 @@
 // disk. TruncateTo, Reset and Restore are on disk when they return; TrimTo need
 // not be, because what it removed may come back without harm.
 //
-// The format is drawn in docs/formats/metadata-store.md.
+// The format is drawn in docs/internals/formats/metadata-store.md.
 package metadatalog

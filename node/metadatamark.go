@@ -20,7 +20,7 @@ import (
 // The broker of a combined node has no copy of the metadata to compare its controller's with. If the metadata logs of
 // all nodes were restored from an old copy, the brokers would follow outdated leaders and truncate their partitions. A
 // mark in every log directory detects that at startup, even if metadata.log.dir is a separate volume that was restored
-// together with its own mark (docs/formats/recovery.md).
+// together with its own mark (docs/internals/formats/recovery.md).
 
 const (
 	markFile = "kvorum-metadata-mark"
@@ -69,7 +69,7 @@ func (c *controllerRole) checkMarkIn(dir string) error {
 	if end := c.store.EndOffset(); mark.Instance == c.instance && end < mark.EndOffset {
 		return fmt.Errorf("the metadata log in %s ends at offset %d, but this node has applied it up to offset %d, so it was restored from an old copy "+
 			"or has lost data: move %s out of that directory, then run `kvorum storage replace-controller -c server.properties`, "+
-			"or `kvorum quorum recover` if a majority of the controllers is affected (docs/repair.md)",
+			"or `kvorum quorum recover` if a majority of the controllers is affected (docs/operate/repair.md)",
 			c.cfg.MetadataLogDir, end, mark.EndOffset, nodedir.MetadataDir)
 	}
 	return nil

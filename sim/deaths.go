@@ -9,7 +9,7 @@ import (
 
 // When a process dies its kernel closes its connections, and refuses new ones. A
 // machine that lost its power does neither. Something between the two may do both in
-// a broker's name (docs/design/0004-fencing-on-proof-of-death.md).
+// a broker's name (docs/internals/design/0004-fencing-crashed-brokers.md).
 
 // connection is the one between a run of a broker and a run of a controller.
 func (w *World) connection(b *broker, c *controllerNode) uint64 {

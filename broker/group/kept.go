@@ -15,7 +15,7 @@ import (
 // the topic may be given back they are kept under its id, and are committed again when it is there, whatever it
 // is called then.
 //
-// Their records are of a kind of kvorum's own (docs/formats/kept-offsets.md).
+// Their records are of a kind of kvorum's own (docs/internals/formats/retained-offsets.md).
 
 // keyKept is that kind ("kv"). Apache's coordinators pass by kinds that they do not know.
 const keyKept = 0x6b76

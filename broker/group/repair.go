@@ -11,7 +11,7 @@ import (
 
 // Earlier releases accepted an instance ID or client ID that made the member ID longer than maxString. The 16-bit length of that ID is
 // negative in the record, so neither those releases nor Apache Kafka can load the partition. Such a member cannot send its ID in any
-// request, so it never took part in its group. See docs/coordinator-recovery.md.
+// request, so it never took part in its group. See docs/operate/coordinator-recovery.md.
 
 var _ core.Repairer = (*Core)(nil)
 

@@ -6,5 +6,5 @@
 // gives it to Begin with its start; Start.Serves takes the last image of the
 // metadata log. The simulator starts its brokers by the same rules. Pure.
 //
-// docs/design/0008-serving-without-quorum.md says why each rule is needed.
+// docs/internals/design/0008-serving-without-quorum.md says why each rule is needed.
 package incarnation

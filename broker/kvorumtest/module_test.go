@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestInAnotherModule: what docs/go-tests.md says compiles in another module.
+// TestInAnotherModule: what docs/get-started/go-tests.md says compiles in another module.
 // It downloads nothing, as that module needs what this one has, and links nothing: that
 // would take longer than all other tests here.
 func TestInAnotherModule(t *testing.T) {
@@ -17,7 +17,7 @@ func TestInAnotherModule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(filepath.Join(root, "docs", "go-tests.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "get-started", "go-tests.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func TestInAnotherModule(t *testing.T) {
 	}
 	for _, line := range []string{"require kvorum v0.0.0", "kvorum => ../kvorum"} {
 		if !strings.Contains(string(page), line) || !strings.Contains(string(readme), line) {
-			t.Errorf("README.md and docs/go-tests.md do not both say %s", line)
+			t.Errorf("README.md and docs/get-started/go-tests.md do not both say %s", line)
 		}
 	}
 	blocks := regexp.MustCompile("(?s)```(?:go)?\n(.*?)```").FindAllStringSubmatch(string(page), 2)
@@ -46,7 +46,7 @@ func TestInAnotherModule(t *testing.T) {
 	}
 }
 
-// TestReplacementsOfEarlierReleases: the modules by which programs replace others, as docs/go-tests.md has told them in any
+// TestReplacementsOfEarlierReleases: the modules by which programs replace others, as docs/get-started/go-tests.md has told them in any
 // release, are there. Go builds nothing where one is missing.
 func TestReplacementsOfEarlierReleases(t *testing.T) {
 	for _, module := range []string{"memberlist", "sentry", "zstd"} {

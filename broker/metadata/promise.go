@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// promiseFile is where this broker keeps what it has promised (docs/formats/recovery.md).
+	// promiseFile is where this broker keeps what it has promised (docs/internals/formats/recovery.md).
 	promiseFile = "recovery.json"
 	// replacedDir has what this broker knew before a new quorum began with less.
 	replacedDir = "before-recovery"

@@ -1,6 +1,6 @@
 // Package peerlog has the rules by which brokers that reach no controller bring each
 // other's copies of the metadata log up to date: what one gives, and what another
-// takes of it (docs/design/0008-serving-without-quorum.md). broker asks, and
+// takes of it (docs/internals/design/0008-serving-without-quorum.md). broker asks, and
 // broker/handler answers; the simulator plays both.
 package peerlog
 

@@ -1,5 +1,5 @@
 // Package recovery has the rules by which brokers take part when a new quorum is begun in the
-// place of one whose majority is lost (docs/design/0011-lost-majority.md): what they promise, and
+// place of one whose majority is lost (docs/internals/design/0011-lost-majority.md): what they promise, and
 // to whom. broker/metadata keeps the promise, and package admin asks for it.
 package recovery
 

@@ -19,7 +19,7 @@ import (
 
 // A replica that has lost records may still be the leader, or be in the ISR or ELR. It is held offline until the image
 // contains an unclean registration of this broker, which removes it from those roles. It then follows another replica,
-// or is elected because no replica has more (docs/design/0008-serving-without-quorum.md).
+// or is elected because no replica has more (docs/internals/design/0008-serving-without-quorum.md).
 
 // Incarnations connects the replicas with the broker's registration.
 type Incarnations interface {

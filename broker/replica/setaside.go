@@ -20,7 +20,7 @@ import (
 const expiryInterval = time.Minute
 
 // Backstop sets records aside before a replica discards them, unless core has found them to be uncommitted.
-// It limits the damage of bugs and of unclean elections (docs/set-aside-records.md). It is safe for concurrent use.
+// It limits the damage of bugs and of unclean elections (docs/operate/set-aside-records.md). It is safe for concurrent use.
 type Backstop struct {
 	*storage.SetAsideStore
 	ps *Partitions
@@ -167,7 +167,7 @@ func (b *Backstop) Problems() []problem.Problem {
 				Summary: "committed records were truncated and set aside",
 				Impact:  "consumers cannot read these acknowledged records, and their offsets may now hold other records",
 				Remedy: "run `kvorum partitions set-aside list`, export the records that you need, and then delete the copies " +
-					"(docs/set-aside-records.md)",
+					"(docs/operate/set-aside-records.md)",
 			})
 		}
 	}

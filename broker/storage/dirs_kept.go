@@ -15,7 +15,7 @@ import (
 // gives it back by that, and without the file it is removed as others are, also by Apache's broker.
 
 const (
-	// keptFile is in the directory of such a log (docs/formats/partition-directory.md).
+	// keptFile is in the directory of such a log (docs/internals/formats/partition-directory.md).
 	keptFile = "kvorum-deleted"
 	// maxKeptFile bounds what is read of it: the configs of a topic are the most of it.
 	maxKeptFile = 1 << 20

@@ -14,7 +14,7 @@ import (
 )
 
 // fault is whom an error about stored data concerns. faultOf is the one list: what
-// takes a log or a log directory offline goes by it. docs/repair.md has it as a
+// takes a log or a log directory offline goes by it. docs/operate/repair.md has it as a
 // table.
 type fault int8
 

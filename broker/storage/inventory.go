@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// inventoryFile lists the partitions of a log directory that have a segment file (docs/formats/log-inventory.md).
+// inventoryFile lists the partitions of a log directory that have a segment file (docs/internals/formats/log-inventory.md).
 const inventoryFile = "kvorum-partitions"
 
 // inventorySlack is how many obsolete lines the file may have, beyond one per entry, before it is rewritten.

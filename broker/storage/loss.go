@@ -16,7 +16,7 @@ import (
 )
 
 // Loss is evidence that a replica no longer has records that it once had. The controllers may still count the replica as
-// in sync or eligible, so the broker must not serve it until they know (docs/design/0008-serving-without-quorum.md).
+// in sync or eligible, so the broker must not serve it until they know (docs/internals/design/0008-serving-without-quorum.md).
 type Loss struct {
 	// Reason describes the evidence for an operator.
 	Reason string

@@ -13,7 +13,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// segmentListFile lists the segments that a partition directory must contain (docs/formats/log-inventory.md). Offsets
+// segmentListFile lists the segments that a partition directory must contain (docs/internals/formats/log-inventory.md). Offsets
 // cannot reveal a missing segment, because retention and compaction also leave gaps.
 //
 // The name ends in .deleted so that Apache Kafka and earlier releases remove the file when they open the log. They do not

@@ -63,7 +63,7 @@ func (a SetAside) TopicPartition() kafka.TopicPartition {
 }
 
 // SetAsideStore holds the records that the replicas of a broker discarded although they may have been
-// committed. Each copy is one file in the log directory (docs/formats/set-aside-records.md), so it outlives
+// committed. Each copy is one file in the log directory (docs/internals/formats/set-aside-records.md), so it outlives
 // the partition's directory. The store is safe for concurrent use.
 type SetAsideStore struct {
 	fs      vfs.FS

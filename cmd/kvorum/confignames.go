@@ -43,7 +43,7 @@ func suggestKey(err error, scope config.Scope, keys []string) error {
 
 // noKey is the error of a name that is no key of topics, or of brokers.
 func noKey(scope config.Scope, of, name, more string) error {
-	hint := "docs/configuration.md lists all"
+	hint := "docs/reference/configuration.md lists all"
 	if meant, ok := config.Suggest(scope, name); ok {
 		hint = "did you mean " + meant + "?"
 	}

@@ -55,7 +55,7 @@ func TestHealthReportsACoordinatorPartitionThatCannotLoad(t *testing.T) {
 		t.Errorf("health does not name the partition and the offset:\n%s", health)
 	}
 
-	page, err := os.ReadFile("../../docs/coordinator-recovery.md")
+	page, err := os.ReadFile("../../docs/operate/coordinator-recovery.md")
 	if err != nil {
 		t.Fatal(err)
 	}

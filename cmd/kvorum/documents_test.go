@@ -13,7 +13,7 @@ import (
 
 // TestCommandsInDocumentsExist: whoever types what a page shows is not told that there is no such command or flag.
 func TestCommandsInDocumentsExist(t *testing.T) {
-	pages, err := filepath.Glob("../../docs/*.md")
+	pages, err := filepath.Glob("../../docs/*/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}

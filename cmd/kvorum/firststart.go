@@ -39,7 +39,7 @@ func (s *settings) explain(err error) error {
 	case errors.Is(err, fs.ErrPermission) && slices.ContainsFunc(s.node.Directories(), below):
 		return fmt.Errorf("%w: log directories have to belong to the user of this process, %d", err, os.Getuid())
 	case errors.Is(err, syscall.EROFS) && below(s.node.MetadataLogDir):
-		return fmt.Errorf("%w: no node runs without its metadata log; mend the disk, or see docs/repair.md for a lost one", err)
+		return fmt.Errorf("%w: no node runs without its metadata log; mend the disk, or see docs/operate/repair.md for a lost one", err)
 	}
 	return err
 }
@@ -63,7 +63,7 @@ func (s *settings) unformatted(logger *slog.Logger) (fresh []string, err error) 
 	switch {
 	case used == "" && clusterID == "":
 		return nil, fmt.Errorf("%s: %w: run `kvorum storage format` first, or set %s, the id of the cluster that this new node belongs to; "+
-			"for a controller that has lost its disk, run `kvorum storage replace-controller` instead (docs/repair.md)",
+			"for a controller that has lost its disk, run `kvorum storage replace-controller` instead (docs/operate/repair.md)",
 			fresh[0], nodedir.ErrNotFormatted, config.ClusterVariable)
 	case used == "":
 		return fresh, nil

@@ -15,7 +15,7 @@ func migrateExport() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export --out FILE", Short: "Keep what ZooKeeper holds in a file", Args: cobra.NoArgs,
 		Long: "Export writes every node that Kafka keeps in ZooKeeper to a new file, one JSON object\n" +
-			"a line (docs/formats/zookeeper-export.md). The file holds secrets, and only you may read\n" +
+			"a line (docs/internals/formats/zookeeper-export.md). The file holds secrets, and only you may read\n" +
 			"it. Nothing in ZooKeeper is changed. finalize does the same before it ends a migration.",
 		Example: "  kvorum migrate export --zookeeper zk1:2181,zk2:2181/kafka --out zookeeper.jsonl",
 		RunE: func(cmd *cobra.Command, _ []string) error {

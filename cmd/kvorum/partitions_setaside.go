@@ -19,7 +19,7 @@ func partitionsSetAside(flags *brokerFlags) *cobra.Command {
 		Use: "set-aside", Short: "List, export and delete records that replicas set aside before truncation", Args: cobra.NoArgs, RunE: needSubcommand,
 		Long: "A replica that must truncate records which may have been committed first copies them to a file.\n" +
 			"Copies of records that are known to have been committed remain until you delete them, and\n" +
-			"`kvorum cluster health` reports them. Other copies expire. See docs/set-aside-records.md.",
+			"`kvorum cluster health` reports them. Other copies expire. See docs/operate/set-aside-records.md.",
 	}
 	cmd.AddCommand(setAsideList(flags), setAsideExport(flags), setAsideDelete(flags))
 	return cmd

@@ -1,5 +1,5 @@
 # Three controllers: nodes 0, 1 and 2. They know each other on the Raft port by a
-# certificate, in a secret that is made before (docs/containers.md).
+# certificate, in a secret that is made before (docs/operate/containers.md).
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# Takes controller NUMBER back in, whose claim is lost and new (docs/containers.md). It does
+# Takes controller NUMBER back in, whose claim is lost and new (docs/operate/containers.md). It does
 # nothing to one that has its data.
 apiVersion: batch/v1
 kind: Job

@@ -1,4 +1,4 @@
-# What all nodes have alike: any key of server.properties, as a variable (docs/run.md).
+# What all nodes have alike: any key of server.properties, as a variable (docs/operate/cluster.md).
 # CLUSTER_ID is to be your own: `kvorum storage random-uuid`.
 apiVersion: v1
 kind: ConfigMap

@@ -20,7 +20,7 @@ func TestAnswersToGroupsAreApaches(t *testing.T) {
 			"group.consumer.assignment.interval.ms": "0", "group.consumer.assignor.offload.enable": "false",
 			"group.streams.assignment.interval.ms": "0", "group.streams.assignor.offload.enable": "false",
 			"group.streams.initial.rebalance.delay.ms": "0",
-			// Where nobody has set them, kvorum tells members to come sooner than Apache (docs/design/0015-heartbeat-intervals.md).
+			// Where nobody has set them, kvorum tells members to come sooner than Apache (docs/internals/design/0015-heartbeat-intervals.md).
 			"group.consumer.heartbeat.interval.ms": "5000", "group.streams.heartbeat.interval.ms": "5000",
 		},
 		directories: 1, ask: (*asker).newGroups, version: peer.V44, golden: "testdata/apache-4.4.0-groups.txt", draws: 12, differences: map[string]string{

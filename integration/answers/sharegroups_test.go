@@ -16,7 +16,7 @@ func TestShareGroupAnswersAreApaches(t *testing.T) {
 		properties: map[string]string{
 			"offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1",
 			"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1",
-			// Where nobody has set it, kvorum tells members to come sooner than Apache (docs/design/0015-heartbeat-intervals.md).
+			// Where nobody has set it, kvorum tells members to come sooner than Apache (docs/internals/design/0015-heartbeat-intervals.md).
 			"group.share.heartbeat.interval.ms": "5000",
 		},
 		directories: 1, ask: (*asker).shareGroups, version: peer.V44, golden: "testdata/apache-4.4.0-sharegroups.txt", differences: map[string]string{

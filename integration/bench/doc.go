@@ -5,7 +5,7 @@
 // three brokers (TestReplication...): rates, failover, transactions.
 // TestCommits compares kvorum with itself as it was at another commit.
 //
-// `make bench` runs it in full and writes the tables into docs/benchmarks.md, `make
+// `make bench` runs it in full and writes the tables into docs/reference/benchmarks.md, `make
 // bench-node` and `make bench-memory` the parts that their names say. A
 // plain `go test` runs each benchmark once in a small form, which shows that it
 // works and says nothing about speed.

@@ -29,7 +29,7 @@ var figures struct {
 	rows []*figure
 }
 
-// tables are the parts of docs/benchmarks.md, in their order. A run writes those
+// tables are the parts of docs/reference/benchmarks.md, in their order. A run writes those
 // that it has figures for.
 var tables = []string{"controllers", "node", "closed", "memory", "replication", "transactions", "groups", "requests"}
 
@@ -157,7 +157,7 @@ func load() string {
 	return strings.Join(strings.Fields(string(text))[:3], " ")
 }
 
-// marks are the lines of docs/benchmarks.md between which a table stands.
+// marks are the lines of docs/reference/benchmarks.md between which a table stands.
 func marks(of string) (begin, end string) {
 	return "<!-- figures of " + of + ": written by make bench -->\n", "<!-- end of the figures of " + of + " -->\n"
 }

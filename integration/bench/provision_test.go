@@ -63,7 +63,7 @@ func allocated(t *testing.T, dir string) (bytes float64) {
 	return bytes
 }
 
-// provision is the table of docs/sizing.md.
+// provision is the table of docs/operate/sizing.md.
 type provision struct{ strings.Builder }
 
 func (p *provision) row(what, controller, broker string) {
@@ -77,7 +77,7 @@ func (p *provision) both(what, format string, controller, broker float64) {
 
 // TestProvision measures what three controllers and three brokers need for what is
 // put on them: partitions of three replicas with a record each, and records. It
-// writes the table of docs/sizing.md into its log (`make bench-provision`).
+// writes the table of docs/operate/sizing.md into its log (`make bench-provision`).
 func TestProvision(t *testing.T) {
 	c := formatSix(t, kvorum)
 	c.start(t)

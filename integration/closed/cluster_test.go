@@ -22,7 +22,7 @@ import (
 // patience bounds each wait for what takes seconds.
 const patience = 2 * time.Minute
 
-// three is a closed cluster of three nodes, made by the first commands of docs/security.md.
+// three is a closed cluster of three nodes, made by the first commands of docs/operate/security.md.
 type three struct {
 	*testing.T
 	*cluster.Shell
@@ -61,7 +61,7 @@ func formatThree(ctx context.Context, t *testing.T) *three {
 	t.Helper()
 	c := newThree(t)
 	c.reach = "--command-config admin.properties --brokers " + c.all(clientsPort)
-	commands := manual.Read(t, "docs/security.md").Section(t, "A new cluster")[0].Commands
+	commands := manual.Read(t, "docs/operate/security.md").Section(t, "A new cluster")[0].Commands
 	if len(commands) != 3 {
 		t.Fatalf("the manual closes a cluster by %q", commands)
 	}

@@ -1,4 +1,4 @@
 // Package closed tests clusters that let in nobody whom they do not know: that the commands of
-// docs/security.md make one, that others on the network learn nothing from it, and that a
+// docs/operate/security.md make one, that others on the network learn nothing from it, and that a
 // cluster which runs becomes one while clients work.
 package closed

@@ -24,14 +24,14 @@ import (
 // round of restarts.
 func steps(t *testing.T) (all []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/security.md")
+	page, err := os.ReadFile("../../docs/operate/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, section, found := strings.Cut(string(page), "\n## Close a cluster that runs\n")
 	section, _, ended := strings.Cut(section, "\n## ")
 	if !found || !ended {
-		t.Fatal("docs/security.md does not say how a cluster that runs is closed")
+		t.Fatal("docs/operate/security.md does not say how a cluster that runs is closed")
 	}
 	for _, block := range regexp.MustCompile("(?s)```properties\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		all = append(all, block[1])

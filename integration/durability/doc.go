@@ -4,6 +4,6 @@
 //
 // TestCorrelatedFaults stops all nodes under load, damages one disk, and compares what clients can
 // read afterwards with what the surviving disks held. TestRepairProcedures runs each procedure of
-// docs/repair.md. Both act on the cluster only through the commands that the page and
+// docs/operate/repair.md. Both act on the cluster only through the commands that the page and
 // `kvorum cluster health` print.
 package durability

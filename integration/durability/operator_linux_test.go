@@ -31,7 +31,7 @@ const (
 )
 
 const (
-	repairPage         = "docs/repair.md"
+	repairPage         = "docs/operate/repair.md"
 	lostBrokerDisk     = "A broker's disk is lost"
 	lostControllerDisk = "A controller's disk is lost"
 	lostMetadataLog    = "A controller's metadata log is lost"

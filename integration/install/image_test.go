@@ -45,10 +45,10 @@ func unpack(t *testing.T, archive, dir string) image {
 
 var variable = regexp.MustCompile(`(?m)^ +-e (KAFKA_\S+)`)
 
-// documented are the variables of the command that docs/install.md has for a container.
+// documented are the variables of the command that docs/get-started/install.md has for a container.
 func documented(t *testing.T, tree string) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(tree, "docs", "install.md"))
+	text, err := os.ReadFile(filepath.Join(tree, "docs", "get-started", "install.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func documented(t *testing.T, tree string) []string {
 		all = append(all, m[1])
 	}
 	if len(all) == 0 {
-		t.Fatal("docs/install.md has no variables for a container")
+		t.Fatal("docs/get-started/install.md has no variables for a container")
 	}
 	return all
 }

@@ -24,7 +24,7 @@ import (
 
 // TestBenchMigration migrates the same cluster of Kafka 3.9.2 under the same load twice, to
 // Apache's own controllers (KIP-866) and to kvorum's, and prints both sides' figures, which
-// docs/benchmarks.md keeps. All of them are taken from outside, in the same way for both: by
+// docs/reference/benchmarks.md keeps. All of them are taken from outside, in the same way for both: by
 // clients of the brokers, and in ZooKeeper. `make bench-migration` runs it: a quarter of an hour.
 func TestBenchMigration(t *testing.T) {
 	if os.Getenv("KVORUM_BENCH") == "" {

@@ -236,7 +236,7 @@ func spoil(t *testing.T, dataDir string) {
 func TestTexts(t *testing.T) {
 	binary := cluster.Binary(t)
 	_, rules := alerts(t)
-	manual := regexp.MustCompile("(?m)^\\| `(Kvorum\\w+)` ").FindAllStringSubmatch(string(read(t, "../../docs/metrics.md")), -1)
+	manual := regexp.MustCompile("(?m)^\\| `(Kvorum\\w+)` ").FindAllStringSubmatch(string(read(t, "../../docs/operate/monitoring.md")), -1)
 	var named, there []string
 	for _, m := range manual {
 		named = append(named, m[1])
@@ -259,6 +259,6 @@ func TestTexts(t *testing.T) {
 		}
 	}
 	if !slices.Equal(named, there) {
-		t.Errorf("docs/metrics.md has\n%s\nand alerts.yml\n%s", strings.Join(named, "\n"), strings.Join(there, "\n"))
+		t.Errorf("docs/operate/monitoring.md has\n%s\nand alerts.yml\n%s", strings.Join(named, "\n"), strings.Join(there, "\n"))
 	}
 }

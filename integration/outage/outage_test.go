@@ -163,7 +163,7 @@ func TestCommandsDuringAnOutage(t *testing.T) {
 	o.awaits(0, "topic describe single", strings.Replace(own, "-", " ", 1)+" - 101 - 101 - -\n")
 	o.says(0, "topic create later")
 
-	// Its disk is lost, too: an empty directory takes the place, by docs/repair.md.
+	// Its disk is lost, too: an empty directory takes the place, by docs/operate/repair.md.
 	if err := os.RemoveAll(brokers[0].DataDir()); err != nil {
 		t.Fatal(err)
 	}

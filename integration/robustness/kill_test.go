@@ -147,7 +147,7 @@ func (w *world) check(bootstrap []string) {
 	}
 }
 
-// report logs the counts, which .ci/soak keeps in docs/runs.tsv.
+// report logs the counts, which .ci/soak keeps in docs/internals/runs.tsv.
 func (w *world) report(rounds, seed int) {
 	created, deleted, records := w.tr.history.Counts()
 	slices.Sort(w.failovers)

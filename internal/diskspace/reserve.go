@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// ReserveFile is the name of the file that holds room back (docs/formats/reserve.md).
+// ReserveFile is the name of the file that holds room back (docs/internals/formats/reserve.md).
 const ReserveFile = "kvorum-reserve"
 
 // reserve is the file that holds room back in a directory.

@@ -67,12 +67,12 @@ func example(d *datadriven.TestData) fs.FS {
 		}
 		files[name].Data = append(files[name].Data, line...)
 	}
-	if files["docs/architecture.md"] == nil {
+	if files["docs/internals/architecture.md"] == nil {
 		text := ""
 		for dir := range rows {
 			text += "| `" + dir + "` | |\n"
 		}
-		files["docs/architecture.md"] = &fstest.MapFile{Data: []byte(text)}
+		files["docs/internals/architecture.md"] = &fstest.MapFile{Data: []byte(text)}
 	}
 	return files
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // mapFile is the document that names every package directory.
-const mapFile = "docs/architecture.md"
+const mapFile = "docs/internals/architecture.md"
 
 // Violation is one place that breaks one rule.
 type Violation struct {

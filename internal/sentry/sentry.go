@@ -1,7 +1,7 @@
 // Package sentry stands in for github.com/getsentry/sentry-go, which github.com/cockroachdb/errors
 // imports, to describe errors in its terms and to report them to a service where a program has
 // configured one. Here are the terms, without the HTTP client behind them. kvorum replaces
-// cockroachdb/errors itself; programs whose go.mod has the lines of an earlier docs/go-tests.md
+// cockroachdb/errors itself; programs whose go.mod has the lines of an earlier docs/get-started/go-tests.md
 // replace sentry-go by this.
 package sentry
 

@@ -15,7 +15,7 @@ import (
 
 // BenchmarkLoadPartitions loads a snapshot of topics with 100 partitions of 3
 // replicas each. KVORUM_BENCH_PARTITIONS says how many partitions (10,000); the
-// figure of docs/benchmarks.md is for 1,000,000.
+// figure of docs/reference/benchmarks.md is for 1,000,000.
 func BenchmarkLoadPartitions(b *testing.B) {
 	partitions := 10_000
 	if text := os.Getenv("KVORUM_BENCH_PARTITIONS"); text != "" {

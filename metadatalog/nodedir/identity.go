@@ -101,10 +101,10 @@ func ReadIdentity(metadataDir string) (*Identity, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Stat(filepath.Join(metadataDir, QuorumStateFile)); err == nil {
 			return nil, fmt.Errorf("%s: %w as a kvorum controller: it is one of Apache Kafka's, "+
-				"which `kvorum storage format --import` continues in a new directory (docs/migration-kraft.md)", metadataDir, ErrNotFormatted)
+				"which `kvorum storage format --import` continues in a new directory (docs/migrate/kraft.md)", metadataDir, ErrNotFormatted)
 		}
 		return nil, fmt.Errorf("%s: %w as a kvorum controller: if this controller has lost its metadata log, run "+
-			"`kvorum storage replace-controller -c server.properties`, or `kvorum quorum recover` if a majority has (docs/repair.md); "+
+			"`kvorum storage replace-controller -c server.properties`, or `kvorum quorum recover` if a majority has (docs/operate/repair.md); "+
 			"for a new controller, run `kvorum storage format` on an empty directory", metadataDir, ErrNotFormatted)
 	}
 	if err != nil {

@@ -57,7 +57,7 @@ func ReadMeta(dir string) (*MetaProperties, error) {
 	text, err := readSmall(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s: %w: run `kvorum storage format` first, or `kvorum storage replace-controller` if this is a controller "+
-			"that has lost its disk (docs/repair.md)", dir, ErrNotFormatted)
+			"that has lost its disk (docs/operate/repair.md)", dir, ErrNotFormatted)
 	}
 	if err != nil {
 		return nil, err

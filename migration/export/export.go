@@ -1,5 +1,5 @@
 // Package export is the file that keeps what ZooKeeper held: a line for each node, with
-// a head before them and a foot after them (docs/formats/zookeeper-export.md). Package
+// a head before them and a foot after them (docs/internals/formats/zookeeper-export.md). Package
 // admin writes it before a migration is finalized, and reads it to go back after all.
 package export
 
@@ -32,7 +32,7 @@ type Export struct {
 	SHA256      string       `json:"sha256"` // of the lines of the nodes
 }
 
-// format is in the first line of an export (docs/formats/zookeeper-export.md).
+// format is in the first line of an export (docs/internals/formats/zookeeper-export.md).
 const format = "kvorum-zookeeper-export-1"
 
 type head struct {

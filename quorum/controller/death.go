@@ -8,7 +8,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Brokers that are proven dead (docs/design/0004-fencing-on-proof-of-death.md)
+// Brokers that are proven dead (docs/internals/design/0004-fencing-crashed-brokers.md)
 // are fenced before their session expires. The proof can be false, if something
 // between the controller and the broker closes connections in the broker's
 // name. So that it never costs data, no election that may lose any is held for

@@ -14,7 +14,7 @@ import (
 
 // Log-based recovery (the unclean recovery of KIP-966) elects a leader for a partition that has no replica left that
 // is certain to hold every committed record. The controller compares the replicas' logs and elects the best one.
-// docs/design/0009-unclean-recovery.md gives the reason for each rule.
+// docs/internals/design/0009-unclean-recovery.md gives the reason for each rule.
 
 // RecoveryMode is the setting of unclean.recovery.manager.enabled.
 type RecoveryMode int8

@@ -24,7 +24,7 @@ import (
 // An answer is asked for again, since a process that dies closes one socket after the
 // other: the listener may still be there when the connection is not.
 //
-// docs/design/0004-fencing-on-proof-of-death.md argues each rule.
+// docs/internals/design/0004-fencing-crashed-brokers.md argues each rule.
 
 const (
 	// refusalsNeeded is how often every listener has to refuse, and refusalPauseMs

@@ -20,7 +20,7 @@ import (
 // What the broker said before has come into the core's queue before the outcome of the
 // question: a controller that is slow itself accuses nobody.
 //
-// docs/design/0013-hanging-brokers.md argues each rule.
+// docs/internals/design/0013-hanging-brokers.md argues each rule.
 
 const (
 	// QuestionMs is how long a broker has for any word to a question: a thousand times what an

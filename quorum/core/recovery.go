@@ -10,7 +10,7 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// Unclean recovery (docs/design/0009-unclean-recovery.md): partitions that no decision
+// Unclean recovery (docs/internals/design/0009-unclean-recovery.md): partitions that no decision
 // could give a leader are looked at in rounds. A round asks every broker that has one of
 // their replicas, once, and ends when all have answered or failed to; then
 // controller.RecoverLeaders elects by what was told in this round, and by nothing older.

@@ -23,7 +23,7 @@ import (
 // settles one needs every controller's word for it, and a controller never goes
 // back from a newer formatting of a peer to an older one, because it asks one
 // question at a time and the older one has stopped to exist when the newer one
-// answers. docs/design/0001-raft-identity.md has the argument in full.
+// answers. docs/internals/design/0001-raft-identity.md has the argument in full.
 type agreement struct {
 	self   Replica
 	peers  []Peer // all controllers, this one included

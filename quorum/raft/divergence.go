@@ -18,7 +18,7 @@ import (
 
 // errDiverged is the error of a replica whose committed entries the leader contradicts.
 var errDiverged = errors.New("the controllers have committed different metadata, probably because one of them was restored from an old disk snapshot: " +
-	"keep this directory, do not force any leader election, and follow docs/repair.md, \"The controllers have diverged\"")
+	"keep this directory, do not force any leader election, and follow docs/operate/repair.md, \"The controllers have diverged\"")
 
 // divergenceCheck compares what a leader sends with what this replica knows to be committed.
 type divergenceCheck struct {

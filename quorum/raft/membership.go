@@ -15,7 +15,7 @@ import (
 
 // membershipFile holds what a controller must not forget besides raft's own
 // files: which replica its directory is, and whom it first agreed with. It is
-// drawn in docs/formats/raft-files.md.
+// drawn in docs/internals/formats/raft-files.md.
 const membershipFile = "controllers.json"
 
 // membershipVersion is the newest format of the file that this binary knows.

@@ -17,7 +17,7 @@ import (
 
 // A replica that was restored from a copy may have forgotten entries that it acknowledged. Its vote could then elect a
 // leader that lacks a committed entry. This file detects a copy, and votegate.go restricts its votes until it has caught
-// up with a leader (docs/design/0001-raft-identity.md).
+// up with a leader (docs/internals/design/0001-raft-identity.md).
 
 // InodeFile is a file in the metadata log's directory that contains its own inode number and creation time. A copy of it
 // does not match its contents.
@@ -129,5 +129,5 @@ func (h *Host) AwaitedVoters() []kafka.NodeID {
 // RestoredRemedy tells an operator what to do about AwaitedVoters. dir is the metadata log's directory.
 func RestoredRemedy(dir string) string {
 	return "start the missing controllers; if that is impossible and the copy was made after this controller last ran, delete " +
-		filepath.Join(dir, InodeFile) + ` (docs/repair.md, "A controller was moved or restored from a copy")`
+		filepath.Join(dir, InodeFile) + ` (docs/operate/repair.md, "A controller was moved or restored from a copy")`
 }

@@ -60,7 +60,7 @@ func (c *Observer) Divergence() string { return cmp.Or(c.history.forked, c.histo
 func (c *Observer) retryForked(nowMs int64, out *Effects, reason string) {
 	h := &c.history
 	if h.forked == "" || nowMs-h.forkNotedMs >= forkNoteMs {
-		out.Note = reason + ": the controllers have lost metadata, so the broker does not follow them; see docs/repair.md"
+		out.Note = reason + ": the controllers have lost metadata, so the broker does not follow them; see docs/operate/repair.md"
 		h.forkNotedMs = nowMs
 	}
 	h.forked = reason

@@ -10,7 +10,7 @@ import (
 // Where no controller answers, the other brokers may know more of the metadata log
 // than this one: each keeps what is committed, and nothing else. So after each round
 // of controllers in vain they are asked, one after the other, for what follows the
-// log here (docs/design/0008-serving-without-quorum.md).
+// log here (docs/internals/design/0008-serving-without-quorum.md).
 //
 // What a peer says is taken as what was committed, and as nothing more: it leads
 // nobody, so that neither the epoch of its answer nor its high watermark tells how

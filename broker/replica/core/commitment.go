@@ -6,7 +6,7 @@ import (
 )
 
 // Commitment is what a replica knows about records that it is about to discard. It decides whether the records
-// are set aside first (docs/set-aside-records.md).
+// are set aside first (docs/operate/set-aside-records.md).
 type Commitment uint8
 
 const (

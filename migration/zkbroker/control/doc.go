@@ -4,6 +4,6 @@
 // sends them. Pure.
 //
 // It follows MigrationPropagator and ControllerBrokerRequestBatch of Apache Kafka
-// 3.9 and leaves out what is sent twice there; docs/design/0006 lists what is
+// 3.9 and leaves out what is sent twice there; docs/internals/design/0006 lists what is
 // different. Brokers in KRaft mode read the metadata log and get none of this.
 package control

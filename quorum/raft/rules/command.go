@@ -38,7 +38,7 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", byte(k))
 }
 
-// Places of the fixed fields; docs/formats/raft-files.md draws them.
+// Places of the fixed fields; docs/internals/formats/raft-files.md draws them.
 const (
 	commandHead = 2                    // version, kind
 	appendHead  = commandHead + 4 + 8  // epoch, base
