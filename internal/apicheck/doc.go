@@ -1,0 +1,7 @@
+// Package apicheck tests that Go programs written against a release still compile. It runs apidiff on the public packages, admin and
+// broker/kvorumtest, and on every type of another kvorum package that they expose, directly or through other exposed types.
+//
+// It is a separate module so that programs which import kvorum do not depend on golang.org/x/tools. To run it in a clone:
+//
+//	GOWORK=off go -C internal/apicheck test .
+package apicheck

@@ -1,0 +1,112 @@
+package apicheck
+
+import (
+	"go/types"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/exp/apidiff"
+)
+
+// names is a set of package-level names for each import path.
+type names map[string]map[string]bool
+
+// exposedNames returns everything that the public packages export, the kvorum types that a caller can reach from there, and the constants of those types.
+func exposedNames(all tree, public []string) names {
+	exposed := names{}
+	for _, path := range public {
+		scope := all[path].Scope()
+		for _, name := range scope.Names() {
+			if object := scope.Lookup(name); object.Exported() {
+				exposed.addObject(object)
+			}
+		}
+	}
+	return exposed
+}
+
+func (n names) addObject(object types.Object) {
+	if object.Pkg() == nil || !strings.HasPrefix(object.Pkg().Path(), "kvorum/") || n[object.Pkg().Path()][object.Name()] {
+		return
+	}
+	path := object.Pkg().Path()
+	if n[path] == nil {
+		n[path] = map[string]bool{}
+	}
+	n[path][object.Name()] = true
+	n.addType(object.Type())
+
+	named, ok := object.Type().(*types.Named)
+	if !ok || named.Obj() != object {
+		return
+	}
+	n.addType(named.Underlying())
+	for method := range named.Methods() {
+		if method.Exported() {
+			n.addType(method.Type())
+		}
+	}
+	scope := object.Pkg().Scope()
+	for _, name := range scope.Names() {
+		if constant, ok := scope.Lookup(name).(*types.Const); ok && constant.Exported() && constant.Type() == named {
+			n.addObject(constant)
+		}
+	}
+}
+
+func (n names) addType(t types.Type) {
+	switch t := t.(type) {
+	case *types.Alias:
+		n.addType(types.Unalias(t))
+	case *types.Named:
+		n.addObject(t.Obj())
+		for argument := range t.TypeArgs().Types() {
+			n.addType(argument)
+		}
+	case *types.Struct:
+		for field := range t.Fields() {
+			if field.Exported() || field.Embedded() {
+				n.addType(field.Type())
+			}
+		}
+	case *types.Interface:
+		for method := range t.Methods() {
+			n.addType(method.Type())
+		}
+	case *types.Signature:
+		n.addType(t.Params())
+		n.addType(t.Results())
+	case *types.Tuple:
+		for variable := range t.Variables() {
+			n.addType(variable.Type())
+		}
+	case *types.Map:
+		n.addType(t.Key())
+		n.addType(t.Elem())
+	case interface{ Elem() types.Type }: // A pointer, slice, array or channel.
+		n.addType(t.Elem())
+	}
+}
+
+// incompatibleChanges runs apidiff on the exposed names of each package. apidiff alone would miss most of them, because it compares a type of
+// another package only by name.
+func incompatibleChanges(exposed names, released, current tree) []string {
+	var changes []string
+	for _, path := range slices.Sorted(maps.Keys(exposed)) {
+		if current[path] == nil {
+			changes = append(changes, path+": package removed")
+			continue
+		}
+		for _, change := range apidiff.Changes(released[path], current[path]).Changes {
+			if !change.Compatible && exposed[path][subject.FindString(change.Message)] {
+				changes = append(changes, path+": "+change.Message)
+			}
+		}
+	}
+	return changes
+}
+
+// subject matches the package-level name with which an apidiff message starts, as in "T.Field: removed" and "(*T).Method: removed".
+var subject = regexp.MustCompile(`\w+`)
