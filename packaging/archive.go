@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// writeArchive writes the program and its files as a tar.gz that has one directory.
+// writeArchive writes the binary and its files to a tar.gz with a single top-level directory.
 func writeArchive(path string, p *program, shared []file) error {
 	binary, err := os.ReadFile(p.path)
 	if err != nil {
@@ -34,7 +34,7 @@ func writeArchive(path string, p *program, shared []file) error {
 	})
 }
 
-// tree is a tar whose entries have one time; the first error stays.
+// tree writes a tar file whose entries all have the same modification time. It keeps the first error and ignores later writes.
 type tree struct {
 	*tar.Writer
 	time time.Time
@@ -55,7 +55,7 @@ func (t *tree) add(h tar.Header, data []byte) {
 	}
 }
 
-// writeFile makes a file of what write writes.
+// writeFile creates a file and fills it by calling write.
 func writeFile(path string, write func(io.Writer) error) error {
 	f, err := os.Create(path)
 	if err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"debug/buildinfo"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -12,23 +13,23 @@ import (
 	"time"
 )
 
-// builder builds kvorum for each platform once.
+// builder builds kvorum once for each platform.
 type builder struct {
 	root, work string
 	programs   map[platform]*program
-	texts      map[string][]byte // completions, which are the same for each platform
+	texts      map[string][]byte // shell completion scripts, which are the same on every platform
 }
 
-// program is kvorum for one platform.
+// program is the kvorum binary for one platform.
 type program struct {
 	platform
 	path    string
-	version string    // as `kvorum version` prints it
-	time    time.Time // of the commit: all files that are packed have it, so that the same commit makes the same bytes
+	version string    // as printed by `kvorum version`
+	time    time.Time // the commit time, used for every packaged file so that builds are reproducible
 	info    *debug.BuildInfo
 }
 
-// build compiles kvorum without C, so that it needs no library of the system. The go command writes the version into it, by git.
+// build compiles kvorum without cgo, so that the binary needs no system library. The go command embeds the Git commit in it.
 func (b *builder) build(p platform) (*program, error) {
 	if done := b.programs[p]; done != nil {
 		return done, nil
@@ -45,27 +46,40 @@ func (b *builder) build(p platform) (*program, error) {
 	if err != nil {
 		return nil, err
 	}
-	done := &program{platform: p, path: path, version: info.Main.Version, info: info}
+	done := &program{platform: p, path: path, info: info}
 	for _, s := range info.Settings {
 		if s.Key == "vcs.time" {
 			if done.time, err = time.Parse(time.RFC3339, s.Value); err != nil {
-				return nil, fmt.Errorf("time of the commit: %w", err)
+				return nil, fmt.Errorf("parse the commit time: %w", err)
 			}
 		}
 	}
 	if done.time.IsZero() {
-		return nil, errors.New("the go command found no git repository (it does not look into worktrees): make packages in a clone")
+		return nil, errors.New("the go command found no Git repository (worktrees are not supported): build the packages in a clone")
 	}
 	b.programs[p] = done
 	return done, nil
 }
 
-// environment is that of the go command for kvorum, whose workspace this module is not in.
+// version returns the version that the source defines. It asks the host's binary, because binaries for other platforms cannot run here.
+func (b *builder) version() (string, error) {
+	out, err := b.output("version", "-o", "json")
+	if err != nil {
+		return "", err
+	}
+	var printed struct{ Version string }
+	if err := json.Unmarshal(out, &printed); err != nil {
+		return "", fmt.Errorf("parse the output of kvorum version: %w", err)
+	}
+	return printed.Version, nil
+}
+
+// environment returns the environment for building kvorum. It restores kvorum's workspace, which this module is not part of.
 func (b *builder) environment(more ...string) []string {
 	return append(append(os.Environ(), "GOWORK="), more...)
 }
 
-// modules are those that others have written. One that go.work or go.mod has in a directory is a part of kvorum.
+// modules returns the third-party modules in the binary. A module that go.work or go.mod replaces with a directory is part of kvorum.
 func (p *program) modules() []*debug.Module {
 	var all []*debug.Module
 	for _, m := range p.info.Deps {
@@ -79,7 +93,7 @@ func (p *program) modules() []*debug.Module {
 	return all
 }
 
-// output is what the kvorum of this machine prints.
+// output runs the kvorum binary of the host platform and returns its standard output.
 func (b *builder) output(args ...string) ([]byte, error) {
 	p, err := b.build(host)
 	if err != nil {

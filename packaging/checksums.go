@@ -12,7 +12,7 @@ import (
 // checksumsFile is read by `sha256sum --check`.
 const checksumsFile = "SHA256SUMS"
 
-// writeChecksums lists the files of a directory with their checksums, and prints the list.
+// writeChecksums writes the checksums of all files in a directory to checksumsFile, and prints them.
 func writeChecksums(dir string) error {
 	files, err := os.ReadDir(dir) // sorted by name
 	if err != nil {

@@ -3,28 +3,31 @@ package main
 import (
 	"bytes"
 	_ "embed"
+	"io/fs"
 	"os"
 	"path/filepath"
 )
 
-// configuration is the server.properties of a node that is a cluster by itself.
+// configuration is the server.properties of a single-node cluster.
 //
 //go:embed files/server.properties
 var configuration []byte
 
-// dataPlace stands in configuration for the directory of the records.
-var dataPlace = []byte("@data@")
+// dataPlaceholder is the placeholder for the log directory in configuration.
+var dataPlaceholder = []byte("@data@")
 
-// configure is the configuration with a place for the records.
-func configure(data string) []byte { return bytes.ReplaceAll(configuration, dataPlace, []byte(data)) }
+// configure returns the configuration with the given log directory.
+func configure(data string) []byte {
+	return bytes.ReplaceAll(configuration, dataPlaceholder, []byte(data))
+}
 
-// file is one of those that are packed beside the program.
+// file is a file that is packaged alongside the binary.
 type file struct {
-	name string // in the archive
+	name string // path in the archive
 	data []byte
 }
 
-// The names of files that have places of their own in a Debian package.
+// These files have their own destination in the Debian package.
 const (
 	completionBash = "completions/kvorum.bash"
 	completionZsh  = "completions/_kvorum"
@@ -33,7 +36,7 @@ const (
 	modulesFile    = "THIRD-PARTY-LICENSES"
 )
 
-// sharedFiles are the files that every package has: completions, alerts and a dashboard, and whose work is in the program.
+// sharedFiles returns the files that accompany the binary: shell completions, alerts, a dashboard, the manual and the licenses.
 func (b *builder) sharedFiles(p *program) ([]file, error) {
 	var files []file
 	for _, c := range [...]struct{ name, shell string }{{completionBash, "bash"}, {completionZsh, "zsh"}, {completionFish, "fish"}} {
@@ -50,12 +53,45 @@ func (b *builder) sharedFiles(p *program) ([]file, error) {
 		}
 		files = append(files, file{"monitoring/" + name, text})
 	}
+	pages, err := b.manual()
+	if err != nil {
+		return nil, err
+	}
+	files = append(files, pages...)
 	own, err := os.ReadFile(filepath.Join(b.root, licenseFile))
 	if err != nil {
 		return nil, err
 	}
 	others, err := b.licenses(p)
 	return append(files, file{licenseFile, own}, file{modulesFile, others}), err
+}
+
+// manual returns the docs directory and the top-level pages that it links to. Alerts and error messages refer to these pages by path, and an operator
+// may have no clone to look them up in.
+func (b *builder) manual() ([]file, error) {
+	root := os.DirFS(b.root)
+	names, err := fs.Glob(root, "*.md")
+	if err != nil {
+		return nil, err
+	}
+	err = fs.WalkDir(root, "docs", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			names = append(names, name)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	var files []file
+	for _, name := range names {
+		text, err := fs.ReadFile(root, name)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, file{name, text})
+	}
+	return files, nil
 }
 
 func (b *builder) completion(shell string) ([]byte, error) {

@@ -12,12 +12,12 @@ import (
 	"github.com/goreleaser/nfpm/v2/deb"
 )
 
-// debianConfig says what goes where; nfpm reads it.
+// debianConfig is the nfpm configuration, which maps each file to its destination.
 //
 //go:embed files/nfpm.yaml
 var debianConfig []byte
 
-// writeDebian writes the Debian package into the directory, under the name that Debian gives it.
+// writeDebian writes the Debian package to a directory, using Debian's file naming convention.
 func (b *builder) writeDebian(to string, p *program, shared []file) error {
 	work, err := os.MkdirTemp("", "kvorum-debian-")
 	if err != nil {
@@ -34,8 +34,8 @@ func (b *builder) writeDebian(to string, p *program, shared []file) error {
 		}
 	}
 	own := filepath.Join(b.root, "packaging", "files")
-	places := map[string]string{"VERSION": p.version, "ARCH": p.arch, "PROGRAM": p.path, "SHARED": work, "FILES": own}
-	config, err := nfpm.ParseWithEnvMapping(bytes.NewReader(debianConfig), func(name string) string { return places[name] })
+	variables := map[string]string{"VERSION": p.version, "ARCH": p.arch, "PROGRAM": p.path, "SHARED": work, "FILES": own}
+	config, err := nfpm.ParseWithEnvMapping(bytes.NewReader(debianConfig), func(name string) string { return variables[name] })
 	if err != nil {
 		return fmt.Errorf("files/nfpm.yaml: %w", err)
 	}

@@ -20,16 +20,16 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// imageUser is the user that Apache's image has, so that volumes can be handed over.
+// imageUser is the user ID of Apache Kafka's image, so that both images can use the same volumes.
 const imageUser = 1000
 
-// imageProperties are the settings of a container that is told nothing; `kvorum server` looks for them.
+// imageProperties is the configuration that `kvorum server` uses in a container that has no other.
 //
 //go:embed files/image.properties
 var imageProperties []byte
 
-// imageConfig is how engines run the program. CLUSTER_ID is the one of Apache's image,
-// for the same reason; who sets it has a cluster of their own.
+// imageConfig tells container engines how to run the binary. CLUSTER_ID has the default value of Apache Kafka's image, also so that volumes can be
+// shared; users override it for their own cluster.
 func imageConfig(p *program) v1.Config {
 	return v1.Config{
 		User:         "1000:1000",
@@ -44,15 +44,15 @@ func imageConfig(p *program) v1.Config {
 	}
 }
 
-// writeImage writes a container image that is made of the program alone. `docker load`, `podman load` and skopeo read the file.
+// writeImage writes a container image that has no base image. `docker load`, `podman load` and skopeo can read the file.
 func writeImage(path string, p *program, shared []file) error {
 	layer, err := imageLayer(p, shared)
 	if err != nil {
 		return err
 	}
 	image := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
-	made := v1.History{Created: v1.Time{Time: p.time}, CreatedBy: "kvorum " + p.version}
-	if image, err = mutate.Append(image, mutate.Addendum{Layer: layer, History: made}); err != nil {
+	history := v1.History{Created: v1.Time{Time: p.time}, CreatedBy: "kvorum " + p.version}
+	if image, err = mutate.Append(image, mutate.Addendum{Layer: layer, History: history}); err != nil {
 		return err
 	}
 	image, err = mutate.ConfigFile(image, withConfig(image, p))
@@ -64,7 +64,7 @@ func writeImage(path string, p *program, shared []file) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	// A + is no letter of a tag.
+	// A tag cannot contain "+".
 	tags := []string{"kvorum:" + strings.ReplaceAll(p.version, "+", "-"), "kvorum:latest"}
 	if err := writeLayout(dir, image, tags); err != nil {
 		return err
@@ -72,18 +72,18 @@ func writeImage(path string, p *program, shared []file) error {
 	return writeFile(path, func(to io.Writer) error { return packLayout(to, dir, p) })
 }
 
-// withConfig is the image's config file with how it is run and for what machine.
+// withConfig returns the image's config file with the run configuration and the platform set.
 func withConfig(image v1.Image, p *program) *v1.ConfigFile {
 	config, err := image.ConfigFile()
 	if err != nil {
-		panic(err) // it is in memory
+		panic(err) // The image is in memory, so reading it cannot fail.
 	}
 	config = config.DeepCopy()
 	config.Architecture, config.OS, config.Created, config.Config = p.arch, p.os, v1.Time{Time: p.time}, imageConfig(p)
 	return config
 }
 
-// imageLayer is the file system of the image.
+// imageLayer returns the image's file system.
 func imageLayer(p *program, shared []file) (v1.Layer, error) {
 	binary, err := os.ReadFile(p.path)
 	if err != nil {
@@ -116,7 +116,7 @@ func imageLayer(p *program, shared []file) (v1.Layer, error) {
 	return tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer))
 }
 
-// writeLayout writes an image as OCI's directory, and beside it manifest.json, by which engines older than that layout find the same files.
+// writeLayout writes an image as an OCI layout directory. It adds manifest.json for engines that predate that layout.
 func writeLayout(dir string, image v1.Image, tags []string) error {
 	var index v1.ImageIndex = empty.Index
 	for _, tag := range tags {
@@ -146,7 +146,7 @@ func writeLayout(dir string, image v1.Image, tags []string) error {
 	return os.WriteFile(filepath.Join(dir, "manifest.json"), text, 0o644)
 }
 
-// packLayout writes the directory as a tar, in the order of names.
+// packLayout writes the layout directory as a tar file, sorted by name.
 func packLayout(to io.Writer, dir string, p *program) error {
 	t := &tree{Writer: tar.NewWriter(to), time: p.time}
 	root := os.DirFS(dir)

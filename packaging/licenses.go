@@ -13,23 +13,23 @@ import (
 	"strings"
 )
 
-// licenseName matches the files that a module's license asks to be handed on.
+// licenseName matches the files that a module's license requires to be redistributed.
 var licenseName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([.-].*)?$`)
 
-// licenses are the licenses of all modules in the program, and of Go's own library: each text once, below the modules that have it.
+// licenses returns the licenses of all modules in the binary and of the Go standard library. Each text appears once, below the modules that use it.
 func (b *builder) licenses(p *program) ([]byte, error) {
-	places, err := b.places(p)
+	sourceDirs, err := b.sourceDirs(p)
 	if err != nil {
 		return nil, err
 	}
-	modules := map[string][]string{} // by text
-	for _, module := range slices.Sorted(maps.Keys(places)) {
-		texts, err := licensesIn(places[module])
+	modules := map[string][]string{} // keyed by license text
+	for _, module := range slices.Sorted(maps.Keys(sourceDirs)) {
+		texts, err := licensesIn(sourceDirs[module])
 		if err != nil {
 			return nil, err
 		}
 		if len(texts) == 0 {
-			return nil, fmt.Errorf("module %s has no license in %s", module, places[module])
+			return nil, fmt.Errorf("module %s has no license in %s", module, sourceDirs[module])
 		}
 		for _, text := range texts {
 			modules[text] = append(modules[text], module)
@@ -44,8 +44,8 @@ func (b *builder) licenses(p *program) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// places are the directories of the modules' sources.
-func (b *builder) places(p *program) (map[string]string, error) {
+// sourceDirs returns the source directory of each module.
+func (b *builder) sourceDirs(p *program) (map[string]string, error) {
 	args := []string{"mod", "download", "-json"}
 	for _, m := range p.modules() {
 		args = append(args, m.Path+"@"+m.Version)
@@ -58,15 +58,15 @@ func (b *builder) places(p *program) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	places := map[string]string{"Go's standard library": library}
+	sourceDirs := map[string]string{"Go's standard library": library}
 	for each := json.NewDecoder(strings.NewReader(modules)); each.More(); {
 		var m struct{ Path, Dir string }
 		if err := each.Decode(&m); err != nil {
 			return nil, fmt.Errorf("go mod download: %w", err)
 		}
-		places[m.Path] = m.Dir
+		sourceDirs[m.Path] = m.Dir
 	}
-	return places, nil
+	return sourceDirs, nil
 }
 
 func (b *builder) goOutput(args ...string) (string, error) {

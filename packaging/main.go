@@ -1,7 +1,5 @@
-// Command packaging makes what people install kvorum from, out of a clone: archives,
-// Debian packages and container images, with their checksums and lists of modules.
-// `make package` runs it. It is a module of its own, so that kvorum depends on none of
-// the libraries that write these formats.
+// Command packaging builds kvorum's archives, Debian packages and container images from a clone, with checksums and SBOMs. `make package` runs it. It
+// is a separate module so that kvorum does not depend on the libraries that write these formats.
 package main
 
 import (
@@ -14,17 +12,17 @@ import (
 	"strings"
 )
 
-// platform is what the go command calls a pair of GOOS and GOARCH.
+// platform is a pair of GOOS and GOARCH.
 type platform struct{ os, arch string }
 
 func (p platform) String() string { return p.os + "/" + p.arch }
 
-const everywhere = "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64"
+const allPlatforms = "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64"
 
 func main() {
-	list := flag.String("platforms", everywhere, "for which platforms, separated by commas")
-	to := flag.String("to", "dist", "directory for the packages, from the root of the clone; one that is there is made anew")
-	root := flag.String("root", "..", "the root of the clone")
+	list := flag.String("platforms", allPlatforms, "comma-separated platforms to build for")
+	to := flag.String("to", "dist", "output directory, relative to the root of the clone; existing packages in it are removed")
+	root := flag.String("root", "..", "root directory of the clone")
 	flag.Parse()
 	if err := run(*root, *to, *list); err != nil {
 		fmt.Fprintln(os.Stderr, "packaging:", err)
@@ -49,11 +47,16 @@ func run(root, to, list string) error {
 		return err
 	}
 	b := &builder{root: root, work: work, programs: map[platform]*program{}}
+	version, err := b.version()
+	if err != nil {
+		return err
+	}
 	for _, p := range platforms {
 		program, err := b.build(p)
 		if err != nil {
 			return err
 		}
+		program.version = version
 		if err := b.pack(program, to); err != nil {
 			return fmt.Errorf("package for %s: %w", p, err)
 		}
@@ -73,13 +76,13 @@ func parsePlatforms(list string) ([]platform, error) {
 	return all, nil
 }
 
-// pack writes all that one program is delivered in.
+// pack writes all packages of one binary.
 func (b *builder) pack(p *program, to string) error {
 	shared, err := b.sharedFiles(p)
 	if err != nil {
 		return err
 	}
-	base := filepath.Join(to, fmt.Sprintf("kvorum_%s_%s_%s", strings.TrimPrefix(p.version, "v"), p.os, p.arch))
+	base := filepath.Join(to, fmt.Sprintf("kvorum_%s_%s_%s", p.version, p.os, p.arch))
 	errs := []error{writeArchive(base+".tar.gz", p, shared), writeModules(base+".cdx.json", p)}
 	if p.os == "linux" {
 		errs = append(errs, b.writeDebian(to, p, shared), writeImage(base+".oci.tar", p, shared))
@@ -87,21 +90,22 @@ func (b *builder) pack(p *program, to string) error {
 	return errors.Join(errs...)
 }
 
-// emptyDirectory removes the packages of an earlier run, and nothing else: the directory may be one that somebody named by mistake.
+// emptyDirectory removes the packages of an earlier run. It fails if it finds any other file, because the directory may have been specified by
+// mistake.
 func emptyDirectory(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	there, err := os.ReadDir(dir)
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
-	for _, f := range there {
+	for _, f := range entries {
 		if !strings.HasPrefix(f.Name(), "kvorum_") && f.Name() != checksumsFile {
-			return fmt.Errorf("%s has a file that is no package (%s): name another directory with -to", dir, f.Name())
+			return fmt.Errorf("%s contains %s, which is not a package: specify another directory with -to", dir, f.Name())
 		}
 	}
-	for _, f := range there {
+	for _, f := range entries {
 		if err := os.Remove(filepath.Join(dir, f.Name())); err != nil {
 			return err
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/CycloneDX/cyclonedx-go"
 )
 
-// writeModules writes the list of what is in a program (SBOM) as CycloneDX: the modules that the go command noted in it.
+// writeModules writes a CycloneDX SBOM that lists the modules recorded in the binary.
 func writeModules(path string, p *program) error {
-	own := component(&p.info.Main)
+	own := component(&debug.Module{Path: p.info.Main.Path, Version: "v" + p.version})
 	own.Type, own.Version = cyclonedx.ComponentTypeApplication, p.version
 	bom := cyclonedx.NewBOM()
 	bom.Metadata = &cyclonedx.Metadata{Timestamp: p.time.Format(time.RFC3339), Component: &own}
@@ -33,7 +33,7 @@ func writeModules(path string, p *program) error {
 func component(m *debug.Module) cyclonedx.Component {
 	url := "pkg:golang/" + m.Path + "@" + m.Version
 	c := cyclonedx.Component{BOMRef: url, Type: cyclonedx.ComponentTypeLibrary, Name: m.Path, Version: m.Version, PackageURL: url}
-	// The go command's checksum of a module's files, as go.sum has it.
+	// This is the go command's checksum of the module's files, as in go.sum.
 	if sum, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(m.Sum, "h1:")); err == nil && len(sum) > 0 {
 		c.Hashes = &[]cyclonedx.Hash{{Algorithm: cyclonedx.HashAlgoSHA256, Value: hex.EncodeToString(sum)}}
 	}

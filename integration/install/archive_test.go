@@ -19,7 +19,7 @@ func delivered(t *testing.T, packages, platform string) {
 	must(t, exec.Command("tar", "-xzf", one(t, packages, name+".tar.gz"), "--strip-components=1", "-C", dir))
 	for _, file := range []string{
 		"server.properties", "LICENSE", "THIRD-PARTY-LICENSES", "completions/kvorum.bash", "completions/_kvorum", "completions/kvorum.fish",
-		"monitoring/alerts.yml", "monitoring/dashboard.json", "monitoring/prometheus.yml",
+		"monitoring/alerts.yml", "monitoring/dashboard.json", "monitoring/prometheus.yml", "README.md", "docs/operate/repair.md",
 	} {
 		if stat, err := os.Stat(filepath.Join(dir, file)); err != nil || stat.Size() == 0 {
 			t.Errorf("the archive has no %s: %v", file, err)

@@ -15,7 +15,10 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestPackages makes the packages of the commit before and of this one, in clones, and plays what people do with them.
+// lastRelease is the commit whose Debian package is installed first and then upgraded.
+const lastRelease = "9e5e26f"
+
+// TestPackages builds the packages of the last release and of this commit in clones, then installs, uses, upgrades and removes them.
 //
 // It fetches a Debian and builds everything for each platform, so that it runs when it is asked for.
 func TestPackages(t *testing.T) {
@@ -30,9 +33,7 @@ func TestPackages(t *testing.T) {
 		made <- err
 	}()
 	before := clone(t, filepath.Join(work, "before"))
-	if _, err := output(exec.Command("git", "-C", before, "cat-file", "-e", "HEAD~1:packaging/go.mod")); err == nil {
-		must(t, exec.Command("git", "-C", before, "checkout", "--quiet", "HEAD~1"))
-	}
+	must(t, exec.Command("git", "-C", before, "checkout", "--quiet", lastRelease))
 	this := clone(t, filepath.Join(work, "this"))
 	changeDefaults(t, this)
 	older, newer := makePackages(t, before, "PLATFORMS=linux/"+runtime.GOARCH), makePackages(t, this)

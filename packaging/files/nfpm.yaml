@@ -1,4 +1,4 @@
-# What is in the Debian package, and where. The capital words come from debian.go.
+# The contents of the Debian package. debian.go sets the variables.
 name: kvorum
 arch: ${ARCH}
 version: ${VERSION}
@@ -6,8 +6,8 @@ section: net
 priority: optional
 maintainer: kvorum maintainers <kvorum@localhost>
 description: |
-  Kafka cluster without ZooKeeper, in one program
-  Brokers, controllers and the command line. The service kvorum runs a node
+  Kafka-compatible cluster in one binary, without ZooKeeper or a JVM
+  Broker, controller and command-line tool. The kvorum service runs a node
   with /etc/kvorum/server.properties.
 license: Apache-2.0
 depends: [adduser]
@@ -24,6 +24,8 @@ contents:
     file_info: {mode: 0o644}
   - {src: "${SHARED}/LICENSE", dst: /usr/share/doc/kvorum/copyright, expand: true, file_info: {mode: 0o644}}
   - {src: "${SHARED}/THIRD-PARTY-LICENSES", dst: /usr/share/doc/kvorum/THIRD-PARTY-LICENSES, expand: true, file_info: {mode: 0o644}}
+  - {src: "${SHARED}/*.md", dst: /usr/share/doc/kvorum/, expand: true, file_info: {mode: 0o644}}
+  - {src: "${SHARED}/docs", dst: /usr/share/doc/kvorum/docs, expand: true, type: tree}
   - src: ${SHARED}/monitoring/alerts.yml
     dst: /usr/share/doc/kvorum/monitoring/alerts.yml
     expand: true

@@ -53,12 +53,15 @@ stop
 echo "== upgrade"
 sed -i 's/^log.retention.hours=.*/log.retention.hours=24/' "$root/etc/kvorum/server.properties"
 cp "$root/etc/default/kvorum" "$root/tmp/environment"
+# apt upgrades only to a higher version, and the packages from before 0.9.0 have versions that start with "0.0.0~".
+dpkg --compare-versions "$(dpkg-deb --field "$older" Version)" lt "$(dpkg-deb --field "$newer" Version)"
 on_machine dpkg --force-confold -i /tmp/newer.deb < /dev/null
 on_machine kvorum version
 grep -qx log.retention.hours=24 "$root/etc/kvorum/server.properties"
 grep -q 'This line is new' "$root/etc/kvorum/server.properties.dpkg-dist"
 cmp "$root/etc/default/kvorum" "$root/tmp/environment"
-[[ -s $root/usr/share/doc/kvorum/monitoring/alerts.yml ]]
+pages=$(grep -o 'docs/[a-z/-]*\.md' "$root/usr/share/doc/kvorum/monitoring/alerts.yml")
+for page in $pages; do [[ -s $root/usr/share/doc/kvorum/$page ]]; done
 start
 echo second | on_machine kvorum topic produce orders
 said $'first\nsecond' on_machine kvorum topic consume orders -o :end -f '%v\n'
@@ -70,5 +73,5 @@ on_machine dpkg -r kvorum
 
 echo "== purge"
 on_machine dpkg -P kvorum | tee "$root/tmp/purge"
-grep -q 'records are left in /var/lib/kvorum' "$root/tmp/purge"
+grep -q 'data in /var/lib/kvorum and the user kvorum were kept' "$root/tmp/purge"
 [[ ! -e $root/etc/kvorum/server.properties && ! -e $root/etc/default/kvorum && -e $root/var/lib/kvorum/data/orders-0 ]]
