@@ -13,15 +13,15 @@ import (
 	"kvorum/security"
 )
 
-// Authorizer answers whether a principal may do an operation on a resource, by the access
-// control entries of an image. By the empty one only super users may do anything.
+// Authorizer reports whether the ACLs in an image allow a principal to perform an operation on a resource. With the empty image, only super users are
+// authorized.
 type Authorizer func(im *image.Image, q security.Question) bool
 
-// authorize applies the table's rule for the API; rules with a reason are
-// checked by what decides the request.
+// authorize enforces the authorization rule that the API table defines for api. Rules that have a Reason are enforced by the code that handles the
+// request instead.
 //
-// While this controller has not read its log yet, who is no super user waits: a broker of
-// Apache's ends when a controller says that it may not be one.
+// Until this controller has replayed its log, requests from principals other than super users wait instead of being denied, because an Apache Kafka
+// broker exits if a controller denies it the permissions of a broker.
 func (c *Controller) authorize(ctx context.Context, from origin, api *protocol.API) *errors.Error {
 	rule := api.Rule(protocol.Controller)
 	if rule.Reason != "" || c.cfg.Authorize == nil {
@@ -40,14 +40,14 @@ func (c *Controller) authorize(ctx context.Context, from origin, api *protocol.A
 		case <-c.done:
 			return errors.New(errors.NotController, "this controller is shutting down")
 		case <-ctx.Done():
-			return errors.New(errors.RequestTimedOut, "this controller has not read its log yet")
+			return errors.New(errors.RequestTimedOut, "this controller has not replayed its metadata log yet")
 		}
 	}
 }
 
-// AwaitLog waits until this controller has read the log that it found, or that others have
-// brought to a new one; false if ctx ends first. Before that it would let in who was deleted, and
-// refuse who is new. Raft, which brings the log, has a port of its own.
+// AwaitLog waits until this controller has replayed the log that it had at startup or, if it is new, the log that it receives from other controllers.
+// It returns false if ctx is done first. Before that point, authentication would accept deleted users and reject new ones. Raft replicates the log
+// over its own port, so waiting does not block it.
 func (c *Controller) AwaitLog(ctx context.Context) bool {
 	for {
 		changed := c.WaitState()
@@ -62,16 +62,16 @@ func (c *Controller) AwaitLog(ctx context.Context) bool {
 	}
 }
 
-// replayed reports whether a state has all of the log that this process found; the one of
-// a new cluster begins with its first records.
+// replayed reports whether s includes the entire log that existed when this process started. In a new cluster, it is false until the first records
+// are applied.
 func (c *Controller) replayed(s *core.State) bool {
 	return !c.behind(s) && s.Image.At().Offset >= 0
 }
 
-// behind reports whether a state lacks something that this process found: it cannot be active yet.
-func (c *Controller) behind(s *core.State) bool { return s.End < c.found }
+// behind reports whether s lacks part of the log that existed when this process started. If so, this controller cannot be active yet.
+func (c *Controller) behind(s *core.State) bool { return s.End < c.startupEnd }
 
-// allowed answers for who sent a request; nil allows everything.
+// allowed returns the authorization check for the sender of a request. A nil result means that everything is allowed.
 func (c *Controller) allowed(from origin) func(operation, resourceType int8, resource string) bool {
 	if c.cfg.Authorize == nil {
 		return nil
@@ -88,7 +88,7 @@ func (c *Controller) allowed(from origin) func(operation, resourceType int8, res
 	}
 }
 
-// clusterOperations is what a client may do with the cluster, as DescribeCluster tells it.
+// clusterOperations returns the client's authorized operations on the cluster, encoded for DescribeCluster.
 func (c *Controller) clusterOperations(from origin) int32 {
 	may := c.allowed(from)
 	return protocol.AuthorizedOperations(kmsg.ACLResourceTypeCluster, func(o kmsg.ACLOperation) bool {
@@ -96,7 +96,7 @@ func (c *Controller) clusterOperations(from origin) int32 {
 	})
 }
 
-// secured reports whether a listener of this controller has TLS or asks for a login.
+// secured reports whether the named listener of this controller uses TLS or SASL.
 func (c *Controller) secured(name string) bool {
 	for _, e := range c.cfg.Core.Endpoints {
 		if e.Name == name {

@@ -10,8 +10,7 @@ import (
 	"kvorum/protocol"
 )
 
-// endpointOf is where a controller listens under the name of the listener that
-// the request came in on.
+// endpointOf returns a controller's endpoint for the named listener, which is the listener that received the request.
 func (c *Controller) endpointOf(id kafka.NodeID, listener string) (record.VoterEndpoint, bool) {
 	state := c.state.Load()
 	if state.Voters == nil {
@@ -30,17 +29,16 @@ func (c *Controller) endpointOf(id kafka.NodeID, listener string) (record.VoterE
 	return record.VoterEndpoint{}, false
 }
 
-// reach is where this controller and a broker beside it reach a controller: on the listener
-// that is the first here, and there.
-func (c *Controller) reach(id kafka.NodeID) (kafka.Endpoint, bool) {
+// controllerEndpoint returns the endpoint that this controller, and a broker in the same process, use to connect to controller id. It is that
+// controller's endpoint with the name of this controller's first listener.
+func (c *Controller) controllerEndpoint(id kafka.NodeID) (kafka.Endpoint, bool) {
 	at := c.cfg.Core.Endpoints[0].At()
 	e, ok := c.endpointOf(id, at.Listener)
 	at.Host, at.Port = e.Host, e.Port
 	return at, ok
 }
 
-// describeCluster tells tools that talk to controllers who they are (KIP-919;
-// ControllerApis.handleDescribeCluster).
+// describeCluster lists the controllers for tools that connect to controllers directly (KIP-919; ControllerApis.handleDescribeCluster).
 func (c *Controller) describeCluster(from origin, req *kmsg.DescribeClusterRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 	if err := describe.WrongEndpoint(describe.EndpointControllers, req); err != nil {
@@ -65,10 +63,10 @@ func (c *Controller) describeCluster(from origin, req *kmsg.DescribeClusterReque
 	return resp
 }
 
-// KRaftVersion is the quorum's kraft.version, 0 until it is known.
+// KRaftVersion returns the quorum's kraft.version, or 0 if it is not known yet.
 func (c *Controller) KRaftVersion() int16 { return c.state.Load().KRaftVersion }
 
-// Features is what ApiVersions says about feature levels.
+// Features returns the feature levels to report in ApiVersions.
 func (c *Controller) Features() protocol.Features {
 	state := c.state.Load()
 	f := protocol.Features{Epoch: int64(state.Image.At().Offset), ZkMigrationReady: c.cfg.Core.Settings.ZooKeeperMigration}

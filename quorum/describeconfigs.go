@@ -6,8 +6,7 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// describeConfigs answers from the committed image: it changes nothing and needs
-// no active controller.
+// describeConfigs serves DescribeConfigs from the committed image. The request is read-only, so it does not need the active controller.
 func (c *Controller) describeConfigs(from origin, req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	state := c.state.Load()
 	in := controller.Input{

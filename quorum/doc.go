@@ -1,13 +1,10 @@
-// Package quorum is the controller: the loop that owns the cluster's metadata
-// while this node is the active controller, and the wire side that brokers,
-// tools and clients talk to.
+// Package quorum implements the controller: the event loop that owns the cluster metadata while this node is the active controller, and the request
+// handlers that serve brokers, tools and clients.
 //
-// quorum/core is the loop as a value: Step(event) returns effects, and it has no
-// goroutine, clock or I/O of its own, so that a simulator runs it unchanged.
-// Controller is the shell around it: it follows the committed log, runs the
-// effects on a Log (quorum/raft), and serves the controller listener.
+// Package quorum/core implements the loop as a deterministic state machine. Step(event) returns effects, and the core has no goroutines, clock or
+// I/O, so a simulator can run it unchanged. Controller is the shell around the core: it reads the committed log, executes the effects on a Log
+// (quorum/raft), and serves the controller listener.
 //
-// The way of a change: request → decision on the pending image (quorum/controller)
-// → batch appended under (epoch, expected offset) → committed by Raft → folded
-// into the committed image → reply. Nothing else changes state.
+// A metadata change goes through these stages: request → decision on the pending image (quorum/controller) → batch appended with (epoch, expected
+// offset) → committed by Raft → folded into the committed image → reply. State changes in no other way.
 package quorum

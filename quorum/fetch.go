@@ -12,16 +12,14 @@ import (
 )
 
 const (
-	// maxFetchBytes bounds one Fetch answer (KafkaRaftClient.MAX_FETCH_SIZE_BYTES).
+	// maxFetchBytes limits the size of one Fetch response (KafkaRaftClient.MAX_FETCH_SIZE_BYTES).
 	maxFetchBytes = 8 << 20
-	// maxFetchWait bounds a long poll, whatever the request asks for; brokers ask
-	// for half a second.
+	// maxFetchWait limits a long poll regardless of the requested wait. Brokers request 500 ms.
 	maxFetchWait = 5 * time.Second
 )
 
-// fetch serves the committed metadata log to brokers, controllers and tools
-// (KafkaRaftClient.handleFetchRequest). What is served is committed, so that
-// the high watermark is always the end of the log.
+// fetch serves the committed metadata log to brokers, controllers and tools (KafkaRaftClient.handleFetchRequest). Only committed records are served,
+// so the high watermark always equals the log end offset.
 func (c *Controller) fetch(ctx context.Context, listener string, req *kmsg.FetchRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.FetchResponse)
 	part, code := c.fetchPartition(req)
@@ -34,22 +32,22 @@ func (c *Controller) fetch(ctx context.Context, listener string, req *kmsg.Fetch
 		replica = kafka.NodeID(req.ReplicaState.ID)
 	}
 	deadline := time.Now().Add(min(maxFetchWait, time.Duration(req.MaxWaitMillis)*time.Millisecond))
-	answer := kmsg.NewFetchResponseTopicPartition()
+	result := kmsg.NewFetchResponseTopicPartition()
 	for noted := false; ; {
 		changed := c.log.Store().WaitChanged()
-		answer = c.readLog(req, part)
+		result = c.readLog(req, part)
 		wait := time.Until(deadline)
-		if !noted && answer.ErrorCode == 0 && answer.DivergingEpoch.Epoch < 0 && answer.SnapshotID.Epoch < 0 {
+		if !noted && result.ErrorCode == 0 && result.DivergingEpoch.Epoch < 0 && result.SnapshotID.Epoch < 0 {
 			noted = true
 			if arriving := c.noteFetched(replica, part, req); arriving {
 				break
 			}
 		}
-		if answer.ErrorCode != 0 || len(answer.RecordBatches) > 0 || answer.DivergingEpoch.Epoch >= 0 || answer.SnapshotID.Epoch >= 0 ||
+		if result.ErrorCode != 0 || len(result.RecordBatches) > 0 || result.DivergingEpoch.Epoch >= 0 || result.SnapshotID.Epoch >= 0 ||
 			wait <= 0 {
 			break
 		}
-		if behind := req.Version >= 18 && part.HighWatermark < answer.HighWatermark; behind {
+		if behind := req.Version >= 18 && part.HighWatermark < result.HighWatermark; behind {
 			break // KIP-1166: the replica has the records but not the high watermark
 		}
 		if !sleep(ctx, changed, wait) {
@@ -58,18 +56,18 @@ func (c *Controller) fetch(ctx context.Context, listener string, req *kmsg.Fetch
 	}
 	topic := kmsg.NewFetchResponseTopic()
 	topic.Topic, topic.TopicID = kafka.MetadataTopic, kafka.MetadataTopicID
-	topic.Partitions = append(topic.Partitions, answer)
+	topic.Partitions = append(topic.Partitions, result)
 	resp.Topics = append(resp.Topics, topic)
-	if e, ok := c.endpointOf(kafka.NodeID(answer.CurrentLeader.LeaderID), listener); ok {
+	if e, ok := c.endpointOf(kafka.NodeID(result.CurrentLeader.LeaderID), listener); ok {
 		broker := kmsg.NewFetchResponseBroker()
-		broker.NodeID, broker.Host, broker.Port = answer.CurrentLeader.LeaderID, e.Host, int32(e.Port)
+		broker.NodeID, broker.Host, broker.Port = result.CurrentLeader.LeaderID, e.Host, int32(e.Port)
 		resp.Brokers = append(resp.Brokers, broker)
 	}
 	return resp
 }
 
-// isSteady reports whether a Fetch is of one of kvorum's nodes that follows the log, and whether
-// its broker has acted upon what it has.
+// isSteady reports whether req comes from a kvorum node that fetches the log continuously, and whether that node's broker has applied everything it
+// has fetched.
 func isSteady(req *kmsg.FetchRequest) (steady, applied bool) {
 	req.UnknownTags.Each(func(tag uint32, value []byte) {
 		if tag == kafka.TagSteady {
@@ -79,8 +77,7 @@ func isSteady(req *kmsg.FetchRequest) (steady, applied bool) {
 	return steady, applied
 }
 
-// sleep waits for a change, the end of the wait, or of the connection; false on
-// the last.
+// sleep waits until the log changes, the wait elapses, or the connection closes. It returns false if the connection closed.
 func sleep(ctx context.Context, changed <-chan struct{}, wait time.Duration) bool {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
@@ -93,8 +90,7 @@ func sleep(ctx context.Context, changed <-chan struct{}, wait time.Duration) boo
 	return true
 }
 
-// fetchPartition finds the one partition that a Fetch of the metadata log may
-// name; the code is a top-level error.
+// fetchPartition returns the single partition that a metadata log Fetch may request, or a top-level error code.
 func (c *Controller) fetchPartition(req *kmsg.FetchRequest) (*kmsg.FetchRequestTopicPartition, errors.Code) {
 	if req.ClusterID != nil && *req.ClusterID != c.cfg.ClusterID {
 		return nil, errors.InconsistentClusterID
@@ -109,60 +105,57 @@ func (c *Controller) fetchPartition(req *kmsg.FetchRequest) (*kmsg.FetchRequestT
 	return &t.Partitions[0], errors.None
 }
 
-// readLog answers the fetch of one partition from the state of this moment.
+// readLog builds the Fetch response for the partition from the current state, without waiting.
 func (c *Controller) readLog(req *kmsg.FetchRequest, part *kmsg.FetchRequestTopicPartition) kmsg.FetchResponseTopicPartition {
-	answer := kmsg.NewFetchResponseTopicPartition()
-	answer.RecordBatches = []byte{}
-	answer.HighWatermark = -1
+	result := kmsg.NewFetchResponseTopicPartition()
+	result.RecordBatches = []byte{}
+	result.HighWatermark = -1
 	state := c.state.Load()
-	answer.CurrentLeader.LeaderID, answer.CurrentLeader.LeaderEpoch = int32(state.Leader), int32(state.Epoch)
-	refuse := func(code errors.Code) kmsg.FetchResponseTopicPartition {
-		answer.ErrorCode = int16(code)
-		return answer
+	result.CurrentLeader.LeaderID, result.CurrentLeader.LeaderEpoch = int32(state.Leader), int32(state.Epoch)
+	reject := func(code errors.Code) kmsg.FetchResponseTopicPartition {
+		result.ErrorCode = int16(code)
+		return result
 	}
 	if req.MaxWaitMillis < 0 || part.FetchOffset < 0 || part.LastFetchedEpoch < 0 ||
 		part.CurrentLeaderEpoch < 0 || part.LastFetchedEpoch > part.CurrentLeaderEpoch {
-		return refuse(errors.InvalidRequest)
+		return reject(errors.InvalidRequest)
 	}
 	if code := checkEpoch(state, kafka.LeaderEpoch(part.CurrentLeaderEpoch)); code != errors.None {
-		return refuse(code)
+		return reject(code)
 	}
 	store := c.log.Store()
-	answer.LogStartOffset = int64(store.LogStart())
-	answer.HighWatermark = int64(store.EndOffset())
+	result.LogStartOffset = int64(store.LogStart())
+	result.HighWatermark = int64(store.EndOffset())
 	from, epoch := kafka.Offset(part.FetchOffset), kafka.LeaderEpoch(part.LastFetchedEpoch)
 	if id, ok := c.snapshotFor(from, epoch); ok {
-		answer.SnapshotID.EndOffset, answer.SnapshotID.Epoch = int64(id.Offset), int32(id.Epoch)
-		return answer
+		result.SnapshotID.EndOffset, result.SnapshotID.Epoch = int64(id.Offset), int32(id.Epoch)
+		return result
 	}
 	if from != 0 || store.LogStart() != 0 {
 		if end := store.EpochEnd(epoch); end.Epoch != epoch || end.Offset < from {
-			answer.DivergingEpoch.Epoch, answer.DivergingEpoch.EndOffset = int32(end.Epoch), int64(end.Offset)
-			return answer
+			result.DivergingEpoch.Epoch, result.DivergingEpoch.EndOffset = int32(end.Epoch), int64(end.Offset)
+			return result
 		}
 	}
 	data, err := store.Read(from, int(min(max(req.MaxBytes, 1), maxFetchBytes)))
 	if err != nil {
-		c.logger.Error("read the metadata log for a fetch", "offset", from, "error", err)
-		return refuse(errors.UnknownServerError)
+		c.logger.Error("failed to read the metadata log for a fetch", "offset", from, "error", err)
+		return reject(errors.UnknownServerError)
 	}
 	if store.LastEpoch() > state.Epoch {
-		// Another controller's claim is in the log, and what was read may be of its
-		// epoch. A broker that took it from the leader of an older epoch would ask
-		// for more in a way that no controller can answer.
-		answer.HighWatermark, answer.LogStartOffset = -1, -1
-		return refuse(errors.NotLeaderOrFollower)
+		// The log contains another controller's claim, so the records just read may belong to the new epoch. If a broker received them from the leader of
+		// an older epoch, its next Fetch would be invalid for every controller.
+		result.HighWatermark, result.LogStartOffset = -1, -1
+		return reject(errors.NotLeaderOrFollower)
 	}
-	answer.RecordBatches = data
-	// Read after the records, so that none of them is above it: a replica must not
-	// get a record without the permission to apply it.
-	answer.HighWatermark = int64(store.EndOffset())
-	return answer
+	result.RecordBatches = data
+	// Read the high watermark after the records so that no record is above it. A replica must never receive a record that it is not allowed to apply.
+	result.HighWatermark = int64(store.EndOffset())
+	return result
 }
 
-// snapshotFor says whether a replica at (from, epoch) must begin with a
-// snapshot: it is new and there is one, or the log does not reach back that far
-// (KafkaMetadataLog.validateOffsetAndEpoch).
+// snapshotFor returns the snapshot that a replica at (from, epoch) must load first, if any. A snapshot is required if the replica is new and a
+// snapshot exists, or if the log does not go back far enough (KafkaMetadataLog.validateOffsetAndEpoch).
 func (c *Controller) snapshotFor(from kafka.Offset, epoch kafka.LeaderEpoch) (kafka.EpochOffset, bool) {
 	latest, earliest, ok := c.snapshots.Range()
 	if !ok {
@@ -175,8 +168,7 @@ func (c *Controller) snapshotFor(from kafka.Offset, epoch kafka.LeaderEpoch) (ka
 	return kafka.EpochOffset{}, false
 }
 
-// checkEpoch compares a replica's epoch with ours
-// (KafkaRaftClient.validateLeaderOnlyRequest).
+// checkEpoch validates a replica's leader epoch against this controller's (KafkaRaftClient.validateLeaderOnlyRequest).
 func checkEpoch(state *core.State, epoch kafka.LeaderEpoch) errors.Code {
 	switch {
 	case epoch < state.Epoch:

@@ -7,8 +7,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// fetchSnapshot sends a piece of a checkpoint file
-// (KafkaRaftClient.handleFetchSnapshotRequest).
+// fetchSnapshot serves one chunk of a checkpoint file (KafkaRaftClient.handleFetchSnapshotRequest).
 func (c *Controller) fetchSnapshot(listener string, req *kmsg.FetchSnapshotRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.FetchSnapshotResponse)
 	if req.ClusterID != nil && *req.ClusterID != c.cfg.ClusterID {
@@ -20,39 +19,39 @@ func (c *Controller) fetchSnapshot(listener string, req *kmsg.FetchSnapshotReque
 		return resp
 	}
 	part := &req.Topics[0].Partitions[0]
-	answer := kmsg.NewFetchSnapshotResponseTopicPartition()
-	answer.Partition = part.Partition
+	result := kmsg.NewFetchSnapshotResponseTopicPartition()
+	result.Partition = part.Partition
 	if req.Topics[0].Topic != kafka.MetadataTopic || part.Partition != 0 {
-		answer.ErrorCode = int16(errors.UnknownTopicOrPartition)
+		result.ErrorCode = int16(errors.UnknownTopicOrPartition)
 	} else {
-		c.snapshotPiece(&answer, part, int(req.MaxBytes))
+		c.snapshotChunk(&result, part, int(req.MaxBytes))
 	}
 	topic := kmsg.NewFetchSnapshotResponseTopic()
 	topic.Topic = req.Topics[0].Topic
-	topic.Partitions = append(topic.Partitions, answer)
+	topic.Partitions = append(topic.Partitions, result)
 	resp.Topics = append(resp.Topics, topic)
-	if e, ok := c.endpointOf(kafka.NodeID(answer.CurrentLeader.LeaderID), listener); ok {
+	if e, ok := c.endpointOf(kafka.NodeID(result.CurrentLeader.LeaderID), listener); ok {
 		n := kmsg.NewFetchSnapshotResponseNodeEndpoint()
-		n.NodeID, n.Host, n.Port = answer.CurrentLeader.LeaderID, e.Host, e.Port
+		n.NodeID, n.Host, n.Port = result.CurrentLeader.LeaderID, e.Host, e.Port
 		resp.NodeEndpoints = append(resp.NodeEndpoints, n)
 	}
 	return resp
 }
 
-func (c *Controller) snapshotPiece(answer *kmsg.FetchSnapshotResponseTopicPartition, part *kmsg.FetchSnapshotRequestTopicPartition,
+func (c *Controller) snapshotChunk(result *kmsg.FetchSnapshotResponseTopicPartition, part *kmsg.FetchSnapshotRequestTopicPartition,
 	maxBytes int) {
 	state := c.state.Load()
-	answer.CurrentLeader.LeaderID, answer.CurrentLeader.LeaderEpoch = int32(state.Leader), int32(state.Epoch)
-	answer.SnapshotID.EndOffset, answer.SnapshotID.Epoch = part.SnapshotID.EndOffset, part.SnapshotID.Epoch
+	result.CurrentLeader.LeaderID, result.CurrentLeader.LeaderEpoch = int32(state.Leader), int32(state.Epoch)
+	result.SnapshotID.EndOffset, result.SnapshotID.Epoch = part.SnapshotID.EndOffset, part.SnapshotID.Epoch
 	if code := checkEpoch(state, kafka.LeaderEpoch(part.CurrentLeaderEpoch)); code != errors.None {
-		answer.ErrorCode = int16(code)
+		result.ErrorCode = int16(code)
 		return
 	}
 	id := kafka.EpochOffset{Offset: kafka.Offset(part.SnapshotID.EndOffset), Epoch: kafka.LeaderEpoch(part.SnapshotID.Epoch)}
-	piece, size, err := c.snapshots.ReadChunk(id, part.Position, min(max(maxBytes, 1), maxFetchBytes))
+	chunk, size, err := c.snapshots.ReadChunk(id, part.Position, min(max(maxBytes, 1), maxFetchBytes))
 	if err != nil {
-		answer.ErrorCode = int16(errors.CodeOf(err))
+		result.ErrorCode = int16(errors.CodeOf(err))
 		return
 	}
-	answer.Position, answer.Size, answer.Bytes = part.Position, size, piece
+	result.Position, result.Size, result.Bytes = part.Position, size, chunk
 }

@@ -12,7 +12,7 @@ import (
 
 const testLevel = image.MV40IV1 + 2 // 4.0-IV3
 
-// quietConfig is that of controller 100 of three, which writes nothing unless it is asked.
+// quietConfig returns the config of controller 100 in a quorum of three. The controller writes records only in response to requests.
 func quietConfig() core.Config {
 	return core.Config{
 		Self: 100, DirectoryID: testlog.Directory(100), Incarnation: kafka.UUID{0: 7, 15: 100},
@@ -27,7 +27,7 @@ func quietConfig() core.Config {
 	}
 }
 
-// setThrottled sets a broker config of the whole cluster.
+// setThrottled returns a request that sets a cluster-wide broker config.
 func setThrottled(replicas string) *kmsg.IncrementalAlterConfigsRequest {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Version = 1
@@ -40,7 +40,7 @@ func setThrottled(replicas string) *kmsg.IncrementalAlterConfigsRequest {
 	return req
 }
 
-func askForQuorum() *kmsg.DescribeQuorumRequest {
+func describeQuorumRequest() *kmsg.DescribeQuorumRequest {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Version = 2
 	t := kmsg.NewDescribeQuorumRequestTopic()

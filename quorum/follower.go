@@ -14,38 +14,36 @@ import (
 )
 
 const (
-	// followInterval is how often, at least, a controller that is not active tells
-	// the active one how far its log is, and looks whether it is registered.
+	// followInterval is the maximum interval at which a standby controller reports its log end offset to the active controller and checks its own
+	// registration.
 	followInterval = 500 * time.Millisecond
-	// followTimeout bounds one exchange with the active controller.
+	// followTimeout limits one round of requests to the active controller.
 	followTimeout = 2 * time.Second
-	// maxFollowResponse bounds an answer: both are short, and whatever records a
-	// Fetch brings along are limited by its MaxBytes.
+	// maxFollowResponse limits the size of a response. The responses are short, and the records in a Fetch response are limited by MaxBytes.
 	maxFollowResponse = maxFetchBytes + 64<<10
-	// clientID is what a controller calls itself in requests.
+	// clientID is the client ID in a controller's requests.
 	clientID = "kvorum-controller"
 )
 
-// followActive is what a controller does while another one is active: it keeps
-// its registration current (KIP-919) and fetches at the end of its own log, so
-// that the active controller can describe the quorum as Apache's would. What it
-// fetches is not used: Raft brings the log.
+// followActive runs the duties of a standby controller. It keeps the controller's registration up to date (KIP-919) and fetches at its own log end
+// offset, so that the active controller can describe the quorum as Apache Kafka does. The fetched records are discarded, because Raft replicates the
+// log.
 func (c *Controller) followActive(ctx context.Context) {
 	var conn *link.Conn
-	hangUp := func() {
+	closeConn := func() {
 		if conn != nil {
 			conn.Close()
 			conn = nil
 		}
 	}
-	defer hangUp()
+	defer closeConn()
 	ticker := time.NewTicker(followInterval)
 	defer ticker.Stop()
-	for told := kafka.NoOffset; c.awaitFollowing(ctx, ticker.C, told); {
-		told = c.log.Store().EndOffset() // also where this turn fails: the next tick tries again
+	for reported := kafka.NoOffset; c.awaitFollowing(ctx, ticker.C, reported); {
+		reported = c.log.Store().EndOffset() // set even if this attempt fails; the next tick retries
 		to, ok := c.activeElsewhere()
 		if conn != nil && (!ok || conn.To() != to) {
-			hangUp()
+			closeConn()
 		}
 		if !ok {
 			continue
@@ -58,9 +56,9 @@ func (c *Controller) followActive(ctx context.Context) {
 			err = c.followOnce(ctx, conn)
 		}
 		if err != nil {
-			// The next tick tries again; health shows what is missing.
-			c.logger.Debug("exchange with the active controller", "error", err)
-			hangUp()
+			// The next tick retries. Health checks report anything that stays missing.
+			c.logger.Debug("request to the active controller failed", "error", err)
+			closeConn()
 		}
 	}
 }
@@ -71,20 +69,21 @@ func (c *Controller) connect(ctx context.Context, to kafka.Endpoint) (*link.Conn
 	return link.Open(ctx, to, link.Options{Dial: c.cfg.Dial, ClientID: clientID, Peer: "controller", MaxAnswer: maxFollowResponse})
 }
 
-// awaitFollowing waits until the active controller is to hear of this one: at the
-// next tick, or, where a broker runs in this process, as soon as the log has grown
-// past what was told. Replies to changes wait for that broker too, and what it has
-// applied counts no further than this controller's position. And such a broker waits
-// for what the active controller tells first. It is false at the end.
-func (c *Controller) awaitFollowing(ctx context.Context, tick <-chan time.Time, told kafka.Offset) bool {
+// awaitFollowing waits until the next report to the active controller is due. That is normally the next tick.
+//
+// On a combined node, a report is also due as soon as the log grows past the reported offset. Replies to metadata changes wait for the local broker
+// too, and its applied offset counts only up to this controller's position. The local broker also waits for the active controller's first response.
+//
+// awaitFollowing returns false when ctx is done.
+func (c *Controller) awaitFollowing(ctx context.Context, tick <-chan time.Time, reported kafka.Offset) bool {
 	for {
 		changed := c.WaitState()
-		if c.gathered.taken() && c.log.Store().EndOffset() > told {
+		if c.unpublished.hasConsumer() && c.log.Store().EndOffset() > reported {
 			return ctx.Err() == nil
 		}
 		due := tick
 		if _, ok := c.activeElsewhere(); !ok {
-			due = nil // there is nobody to tell
+			due = nil // no active controller to report to
 		}
 		select {
 		case <-ctx.Done():
@@ -92,57 +91,55 @@ func (c *Controller) awaitFollowing(ctx context.Context, tick <-chan time.Time, 
 		case <-due:
 			return true
 		case <-changed:
-			if c.gathered.taken() && !c.wasTold() {
+			if c.unpublished.hasConsumer() && !c.hasActiveEnd() {
 				return ctx.Err() == nil
 			}
 		}
 	}
 }
 
-// waitTold returns a channel that is closed when the active controller has told the
-// end of its log; nil where it has.
-func (c *Controller) waitTold() <-chan struct{} {
-	if c.wasTold() {
+// waitActiveEnd returns a channel that is closed when the active controller first reports its log end offset. It returns nil if that has already
+// happened.
+func (c *Controller) waitActiveEnd() <-chan struct{} {
+	if c.hasActiveEnd() {
 		return nil
 	}
-	return c.told
+	return c.activeEndKnown
 }
 
-func (c *Controller) wasTold() bool {
+func (c *Controller) hasActiveEnd() bool {
 	select {
-	case <-c.told:
+	case <-c.activeEndKnown:
 		return true
 	default:
 		return false
 	}
 }
 
-// confirms reports whether nothing that was committed when this process started is
-// missing in a state.
-func (c *Controller) confirms(s *core.State) bool {
-	return s.Active || c.wasTold() && s.End >= c.toldEnd
+// isCaughtUp reports whether s includes everything that was committed when this process started.
+func (c *Controller) isCaughtUp(s *core.State) bool {
+	return s.Active || c.hasActiveEnd() && s.End >= c.activeEnd
 }
 
-// learnEnd takes what the active controller answers to a Fetch at the end of this
-// log. Only an active one answers without an error; its high watermark is the end of
-// its log.
-func (c *Controller) learnEnd(resp *kmsg.FetchResponse) {
-	if c.wasTold() || resp.ErrorCode != 0 || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+// recordActiveEnd records the active controller's log end offset from its response to a Fetch at the end of the local log. Only the active controller
+// responds without an error, and its high watermark is its log end offset.
+func (c *Controller) recordActiveEnd(resp *kmsg.FetchResponse) {
+	if c.hasActiveEnd() || resp.ErrorCode != 0 || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return
 	}
 	if p := &resp.Topics[0].Partitions[0]; p.ErrorCode == 0 && p.HighWatermark >= 0 && p.DivergingEpoch.EndOffset < 0 {
-		c.toldEnd = kafka.Offset(p.HighWatermark)
-		close(c.told)
+		c.activeEnd = kafka.Offset(p.HighWatermark)
+		close(c.activeEndKnown)
 	}
 }
 
-// activeElsewhere is where the active controller listens, if it is another node.
+// activeElsewhere returns the endpoint of the active controller if that is another node.
 func (c *Controller) activeElsewhere() (kafka.Endpoint, bool) {
 	state := c.state.Load()
 	if state.Leader == kafka.NoNode || state.Leader == c.cfg.Core.Self || len(c.cfg.Core.Endpoints) == 0 {
 		return kafka.Endpoint{}, false
 	}
-	return c.reach(state.Leader)
+	return c.controllerEndpoint(state.Leader)
 }
 
 func (c *Controller) followOnce(ctx context.Context, conn *link.Conn) error {
@@ -160,7 +157,7 @@ func (c *Controller) followOnce(ctx context.Context, conn *link.Conn) error {
 		}
 	}
 	if update := c.voterUpdate(state); update != nil {
-		// What the active controller says against it is told again, with the next tick.
+		// Error codes in the response are ignored, because the next tick sends the update again.
 		if _, err := conn.Do(ctx, update); err != nil {
 			return err
 		}
@@ -169,18 +166,18 @@ func (c *Controller) followOnce(ctx context.Context, conn *link.Conn) error {
 	if err != nil {
 		return err
 	}
-	c.learnEnd(resp.(*kmsg.FetchResponse))
+	c.recordActiveEnd(resp.(*kmsg.FetchResponse))
 	return nil
 }
 
-// positionRequest is a Fetch at the end of this controller's log.
+// positionRequest returns a Fetch at this controller's log end offset.
 func (c *Controller) positionRequest(state *core.State) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version = 17
 	req.ClusterID = &c.cfg.ClusterID
 	req.ReplicaState.ID, req.ReplicaState.Epoch = int32(c.cfg.Core.Self), -1
 	req.MaxBytes = 1
-	req.UnknownTags.Set(kafka.TagSteady, nil) // a broker in this process fetches nothing itself
+	req.UnknownTags.Set(kafka.TagSteady, nil) // a broker in this process does not fetch separately
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.CurrentLeaderEpoch = int32(state.Epoch)
 	part.FetchOffset = int64(c.log.Store().EndOffset())

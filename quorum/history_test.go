@@ -14,19 +14,19 @@ import (
 	"kvorum/quorum/core"
 )
 
-// TestMetadataOfEveryMoment changes a cluster at random, and keeps each image that is published. Afterwards the files
-// of the controller give the same images at their offsets, as far as they reach back: most are between two checkpoints.
-func TestMetadataOfEveryMoment(t *testing.T) {
+// TestMetadataAtEveryOffset applies random changes and records each published image. It then checks that the controller's files reproduce each image
+// at its offset, as far back as they are retained. Most offsets lie between two checkpoints.
+func TestMetadataAtEveryOffset(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	w := newWired(t, func(cfg *ControllerConfig) {
+	w := newTestController(t, func(cfg *ControllerConfig) {
 		cfg.Snapshots = SnapshotConfig{Bytes: 4000, RetentionBytes: 60_000, Retention: time.Hour}
 	})
 	w.joinBroker()
 	published := map[kafka.Offset]*image.Image{}
 	for range 300 {
-		w.ask(randomChange(random))
+		w.send(randomChange(random))
 		w.wait(func(s *core.State) bool {
 			published[s.Image.At().Offset] = s.Image
 			return true
@@ -45,23 +45,23 @@ func TestMetadataOfEveryMoment(t *testing.T) {
 	for at, im := range published {
 		state, err := m.StateAt(at)
 		if err != nil {
-			continue // nothing that old is kept
+			continue // the offset is no longer retained
 		}
 		compared++
 		topics = max(topics, im.TopicCount())
 		want := *state
 		want.Image = im
 		if err := admin.Diff(state, &want, "/", func(d admin.Difference) error { return fmt.Errorf("%+v", d) }); err != nil {
-			t.Errorf("at %d: %v", at, err)
+			t.Errorf("offset %d: %v", at, err)
 		}
 	}
-	if t.Logf("%d of %d images, with up to %d topics", compared, len(published), topics); compared < 50 || topics < 3 {
-		t.Error("too few were compared")
+	if t.Logf("compared %d of %d images, with up to %d topics", compared, len(published), topics); compared < 50 || topics < 3 {
+		t.Error("too few images or topics were compared")
 	}
 }
 
-// joinBroker registers broker 1, which serves.
-func (w *wired) joinBroker() {
+// joinBroker registers and unfences broker 1.
+func (w *testController) joinBroker() {
 	w.t.Helper()
 	join := kmsg.NewPtrBrokerRegistrationRequest()
 	join.Version, join.BrokerID, join.ClusterID, join.IncarnationID = 4, 1, w.cfg.ClusterID, [16]byte{1}
@@ -74,15 +74,15 @@ func (w *wired) joinBroker() {
 		f.Name, f.MinSupportedVersion, f.MaxSupportedVersion = s.Name, s.MinSupportedVersion, s.MaxSupportedVersion
 		join.Features = append(join.Features, f)
 	}
-	joined := w.ask(join).(*kmsg.BrokerRegistrationResponse)
+	joined := w.send(join).(*kmsg.BrokerRegistrationResponse)
 	beat := kmsg.NewPtrBrokerHeartbeatRequest()
 	beat.BrokerID, beat.BrokerEpoch, beat.CurrentMetadataOffset = 1, joined.BrokerEpoch, int64(w.store.EndOffset())
-	if resp := w.ask(beat).(*kmsg.BrokerHeartbeatResponse); joined.ErrorCode != 0 || resp.ErrorCode != 0 || resp.IsFenced {
+	if resp := w.send(beat).(*kmsg.BrokerHeartbeatResponse); joined.ErrorCode != 0 || resp.ErrorCode != 0 || resp.IsFenced {
 		w.t.Fatalf("%+v, %+v", joined, resp)
 	}
 }
 
-// randomChange is a request of a client, which may be refused.
+// randomChange returns a random client request, which the controller may reject.
 func randomChange(random *rand.Rand) kmsg.Request {
 	topic := fmt.Sprint("topic-", random.IntN(10))
 	switch random.IntN(5) {

@@ -15,31 +15,29 @@ import (
 	"kvorum/quorum/core"
 )
 
-// logQueryTimeout bounds what one endpoint of a silent broker costs, its connection
-// included. A round waits for it.
+// logQueryTimeout limits the time spent on one endpoint of an unresponsive broker, including connecting. A recovery round waits for the query.
 const logQueryTimeout = 3 * time.Second
 
-// logReader makes the core's LogQueries, each over a connection of its own: they are
-// rare.
+// logReader executes the core's LogQueries. Queries are rare, so each uses its own connection.
 type logReader struct {
-	handover[core.LogQuery]
+	workQueue[core.LogQuery]
 	dial    link.Dial
 	report  func(context.Context, core.LogsTold)
 	timeout time.Duration
 }
 
 func newLogReader(dial link.Dial, report func(context.Context, core.LogsTold)) *logReader {
-	return &logReader{handover: newHandover[core.LogQuery](), dial: dial, report: report, timeout: logQueryTimeout}
+	return &logReader{workQueue: newWorkQueue[core.LogQuery](), dial: dial, report: report, timeout: logQueryTimeout}
 }
 
-// run makes queries until ctx ends, and waits for those that it has begun.
+// run executes queries until ctx is done, and then waits for the queries in progress.
 func (l *logReader) run(ctx context.Context) {
 	l.each(ctx, func(q core.LogQuery) { l.report(ctx, l.query(ctx, q)) })
 }
 
 func (l *logReader) query(ctx context.Context, q core.LogQuery) core.LogsTold {
 	ev := core.LogsTold{Broker: q.Broker, Round: q.Round}
-	err := stderrors.New("it has no listener that is open to this controller; name one with inter.broker.listener.name")
+	err := stderrors.New("the broker has no listener that this controller can use; set inter.broker.listener.name")
 	for _, at := range q.Endpoints {
 		if ev.Logs, err = l.read(ctx, at, q.Partitions); err == nil {
 			return ev
@@ -65,17 +63,17 @@ func (l *logReader) read(ctx context.Context, at image.Endpoint,
 	return logEnds(partitions, resp.(*protocol.GetReplicaLogInfoResponse))
 }
 
-// peerName is what errors call a broker before its address.
+// peerName returns the text that precedes a broker's address in error messages.
 func peerName(at image.Endpoint) string { return "listener " + at.Name + " at" }
 
-// logRequest asks for partitions, those of a topic together.
+// logRequest builds a request for the given partitions, grouped by topic.
 func logRequest(partitions []controller.PartitionKey) *protocol.GetReplicaLogInfoRequest {
-	req, place := new(protocol.GetReplicaLogInfoRequest), map[kafka.TopicID]int{}
+	req, index := new(protocol.GetReplicaLogInfoRequest), map[kafka.TopicID]int{}
 	for _, p := range partitions {
-		i, known := place[p.Topic]
+		i, known := index[p.Topic]
 		if !known {
 			i = len(req.Topics)
-			place[p.Topic] = i
+			index[p.Topic] = i
 			req.Topics = append(req.Topics, protocol.GetReplicaLogInfoRequestTopic{TopicID: p.Topic})
 		}
 		req.Topics[i].Partitions = append(req.Topics[i].Partitions, int32(p.Partition))
@@ -83,26 +81,26 @@ func logRequest(partitions []controller.PartitionKey) *protocol.GetReplicaLogInf
 	return req
 }
 
-// logEnds is what was told of the partitions that were asked for. Where one has an
-// error, nothing was told; the error is that of the first if all have.
-func logEnds(asked []controller.PartitionKey,
+// logEnds returns the reported log ends of the requested partitions. Partitions with an error are omitted. If all partitions have an error, logEnds
+// returns the first one.
+func logEnds(requested []controller.PartitionKey,
 	resp *protocol.GetReplicaLogInfoResponse) (map[controller.PartitionKey]controller.LogEnd, error) {
-	wanted, told := map[controller.PartitionKey]bool{}, map[controller.PartitionKey]controller.LogEnd{}
-	for _, key := range asked {
+	wanted, reported := map[controller.PartitionKey]bool{}, map[controller.PartitionKey]controller.LogEnd{}
+	for _, key := range requested {
 		wanted[key] = true
 	}
-	var refused error
+	var firstErr error
 	for i := range resp.Topics {
 		for _, p := range resp.Topics[i].Partitions {
 			key := controller.PartitionKey{Topic: resp.Topics[i].TopicID, Partition: kafka.PartitionID(p.Partition)}
 			if err := errors.Code(p.ErrorCode).Err(); err != nil {
-				if refused == nil {
-					refused = fmt.Errorf("GetReplicaLogInfo: %w", err)
+				if firstErr == nil {
+					firstErr = fmt.Errorf("GetReplicaLogInfo: %w", err)
 				}
 				continue
 			}
 			if wanted[key] {
-				told[key] = controller.LogEnd{
+				reported[key] = controller.LogEnd{
 					Broker: kafka.BrokerEpoch(resp.BrokerEpoch), Current: kafka.LeaderEpoch(p.CurrentLeaderEpoch),
 					Last:   kafka.EpochOffset{Epoch: kafka.LeaderEpoch(p.LastWrittenLeaderEpoch), Offset: kafka.Offset(p.LogEndOffset)},
 					Epochs: p.Epochs, HighWatermark: kafka.Offset(p.HighWatermark),
@@ -110,8 +108,8 @@ func logEnds(asked []controller.PartitionKey,
 			}
 		}
 	}
-	if len(told) == 0 && refused != nil {
-		return nil, refused
+	if len(reported) == 0 && firstErr != nil {
+		return nil, firstErr
 	}
-	return told, nil
+	return reported, nil
 }

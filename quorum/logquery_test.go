@@ -19,9 +19,9 @@ import (
 	"kvorum/quorum/core"
 )
 
-// answerLogs answers one request on each connection with what answer makes of it; nil
-// closes the connection, as a broker does that does not know the request.
-func answerLogs(t *testing.T, answer func(*protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse) image.Endpoint {
+// serveLogInfo starts a server that handles one request per connection with answer. If answer returns nil, the server closes the connection, like a
+// broker that does not support the request.
+func serveLogInfo(t *testing.T, answer func(*protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse) image.Endpoint {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -53,18 +53,18 @@ func answerLogs(t *testing.T, answer func(*protocol.GetReplicaLogInfoRequest) *p
 	return image.Endpoint{Name: "L", Host: "127.0.0.1", Port: uint16(at.Port)}
 }
 
-// queryOnce makes one query.
+// queryOnce executes one query.
 func queryOnce(t *testing.T, partitions []controller.PartitionKey, at ...image.Endpoint) core.LogsTold {
 	t.Helper()
 	defer testleak.None(t, goleak.IgnoreCurrent())
-	told := make(chan core.LogsTold, 1)
-	l := newLogReader(link.Plaintext, func(_ context.Context, ev core.LogsTold) { told <- ev })
-	l.timeout = patience
+	results := make(chan core.LogsTold, 1)
+	l := newLogReader(link.Plaintext, func(_ context.Context, ev core.LogsTold) { results <- ev })
+	l.timeout = testTimeout
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() { defer close(ended); l.run(ctx) }()
-	l.ask([]core.LogQuery{{Broker: 7, Round: 9, Endpoints: at, Partitions: partitions}})
-	ev := <-told
+	l.submit([]core.LogQuery{{Broker: 7, Round: 9, Endpoints: at, Partitions: partitions}})
+	ev := <-results
 	cancel()
 	<-ended
 	if ev.Broker != 7 || ev.Round != 9 || (ev.Problem == "") != (ev.Logs != nil) {
@@ -73,14 +73,13 @@ func queryOnce(t *testing.T, partitions []controller.PartitionKey, at ...image.E
 	return ev
 }
 
-// TestLogQuery: a broker is asked at one listener after the other, and only what was asked
-// for counts.
+// TestLogQuery checks that a broker's listeners are tried in order and that partitions that were not requested are ignored.
 func TestLogQuery(t *testing.T) {
 	a, b := kafka.TopicID{15: 1}, kafka.TopicID{15: 2}
 	asked := []controller.PartitionKey{{Topic: a, Partition: 3}, {Topic: b}, {Topic: a, Partition: 4}}
 	epochs := []kafka.EpochStart{{Epoch: 1, Start: 50}}
-	deaf := answerLogs(t, func(*protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse { return nil })
-	open := answerLogs(t, func(req *protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse {
+	unsupported := serveLogInfo(t, func(*protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse { return nil })
+	open := serveLogInfo(t, func(req *protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse {
 		resp := &protocol.GetReplicaLogInfoResponse{BrokerEpoch: 40}
 		for _, topic := range req.Topics {
 			out := protocol.GetReplicaLogInfoResponseTopic{TopicID: topic.TopicID}
@@ -98,15 +97,15 @@ func TestLogQuery(t *testing.T) {
 		return controller.LogEnd{Broker: 40, Current: 2, Last: kafka.EpochOffset{Epoch: 1, Offset: offset}, Epochs: epochs, HighWatermark: 70}
 	}
 	want := map[controller.PartitionKey]controller.LogEnd{asked[0]: end(103), asked[2]: end(104)}
-	if got := queryOnce(t, asked, deaf, open); !reflect.DeepEqual(got.Logs, want) {
+	if got := queryOnce(t, asked, unsupported, open); !reflect.DeepEqual(got.Logs, want) {
 		t.Errorf("%+v", got)
 	}
-	for what, at := range map[string][]image.Endpoint{"no listener": nil, "EOF": {deaf}} {
+	for what, at := range map[string][]image.Endpoint{"no listener": nil, "EOF": {unsupported}} {
 		if got := queryOnce(t, asked, at...); !strings.Contains(got.Problem, what) {
 			t.Errorf("%s: %q", what, got.Problem)
 		}
 	}
-	refusing := answerLogs(t, func(req *protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse {
+	refusing := serveLogInfo(t, func(req *protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse {
 		return protocol.Failure(&protocol.Request{Body: req}, errors.ClusterAuthorizationFailed.Err()).(*protocol.GetReplicaLogInfoResponse)
 	})
 	if got := queryOnce(t, asked, refusing); !strings.Contains(got.Problem, "CLUSTER_AUTHORIZATION_FAILED") {

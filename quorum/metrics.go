@@ -11,74 +11,72 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// The metrics of a controller have the names of Kafka's, in snake case with the
-// group in front: kafka.controller:type=KafkaController, kafka.server:type=
-// MetadataLoader, SnapshotEmitter and raft-metrics.
+// Controller metrics use Apache Kafka's names in snake case, prefixed with the group: kafka.controller:type=KafkaController,
+// kafka.server:type=MetadataLoader, SnapshotEmitter and raft-metrics.
 var (
-	descActiveControllers = desc("kafka_controller", "active_controller_count", "1 on the active controller, else 0.")
-	descActiveBrokers     = desc("kafka_controller", "active_broker_count", "Unfenced brokers.")
-	descFencedBrokers     = desc("kafka_controller", "fenced_broker_count", "Registered brokers that are fenced.")
-	descShutdownBrokers   = desc("kafka_controller", "controlled_shutdown_broker_count", "Brokers that are shutting down.")
-	descMigratingBrokers  = desc("kafka_controller", "migrating_zk_broker_count", "Brokers that are registered in ZooKeeper mode.")
+	descActiveControllers = desc("kafka_controller", "active_controller_count", "1 if this node is the active controller, otherwise 0.")
+	descActiveBrokers     = desc("kafka_controller", "active_broker_count", "Number of unfenced brokers.")
+	descFencedBrokers     = desc("kafka_controller", "fenced_broker_count", "Number of registered brokers that are fenced.")
+	descShutdownBrokers   = desc("kafka_controller", "controlled_shutdown_broker_count", "Number of brokers in controlled shutdown.")
+	descMigratingBrokers  = desc("kafka_controller", "migrating_zk_broker_count", "Number of brokers registered in ZooKeeper mode.")
 	descZkMigrationState  = desc("kafka_controller", "zk_migration_state",
-		"The migration from ZooKeeper in the metadata: 0 none, 1 the copy is there, 2 it waits for the copy, 3 it is over.")
-	descTopics     = desc("kafka_controller", "global_topic_count", "Topics.")
-	descPartitions = desc("kafka_controller", "global_partition_count", "Partitions of all topics.")
-	descOffline    = desc("kafka_controller", "offline_partitions_count", "Partitions without a leader.")
+		"ZooKeeper migration state in the metadata: 0 none, 1 migration (metadata copied), 2 pre-migration (waiting for the copy), 3 post-migration.")
+	descTopics     = desc("kafka_controller", "global_topic_count", "Number of topics in the cluster.")
+	descPartitions = desc("kafka_controller", "global_partition_count", "Number of partitions across all topics.")
+	descOffline    = desc("kafka_controller", "offline_partitions_count", "Number of partitions without a leader.")
 	descImbalance  = desc("kafka_controller", "preferred_replica_imbalance_count",
-		"Partitions that are not led by their first replica.")
+		"Number of partitions whose leader is not the preferred replica.")
 	descNewActive = desc("kafka_controller", "new_active_controllers_count",
-		"Elections of an active controller that this node has seen.")
+		"Number of controller elections that this node has seen.")
 	descDeaths = desc("kvorum_controller", "brokers_fenced_on_death_total",
-		"Brokers that this controller fenced because their process was proven to be gone.")
+		"Number of brokers that this controller fenced after detecting that their process had exited.")
 	descHanging = desc("kvorum_controller", "brokers_fenced_hanging_total",
-		"Brokers that this controller fenced because their process stood still.")
-	descInSight = desc("kvorum_controller", "brokers_in_sight",
-		"Brokers whose death this active controller would notice at once: their heartbeat connection is here, "+
-			"and all their listeners were reached from here.")
+		"Number of brokers that this controller fenced after detecting that their process was hanging.")
+	descMonitored = desc("kvorum_controller", "brokers_in_sight",
+		"Number of brokers whose crash this active controller would detect immediately: it holds their heartbeat connection and has connected to all of their "+
+			"listeners.")
 	descFencings = desc("kafka_controller", "timed_out_broker_heartbeat_count",
-		"Brokers that this controller fenced because they were silent.")
-	descEvents      = desc("kafka_controller", "event_queue_operations_started_count", "Events that the controller's loop has handled.")
-	descCommitted   = desc("kafka_controller", "last_committed_record_offset", "Last offset of the committed metadata log.")
-	descApplied     = desc("kafka_controller", "last_applied_record_offset", "Last offset that is in the image.")
+		"Number of brokers that this controller fenced because their heartbeats timed out.")
+	descEvents      = desc("kafka_controller", "event_queue_operations_started_count", "Number of events that the controller event loop has processed.")
+	descCommitted   = desc("kafka_controller", "last_committed_record_offset", "Offset of the last committed record in the metadata log.")
+	descApplied     = desc("kafka_controller", "last_applied_record_offset", "Offset of the last record applied to the metadata image.")
 	descAppliedTime = desc("kafka_controller", "last_applied_record_timestamp",
-		"When that record was written, in milliseconds since 1970.")
-	descAppliedLag      = desc("kafka_controller", "last_applied_record_lag_ms", "How long ago that was, in milliseconds.")
-	descMetadataVersion = desc("kafka_metadata_loader", "current_metadata_version", "Level of metadata.version in the image.")
-	descSnapshotLoads   = desc("kafka_metadata_loader", "handle_load_snapshot_count", "Snapshots that were loaded since the start.")
+		"Timestamp of the last applied record, in milliseconds since the Unix epoch.")
+	descAppliedLag      = desc("kafka_controller", "last_applied_record_lag_ms", "Age of the last applied record, in milliseconds.")
+	descMetadataVersion = desc("kafka_metadata_loader", "current_metadata_version", "Feature level of metadata.version in the metadata image.")
+	descSnapshotLoads   = desc("kafka_metadata_loader", "handle_load_snapshot_count", "Number of snapshots loaded since startup.")
 	descSnapshotBytes   = desc("kafka_snapshot_emitter", "latest_snapshot_generated_bytes",
-		"Size of the newest snapshot that was made here.")
+		"Size in bytes of the latest snapshot that this node generated.")
 	descSnapshotAge = desc("kafka_snapshot_emitter", "latest_snapshot_generated_age_ms",
-		"Milliseconds since the newest snapshot was made here, or since the start.")
-	descEpoch         = desc("kafka_raft", "current_epoch", "KRaft epoch.")
-	descLeader        = desc("kafka_raft", "current_leader", "Node id of the active controller, -1 if unknown.")
-	descHighWatermark = desc("kafka_raft", "high_watermark", "End of the committed metadata log, exclusive.")
-	descLogEnd        = desc("kafka_raft", "log_end_offset", "End of this node's metadata log, exclusive.")
-	descLogStart      = desc("kafka_raft", "log_start_offset", "First offset of this node's metadata log.")
-	descLogEndEpoch   = desc("kafka_raft", "log_end_epoch", "Epoch of the last record of this node's metadata log.")
+		"Milliseconds since this node generated its latest snapshot, or since startup if it has generated none.")
+	descEpoch         = desc("kafka_raft", "current_epoch", "Current KRaft leader epoch.")
+	descLeader        = desc("kafka_raft", "current_leader", "Node ID of the active controller, or -1 if unknown.")
+	descHighWatermark = desc("kafka_raft", "high_watermark", "High watermark of the metadata log: the offset after the last committed record.")
+	descLogEnd        = desc("kafka_raft", "log_end_offset", "Log end offset of this node's metadata log.")
+	descLogStart      = desc("kafka_raft", "log_start_offset", "Log start offset of this node's metadata log.")
+	descLogEndEpoch   = desc("kafka_raft", "log_end_epoch", "Leader epoch of the last record in this node's metadata log.")
 	descWithoutWait   = desc("kvorum_controller", "replies_without_propagation_count",
-		"Replies that were given before every broker knew the change, because the limit came first.")
+		"Number of responses sent before all brokers had applied the change, because the propagation wait timed out.")
 	descUnprobed = desc("kvorum_controller", "unprobed_broker_count",
-		"Unfenced brokers that do not tell the active controller which metadata they have applied.")
-	descVoters = desc("kafka_raft", "number_of_voters", "Controllers in the voter set.")
+		"Number of unfenced brokers that do not report their applied metadata offset to the active controller.")
+	descVoters = desc("kafka_raft", "number_of_voters", "Number of controllers in the voter set.")
 )
 
 func desc(group, name, help string) *prometheus.Desc {
 	return prometheus.NewDesc(group+"_"+name, help, nil, nil)
 }
 
-// collector reads a controller's state when it is scraped.
+// collector reads the controller's state on each scrape.
 type collector struct {
 	c *Controller
 
-	mu      sync.Mutex // guards the scan below
+	mu      sync.Mutex // guards the cached scan results below
 	scanned *image.Image
 	offline int
 	skewed  int
 }
 
-// Describe implements prometheus.Collector. The metrics are unchecked: none is
-// announced before it is collected.
+// Describe implements prometheus.Collector. It sends no descriptors, which makes this an unchecked collector.
 func (m *collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
@@ -101,7 +99,7 @@ func (m *collector) Collect(out chan<- prometheus.Metric) {
 	counter(descFencings, s.Stats.FencedBySession)
 	counter(descDeaths, s.Stats.FencedOnDeath)
 	counter(descHanging, s.Stats.FencedHanging)
-	gauge(descInSight, float64(s.BrokersInSight))
+	gauge(descMonitored, float64(s.BrokersInSight))
 	counter(descEvents, s.Stats.EventsHandled)
 	counter(descWithoutWait, s.Stats.RepliesWithoutWait)
 	gauge(descUnprobed, float64(s.UnprobedBrokers))
@@ -112,10 +110,10 @@ func (m *collector) Collect(out chan<- prometheus.Metric) {
 	gauge(descAppliedTime, float64(at.TimestampMs))
 	gauge(descAppliedLag, float64(max(0, time.Now().UnixMilli()-at.TimestampMs)))
 	gauge(descMetadataVersion, float64(s.Image.MetadataVersion()))
-	made := m.c.snapshots.made()
-	counter(descSnapshotLoads, made.loads)
-	gauge(descSnapshotBytes, float64(made.bytes))
-	gauge(descSnapshotAge, float64(time.Since(made.at).Milliseconds()))
+	stats := m.c.snapshots.stats()
+	counter(descSnapshotLoads, stats.loads)
+	gauge(descSnapshotBytes, float64(stats.bytes))
+	gauge(descSnapshotAge, float64(time.Since(stats.at).Milliseconds()))
 	gauge(descEpoch, float64(s.Epoch))
 	gauge(descLeader, float64(s.Leader))
 	gauge(descHighWatermark, float64(store.EndOffset()))
@@ -148,7 +146,7 @@ func collectBrokers(im *image.Image, gauge func(*prometheus.Desc, float64)) {
 	gauge(descZkMigrationState, float64(im.ZkMigrationState()))
 }
 
-// scan counts what needs a look at every partition, once for each image.
+// scan counts offline partitions and partitions not led by their preferred replica. It visits every partition, so the result is cached per image.
 func (m *collector) scan(im *image.Image) (offline, skewed int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -176,15 +174,15 @@ func b2f(b bool) float64 {
 	return 0
 }
 
-// Collector is for Prometheus.
+// Collector returns the Prometheus collector for the controller's metrics.
 func (c *Controller) Collector() prometheus.Collector { return &collector{c: c} }
 
-// Health is what a controller says of itself.
+// Health is a controller's self-reported health.
 type Health struct {
-	// Ready is whether it knows an active controller; Reason says why not.
+	// Ready is true if the controller knows the active controller. Otherwise Reason explains why it is not ready.
 	Ready  bool   `json:"ready"`
 	Reason string `json:"reason,omitempty"`
-	// Alive is whether its loop turns.
+	// Alive is true if the event loop is responsive.
 	Alive  bool              `json:"alive"`
 	Active bool              `json:"active"`
 	Leader kafka.NodeID      `json:"leader"`
@@ -192,24 +190,23 @@ type Health struct {
 	Offset kafka.Offset      `json:"offset"`
 }
 
-// Health is the controller's health now; ctx bounds how long its loop may take to
-// take notice. Safe for concurrent use.
+// Health returns the controller's current health. ctx limits how long the event loop may take to respond. Health is safe for concurrent use.
 func (c *Controller) Health(ctx context.Context) Health {
 	s := c.State()
 	h := Health{Ready: s.Leader != kafka.NoNode, Active: s.Active, Leader: s.Leader, Epoch: s.Epoch, Offset: s.Image.At().Offset}
-	h.Alive = c.turns(ctx)
+	h.Alive = c.pingLoop(ctx)
 	switch {
 	case !h.Alive:
-		h.Ready, h.Reason = false, "the controller's loop stands still"
+		h.Ready, h.Reason = false, "the controller event loop is not responding"
 	case !h.Ready:
 		h.Reason = "no active controller is known"
 	}
 	return h
 }
 
-// turns reports whether the loop takes an event that says nothing. One that has
-// ended does not; the process is about to end with it.
-func (c *Controller) turns(ctx context.Context) bool {
+// pingLoop reports whether the event loop processes an empty event. It returns false if the loop has exited, in which case the process is about to
+// exit too.
+func (c *Controller) pingLoop(ctx context.Context) bool {
 	taken := make(chan struct{})
 	select {
 	case c.events <- queued{ping: taken}:

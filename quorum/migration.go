@@ -10,31 +10,28 @@ import (
 	"kvorum/quorum/core"
 )
 
-// Migration is told what a migration from ZooKeeper depends on. The loop calls it,
-// so that none of its methods may wait.
+// Migration receives the events that a migration from ZooKeeper depends on. The event loop calls its methods, so they must not block.
 type Migration interface {
-	// Elected says that this controller is active at an epoch, after a Committed
-	// with everything up to there; appendTo is Controller.Append.
+	// Elected is called when this controller becomes active in epoch e, after a call to Committed that covers the log up to that point. appendTo is
+	// Controller.Append.
 	Elected(e kafka.LeaderEpoch, appendTo func(context.Context, kafka.LeaderEpoch, []record.Message) (kafka.Offset, error))
-	// Deposed says that it is active no more.
+	// Deposed is called when this controller is no longer active.
 	Deposed()
-	// Committed says how far the log has come, on every controller.
+	// Committed is called on every controller when the committed log advances.
 	Committed(MigrationLog)
 }
 
-// MigrationLog is the committed log as a migration sees it. It is immutable.
+// MigrationLog is an immutable view of the committed log for a migration.
 type MigrationLog struct {
 	Image *image.Image
-	// Offset is the last one of the log, which is beyond the image while a metadata
-	// transaction is Open.
+	// Offset is the last offset in the log. It is ahead of Image while a metadata transaction is Open.
 	Offset kafka.Offset
 	Open   bool
-	// Unready are the quorum's controllers that have not registered as ready for a
-	// migration, this one included.
+	// Unready lists the controllers in the quorum, possibly including this one, that have not registered as ready for migration.
 	Unready []kafka.NodeID
 }
 
-// migrationLog is what State says, for a migration.
+// migrationLog converts a core state to a MigrationLog.
 func (c *Controller) migrationLog(s *core.State) MigrationLog {
 	m := MigrationLog{Image: s.Image, Offset: s.End - 1, Open: s.OpenTransaction}
 	for _, id := range c.cfg.Core.Settings.VoterIDs {
@@ -45,8 +42,8 @@ func (c *Controller) migrationLog(s *core.State) MigrationLog {
 	return m
 }
 
-// tellMigration passes a new state on.
-func (c *Controller) tellMigration(before, now *core.State) {
+// notifyMigration reports a state change to the migration.
+func (c *Controller) notifyMigration(before, now *core.State) {
 	m := c.cfg.Migration
 	if m == nil {
 		return
@@ -63,12 +60,14 @@ func (c *Controller) tellMigration(before, now *core.State) {
 	}
 }
 
-// Append commits one batch of a migration's records as they are, in order, all or none,
-// if this is the active controller of epoch e. What it may hold is decided in
-// quorum/core/migration.go. It returns the offset of the last record once that is
-// committed and, unless a transaction is open, in the image of State. At an error the
-// batch was refused and nothing of it follows, unless ctx has ended or the epoch is
-// over: then it may still be committed. Safe for concurrent use; records are not kept.
+// Append atomically commits one batch of migration records, unmodified and in order, if this node is the active controller of epoch e.
+// quorum/core/migration.go defines what a batch may contain.
+//
+// Append returns the offset of the last record once it is committed and, unless a transaction is open, applied to the image in State. An error means
+// that the batch was rejected and will never be committed, unless ctx is done or the epoch has ended. In those two cases the batch may still be
+// committed.
+//
+// Append is safe for concurrent use and does not retain records.
 func (c *Controller) Append(ctx context.Context, e kafka.LeaderEpoch, records []record.Message) (kafka.Offset, error) {
 	id, reply := c.nextID.Add(1), make(chan core.Reply, 1)
 	ev := core.MigrationBatch{ID: id, Epoch: e, Records: records}
@@ -90,7 +89,7 @@ func (c *Controller) Append(ctx context.Context, e kafka.LeaderEpoch, records []
 	case <-ctx.Done():
 		select {
 		case c.events <- queued{event: core.Cancelled{ID: id}}:
-		default: // the reply goes into its buffered channel and is forgotten
+		default: // the reply goes to its buffered channel and is discarded
 		}
 		return 0, context.Cause(ctx)
 	}

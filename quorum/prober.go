@@ -14,39 +14,37 @@ import (
 )
 
 const (
-	// probeDialTimeout and probeTimeout bound what a broker that is silent costs: a
-	// connection and a goroutine that wait. Replies do not wait for it longer than
-	// the core lets them.
+	// probeDialTimeout and probeTimeout limit how long an unresponsive broker ties up a connection and a goroutine. The core separately limits how long
+	// replies wait for the broker.
 	probeDialTimeout = time.Second
 	probeTimeout     = 3 * time.Second
-	// maxProbeResponse bounds an answer to ApiVersions; Kafka 4.3.1's has 700 bytes.
+	// maxProbeResponse limits the size of an ApiVersions response. Apache Kafka 4.3.1 sends 700 bytes.
 	maxProbeResponse = 64 << 10
-	// linkIdle is when the connection to a broker is closed that was not probed:
-	// before the broker does it (connections.max.idle.ms, ten minutes).
+	// linkIdle is how long a broker connection stays open without a probe. It is shorter than the broker's own idle timeout (connections.max.idle.ms,
+	// ten minutes).
 	linkIdle = 5 * time.Minute
 )
 
-// prober makes the core's probes. run owns a link for each broker; each link is a
-// goroutine with one connection, for which run waits.
+// prober executes the core's probes. run owns one probeLink per broker and waits for all of them on exit. Each link is a goroutine with one
+// connection.
 type prober struct {
-	handover[core.Probe]
+	workQueue[core.Probe]
 	dial link.Dial
-	// entered is the listener of brokers at which this node gets in whatever it wants; empty
-	// for none.
-	entered string
-	// end is the end of the committed log, which no broker can have passed.
+	// authenticatedListener is the broker listener that this node can connect to regardless of its security protocol. It is empty if there is none.
+	authenticatedListener string
+	// end returns the end offset of the committed log. No broker can be ahead of it.
 	end    func() kafka.Offset
 	report func(context.Context, core.Probed)
-	// dialTimeout and timeout are the constants above; tests have less patience.
+	// dialTimeout and timeout default to the constants above. Tests override them.
 	dialTimeout, timeout time.Duration
 }
 
 func newProber(dial link.Dial, end func() kafka.Offset, report func(context.Context, core.Probed)) *prober {
-	return &prober{handover: newHandover[core.Probe](), dial: dial, end: end, report: report, dialTimeout: probeDialTimeout,
+	return &prober{workQueue: newWorkQueue[core.Probe](), dial: dial, end: end, report: report, dialTimeout: probeDialTimeout,
 		timeout: probeTimeout}
 }
 
-// run hands probes to links until ctx ends, and then waits for the links.
+// run dispatches probes to links until ctx is done, and then waits for the links to stop.
 func (p *prober) run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -84,18 +82,17 @@ func (p *prober) run(ctx context.Context) {
 	}
 }
 
-// probeLink is the way to one incarnation of a broker.
+// probeLink probes one incarnation of a broker.
 type probeLink struct {
 	epoch   kafka.BrokerEpoch
-	mailbox chan core.Probe // the next to be made
-	used    time.Time       // when it was given a probe
+	mailbox chan core.Probe // the next probe to send
+	used    time.Time       // when the link last received a probe
 	stop    context.CancelFunc
 
-	conn *link.Conn // nil if there is none; the link's goroutine owns it
+	conn *link.Conn // nil if not connected; owned by the link's goroutine
 }
 
-// put gives the link a probe. One that was not begun is replaced: it is of a
-// time when this controller was active before.
+// put queues a probe on the link. It replaces a probe that has not started yet, which can only be left over from an earlier epoch of this controller.
 func (l *probeLink) put(p core.Probe) {
 	l.used = time.Now()
 	select {
@@ -106,14 +103,14 @@ func (l *probeLink) put(p core.Probe) {
 }
 
 func (l *probeLink) run(ctx context.Context, p *prober) {
-	defer l.hangUp()
+	defer l.closeConn()
 	for {
 		select {
 		case probe := <-l.mailbox:
 			ev := core.Probed{Broker: probe.Broker, Epoch: probe.Epoch, Leader: probe.Leader}
 			applied, err := l.probe(ctx, p, probe.Endpoint)
 			if end := p.end(); err == nil && applied >= end {
-				err = fmt.Errorf("it says that it has applied offset %d, and the log ends at %d", applied, end)
+				err = fmt.Errorf("broker reports applied offset %d, but the log ends at %d", applied, end)
 			}
 			if err != nil {
 				ev.Problem = err.Error()
@@ -127,33 +124,32 @@ func (l *probeLink) run(ctx context.Context, p *prober) {
 	}
 }
 
-func (l *probeLink) hangUp() {
+func (l *probeLink) closeConn() {
 	if l.conn != nil {
 		l.conn.Close()
 		l.conn = nil
 	}
 }
 
-// probe asks at an endpoint. A connection that is there may have been closed by
-// the broker, which is no failure.
+// probe queries the broker at the given endpoint. The broker may have closed an existing connection. That is not a failure, and probe reconnects.
 func (l *probeLink) probe(ctx context.Context, p *prober, at image.Endpoint) (kafka.Offset, error) {
-	// A SASL listener answers once before it wants a login (SaslServerAuthenticator), and
-	// that is enough where this node has none.
-	to, patience := at.At(), p.dialTimeout
-	single := to.Security == kafka.SASLPlaintext && at.Name != p.entered
+	// A SASL listener serves one ApiVersions request before it requires authentication (SaslServerAuthenticator). That is sufficient if this node has no
+	// credentials.
+	to, connectTimeout := at.At(), p.dialTimeout
+	single := to.Security == kafka.SASLPlaintext && at.Name != p.authenticatedListener
 	if single {
 		to.Security = kafka.Plaintext
 	} else if to.Security != kafka.Plaintext {
-		patience = p.timeout // for a handshake and a login
+		connectTimeout = p.timeout // allow for the TLS handshake and authentication
 	}
 	if l.conn != nil && l.conn.To() == to {
-		applied, err := l.ask(ctx, p.timeout)
+		applied, err := l.exchange(ctx, p.timeout)
 		if err == nil || errors.Is(err, context.DeadlineExceeded) {
 			return applied, err
 		}
 	}
-	l.hangUp()
-	dialling, cancel := context.WithTimeout(ctx, patience)
+	l.closeConn()
+	dialling, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	conn, err := link.Open(dialling, to,
 		link.Options{Dial: p.dial, ClientID: clientID, Peer: peerName(at), MaxAnswer: maxProbeResponse, Reuse: true})
@@ -162,19 +158,19 @@ func (l *probeLink) probe(ctx context.Context, p *prober, at image.Endpoint) (ka
 	}
 	l.conn = conn
 	if single {
-		defer l.hangUp()
+		defer l.closeConn()
 	}
-	return l.ask(ctx, p.timeout)
+	return l.exchange(ctx, p.timeout)
 }
 
-// ask makes one ApiVersions exchange. The connection is gone after an error.
-func (l *probeLink) ask(ctx context.Context, timeout time.Duration) (kafka.Offset, error) {
+// exchange performs one ApiVersions round trip. It closes the connection on error.
+func (l *probeLink) exchange(ctx context.Context, timeout time.Duration) (kafka.Offset, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	resp, err := l.conn.Do(ctx, newProbeRequest())
 	if err != nil {
-		l.hangUp()
+		l.closeConn()
 		return 0, err
 	}
-	return resp.(*probeAnswer).applied, nil
+	return resp.(*probeResponse).applied, nil
 }

@@ -22,10 +22,10 @@ import (
 	"kvorum/quorum/core"
 )
 
-// patience is for what takes a moment on a busy machine.
-const patience = time.Minute
+// testTimeout is a generous limit for operations that can be slow on a busy machine.
+const testTimeout = time.Minute
 
-// probedPeer is a listener that answers probes as a script says.
+// probedPeer is a listener that sends scripted responses to probes.
 type probedPeer struct {
 	net.Listener
 	mu          sync.Mutex
@@ -33,8 +33,7 @@ type probedPeer struct {
 	serving     sync.WaitGroup
 }
 
-// newProbedPeer answers each request by what serve writes; serve says whether
-// the connection goes on.
+// newProbedPeer starts a peer that calls serve for each request. serve writes the response and reports whether to keep the connection open.
 func newProbedPeer(t *testing.T, serve func(conn net.Conn, request []byte) bool) *probedPeer {
 	t.Helper()
 	t.Cleanup(func() { testleak.None(t) })
@@ -87,7 +86,7 @@ func (p *probedPeer) accepted() int {
 	return p.connections
 }
 
-// probeFrame is a response frame of a Kafka broker, with its length.
+// probeFrame returns a length-prefixed ApiVersions response like an Apache Kafka broker's.
 func probeFrame(id int32, epoch int64) []byte {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = probeVersion
@@ -102,9 +101,8 @@ func probeFrame(id int32, epoch int64) []byte {
 
 func requestID(request []byte) int32 { return int32(binary.BigEndian.Uint32(request[4:])) }
 
-// probing runs a prober that waits so long for an answer; ask makes a probe and waits for
-// what is reported.
-func probing(t *testing.T, end kafka.Offset, timeout time.Duration) (ask func(core.Probe) core.Probed) {
+// startProber runs a prober with the given response timeout. The returned function sends a probe and waits for the result.
+func startProber(t *testing.T, end kafka.Offset, timeout time.Duration) (send func(core.Probe) core.Probed) {
 	t.Helper()
 	reports := make(chan core.Probed)
 	p := newProber(link.Plaintext, func() kafka.Offset { return end }, func(ctx context.Context, ev core.Probed) {
@@ -113,57 +111,57 @@ func probing(t *testing.T, end kafka.Offset, timeout time.Duration) (ask func(co
 		case <-ctx.Done():
 		}
 	})
-	p.timeout, p.dialTimeout = timeout, patience
+	p.timeout, p.dialTimeout = timeout, testTimeout
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { p.run(ctx) })
 	t.Cleanup(func() { cancel(); running.Wait() })
 	return func(probe core.Probe) core.Probed {
 		t.Helper()
-		p.ask([]core.Probe{probe})
+		p.submit([]core.Probe{probe})
 		select {
 		case ev := <-reports:
 			if ev.Broker != probe.Broker || ev.Epoch != probe.Epoch || ev.Leader != probe.Leader {
-				t.Fatalf("%+v is reported as %+v", probe, ev)
+				t.Fatalf("probe %+v: got mismatched result %+v", probe, ev)
 			}
 			return ev
-		case <-time.After(3 * patience):
-			t.Fatal("nothing is reported")
+		case <-time.After(3 * testTimeout):
+			t.Fatal("timed out waiting for the probe result")
 			return core.Probed{}
 		}
 	}
 }
 
-// TestProber asks a broker that answers well: over one connection, over another
-// when the broker has closed it, and over one each on a SASL listener.
+// TestProber probes a healthy broker. The prober must reuse one connection, reconnect after the broker closes it, and use one connection per probe on
+// a SASL listener.
 func TestProber(t *testing.T) {
 	var epoch atomic.Int64
 	peer := newProbedPeer(t, func(conn net.Conn, request []byte) bool {
 		if key, version := binary.BigEndian.Uint16(request), binary.BigEndian.Uint16(request[2:]); key != 18 || version != probeVersion {
-			t.Errorf("a probe is version %d of API %d", version, key)
+			t.Errorf("got probe with version %d of API %d", version, key)
 		}
 		n := epoch.Add(1)
 		conn.Write(probeFrame(requestID(request), n))
 		return n != 3
 	})
-	ask := probing(t, 1000, patience)
+	send := startProber(t, 1000, testTimeout)
 	for i := range 5 {
-		ev := ask(core.Probe{Broker: 1, Epoch: 2, Leader: 3, Endpoint: peer.endpoint(kafka.Plaintext)})
+		ev := send(core.Probe{Broker: 1, Epoch: 2, Leader: 3, Endpoint: peer.endpoint(kafka.Plaintext)})
 		if ev.Problem != "" || ev.Applied != kafka.Offset(i+1) {
 			t.Fatalf("probe %d: %+v", i, ev)
 		}
 	}
 	if n := peer.accepted(); n != 2 {
-		t.Errorf("%d connections, want one, and one after it was closed", n)
+		t.Errorf("got %d connections, want 2: the first, and one after it was closed", n)
 	}
-	ask(core.Probe{Broker: 1, Epoch: 9, Endpoint: peer.endpoint(kafka.SASLPlaintext)})
-	ask(core.Probe{Broker: 1, Epoch: 9, Endpoint: peer.endpoint(kafka.SASLPlaintext)})
+	send(core.Probe{Broker: 1, Epoch: 9, Endpoint: peer.endpoint(kafka.SASLPlaintext)})
+	send(core.Probe{Broker: 1, Epoch: 9, Endpoint: peer.endpoint(kafka.SASLPlaintext)})
 	if n := peer.accepted(); n != 4 {
-		t.Errorf("%d connections, want one more for each answer of a SASL listener", n)
+		t.Errorf("got %d connections, want 4: one more for each probe of a SASL listener", n)
 	}
 }
 
-// TestProberHostile meets peers that are no brokers.
+// TestProberHostile probes peers that are not brokers.
 func TestProberHostile(t *testing.T) {
 	frame := func(body []byte) []byte {
 		return append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...)
@@ -173,17 +171,17 @@ func TestProberHostile(t *testing.T) {
 		answer        func(id int32) []byte
 	}{
 		{"garbage", "announces 1213486160 bytes", func(int32) []byte { return []byte("HTTP/1.1 400 Bad Request\r\n\r\n") }},
-		{"a huge length", "announces 4294967295 bytes", func(int32) []byte { return bytes.Repeat([]byte{0xff}, 100) }},
-		{"a length and nothing", "deadline exceeded", func(int32) []byte { return []byte{0, 0, 1, 0} }},
+		{"huge length", "announces 4294967295 bytes", func(int32) []byte { return bytes.Repeat([]byte{0xff}, 100) }},
+		{"length without body", "deadline exceeded", func(int32) []byte { return []byte{0, 0, 1, 0} }},
 		{"silence", "deadline exceeded", func(int32) []byte { return nil }},
-		{"drips", "cut off", func(id int32) []byte { return frame(binary.BigEndian.AppendUint32(nil, uint32(id))) }},
-		{"another request", "belongs to request", func(id int32) []byte { return probeFrame(id+1, 5) }},
-		{"no features", "no broker of a KRaft cluster", func(id int32) []byte { return probeFrame(id, -1) }},
-		{"beyond the log", "the log ends at 1000", func(id int32) []byte { return probeFrame(id, 1000) }},
-		{"an error", "UNSUPPORTED_VERSION", func(id int32) []byte {
+		{"empty body", "truncated", func(id int32) []byte { return frame(binary.BigEndian.AppendUint32(nil, uint32(id))) }},
+		{"wrong correlation ID", "belongs to request", func(id int32) []byte { return probeFrame(id+1, 5) }},
+		{"no features", "not a broker in a KRaft cluster", func(id int32) []byte { return probeFrame(id, -1) }},
+		{"offset past the log end", "the log ends at 1000", func(id int32) []byte { return probeFrame(id, 1000) }},
+		{"error code", "UNSUPPORTED_VERSION", func(id int32) []byte {
 			return frame(append(binary.BigEndian.AppendUint32(nil, uint32(id)), 0, 35, 0, 0, 0, 0))
 		}},
-		{"a million keys", "cut off", func(id int32) []byte {
+		{"huge key count", "truncated", func(id int32) []byte {
 			return frame(append(binary.BigEndian.AppendUint32(nil, uint32(id)), 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f, 1, 2, 3))
 		}},
 	} {
@@ -192,29 +190,29 @@ func TestProberHostile(t *testing.T) {
 				conn.Write(c.answer(requestID(request)))
 				return true
 			})
-			timeout := patience
+			timeout := testTimeout
 			if c.problem == "deadline exceeded" {
 				timeout = 300 * time.Millisecond
 			}
-			ask := probing(t, 1000, timeout)
-			ev := ask(core.Probe{Broker: 1, Endpoint: peer.endpoint(kafka.Plaintext)})
+			send := startProber(t, 1000, timeout)
+			ev := send(core.Probe{Broker: 1, Endpoint: peer.endpoint(kafka.Plaintext)})
 			if !strings.Contains(ev.Problem, c.problem) || ev.Applied != 0 {
-				t.Errorf("the outcome is %+v, want a problem with %q", ev, c.problem)
+				t.Errorf("got %+v, want a problem containing %q", ev, c.problem)
 			}
 		})
 	}
-	t.Run("nobody", func(t *testing.T) {
+	t.Run("connection refused", func(t *testing.T) {
 		peer := newProbedPeer(t, nil)
 		peer.Close()
-		ask := probing(t, 1000, patience)
-		if ev := ask(core.Probe{Broker: 1, Endpoint: peer.endpoint(kafka.Plaintext)}); !strings.Contains(ev.Problem, "refused") {
-			t.Errorf("the outcome is %+v", ev)
+		send := startProber(t, 1000, testTimeout)
+		if ev := send(core.Probe{Broker: 1, Endpoint: peer.endpoint(kafka.Plaintext)}); !strings.Contains(ev.Problem, "refused") {
+			t.Errorf("got %+v, want connection refused", ev)
 		}
 	})
 }
 
-// TestProberStops ends a prober while brokers are silent, one in the middle of
-// an exchange, one that is replaced by its next process.
+// TestProberStops stops a prober while brokers are unresponsive. It covers links with a request in flight and links that were replaced by the
+// broker's next incarnation.
 func TestProberStops(t *testing.T) {
 	asked := make(chan bool, 10)
 	peer := newProbedPeer(t, func(net.Conn, []byte) bool { asked <- true; return true })
@@ -225,21 +223,21 @@ func TestProberStops(t *testing.T) {
 	running.Go(func() { p.run(ctx) })
 	for _, epoch := range []kafka.BrokerEpoch{1, 2} {
 		for id := range kafka.BrokerID(3) {
-			p.ask([]core.Probe{{Broker: id, Epoch: epoch, Endpoint: peer.endpoint(kafka.Plaintext)}})
+			p.submit([]core.Probe{{Broker: id, Epoch: epoch, Endpoint: peer.endpoint(kafka.Plaintext)}})
 			<-asked
 		}
 	}
 	cancel()
 	running.Wait()
-	p.ask([]core.Probe{{Broker: 1}}) // the loop may still ask
+	p.submit([]core.Probe{{Broker: 1}}) // must not block after the prober has stopped
 }
 
-// FuzzReadProbe compares with kmsg's decoder where that one is content.
+// FuzzReadProbe compares readProbe with kmsg's decoder on inputs that both accept.
 func FuzzReadProbe(f *testing.F) {
 	f.Add(probeFrame(1, 4711)[8:])
 	f.Add(probeFrame(1, -1)[8:])
 	f.Add([]byte{0, 35, 0, 0, 0, 0})
-	f.Add([]byte{0, 0, 1, 0, 0, 0, 0, 2, 1, 8, 0, 0, 0, 0, 0, 0, 0, 9, 1, 8, 0, 0, 0, 0, 0, 0, 0, 10}) // twice: the last one counts
+	f.Add([]byte{0, 0, 1, 0, 0, 0, 0, 2, 1, 8, 0, 0, 0, 0, 0, 0, 0, 9, 1, 8, 0, 0, 0, 0, 0, 0, 0, 10}) // duplicate tag: the last one wins
 	f.Add([]byte{0, 0, 1, 0, 0, 0, 0, 1, 1, 8, 0, 0, 0, 0, 0, 0, 0, 9})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		applied, err := readProbe(body)
@@ -249,7 +247,7 @@ func FuzzReadProbe(f *testing.F) {
 		resp := kmsg.NewPtrApiVersionsResponse()
 		resp.Version = probeVersion
 		if err := resp.ReadFrom(body); err == nil && resp.FinalizedFeaturesEpoch != int64(applied) {
-			t.Errorf("%x is read as %d, by kmsg as %d", body, applied, resp.FinalizedFeaturesEpoch)
+			t.Errorf("%x: got %d, kmsg got %d", body, applied, resp.FinalizedFeaturesEpoch)
 		}
 	})
 }

@@ -7,17 +7,15 @@ import (
 	"kvorum/snapshot"
 )
 
-// ReadAhead reads the newest snapshot of a controller while raft starts, which waits for the disk
-// and for other controllers.
+// ReadAhead reads a controller's latest snapshot in the background during Raft startup, which waits for the disk and for other controllers.
 type ReadAhead struct {
 	done chan struct{}
 	id   kafka.EpochOffset
-	// read is nil if there is none that can be read: who loads it finds out why.
+	// read is nil if there is no readable snapshot. The regular snapshot load reports the reason.
 	read *replay.Snapshot
 }
 
-// BeginToRead begins to read the newest snapshot in a directory into which nobody writes yet. The caller
-// must call Wait.
+// BeginToRead starts reading the latest snapshot in a directory that is not being written to yet. The caller must call Wait.
 func BeginToRead(path string) (*ReadAhead, error) {
 	dir, err := snapshot.OpenDir(nil, path)
 	if err != nil {
@@ -26,26 +24,26 @@ func BeginToRead(path string) (*ReadAhead, error) {
 	a := &ReadAhead{done: make(chan struct{})}
 	go func() {
 		defer close(a.done)
-		newest, ok := dir.Latest()
+		latest, ok := dir.Latest()
 		if !ok {
 			return
 		}
-		r, err := dir.Open(newest.ID)
+		r, err := dir.Open(latest.ID)
 		if err != nil {
 			return
 		}
 		defer r.Close()
-		if s, err := loader.ReadSnapshot(newest.ID, r); err == nil && r.Verify() == nil {
-			a.id, a.read = newest.ID, &s
+		if s, err := loader.ReadSnapshot(latest.ID, r); err == nil && r.Verify() == nil {
+			a.id, a.read = latest.ID, &s
 		}
 	}()
 	return a, nil
 }
 
-// Wait returns when nothing is read any more.
+// Wait blocks until the background read has finished.
 func (a *ReadAhead) Wait() { <-a.done }
 
-// take returns the snapshot if it is the one that is wanted, once.
+// take returns the snapshot if it has the given ID. Only the first call can return it.
 func (a *ReadAhead) take(id kafka.EpochOffset) *replay.Snapshot {
 	if a == nil {
 		return nil

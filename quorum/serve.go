@@ -16,22 +16,22 @@ import (
 	"kvorum/quorum/core"
 )
 
-// origin is who sent a request: a connection, or a client behind an Envelope.
+// origin identifies the sender of a request: a direct connection, or a client whose request was forwarded in an Envelope.
 type origin struct {
 	principal protocol.Principal
 	client    netip.Addr
 	listener  string
-	conn      listener.ConnID // 0 for a client behind an Envelope
+	conn      listener.ConnID // 0 for a forwarded request
 	forwarded bool
-	forwarder netip.Addr // the broker of that Envelope
+	forwarder netip.Addr // the broker that sent the Envelope
 }
 
-// caller is who asks, as decisions see it.
+// caller converts an origin to the Caller that decisions receive.
 func (c *Controller) caller(from origin) controller.Caller {
 	caller := controller.Caller{
 		Principal: from.principal.String(), Host: kafka.HostText(from.client), Allowed: c.allowed(from), Forwarded: from.forwarded,
-		// Who has not said who he is may not ask for tokens; a broker has checked how its
-		// client logged in (ControllerApis.allowTokenRequests).
+		// Unauthenticated clients may not send delegation token requests. For a forwarded request, the broker has already checked how its client
+		// authenticated (ControllerApis.allowTokenRequests).
 		MayUseTokens: (from.forwarded || from.principal != protocol.Anonymous) && !from.principal.TokenAuthenticated,
 	}
 	if from.forwarded {
@@ -40,21 +40,20 @@ func (c *Controller) caller(from origin) controller.Caller {
 	return caller
 }
 
-// OwnAnswer answers one of the requests in Config.Own. Who asks has been authorized by the
-// table's rule.
+// OwnAnswer handles one of the requests in Config.Own. The caller has already been authorized according to the API table.
 type OwnAnswer func(context.Context, *protocol.Request) kmsg.Response
 
-// Handlers binds everything that a controller serves (ControllerApis).
+// Handlers returns the handlers for all APIs that a controller serves (ControllerApis).
 func (c *Controller) Handlers() *protocol.Handlers[listener.Handler] {
 	h := protocol.NewHandlers[listener.Handler](protocol.Controller)
 	for key := range core.APIs() {
-		h.Bind(protocol.Key(key), c.serve(c.answer))
+		h.Bind(protocol.Key(key), c.serve(c.handleRequest))
 	}
 	for _, key := range directAPIs {
-		h.Bind(protocol.Key(key.Int16()), c.serve(c.answer))
+		h.Bind(protocol.Key(key.Int16()), c.serve(c.handleRequest))
 	}
 	for _, key := range c.ownKeys() {
-		h.Bind(key, c.serve(c.answer))
+		h.Bind(key, c.serve(c.handleRequest))
 	}
 	h.Bind(protocol.Key(kmsg.Envelope.Int16()), c.serve(func(ctx context.Context, from origin, r *protocol.Request) kmsg.Response {
 		return c.envelope(ctx, from, h, r.Body.(*kmsg.EnvelopeRequest))
@@ -62,31 +61,30 @@ func (c *Controller) Handlers() *protocol.Handlers[listener.Handler] {
 	return h
 }
 
-// ownKeys are the requests that are served in addition to Kafka's and to the ones that the core decides.
+// ownKeys returns the APIs served in addition to Apache Kafka's APIs and the APIs that the core decides.
 func (c *Controller) ownKeys() []protocol.Key {
 	return append(slices.Collect(maps.Keys(c.cfg.Own)), protocol.KeyReadMetadataLog)
 }
 
-// directAPIs are answered without a decision.
+// directAPIs are the APIs that are served without a controller decision.
 var directAPIs = []kmsg.Key{
 	kmsg.Fetch, kmsg.FetchSnapshot, kmsg.DescribeQuorum, kmsg.DescribeCluster, kmsg.DescribeConfigs,
 	kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.UpdateRaftVoter,
 }
 
-// serve makes a listener's handler: it checks the table's authorization and
-// answers.
-func (c *Controller) serve(answer func(context.Context, origin, *protocol.Request) kmsg.Response) listener.Handler {
+// serve returns a listener handler that authorizes the request according to the API table and then handles it.
+func (c *Controller) serve(respond func(context.Context, origin, *protocol.Request) kmsg.Response) listener.Handler {
 	return func(ctx context.Context, r *listener.Request) (listener.Response, error) {
 		from := origin{principal: r.Principal, client: r.Client.Addr(), listener: r.Listener, conn: r.Conn}
 		if err := c.authorize(ctx, from, r.API); err != nil {
 			return listener.Reply(protocol.Failure(r.Request, err)), nil
 		}
 		began := time.Now()
-		response := answer(ctx, from, r.Request)
+		response := respond(ctx, from, r.Request)
 		if r.Key == protocol.Key(kmsg.Fetch) {
-			r.Parked(time.Since(began)) // until there are records: the rest is quick
+			r.Parked(time.Since(began)) // nearly all of the time was spent waiting for records
 		}
-		if t, ok := response.(kmsg.ThrottleResponse); ok { // who is behind an Envelope is silenced by its broker
+		if t, ok := response.(kmsg.ThrottleResponse); ok { // for a forwarded request, the broker throttles the client
 			ms, _ := t.Throttle()
 			r.Throttle(time.Duration(ms) * time.Millisecond)
 		}
@@ -94,8 +92,8 @@ func (c *Controller) serve(answer func(context.Context, origin, *protocol.Reques
 	}
 }
 
-// answer answers a request that may be answered.
-func (c *Controller) answer(ctx context.Context, from origin, r *protocol.Request) kmsg.Response {
+// handleRequest handles an authorized request.
+func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol.Request) kmsg.Response {
 	if own, ok := c.cfg.Own[r.Key]; ok {
 		return own(ctx, r)
 	}
@@ -115,19 +113,19 @@ func (c *Controller) answer(ctx context.Context, from origin, r *protocol.Reques
 	switch r.Body.(type) {
 	case *kmsg.BrokerRegistrationRequest, *kmsg.BrokerHeartbeatRequest:
 		if from.conn != 0 {
-			c.watched.Store(from.conn, struct{}{}) // before the loop can know it
+			c.watched.Store(from.conn, struct{}{}) // must happen before the loop sees the connection
 		}
 	}
 	response := c.submit(ctx, from, r, timeoutOf(r.Body))
-	if told, ok := response.(*kmsg.DescribeQuorumResponse); ok {
+	if described, ok := response.(*kmsg.DescribeQuorumResponse); ok {
 		now := time.Now()
-		core.ByWallClock(told, now.UnixMilli()-c.steady.Ms(now))
-		protocol.ListOwnRequests(&r.Body.(*kmsg.DescribeQuorumRequest).UnknownTags, &told.UnknownTags, slices.Values(c.ownKeys()))
+		core.ByWallClock(described, now.UnixMilli()-c.steady.Ms(now))
+		protocol.ListOwnRequests(&r.Body.(*kmsg.DescribeQuorumRequest).UnknownTags, &described.UnknownTags, slices.Values(c.ownKeys()))
 	}
 	return response
 }
 
-// timeoutOf is how long the client of a request waits for its answer.
+// timeoutOf returns the client's timeout for a request, or 0 if the request has none.
 func timeoutOf(req kmsg.Request) time.Duration {
 	if r, ok := req.(kmsg.TimeoutRequest); ok {
 		return time.Duration(r.Timeout()) * time.Millisecond
@@ -135,8 +133,8 @@ func timeoutOf(req kmsg.Request) time.Duration {
 	return 0
 }
 
-// envelope answers a request that a broker forwards for its client. The broker
-// has not authorised it: that is done here, for the client (KIP-590).
+// envelope handles a request that a broker forwards for a client. The broker has not authorized the request, so the controller authorizes the client
+// (KIP-590).
 func (c *Controller) envelope(ctx context.Context, from origin, h *protocol.Handlers[listener.Handler],
 	env *kmsg.EnvelopeRequest) kmsg.Response {
 	inner, err := protocol.OpenEnvelope(env, func(k protocol.Key, version int16) error {
@@ -147,32 +145,31 @@ func (c *Controller) envelope(ctx context.Context, from origin, h *protocol.Hand
 		return protocol.FailEnvelope(err)
 	}
 	client := origin{principal: inner.Principal, client: inner.Client, listener: from.listener, forwarded: true, forwarder: from.client}
-	return protocol.SealEnvelope(inner.Request, c.answerForwarded(ctx, client, inner.Request))
+	return protocol.SealEnvelope(inner.Request, c.handleForwarded(ctx, client, inner.Request))
 }
 
-// answerForwarded answers a request that a broker forwards for its client.
-func (c *Controller) answerForwarded(ctx context.Context, client origin, r *protocol.Request) (answer kmsg.Response) {
+// handleForwarded authorizes, handles and audits a request that a broker forwards for a client.
+func (c *Controller) handleForwarded(ctx context.Context, client origin, r *protocol.Request) (resp kmsg.Response) {
 	if err := c.authorize(ctx, client, r.API); err != nil {
-		answer = protocol.Failure(r, err)
+		resp = protocol.Failure(r, err)
 	} else {
-		answer = c.answer(ctx, client, r)
+		resp = c.handleRequest(ctx, client, r)
 	}
 	c.cfg.Audit.Answered(listener.Asker{Principal: client.principal, Client: client.client, Listener: client.listener,
-		Forwarder: client.forwarder}, r, answer)
-	return answer
+		Forwarder: client.forwarder}, r, resp)
+	return resp
 }
 
-// Forwarded answers a request of a client of the broker in the same process, as if it had come
-// in an Envelope from the address at. It returns nil if this controller is not the one to ask:
-// then nothing was done.
+// Forwarded handles a request from a client of the broker in the same process, as if it had arrived in an Envelope from the address at. It returns
+// nil, without side effects, if this controller cannot handle the request.
 func (c *Controller) Forwarded(ctx context.Context, who protocol.Principal, from, at netip.Addr, r *protocol.Request) kmsg.Response {
 	if !core.Decides(int16(r.Key)) || !c.State().Active {
 		return nil
 	}
 	client := origin{principal: who, client: from, listener: c.cfg.Core.Endpoints[0].Name, forwarded: true, forwarder: at}
-	answer := c.answerForwarded(ctx, client, r)
-	if protocol.SaysNotController(answer) {
+	resp := c.handleForwarded(ctx, client, r)
+	if protocol.SaysNotController(resp) {
 		return nil
 	}
-	return answer
+	return resp
 }

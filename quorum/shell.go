@@ -24,18 +24,17 @@ import (
 )
 
 const (
-	// eventQueue bounds the requests that wait for the loop. Each is a connection
-	// that waits too, so that the bytes they hold are within the listener's budget.
+	// eventQueue limits the number of requests waiting for the loop. Each request also blocks its connection, so the listener's memory budget covers the
+	// bytes that it holds.
 	eventQueue = 1024
-	// readChunk is how much of the committed log one step folds: enough to be fast
-	// after a restart, small enough that requests are not kept waiting.
+	// readChunk is how many bytes of the committed log one step folds. It is large enough for a fast replay after a restart, and small enough not to
+	// delay requests.
 	readChunk = 1 << 20
-	// defaultTimeout is for requests that bring no timeout of their own.
+	// defaultTimeout applies to requests that do not specify a timeout.
 	defaultTimeout = 30 * time.Second
 )
 
-// Controller runs a Core on a Log, and serves it. Make it with New; Run until
-// the context ends.
+// Controller runs a Core on a Log and serves requests for it. Create it with New and then call Run.
 type Controller struct {
 	cfg       ControllerConfig
 	core      *core.Core
@@ -44,95 +43,89 @@ type Controller struct {
 	snapshots *snapshotCatalog
 	prober    *prober
 
-	// state is the loop's newest public state.
+	// state is the latest state published by the loop.
 	state atomic.Pointer[core.State]
 	// stateChanged is closed and replaced when state changes.
 	stateChanged atomic.Pointer[chan struct{}]
-	// gathered is what a Source has not seen yet.
-	gathered gatheredChanges
-	// told is closed when the active controller has told the end of its log for the
-	// first time, toldEnd.
-	told    chan struct{}
-	toldEnd kafka.Offset
-	// found is the end of the log that this process began with.
-	found kafka.Offset
+	// unpublished holds the image changes that a Source has not consumed yet.
+	unpublished changeAccumulator
+	// activeEndKnown is closed when the active controller first reports its log end offset, which is stored in activeEnd.
+	activeEndKnown chan struct{}
+	activeEnd      kafka.Offset
+	// startupEnd is the log end offset at the time this process started.
+	startupEnd kafka.Offset
 
 	events chan queued
 	nextID atomic.Uint64
-	// positions are the offsets of the registered brokers' last Fetches, by node.
+	// positions maps the node ID of each registered broker to the offset of its last Fetch.
 	positions sync.Map
-	// news is the end of the newest records that change something, as far as this controller
-	// has written them while it is active.
-	news atomic.Int64
-	// watched are the connections over which brokers registered or sent
-	// heartbeats, by listener.ConnID: at most as many as are open.
-	watched sync.Map
-	dialer  *dialer
-	logs    *logReader
-	changer *changer
+	// changeEnd is the end offset of the latest records other than no-ops that this controller has written while active.
+	changeEnd atomic.Int64
+	// watched is the set of connections (listener.ConnID) on which brokers have registered or sent heartbeats. Its size is limited by the number of open
+	// connections.
+	watched           sync.Map
+	dialer            *dialer
+	logs              *logReader
+	membershipChanger *membershipChanger
 
 	steady clock.Steady
 
 	// Owned by the loop.
-	waiting map[uint64]chan<- core.Reply
-	read    kafka.Offset // the committed log below this is in the core
-	wake    *time.Timer
-	members membership // as the core knows it
-	lags    bool       // raft was told that this controller is behind
+	waiting        map[uint64]chan<- core.Reply
+	read           kafka.Offset // the core has folded the committed log below this offset
+	wake           *time.Timer
+	members        membership // last membership passed to the core
+	reportedBehind bool       // Raft was last told that this controller is behind
 
-	// done is closed when the loop has ended, so that nobody waits for it.
+	// done is closed when the loop exits, which unblocks callers waiting for it.
 	done chan struct{}
 }
 
-// ControllerConfig is what a controller is made of.
+// ControllerConfig configures a Controller.
 type ControllerConfig struct {
 	Core      core.Config
 	ClusterID string
 	Log       raft.Log
-	// Quorum changes the members of Log; nil where they never change.
+	// Quorum changes the membership of Log. It is nil if the membership is static.
 	Quorum raft.Quorum
 	// Dial connects to other controllers and to brokers.
 	Dial link.Dial
 	// SnapshotDir holds the .checkpoint files (__cluster_metadata-0).
 	SnapshotDir string
-	// Ahead has begun to read them; it may be nil.
+	// Ahead is an optional background read of the latest snapshot.
 	Ahead     *ReadAhead
 	Snapshots SnapshotConfig
-	// Authorize answers for a principal whether it may do an operation; nil if no
-	// authorizer is configured.
+	// Authorize checks whether a principal may perform an operation. It is nil if no authorizer is configured.
 	Authorize Authorizer
-	// Audit takes what was forwarded in Envelopes, which the listener cannot look
-	// into; nil takes nothing.
+	// Audit records requests forwarded in Envelopes, whose contents the listener cannot see. If it is nil, they are not audited.
 	Audit *listener.Audit
-	// Migration is told of everything that a migration from ZooKeeper depends on;
-	// nil where there is none.
+	// Migration receives the events that a migration from ZooKeeper depends on. It is nil if no migration is configured.
 	Migration Migration
-	// Own are the answers to kvorum's own requests and others that the loop knows nothing of.
+	// Own holds the handlers for kvorum-specific requests and for other requests that the loop does not handle.
 	Own    map[protocol.Key]OwnAnswer
 	Logger *slog.Logger
 }
 
-// queued is an event on its way to the loop.
+// queued is an event in the loop's queue.
 type queued struct {
 	event core.Event
 	reply chan<- core.Reply // for a Request or a MigrationBatch
-	// ping, where it is not nil, is all there is: it is closed.
+	// If ping is not nil, the other fields are unset and the loop only closes ping.
 	ping chan<- struct{}
 }
 
-// New returns a controller that has loaded the newest snapshot and is ready to
-// Run. It has read nothing of the log yet.
+// New returns a controller that is ready to Run. It has opened the snapshot directory but has not read the log yet.
 func New(cfg ControllerConfig) (*Controller, error) {
 	c := &Controller{
-		cfg:     cfg,
-		core:    core.New(cfg.Core),
-		log:     cfg.Log,
-		logger:  cfg.Logger,
-		events:  make(chan queued, eventQueue),
-		waiting: map[uint64]chan<- core.Reply{},
-		told:    make(chan struct{}),
-		done:    make(chan struct{}),
-		steady:  clock.SteadyFrom(time.Now()),
+		cfg:            cfg,
+		core:           core.New(cfg.Core),
+		log:            cfg.Log,
+		logger:         cfg.Logger,
+		events:         make(chan queued, eventQueue),
+		waiting:        map[uint64]chan<- core.Reply{},
+		activeEndKnown: make(chan struct{}),
+		done:           make(chan struct{}),
+		steady:         clock.SteadyFrom(time.Now()),
 	}
 	c.prober = newProber(cfg.Dial, cfg.Log.Store().EndOffset, func(ctx context.Context, ev core.Probed) {
 		select {
@@ -141,7 +134,7 @@ func New(cfg ControllerConfig) (*Controller, error) {
 		}
 	})
 	if cfg.Core.EntersInterBroker {
-		c.prober.entered = cfg.Core.InterBrokerListener
+		c.prober.authenticatedListener = cfg.Core.InterBrokerListener
 	}
 	c.dialer = newDialer(func(ctx context.Context, ev core.Dialed) {
 		select {
@@ -155,7 +148,7 @@ func New(cfg ControllerConfig) (*Controller, error) {
 		case <-ctx.Done():
 		}
 	})
-	c.changer = newChanger(cfg.Quorum, func(ctx context.Context, ev core.QuorumChanged) {
+	c.membershipChanger = newMembershipChanger(cfg.Quorum, func(ctx context.Context, ev core.QuorumChanged) {
 		select {
 		case c.events <- queued{event: ev}:
 		case <-ctx.Done():
@@ -164,8 +157,8 @@ func New(cfg ControllerConfig) (*Controller, error) {
 	changed := make(chan struct{})
 	c.stateChanged.Store(&changed)
 	c.state.Store(c.core.State())
-	c.found = cfg.Log.Store().EndOffset()
-	c.tellBehind(c.behind(c.State()))
+	c.startupEnd = cfg.Log.Store().EndOffset()
+	c.reportBehind(c.behind(c.State()))
 	var err error
 	if c.snapshots, err = openSnapshots(cfg.SnapshotDir, cfg.Snapshots, cfg.Logger); err != nil {
 		return nil, err
@@ -173,26 +166,26 @@ func New(cfg ControllerConfig) (*Controller, error) {
 	return c, nil
 }
 
-// State is the controller's newest state. Safe for concurrent use.
+// State returns the controller's latest state. It is safe for concurrent use.
 func (c *Controller) State() *core.State { return c.state.Load() }
 
-// WaitState returns a channel that is closed when State changes next.
+// WaitState returns a channel that is closed the next time State changes.
 func (c *Controller) WaitState() <-chan struct{} { return *c.stateChanged.Load() }
 
-// Run is the loop. It returns when ctx ends (nil), or when the committed log
-// cannot be understood or read, which only an operator can mend.
+// Run runs the event loop. It returns nil when ctx is done. It returns an error if the committed log cannot be read or applied, which requires
+// operator intervention.
 func (c *Controller) Run(ctx context.Context) error {
 	var background sync.WaitGroup
 	ctx, stop := context.WithCancel(ctx)
 	defer background.Wait()
 	defer stop()
 	defer close(c.done)
-	background.Go(func() { c.makeSnapshots(ctx) })
+	background.Go(func() { c.snapshotLoop(ctx) })
 	background.Go(func() { c.followActive(ctx) })
 	background.Go(func() { c.prober.run(ctx) })
 	background.Go(func() { c.dialer.run(ctx) })
 	background.Go(func() { c.logs.run(ctx) })
-	background.Go(func() { c.changer.run(ctx) })
+	background.Go(func() { c.membershipChanger.run(ctx) })
 
 	if err := c.loadSnapshot(); err != nil {
 		return err
@@ -207,7 +200,7 @@ func (c *Controller) Run(ctx context.Context) error {
 		}
 		idle := changed
 		if more {
-			// There is more to fold, but requests are not to wait for all of it.
+			// There is more log to fold. Do not block, but let waiting requests run between chunks.
 			idle = alreadyClosed
 		}
 		select {
@@ -216,7 +209,7 @@ func (c *Controller) Run(ctx context.Context) error {
 		case l := <-c.log.Leadership():
 			err = c.step(core.Leadership{Term: l.Term, Self: l.Self})
 		case <-c.wake.C:
-			if err = c.noteMembers(); err == nil {
+			if err = c.syncMembership(); err == nil {
 				err = c.step(core.Tick{})
 			}
 		case <-idle:
@@ -236,19 +229,18 @@ var alreadyClosed = func() <-chan struct{} {
 	return c
 }()
 
-// follow feeds the core what was committed since; more says that a next call has
-// something left.
+// follow feeds the core the next chunk of newly committed records. more reports whether committed records remain.
 func (c *Controller) follow() (more bool, err error) {
 	store := c.log.Store()
 	end := store.EndOffset()
 	if c.read >= end {
-		c.tellBehind(false)
+		c.reportBehind(false)
 		return false, nil
 	}
 	data, err := store.Read(c.read, readChunk)
 	if err != nil && c.read < store.LogStart() {
-		// The store was replaced by another controller's, which begins at a snapshot. Raft does
-		// that at any moment, so that a look before the read would not do.
+		// The store was replaced with a copy from another controller, which starts at a snapshot. Raft can replace the store at any time, so checking
+		// before the read would be racy.
 		if err := c.loadSnapshot(); err != nil {
 			return false, err
 		}
@@ -260,8 +252,8 @@ func (c *Controller) follow() (more bool, err error) {
 	if err := c.step(core.Committed{Batches: data}); err != nil {
 		return false, err
 	}
-	c.read = c.State().End // every Committed changes it
-	c.tellBehind(c.read < end)
+	c.read = c.State().End // every Committed event publishes a new state
+	c.reportBehind(c.read < end)
 	return c.read < end, nil
 }
 
@@ -272,7 +264,7 @@ func (c *Controller) handle(q queued) error {
 	}
 	switch ev := q.event.(type) {
 	case core.QuorumChanged:
-		if err := c.noteMembers(); err != nil { // first: the next step depends on it
+		if err := c.syncMembership(); err != nil { // must come first, because the next step depends on the membership
 			return err
 		}
 	case core.Request:
@@ -285,7 +277,7 @@ func (c *Controller) handle(q queued) error {
 	return c.step(q.event)
 }
 
-// step runs one event and its effects.
+// step feeds one event to the core and executes the resulting effects.
 func (c *Controller) step(ev core.Event) error {
 	out, err := c.core.Step(c.nowMs(), ev)
 	for _, n := range out.Notes {
@@ -296,33 +288,33 @@ func (c *Controller) step(ev core.Event) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("the committed metadata log cannot be applied: %w", err)
+		return fmt.Errorf("cannot apply the committed metadata log: %w", err)
 	}
 	kind := replay.FromLog
 	if _, loaded := ev.(core.Loaded); loaded {
 		kind = replay.FromSnapshot
 	}
-	c.gathered.add(out.Changes, kind) // before the state can be seen
+	c.unpublished.add(out.Changes, kind) // must happen before the state is published
 	if out.State != nil {
 		before := c.State()
 		if out.State.Active && !before.Active {
-			c.news.Store(int64(out.State.End))
+			c.changeEnd.Store(int64(out.State.End))
 		}
 		c.publish(out.State)
-		c.tellRaft(before, out.State)
-		c.tellMigration(before, out.State)
+		c.notifyRaft(before, out.State)
+		c.notifyMigration(before, out.State)
 	}
 	for _, r := range out.Replies {
 		if ch, ok := c.waiting[r.ID]; ok {
 			delete(c.waiting, r.ID)
-			ch <- r // buffered: one reply each
+			ch <- r // never blocks: the channel is buffered and receives one reply
 		}
 	}
-	c.prober.ask(out.Probes)
-	c.dialer.ask(out.Dials)
-	c.logs.ask(out.LogQueries)
+	c.prober.submit(out.Probes)
+	c.dialer.submit(out.Dials)
+	c.logs.submit(out.LogQueries)
 	if out.Quorum != nil {
-		c.changer.ask([]voters.Step{*out.Quorum})
+		c.membershipChanger.submit([]voters.Step{*out.Quorum})
 	}
 	if claim := out.Claim; claim != nil {
 		c.log.Claim(claim.Term, claim.Batch, claim.BatchIfEmpty, func(o raft.Outcome, err error) {
@@ -330,9 +322,9 @@ func (c *Controller) step(ev core.Event) error {
 		})
 	}
 	if a := out.Append; a != nil {
-		c.news.Store(max(c.news.Load(), int64(a.News))) // before anybody can fetch them
+		c.changeEnd.Store(max(c.changeEnd.Load(), int64(a.News))) // must happen before the records can be fetched
 		c.log.Append(a.Epoch, a.Base, a.Batches, func(o raft.Outcome, err error) {
-			if err != nil || !o.Accepted { // else the committed log tells
+			if err != nil || !o.Accepted { // an accepted append is observed through the committed log
 				c.report(core.Appended{}, err)
 			}
 		})
@@ -343,10 +335,9 @@ func (c *Controller) step(ev core.Event) error {
 	return nil
 }
 
-// nowMs is the core's clock: the wall clock at the start, and steady since.
-// Sessions and deadlines go by it, so that a wall clock that is set, forward or
-// back, fences no broker. Records carry it too; a cluster whose clock was wrong
-// at the start is right again with the next controller.
+// nowMs returns the core's time: the wall clock at startup plus the monotonic time since. Sessions and deadlines use it, so a wall clock jump in
+// either direction does not fence brokers. Record timestamps use it too. If the wall clock was wrong at startup, timestamps are correct again under
+// the next active controller.
 func (c *Controller) nowMs() int64 {
 	return c.steady.Ms(time.Now())
 }
@@ -357,11 +348,10 @@ func (c *Controller) publish(s *core.State) {
 	close(*c.stateChanged.Swap(&changed))
 }
 
-// report hands the outcome of a proposal to the loop. It may block for as long
-// as the loop is behind, on a goroutine of the log that serves nothing else.
+// report passes the outcome of a proposal to the loop. It may block while the loop is busy, so the log calls it on a dedicated goroutine.
 func (c *Controller) report(ev core.Event, err error) {
 	if err != nil && !stderrors.Is(err, raft.ErrClosed) {
-		c.logger.Warn("a proposal's outcome is not known", "error", err)
+		c.logger.Warn("proposal outcome is unknown", "error", err)
 	}
 	select {
 	case c.events <- queued{event: ev}:
@@ -369,11 +359,11 @@ func (c *Controller) report(ev core.Event, err error) {
 	}
 }
 
-// submit gives a request to the loop and waits for its reply. The response is
-// never nil.
+// submit passes a request to the loop and waits for the reply. The response is never nil.
 func (c *Controller) submit(ctx context.Context, from origin, r *protocol.Request, timeout time.Duration) kmsg.Response {
 	if c.behind(c.State()) && core.Decides(int16(r.Key)) {
-		// The loop would say the same, when it has read the next part of the log. Another one may be active by now.
+		// The loop would return the same error, but only after replaying the next chunk of the log. Fail now, because another controller may already be
+		// active.
 		return protocol.Failure(r, errors.New(errors.NotController, "%s", errors.NotController.Message()))
 	}
 	if timeout <= 0 {
@@ -389,7 +379,7 @@ func (c *Controller) submit(ctx context.Context, from origin, r *protocol.Reques
 	select {
 	case c.events <- queued{event: ev, reply: reply}:
 	case <-ctx.Done():
-		return protocol.Failure(r, errors.New(errors.RequestTimedOut, "the controller was too busy to look at the request"))
+		return protocol.Failure(r, errors.New(errors.RequestTimedOut, "timed out waiting for the controller to process the request"))
 	case <-c.done:
 		return protocol.Failure(r, errors.New(errors.NotController, "this controller is shutting down"))
 	}
@@ -404,21 +394,19 @@ func (c *Controller) submit(ctx context.Context, from origin, r *protocol.Reques
 	case <-ctx.Done():
 		select {
 		case c.events <- queued{event: core.Cancelled{ID: id}}:
-		default: // the reply goes into its buffered channel and is forgotten
+		default: // the reply goes to its buffered channel and is discarded
 		}
-		return protocol.Failure(r, errors.New(errors.RequestTimedOut, "the client is gone"))
+		return protocol.Failure(r, errors.New(errors.RequestTimedOut, "the client disconnected"))
 	}
 }
 
-// noteFetched tells the loop how far a replica is. A position that is lost in a
-// full queue is told again by the next Fetch.
+// noteFetched reports a replica's fetch offset to the loop. If the queue is full, the report is dropped and the next Fetch repeats it.
 //
-// arriving asks to answer the Fetch at once, with or without records. A broker
-// asks for the next records when it has the last ones, and applies them
-// meanwhile on another thread; so the first Fetch past a record comes a moment
-// before a client finds its topic there. The next one gave that thread a turn,
-// and takes longer when the broker is busy, as the thread does. Nobody waits for a broker to
-// know of a no-op record. A broker that says what it has applied need not be asked again.
+// If arriving is true, the caller must respond to the Fetch immediately, with or without records. A broker fetches again as soon as it receives
+// records and applies them concurrently on another thread. The first Fetch past a record therefore arrives slightly before clients can see the change
+// on that broker. The extra round trip gives the thread time to run, and like the thread it takes longer when the broker is busy.
+//
+// The extra round trip is skipped for no-op records, which no reply waits for, and for brokers that report their applied offset.
 func (c *Controller) noteFetched(replica kafka.NodeID, part *kmsg.FetchRequestTopicPartition, req *kmsg.FetchRequest) (arriving bool) {
 	state := c.state.Load()
 	if replica < 0 || !state.Active {
@@ -429,7 +417,7 @@ func (c *Controller) noteFetched(replica kafka.NodeID, part *kmsg.FetchRequestTo
 	if !ev.Applied && c.cfg.Core.PropagationWaitMs > 0 && state.Image.Broker(kafka.BrokerID(replica)) != nil {
 		before, known := c.positions.Swap(replica, ev.Offset)
 		ev.Arriving = !known || before != ev.Offset
-		arriving = !known || ev.Arriving && before.(kafka.Offset) < kafka.Offset(c.news.Load())
+		arriving = !known || ev.Arriving && before.(kafka.Offset) < kafka.Offset(c.changeEnd.Load())
 	}
 	select {
 	case c.events <- queued{event: ev}:

@@ -20,57 +20,53 @@ import (
 	"kvorum/snapshot"
 )
 
-// SnapshotConfig says when snapshots are made and what is kept.
+// SnapshotConfig controls when snapshots are generated and how long they are retained.
 type SnapshotConfig struct {
 	// Bytes is metadata.log.max.record.bytes.between.snapshots.
 	Bytes int64
-	// Interval is metadata.log.max.snapshot.interval.ms; 0 makes none by time.
+	// Interval is metadata.log.max.snapshot.interval.ms. Zero disables time-based snapshots.
 	Interval time.Duration
-	// RetentionBytes and Retention are metadata.max.retention.bytes and .ms; below
-	// 0 is no limit.
+	// RetentionBytes and Retention are metadata.max.retention.bytes and metadata.max.retention.ms. A negative value means no limit.
 	RetentionBytes int64
 	Retention      time.Duration
 }
 
-// cleanInterval is how often old snapshots and the log below them are looked at
-// (KafkaMetadataLog's cleaner runs once a minute).
+// cleanInterval is how often retention is enforced on snapshots and the log below them. KafkaMetadataLog's cleaner also runs once a minute.
 const cleanInterval = time.Minute
 
 const (
-	// leastBetween is the least number of bytes of the log between two snapshots that are not asked for
-	// by the configuration.
-	leastBetween = 1 << 20
-	// unhurried is how long a controller has run when it makes the first of these: what its start has read
-	// is not to be written while clients come back.
-	unhurried = 10 * time.Second
+	// minExtraSnapshotBytes is the minimum log growth before the controller generates a snapshot that the configuration does not require.
+	minExtraSnapshotBytes = 1 << 20
+	// extraSnapshotDelay is the minimum uptime before the first such snapshot. It avoids rewriting the metadata that was just replayed while clients are
+	// reconnecting.
+	extraSnapshotDelay = 10 * time.Second
 )
 
-// snapshotCatalog is the controller's snapshots: it makes them from committed
-// images, drops old ones, and serves them. Safe for concurrent use.
+// snapshotCatalog generates snapshots from committed images, deletes old snapshots, and serves them. It is safe for concurrent use.
 type snapshotCatalog struct {
 	path   string
 	cfg    SnapshotConfig
 	logger *slog.Logger
 	steady clock.Steady
-	dir    atomic.Pointer[snapshot.Dir] // replaced when another controller's files were received
+	dir    atomic.Pointer[snapshot.Dir] // replaced after receiving another controller's files
 
 	mu     sync.Mutex
-	newest snapshotMade
+	latest snapshotStats
 }
 
-// snapshotMade describes the newest snapshot that was made here, for metrics.
-type snapshotMade struct {
+// snapshotStats holds metrics about the latest snapshot that this node generated.
+type snapshotStats struct {
 	at    time.Time
 	bytes int64
 	loads int64
 }
 
 func openSnapshots(path string, cfg SnapshotConfig, logger *slog.Logger) (*snapshotCatalog, error) {
-	s := &snapshotCatalog{path: path, cfg: cfg, logger: logger, steady: clock.SteadyFrom(time.Now()), newest: snapshotMade{at: time.Now()}}
+	s := &snapshotCatalog{path: path, cfg: cfg, logger: logger, steady: clock.SteadyFrom(time.Now()), latest: snapshotStats{at: time.Now()}}
 	return s, s.reopen()
 }
 
-// reopen lists the directory again.
+// reopen rescans the snapshot directory.
 func (s *snapshotCatalog) reopen() error {
 	dir, err := snapshot.OpenDir(nil, s.path)
 	if err != nil {
@@ -80,21 +76,21 @@ func (s *snapshotCatalog) reopen() error {
 	return nil
 }
 
-func (s *snapshotCatalog) made() snapshotMade {
+func (s *snapshotCatalog) stats() snapshotStats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.newest
+	return s.latest
 }
 
-// Range returns the newest and the oldest snapshot, false if there is none.
+// Range returns the latest and the earliest snapshot. ok is false if there are no snapshots.
 func (s *snapshotCatalog) Range() (latest, earliest kafka.EpochOffset, ok bool) {
 	dir := s.dir.Load()
-	newest, ok := dir.Latest()
+	last, ok := dir.Latest()
 	oldest, _ := dir.Earliest()
-	return newest.ID, oldest.ID, ok
+	return last.ID, oldest.ID, ok
 }
 
-// ReadChunk reads a piece of a snapshot. Errors are wire errors.
+// ReadChunk reads one chunk of a snapshot. The errors that it returns are Kafka protocol errors.
 func (s *snapshotCatalog) ReadChunk(id kafka.EpochOffset, position int64, maxBytes int) (piece []byte, size int64, err error) {
 	chunk, err := s.dir.Load().ReadChunk(id, position, maxBytes)
 	switch {
@@ -103,22 +99,21 @@ func (s *snapshotCatalog) ReadChunk(id kafka.EpochOffset, position int64, maxByt
 	case stderrors.Is(err, snapshot.ErrPosition):
 		return nil, 0, errors.PositionOutOfRange.Err()
 	case err != nil:
-		s.logger.Error("read a snapshot for another node", "snapshot", snapshot.Name(id), "position", position, "error", err)
+		s.logger.Error("failed to read a snapshot for another node", "snapshot", snapshot.Name(id), "position", position, "error", err)
 		return nil, 0, errors.UnknownServerError.Err()
 	}
 	return chunk.Bytes, chunk.Size, nil
 }
 
-// loadSnapshot feeds the core the newest whole snapshot that the log continues.
-// Without one the log must begin at offset 0.
+// loadSnapshot feeds the core the latest intact snapshot that the log continues from. If there is no such snapshot, the log must start at offset 0.
 func (c *Controller) loadSnapshot() error {
-	start := c.log.Store().LogStart() // first: the snapshot of a copy is there before its store
+	start := c.log.Store().LogStart() // read first: a copy's snapshot is installed before its store
 	if err := c.snapshots.reopen(); err != nil {
 		return err
 	}
-	id, ok, damaged, err := c.snapshots.dir.Load().LoadNewest(start, func(id kafka.EpochOffset, r *snapshot.Reader) error {
+	id, ok, corrupt, err := c.snapshots.dir.Load().LoadNewest(start, func(id kafka.EpochOffset, r *snapshot.Reader) error {
 		if id.Offset > c.read {
-			c.tellBehind(true)
+			c.reportBehind(true)
 		}
 		if s := c.cfg.Ahead.take(id); s != nil {
 			return c.step(core.Loaded{Snapshot: *s})
@@ -129,16 +124,16 @@ func (c *Controller) loadSnapshot() error {
 		}
 		return c.step(core.Loaded{Snapshot: s})
 	})
-	for _, d := range damaged {
-		c.logger.Error("a snapshot is damaged and was set aside", "error", d)
+	for _, d := range corrupt {
+		c.logger.Error("set aside a corrupt snapshot", "error", d)
 	}
 	if err != nil {
-		return fmt.Errorf("load the metadata: %w", err)
+		return fmt.Errorf("load the metadata snapshot: %w", err)
 	}
 	if ok {
 		c.read = id.Offset
 		c.snapshots.loaded()
-		c.logger.Info("loaded a snapshot", "snapshot", snapshot.Name(id))
+		c.logger.Info("loaded snapshot", "snapshot", snapshot.Name(id))
 	}
 	return nil
 }
@@ -146,12 +141,11 @@ func (c *Controller) loadSnapshot() error {
 func (s *snapshotCatalog) loaded() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.newest.loads++
+	s.latest.loads++
 }
 
-// makeSnapshots makes and drops snapshots until ctx ends. It works on immutable
-// images beside the loop and never holds it up.
-func (c *Controller) makeSnapshots(ctx context.Context) {
+// snapshotLoop generates and deletes snapshots until ctx is done. It works on immutable images, so it never blocks the event loop.
+func (c *Controller) snapshotLoop(ctx context.Context) {
 	clean := time.NewTicker(cleanInterval)
 	defer clean.Stop()
 	began := time.Now()
@@ -160,11 +154,11 @@ func (c *Controller) makeSnapshots(ctx context.Context) {
 		changed := c.WaitState()
 		state := c.State()
 		grown := state.CommittedBytes - lastBytes
-		due := grown >= c.cfg.Snapshots.Bytes || grown >= c.snapshots.worthwhile() && time.Since(began) >= unhurried ||
+		due := grown >= c.cfg.Snapshots.Bytes || grown >= c.snapshots.extraSnapshotBytes() && time.Since(began) >= extraSnapshotDelay ||
 			c.cfg.Snapshots.Interval > 0 && time.Since(lastTime) >= c.cfg.Snapshots.Interval && state.CommittedBytes > lastBytes
 		if due && state.Snapshotable() {
 			if err := c.snapshots.save(state); err != nil {
-				c.logger.Error("make a snapshot", "error", err)
+				c.logger.Error("failed to generate a snapshot", "error", err)
 			}
 			c.dropOldSnapshots()
 			lastBytes, lastTime = state.CommittedBytes, time.Now()
@@ -179,16 +173,16 @@ func (c *Controller) makeSnapshots(ctx context.Context) {
 	}
 }
 
-// worthwhile is how many bytes the log has grown by when a snapshot saves the next start more than it
-// costs: a start reads the newest one, and all records since.
-func (s *snapshotCatalog) worthwhile() int64 {
-	newest, _ := s.dir.Load().Latest()
-	return max(leastBetween, 2*newest.Size)
+// extraSnapshotBytes returns the log growth at which a new snapshot saves more time at the next startup than it costs. Startup reads the latest
+// snapshot and all records after it.
+func (s *snapshotCatalog) extraSnapshotBytes() int64 {
+	latest, _ := s.dir.Load().Latest()
+	return max(minExtraSnapshotBytes, 2*latest.Size)
 }
 
 func (c *Controller) dropOldSnapshots() {
 	if err := c.snapshots.clean(c.log.Store()); err != nil {
-		c.logger.Error("drop old snapshots", "error", err)
+		c.logger.Error("failed to delete old snapshots", "error", err)
 	}
 }
 
@@ -218,14 +212,13 @@ func (s *snapshotCatalog) save(state *core.State) error {
 	}
 	info, _ := dir.Latest()
 	s.mu.Lock()
-	s.newest.at, s.newest.bytes = time.Now(), info.Size
+	s.latest.at, s.latest.bytes = time.Now(), info.Size
 	s.mu.Unlock()
-	s.logger.Info("made a snapshot", "snapshot", snapshot.Name(id), "bytes", info.Size)
+	s.logger.Info("generated snapshot", "snapshot", snapshot.Name(id), "bytes", info.Size)
 	return nil
 }
 
-// clean drops snapshots that are beyond retention and the log that only they
-// needed.
+// clean deletes the snapshots that exceed retention, and the log prefix that only those snapshots needed.
 func (s *snapshotCatalog) clean(store *metadatalog.Store) error {
 	dir := s.dir.Load()
 	now := s.steady.Ms(time.Now())
@@ -244,7 +237,7 @@ func (s *snapshotCatalog) clean(store *metadatalog.Store) error {
 		if err := store.TrimTo(start); err != nil {
 			return err
 		}
-		s.logger.Info("the metadata log starts later", "offset", start)
+		s.logger.Info("advanced the metadata log start offset", "offset", start)
 	}
 	return dir.Purge(now)
 }

@@ -12,11 +12,10 @@ import (
 	"kvorum/quorum/core"
 )
 
-// Source is the controller's committed images as a broker in the same process
-// follows them: a combined node has one store and one image.
+// Source delivers the controller's committed images to a broker in the same process, so a combined node has a single metadata store and a single
+// image.
 //
-// It begins with the image that the node's log gave when it started, which may be
-// old; Confirmed tells when that is over.
+// The first image comes from the node's local log at startup and may be stale. Confirmed signals when the images have caught up.
 type Source struct {
 	controller *Controller
 	durable    bool
@@ -26,8 +25,8 @@ type Source struct {
 	confirmed  chan struct{}
 
 	followers []loader.Publisher // owned by Run
-	last      *image.Image       // what they have seen
-	end       kafka.Offset       // of the log that led to last
+	last      *image.Image       // the last image published to followers
+	end       kafka.Offset       // the log end offset that corresponds to last
 }
 
 var _ loader.Source = (*Source)(nil)
@@ -37,45 +36,40 @@ type sourceRequest struct {
 	ready       chan<- struct{}
 }
 
-// NewSource returns a source of c's images for the broker of the same node, which
-// Run must follow. Replies to changes wait until the broker's publishers have acted
-// on them.
+// NewSource returns a source of c's images for the broker on the same node. The caller must then call Run. Replies to metadata changes wait until the
+// broker's publishers have applied them.
 //
-// With durable the log is fsynced up to an image before a publisher acts on it, as
-// brokers need that serve from it after a kill while there is no majority: raft's
-// log has all of it, but does not know how far it is committed. Where this controller is
-// alone that is no question: it commits all of raft's log when it starts, and before that
-// there is no image.
+// If durable is set, the metadata log is fsynced up to an image before any publisher applies that image. A broker needs this to serve from the local
+// log after a crash while the quorum has no majority: the Raft log contains all the records but does not record how far they are committed. The fsync
+// is skipped if this controller is the only one (alone), because it commits its entire Raft log at startup and publishes no image before that.
 func NewSource(c *Controller, durable bool, alone func() bool) *Source {
-	c.gathered.start()
+	c.unpublished.start()
 	return &Source{
 		controller: c, durable: durable, alone: alone, requests: make(chan sourceRequest), done: make(chan struct{}), confirmed: make(chan struct{}),
 		last: image.Empty(),
 	}
 }
 
-// Confirmed is closed when the images hold everything that was committed before:
-// this controller is active, or its log was as long as that of the active one since
-// the process started.
+// Confirmed returns a channel that is closed once the images include everything committed before this process started. That is the case when this
+// controller is active, or when its log has reached a log end offset that the active controller reported after startup.
 func (s *Source) Confirmed() <-chan struct{} { return s.confirmed }
 
-// Image is the controller's newest committed image.
+// Image returns the controller's latest committed image.
 func (s *Source) Image() *image.Image { return s.controller.State().Image }
 
-// AddPublisher implements loader.Source. There is an image to give when all is
-// folded that the log held when Run began.
+// AddPublisher implements loader.Source. The first image is published once the log that existed when Run started has been folded.
 func (s *Source) AddPublisher(ctx context.Context, p loader.Publisher) error {
 	ready := make(chan struct{})
-	return s.ask(ctx, sourceRequest{add: p, ready: ready}, ready)
+	return s.call(ctx, sourceRequest{add: p, ready: ready}, ready)
 }
 
 // RemovePublisher implements loader.Source.
 func (s *Source) RemovePublisher(ctx context.Context, p loader.Publisher) error {
 	ready := make(chan struct{})
-	return s.ask(ctx, sourceRequest{remove: p, ready: ready}, ready)
+	return s.call(ctx, sourceRequest{remove: p, ready: ready}, ready)
 }
 
-func (s *Source) ask(ctx context.Context, r sourceRequest, ready <-chan struct{}) error {
+func (s *Source) call(ctx context.Context, r sourceRequest, ready <-chan struct{}) error {
 	select {
 	case s.requests <- r:
 	case <-s.done:
@@ -93,33 +87,32 @@ func (s *Source) ask(ctx context.Context, r sourceRequest, ready <-chan struct{}
 	}
 }
 
-// Run gives each image, or the newest of several, to the publishers until ctx
-// ends.
+// Run delivers images to the publishers until ctx is done. If several images are pending, it delivers only the latest.
 func (s *Source) Run(ctx context.Context) error {
 	defer close(s.done)
-	var waiting []sourceRequest // for the first image; each is a caller that waits
-	began, confirmed := s.controller.log.Store().EndOffset(), false
+	var waiting []sourceRequest // callers blocked until the first image
+	startEnd, confirmed := s.controller.log.Store().EndOffset(), false
 	for {
-		changed, told := s.controller.WaitState(), s.controller.waitTold()
+		changed, activeEndKnown := s.controller.WaitState(), s.controller.waitActiveEnd()
 		state := s.controller.State()
-		if state.End >= began && state.Image.At().Offset >= 0 && (confirmed || !s.durable || !s.alone() || s.controller.confirms(state)) {
-			if err := s.publish(s.news(state.Image)); err != nil {
+		if state.End >= startEnd && state.Image.At().Offset >= 0 && (confirmed || !s.durable || !s.alone() || s.controller.isCaughtUp(state)) {
+			if err := s.publish(s.pendingChanges(state.Image)); err != nil {
 				return err
 			}
 			for _, r := range waiting {
-				s.begin(r)
+				s.addPublisher(r)
 			}
 			waiting = nil
 			s.end = state.End
 			s.report()
-			if !confirmed && s.controller.confirms(state) {
+			if !confirmed && s.controller.isCaughtUp(state) {
 				confirmed = true
 				close(s.confirmed)
 			}
 		}
 		select {
 		case <-changed:
-		case <-told:
+		case <-activeEndKnown:
 		case r := <-s.requests:
 			switch {
 			case r.add == nil:
@@ -127,7 +120,7 @@ func (s *Source) Run(ctx context.Context) error {
 			case s.last.At().Offset < 0:
 				waiting = append(waiting, r)
 			default:
-				s.begin(r)
+				s.addPublisher(r)
 				s.report()
 			}
 		case <-ctx.Done():
@@ -136,7 +129,7 @@ func (s *Source) Run(ctx context.Context) error {
 	}
 }
 
-// report tells the controller how far the publishers are.
+// report tells the controller which offset the publishers have applied.
 func (s *Source) report() {
 	if len(s.followers) == 0 {
 		return
@@ -147,17 +140,16 @@ func (s *Source) report() {
 	}
 }
 
-// news are the changes since the publishers were told, nil if there are none, and whether
-// a snapshot was among what brought them. They may reach beyond the state's image, whose
-// publication is then on its way.
-func (s *Source) news(im *image.Image) (*image.Changes, replay.Kind) {
-	changes, kind := s.controller.gathered.take()
+// pendingChanges returns the changes since the last publication, or nil if there are none, and whether any of them came from a snapshot. The changes
+// may be ahead of im if the loop is about to publish a newer state.
+func (s *Source) pendingChanges(im *image.Image) (*image.Changes, replay.Kind) {
+	changes, kind := s.controller.unpublished.take()
 	switch {
 	case changes != nil && changes.Old == s.last:
 		return changes, kind
 	case changes != nil:
 		return image.Diff(s.last, changes.New), kind
-	case im.At().Offset > s.last.At().Offset: // from before the gathering began
+	case im.At().Offset > s.last.At().Offset: // changes from before the accumulator was started
 		return image.Diff(s.last, im), replay.FromSnapshot
 	}
 	return nil, kind
@@ -169,7 +161,7 @@ func (s *Source) publish(changes *image.Changes, kind replay.Kind) error {
 	}
 	if s.durable && !s.alone() {
 		if err := s.controller.log.Store().Sync(); err != nil {
-			return fmt.Errorf("keep the metadata log before the broker acts on it: %w", err)
+			return fmt.Errorf("fsync the metadata log before the broker applies it: %w", err)
 		}
 	}
 	s.last = changes.New
@@ -179,7 +171,7 @@ func (s *Source) publish(changes *image.Changes, kind replay.Kind) error {
 	return nil
 }
 
-func (s *Source) begin(r sourceRequest) {
+func (s *Source) addPublisher(r sourceRequest) {
 	r.add.Publish(image.Diff(image.Empty(), s.last), s.last, replay.Manifest{Kind: replay.FromSnapshot})
 	s.followers = append(s.followers, r.add)
 	close(r.ready)
@@ -196,15 +188,14 @@ func (s *Source) remove(r sourceRequest) {
 	close(r.ready)
 }
 
-// WaitLeader waits until this controller knows the active one, which may be
-// itself, and returns where it listens, by the first of the controllers'
-// listeners.
+// WaitLeader waits until this controller knows the active controller, which may be itself, and returns the active controller's endpoint for the first
+// controller listener.
 func (c *Controller) WaitLeader(ctx context.Context) (id kafka.NodeID, epoch kafka.LeaderEpoch, address kafka.Endpoint, err error) {
 	for {
 		changed := c.WaitState()
 		state := c.State()
 		if state.Leader != kafka.NoNode && (state.Leader != c.cfg.Core.Self || state.Active) {
-			if at, ok := c.reach(state.Leader); ok {
+			if at, ok := c.controllerEndpoint(state.Leader); ok {
 				return state.Leader, state.Epoch, at, nil
 			}
 		}
@@ -218,30 +209,30 @@ func (c *Controller) WaitLeader(ctx context.Context) (id kafka.NodeID, epoch kaf
 	}
 }
 
-// gatheredChanges is how the loop's changes get to a Source, which may be slower:
-// what it has not taken yet is one change, in the size of what was touched.
-type gatheredChanges struct {
+// changeAccumulator passes image changes from the loop to a Source, which may be slower. Unconsumed changes are merged into one, so memory use is
+// proportional to the number of entities changed.
+type changeAccumulator struct {
 	mu      sync.Mutex
-	on      bool // somebody takes
+	on      bool // a Source consumes the changes
 	changes *image.Changes
-	kind    replay.Kind // FromSnapshot if any of changes came with one
+	kind    replay.Kind // FromSnapshot if any of the changes came from a snapshot
 }
 
-func (g *gatheredChanges) start() {
+func (g *changeAccumulator) start() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.on = true
 }
 
-// taken reports whether a Source takes the changes: whether a broker runs here.
-func (g *gatheredChanges) taken() bool {
+// hasConsumer reports whether a Source consumes the changes, that is, whether a broker runs in this process.
+func (g *changeAccumulator) hasConsumer() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.on
 }
 
-// add takes the changes over: nobody else may look at them.
-func (g *gatheredChanges) add(list []*image.Changes, kind replay.Kind) {
+// add takes ownership of the changes. The caller must not use them afterward.
+func (g *changeAccumulator) add(list []*image.Changes, kind replay.Kind) {
 	if len(list) == 0 {
 		return
 	}
@@ -260,7 +251,7 @@ func (g *gatheredChanges) add(list []*image.Changes, kind replay.Kind) {
 	}
 }
 
-func (g *gatheredChanges) take() (*image.Changes, replay.Kind) {
+func (g *changeAccumulator) take() (*image.Changes, replay.Kind) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c, kind := g.changes, g.kind

@@ -10,9 +10,8 @@ import (
 	"kvorum/quorum/core"
 )
 
-// TestWhoConfirmsAState: a state counts as complete by what an active controller told, and by
-// nobody else's answer.
-func TestWhoConfirmsAState(t *testing.T) {
+// TestIsCaughtUp checks that only a response from the active controller can confirm that a state is caught up.
+func TestIsCaughtUp(t *testing.T) {
 	answer := func(high int64, change func(*kmsg.FetchResponse)) *kmsg.FetchResponse {
 		p := kmsg.NewFetchResponseTopicPartition()
 		p.HighWatermark = high
@@ -30,26 +29,26 @@ func TestWhoConfirmsAState(t *testing.T) {
 		end    kafka.Offset
 		want   bool
 	}{
-		{"nobody has told", false, nil, 100, false},
-		{"it is active", true, nil, 0, true},
-		{"as long as the active one's", false, answer(100, nil), 100, true},
+		{"no response yet", false, nil, 100, false},
+		{"active controller", true, nil, 0, true},
+		{"same log end as the active controller", false, answer(100, nil), 100, true},
 		{"longer", false, answer(100, nil), 101, true},
 		{"shorter", false, answer(100, nil), 99, false},
 		{"not the active controller", false, answer(100, func(r *kmsg.FetchResponse) {
 			r.Topics[0].Partitions[0].ErrorCode = int16(errors.NotLeaderOrFollower)
 		}), 100, false},
-		{"another cluster", false, answer(100, func(r *kmsg.FetchResponse) { r.ErrorCode = int16(errors.InconsistentClusterID) }), 100, false},
+		{"wrong cluster ID", false, answer(100, func(r *kmsg.FetchResponse) { r.ErrorCode = int16(errors.InconsistentClusterID) }), 100, false},
 		{"no high watermark", false, answer(-1, nil), 100, false},
-		{"another history", false, answer(100, func(r *kmsg.FetchResponse) { r.Topics[0].Partitions[0].DivergingEpoch.EndOffset = 7 }), 100,
+		{"diverging epoch", false, answer(100, func(r *kmsg.FetchResponse) { r.Topics[0].Partitions[0].DivergingEpoch.EndOffset = 7 }), 100,
 			false},
-		{"nothing", false, kmsg.NewPtrFetchResponse(), 100, false},
+		{"empty response", false, kmsg.NewPtrFetchResponse(), 100, false},
 	} {
-		ctl := &Controller{told: make(chan struct{})}
+		ctl := &Controller{activeEndKnown: make(chan struct{})}
 		if c.resp != nil {
-			ctl.learnEnd(c.resp)
+			ctl.recordActiveEnd(c.resp)
 		}
-		if got := ctl.confirms(&core.State{Active: c.active, End: c.end}); got != c.want {
-			t.Errorf("%s: %v, want %v", c.name, got, c.want)
+		if got := ctl.isCaughtUp(&core.State{Active: c.active, End: c.end}); got != c.want {
+			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
 	}
 }

@@ -21,9 +21,8 @@ import (
 	"kvorum/quorum/core"
 )
 
-// wired is one whole controller: store and snapshots on disk, a listener on
-// loopback, and a testlog in the place of Raft.
-type wired struct {
+// testController is a complete controller with a store and snapshots on disk, a loopback listener, and a testlog in place of Raft.
+type testController struct {
 	t       *testing.T
 	cfg     ControllerConfig
 	store   *metadatalog.Store
@@ -33,12 +32,11 @@ type wired struct {
 	stop    func()
 }
 
-// newWired starts controller 100 and waits until it is active. change sets up
-// the configuration; it may be nil.
-func newWired(t *testing.T, change func(*ControllerConfig)) *wired {
+// newTestController starts controller 100 and waits until it is active. If change is not nil, it adjusts the config first.
+func newTestController(t *testing.T, change func(*ControllerConfig)) *testController {
 	t.Helper()
 	t.Cleanup(func() { testleak.None(t) })
-	w := &wired{t: t}
+	w := &testController{t: t}
 	dir := t.TempDir()
 	var err error
 	if w.store, err = metadatalog.Open(filepath.Join(dir, "store"), metadatalog.Options{}); err != nil {
@@ -63,8 +61,8 @@ func newWired(t *testing.T, change func(*ControllerConfig)) *wired {
 	return w
 }
 
-// start runs the controller and a listener before it.
-func (w *wired) start() {
+// start runs the controller and its listener.
+func (w *testController) start() {
 	w.t.Helper()
 	var err error
 	if w.cfg.Ahead, err = BeginToRead(w.cfg.SnapshotDir); err != nil {
@@ -97,10 +95,10 @@ func (w *wired) start() {
 	}
 }
 
-// wait waits until the published state is as wanted.
-func (w *wired) wait(want func(*core.State) bool) *core.State {
+// wait waits until the published state satisfies want.
+func (w *testController) wait(want func(*core.State) bool) *core.State {
 	w.t.Helper()
-	deadline := time.NewTimer(patience)
+	deadline := time.NewTimer(testTimeout)
 	defer deadline.Stop()
 	for {
 		changed := w.ctl.WaitState()
@@ -110,12 +108,12 @@ func (w *wired) wait(want func(*core.State) bool) *core.State {
 		select {
 		case <-changed:
 		case <-deadline.C:
-			w.t.Fatalf("the state stays %+v", w.ctl.State())
+			w.t.Fatalf("timed out waiting for the state; have %+v", w.ctl.State())
 		}
 	}
 }
 
-func (w *wired) connect(to kafka.Endpoint) {
+func (w *testController) connect(to kafka.Endpoint) {
 	w.t.Helper()
 	var err error
 	w.conn, err = link.Open(w.t.Context(), to,
@@ -125,8 +123,8 @@ func (w *wired) connect(to kafka.Endpoint) {
 	}
 }
 
-// ask sends a request and reads its response.
-func (w *wired) ask(req kmsg.Request) kmsg.Response {
+// send sends a request and returns the response.
+func (w *testController) send(req kmsg.Request) kmsg.Response {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -137,12 +135,12 @@ func (w *wired) ask(req kmsg.Request) kmsg.Response {
 	return resp
 }
 
-// grow adds a record to the log by a request that always writes one.
-func (w *wired) grow() {
+// grow appends a record to the log by sending a request that always writes one.
+func (w *testController) grow() {
 	w.t.Helper()
-	resp := w.ask(setThrottled(time.Now().Format("150405.000000000"))).(*kmsg.IncrementalAlterConfigsResponse)
+	resp := w.send(setThrottled(time.Now().Format("150405.000000000"))).(*kmsg.IncrementalAlterConfigsResponse)
 	if code := resp.Resources[0].ErrorCode; code != 0 {
-		w.t.Fatalf("growing the log gives %d: %s", code, deref(resp.Resources[0].ErrorMessage))
+		w.t.Fatalf("config change failed with error %d: %s", code, deref(resp.Resources[0].ErrorMessage))
 	}
 }
 
@@ -153,8 +151,8 @@ func deref(s *string) string {
 	return *s
 }
 
-// fetchRequest is a broker's Fetch of the metadata log.
-func (w *wired) fetchRequest(version int16, offset kafka.Offset, epoch kafka.LeaderEpoch) *kmsg.FetchRequest {
+// fetchRequest returns a broker's Fetch request for the metadata log.
+func (w *testController) fetchRequest(version int16, offset kafka.Offset, epoch kafka.LeaderEpoch) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version = version
 	req.ClusterID = &w.cfg.ClusterID
@@ -169,7 +167,7 @@ func (w *wired) fetchRequest(version int16, offset kafka.Offset, epoch kafka.Lea
 	return req
 }
 
-// envelope wraps a request of a client as a broker does.
+// envelopeOf wraps a client request in an Envelope, as a broker does.
 func envelopeOf(t *testing.T, principal protocol.Principal, inner kmsg.Request) *kmsg.EnvelopeRequest {
 	client := "tool"
 	env := kmsg.NewPtrEnvelopeRequest()

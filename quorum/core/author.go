@@ -6,17 +6,17 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// carryOut is apply for what somebody has asked for. The log says who that was, in front of it, unless there is no
-// room for that: a change never fails for its author.
-func (c *Core) carryOut(ev Request, d controller.Decision, asked bool) error {
-	if asked && c.cfg.Authors && len(d.Records) > 0 && !c.pending.MetadataVersion().Before(image.MV33IV1) {
+// applyWithAuthor is like apply, for a change that a client requested. It prepends a record that identifies the client. If the decision would then
+// exceed a limit, the record is omitted: recording the author never makes a change fail.
+func (c *Core) applyWithAuthor(ev Request, d controller.Decision, recordAuthor bool) error {
+	if recordAuthor && c.cfg.Authors && len(d.Records) > 0 && !c.pending.MetadataVersion().Before(image.MV33IV1) {
 		author := record.Author{
 			Principal: ev.Caller.Principal, Client: ev.Caller.Host, Forwarder: ev.Caller.Forwarder, ClientID: ev.Caller.ClientID,
 			Request: ev.Body.Key(), Records: len(d.Records),
 		}
-		signed := d
-		signed.Records = append([]record.Message{{Record: author.NoOp()}}, d.Records...)
-		if c.apply(signed) == nil {
+		withAuthor := d
+		withAuthor.Records = append([]record.Message{{Record: author.NoOp()}}, d.Records...)
+		if c.apply(withAuthor) == nil {
 			return nil
 		}
 	}

@@ -12,10 +12,8 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// BenchmarkCreateTopic is one CreateTopics of a topic with three partitions in
-// an active core: decided, folded, encoded, proposed, committed and answered. It
-// is to cost at most twice as much in a cluster of a million partitions as in an
-// empty one.
+// BenchmarkCreateTopic measures one CreateTopics request for a three-partition topic on an active core, including the decision, fold, encoding,
+// proposal, commit and reply. With a million partitions in the cluster, it should cost at most twice as much as with none.
 func BenchmarkCreateTopic(b *testing.B) {
 	for _, partitions := range []int{0, 1_000_000} {
 		b.Run(fmt.Sprintf("%d partitions", partitions), func(b *testing.B) {
@@ -30,7 +28,7 @@ func BenchmarkCreateTopic(b *testing.B) {
 				}
 				out = mustStep(b, core, Committed{Batches: out.Append.Batches})
 				if len(out.Replies) != 1 || out.Replies[0].Err != nil {
-					b.Fatalf("replies %+v", out.Replies)
+					b.Fatalf("got replies %+v, want one success", out.Replies)
 				}
 			}
 		})
@@ -45,8 +43,7 @@ func mustStep(tb testing.TB, c *Core, ev Event) Effects {
 	return out
 }
 
-// activeCore is an active core of a cluster with 12 unfenced brokers and topics
-// of 1,000 partitions each.
+// activeCore returns an active core for a cluster with 12 unfenced brokers and topics of 1,000 partitions each.
 func activeCore(tb testing.TB, partitions int) *Core {
 	cfg := simConfig(100, 1)
 	cfg.PropagationWaitMs, cfg.MaxIdleMs, cfg.BalanceIntervalMs, cfg.UncleanIntervalMs = 0, 0, 0, 0

@@ -12,24 +12,22 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// Limits of the core; each bounds something that a peer can grow.
+// These limits bound resources that a peer can cause to grow.
 const (
-	// maxPendingBytes bounds batches that are decided and not yet committed. When
-	// the quorum is slow, further requests are refused instead of filling memory.
+	// maxPendingBytes limits the batches that are decided but not yet committed. If the quorum is slow, further requests are rejected instead of filling
+	// memory.
 	maxPendingBytes = 64 << 20
-	// maxReplicas bounds the observers that are remembered for DescribeQuorum:
-	// more than any cluster has brokers, and a limit for clients that invent ids.
+	// maxReplicas limits the number of observers tracked for DescribeQuorum. It exceeds the broker count of any cluster, and guards against clients that
+	// make up IDs.
 	maxReplicas = 4096
-	// maxProposalBytes bounds one raft proposal; near 1 MiB they do not disturb
-	// heartbeats (measured on dragonboat).
+	// maxProposalBytes limits the size of one Raft proposal. Proposals of about 1 MiB do not delay heartbeats (measured with dragonboat).
 	maxProposalBytes = 1 << 20
 )
 
-// limits are those of the limits that a simulation meets with little.
+// limits holds the limits that simulations lower so that small workloads reach them.
 type limits struct {
 	pendingBytes, proposalBytes int
-	// batchRecords and batchBytes are those of one batch; atomicBytes is that of
-	// one that may not be split.
+	// batchRecords and batchBytes limit one batch. atomicBytes limits a batch that must not be split.
 	batchRecords, batchBytes, atomicBytes int
 }
 
@@ -38,103 +36,97 @@ var defaultLimits = limits{
 	batchRecords: maxBatchRecords, batchBytes: maxBatchBytes, atomicBytes: maxAtomicBytes,
 }
 
-// role is where a controller stands. follower → claiming → activating → active,
-// and from each back to follower when raft leadership is lost.
+// role is a controller's state. The transitions are follower → claiming → activating → active, and from any state back to follower when Raft
+// leadership is lost.
 type role int
 
 const (
-	follower   role = iota // another node leads, or none
-	claiming               // this node leads the raft group and its claim is in flight
-	activating             // the claim is committed, the log up to it is not yet folded
-	active                 // this node decides
+	follower   role = iota // another node is the leader, or there is none
+	claiming               // this node is the Raft leader and its claim is in flight
+	activating             // the claim is committed, but the log is not yet folded up to it
+	active                 // this node is the active controller
 )
 
-// Config is what a core is made of.
+// Config configures a Core.
 type Config struct {
 	Self        kafka.NodeID
 	DirectoryID kafka.DirectoryID
-	// Incarnation is this process's id in RegisterControllerRecord.
+	// Incarnation is this process's incarnation ID in RegisterControllerRecord.
 	Incarnation kafka.UUID
 	// Endpoints are this controller's advertised listeners.
 	Endpoints []image.Endpoint
-	// Voters is the quorum as formatted, written at the start of an empty log. It has none on
-	// a controller that joins a running one.
+	// Voters is the initial voter set from formatting, which is written at the start of an empty log. It is empty on a controller that joins an existing
+	// quorum.
 	Voters record.KRaftVoters
-	// RaftAddress is where other controllers reach this one's raft, as host:port; "" where
-	// nobody is to.
+	// RaftAddress is the host:port at which other controllers reach this controller's Raft listener. It is empty if the address must not be advertised.
 	RaftAddress string
-	// Bootstrap are the records that an empty log begins with.
+	// Bootstrap holds the first records to write to an empty log.
 	Bootstrap []record.Message
 	Settings  controller.Settings
-	// MaxIdleMs is metadata.max.idle.interval.ms; 0 writes no NoOpRecords.
+	// MaxIdleMs is metadata.max.idle.interval.ms. Zero disables NoOpRecords.
 	MaxIdleMs int64
-	// Authors has the log say who has asked for what.
+	// Authors enables recording in the log which client requested each change.
 	Authors bool
-	// PropagationWaitMs bounds how long a reply waits until every unfenced broker
-	// knows its records; 0 turns the wait off.
+	// PropagationWaitMs limits how long a reply waits for every unfenced broker to apply its records. Zero disables the wait.
 	PropagationWaitMs int64
-	// InterBrokerListener names the listener of brokers that is asked which
-	// metadata they have applied, if they have it without TLS; else another.
-	// EntersInterBroker says that this node gets in there whatever it wants.
+	// InterBrokerListener names the broker listener to probe for the applied metadata offset. If brokers lack it or it uses TLS, another listener is
+	// probed. EntersInterBroker is true if this node can connect to it regardless of its security protocol.
 	InterBrokerListener string
 	EntersInterBroker   bool
-	// BalanceIntervalMs is leader.imbalance.check.interval.seconds; 0 if
-	// auto.leader.rebalance.enable is false.
+	// BalanceIntervalMs is leader.imbalance.check.interval.seconds in milliseconds, or 0 if auto.leader.rebalance.enable is false.
 	BalanceIntervalMs int64
 	// UncleanIntervalMs is unclean.leader.election.interval.ms.
 	UncleanIntervalMs int64
-	// MaxParked bounds the replies that wait for a commit or for the brokers
-	// (kvorum.controller.max.inflight): each holds a request and a response.
+	// MaxParked limits the number of replies waiting for a commit or for brokers (kvorum.controller.max.inflight). Each holds a request and a response
+	// in memory.
 	MaxParked int
-	// BatchRecords bounds the records of a batch that decisions are split into, at most
-	// Kafka's 10,000; 0 is that. Only simulations have a reason for less.
+	// BatchRecords limits the number of records per batch when a decision is split. The maximum, and the default if it is 0, is Kafka's 10,000. Only
+	// simulations need a lower value.
 	BatchRecords int
-	// MutationWindow is controller.quota.window.num and .size.seconds; zero is
-	// Kafka's default.
+	// MutationWindow holds controller.quota.window.num and controller.quota.window.size.seconds. The zero value selects Kafka's defaults.
 	MutationWindow quota.Window
-	// Seed seeds the randomness of decisions.
+	// Seed seeds the random number generator that decisions use.
 	Seed [2]uint64
 }
 
-// Core is the controller's loop as a value. Not safe for concurrent use: one
-// shell owns it.
+// Core is the controller's event loop as a deterministic state machine. It is owned by one shell and is not safe for concurrent use.
 type Core struct {
 	cfg    Config
 	limits limits
 	role   role
-	term   uint64 // the raft term that is led or claimed; 0 as follower
-	// raftTerm is the raft term that raft says this node leads, 0 if it does not;
-	// reclaimAt is when to claim it again, 0 if there is no need.
+	term   uint64 // the Raft term that this node has claimed or is claiming; 0 as a follower
+	// raftTerm is the term in which Raft reports this node as leader, or 0 if it is not the leader. reclaimAt is when to claim that term again, or 0 if
+	// no retry is needed.
 	raftTerm  uint64
 	reclaimAt int64
-	wakeAt    int64 // when the next step is due at the latest, 0 if none is
+	wakeAt    int64 // deadline for the next step, or 0 for none
 	rand      *rand.Rand
 	mutations mutations
 
 	// Committed state.
 	replay *replay.Replayer
-	epoch  kafka.LeaderEpoch // of the newest applied claim
+	epoch  kafka.LeaderEpoch // epoch of the latest applied claim
 	leader kafka.NodeID
 	voters *record.KRaftVoters
 	kraft  int16
 
-	// Active state. Invariant: pending is the fold of committed and of queue, and
-	// next is the offset after the last queued batch.
+	// State of the active controller. Invariant: pending is the committed image with all of queue folded in, and next is the offset after the last
+	// queued batch.
 	claimEpoch kafka.LeaderEpoch
 	claimEnd   kafka.Offset
 	pending    *image.Image
 	next       kafka.Offset
 	queue      []pendingBatch
-	inFlight   int // how many of queue are in the append in flight, 0 if none is
-	bytes      int // in queue
-	// nextVoters is the newest voter set, queued ones included.
+	inFlight   int // number of queued batches in the append in flight, or 0
+	bytes      int // total size of queue
+	// nextVoters is the latest voter set, including uncommitted ones in queue.
 	nextVoters *record.KRaftVoters
-	// transaction is that of a migration from ZooKeeper, nil if none is open.
+	// transaction is the open metadata transaction of a ZooKeeper migration, or nil.
 	transaction *openTransaction
 
-	// members are the directories of raft's voting members as last heard; nil before.
+	// members holds the directory IDs of the Raft voters from the last Membership event. It is nil before the first.
 	members  map[kafka.NodeID]kafka.DirectoryID
-	changing changing
+	reconfig reconfig
 
 	sessions   *controller.Sessions
 	deaths     deathWatch
@@ -143,8 +135,7 @@ type Core struct {
 	memo       controller.Memo
 	parked     parkedReplies
 	replicas   replicaPositions
-	// local is the broker in this process, kafka.NoLeader if there is none, and
-	// localEnd how far it is.
+	// local is the broker in this process, or kafka.NoLeader if there is none. That broker has applied all records below localEnd.
 	local    kafka.BrokerID
 	localEnd kafka.Offset
 	brokers  observedBrokers
@@ -152,20 +143,19 @@ type Core struct {
 
 	committedBytes int64
 	stats          Stats
-	out            *Effects // of the step in progress
-	now            int64    // of the step in progress
+	out            *Effects // effects of the current step
+	now            int64    // time of the current step
 	changed        bool     // the public state changed in this step
 }
 
-// pendingBatch is one batch that was decided and is not committed.
+// pendingBatch is a batch that has been decided but not yet committed.
 type pendingBatch struct {
 	end  kafka.Offset
 	data []byte
-	noOp bool // it changes nothing
+	noOp bool // the batch contains only a no-op record
 }
 
-// New returns a core that has read nothing yet; feed it Loaded or Committed
-// events from offset 0 first.
+// New returns a core with empty state. The caller must first feed it a Loaded event, or Committed events starting at offset 0.
 func New(cfg Config) *Core {
 	c := &Core{
 		cfg:      cfg,
@@ -176,7 +166,7 @@ func New(cfg Config) *Core {
 		sessions: controller.NewSessions(),
 		replicas: newReplicaPositions(),
 		local:    kafka.NoLeader,
-		brokers:  observedBrokers{image: image.Empty(), preferred: cfg.InterBrokerListener, enters: cfg.EntersInterBroker},
+		brokers:  observedBrokers{image: image.Empty(), preferred: cfg.InterBrokerListener, canAuthenticate: cfg.EntersInterBroker},
 	}
 	if cfg.BatchRecords > 0 {
 		c.limits.batchRecords = min(cfg.BatchRecords, maxBatchRecords)
@@ -187,14 +177,13 @@ func New(cfg Config) *Core {
 	return c
 }
 
-// Step takes one event at a time in milliseconds since 1970 and returns what is
-// to be done. An error means that the committed log cannot be understood; the
-// controller must stop, since it can no longer know the state.
+// Step processes one event at time nowMs, in milliseconds since the Unix epoch, and returns the effects to execute. An error means that the committed
+// log cannot be applied. The controller must then stop, because its state is no longer known.
 func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 	var out Effects
 	c.out, c.now, c.changed = &out, nowMs, false
 	c.stats.EventsHandled++
-	c.excusePause()
+	c.compensateForPause()
 	var err error
 	switch ev := ev.(type) {
 	case Leadership:
@@ -225,10 +214,10 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 	case Dialed:
 		c.stepDialed(ev)
 	case LogsTold:
-		c.stepLogsTold(ev)
+		c.stepLogsReported(ev)
 	case Membership:
-		c.members, c.changing.observers, c.changing.begun = ev.Directories, ev.Observers, ev.Changes
-		c.lookAtVoters()
+		c.members, c.reconfig.observers, c.reconfig.enabled = ev.Directories, ev.Observers, ev.Changes
+		c.scheduleVoterCheck()
 	case QuorumChanged:
 		c.stepQuorumChanged(ev)
 	case Tick:
@@ -244,7 +233,7 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 	c.abortIdle()
 	c.runTimers()
 	c.recover()
-	c.followVoters()
+	c.reconcileVoters()
 	c.propose()
 	c.release()
 	c.probe()
@@ -258,13 +247,13 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 	return out, nil
 }
 
-// committed is the committed image.
+// committed returns the committed image.
 func (c *Core) committed() *image.Image { return c.replay.Image() }
 
-// end is the exclusive end of the committed log.
+// end returns the exclusive end offset of the committed log.
 func (c *Core) end() kafka.Offset { return c.replay.NextOffset() }
 
-// State is the public state now; Step returns it whenever it changes.
+// State returns the current public state. Step also returns it whenever it changes.
 func (c *Core) State() *State {
 	_, open := c.replay.InTransaction()
 	return &State{
@@ -281,13 +270,13 @@ func (c *Core) State() *State {
 		SilentReplicas: c.recoveries.silent,
 
 		UnprobedBrokers: c.unprobed(),
-		BrokersInSight:  c.deaths.inSight(),
+		BrokersInSight:  c.deaths.monitored(),
 
 		Stats: c.stats,
 	}
 }
 
-// note adds a line for the log.
+// note adds a log message to the effects.
 func (c *Core) note(isError bool, format string, args ...any) {
 	c.out.Notes = append(c.out.Notes, Note{Error: isError, Text: fmt.Sprintf(format, args...)})
 }

@@ -5,22 +5,22 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// The core's side of deathWatch: what it hears is passed on, and who is proven to
-// be dead is fenced by records like anybody else.
+// This file connects deathWatch and hangWatch to the core. It forwards events to them, and fences a broker that is proven dead by writing the same
+// records as for any other fencing.
 
-// watchesDeaths says whether brokers are fenced on proof of death.
+// watchesDeaths reports whether brokers are fenced as soon as they are proven dead.
 func (c *Core) watchesDeaths() bool { return c.role == active && c.cfg.Settings.FenceOnDeath }
 
-// heard notes a sign of life over a connection.
-func (c *Core) heard(id kafka.BrokerID, epoch kafka.BrokerEpoch, conn uint64) {
+// recordContact records a heartbeat or registration that arrived on a connection.
+func (c *Core) recordContact(id kafka.BrokerID, epoch kafka.BrokerEpoch, conn uint64) {
 	b := c.pending.Broker(id)
 	if !c.watchesDeaths() || b == nil || b.Epoch != epoch {
 		return
 	}
-	c.hangs.heard(id, c.now, c.cfg.Settings.SessionTimeoutMs)
-	before := c.deaths.brokers[id].inSight()
-	c.out.Dials = append(c.out.Dials, c.deaths.heard(b, conn)...)
-	c.changed = c.changed || c.deaths.brokers[id].inSight() != before
+	c.hangs.recordContact(id, c.now, c.cfg.Settings.SessionTimeoutMs)
+	before := c.deaths.brokers[id].monitored()
+	c.out.Dials = append(c.out.Dials, c.deaths.recordContact(b, conn)...)
+	c.changed = c.changed || c.deaths.brokers[id].monitored() != before
 }
 
 func (c *Core) stepConnectionEnded(ev ConnectionEnded) {
@@ -49,31 +49,30 @@ func (c *Core) stepDialed(ev Dialed) {
 		}
 		return
 	}
-	if c.watchesHangs() && c.hangs.answered(c.now, c.cfg.Settings.SessionTimeoutMs, ev) &&
+	if c.watchesHangs() && c.hangs.checkFinished(c.now, c.cfg.Settings.SessionTimeoutMs, ev) &&
 		c.fenceDead(ev.Broker, ev.Epoch, provenHanging) {
 		c.hangs.brokers[ev.Broker].fenced = true
 		c.stats.FencedHanging++
 	}
 }
 
-// verdict is why a broker is fenced before its session ends, in the words of the log.
-type verdict string
+// fenceReason explains, in log messages, why a broker is fenced before its session expires.
+type fenceReason string
 
 const (
-	provenDead    verdict = "it closed its connection, and every listener of it refused twice"
-	provenHanging verdict = "its process stands still: its machine takes connections, and it answers nothing"
+	provenDead    fenceReason = "it closed its connection and all of its listeners refused connections twice"
+	provenHanging fenceReason = "its process is hanging (its host accepts connections, but the process does not respond)"
 )
 
-// fenceDead fences a broker on proof of death or of hanging, unless the proof says more
-// about this controller than about the broker, or too much waits for its commit: the
-// session will do it then.
-func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, why verdict) bool {
+// fenceDead fences a broker that is proven dead or hanging. It does nothing if the evidence suggests that this controller is the one that is
+// isolated, or if too much data is waiting to commit. The broker is then fenced when its session expires.
+func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, why fenceReason) bool {
 	timeout, hanging := c.cfg.Settings.SessionTimeoutMs, why == provenHanging
-	// Who hangs is asked again, so that a mere doubt may put its verdict off. A death is proven only once.
+	// A hanging broker is checked again, so brokers that are merely late may postpone its fencing. A crash is proven only once.
 	hangs := func(other kafka.BrokerID) bool { return c.hangs.hangs(other) || hanging && c.hangs.late(other, c.now) }
-	if c.deaths.mostLookDead(c.pending, c.now, timeout, hangs) {
-		c.note(true, "broker %d looks dead (%s), but so do most brokers: "+
-			"this controller may be the one that is cut off; no broker is fenced before its session ends", id, why)
+	if c.deaths.majoritySuspected(c.pending, c.now, timeout, hangs) {
+		c.note(true, "broker %d appears to be down (%s), but so do most brokers: this controller may be partitioned from them; brokers will be fenced only when "+
+			"their sessions expire", id, why)
 		return false
 	}
 	if c.bytes > c.limits.pendingBytes || c.transaction != nil {
@@ -84,7 +83,7 @@ func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, why verdict
 		return false
 	}
 	if err := c.apply(d); err != nil {
-		c.note(true, "fence broker %d (%s): %v", id, why, err)
+		c.note(true, "failed to fence broker %d (%s): %v", id, why, err)
 		return false
 	}
 	presume := c.sessions.PresumeDead
@@ -93,14 +92,14 @@ func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, why verdict
 	}
 	until := presume(id, c.now, timeout)
 	c.deaths.brokers[id].fencedMs = c.now
-	c.note(false, "fencing broker %d: %s; elections that may lose data wait %d ms", id, why, max(0, until-c.now))
+	c.note(false, "fencing broker %d: %s; delaying elections that may lose data by %d ms", id, why, max(0, until-c.now))
 	return true
 }
 
-// watchesHangs says whether brokers are fenced when they hang.
+// watchesHangs reports whether hanging brokers are fenced.
 func (c *Core) watchesHangs() bool { return c.watchesDeaths() && c.cfg.Settings.HangTimeoutMs > 0 }
 
-// noteSteady notes the Fetch of a broker that asks all the time.
+// noteSteady records a Fetch from a broker that fetches continuously.
 func (c *Core) noteSteady(ev Fetched) {
 	if !ev.Steady || !c.watchesHangs() {
 		return
@@ -110,20 +109,20 @@ func (c *Core) noteSteady(ev Fetched) {
 	}
 }
 
-// watchHangs asks the brokers that are silent.
+// watchHangs starts a liveness check for each broker that has been silent for too long.
 func (c *Core) watchHangs() {
 	if !c.watchesHangs() {
 		return
 	}
 	for _, id := range c.hangs.tick(c.pending, c.now) {
-		for _, d := range c.deaths.question(id) {
-			c.hangs.asked(d)
+		for _, d := range c.deaths.livenessDial(id) {
+			c.hangs.checkStarted(d)
 			c.out.Dials = append(c.out.Dials, d)
 		}
 	}
 }
 
-// nextHangMs is when watchHangs has something to do, 0 if only an event can tell.
+// nextHangMs returns the time at which watchHangs must run next, or 0 if nothing is scheduled.
 func (c *Core) nextHangMs() int64 {
 	if !c.watchesHangs() {
 		return 0
@@ -131,15 +130,15 @@ func (c *Core) nextHangMs() int64 {
 	return c.hangs.nextMs(c.pending)
 }
 
-// watchDeaths makes the dials that are due.
+// watchDeaths starts the dials that are due.
 func (c *Core) watchDeaths() {
 	if c.watchesDeaths() {
 		c.out.Dials = append(c.out.Dials, c.deaths.tick(c.pending, c.now)...)
 	}
 }
 
-// electHeldBack holds the elections that waited for the end of the session of
-// one broker that was presumed dead; again asks to be called once more.
+// electHeldBack runs the elections that were deferred until the session of one presumed-dead broker expired. If again is true, the caller must call
+// it again.
 func (c *Core) electHeldBack(in controller.Input) (d controller.Decision, again bool) {
 	whose, due := c.sessions.NoLongerPresumed(c.now)
 	if !due {

@@ -10,77 +10,71 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// When a process dies its kernel closes its sockets at once, and answers whoever
-// connects to its ports with a reset. deathWatch takes that for proof:
+// When a process dies, the kernel immediately closes its sockets and resets new connections to its ports. deathWatch treats that as proof of a crash:
 //
-//	heard ──(its connection was closed by the peer)──▶ suspected
-//	suspected ──(every listener refused)──▶ 50 ms ──(every listener refused)──▶ dead
-//	suspected ──(a listener answers or is silent, five times, or the broker is heard)──▶ heard
-//	unheard   ──(every listener took a connection, and later refuses)──▶ suspected
+//	alive      ──(the peer closes its connection)──▶ suspected
+//	suspected  ──(all listeners refuse)──▶ 50 ms ──(all listeners refuse)──▶ dead
+//	suspected  ──(five dials are accepted or time out, or a heartbeat arrives)──▶ alive
+//	no contact ──(all listeners accept a connection, and later refuse)──▶ suspected
 //
-// A controller that has just become active has heard nobody. It dials every broker
-// until it does, so that it does not lose sight of those that die meanwhile.
+// A controller that has just become active has had no contact with any broker. It dials each broker until the first heartbeat arrives, so that it
+// also detects brokers that crash in that window.
 //
-// An answer is asked for again, since a process that dies closes one socket after the
-// other: the listener may still be there when the connection is not.
+// A listener that accepts a connection is dialed again, because a dying process closes its sockets one at a time: the listener may still be open
+// after the connection has closed.
 //
-// docs/internals/design/0004-fencing-crashed-brokers.md argues each rule.
+// docs/internals/design/0004-fencing-crashed-brokers.md explains each rule.
 
 const (
-	// refusalsNeeded is how often every listener has to refuse, and refusalPauseMs
-	// how long after the one time the next is: longer than a process takes that
-	// rebinds a listener.
+	// refusalsNeeded is how many consecutive times all listeners must refuse. refusalPauseMs is the delay between those dials, which is longer than a
+	// process needs to rebind a listener.
 	refusalsNeeded = 2
 	refusalPauseMs = 50
-	// maxDials bounds the dials of one suspicion.
+	// maxDials limits the number of dials each time a broker is suspected.
 	maxDials = 5
-	// unheardPauseMs is the time between the dials of a broker that was not heard
-	// yet. It is within a heartbeat interval, by default 2 s, or it would be dead
-	// for longer before it is dialled than before it would have been heard.
-	unheardPauseMs = 250
-	// firstPauseMs is how long after a dial that did not reach all listeners of a
-	// broker the next one is: it is starting. Each pause is twice as long, and
-	// after maxFirst of them only heartbeats have it dialled.
-	firstPauseMs = 100
-	maxFirst     = 5
-	// maxDialled bounds the listeners that are dialled. A broker with more, of
-	// which there is none, is left to its session.
-	maxDialled = 16
+	// noContactIntervalMs is the interval between dials of a broker that has not contacted this controller yet. It must be shorter than the heartbeat
+	// interval (2 s by default), or dialing would be slower than waiting for the heartbeat.
+	noContactIntervalMs = 250
+	// startupBackoffMs is the initial delay after a dial that did not reach all listeners of a broker, which may still be starting. The delay doubles
+	// each time. After maxStartupDials retries, only heartbeats trigger further dials.
+	startupBackoffMs = 100
+	maxStartupDials  = 5
+	// maxListeners limits the number of listeners to dial. A broker with more listeners, which does not occur in practice, is fenced only by session
+	// expiry.
+	maxListeners = 16
 )
 
-// deathWatch is a value without clock or I/O; the core owns it. The zero value
-// watches nobody. It has at most one entry for each registered broker.
+// deathWatch detects crashed brokers. It is owned by the core and has no clock or I/O. The zero value watches no brokers. It has at most one entry
+// per registered broker.
 type deathWatch struct {
 	brokers map[kafka.BrokerID]*watchedBroker
-	number  uint64 // of the newest dial
+	number  uint64 // number of the latest dial
 }
 
-// watchedBroker is what is known of one incarnation.
+// watchedBroker is the state of one broker incarnation.
 type watchedBroker struct {
 	epoch kafka.BrokerEpoch
-	// conn is the connection of its last heartbeat, 0 if that is not in sight: it
-	// was in process, or we closed it.
+	// conn is the connection of the broker's last heartbeat. It is 0 if there is no connection to watch, because the heartbeat was sent in process or
+	// this controller closed the connection.
 	conn uint64
-	// reached has for each listener the address at which it took a connection from
-	// here, empty before. An address that never did proves nothing by refusing: it
-	// may be one that only clients can reach.
+	// reached holds, for each listener, the address that accepted a connection from this controller, or "" if none has yet. A refusal from an address
+	// that has never accepted proves nothing, because the address may be reachable only by clients.
 	listeners, reached []string
-	heartbeats         uint // heard while some listener was not reached
-	first              int  // dials in vain before all of them were reached
+	heartbeats         uint // heartbeats received while a listener had not been reached
+	startupDials       int  // failed dials before all listeners were reached
 
-	unheard bool // there was no sign of life since this controller became active
+	noContact bool // no heartbeat or registration since this controller became active
 
-	dial      uint64 // the one in flight, 0 if there is none
-	suspected bool   // its connection was closed by it, and it was not heard since
-	dials     int    // since it is suspected
-	refusals  int    // of all listeners, one right after the other
-	dueMs     int64  // the next dial, 0 if none is due
-	// fencedMs is when it was fenced on proof, 0 if it was not.
+	dial      uint64 // number of the dial in flight, or 0
+	suspected bool   // the broker closed its connection and has not made contact since
+	dials     int    // dials since the broker became suspected
+	refusals  int    // consecutive dials that all listeners refused
+	dueMs     int64  // time of the next dial, or 0
+	// fencedMs is when the broker was fenced as dead or hanging, or 0 if it was not.
 	fencedMs int64
 }
 
-// begin watches every broker that is not fenced, from nowMs on, but the local one,
-// which is in this process. Their first dials are due.
+// begin starts watching all unfenced brokers except local, which runs in this process. Their first dials are due at nowMs.
 func (w *deathWatch) begin(img *image.Image, nowMs int64, local kafka.BrokerID) {
 	w.brokers = map[kafka.BrokerID]*watchedBroker{}
 	for b := range img.Brokers() {
@@ -88,8 +82,8 @@ func (w *deathWatch) begin(img *image.Image, nowMs int64, local kafka.BrokerID) 
 			continue
 		}
 		known := newWatched(b)
-		known.unheard = len(known.listeners) > 0
-		if known.unheard {
+		known.noContact = len(known.listeners) > 0
+		if known.noContact {
 			known.dueMs = nowMs
 		}
 		w.brokers[b.ID] = known
@@ -101,11 +95,10 @@ func newWatched(b *image.Broker) *watchedBroker {
 	return &watchedBroker{epoch: b.Epoch, listeners: listeners, reached: make([]string, len(listeners))}
 }
 
-// heard notes a heartbeat or registration over conn of a broker as it is
-// registered, and returns the dial that is due. Listeners that were not reached
-// yet, since the broker was just starting or since only clients can reach them,
-// are dialled again at its first, second, fourth, eighth … heartbeat.
-func (w *deathWatch) heard(b *image.Broker, conn uint64) []Dial {
+// recordContact records a heartbeat or registration that arrived on conn from the registered broker b, and returns any dial that is due. A listener
+// may be unreached because the broker is starting or because only clients can reach it. Such listeners are dialed again on the 1st, 2nd, 4th, 8th, …
+// heartbeat.
+func (w *deathWatch) recordContact(b *image.Broker, conn uint64) []Dial {
 	known := w.brokers[b.ID]
 	if known == nil || known.epoch != b.Epoch || !slices.Equal(known.listeners, listenersOf(b)) {
 		known = newWatched(b)
@@ -114,13 +107,13 @@ func (w *deathWatch) heard(b *image.Broker, conn uint64) []Dial {
 		}
 		w.brokers[b.ID] = known
 	}
-	if known.suspected { // what is in flight was begun to prove its death
+	if known.suspected { // discard the dial in flight, which was meant to confirm a crash
 		known.dial = 0
 	}
-	if known.suspected || known.unheard {
+	if known.suspected || known.noContact {
 		known.dueMs = 0
 	}
-	known.conn, known.suspected, known.unheard, known.refusals, known.fencedMs = conn, false, false, 0, 0
+	known.conn, known.suspected, known.noContact, known.refusals, known.fencedMs = conn, false, false, 0, 0
 	if b.Fenced || conn == 0 || known.dial != 0 || known.dueMs > 0 || known.allReached() {
 		return nil
 	}
@@ -130,10 +123,9 @@ func (w *deathWatch) heard(b *image.Broker, conn uint64) []Dial {
 	return []Dial{w.newDial(b.ID, known, known.listeners)}
 }
 
-// listenersOf are the addresses of a broker's listeners; none where it has more
-// than is dialled.
+// listenersOf returns the addresses of a broker's listeners, or nil if it has more than maxListeners.
 func listenersOf(b *image.Broker) []string {
-	if len(b.Endpoints) > maxDialled {
+	if len(b.Endpoints) > maxListeners {
 		return nil
 	}
 	out := make([]string, len(b.Endpoints))
@@ -143,8 +135,8 @@ func listenersOf(b *image.Broker) []string {
 	return out
 }
 
-// question asks a broker for any word, unless it is dialled or suspected already.
-func (w *deathWatch) question(id kafka.BrokerID) []Dial {
+// livenessDial returns a dial that checks whether a broker responds at all. It returns nil if the broker is already being dialed or is suspected.
+func (w *deathWatch) livenessDial(id kafka.BrokerID) []Dial {
 	b := w.brokers[id]
 	if b == nil || b.dial != 0 || b.suspected || len(b.listeners) == 0 {
 		return nil
@@ -160,9 +152,8 @@ func (w *deathWatch) newDial(id kafka.BrokerID, b *watchedBroker, addresses []st
 	return Dial{Broker: id, Epoch: b.epoch, Number: w.number, Addresses: slices.Clone(addresses)}
 }
 
-// ended notes that a connection is no more. It names the broker whose last
-// heartbeat or registration came over it, if the broker itself closed it. One that is
-// fenced is not suspected: an orderly one closes it then.
+// ended records that a connection has closed. If the connection carried a broker's last heartbeat or registration and the broker closed it, ended
+// returns that broker. A fenced broker is not suspected, because it closes its connection during a clean shutdown.
 func (w *deathWatch) ended(img *image.Image, nowMs int64, conn uint64, byPeer bool) (kafka.BrokerID, bool) {
 	for id, b := range w.brokers {
 		if b.conn != conn || conn == 0 {
@@ -181,8 +172,7 @@ func (w *deathWatch) ended(img *image.Image, nowMs int64, conn uint64, byPeer bo
 	return kafka.NoLeader, false
 }
 
-// dialed notes what became of a dial, and returns the broker that is proven dead
-// by it, kafka.NoLeader if none is.
+// dialed records the result of a dial. It returns the broker that the result proves dead, or kafka.NoLeader.
 func (w *deathWatch) dialed(nowMs int64, ev Dialed) kafka.BrokerID {
 	b := w.brokers[ev.Broker]
 	if b == nil || b.epoch != ev.Epoch || b.dial != ev.Number || len(ev.Answers) != len(b.listeners) {
@@ -192,11 +182,11 @@ func (w *deathWatch) dialed(nowMs int64, ev Dialed) kafka.BrokerID {
 	refused := !slices.ContainsFunc(ev.Answers, func(a DialAnswer) bool {
 		return !a.Refused && !(planted.Is(planted.ProofFromSilence) && a.Reached == "")
 	})
-	if !b.suspected && b.unheard && refused && b.allReached() {
+	if !b.suspected && b.noContact && refused && b.allReached() {
 		b.suspect(0)
 	}
 	if !b.suspected {
-		b.learn(nowMs, ev.Answers)
+		b.recordReached(nowMs, ev.Answers)
 		return kafka.NoLeader
 	}
 	b.dials++
@@ -209,40 +199,39 @@ func (w *deathWatch) dialed(nowMs int64, ev Dialed) kafka.BrokerID {
 	case b.dials < maxDials:
 		b.dueMs = nowMs + refusalPauseMs
 		return kafka.NoLeader
-	default: // it lives, or is silent: the session decides
+	default: // the broker is alive or unreachable; rely on the session timeout
 		b.suspected, b.dueMs = false, 0
-		if b.unheard {
-			b.dueMs = nowMs + unheardPauseMs
+		if b.noContact {
+			b.dueMs = nowMs + noContactIntervalMs
 		}
 		return kafka.NoLeader
 	}
-	b.dueMs = 0 // it stays suspected until it is heard
+	b.dueMs = 0 // the broker stays suspected until it makes contact
 	return ev.Broker
 }
 
-// suspect begins a suspicion, whose first dial is due at dueMs.
+// suspect marks the broker as suspected and schedules its first dial for dueMs.
 func (b *watchedBroker) suspect(dueMs int64) {
 	b.suspected, b.dials, b.refusals, b.dueMs, b.dial = true, 0, 0, dueMs, 0
 }
 
-// learn notes which listeners took a connection, and when to dial next.
-func (b *watchedBroker) learn(nowMs int64, answers []DialAnswer) {
+// recordReached records which listeners accepted a connection, and schedules the next dial.
+func (b *watchedBroker) recordReached(nowMs int64, answers []DialAnswer) {
 	for i, a := range answers {
 		if a.Reached != "" {
 			b.reached[i] = a.Reached
 		}
 	}
 	switch {
-	case b.unheard:
-		b.dueMs = nowMs + unheardPauseMs
-	case !b.allReached() && b.first < maxFirst:
-		b.dueMs = nowMs + firstPauseMs<<b.first
-		b.first++
+	case b.noContact:
+		b.dueMs = nowMs + noContactIntervalMs
+	case !b.allReached() && b.startupDials < maxStartupDials:
+		b.dueMs = nowMs + startupBackoffMs<<b.startupDials
+		b.startupDials++
 	}
 }
 
-// addresses are where it is dialled: where it answered before, or where it says to
-// be.
+// addresses returns the address to dial for each listener: the one that accepted a connection before, or else the advertised one.
 func (b *watchedBroker) addresses() []string {
 	out := slices.Clone(b.reached)
 	for i := range out {
@@ -253,18 +242,18 @@ func (b *watchedBroker) addresses() []string {
 	return out
 }
 
-// allReached reports whether every listener took a connection from here.
+// allReached reports whether every listener has accepted a connection from this controller.
 func (b *watchedBroker) allReached() bool { return !slices.Contains(b.reached, "") }
 
-// tick makes the dials that are due, and forgets who is no longer registered.
+// tick returns the dials that are due, and drops brokers that are no longer registered.
 func (w *deathWatch) tick(img *image.Image, nowMs int64) (dials []Dial) {
-	for _, id := range slices.Sorted(maps.Keys(w.brokers)) { // the same events, the same effects
+	for _, id := range slices.Sorted(maps.Keys(w.brokers)) { // sorted for determinism
 		b, reg := w.brokers[id], img.Broker(id)
 		switch {
 		case reg == nil || reg.Epoch != b.epoch:
 			delete(w.brokers, id)
 		case reg.Fenced:
-			b.suspected, b.dueMs = false, 0 // there is nothing left to prove
+			b.suspected, b.dueMs = false, 0 // already fenced, so no proof is needed
 		case b.dueMs > 0 && nowMs >= b.dueMs && b.dial == 0:
 			b.dueMs = 0
 			dials = append(dials, w.newDial(id, b, b.addresses()))
@@ -273,7 +262,7 @@ func (w *deathWatch) tick(img *image.Image, nowMs int64) (dials []Dial) {
 	return dials
 }
 
-// nextMs is when tick has something to do, 0 if it has not.
+// nextMs returns the time at which tick must run next, or 0 if nothing is scheduled.
 func (w *deathWatch) nextMs() (next int64) {
 	for _, b := range w.brokers {
 		if b.dueMs > 0 && (next == 0 || b.dueMs < next) {
@@ -283,25 +272,25 @@ func (w *deathWatch) nextMs() (next int64) {
 	return next
 }
 
-// inSight reports whether a broker's death would be noticed at once: its connection
-// is there or it is dialled until it is, and all its listeners were reached.
-func (b *watchedBroker) inSight() bool {
-	return b != nil && (b.conn != 0 || b.unheard) && len(b.listeners) > 0 && b.allReached()
+// monitored reports whether a crash of the broker would be detected immediately. That requires that all of its listeners have been reached, and that
+// it either has an open connection or is being dialed until it has one.
+func (b *watchedBroker) monitored() bool {
+	return b != nil && (b.conn != 0 || b.noContact) && len(b.listeners) > 0 && b.allReached()
 }
 
-// inSight counts the brokers that are.
-func (w *deathWatch) inSight() (n int) {
+// monitored returns the number of monitored brokers.
+func (w *deathWatch) monitored() (n int) {
 	for _, b := range w.brokers {
-		if b.inSight() {
+		if b.monitored() {
 			n++
 		}
 	}
 	return n
 }
 
-// mostLookDead reports whether more than half of the brokers that were there
-// withinMs ago look dead, or hang: then it is rather this controller that is cut off.
-func (w *deathWatch) mostLookDead(img *image.Image, nowMs, withinMs int64, hangs func(kafka.BrokerID) bool) bool {
+// majoritySuspected reports whether more than half of the brokers that were live withinMs ago appear dead or hanging. In that case it is more likely
+// that this controller is partitioned.
+func (w *deathWatch) majoritySuspected(img *image.Image, nowMs, withinMs int64, hangs func(kafka.BrokerID) bool) bool {
 	all, dead := 0, 0
 	for reg := range img.Brokers() {
 		b := w.brokers[reg.ID]

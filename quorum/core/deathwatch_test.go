@@ -13,17 +13,16 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// TestDeathStories runs the scripts in testdata/deaths: each is a case in which
-// a broker is taken for dead, or must not be.
+// TestDeathStories runs the scripts in testdata/deaths. Each is a scenario in which a broker must, or must not, be declared dead. The commands are:
 //
-//	brokers N                 N unfenced brokers with one listener each, heard over connection 10*id
-//	failover                  the watch of a controller that has just become active
-//	heard ID conn=N           a heartbeat
-//	register ID               a new incarnation, fenced, heard over no connection
+//	brokers N                 start N unfenced brokers with one listener each, heartbeating on connection 10*id
+//	failover                  reset the watch as on a controller that has just become active
+//	heard ID conn=N           receive a heartbeat
+//	register ID               register a new, fenced incarnation without a connection
 //	fence ID | unfence ID
-//	ended conn=N [ours]       the peer closed the connection, or we did
-//	dialed ID refused|reached|silent   the newest dial
-//	stale ID refused          an answer to the dial before the newest
+//	ended conn=N [ours]       the peer closes the connection, or with "ours" the controller does
+//	dialed ID refused|reached|silent   complete the latest dial
+//	stale ID refused          complete the dial before the latest
 //	pass MS
 func TestDeathStories(t *testing.T) {
 	datadriven.Walk(t, filepath.Join("testdata", "deaths"), func(t *testing.T, path string) {
@@ -52,7 +51,7 @@ func (s *deathStory) image() *image.Image {
 func (s *deathStory) run(d *datadriven.TestData) string {
 	var id, conn int64
 	if len(d.CmdArgs) > 0 {
-		_, _ = fmt.Sscan(d.CmdArgs[0].Key, &id) // conn=N first leaves 0
+		_, _ = fmt.Sscan(d.CmdArgs[0].Key, &id) // id stays 0 if the first argument is conn=N
 	}
 	d.MaybeScanArgs(s.t, "conn", &conn)
 	b := kafka.BrokerID(id)
@@ -62,25 +61,25 @@ func (s *deathStory) run(d *datadriven.TestData) string {
 		for i := range id {
 			b := kafka.BrokerID(i + 1)
 			s.register(b, false)
-			out.WriteString(s.tell(s.watch.heard(s.image().Broker(b), uint64(10*b))))
+			out.WriteString(s.format(s.watch.recordContact(s.image().Broker(b), uint64(10*b))))
 			out.WriteString(s.answer(b, s.watch.number, DialAnswer{Reached: fmt.Sprintf("127.0.0.%d:9092", b)}))
 		}
 		return out.String()
 	case "failover":
 		s.watch = deathWatch{number: s.watch.number}
 		s.watch.begin(s.image(), s.now, kafka.NoLeader)
-		return s.tell(s.watch.tick(s.image(), s.now))
+		return s.format(s.watch.tick(s.image(), s.now))
 	case "heard":
-		return s.tell(s.watch.heard(s.image().Broker(b), uint64(conn)))
+		return s.format(s.watch.recordContact(s.image().Broker(b), uint64(conn)))
 	case "register":
 		s.register(b, true)
-		return s.tell(s.watch.heard(s.image().Broker(b), 0))
+		return s.format(s.watch.recordContact(s.image().Broker(b), 0))
 	case "fence", "unfence":
 		s.brokers[b].Fenced = d.Cmd == "fence"
-		return s.tell(s.watch.tick(s.image(), s.now))
+		return s.format(s.watch.tick(s.image(), s.now))
 	case "ended":
 		id, hungUp := s.watch.ended(s.image(), s.now, uint64(conn), !d.HasArg("ours"))
-		out := s.tell(s.watch.tick(s.image(), s.now))
+		out := s.format(s.watch.tick(s.image(), s.now))
 		if hungUp {
 			return fmt.Sprintf("broker %d hung up\n", id) + out
 		}
@@ -97,7 +96,7 @@ func (s *deathStory) run(d *datadriven.TestData) string {
 		return s.answer(b, number, a)
 	case "pass":
 		s.now += id
-		return s.tell(s.watch.tick(s.image(), s.now))
+		return s.format(s.watch.tick(s.image(), s.now))
 	}
 	s.t.Fatalf("%s: unknown command %s", d.Pos, d.Cmd)
 	return ""
@@ -115,19 +114,19 @@ func (s *deathStory) register(b kafka.BrokerID, fenced bool) {
 }
 
 func (s *deathStory) answer(b kafka.BrokerID, number uint64, a DialAnswer) string {
-	return s.tellAll(nil, s.watch.dialed(s.now, Dialed{Broker: b, Epoch: s.brokers[b].BrokerEpoch, Number: number, Answers: []DialAnswer{a}}))
+	return s.formatAll(nil, s.watch.dialed(s.now, Dialed{Broker: b, Epoch: s.brokers[b].BrokerEpoch, Number: number, Answers: []DialAnswer{a}}))
 }
 
-func (s *deathStory) tell(dials []Dial) string { return s.tellAll(dials, kafka.NoLeader) }
+func (s *deathStory) format(dials []Dial) string { return s.formatAll(dials, kafka.NoLeader) }
 
-func (s *deathStory) tellAll(dials []Dial, dead kafka.BrokerID) string {
+func (s *deathStory) formatAll(dials []Dial, dead kafka.BrokerID) string {
 	var out strings.Builder
 	for _, dial := range dials {
 		fmt.Fprintf(&out, "dial %d at %s\n", dial.Broker, strings.Join(dial.Addresses, ","))
 	}
 	switch {
 	case dead == kafka.NoLeader:
-	case s.watch.mostLookDead(s.image(), s.now, 9000, func(kafka.BrokerID) bool { return false }):
+	case s.watch.majoritySuspected(s.image(), s.now, 9000, func(kafka.BrokerID) bool { return false }):
 		fmt.Fprintf(&out, "broker %d looks dead, but so do most\n", dead)
 	default:
 		fmt.Fprintf(&out, "broker %d is dead\n", dead)

@@ -12,14 +12,13 @@ import (
 	"kvorum/quorum/voters"
 )
 
-// observerTimeoutMs is how long a replica that stopped fetching is still
-// described (LeaderState.OBSERVER_SESSION_TIMEOUT_MS).
+// observerTimeoutMs is how long DescribeQuorum still lists a replica that has stopped fetching (LeaderState.OBSERVER_SESSION_TIMEOUT_MS).
 const observerTimeoutMs = 300_000
 
 type replicaState = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
 
-// describeQuorum answers DescribeQuorum with what the active controller knows
-// of the copies of the metadata log (KafkaRaftClient.handleDescribeQuorumRequest).
+// describeQuorum builds the DescribeQuorum response from the active controller's view of the metadata log replicas
+// (KafkaRaftClient.handleDescribeQuorumRequest).
 func (c *Core) describeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuorumResponse {
 	resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)
 	for _, t := range req.Topics {
@@ -31,7 +30,7 @@ func (c *Core) describeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuo
 		resp.Topics = append(resp.Topics, topic)
 	}
 	changes := []byte{0}
-	if c.changing.begun {
+	if c.reconfig.enabled {
 		changes[0] = 1
 	}
 	resp.UnknownTags.Set(protocol.TagQuorumChanges, changes)
@@ -50,7 +49,7 @@ func (c *Core) describeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuo
 		node.NodeID = int32(v.VoterID)
 		for _, e := range v.Endpoints {
 			if e.Name == voters.RaftListener {
-				continue // nobody but controllers can do anything with it
+				continue // only controllers can use the Raft endpoint
 			}
 			l := kmsg.NewDescribeQuorumResponseNodeListener()
 			l.Name, l.Host, l.Port = e.Name, e.Host, e.Port
@@ -61,13 +60,13 @@ func (c *Core) describeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuo
 	return resp
 }
 
-// ByWallClock brings the times of an answer from the loop's steady clock to the wall clock, with which
-// whoever reads them compares. ahead is how far that one is ahead, in milliseconds.
+// ByWallClock converts the timestamps in a response from the loop's monotonic clock to the wall clock, which clients compare them with. ahead is how
+// far the wall clock is ahead, in milliseconds.
 func ByWallClock(resp *kmsg.DescribeQuorumResponse, ahead int64) {
 	move := func(replicas []replicaState) {
 		for i := range replicas {
 			for _, ms := range []*int64{&replicas[i].LastFetchTimestamp, &replicas[i].LastCaughtUpTimestamp} {
-				if *ms >= 0 { // or else it never was
+				if *ms >= 0 { // a negative value means never
 					*ms += ahead
 				}
 			}
@@ -81,10 +80,9 @@ func ByWallClock(resp *kmsg.DescribeQuorumResponse, ahead int64) {
 	}
 }
 
-// describeQuorumElsewhere is the answer of a controller that is not active:
-// nothing at the top, and NOT_LEADER_OR_FOLLOWER for each partition, as Apache
-// 4.3.1 answers.
-func describeQuorumElsewhere(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuorumResponse {
+// describeQuorumOnStandby builds the response of a standby controller. Like Apache Kafka 4.3.1, it sets no top-level error and returns
+// NOT_LEADER_OR_FOLLOWER for each partition.
+func describeQuorumOnStandby(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuorumResponse {
 	resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)
 	for _, t := range req.Topics {
 		topic := kmsg.NewDescribeQuorumResponseTopic()

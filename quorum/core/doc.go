@@ -1,7 +1,7 @@
-// Package core is the controller's loop as a value: Step takes one event (a request, a
-// committed batch, the news of an election, the time) and returns what is to be done. It
-// has no goroutine, clock, disk or network, so that a simulator runs it unchanged.
+// Package core implements the controller's event loop as a deterministic state machine. Step takes one event (a request, a committed batch, an
+// election result, a clock tick) and returns the effects to execute. The core has no goroutines, clock, disk or network access, so a simulator can
+// run it unchanged.
 //
-// It stands below quorum, whose Controller feeds it events and carries out the effects,
-// and above quorum/controller, which decides each request by its image.
+// The Controller in package quorum feeds events to the core and executes its effects. The core calls package quorum/controller to decide each request
+// on the metadata image.
 package core

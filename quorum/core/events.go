@@ -12,175 +12,162 @@ import (
 	"kvorum/quorum/voters"
 )
 
-// Event is something that happened to the core: one of the types below.
+// Event is an input to the core. It is one of the types below.
 type Event interface{ event() }
 
-// Leadership reports who leads the raft group.
+// Leadership reports a change of Raft leadership.
 type Leadership struct {
-	// Term is the raft term; it only grows.
+	// Term is the Raft term. It never decreases.
 	Term uint64
-	// Self is true if this node leads the term.
+	// Self is true if this node is the leader of the term.
 	Self bool
 }
 
-// Claimed reports what became of the core's last Claim effect.
+// Claimed reports the outcome of the core's last Claim effect.
 type Claimed struct {
 	Term uint64
 	// Accepted is false if another controller's claim came first.
 	Accepted bool
-	// Epoch is the KRaft epoch that the claim began, End the end of the log
-	// right after the claim's batch.
+	// Epoch is the KRaft epoch that the claim started. End is the log end offset right after the claim's batch.
 	Epoch kafka.LeaderEpoch
 	End   kafka.Offset
 }
 
-// Appended reports what became of the core's Append effect in flight. Of one that was accepted
-// it need not come: Committed tells.
+// Appended reports the outcome of the Append effect in flight. It is optional for an accepted append, which the core observes through Committed.
 type Appended struct {
-	// Accepted is true if it was committed. If not, it was rejected or its fate is
-	// unknown; either way this controller's pending state is no longer true.
+	// Accepted is true if the append was committed. Otherwise it was rejected or its outcome is unknown. In both cases this controller's pending state
+	// is no longer valid.
 	Accepted bool
 }
 
-// Committed carries committed batches, contiguous with what came before.
+// Committed carries committed batches that directly follow the previous ones.
 type Committed struct{ Batches []byte }
 
-// Loaded replaces the whole state by a snapshot's, as at start or after the
-// store was replaced by another controller's.
+// Loaded replaces the entire state with a snapshot. It occurs at startup and after the store has been replaced with another controller's.
 type Loaded struct {
 	Snapshot replay.Snapshot
 }
 
-// Request is one request that the loop answers: an admin request, or one of a
-// broker. It is answered by exactly one Reply.
+// Request is an admin or broker request that the loop handles. It gets exactly one Reply.
 type Request struct {
 	ID     uint64
 	Caller controller.Caller
 	Body   kmsg.Request
-	// Connection numbers the connection that it came over, 0 if there is none.
+	// Connection identifies the connection that the request arrived on, or is 0 if there is none.
 	Connection uint64
-	// DeadlineMs is when the client stops waiting; the reply is then
-	// REQUEST_TIMED_OUT though the change may still be committed.
+	// DeadlineMs is when the client stops waiting. At that time the reply is REQUEST_TIMED_OUT, although the change may still be committed.
 	DeadlineMs int64
-	// logs are what replicas were asked for before it could be decided, nil before that.
+	// logs holds the replica log ends that had to be queried before the request could be decided. It is nil until then.
 	logs controller.LogEnds
 	// reportsDueMs is when an election stops waiting for live replicas that have not reported their logs.
 	reportsDueMs int64
 }
 
-// MigrationBatch is one batch of records that a migration from ZooKeeper appends
-// as they are. It is answered by exactly one Reply, without a Response.
+// MigrationBatch is a batch of records that a ZooKeeper migration appends unmodified. It gets exactly one Reply, which has no Response.
 type MigrationBatch struct {
 	ID uint64
-	// Epoch is that of the leadership that the migration goes on under.
+	// Epoch is the leader epoch in which the migration runs.
 	Epoch   kafka.LeaderEpoch
 	Records []record.Message
 }
 
-// Cancelled says that nobody waits for the reply any more.
+// Cancelled reports that the caller is no longer waiting for the reply.
 type Cancelled struct{ ID uint64 }
 
-// Fetched says how far a replica of the metadata log has got: it has everything
-// below Offset.
+// Fetched reports that a replica of the metadata log has all records below Offset.
 type Fetched struct {
 	Replica   kafka.NodeID
 	Directory kafka.DirectoryID
 	Offset    kafka.Offset
-	// Steady says that the replica asks again as soon as it is answered, as kvorum's
-	// brokers do: silence for longer than a Fetch is held means something.
+	// Steady is true if the replica fetches again as soon as it gets a response, as kvorum brokers do. Silence longer than a long poll then indicates a
+	// problem.
 	Steady bool
-	// Applied says that the replica is a broker that has acted upon everything below Offset.
+	// Applied is true if the replica is a broker that has applied all records below Offset.
 	Applied bool
-	// Arriving is true for the replica's first Fetch at Offset; it counts what came
-	// before Offset as seen by the replica, and the next Fetch counts the rest.
+	// Arriving is true for the replica's first Fetch at Offset. Such a Fetch marks only the records below the replica's previous fetch offset as seen.
+	// The next Fetch marks the rest.
 	Arriving bool
 }
 
-// Probed reports what became of a Probe.
+// Probed reports the outcome of a Probe.
 type Probed struct {
-	// Broker, Epoch and Leader are the probe's.
+	// Broker, Epoch and Leader are copied from the Probe.
 	Broker kafka.BrokerID
 	Epoch  kafka.BrokerEpoch
 	Leader kafka.LeaderEpoch
-	// Applied is the last offset that the broker has in its metadata cache.
+	// Applied is the last offset in the broker's metadata cache.
 	Applied kafka.Offset
-	// Problem says why there is no answer that can be used; empty if there is.
+	// Problem explains why there is no usable response. It is empty on success.
 	Problem string
 }
 
-// Applied says that the broker in this process acts upon everything below End:
-// what others have to be asked, it tells.
+// Applied reports that the broker in this process has applied all records below End. Unlike remote brokers, it does not have to be probed.
 type Applied struct {
 	Broker kafka.BrokerID
 	End    kafka.Offset
 }
 
-// ConnectionEnded says that a connection over which a broker registered or sent
-// heartbeats is no more.
+// ConnectionEnded reports that a connection on which a broker registered or sent heartbeats has closed.
 type ConnectionEnded struct {
 	Connection uint64
-	// ByPeer is true if the other end closed or reset it, false if we did or the
-	// network gave up.
+	// ByPeer is true if the peer closed or reset the connection. It is false if this controller closed it or the network timed out.
 	ByPeer bool
 }
 
-// Dialed reports what became of a Dial.
+// Dialed reports the outcome of a Dial.
 type Dialed struct {
-	// Broker, Epoch and Number are the dial's.
+	// Broker, Epoch and Number are copied from the Dial.
 	Broker kafka.BrokerID
 	Epoch  kafka.BrokerEpoch
 	Number uint64
-	// Answers are those of the dial's addresses, in order.
+	// Answers holds one result per address in the Dial, in the same order.
 	Answers []DialAnswer
 }
 
-// DialAnswer is what one address answered.
+// DialAnswer is the result of dialing one address.
 type DialAnswer struct {
-	// Reached is the numerical address that took a connection, empty if none did.
+	// Reached is the IP address and port that accepted the connection, or empty if none did.
 	Reached string
-	// Spoke is true if the process behind it said anything to a Dial that asks, or closed the
-	// connection, within QuestionMs.
+	// Spoke is true if, during a liveness check, the process sent any data or closed the connection within QuestionMs.
 	Spoke bool
-	// Refused is true if the address answered with a reset. Everything else, time
-	// that passes above all, is silence.
+	// Refused is true if the connection attempt was reset. Any other failure, in particular a timeout, counts as no response.
 	Refused bool
 }
 
-// LogsTold reports what became of a LogQuery.
+// LogsTold reports the outcome of a LogQuery.
 type LogsTold struct {
-	// Broker and Round are the query's.
+	// Broker and Round are copied from the LogQuery.
 	Broker kafka.BrokerID
 	Round  uint64
-	// Logs are the replicas of which the broker has said where they end.
+	// Logs holds the log end of each replica that the broker reported.
 	Logs map[controller.PartitionKey]controller.LogEnd
-	// Problem says why it told nothing, empty if it did.
+	// Problem explains why the broker reported nothing. It is empty on success.
 	Problem string
 }
 
-// Membership says which directory each voting member of the raft group has. A controller
-// whose disk was lost and that was replaced has another one than before.
+// Membership reports the directory ID of each Raft voter. A controller that was replaced after losing its disk has a new directory ID.
 type Membership struct {
 	Directories map[kafka.NodeID]kafka.DirectoryID
-	// Observers are the members without a vote; only the leader's raft knows them.
+	// Observers are the non-voting members. Only the Raft leader knows them.
 	Observers []Observer
-	// Changes says that the quorum has begun to change: all controllers can follow that.
+	// Changes is true once dynamic reconfiguration is enabled, which means that all controllers support it.
 	Changes bool
 }
 
-// Observer is a member of the raft group without a vote.
+// Observer is a non-voting member of the Raft group.
 type Observer struct {
 	voters.Controller
-	// RaftAddress is where it takes raft messages, as host:port; "" if that is not known.
+	// RaftAddress is the host:port of the observer's Raft listener, or empty if it is unknown.
 	RaftAddress string
 }
 
-// QuorumChanged reports what became of Effects.Quorum.
+// QuorumChanged reports the outcome of Effects.Quorum.
 type QuorumChanged struct {
-	// Problem says why the step was not taken; empty if it was.
+	// Problem explains why the step failed. It is empty on success.
 	Problem string
 }
 
-// Tick says that time has passed; the core asked for it with Effects.WakeAtMs.
+// Tick reports that time has passed. The core requests it with Effects.WakeAtMs.
 type Tick struct{}
 
 func (Leadership) event()      {}
@@ -201,81 +188,72 @@ func (Dialed) event()          {}
 func (LogsTold) event()        {}
 func (Tick) event()            {}
 
-// Effects is what the shell has to do after a step. At most one claim and one
-// append are ever in flight.
+// Effects is the work that the shell must do after a step. At most one claim and one append are in flight at any time.
 type Effects struct {
-	// Claim asks to propose the claim of a raft term.
+	// Claim, if set, is a claim of a Raft term to propose.
 	Claim *Claim
-	// Append asks to propose batches under the conditional-append rule.
+	// Append, if set, holds batches to propose as a conditional append.
 	Append *Append
-	// Replies are to be sent, in any order.
+	// Replies are the replies to send, in any order.
 	Replies []Reply
-	// Probes are to be made; each is followed by a Probed. At most one is in flight
-	// for each broker.
+	// Probes are the probes to send. Each results in a Probed event. At most one is in flight per broker.
 	Probes []Probe
-	// Dials are to be made; each is followed by a Dialed. At most one is in flight
-	// for each incarnation of a broker.
+	// Dials are the dials to make. Each results in a Dialed event. At most one is in flight per broker incarnation.
 	Dials []Dial
-	// LogQueries are to be made; each is followed by a LogsTold. At most one is in
-	// flight for each broker.
+	// LogQueries are the queries to send. Each results in a LogsTold event. At most one is in flight per broker.
 	LogQueries []LogQuery
-	// Quorum is a step of raft's membership to be taken, nil if none is; it is followed by a
-	// QuorumChanged. At most one is in flight.
+	// Quorum, if set, is a Raft membership step to execute. It results in a QuorumChanged event. At most one is in flight.
 	Quorum *voters.Step
-	// State is the new public state, nil if it has not changed.
+	// State is the new public state, or nil if it has not changed.
 	State *State
-	// Changes lead to the committed image from the one before the step, in order.
+	// Changes are the ordered changes from the committed image before the step to the committed image after it.
 	Changes []*image.Changes
-	// WakeAtMs is when the core wants its next Tick, in milliseconds since 1970.
+	// WakeAtMs is when the core needs its next Tick, in milliseconds since the Unix epoch.
 	WakeAtMs int64
-	// Notes are for the log, typed so that the core does no logging.
+	// Notes are log messages. They are returned as values so that the core performs no I/O.
 	Notes []Note
 }
 
-// Claim is a proposal to begin a new KRaft epoch with this node as its leader.
-// The log's state machine stamps base offset and epoch into the batch that it
-// uses.
+// Claim is a proposal to start a new KRaft epoch with this node as leader. The log's state machine writes the base offset and the epoch into the
+// batch that it selects.
 type Claim struct {
 	Term uint64
 	// Batch is the LeaderChange control batch.
 	Batch []byte
-	// BatchIfEmpty is used instead if the log is empty: it carries the quorum's
-	// kraft.version and voters as well.
+	// BatchIfEmpty replaces Batch if the log is empty. It also contains the quorum's kraft.version and voters.
 	BatchIfEmpty []byte
 }
 
-// Append is a proposal that may commit only if the log ends at Base and Epoch
-// is still the newest.
+// Append is a proposal that is accepted only if the log ends at Base and Epoch is still the latest epoch.
 type Append struct {
 	Epoch   kafka.LeaderEpoch
 	Base    kafka.Offset
 	Batches []byte
-	// News is the end of what changes something, 0 where all are no-op records.
+	// News is the end offset of the last batch that is not a no-op, or 0 if all batches are no-ops.
 	News kafka.Offset
 }
 
-// Probe asks a broker which metadata it has applied.
+// Probe queries a broker for the metadata offset that it has applied.
 type Probe struct {
 	Broker kafka.BrokerID
 	Epoch  kafka.BrokerEpoch
-	// Leader is the epoch of this controller: what it asked in an older one is no
-	// answer any more.
+	// Leader is this controller's leader epoch. Results of probes from an older epoch are ignored.
 	Leader   kafka.LeaderEpoch
 	Endpoint image.Endpoint
 }
 
-// Dial asks to connect to every address, and to close the connections at once; with Ask not
-// before a question was answered, or QuestionMs have passed.
+// Dial requests a connection attempt to every address. The connections are closed immediately. If Ask is set, a request is sent first, and each
+// connection stays open until the peer responds or QuestionMs elapses.
 type Dial struct {
 	Broker kafka.BrokerID
 	Epoch  kafka.BrokerEpoch
 	Number uint64
-	// Addresses are host:port.
+	// Addresses are in host:port form.
 	Addresses []string
 	Ask       bool
 }
 
-// LogQuery asks a broker where the logs of its replicas end.
+// LogQuery queries a broker for the log ends of its replicas.
 type LogQuery struct {
 	Broker kafka.BrokerID
 	Round  uint64
@@ -284,69 +262,63 @@ type LogQuery struct {
 	Partitions []controller.PartitionKey
 }
 
-// Reply answers a Request. Either Response or Err is set; with Err the wire side
-// builds the response of the request's API that says so everywhere.
+// Reply is the reply to a Request. Either Response or Err is set. For Err, the shell builds a response for the request's API with that error in every
+// error field.
 type Reply struct {
 	ID       uint64
 	Response kmsg.Response
 	Err      *errors.Error
-	// End is the end of the log that it waited for.
+	// End is the log end offset that the reply waited for.
 	End kafka.Offset
 }
 
-// Note is something worth a line in the log.
+// Note is a log message.
 type Note struct {
-	// Error is true for what an operator should look at.
+	// Error is true if the message needs an operator's attention.
 	Error bool
 	Text  string
 }
 
-// State is what the wire side needs to know, as one immutable value.
+// State is an immutable snapshot of the core's state for use by request handlers.
 type State struct {
-	// Active is true from the moment when the claim is applied until leadership
-	// is lost.
+	// Active is true from the time the claim is applied until leadership is lost.
 	Active bool
-	// Epoch and Leader are those of the newest applied claim; Leader is
-	// kafka.NoNode while this node knows that it leads no more but not who does.
+	// Epoch and Leader come from the latest applied claim. Leader is kafka.NoNode if this node has lost leadership and does not know the new leader yet.
 	Epoch  kafka.LeaderEpoch
 	Leader kafka.NodeID
-	// Image is the committed image and End the end of the committed log.
+	// Image is the committed image. End is the end offset of the committed log.
 	Image *image.Image
 	End   kafka.Offset
-	// OpenTransaction says that End lies within a metadata transaction, of which
-	// Image has nothing.
+	// OpenTransaction is true if End is inside a metadata transaction. Image contains none of that transaction's records.
 	OpenTransaction bool
-	// Voters and KRaftVersion are from the newest control records.
+	// Voters and KRaftVersion come from the latest control records.
 	Voters       *record.KRaftVoters
 	KRaftVersion int16
-	// UnprobedBrokers counts the unfenced brokers that do not tell this active
-	// controller which metadata they have applied.
+	// UnprobedBrokers is the number of unfenced brokers that do not report their applied metadata offset to this active controller.
 	UnprobedBrokers int
-	// BrokersInSight counts the brokers whose death this active controller would
-	// notice at once.
+	// BrokersInSight is the number of brokers whose crash this active controller would detect immediately.
 	BrokersInSight int
 	// SilentReplicas are the live brokers that failed to report a log in the last round of a recovery.
 	SilentReplicas []kafka.BrokerID
-	// CommittedBytes counts committed bytes since the last Loaded or start.
+	// CommittedBytes is the number of bytes committed since the last Loaded event or since startup.
 	CommittedBytes int64
 	Stats          Stats
 }
 
-// Snapshotable reports whether the image is all that is committed: within a
-// metadata transaction the image stands still, and its end may lie inside of a
-// batch.
+// Snapshotable reports whether the image includes the entire committed log. During a metadata transaction the image does not advance, and its offset
+// may lie in the middle of a batch.
 func (s *State) Snapshotable() bool {
 	return s.Image.MetadataVersion() > 0 && s.Image.At().Offset+1 == s.End
 }
 
-// Stats are counters of the core since it was made.
+// Stats holds counters that accumulate over the lifetime of the core.
 type Stats struct {
-	NewActiveControllers int64 // claims accepted, here or elsewhere
+	NewActiveControllers int64 // accepted claims, by any controller
 	TimedOutHeartbeats   int64
 	FencedBySession      int64
-	FencedOnDeath        int64 // brokers whose process was proven to be gone
-	FencedHanging        int64 // brokers whose process stood still
+	FencedOnDeath        int64 // brokers fenced because their process had exited
+	FencedHanging        int64 // brokers fenced because their process was hanging
 	EventsHandled        int64
 	DecisionRecords      int64
-	RepliesWithoutWait   int64 // replies that did not wait for all brokers: the limit came first
+	RepliesWithoutWait   int64 // replies sent because the propagation wait timed out
 }

@@ -12,23 +12,21 @@ import (
 )
 
 const (
-	modelPatience = 1200
-	modelSession  = 9000
-	// modelSlow is the longest time that a process which runs takes for an answer, and
-	// modelHold how long its Fetch is held.
+	modelTimeout = 1200
+	modelSession = 9000
+	// modelSlow is the maximum response time of a running process. modelHold is how long its Fetch long poll lasts.
 	modelSlow, modelHold = 400, 500
 )
 
-// hangModel is a controller that watches brokers over a network. Processes stop and go on,
-// machines are slow or cut off, and the controller itself gets no turn for seconds; then it
-// may find that its timer is due before it looks into its queue.
+// hangModel simulates a controller that watches brokers over a network. Processes pause and resume, machines are slow or partitioned, and the
+// controller itself stalls for seconds. After a stall, the controller may run its timer before it drains its queue.
 type hangModel struct {
 	rnd     *rand.Rand
 	now     int64
 	watch   hangWatch
 	image   *image.Image
 	brokers []*modelBroker
-	stalled int64 // the controller has no turn until then
+	stalled int64 // the controller is stalled until this time
 	late    []modelEvent
 	queue   []func() string
 	found   int
@@ -42,9 +40,9 @@ type modelEvent struct {
 type modelBroker struct {
 	id            kafka.BrokerID
 	runs, reached bool
-	since, linked int64 // runs, and reached, have been what they are since then
-	asks          bool  // its next Fetch is on its way, or held
-	found         bool  // to hang, and it was not heard since
+	since, linked int64 // when runs and reached last changed
+	fetching      bool  // the next Fetch is in flight or in a long poll
+	found         bool  // detected as hanging, with no contact since
 	slow          int64
 }
 
@@ -63,7 +61,7 @@ func newHangModel(t testing.TB, seed uint64) *hangModel {
 
 func (m *hangModel) after(ms int64, do func()) { m.late = append(m.late, modelEvent{m.now + ms, do}) }
 
-// step is one millisecond; it says what was violated.
+// step advances the model by one millisecond and returns any violation.
 func (m *hangModel) step() string {
 	m.now++
 	m.disturb()
@@ -77,8 +75,8 @@ func (m *hangModel) step() string {
 		}
 	}
 	for _, b := range m.brokers {
-		if !b.asks && b.runs && b.reached {
-			b.asks = true
+		if !b.fetching && b.runs && b.reached {
+			b.fetching = true
 			m.after(b.slow, func() { m.fetch(b) })
 		}
 	}
@@ -99,28 +97,28 @@ func (m *hangModel) disturb() {
 	}
 }
 
-// fetch arrives, unless its broker stands still or is cut off meanwhile.
+// fetch delivers a Fetch, unless the broker has paused or been partitioned since sending it.
 func (m *hangModel) fetch(b *modelBroker) {
 	if !b.runs || !b.reached {
-		b.asks = false
+		b.fetching = false
 		return
 	}
 	m.queue = append(m.queue, func() string {
 		b.found = false
-		m.watch.steady(m.image.Broker(b.id), m.now, modelPatience, modelSession)
+		m.watch.steady(m.image.Broker(b.id), m.now, modelTimeout, modelSession)
 		return ""
 	})
-	m.after(modelHold, func() { b.asks = false })
+	m.after(modelHold, func() { b.fetching = false })
 }
 
-// ask is what the dialer does.
-func (m *hangModel) ask(id kafka.BrokerID) {
+// check simulates the dialer's liveness check.
+func (m *hangModel) check(id kafka.BrokerID) {
 	b, number := m.brokers[id], uint64(m.now)
-	m.watch.asked(Dial{Broker: id, Number: number})
+	m.watch.checkStarted(Dial{Broker: id, Number: number})
 	ev := Dialed{Broker: id, Epoch: 5, Number: number, Answers: []DialAnswer{{}}}
-	asked := m.now
+	startMs := m.now
 	report := func() {
-		m.queue = append(m.queue, func() string { return m.judge(b, asked, ev) })
+		m.queue = append(m.queue, func() string { return m.verify(b, startMs, ev) })
 	}
 	if !b.reached {
 		m.after(1000, report)
@@ -137,31 +135,31 @@ func (m *hangModel) ask(id kafka.BrokerID) {
 	m.after(QuestionMs, report)
 }
 
-// judge checks a verdict: the process did not run all the time since it was asked, and its
-// machine was there.
-func (m *hangModel) judge(b *modelBroker, asked int64, ev Dialed) string {
-	if !m.watch.answered(m.now, modelSession, ev) {
+// verify checks a hang detection: the broker's machine must have been reachable, and its process must not have run continuously since the check
+// started.
+func (m *hangModel) verify(b *modelBroker, startMs int64, ev Dialed) string {
+	if !m.watch.checkFinished(m.now, modelSession, ev) {
 		return ""
 	}
 	m.watch.brokers[b.id].fenced, b.found = true, true
 	m.found++
 	switch {
 	case ev.Answers[0].Reached == "":
-		return fmt.Sprintf("%d ms: broker %d is cut off, and was taken for hanging", m.now, b.id)
-	case b.runs && b.since <= asked:
-		return fmt.Sprintf("%d ms: broker %d runs, and was taken for hanging", m.now, b.id)
+		return fmt.Sprintf("%d ms: broker %d is partitioned but was declared hanging", m.now, b.id)
+	case b.runs && b.since <= startMs:
+		return fmt.Sprintf("%d ms: broker %d is running but was declared hanging", m.now, b.id)
 	}
 	return ""
 }
 
-// control is the controller's turn, if it has one.
+// control runs the controller unless it is stalled.
 func (m *hangModel) control() string {
 	if m.now < m.stalled {
 		return ""
 	}
 	tick := func() {
 		for _, id := range m.watch.tick(m.image, m.now) {
-			m.ask(id)
+			m.check(id)
 		}
 	}
 	if m.rnd.IntN(2) == 0 {
@@ -174,26 +172,25 @@ func (m *hangModel) control() string {
 	}
 	m.queue = nil
 	tick()
-	return m.overlooked()
+	return m.undetected()
 }
 
-// overlooked checks that a process which stands still on a machine that can be reached is
-// found, as long as the controller has its turns.
-func (m *hangModel) overlooked() string {
-	const within = modelSlow + 2*1000 + 2*(askAgainMs+QuestionMs)
+// undetected checks that a hung process on a reachable machine is detected, provided that the controller is running.
+func (m *hangModel) undetected() string {
+	const within = modelSlow + 2*1000 + 2*(recheckMs+QuestionMs)
 	for _, b := range m.brokers {
 		known := m.watch.brokers[b.id]
 		if known == nil || b.runs || !b.reached || b.found {
 			continue
 		}
-		if since := max(b.since, b.linked, m.stalled); m.now > since+known.patienceMs+within {
-			return fmt.Sprintf("%d ms: broker %d has stood still since %d, and nobody has noticed", m.now, b.id, b.since)
+		if since := max(b.since, b.linked, m.stalled); m.now > since+known.timeoutMs+within {
+			return fmt.Sprintf("%d ms: broker %d has been hanging since %d and was not detected", m.now, b.id, b.since)
 		}
 	}
 	return ""
 }
 
-// findHang plays seeds until one finds something wrong.
+// findHang runs seeds until one finds a violation.
 func findHang(t testing.TB, seeds int) (problem string, found int) {
 	for seed := range seeds {
 		m := newHangModel(t, uint64(seed))
@@ -207,28 +204,27 @@ func findHang(t testing.TB, seeds int) (problem string, found int) {
 	return "", found
 }
 
-// TestNobodyIsTakenForHangingWhoRuns plays slow machines, networks that fail and a
-// controller that is late itself.
-func TestNobodyIsTakenForHangingWhoRuns(t *testing.T) {
+// TestRunningBrokerIsNeverDeclaredHanging simulates slow machines, network failures and controller stalls.
+func TestRunningBrokerIsNeverDeclaredHanging(t *testing.T) {
 	problem, found := findHang(t, 10)
 	if problem != "" {
 		t.Fatal(problem)
 	}
 	if found < 20 {
-		t.Errorf("only %d brokers were found to hang: the model does too little", found)
+		t.Errorf("only %d hangs were detected; the model has too little coverage", found)
 	}
 }
 
-// TestPatienceGrows: who comes back after it was fenced for hanging has twice the time, up to a session.
-func TestPatienceGrows(t *testing.T) {
+// TestHangTimeoutDoubles checks that the timeout doubles, up to the session timeout, each time a broker returns after being fenced for hanging.
+func TestHangTimeoutDoubles(t *testing.T) {
 	m := newHangModel(t, 0)
 	var got []int64
 	for range 5 {
-		m.watch.steady(m.image.Broker(0), 0, modelPatience, modelSession)
-		got = append(got, m.watch.brokers[0].patienceMs)
+		m.watch.steady(m.image.Broker(0), 0, modelTimeout, modelSession)
+		got = append(got, m.watch.brokers[0].timeoutMs)
 		m.watch.brokers[0].fenced = true
 	}
 	if want := []int64{1200, 2400, 4800, 9000, 9000}; !slices.Equal(got, want) {
-		t.Errorf("patience of %d ms, not %d", got, want)
+		t.Errorf("got timeouts of %d ms, want %d", got, want)
 	}
 }

@@ -9,87 +9,81 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// The kernel of a process that stands still keeps its sockets and goes on taking
-// connections, so that deathWatch has no proof. But kvorum's brokers ask for the metadata
-// log again as soon as they are answered (steady brokers), and say so. hangWatch tells
-// from their silence:
+// When a process hangs, the kernel keeps its sockets open and continues to accept connections, so deathWatch cannot detect it. kvorum brokers,
+// however, fetch the metadata log again as soon as they get a response, and mark their Fetches accordingly ("steady" brokers). hangWatch detects a
+// hang when those Fetches stop:
 //
-//	heard ──(silence)──▶ asked ──(a listener takes the connection and says nothing)──▶ hangs
-//	asked ──(a Fetch, a heartbeat, a word from any listener)──▶ heard
+//	alive ──(silence)──▶ checking ──(a listener accepts the connection but does not respond)──▶ hanging
+//	checking ──(a Fetch, a heartbeat, or a response on any listener)──▶ alive
 //
-// What the broker said before has come into the core's queue before the outcome of the
-// question: a controller that is slow itself accuses nobody.
+// Anything that the broker sent earlier enters the core's queue before the result of the liveness check, so a controller that is itself slow does not
+// fence healthy brokers.
 //
-// docs/internals/design/0013-hanging-brokers.md argues each rule.
+// docs/internals/design/0013-hanging-brokers.md explains each rule.
 
 const (
-	// QuestionMs is how long a broker has for any word to a question: a thousand times what an
-	// idle machine takes for one.
+	// QuestionMs is how long a broker has to respond to a liveness check. It is a thousand times the response time of an idle machine.
 	QuestionMs = 500
-	// askAgainMs is the time from the outcome of a question that proved nothing to the next.
-	askAgainMs = 250
-	// lateMs is the silence after which a broker may hang, too: a little more than a Fetch is held.
+	// recheckMs is the delay after an inconclusive liveness check.
+	recheckMs = 250
+	// lateMs is the silence after which a broker counts as possibly hanging. It is slightly longer than a Fetch long poll.
 	lateMs = 600
 )
 
-// hangWatch is a value without clock or I/O; the core owns it. It has at most one entry for
-// each registered broker.
+// hangWatch detects hanging brokers. It is owned by the core and has no clock or I/O. It has at most one entry per registered broker.
 type hangWatch struct {
 	brokers map[kafka.BrokerID]*steadyBroker
 }
 
-// steadyBroker is one incarnation.
+// steadyBroker is the state of one broker incarnation.
 type steadyBroker struct {
 	epoch kafka.BrokerEpoch
-	// patienceMs is the silence after which it is taken for hanging; the question is a part
-	// of it.
-	patienceMs int64
-	heardMs    int64
-	askMs      int64  // when it is asked unless it is heard before
-	question   uint64 // the number of the dial that asks it, 0 if none does
-	mute       bool   // the last question was taken by its machine and not answered
-	fenced     bool   // for that, and it was not heard since
+	// timeoutMs is the silence after which the broker is considered hanging. It includes the liveness check.
+	timeoutMs     int64
+	lastContactMs int64
+	checkAtMs     int64  // when to start a check unless the broker makes contact first
+	checkNumber   uint64 // dial number of the check in flight, or 0
+	unresponsive  bool   // the host accepted the last check, but the broker did not respond
+	fenced        bool   // fenced for hanging, with no contact since
 }
 
-// steady notes a Fetch of a broker that asks all the time.
-func (w *hangWatch) steady(b *image.Broker, nowMs, patienceMs, sessionMs int64) {
+// steady records a Fetch from a broker that fetches continuously.
+func (w *hangWatch) steady(b *image.Broker, nowMs, timeoutMs, sessionMs int64) {
 	if known := w.brokers[b.ID]; known == nil || known.epoch != b.Epoch {
 		if w.brokers == nil {
 			w.brokers = map[kafka.BrokerID]*steadyBroker{}
 		}
-		w.brokers[b.ID] = &steadyBroker{epoch: b.Epoch, patienceMs: patienceMs}
+		w.brokers[b.ID] = &steadyBroker{epoch: b.Epoch, timeoutMs: timeoutMs}
 	}
-	w.heard(b.ID, nowMs, sessionMs)
+	w.recordContact(b.ID, nowMs, sessionMs)
 }
 
-// heard notes a sign of life. Whoever was fenced for nothing, or hangs again and again, is
-// given twice the time from then on, up to a session: leaders are not to move with each of
-// its pauses.
-func (w *hangWatch) heard(id kafka.BrokerID, nowMs, sessionMs int64) {
+// recordContact records contact from a broker. If the broker had been fenced for hanging, either wrongly or because it hangs repeatedly, its timeout
+// doubles, up to the session timeout. This keeps partition leaders from moving on each of its pauses.
+func (w *hangWatch) recordContact(id kafka.BrokerID, nowMs, sessionMs int64) {
 	b := w.brokers[id]
 	if b == nil {
 		return
 	}
 	if b.fenced {
-		b.patienceMs = min(2*b.patienceMs, max(sessionMs, b.patienceMs))
+		b.timeoutMs = min(2*b.timeoutMs, max(sessionMs, b.timeoutMs))
 	}
-	b.heardMs = nowMs
-	b.askMs, b.question, b.mute, b.fenced = nowMs+b.patienceMs-QuestionMs, 0, false, false
+	b.lastContactMs = nowMs
+	b.checkAtMs, b.checkNumber, b.unresponsive, b.fenced = nowMs+b.timeoutMs-QuestionMs, 0, false, false
 }
 
-// tick names the brokers whose silence wants a question, and forgets who is no longer
-// registered.
-func (w *hangWatch) tick(img *image.Image, nowMs int64) (ask []kafka.BrokerID) {
-	for _, id := range slices.Sorted(maps.Keys(w.brokers)) { // the same events, the same effects
+// tick returns the brokers that are due for a liveness check, and drops brokers that are no longer registered.
+func (w *hangWatch) tick(img *image.Image, nowMs int64) (toCheck []kafka.BrokerID) {
+	for _, id := range slices.Sorted(maps.Keys(w.brokers)) { // sorted for determinism
 		switch b := w.brokers[id]; {
 		case !b.registered(img, id):
 			delete(w.brokers, id)
-		case b.due(img, id) && nowMs >= b.askMs:
-			b.askMs = nowMs + askAgainMs
-			ask = append(ask, id)
+		case b.due(img, id) && nowMs >= b.checkAtMs:
+			b.checkAtMs = nowMs + recheckMs
+			toCheck = append(toCheck, id)
 		}
 	}
-	return ask
+	return toCheck
 }
 
 func (b *steadyBroker) registered(img *image.Image, id kafka.BrokerID) bool {
@@ -97,48 +91,48 @@ func (b *steadyBroker) registered(img *image.Image, id kafka.BrokerID) bool {
 	return reg != nil && reg.Epoch == b.epoch
 }
 
-// due reports whether the broker is asked at askMs: it serves, and no question is out.
+// due reports whether the broker will be checked at checkAtMs: it is unfenced and not shutting down, and no check is in flight.
 func (b *steadyBroker) due(img *image.Image, id kafka.BrokerID) bool {
 	reg := img.Broker(id)
-	return reg != nil && !reg.Fenced && !reg.InControlledShutdown && b.question == 0
+	return reg != nil && !reg.Fenced && !reg.InControlledShutdown && b.checkNumber == 0
 }
 
-// asked notes the question that is out.
-func (w *hangWatch) asked(d Dial) { w.brokers[d.Broker].question = d.Number }
+// checkStarted records the liveness check in flight.
+func (w *hangWatch) checkStarted(d Dial) { w.brokers[d.Broker].checkNumber = d.Number }
 
-// answered notes the outcome of a question, and reports whether the broker hangs.
-func (w *hangWatch) answered(nowMs, sessionMs int64, ev Dialed) bool {
+// checkFinished records the result of a liveness check and reports whether the broker is hanging.
+func (w *hangWatch) checkFinished(nowMs, sessionMs int64, ev Dialed) bool {
 	b := w.brokers[ev.Broker]
-	if b == nil || b.epoch != ev.Epoch || b.question == 0 || b.question != ev.Number {
+	if b == nil || b.epoch != ev.Epoch || b.checkNumber == 0 || b.checkNumber != ev.Number {
 		return false
 	}
 	if slices.ContainsFunc(ev.Answers, func(a DialAnswer) bool { return a.Spoke }) && !planted.Is(planted.DeafToAnswers) {
-		w.heard(ev.Broker, nowMs, sessionMs)
+		w.recordContact(ev.Broker, nowMs, sessionMs)
 		return false
 	}
-	b.question, b.askMs = 0, nowMs+askAgainMs
-	b.mute = planted.Is(planted.SilenceIsHanging) || slices.ContainsFunc(ev.Answers, func(a DialAnswer) bool { return a.Reached != "" })
-	return b.mute
+	b.checkNumber, b.checkAtMs = 0, nowMs+recheckMs
+	b.unresponsive = planted.Is(planted.SilenceIsHanging) || slices.ContainsFunc(ev.Answers, func(a DialAnswer) bool { return a.Reached != "" })
+	return b.unresponsive
 }
 
-// hangs reports whether a broker was found to hang and was not heard since.
+// hangs reports whether a broker was found to be hanging and has not made contact since.
 func (w *hangWatch) hangs(id kafka.BrokerID) bool {
 	b := w.brokers[id]
-	return b != nil && b.mute
+	return b != nil && b.unresponsive
 }
 
-// late reports whether a broker should have been heard by now. Of brokers that stand still
-// together one has its verdict first, and the others are only late then.
+// late reports whether contact from a broker is overdue. If several brokers hang at the same time, one is detected first, and at that point the
+// others are only late.
 func (w *hangWatch) late(id kafka.BrokerID, nowMs int64) bool {
 	b := w.brokers[id]
-	return b != nil && nowMs-b.heardMs >= lateMs
+	return b != nil && nowMs-b.lastContactMs >= lateMs
 }
 
-// nextMs is when tick has something to do, 0 if it has not.
+// nextMs returns the time at which tick must run next, or 0 if nothing is scheduled.
 func (w *hangWatch) nextMs(img *image.Image) (next int64) {
 	for id, b := range w.brokers {
-		if b.due(img, id) && (next == 0 || b.askMs < next) {
-			next = b.askMs
+		if b.due(img, id) && (next == 0 || b.checkAtMs < next) {
+			next = b.checkAtMs
 		}
 	}
 	return next

@@ -12,7 +12,7 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// hangStory is a story with three brokers that have just asked controller 100 for its log.
+// hangStory is a story with three brokers that have just fetched from controller 100.
 type hangStory struct {
 	*story
 	t *testing.T
@@ -38,14 +38,14 @@ func (s hangStory) play(lines ...string) {
 	}
 }
 
-// mute ends the question to a broker: its machine has taken it, and nothing came. It reports whether the broker is fenced then.
-func (s hangStory) mute(id kafka.BrokerID) bool {
+// failCheck completes a broker's liveness check with an accepted connection and no response. It reports whether the broker is then fenced.
+func (s hangStory) failCheck(id kafka.BrokerID) bool {
 	n := s.nodes[0]
 	b := n.core.hangs.brokers[id]
-	if b.question == 0 {
-		s.t.Fatalf("broker %d is not asked:\n%s", id, strings.Join(s.trace, "\n"))
+	if b.checkNumber == 0 {
+		s.t.Fatalf("broker %d has no liveness check in flight:\n%s", id, strings.Join(s.trace, "\n"))
 	}
-	s.step(n, Dialed{Broker: id, Epoch: b.epoch, Number: b.question, Answers: []DialAnswer{{Reached: "127.0.0.1:9092"}}})
+	s.step(n, Dialed{Broker: id, Epoch: b.epoch, Number: b.checkNumber, Answers: []DialAnswer{{Reached: "127.0.0.1:9092"}}})
 	s.play("rest")
 	return n.core.pending.Broker(id).Fenced
 }
@@ -58,40 +58,42 @@ func (s hangStory) replaceable(id kafka.BrokerID) bool {
 	return resp.ErrorCode == 0
 }
 
-// TestWhoHangsKeepsItsID until its session ends or its process does: it may wake up.
-func TestWhoHangsKeepsItsID(t *testing.T) {
+// TestHangingBrokerKeepsItsID checks that a hanging broker's ID stays reserved until its session expires or its process exits, because it may resume.
+func TestHangingBrokerKeepsItsID(t *testing.T) {
 	for _, end := range []string{"hang-up 100 1", "pass 9000"} {
 		s := newHangStory(t)
 		s.play("pass 500", "fetch 100 0 steady", "fetch 100 2 steady", "pass 200", "pass 300", "fetch 100 0 steady", "fetch 100 2 steady")
-		if s.play("pass 200"); !s.mute(1) {
-			t.Fatal("who hangs is not fenced")
+		if s.play("pass 200"); !s.failCheck(1) {
+			t.Fatal("the hanging broker was not fenced")
 		}
 		if s.replaceable(1) {
-			t.Error("a stranger takes the place of a broker that hangs")
+			t.Error("another process registered with the ID of a hanging broker")
 		}
 		if s.play(end); !s.replaceable(1) {
-			t.Errorf("after %q the id is still taken", end)
+			t.Errorf("after %q, the broker ID is still reserved", end)
 		}
 	}
 }
 
-// TestNobodyIsFencedFirstWhenMostHang, though the others were heard later and have no verdict yet.
-func TestNobodyIsFencedFirstWhenMostHang(t *testing.T) {
+// TestNoFencingWhenMostBrokersHang checks that the first broker detected is not fenced, even though the others made contact later and have not been
+// detected yet.
+func TestNoFencingWhenMostBrokersHang(t *testing.T) {
 	s := newHangStory(t)
 	s.play("pass 499", "fetch 100 1 steady", "fetch 100 2 steady", "pass 201", "pass 500")
 	for id := range kafka.BrokerID(3) {
-		if s.mute(id) {
-			t.Fatalf("all brokers hang, and %d is fenced", id)
+		if s.failCheck(id) {
+			t.Fatalf("broker %d was fenced although all brokers are hanging", id)
 		}
 	}
 	s.play("pass 250", "fetch 100 1 steady", "fetch 100 2 steady", "pass 500")
-	if !s.mute(0) {
-		t.Error("the others are back, and who still hangs is not fenced")
+	if !s.failCheck(0) {
+		t.Error("the hanging broker was not fenced after the others recovered")
 	}
 }
 
-// TestAControllersOwnPauseEndsNoSession: the heartbeats of that time are in its sockets.
-func TestAControllersOwnPauseEndsNoSession(t *testing.T) {
+// TestControllerPauseExpiresNoSessions checks that a controller's own pause does not expire sessions, because the heartbeats sent during the pause
+// are still in its sockets.
+func TestControllerPauseExpiresNoSessions(t *testing.T) {
 	s := newHangStory(t)
 	fenced := func() (ids []kafka.BrokerID) {
 		for b := range s.nodes[0].core.pending.Brokers() {
@@ -102,10 +104,10 @@ func TestAControllersOwnPauseEndsNoSession(t *testing.T) {
 		return ids
 	}
 	if s.play("pause 60000", "rest"); len(fenced()) > 0 {
-		t.Fatalf("brokers %v are fenced for the controller's pause", fenced())
+		t.Fatalf("brokers %v were fenced because of the controller's pause", fenced())
 	}
 	s.play("pass 2000", "unfence 100 0", "unfence 100 2", "pass 1001", "rest")
 	if !slices.Equal(fenced(), []kafka.BrokerID{1}) {
-		t.Errorf("broker 1 has said nothing for a session since the pause, and %v are fenced", fenced())
+		t.Errorf("got fenced brokers %v, want only broker 1, whose session expired after the pause", fenced())
 	}
 }

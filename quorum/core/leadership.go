@@ -11,17 +11,16 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// stepLeadership follows the raft group's leader. A new term is claimed before
-// anything is decided in it: the claim's commit, not raft's opinion, begins the
-// KRaft epoch, so that an epoch can never have two leaders.
+// stepLeadership handles a change of Raft leadership. A new term must be claimed before any decision is made in it. The KRaft epoch starts when the
+// claim commits, not when Raft reports the leader, so an epoch can never have two leaders.
 func (c *Core) stepLeadership(ev Leadership) {
 	if ev.Term < c.term {
-		return // news of a term that has passed
+		return // stale event from an earlier term
 	}
 	if ev.Self && ev.Term == c.term && c.role != follower {
 		return
 	}
-	c.renounce("another raft term began")
+	c.resign("a new Raft term started")
 	c.raftTerm, c.reclaimAt = 0, 0
 	if ev.Self {
 		c.raftTerm = ev.Term
@@ -29,13 +28,11 @@ func (c *Core) stepLeadership(ev Leadership) {
 	}
 }
 
-// reclaimDelayMs is how long a controller that raft still takes for the leader
-// waits before it claims again after a claim or its epoch came to nothing. Raft
-// reports a term once, so that nobody else would wake it up.
+// reclaimDelayMs is how long a controller that is still the Raft leader waits before claiming again, after its claim failed or it resigned. Raft
+// reports each term only once, so no other event would trigger a retry.
 const reclaimDelayMs = 500
 
-// reclaim claims the raft term again that this node still leads. The log accepts
-// the claim of the same node for the same epoch once more.
+// reclaim claims the Raft term again if this node is still its leader. The log accepts a repeated claim of the same epoch by the same node.
 func (c *Core) reclaim() {
 	switch {
 	case c.role != follower || c.raftTerm == 0:
@@ -57,9 +54,8 @@ func (c *Core) claim(term uint64) {
 	}
 }
 
-// claimBatch is the control batch that an epoch begins with
-// (LeaderState.appendStartOfEpochControlRecords): a LeaderChange, on an empty
-// log followed by the kraft.version and the voters.
+// claimBatch returns the control batch that starts an epoch (LeaderState.appendStartOfEpochControlRecords). It contains a LeaderChange record and, if
+// the log is empty, the kraft.version and the voters.
 func (c *Core) claimBatch(empty bool) []byte {
 	change := &record.LeaderChange{LeaderID: c.cfg.Self}
 	known := c.voters
@@ -69,8 +65,7 @@ func (c *Core) claimBatch(empty bool) []byte {
 	for _, v := range known.Voters {
 		change.Voters = append(change.Voters, record.Voter{VoterID: v.VoterID})
 	}
-	// Raft does not say who voted; the claim itself is granted by a majority, and
-	// this node is surely among it.
+	// Raft does not expose who voted. A majority commits the claim, and this node is certainly part of it.
 	change.GrantingVoters = []record.Voter{{VoterID: c.cfg.Self}}
 	controls := []record.Control{change}
 	if empty {
@@ -79,12 +74,11 @@ func (c *Core) claimBatch(empty bool) []byte {
 	return controlBatch(0, 0, c.now, controls...)
 }
 
-// kraftVersion is the only kraft.version that kvorum runs at: brokers find the
-// controllers' endpoints in the log's KRaftVoters record (KIP-853).
+// kraftVersion is the only kraft.version that kvorum supports. Brokers find the controllers' endpoints in the KRaftVoters record in the log
+// (KIP-853).
 const kraftVersion = 1
 
-// controlBatch encodes control records as one batch. The records are our own,
-// so that one that cannot be written is a programmer's error.
+// controlBatch encodes control records as one batch. The core builds these records itself, so an encoding failure is a bug and panics.
 func controlBatch(base kafka.Offset, epoch kafka.LeaderEpoch, nowMs int64, controls ...record.Control) []byte {
 	encoded, err := record.EncodeControls(controls...)
 	if err != nil {
@@ -98,7 +92,7 @@ func (c *Core) stepClaimed(ev Claimed) {
 		return
 	}
 	if !ev.Accepted {
-		c.note(false, "claim of raft term %d was not accepted", ev.Term)
+		c.note(false, "claim of Raft term %d was rejected", ev.Term)
 		c.role, c.term = follower, 0
 		return
 	}
@@ -106,24 +100,23 @@ func (c *Core) stepClaimed(ev Claimed) {
 	c.activateIfCaughtUp()
 }
 
-// activateIfCaughtUp makes this node active once the claim itself is folded: it
-// then has every record of every earlier epoch, and nobody else can append. If a
-// later claim is folded already, the epoch is over before it began here.
+// activateIfCaughtUp makes this node active once its claim has been folded. At that point it has every record of every earlier epoch, and no other
+// controller can append. If a later claim has already been folded, the epoch is already over and the node resigns.
 func (c *Core) activateIfCaughtUp() {
 	if c.role != activating || c.end() < c.claimEnd {
 		return
 	}
 	if c.epoch != c.claimEpoch {
-		c.renounce(fmt.Sprintf("controller %d claimed epoch %d", c.leader, c.epoch))
+		c.resign(fmt.Sprintf("controller %d claimed epoch %d", c.leader, c.epoch))
 		return
 	}
-	// The claim's own record says so, unless it lies before a loaded snapshot.
+	// The claim's record already set the leader, unless it precedes a loaded snapshot.
 	c.role, c.leader = active, c.cfg.Self
 	c.pending, c.next, c.transaction = c.committed(), c.end(), nil
 	c.queue, c.inFlight, c.bytes = nil, 0, 0
 	c.nextVoters = c.voters
-	c.changing.written, c.changing.sinceMs = 0, c.now+voterCheckMs
-	c.lookAtVoters()
+	c.reconfig.written, c.reconfig.sinceMs = 0, c.now+voterCheckMs
+	c.scheduleVoterCheck()
 	c.sessions = controller.NewSessions()
 	c.sessions.Reset(c.pending, c.now)
 	s := &c.cfg.Settings
@@ -135,19 +128,18 @@ func (c *Core) activateIfCaughtUp() {
 	c.brokers.begin()
 	c.timers = c.newTimers()
 	if !planted.Is(planted.ForgetHeldBack) {
-		c.electSoon() // the log does not say which elections and recoveries the previous controller had pending
+		c.electSoon() // the log does not record the previous controller's pending elections and recoveries
 	}
 	c.changed = true
 	c.note(false, "active controller of epoch %d, log end %d", c.epoch, c.next)
 	if err := c.activate(); err != nil {
-		c.note(true, "this controller cannot be active: %v", err)
-		c.renounce("the first records of the epoch were refused")
+		c.note(true, "failed to activate this controller: %v", err)
+		c.resign("the activation records were rejected")
 	}
 }
 
-// activate decides what a new active controller writes by itself: the bootstrap
-// records or the end of an interrupted transaction, its own registration, and
-// its endpoints in the voter set if they moved.
+// activate writes the records that a new active controller generates itself: the bootstrap records or the abort of an interrupted transaction, its
+// own registration, and a new voter set if its endpoints have changed.
 func (c *Core) activate() error {
 	_, open := c.replay.InTransaction()
 	d, note, err := controller.Activate(c.input(controller.Caller{}), c.cfg.Bootstrap, open)
@@ -169,9 +161,9 @@ func (c *Core) activate() error {
 	return c.apply(d)
 }
 
-// renounce stops deciding: what is pending may or may not commit, so it is
-// dropped, and whoever waits for it is told to ask the next controller.
-func (c *Core) renounce(why string) {
+// resign makes this node a follower. Pending batches may or may not commit, so they are dropped, and the requests waiting for them fail with
+// NOT_CONTROLLER.
+func (c *Core) resign(why string) {
 	if c.role == follower {
 		return
 	}
@@ -184,14 +176,14 @@ func (c *Core) renounce(why string) {
 		c.leader = kafka.NoNode
 	}
 	c.pending, c.queue, c.inFlight, c.bytes, c.nextVoters, c.transaction = nil, nil, 0, 0, nil, nil
-	c.deaths = deathWatch{number: c.deaths.number} // an answer to an earlier dial stays one
+	c.deaths = deathWatch{number: c.deaths.number} // keep the counter so that results of earlier dials stay stale
 	c.hangs = hangWatch{}
 	c.dropRecoveries()
-	c.dropVoterRequest()
+	c.resetVoterRequest()
 	c.parked.failAll(c.out, errors.New(errors.NotController, "%s", errors.NotController.Message()))
 }
 
-// observeControl is told of every control record in the committed log, in order.
+// observeControl is called for every control record in the committed log, in order.
 func (c *Core) observeControl(_ kafka.Offset, epoch kafka.LeaderEpoch, control record.Control) {
 	switch control := control.(type) {
 	case *record.LeaderChange:

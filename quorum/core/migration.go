@@ -13,27 +13,25 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// A migration from ZooKeeper (KIP-866) is the only one that gives the loop records
-// instead of requests. It copies ZooKeeper in a metadata transaction of many
-// batches. While that is open the loop decides nothing by itself and for nobody
-// else: an abort takes back everything since its begin, and what a broker was told
-// must not be taken back. Reads and heartbeats are answered from before it.
+// A migration from ZooKeeper (KIP-866) is the only caller that submits records instead of requests. It copies the ZooKeeper metadata in one metadata
+// transaction of many batches. While that transaction is open, the loop writes no other records, for timers or for requests: an abort discards
+// everything since the start of the transaction, and a change that was acknowledged to a broker must never be undone. Reads and heartbeats are served
+// from the state before the transaction.
 
-// transactionIdleMs is how long an open transaction waits for its next batch before
-// the loop aborts it, so that a migration that hangs does not keep the brokers from
-// being fenced. Between two batches there is one commit.
+// transactionIdleMs is how long an open transaction may wait for its next batch before the loop aborts it. This keeps a stalled migration from
+// blocking broker fencing. Normally only one commit separates two batches.
 const transactionIdleMs = 30_000
 
-// idleReason is what the log says then.
+// idleReason is the reason stored in the abort record of an idle transaction.
 const idleReason = "The migration added nothing in time"
 
-// openTransaction is one that was begun by a MigrationBatch and not ended.
+// openTransaction is a transaction that a MigrationBatch has started and that has not ended yet.
 type openTransaction struct {
-	before *image.Image // pending, before it
-	dueMs  int64        // when it is aborted
+	before *image.Image // the pending image before the transaction
+	dueMs  int64        // when the transaction is aborted as idle
 }
 
-// visible is the pending image without an open transaction: what may be told.
+// visible returns the pending image without any open transaction. Only this state may be exposed to clients.
 func (c *Core) visible() *image.Image {
 	if c.transaction != nil {
 		return c.transaction.before
@@ -41,25 +39,25 @@ func (c *Core) visible() *image.Image {
 	return c.pending
 }
 
-// stepMigrationBatch appends the records of a migration as they are, in one batch.
+// stepMigrationBatch appends migration records unmodified, as one batch.
 func (c *Core) stepMigrationBatch(ev MigrationBatch) {
-	refuse := func(err *errors.Error) { c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: err}) }
+	reject := func(err *errors.Error) { c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: err}) }
 	switch {
 	case c.role != active || c.epoch != ev.Epoch:
-		refuse(errors.New(errors.NotController, "this controller does not lead epoch %d", ev.Epoch))
+		reject(errors.New(errors.NotController, "this controller is not the leader of epoch %d", ev.Epoch))
 		return
 	case c.bytes > c.limits.pendingBytes || c.parked.len() >= c.cfg.MaxParked:
-		refuse(errors.New(errors.RequestTimedOut, "the controllers have too much that is not committed: try again"))
+		reject(errors.New(errors.RequestTimedOut, "too many uncommitted metadata changes; retry later"))
 		return
 	}
 	if err := c.appendMigration(ev.Records); err != nil {
-		refuse(err)
+		reject(err)
 		return
 	}
 	c.parked.add(parkedReply{id: ev.ID, need: c.next})
 }
 
-// appendMigration folds and queues one batch of a migration.
+// appendMigration folds and queues one migration batch.
 func (c *Core) appendMigration(records []record.Message) *errors.Error {
 	begins, closes, err := migrationMarkers(records)
 	if err == nil {
@@ -72,15 +70,14 @@ func (c *Core) appendMigration(records []record.Message) *errors.Error {
 	for i, m := range records {
 		v, err := m.Append(nil)
 		if err != nil {
-			return errors.New(errors.InvalidRequest, "record %d of the batch: %v", i, err)
+			return errors.New(errors.InvalidRequest, "invalid record %d in the batch: %v", i, err)
 		}
 		values[i] = v
 	}
-	// One record may be larger than a batch of many: a topic config of ZooKeeper's
-	// 1 MiB, for instance.
+	// A single record may exceed the limit for multi-record batches, for example a topic config at ZooKeeper's limit of 1 MiB.
 	size := batch.DataSize(values)
 	if len(values) > c.limits.batchRecords || size > c.limits.batchBytes && len(values) > 1 || size > c.limits.atomicBytes {
-		return errors.New(errors.PolicyViolation, "a batch of %d records and %d bytes is more than %d records or %d bytes",
+		return errors.New(errors.PolicyViolation, "a batch of %d records and %d bytes exceeds the limit of %d records or %d bytes",
 			len(values), size, c.limits.batchRecords, c.limits.batchBytes)
 	}
 	base, before := c.pending, c.visible()
@@ -103,8 +100,8 @@ func (c *Core) appendMigration(records []record.Message) *errors.Error {
 	return nil
 }
 
-// migrationMarkers checks where the markers of a batch are: a begin comes first, an
-// end last, and an abort alone.
+// migrationMarkers validates the positions of transaction markers in a batch. A begin marker must be first, an end marker must be last, and an abort
+// marker must be the only record.
 func migrationMarkers(records []record.Message) (begins, closes bool, err *errors.Error) {
 	for i, m := range records {
 		misplaced := false
@@ -117,7 +114,7 @@ func migrationMarkers(records []record.Message) (begins, closes bool, err *error
 			closes, misplaced = true, len(records) > 1
 		}
 		if misplaced {
-			return false, false, errors.New(errors.InvalidRequest, "%s is record %d of %d", m.Record.RecordName(), i, len(records))
+			return false, false, errors.New(errors.InvalidRequest, "misplaced %s at index %d in a batch of %d records", m.Record.RecordName(), i, len(records))
 		}
 	}
 	if len(records) == 0 {
@@ -126,15 +123,16 @@ func migrationMarkers(records []record.Message) (begins, closes bool, err *error
 	return begins, closes, nil
 }
 
-// mayMigrate holds the rules by which a migration goes on: the copy is one
-// transaction of PRE_MIGRATION, whose end says MIGRATION. A rollback is one of
-// MIGRATION, which keeps everything else out while ZooKeeper is given back, and whose
-// end says NONE; before the copy nothing has to be kept out. Outside of a transaction
-// there are only the steps to POST_MIGRATION and NONE. Nobody checks that later: any
-// value is replayed.
+// mayMigrate validates a batch against the migration state machine:
+//   - The copy is one transaction that starts in PRE_MIGRATION and ends by setting MIGRATION.
+//   - A rollback is one transaction that starts in MIGRATION and ends by setting NONE. It blocks all other changes while control returns to
+//     ZooKeeper. Before the copy there are no changes to block.
+//   - Outside a transaction, only the transitions to POST_MIGRATION and NONE are allowed.
+//
+// This is the only check, because replay accepts any state value.
 func (c *Core) mayMigrate(records []record.Message, begins, closes bool) *errors.Error {
 	state, open := c.visible().ZkMigrationState(), c.transaction != nil
-	ends, name := image.ZkMigration, "MIGRATION" // what a transaction of this state ends with
+	ends, name := image.ZkMigration, "MIGRATION" // the state that the transaction must end with
 	if state == image.ZkMigration {
 		ends, name = image.ZkNone, "NONE"
 	}
@@ -142,15 +140,15 @@ func (c *Core) mayMigrate(records []record.Message, begins, closes bool) *errors
 	single := func(to int8) bool { return len(records) == 1 && setsZkState(records[0], to) }
 	switch {
 	case begins && open:
-		return errors.New(errors.InvalidRequest, "a metadata transaction is open: end or abort it first")
+		return errors.New(errors.InvalidRequest, "a metadata transaction is already open; end or abort it first")
 	case begins && !migrates:
-		return errors.New(errors.InvalidRequest, "ZooKeeper can be copied or given back in state PRE_MIGRATION or MIGRATION only, not in %d",
+		return errors.New(errors.InvalidRequest, "a ZooKeeper copy or rollback requires state PRE_MIGRATION or MIGRATION, but the state is %d",
 			state)
 	case begins || open:
 		_, aborts := records[0].Record.(*record.AbortTransactionRecord)
 		if closes && !aborts && c.pending.ZkMigrationState() != ends &&
 			!slices.ContainsFunc(records, func(m record.Message) bool { return setsZkState(m, ends) }) {
-			return errors.New(errors.InvalidRequest, "the batch that ends the transaction does not say %s", name)
+			return errors.New(errors.InvalidRequest, "the batch that ends the transaction does not set the state to %s", name)
 		}
 		return nil
 	case closes:
@@ -159,7 +157,7 @@ func (c *Core) mayMigrate(records []record.Message, begins, closes bool) *errors
 		return nil
 	}
 	return errors.New(errors.InvalidRequest,
-		"no metadata transaction is open, and the batch is not the step from MIGRATION to POST_MIGRATION, or back to NONE (the state is %d)",
+		"no metadata transaction is open, and the batch is not a transition from MIGRATION to POST_MIGRATION or back to NONE (the state is %d)",
 		state)
 }
 
@@ -168,26 +166,26 @@ func setsZkState(m record.Message, state int8) bool {
 	return ok && r.ZkMigrationState == state
 }
 
-// abortIdle aborts a transaction that nobody goes on with.
+// abortIdle aborts a transaction that has been idle for transactionIdleMs.
 func (c *Core) abortIdle() {
 	if c.role != active || c.transaction == nil || c.now < c.transaction.dueMs {
 		return
 	}
 	reason := idleReason
-	c.note(true, "the migration from ZooKeeper added nothing to its metadata transaction for %d ms: aborting it", transactionIdleMs)
+	c.note(true, "aborting the metadata transaction of the ZooKeeper migration after %d ms without new records", transactionIdleMs)
 	if err := c.appendMigration([]record.Message{{Record: &record.AbortTransactionRecord{Reason: &reason}}}); err != nil {
 		panic("core: abort the open metadata transaction: " + err.Error())
 	}
 }
 
-// heardWithin notes that a broker lives whose heartbeat wants a change that has to
-// wait for the end of an open transaction: the broker asks again.
-func (c *Core) heardWithin(ev Request) {
+// recordDeferredHeartbeat extends the session of a broker whose heartbeat needs a metadata change that must wait for the open transaction. The broker
+// retries the heartbeat.
+func (c *Core) recordDeferredHeartbeat(ev Request) {
 	req, ok := ev.Body.(*kmsg.BrokerHeartbeatRequest)
 	if !ok {
 		return
 	}
 	id, epoch := kafka.BrokerID(req.BrokerID), kafka.BrokerEpoch(req.BrokerEpoch)
-	c.heard(id, epoch, ev.Connection)
+	c.recordContact(id, epoch, ev.Connection)
 	c.sessions.Touch(id, epoch, c.now, kafka.Offset(req.CurrentMetadataOffset))
 }

@@ -12,13 +12,12 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// mutations holds clients to their controller_mutation_rate (KIP-599): partitions
-// created and deleted a second, by a token bucket for each user and client id that
-// has a quota. It is the active controller's own soft state, as in Apache: another
-// one begins with full buckets.
+// mutations enforces controller_mutation_rate (KIP-599), the number of partitions that a client may create or delete per second. It keeps a token
+// bucket for each user and client ID with a quota. As in Apache Kafka, this is soft state of the active controller, so a new active controller starts
+// with full buckets.
 type mutations struct {
 	quotas *quota.Quotas
-	limits *image.Image // whose quotas are in force; nil before the first
+	limits *image.Image // the image whose quotas are in effect; nil before first use
 }
 
 func newMutations(w quota.Window) mutations {
@@ -28,40 +27,39 @@ func newMutations(w quota.Window) mutations {
 	return mutations{quotas: quota.New(w)}
 }
 
-// strictSince is the version of each API from which on what is beyond the quota is
-// refused; before, it is done and the client told to be silent, because it would
-// not know the error (ControllerMutationQuotaManager.newQuotaFor).
+// strictSince maps each API to the first version in which mutations over the quota are rejected. Older clients do not know the error code, so their
+// mutations succeed and the client is throttled afterward (ControllerMutationQuotaManager.newQuotaFor).
 var strictSince = map[int16]int16{
 	kmsg.CreateTopics.Int16():     6,
 	kmsg.DeleteTopics.Int16():     5,
 	kmsg.CreatePartitions.Int16(): 3,
 }
 
-// spending is what one request takes of its client's quota.
-type spending struct {
-	quotas       *quota.Quotas // nil: the API has no such quota
+// quotaCharge tracks one request's use of its client's quota.
+type quotaCharge struct {
+	quotas       *quota.Quotas // nil if the API has no mutation quota
 	user, client string
 	strict       bool
 	now          time.Time
 	wait         time.Duration
 }
 
-// of begins the spending of one request.
-func (m *mutations) of(nowMs int64, im *image.Image, who controller.Caller, body kmsg.Request) *spending {
+// of returns a new quotaCharge for a request.
+func (m *mutations) of(nowMs int64, im *image.Image, who controller.Caller, body kmsg.Request) *quotaCharge {
 	since, ok := strictSince[body.Key()]
 	if !ok {
-		return &spending{}
+		return &quotaCharge{}
 	}
 	if m.limits == nil || !m.limits.SameClientQuotas(im) {
 		m.quotas.Publish(quota.FromImage(im))
 		m.limits = im
 	}
-	_, user, _ := strings.Cut(who.Principal, ":") // whatever its type
-	return &spending{quotas: m.quotas, user: user, client: who.ClientID, strict: body.GetVersion() >= since, now: time.UnixMilli(nowMs)}
+	_, user, _ := strings.Cut(who.Principal, ":") // ignore the principal type
+	return &quotaCharge{quotas: m.quotas, user: user, client: who.ClientID, strict: body.GetVersion() >= since, now: time.UnixMilli(nowMs)}
 }
 
-// take is controller.Input's Mutate.
-func (s *spending) take(partitions int) *errors.Error {
+// take implements controller.Input.Mutate.
+func (s *quotaCharge) take(partitions int) *errors.Error {
 	if s.quotas == nil {
 		return nil
 	}
@@ -73,8 +71,8 @@ func (s *spending) take(partitions int) *errors.Error {
 	return nil
 }
 
-// announce puts the time of silence into the response.
-func (s *spending) announce(response kmsg.Response) {
+// setThrottle sets the throttle time in the response.
+func (s *quotaCharge) setThrottle(response kmsg.Response) {
 	if t, ok := response.(kmsg.SetThrottleResponse); ok && s.wait > 0 {
 		t.SetThrottle(int32(min(s.wait.Milliseconds(), 1<<31-1)))
 	}

@@ -12,8 +12,8 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// Newer versions are refused what is beyond the quota, older ones are told to be
-// silent afterwards; who has no quota and what has none is left alone.
+// Newer request versions are rejected when they exceed the quota. Older versions succeed and are throttled. Clients and APIs without a quota are
+// unaffected.
 func TestMutationQuota(t *testing.T) {
 	alice := "alice"
 	d := image.NewDelta(image.Empty())
@@ -38,9 +38,9 @@ func TestMutationQuota(t *testing.T) {
 		{"permissive deletion", "User:alice", kmsg.NewPtrDeleteTopicsRequest(), 4, errors.None, 3000, 13},
 		{"strict partitions", "User:alice", kmsg.NewPtrCreatePartitionsRequest(), 3, errors.ThrottlingQuotaExceeded, 2000, 13},
 		{"permissive partitions", "User:alice", kmsg.NewPtrCreatePartitionsRequest(), 2, errors.None, 3000, 13},
-		{"another type of principal", "Group:alice", kmsg.NewPtrCreateTopicsRequest(), 6, errors.ThrottlingQuotaExceeded, 2000, 13},
-		{"somebody else", "User:bob", kmsg.NewPtrCreateTopicsRequest(), 7, errors.None, 0, 1000},
-		{"another API", "User:alice", kmsg.NewPtrAlterConfigsRequest(), 2, errors.None, 0, 1000},
+		{"other principal type", "Group:alice", kmsg.NewPtrCreateTopicsRequest(), 6, errors.ThrottlingQuotaExceeded, 2000, 13},
+		{"user without a quota", "User:bob", kmsg.NewPtrCreateTopicsRequest(), 7, errors.None, 0, 1000},
+		{"API without a quota", "User:alice", kmsg.NewPtrAlterConfigsRequest(), 2, errors.None, 0, 1000},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := newMutations(quota.Window{})
@@ -55,13 +55,13 @@ func TestMutationQuota(t *testing.T) {
 				code = err.Code
 			}
 			response := c.body.ResponseKind()
-			s.announce(response)
+			s.setThrottle(response)
 			wait := int32(0)
 			if r, ok := response.(kmsg.ThrottleResponse); ok {
 				wait, _ = r.Throttle()
 			}
 			if code != c.code || wait != c.waitMs {
-				t.Errorf("%v, silence of %d ms, want %v and %d", code, wait, c.code, c.waitMs)
+				t.Errorf("got %v and throttle time %d ms, want %v and %d", code, wait, c.code, c.waitMs)
 			}
 		})
 	}

@@ -9,20 +9,19 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// parkedReply waits for its records to commit and then, if the request changed
-// what clients see, until the brokers know them.
+// parkedReply is a reply that waits for its records to commit. If the change is visible to clients, the reply then also waits for the brokers to
+// apply it.
 type parkedReply struct {
 	id         uint64
-	need       kafka.Offset // the committed end that frees it
-	deadlineMs int64        // 0: none
+	need       kafka.Offset // the committed end offset that releases the reply
+	deadlineMs int64        // 0 for no deadline
 	response   kmsg.Response
 	err        *errors.Error
 	brokers    bool  // wait for the brokers after the commit
-	giveUpMs   int64 // when to stop waiting for them; 0 before the commit
+	giveUpMs   int64 // when to stop waiting for the brokers; 0 before the commit
 }
 
-// parkedReplies holds replies in two stages. Both are ordered by need, since
-// needs are given in the order of the log.
+// parkedReplies holds replies in two stages. Both lists are sorted by need, because offsets are assigned in log order.
 type parkedReplies struct {
 	uncommitted []parkedReply
 	propagating []parkedReply
@@ -32,7 +31,7 @@ func (p *parkedReplies) len() int { return len(p.uncommitted) + len(p.propagatin
 
 func (p *parkedReplies) add(r parkedReply) { p.uncommitted = append(p.uncommitted, r) }
 
-// cancel forgets a reply that nobody waits for.
+// cancel drops a reply whose caller is no longer waiting.
 func (p *parkedReplies) cancel(id uint64) {
 	drop := func(list []parkedReply) []parkedReply {
 		for i := range list {
@@ -46,8 +45,8 @@ func (p *parkedReplies) cancel(id uint64) {
 	p.propagating = drop(p.propagating)
 }
 
-// failAll answers everything that waits. Replies whose records are committed
-// are good; the others' fate is not known here.
+// failAll releases all parked replies. Replies whose records are committed are sent unchanged. The others fail with err, because their outcome is
+// unknown.
 func (p *parkedReplies) failAll(out *Effects, err *errors.Error) {
 	for _, r := range p.propagating {
 		out.Replies = append(out.Replies, r.reply())
@@ -62,8 +61,7 @@ func (r *parkedReply) reply() Reply {
 	return Reply{ID: r.id, Response: r.response, Err: r.err, End: r.need}
 }
 
-// release moves replies whose records are committed, and answers those that
-// need no more.
+// release advances the replies whose records are committed, and sends the replies that have nothing left to wait for.
 func (c *Core) release() {
 	end := c.end()
 	p := &c.parked
@@ -82,15 +80,13 @@ func (c *Core) release() {
 	c.expireParked()
 }
 
-// waitsBetween says whether a reply waits for the brokers that needs more than
-// from, and no more than to.
+// waitsBetween reports whether a reply with from < need <= to is waiting for the brokers.
 func (p *parkedReplies) waitsBetween(from, to kafka.Offset) bool {
 	i := sort.Search(len(p.propagating), func(i int) bool { return p.propagating[i].need > from })
 	return i < len(p.propagating) && p.propagating[i].need <= to
 }
 
-// releasePropagated answers replies whose records every unfenced broker knows,
-// or has had long enough to learn.
+// releasePropagated sends the replies whose records every unfenced broker has applied, or whose propagation wait has expired.
 func (c *Core) releasePropagated() {
 	p := &c.parked
 	if len(p.propagating) == 0 {
@@ -113,15 +109,15 @@ func (c *Core) releasePropagated() {
 	p.propagating = p.propagating[n:]
 }
 
-// expireParked answers REQUEST_TIMED_OUT to those whose client gives up. Their
-// records stay in the log's way: the client must not assume either outcome.
+// expireParked fails uncommitted replies with REQUEST_TIMED_OUT at the client's deadline. Their records stay in the pipeline, so the client must not
+// assume either outcome.
 func (c *Core) expireParked() {
 	p := &c.parked
 	kept := p.uncommitted[:0]
 	for _, r := range p.uncommitted {
 		if r.deadlineMs > 0 && c.now >= r.deadlineMs {
 			c.out.Replies = append(c.out.Replies, Reply{ID: r.id, Err: errors.New(errors.RequestTimedOut,
-				"the controllers did not commit the request in time: it may still happen")})
+				"timed out waiting for the quorum to commit the request; the change may still take effect")})
 			continue
 		}
 		kept = append(kept, r)
@@ -129,8 +125,7 @@ func (c *Core) expireParked() {
 	p.uncommitted = kept
 }
 
-// nextDeadline is the earliest time at which release has something to do, 0 if
-// nothing waits.
+// nextDeadline returns the earliest time at which release must run, or 0 if no reply is waiting.
 func (p *parkedReplies) nextDeadline() int64 {
 	var next int64
 	earliest := func(t int64) {

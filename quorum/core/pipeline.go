@@ -12,23 +12,22 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// The pipeline of the active controller: a decision is encoded, folded into the
-// pending image and queued; whole batches of the queue are proposed together,
-// one proposal at a time; what commits leaves the queue and frees its replies.
-// One proposal in flight keeps the order without any bookkeeping, and costs
-// nothing under load, since what arrives meanwhile travels in the next one.
+// The write pipeline of the active controller. A decision is encoded, folded into the pending image and queued. Whole batches from the queue are
+// proposed together, one proposal at a time. Committed batches leave the queue and release their replies.
+//
+// A single proposal in flight preserves order without bookkeeping. It costs no throughput under load, because everything that arrives during one
+// proposal goes into the next.
 
 const (
-	// maxBatchRecords is Kafka's limit of records in one batch of the metadata log.
+	// maxBatchRecords is Kafka's limit on the number of records in a metadata log batch.
 	maxBatchRecords = 10_000
 	// maxBatchBytes keeps a batch within one proposal. Kafka's own limit is 8 MiB.
 	maxBatchBytes = maxProposalBytes
-	// maxAtomicBytes is Kafka's limit of one batch; atomic decisions larger than
-	// that need a metadata transaction.
+	// maxAtomicBytes is Kafka's limit on the size of a batch. Larger atomic decisions need a metadata transaction.
 	maxAtomicBytes = 8 << 20
 )
 
-// input is what a decision of this step may look at.
+// input returns the input for a decision in the current step.
 func (c *Core) input(caller controller.Caller) controller.Input {
 	return controller.Input{
 		Image:        c.pending,
@@ -44,8 +43,7 @@ func (c *Core) input(caller controller.Caller) controller.Input {
 	}
 }
 
-// apply folds a decision into the pending image and queues its batches. On an
-// error nothing has changed.
+// apply folds a decision into the pending image and queues its batches. If it returns an error, no state has changed.
 func (c *Core) apply(d controller.Decision) error {
 	if len(d.Records) == 0 {
 		c.recoveries.begin(c.now, d.Recover)
@@ -71,7 +69,7 @@ func (c *Core) apply(d controller.Decision) error {
 	return nil
 }
 
-// enqueue adds batches that follow the queue.
+// enqueue appends batches to the queue. Their offsets must continue from the last queued batch.
 func (c *Core) enqueue(batches ...pendingBatch) {
 	for _, b := range batches {
 		c.queue = append(c.queue, b)
@@ -80,10 +78,9 @@ func (c *Core) enqueue(batches ...pendingBatch) {
 	}
 }
 
-// encode turns a decision into batches from c.next on, and the image after
-// them. An atomic decision that does not fit one batch goes into a metadata
-// transaction (KIP-868), which is closed by its last batch: no other decision's
-// records come between, since the batches are queued together.
+// encode converts a decision to batches that start at c.next, and returns them with the resulting image. An atomic decision that does not fit in one
+// batch is wrapped in a metadata transaction (KIP-868) that ends in its last batch. The batches are queued together, so records of other decisions
+// cannot interleave.
 func (c *Core) encode(d controller.Decision) ([]pendingBatch, *image.Image, error) {
 	values := make([][]byte, 0, len(d.Records)+2)
 	size := 0
@@ -92,8 +89,8 @@ func (c *Core) encode(d controller.Decision) ([]pendingBatch, *image.Image, erro
 		if err != nil {
 			return nil, nil, err
 		}
-		if len(v) > maxBatchBytes && batch.DataSize([][]byte{v}) > batch.MaxMetadataSize { // no controller would take it
-			return nil, nil, errors.New(errors.PolicyViolation, "the request needs a %s of %d bytes, and a batch of the metadata log has %d at most",
+		if len(v) > maxBatchBytes && batch.DataSize([][]byte{v}) > batch.MaxMetadataSize { // every controller would reject the batch
+			return nil, nil, errors.New(errors.PolicyViolation, "the request needs a %s of %d bytes, which exceeds the metadata log batch limit of %d bytes",
 				m.Record.RecordName(), len(v), batch.MaxMetadataSize)
 		}
 		values = append(values, v)
@@ -105,13 +102,14 @@ func (c *Core) encode(d controller.Decision) ([]pendingBatch, *image.Image, erro
 		transaction = mv >= image.MV36IV1
 		if !transaction && (len(values) > c.limits.batchRecords || batch.DataSize(values) > c.limits.atomicBytes) {
 			return nil, nil, errors.New(errors.PolicyViolation,
-				"the request needs %d records at once; metadata.version %s has no transactions and allows %d", len(values), mv, c.limits.batchRecords)
+				"the request needs %d records in one atomic write, but metadata.version %s does not support transactions and the limit is %d", len(values), mv,
+				c.limits.batchRecords)
 		}
 	}
 	first := c.next
 	if transaction {
 		values = wrapTransaction(values)
-		first++ // BeginTransactionRecord takes an offset
+		first++ // BeginTransactionRecord occupies an offset
 	}
 	folded, err := c.fold(c.pending, first, d.Records)
 	if err != nil {
@@ -124,9 +122,8 @@ func (c *Core) encode(d controller.Decision) ([]pendingBatch, *image.Image, erro
 	return c.split(values, limit), folded, nil
 }
 
-// fold is an image with records from offset first on. Markers of metadata
-// transactions take an offset and change nothing: the pending image is only read
-// by this controller's own decisions.
+// fold returns base with records applied, starting at offset first. Transaction markers occupy an offset but have no effect, because only this
+// controller's own decisions read the pending image.
 func (c *Core) fold(base *image.Image, first kafka.Offset, records []record.Message) (*image.Image, error) {
 	delta := image.NewDelta(base)
 	for i, m := range records {
@@ -172,8 +169,7 @@ func (c *Core) split(values [][]byte, limit int) []pendingBatch {
 	return out
 }
 
-// propose sends as much of the queue as one proposal may hold, unless one is in
-// flight.
+// propose proposes as many queued batches as fit in one proposal, unless a proposal is already in flight.
 func (c *Core) propose() {
 	if c.role != active || c.inFlight > 0 || len(c.queue) == 0 {
 		return
@@ -183,30 +179,30 @@ func (c *Core) propose() {
 		size += len(c.queue[n].data)
 		n++
 	}
-	proposal, news := make([]byte, 0, size), kafka.Offset(0)
+	proposal, changeEnd := make([]byte, 0, size), kafka.Offset(0)
 	for _, b := range c.queue[:n] {
 		proposal = append(proposal, b.data...)
 		if !b.noOp {
-			news = b.end
+			changeEnd = b.end
 		}
 	}
 	c.inFlight = n
-	c.out.Append = &Append{Epoch: c.epoch, Base: batch.View(proposal).BaseOffset(), Batches: proposal, News: news}
+	c.out.Append = &Append{Epoch: c.epoch, Base: batch.View(proposal).BaseOffset(), Batches: proposal, News: changeEnd}
 }
 
-// stepAppended learns the fate of the proposal in flight. The batches of an
-// accepted one arrive as Committed, before or after.
+// stepAppended handles the outcome of the proposal in flight. The batches of an accepted proposal arrive in a Committed event, either before or after
+// this event.
 func (c *Core) stepAppended(ev Appended) {
 	if c.role != active {
 		return
 	}
 	if !ev.Accepted {
-		c.renounce("an append was refused or its fate is unknown")
+		c.resign("an append was rejected or its outcome is unknown")
 		return
 	}
 }
 
-// stepCommitted folds committed batches. Those of our own queue leave it.
+// stepCommitted folds committed batches and removes them from the queue.
 func (c *Core) stepCommitted(ev Committed) error {
 	steps, err := c.replay.Feed(ev.Batches)
 	if err != nil {
@@ -218,7 +214,7 @@ func (c *Core) stepCommitted(ev Committed) error {
 	c.committedBytes += int64(len(ev.Batches))
 	c.changed = true
 	if c.role == active && c.leader != c.cfg.Self {
-		c.renounce(fmt.Sprintf("controller %d claimed epoch %d", c.leader, c.epoch))
+		c.resign(fmt.Sprintf("controller %d claimed epoch %d", c.leader, c.epoch))
 	}
 	c.activateIfCaughtUp()
 	if c.role == active {
@@ -228,22 +224,20 @@ func (c *Core) stepCommitted(ev Committed) error {
 	return nil
 }
 
-// dequeue drops what has committed from the queue. A batch counts as ours only
-// if it is the very batch that was queued: an earlier proposal of this node can
-// still commit in the same epoch, and a reply must never be given for it. With
-// nothing pending the pending image is the committed one: that lets the two
-// share their memory again.
+// dequeue removes committed batches from the queue. A committed batch matches only if it is byte for byte the queued batch: an earlier proposal from
+// this node can still commit in the same epoch, and it must never release a reply. When the queue is empty, the pending image is reset to the
+// committed image so that the two share memory again.
 func (c *Core) dequeue(committed []byte) {
-	for v := range batch.All(committed) { // Feed has read them without an error
+	for v := range batch.All(committed) { // Feed has already validated the batches
 		switch {
 		case len(c.queue) > 0 && v.EndOffset() <= batch.View(c.queue[0].data).BaseOffset():
-			// from before this node became active
+			// The batch predates this node's activation.
 		case len(c.queue) > 0 && bytes.Equal(v, c.queue[0].data):
 			c.bytes -= len(v)
 			c.queue = c.queue[1:]
 			c.inFlight = max(0, c.inFlight-1)
 		case v.EndOffset() > c.next || len(c.queue) > 0:
-			c.renounce(fmt.Sprintf("the batch at offset %d is not the one that was proposed", v.BaseOffset()))
+			c.resign(fmt.Sprintf("the batch committed at offset %d differs from the proposed batch", v.BaseOffset()))
 			return
 		}
 	}
@@ -254,19 +248,19 @@ func (c *Core) dequeue(committed []byte) {
 	if c.next != c.end() {
 		panic(fmt.Sprintf("core: nothing is pending, but the next offset is %d and the committed log ends at %d", c.next, c.end()))
 	}
-	if c.transaction == nil { // else the committed image stands still
+	if c.transaction == nil { // the committed image does not advance during a transaction
 		c.pending = c.committed()
 	}
 }
 
-// stepLoaded replaces the state by a snapshot's.
+// stepLoaded replaces the state with a snapshot.
 func (c *Core) stepLoaded(ev Loaded) {
-	c.renounce("the state is loaded from a snapshot")
+	c.resign("loaded a snapshot")
 	step := c.replay.Load(ev.Snapshot)
 	c.out.Changes = append(c.out.Changes, step.Changes)
 	c.changed = true
 	if epoch := step.Image.At().Epoch; epoch > c.epoch {
-		// Who led that epoch is not in a snapshot; a LeaderChange that follows tells.
+		// A snapshot does not record the leader of its epoch. The next LeaderChange sets the leader.
 		c.epoch, c.leader = epoch, kafka.NoNode
 	}
 	c.brokers.changed(c.committed())

@@ -9,10 +9,10 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// TestRecordLargerThanABatch: what no controller would take is refused. Else whoever asks for a token that
-// many may renew deposes the active controller each time.
+// TestRecordLargerThanABatch checks that a record that no controller would accept is rejected up front. Otherwise every request for a delegation
+// token with many renewers would force the active controller to resign.
 func TestRecordLargerThanABatch(t *testing.T) {
-	l := newLone(t)
+	l := newSoloCore(t)
 	l.start(1, 1)
 	token := &record.DelegationTokenRecord{}
 	name := strings.Repeat("r", 30_000)
@@ -21,7 +21,7 @@ func TestRecordLargerThanABatch(t *testing.T) {
 	}
 	d := controller.Decision{Records: []record.Message{{Record: token}}, Atomic: true}
 	if err := l.core.apply(d); errors.CodeOf(err) != errors.PolicyViolation || len(l.core.queue) > 0 {
-		t.Errorf("%v, %d batches are queued", err, len(l.core.queue))
+		t.Errorf("got %v with %d queued batches, want POLICY_VIOLATION and none", err, len(l.core.queue))
 	}
 	token.Renewers = token.Renewers[:200]
 	if _, _, err := l.core.encode(d); err != nil {

@@ -5,76 +5,68 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// A reply to a change waits until every unfenced broker knows the change. Two
-// things tell how far a broker is. Its Fetches say what it has; it applies that
-// on another thread, at some later time. A probe (ApiVersions) says what it has
-// applied: Kafka's brokers put the offset of their metadata cache's image into
-// finalized_features_epoch (KRaftMetadataCache.features). A broker that answers
-// probes is waited for by their word, any other by the Fetch rule of stepFetched.
+// The reply to a metadata change waits until every unfenced broker has applied the change. There are two sources for a broker's progress:
+//   - Its Fetches show what it has received. It applies those records later, on another thread.
+//   - A probe (ApiVersions) shows what it has applied, because Apache Kafka brokers report the offset of their metadata cache image in
+//     finalized_features_epoch (KRaftMetadataCache.features).
 //
-// Brokers of kvorum's need neither: they fetch on when they have acted upon what they have, and
-// say so in their Fetches.
+// If a broker responds to probes, the controller uses the probed offset. Otherwise it uses the Fetch rule in stepFetched.
+//
+// kvorum brokers need neither. They fetch again only after applying what they have received, and mark their Fetches accordingly.
 
 const (
-	// minProbePauseMs and maxProbePauseMs are the least and the longest time from
-	// an answer to the next probe of the same broker, while a reply waits for it.
+	// minProbePauseMs and maxProbePauseMs bound the delay between a response and the next probe of the same broker while a reply is waiting for it.
 	minProbePauseMs, maxProbePauseMs = 1, 10
-	// brokersPerPauseMs makes the least pause longer in large clusters, so that all
-	// probes together stay below some 16,000 a second.
+	// brokersPerPauseMs increases the minimum delay in large clusters, which keeps the total below about 16,000 probes per second.
 	brokersPerPauseMs = 16
-	// eagerProbes is how often a broker is tried that does not answer, eagerPauseMs
-	// apart: Kafka's broker opens its listeners some time after it is unfenced.
+	// eagerProbes is how many times an unresponsive broker is probed at intervals of eagerPauseMs. An Apache Kafka broker opens its listeners some time
+	// after it is unfenced.
 	eagerProbes, eagerPauseMs = 50, 100
-	// minBlindMs and maxBlindMs are how long it is left alone then: at first, and
-	// after more failures.
-	minBlindMs, maxBlindMs = 5_000, 60_000
-	// maxLate is for how many waits in a row a broker may be behind what it has
-	// fetched before its probes are taken for the word of somebody else, as of
-	// another cluster's broker at the same address.
+	// minProbeBackoffMs and maxProbeBackoffMs are the initial and maximum backoff after the eager probes have failed.
+	minProbeBackoffMs, maxProbeBackoffMs = 5_000, 60_000
+	// maxLate is the number of consecutive waits in which a broker's probed offset may lag its fetch offset. After that, the responses are assumed to
+	// come from another process, such as a broker of another cluster at the same address.
 	maxLate = 3
-	// maxStuck is for how many waits in a row a broker may take nothing at all before
-	// replies are given without it: one that still heartbeats while its disk is full or
-	// hangs would make every change wait as long as is allowed.
+	// maxStuck is the number of consecutive waits in which a broker may make no progress before replies stop waiting for it. Otherwise a broker that
+	// still heartbeats while its disk is full or hung would delay every change by the maximum wait.
 	maxStuck = 3
 )
 
-// observedBroker is a registered broker and what its probes say.
+// observedBroker is a registered broker and its probe state.
 type observedBroker struct {
 	id       kafka.BrokerID
 	epoch    kafka.BrokerEpoch
-	unfenced bool // and it applies the log: only then replies wait for it
-	// endpoints are those at which it can be probed, best first.
+	unfenced bool // unfenced and applying the log; replies wait only for such brokers
+	// endpoints are the endpoints that can be probed, in order of preference.
 	endpoints []image.Endpoint
 
-	// told is the offset below which its Fetches say that it has applied everything, 0 if they say
-	// nothing of that.
-	told kafka.Offset
+	// reportedEnd is the offset below which the broker has applied all records according to its Fetches. It is 0 if its Fetches do not report that.
+	reportedEnd kafka.Offset
 
-	answers  bool         // the newest probe was answered
-	applied  kafka.Offset // the highest that an answer told, kafka.NoOffset before
-	inFlight bool         // never more than one
-	// overruled is true if what is in flight came too late to be believed.
-	overruled bool
-	dueMs     int64 // the next probe comes no sooner
-	pauseMs   int64 // between the last answer and dueMs
-	failures  int   // since it was last caught up
-	noted     bool  // the log says that it does not answer
-	late      int   // waits that ended without it, since then
-	lateMs    int64 // when late was counted last
+	answers  bool         // the latest probe succeeded
+	applied  kafka.Offset // highest offset in a probe response; initially kafka.NoOffset
+	inFlight bool         // at most one probe is in flight
+	// discardInFlight is true if the result of the probe in flight must be ignored because it is too late.
+	discardInFlight bool
+	dueMs           int64 // earliest time of the next probe
+	pauseMs         int64 // delay between the last response and dueMs
+	failures        int   // failed probes since the broker was last caught up
+	noted           bool  // the probe failure has been logged
+	late            int   // waits that timed out on the broker since it was last caught up
+	lateMs          int64 // when late was last incremented
 
-	stuck   int          // waits in a row that ended without it and brought it nothing
-	stuckAt kafka.Offset // what it knew when stuck was counted last
-	stuckMs int64        // and when that was
+	stuck   int          // consecutive waits that timed out with no progress by the broker
+	stuckAt kafka.Offset // the broker's offset when stuck was last incremented
+	stuckMs int64        // when stuck was last incremented
 }
 
-// endpoint is where the next probe goes: after a failure somewhere else.
+// endpoint returns the target of the next probe. Each failure rotates to the next endpoint.
 func (b *observedBroker) endpoint() image.Endpoint { return b.endpoints[b.failures%len(b.endpoints)] }
 
-// probeEndpoints are the endpoints of a broker that answer ApiVersions to
-// whoever connects. PLAINTEXT comes first, since SASL_PLAINTEXT costs a
-// connection for each answer; preferred, the inter-broker listener, before all,
-// and with TLS, too, where this node enters it.
-func probeEndpoints(all []image.Endpoint, preferred string, enters bool) []image.Endpoint {
+// probeEndpoints returns the broker endpoints that can be probed, in order of preference. The preferred (inter-broker) listener comes first, and may
+// use TLS if this node can authenticate to it. The listeners that serve ApiVersions without credentials follow. PLAINTEXT precedes SASL_PLAINTEXT,
+// which needs a new connection for each probe.
+func probeEndpoints(all []image.Endpoint, preferred string, canAuthenticate bool) []image.Endpoint {
 	var out []image.Endpoint
 	pick := func(want func(image.Endpoint) bool) {
 		for _, e := range all {
@@ -83,27 +75,26 @@ func probeEndpoints(all []image.Endpoint, preferred string, enters bool) []image
 			}
 		}
 	}
-	speaks := func(e image.Endpoint, p kafka.SecurityProtocol) bool { return e.At().Security == p }
+	uses := func(e image.Endpoint, p kafka.SecurityProtocol) bool { return e.At().Security == p }
 	pick(func(e image.Endpoint) bool {
-		return e.Name == preferred && (enters || speaks(e, kafka.Plaintext) || speaks(e, kafka.SASLPlaintext))
+		return e.Name == preferred && (canAuthenticate || uses(e, kafka.Plaintext) || uses(e, kafka.SASLPlaintext))
 	})
-	pick(func(e image.Endpoint) bool { return e.Name != preferred && speaks(e, kafka.Plaintext) })
-	pick(func(e image.Endpoint) bool { return e.Name != preferred && speaks(e, kafka.SASLPlaintext) })
+	pick(func(e image.Endpoint) bool { return e.Name != preferred && uses(e, kafka.Plaintext) })
+	pick(func(e image.Endpoint) bool { return e.Name != preferred && uses(e, kafka.SASLPlaintext) })
 	return out
 }
 
-// observedBrokers are the brokers of the committed image, by id.
+// observedBrokers holds the brokers in the committed image, sorted by ID.
 type observedBrokers struct {
 	list  []*observedBroker
 	image *image.Image
-	// preferred is the name of the listener to be probed, if brokers have it, and enters
-	// says that it may want TLS.
-	preferred string
-	enters    bool
+	// preferred is the name of the listener to probe if brokers have it. If canAuthenticate is true, that listener may require TLS.
+	preferred       string
+	canAuthenticate bool
 }
 
-// changed follows the registrations. What is known of a broker ends with its
-// broker epoch: the next process of that id begins at its own snapshot.
+// changed updates the list from the broker registrations in after. A broker's state is discarded when its broker epoch changes, because the new
+// process starts from its own snapshot.
 func (l *observedBrokers) changed(after *image.Image) {
 	if l.image.SameBrokers(after) {
 		return
@@ -113,7 +104,7 @@ func (l *observedBrokers) changed(after *image.Image) {
 	for r := range after.Brokers() {
 		b := l.find(r.ID, r.Epoch)
 		if b == nil {
-			b = &observedBroker{id: r.ID, epoch: r.Epoch, endpoints: probeEndpoints(r.Endpoints, l.preferred, l.enters), applied: kafka.NoOffset}
+			b = &observedBroker{id: r.ID, epoch: r.Epoch, endpoints: probeEndpoints(r.Endpoints, l.preferred, l.canAuthenticate), applied: kafka.NoOffset}
 		}
 		// A broker in ZooKeeper mode follows control requests, not the log.
 		b.unfenced = !r.Fenced && !r.IsMigratingZkBroker
@@ -122,28 +113,28 @@ func (l *observedBrokers) changed(after *image.Image) {
 	l.list = list
 }
 
-// begin forgets what probes said: this controller has become active.
+// begin discards all probe results. It is called when this controller becomes active.
 func (l *observedBrokers) begin() {
 	for i, b := range l.list {
 		l.list[i] = &observedBroker{id: b.id, epoch: b.epoch, unfenced: b.unfenced, endpoints: b.endpoints, applied: kafka.NoOffset}
 	}
 }
 
-// tell notes what the Fetch of a broker says that it has applied. One that says nothing of that is
-// probed, also if it did before: an older release may go on as the same incarnation.
-func (l *observedBrokers) tell(ev Fetched) {
+// recordFetch records the applied offset that a broker reports in its Fetch. A broker whose Fetch does not report one is probed, even if earlier
+// Fetches did, because an older release may resume the same incarnation.
+func (l *observedBrokers) recordFetch(ev Fetched) {
 	for _, b := range l.list {
 		switch {
 		case kafka.NodeID(b.id) != ev.Replica:
 		case ev.Applied:
-			b.told = max(b.told, ev.Offset)
+			b.reportedEnd = max(b.reportedEnd, ev.Offset)
 		default:
-			b.told = 0
+			b.reportedEnd = 0
 		}
 	}
 }
 
-// find returns a broker's incarnation, nil if it is not registered.
+// find returns a broker incarnation, or nil if it is not registered.
 func (l *observedBrokers) find(id kafka.BrokerID, epoch kafka.BrokerEpoch) *observedBroker {
 	for _, b := range l.list {
 		if b.id == id && b.epoch == epoch {
@@ -153,14 +144,14 @@ func (l *observedBrokers) find(id kafka.BrokerID, epoch kafka.BrokerEpoch) *obse
 	return nil
 }
 
-// seenBy is the offset below which a broker counts as knowing the metadata. A
-// broker has not applied what it has not fetched, whoever answers for it.
+// seenBy returns the offset below which a broker is considered to have applied the metadata. A probed offset is capped at the fetch offset: whichever
+// process responded to the probe, the broker cannot have applied records that it has not fetched.
 func (c *Core) seenBy(b *observedBroker) kafka.Offset {
 	if b.id == c.local {
-		return c.localEnd // it tells by itself (Applied)
+		return c.localEnd // reported directly by Applied events
 	}
-	if b.told > 0 {
-		return b.told
+	if b.reportedEnd > 0 {
+		return b.reportedEnd
 	}
 	p := c.replicas.progress[kafka.NodeID(b.id)]
 	if b.answers {
@@ -169,9 +160,8 @@ func (c *Core) seenBy(b *observedBroker) kafka.Offset {
 	return p.passed
 }
 
-// seenByAll is the offset below which every unfenced broker knows the metadata that
-// is not stuck; a broker that never fetched from this controller counts as 0. Without
-// such brokers there is nobody to wait for.
+// seenByAll returns the offset below which every unfenced broker that is not stuck has applied the metadata. A broker that has never fetched from
+// this controller counts as 0. If there are no such brokers, it returns the maximum offset.
 func (c *Core) seenByAll() kafka.Offset {
 	lowest := kafka.Offset(1<<63 - 1)
 	for _, b := range c.brokers.list {
@@ -182,40 +172,38 @@ func (c *Core) seenByAll() kafka.Offset {
 	return lowest
 }
 
-// isStuck says whether replies do without a broker. They wait for it again as soon as
-// it takes anything.
+// isStuck reports whether replies have stopped waiting for a broker. They wait for it again as soon as it makes progress.
 func (c *Core) isStuck(b *observedBroker) bool {
 	if b.stuck >= maxStuck && c.seenBy(b) > b.stuckAt {
 		b.stuck = 0
-		c.note(false, "broker %d takes metadata again: replies wait for it", b.id)
+		c.note(false, "broker %d is applying metadata again; responses will wait for it", b.id)
 	}
 	return b.stuck >= maxStuck
 }
 
-// noteStuck counts the brokers without which a reply for need was given and that have
-// learnt nothing since the wait before.
+// noteStuck is called when the wait for offset need times out. It increments the stuck count of each lagging broker, starting over if the broker has
+// made progress since the previous wait.
 func (c *Core) noteStuck(need kafka.Offset) {
 	for _, b := range c.brokers.list {
 		seen := c.seenBy(b)
 		if !b.unfenced || seen >= need || b.stuck >= maxStuck || c.now < b.stuckMs+c.cfg.PropagationWaitMs {
-			continue // the replies of one wait count once
+			continue // replies that share a wait count only once
 		}
 		if seen > b.stuckAt {
 			b.stuck = 0
 		}
 		b.stuck, b.stuckAt, b.stuckMs = b.stuck+1, seen, c.now
 		if b.stuck == maxStuck {
-			c.note(false, "broker %d heartbeats and takes no metadata: replies do not wait for it; see whether its disk is full or hangs", b.id)
+			c.note(false, "broker %d is heartbeating but not applying metadata; responses no longer wait for it; check whether its disk is full or hung", b.id)
 		}
 	}
 }
 
-// wantsProbe says whether a broker is to be probed when its pause ends. A new
-// one is, so that it is known whether it answers before a reply waits for it;
-// later on only while a reply waits.
+// wantsProbe reports whether a broker should be probed when its delay ends. A new broker is always probed, to learn whether it responds before a
+// reply depends on it. After that, it is probed only while a reply is waiting.
 func (c *Core) wantsProbe(b *observedBroker) bool {
 	switch {
-	case !b.unfenced || b.inFlight || len(b.endpoints) == 0 || b.id == c.local || b.told > 0:
+	case !b.unfenced || b.inFlight || len(b.endpoints) == 0 || b.id == c.local || b.reportedEnd > 0:
 		return false
 	case b.answers:
 		return c.parked.waitsBetween(b.applied+1, c.replicas.progress[kafka.NodeID(b.id)].reached)
@@ -225,7 +213,7 @@ func (c *Core) wantsProbe(b *observedBroker) bool {
 	return len(c.parked.propagating) > 0
 }
 
-// probe asks for the probes that are due.
+// probe emits the probes that are due.
 func (c *Core) probe() {
 	if !c.probes() {
 		return
@@ -238,23 +226,23 @@ func (c *Core) probe() {
 	}
 }
 
-// probes says whether this core has brokers probed.
+// probes reports whether this core probes brokers.
 func (c *Core) probes() bool { return c.role == active && c.cfg.PropagationWaitMs > 0 }
 
-// unprobed counts the brokers that go by their Fetches for want of an answer.
+// unprobed returns the number of brokers that are tracked by fetch offset because they do not respond to probes.
 func (c *Core) unprobed() (n int) {
 	if !c.probes() {
 		return 0
 	}
 	for _, b := range c.brokers.list {
-		if b.unfenced && !b.answers && b.told == 0 && b.id != c.local {
+		if b.unfenced && !b.answers && b.reportedEnd == 0 && b.id != c.local {
 			n++
 		}
 	}
 	return n
 }
 
-// nextProbe is when probe has something to do, 0 if only an event can tell.
+// nextProbe returns the time at which probe must run next, or 0 if nothing is scheduled.
 func (c *Core) nextProbe() (next int64) {
 	if !c.probes() {
 		return 0
@@ -267,15 +255,15 @@ func (c *Core) nextProbe() (next int64) {
 	return next
 }
 
-// stepProbed learns the outcome of a probe.
+// stepProbed handles the outcome of a probe.
 func (c *Core) stepProbed(ev Probed) {
 	b := c.brokers.find(ev.Broker, ev.Epoch)
 	if b == nil || c.role != active || ev.Leader != c.epoch {
-		return // of a broker or of a time that is over
+		return // stale result from an earlier broker epoch or leader epoch
 	}
 	b.inFlight = false
-	if b.overruled {
-		b.overruled = false
+	if b.discardInFlight {
+		b.discardInFlight = false
 		return
 	}
 	if ev.Problem != "" {
@@ -283,9 +271,9 @@ func (c *Core) stepProbed(ev Probed) {
 		return
 	}
 	reached := c.replicas.progress[kafka.NodeID(b.id)].reached
-	if ev.Applied < c.end() { // else this loop has not read as far, and asks again
+	if ev.Applied < c.end() { // otherwise this loop has not read that far yet, and probes again
 		if b.noted {
-			c.note(false, "broker %d tells again which metadata it has applied", b.id)
+			c.note(false, "broker %d is reporting its applied metadata offset again", b.id)
 		}
 		c.changed = c.changed || !b.answers
 		b.answers, b.noted, b.applied = true, false, max(b.applied, ev.Applied)
@@ -302,34 +290,34 @@ func (c *Core) stepProbed(ev Probed) {
 	b.dueMs = c.now + b.pauseMs
 }
 
-// probeFailed goes back to the Fetch rule for a broker. It is tried for some
-// seconds, at its other endpoints too, and then only now and then.
+// probeFailed falls back to the Fetch rule for a broker. The broker is probed frequently for a few seconds, rotating through its endpoints, and then
+// with backoff.
 func (c *Core) probeFailed(b *observedBroker, why string) {
 	b.failures++
 	if !b.noted && (b.answers || b.failures >= eagerProbes) {
 		b.noted = true
-		c.note(false, "broker %d does not tell which metadata it has applied (%s): replies go by its Fetches", b.id, why)
+		c.note(false, "broker %d does not report its applied metadata offset (%s); using its fetch offset instead", b.id, why)
 	}
 	c.changed = c.changed || b.answers
 	b.answers = false
 	b.dueMs = c.now + eagerPauseMs
 	if late := b.failures - eagerProbes; late >= 0 {
-		b.dueMs = c.now + min(maxBlindMs, int64(minBlindMs)<<min(late, 4))
+		b.dueMs = c.now + min(maxProbeBackoffMs, int64(minProbeBackoffMs)<<min(late, 4))
 	}
 }
 
-// noteLate counts the brokers without which a reply for need was given, though
-// they have fetched what it waits for.
+// noteLate is called when the wait for offset need times out. It increments the late count of each broker that had fetched the records but not
+// applied them.
 func (c *Core) noteLate(need kafka.Offset) {
 	for _, b := range c.brokers.list {
 		if !b.unfenced || !b.answers || b.applied+1 >= need || c.replicas.progress[kafka.NodeID(b.id)].reached < need ||
 			c.now < b.lateMs+c.cfg.PropagationWaitMs {
-			continue // the replies of one wait count once
+			continue // replies that share a wait count only once
 		}
 		b.late, b.lateMs = b.late+1, c.now
 		if b.late >= maxLate {
-			b.overruled, b.failures = b.inFlight, max(b.failures, eagerProbes)
-			c.probeFailed(b, "it stays behind what it has fetched")
+			b.discardInFlight, b.failures = b.inFlight, max(b.failures, eagerProbes)
+			c.probeFailed(b, "its applied offset stays behind its fetch offset")
 		}
 	}
 }

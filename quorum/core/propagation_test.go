@@ -9,17 +9,17 @@ import (
 	"kvorum/metadatalog/replay"
 )
 
-// TestProbeEndpoints tells which listeners are probed, and in which order.
+// TestProbeEndpoints checks which listeners are probed, and in which order.
 func TestProbeEndpoints(t *testing.T) {
 	endpoint := func(name string, protocol int16) image.Endpoint {
 		return image.Endpoint{Name: name, Host: "h", Port: 1, SecurityProtocol: protocol}
 	}
 	all := []image.Endpoint{endpoint("TLS", 1), endpoint("SASL", 2), endpoint("SASL_TLS", 3), endpoint("PLAIN", 0), endpoint("OTHER", 0)}
 	for _, c := range []struct {
-		preferred string
-		enters    bool
-		of        []image.Endpoint
-		want      []string
+		preferred       string
+		canAuthenticate bool
+		of              []image.Endpoint
+		want            []string
 	}{
 		{"", false, all, []string{"PLAIN", "OTHER", "SASL"}},
 		{"OTHER", false, all, []string{"OTHER", "PLAIN", "SASL"}},
@@ -32,17 +32,17 @@ func TestProbeEndpoints(t *testing.T) {
 		{"", false, nil, nil},
 	} {
 		var got []string
-		for _, e := range probeEndpoints(c.of, c.preferred, c.enters) {
+		for _, e := range probeEndpoints(c.of, c.preferred, c.canAuthenticate) {
 			got = append(got, e.Name)
 		}
 		if !slices.Equal(got, c.want) {
-			t.Errorf("preferring %q, %v are probed, not %v", c.preferred, got, c.want)
+			t.Errorf("preferred %q: got %v, want %v", c.preferred, got, c.want)
 		}
 	}
 }
 
-// observing is an active core with unfenced brokers, each with two endpoints.
-func observing(brokers int) *Core {
+// coreWithBrokers returns an active core with unfenced brokers that have two endpoints each.
+func coreWithBrokers(brokers int) *Core {
 	c := New(Config{PropagationWaitMs: 1000})
 	c.role, c.epoch, c.out = active, 7, &Effects{}
 	for i := range brokers {
@@ -54,18 +54,17 @@ func observing(brokers int) *Core {
 	return c
 }
 
-// TestProbeFailures is how often a broker is tried that never answers: its
-// endpoints in turn, for some seconds every 100 ms, then seldom, and only while a
-// reply waits.
+// TestProbeFailures checks the probe schedule for a broker that never responds. Probes rotate through its endpoints, every 100 ms for a few seconds,
+// and then with backoff and only while a reply is waiting.
 func TestProbeFailures(t *testing.T) {
-	c := observing(1)
+	c := coreWithBrokers(1)
 	b := c.brokers.list[0]
 	var times []int64
 	names := map[string]int{}
 	for c.now = 1; c.now < 1_000_000; c.now++ {
 		if c.now == 100_000 {
 			if len(times) != eagerProbes {
-				t.Errorf("%d probes with nothing waiting, want %d", len(times), eagerProbes)
+				t.Errorf("got %d probes with no reply waiting, want %d", len(times), eagerProbes)
 			}
 			c.parked.propagating = []parkedReply{{id: 1, need: 10}}
 		}
@@ -77,49 +76,49 @@ func TestProbeFailures(t *testing.T) {
 			c.stepProbed(Probed{Broker: 0, Epoch: 5, Leader: 7, Problem: "refused"})
 		}
 		if next := c.nextProbe(); next != 0 && next <= c.now {
-			t.Fatalf("at %d it wants to be woken at %d", c.now, next)
+			t.Fatalf("at %d, the next probe is scheduled for %d, want a later time", c.now, next)
 		}
 	}
 	if times[1]-times[0] != eagerPauseMs {
-		t.Errorf("the second probe comes after %d ms", times[1]-times[0])
+		t.Errorf("the second probe came after %d ms", times[1]-times[0])
 	}
 	last := len(times) - 1
-	if gap := times[last] - times[last-1]; gap != maxBlindMs || b.answers {
-		t.Errorf("in the end it is tried every %d ms, want %d", gap, maxBlindMs)
+	if gap := times[last] - times[last-1]; gap != maxProbeBackoffMs || b.answers {
+		t.Errorf("final probe interval is %d ms, want %d", gap, maxProbeBackoffMs)
 	}
 	if names["A"] < eagerProbes/2 || names["B"] < eagerProbes/2 {
-		t.Errorf("the endpoints were tried %v", names)
+		t.Errorf("got probes per endpoint %v", names)
 	}
 }
 
-// TestProbesForget tells what ends with a broker's process and with an epoch.
-func TestProbesForget(t *testing.T) {
-	c := observing(2)
+// TestStaleProbeResultsAreIgnored checks that probe state does not outlive a broker epoch or a leader epoch.
+func TestStaleProbeResultsAreIgnored(t *testing.T) {
+	c := coreWithBrokers(2)
 	b := c.brokers.list[0]
 	c.probe()
 	for _, ev := range []Probed{
-		{Broker: 0, Epoch: 4, Leader: 7}, // its former process
-		{Broker: 0, Epoch: 5, Leader: 6}, // asked in an older epoch
+		{Broker: 0, Epoch: 4, Leader: 7}, // previous broker epoch
+		{Broker: 0, Epoch: 5, Leader: 6}, // previous leader epoch
 		{Broker: 9, Epoch: 5, Leader: 7}, // no longer registered
 		{Broker: 0, Epoch: 5, Leader: 7, Applied: 1},
 	} {
-		c.stepProbed(ev) // the log is empty: no offset can have been applied
+		c.stepProbed(ev) // the log is empty, so no offset can have been applied
 		if b.answers || b.applied != kafka.NoOffset {
-			t.Errorf("%+v is believed: %+v", ev, b)
+			t.Errorf("stale result %+v was accepted: %+v", ev, b)
 		}
 	}
 	b.answers, b.applied, b.failures = true, 20, 3
 	c.brokers.begin()
 	if b := c.brokers.list[0]; b.answers || b.inFlight || b.applied != kafka.NoOffset || b.failures != 0 || len(b.endpoints) != 2 ||
 		!b.unfenced {
-		t.Errorf("a new active controller begins with %+v", b)
+		t.Errorf("a new active controller starts with %+v", b)
 	}
 }
 
-// TestProbesOfManyBrokers bounds how often all brokers together are asked.
+// TestProbesOfManyBrokers checks the limit on the total probe rate.
 func TestProbesOfManyBrokers(t *testing.T) {
 	const brokers = 1000
-	c := observing(brokers)
+	c := coreWithBrokers(brokers)
 	c.parked.propagating = []parkedReply{{id: 1, need: 1}}
 	probes := 0
 	for c.now = 1; c.now <= 10_000; c.now++ {
@@ -134,14 +133,14 @@ func TestProbesOfManyBrokers(t *testing.T) {
 		}
 	}
 	if perSecond := probes / 10; perSecond > 17_000 {
-		t.Errorf("%d brokers are asked %d times a second", brokers, perSecond)
+		t.Errorf("%d brokers were probed %d times per second", brokers, perSecond)
 	}
 }
 
-// TestLocalBroker: the broker in this process tells by itself how far it is, and
-// is neither asked nor judged by Fetches that it never sends.
+// TestLocalBroker checks that the broker in this process reports its own progress. It is not probed, and is not tracked by Fetches, which it never
+// sends.
 func TestLocalBroker(t *testing.T) {
-	c := observing(2)
+	c := coreWithBrokers(2)
 	c.replay = replay.New(nil)
 	for _, ev := range []Applied{{Broker: 0, End: 12}, {Broker: 0, End: 11}} {
 		if _, err := c.Step(1, ev); err != nil {
@@ -149,17 +148,17 @@ func TestLocalBroker(t *testing.T) {
 		}
 	}
 	if seen := c.seenBy(c.brokers.list[0]); seen != 12 {
-		t.Errorf("the local broker counts as knowing everything below %d, want 12", seen)
+		t.Errorf("got applied end %d for the local broker, want 12", seen)
 	}
 	if c.brokers.list[0].inFlight || !c.brokers.list[1].inFlight || c.unprobed() != 1 {
-		t.Errorf("asked are %v and %v, %d are unprobed; want the other one", c.brokers.list[0].inFlight, c.brokers.list[1].inFlight, c.unprobed())
+		t.Errorf("probes in flight: %v and %v, %d unprobed; want only the remote broker", c.brokers.list[0].inFlight, c.brokers.list[1].inFlight, c.unprobed())
 	}
 }
 
-// TestFetchesTellWhatIsApplied: a broker whose Fetches say that it has acted upon what it has is
-// not asked, and counts as far as they say; its next process has said nothing yet.
-func TestFetchesTellWhatIsApplied(t *testing.T) {
-	c := observing(2)
+// TestFetchReportsAppliedOffset checks that a broker that reports its applied offset in Fetches is tracked by that offset and is not probed, and that
+// it is probed again if it stops reporting.
+func TestFetchReportsAppliedOffset(t *testing.T) {
+	c := coreWithBrokers(2)
 	c.replay = replay.New(nil)
 	fetched := func(offset kafka.Offset, applied bool) {
 		if _, err := c.Step(1, Fetched{Replica: 0, Offset: offset, Applied: applied}); err != nil {
@@ -167,30 +166,30 @@ func TestFetchesTellWhatIsApplied(t *testing.T) {
 		}
 	}
 	fetched(12, true)
-	told, other := c.brokers.list[0], c.brokers.list[1]
-	if seen := c.seenBy(told); seen != 12 || told.inFlight || !other.inFlight || c.unprobed() != 1 {
-		t.Errorf("it counts as knowing everything below %d, want 12; asked are %v and %v, want the other one", seen, told.inFlight, other.inFlight)
+	reportedEnd, other := c.brokers.list[0], c.brokers.list[1]
+	if seen := c.seenBy(reportedEnd); seen != 12 || reportedEnd.inFlight || !other.inFlight || c.unprobed() != 1 {
+		t.Errorf("got applied end %d, want 12; probes in flight: %v and %v, want only the second", seen, reportedEnd.inFlight, other.inFlight)
 	}
 	c.brokers.begin()
-	if c.brokers.list[0].told != 0 {
-		t.Error("a new active controller believes what another one was told")
+	if c.brokers.list[0].reportedEnd != 0 {
+		t.Error("a new active controller kept an offset reported in the previous epoch")
 	}
 	fetched(12, true)
 	fetched(20, false)
-	if b := c.brokers.list[0]; b.told != 0 || !b.inFlight {
-		t.Errorf("a broker that does not say any more what it has applied is not asked: %+v", b)
+	if b := c.brokers.list[0]; b.reportedEnd != 0 || !b.inFlight {
+		t.Errorf("a broker that stopped reporting its applied offset is not probed: %+v", b)
 	}
 }
 
-// TestStuckBrokerIsLeftOut: a broker that heartbeats and takes no metadata makes a few
-// changes wait, no more; once it takes some, replies wait for it again.
+// TestStuckBrokerIsLeftOut checks that a broker that heartbeats but applies no metadata delays only a few changes, and that replies wait for it again
+// once it makes progress.
 func TestStuckBrokerIsLeftOut(t *testing.T) {
-	c := observing(2)
+	c := coreWithBrokers(2)
 	know := func(id kafka.NodeID, end kafka.Offset) {
 		c.replicas.progress[id] = progress{reached: end, passed: end}
 	}
 	know(1, 5)
-	// change is a change whose records end at need; it returns how long its reply waits.
+	// change simulates a change whose records end at need, and returns how long its reply waits.
 	change := func(need kafka.Offset) (waited int64) {
 		know(0, need)
 		began := c.now
@@ -212,10 +211,10 @@ func TestStuckBrokerIsLeftOut(t *testing.T) {
 	}
 	know(1, 20)
 	if got := change(40); got != c.cfg.PropagationWaitMs {
-		t.Errorf("the broker takes metadata again, and a change waited %d ms for it, want %d", got, c.cfg.PropagationWaitMs)
+		t.Errorf("after the broker made progress, a change waited %d ms, want %d", got, c.cfg.PropagationWaitMs)
 	}
 	know(1, 60)
 	if got := change(50); got != 0 {
-		t.Errorf("a change that all know waited %d ms", got)
+		t.Errorf("a change that all brokers had applied waited %d ms", got)
 	}
 }

@@ -10,44 +10,42 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// Unclean recovery (docs/internals/design/0009-unclean-recovery.md): partitions that no decision
-// could give a leader are looked at in rounds. A round asks every broker that has one of
-// their replicas, once, and ends when all have answered or failed to; then
-// controller.RecoverLeaders elects by what was told in this round, and by nothing older.
+// Unclean recovery (docs/internals/design/0009-unclean-recovery.md) handles, in rounds, the partitions for which no decision could elect a leader. A
+// round sends one query to every broker that hosts one of their replicas, and ends when all queries have succeeded or failed.
+// controller.RecoverLeaders then elects leaders using only the results of that round, never older ones.
 
 const (
-	// maxRecoveries bounds the partitions of a round.
+	// maxRecoveries limits the number of partitions per round.
 	maxRecoveries = 1000
-	// minRecoveryPauseMs and maxRecoveryPauseMs bound the time until a partition is looked
-	// at again for which a round was not enough: a quarter of what it has waited. The first
-	// of them is what a broker takes to learn that the partition has no leader.
+	// minRecoveryPauseMs and maxRecoveryPauseMs bound the delay before retrying a partition that a round did not recover. The delay is a quarter of the
+	// time that the partition has waited. The minimum is the time that a broker needs to learn that the partition has no leader.
 	minRecoveryPauseMs, maxRecoveryPauseMs = 100, 30_000
 )
 
-// recoveries is owned by the core. The zero value has none.
+// recoveries is the unclean recovery state, owned by the core. The zero value has no recoveries.
 type recoveries struct {
-	// waiting are looked at when they are due, dueMs is when the first is, 0 if there is
-	// none; known are they and those of the round.
+	// waiting holds the partitions scheduled for a later round. dueMs is when the first of them is due, or 0 if there are none. known is the set of
+	// partitions that are waiting or in the current round.
 	waiting []waitingRecovery
 	dueMs   int64
 	known   map[controller.PartitionKey]struct{}
-	// held are requests that cannot be decided before a round has asked for wanted.
+	// held holds the requests that cannot be decided until a round has queried the partitions in wanted.
 	held   []Request
 	wanted []controller.PartitionKey
 	// heldDueMs is when the round for the held requests begins.
 	heldDueMs int64
 
-	// The round: its number, which no later one has, what it is for, and who has not
-	// answered. logs is nil between rounds.
+	// State of the current round: its unique number, its partitions and requests, and the brokers that have not responded yet. logs is nil between
+	// rounds.
 	number  uint64
 	round   []controller.Recovery
-	asked   []Request
+	inRound []Request
 	awaited map[kafka.BrokerID]struct{}
 	logs    controller.LogEnds
 	// silent are the brokers whose reports were missing in the last round. The slice is published and never modified.
 	silent []kafka.BrokerID
-	// mute are the brokers of which the log says that they do not answer.
-	mute map[kafka.BrokerID]struct{}
+	// failureLogged is the set of brokers whose query failure has already been logged.
+	failureLogged map[kafka.BrokerID]struct{}
 }
 
 type waitingRecovery struct {
@@ -55,7 +53,7 @@ type waitingRecovery struct {
 	dueMs int64
 }
 
-// begin takes partitions in that a decision has named.
+// begin schedules recovery for the partitions that a decision listed.
 func (r *recoveries) begin(nowMs int64, keys []controller.PartitionKey) {
 	for _, key := range keys {
 		if _, known := r.known[key]; known {
@@ -76,7 +74,7 @@ func (r *recoveries) wait(w controller.Recovery, dueMs int64) {
 	}
 }
 
-// hold keeps a request until the next round, which begins at dueMs at the latest, has asked for keys.
+// hold defers a request until the next round has queried keys. That round starts no later than dueMs.
 func (r *recoveries) hold(ev Request, keys []controller.PartitionKey, dueMs int64) {
 	if len(r.held) == 0 || dueMs < r.heldDueMs {
 		r.heldDueMs = dueMs
@@ -84,12 +82,12 @@ func (r *recoveries) hold(ev Request, keys []controller.PartitionKey, dueMs int6
 	r.held, r.wanted = append(r.held, ev), append(r.wanted, keys...)
 }
 
-// requests counts those that are kept.
-func (r *recoveries) requests() int { return len(r.held) + len(r.asked) }
+// requests returns the number of deferred requests.
+func (r *recoveries) requests() int { return len(r.held) + len(r.inRound) }
 
-// due takes out what is due, and what else is to be asked for.
+// due moves the due partitions and the held requests into the current round, and returns all partitions to query.
 func (r *recoveries) due(nowMs int64) (keys []controller.PartitionKey) {
-	r.asked, r.held, keys, r.wanted = r.held, nil, r.wanted, nil
+	r.inRound, r.held, keys, r.wanted = r.held, nil, r.wanted, nil
 	rest := r.waiting[:0]
 	r.dueMs = 0
 	for _, w := range r.waiting {
@@ -106,7 +104,7 @@ func (r *recoveries) due(nowMs int64) (keys []controller.PartitionKey) {
 	return keys
 }
 
-// nextMs is when there is a round to begin, 0 if only an event can tell.
+// nextMs returns the time at which the next round starts, or 0 if none is scheduled.
 func (r *recoveries) nextMs() int64 {
 	if r.logs != nil {
 		return 0
@@ -117,7 +115,7 @@ func (r *recoveries) nextMs() int64 {
 	return r.dueMs
 }
 
-// recover ends a round that has all answers, and begins the next one.
+// recover finishes the current round if all results have arrived, and starts the next round if it is due.
 func (c *Core) recover() {
 	r := &c.recoveries
 	if c.role != active || c.transaction != nil || c.bytes > c.limits.pendingBytes || len(r.awaited) > 0 {
@@ -131,33 +129,33 @@ func (c *Core) recover() {
 	}
 	r.number++
 	r.logs, r.awaited = controller.LogEnds{}, map[kafka.BrokerID]struct{}{}
-	ask := controller.ReplicasToAsk(c.input(controller.Caller{}), r.due(c.now))
-	for _, id := range slices.Sorted(maps.Keys(ask)) { // the same events, the same effects
+	queries := controller.ReplicasToAsk(c.input(controller.Caller{}), r.due(c.now))
+	for _, id := range slices.Sorted(maps.Keys(queries)) { // sorted for determinism
 		r.awaited[id] = struct{}{}
 		c.out.LogQueries = append(c.out.LogQueries, LogQuery{
-			Broker: id, Round: r.number, Endpoints: c.openEndpoints(id), Partitions: ask[id],
+			Broker: id, Round: r.number, Endpoints: c.usableEndpoints(id), Partitions: queries[id],
 		})
 	}
-	if len(ask) == 0 {
+	if len(queries) == 0 {
 		c.endRound()
 	}
 }
 
-// openEndpoints are those of a broker that take requests of this node: without TLS or a
-// login, or at the inter-broker listener, which is the first.
-func (c *Core) openEndpoints(id kafka.BrokerID) []image.Endpoint {
+// usableEndpoints returns the broker endpoints that accept requests from this node: listeners without TLS or SASL, and the inter-broker listener,
+// which comes first.
+func (c *Core) usableEndpoints(id kafka.BrokerID) []image.Endpoint {
 	all := probeEndpoints(c.pending.Broker(id).Endpoints, c.cfg.InterBrokerListener, c.cfg.EntersInterBroker)
 	return slices.DeleteFunc(all, func(e image.Endpoint) bool {
 		return e.At().Security != kafka.Plaintext && !(c.cfg.EntersInterBroker && e.Name == c.cfg.InterBrokerListener)
 	})
 }
 
-// endRound decides the requests that have waited for what was told, and elects by it.
+// endRound decides the requests that waited for this round, and elects leaders from its results.
 func (c *Core) endRound() {
 	r := &c.recoveries
-	round, asked, logs := r.round, r.asked, r.logs
-	r.round, r.asked, r.logs = nil, nil, nil
-	for _, ev := range asked {
+	round, inRound, logs := r.round, r.inRound, r.logs
+	r.round, r.inRound, r.logs = nil, nil, nil
+	for _, ev := range inRound {
 		in := c.input(ev.Caller)
 		keys := controller.LogsWanted(in, ev.Body)
 		// A broker that has just started may need a moment to report, and it may hold the best log.
@@ -190,14 +188,14 @@ func (c *Core) endRound() {
 		c.note(true, "unclean recovery: elected the replica with the best log for %d partitions that had no eligible replica", n)
 	}
 	if len(r.known) == 0 {
-		r.mute = nil
+		r.failureLogged = nil
 	}
 }
 
-func (c *Core) stepLogsTold(ev LogsTold) {
+func (c *Core) stepLogsReported(ev LogsTold) {
 	r := &c.recoveries
 	if _, awaited := r.awaited[ev.Broker]; !awaited || ev.Round != r.number {
-		return // of a round that is over, or of another time as the active controller
+		return // stale result from an earlier round or an earlier leader epoch
 	}
 	delete(r.awaited, ev.Broker)
 	for key, end := range ev.Logs {
@@ -206,21 +204,20 @@ func (c *Core) stepLogsTold(ev LogsTold) {
 		}
 		r.logs[key][ev.Broker] = end
 	}
-	if _, noted := r.mute[ev.Broker]; ev.Problem == "" || noted {
+	if _, noted := r.failureLogged[ev.Broker]; ev.Problem == "" || noted {
 		return
 	}
-	if r.mute == nil {
-		r.mute = map[kafka.BrokerID]struct{}{}
+	if r.failureLogged == nil {
+		r.failureLogged = map[kafka.BrokerID]struct{}{}
 	}
-	r.mute[ev.Broker] = struct{}{}
+	r.failureLogged[ev.Broker] = struct{}{}
 	c.note(true, "unclean recovery: broker %d did not report its logs: %s", ev.Broker, ev.Problem)
 }
 
-// dropRecoveries is for a controller that is no longer active. The next one finds the
-// partitions by itself.
+// dropRecoveries discards all recoveries when this controller resigns. The next active controller rediscovers the partitions.
 func (c *Core) dropRecoveries() {
-	for _, ev := range slices.Concat(c.recoveries.asked, c.recoveries.held) {
+	for _, ev := range slices.Concat(c.recoveries.inRound, c.recoveries.held) {
 		c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: errors.New(errors.NotController, "%s", errors.NotController.Message())})
 	}
-	c.recoveries = recoveries{number: c.recoveries.number} // an answer to an earlier round stays one
+	c.recoveries = recoveries{number: c.recoveries.number} // keep the counter so that results of earlier rounds stay stale
 }

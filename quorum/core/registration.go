@@ -11,8 +11,8 @@ import (
 // register (KIP-919).
 const minRegistrationVersion = image.MV37IV0
 
-// Registration is what this controller has to register as, nil if an image has it or is
-// too old for it.
+// Registration returns the registration request that this controller must send. It returns nil if im already has the registration or its
+// metadata.version does not support controller registration.
 func (c *Config) Registration(im *image.Image) *kmsg.ControllerRegistrationRequest {
 	r := im.Controller(c.Self)
 	if im.MetadataVersion() < minRegistrationVersion || r != nil && r.IncarnationID == c.Incarnation {
@@ -35,15 +35,15 @@ func (c *Config) Registration(im *image.Image) *kmsg.ControllerRegistrationReque
 	return req
 }
 
-// VoterEndpoints are this controller's listeners as the voter set has them; where the quorum
-// changes, with the address of its raft.
+// VoterEndpoints returns this controller's listeners in voter set form. If changes is true, meaning that dynamic reconfiguration is enabled, the
+// result includes the Raft address.
 func (c *Config) VoterEndpoints(changes bool) []record.VoterEndpoint {
 	out := make([]record.VoterEndpoint, len(c.Endpoints))
 	for i, e := range c.Endpoints {
 		out[i] = record.VoterEndpoint{Name: e.Name, Host: e.Host, Port: e.Port}
 	}
 	if changes {
-		out = withRaft(out, c.RaftAddress)
+		out = withRaftEndpoint(out, c.RaftAddress)
 	}
 	return out
 }

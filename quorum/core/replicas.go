@@ -7,52 +7,50 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// replicaKey names one copy of the metadata log: a node that lost its disk comes
-// back as another one.
+// replicaKey identifies one replica of the metadata log. A node that has lost its disk returns as a different replica.
 type replicaKey struct {
 	ID        kafka.NodeID
 	Directory kafka.DirectoryID
 }
 
-// replicaPosition is how far a replica is, as its Fetches tell.
+// replicaPosition is a replica's position according to its Fetches.
 type replicaPosition struct {
 	Offset         kafka.Offset
-	LastFetchMs    int64 // milliseconds since 1970, -1 if it never fetched
+	LastFetchMs    int64 // milliseconds since the Unix epoch, or -1 if it has never fetched
 	LastCaughtUpMs int64
 
 	endAtLastFetch kafka.Offset
 }
 
-// replicaPositions remembers the fetch positions of brokers and controllers,
-// for DescribeQuorum and to know what the brokers have.
+// replicaPositions tracks the fetch positions of brokers and controllers, for DescribeQuorum and for the propagation wait.
 type replicaPositions struct {
 	positions map[replicaKey]*replicaPosition
-	progress  map[kafka.NodeID]progress // of all copies of a node
+	progress  map[kafka.NodeID]progress // combined across all replicas of a node
 }
 
-// progress is how far a node's Fetches have come.
+// progress is a node's fetch progress.
 type progress struct {
-	reached kafka.Offset // the highest that was asked for: it has everything below
-	passed  kafka.Offset // the highest that counts as seen by the Fetch rule
+	reached kafka.Offset // highest fetch offset; the node has all records below it
+	passed  kafka.Offset // highest offset that counts as seen under the Fetch rule
 }
 
 func newReplicaPositions() replicaPositions {
 	return replicaPositions{positions: map[replicaKey]*replicaPosition{}, progress: map[kafka.NodeID]progress{}}
 }
 
-// begin forgets everything: a new active controller has not been fetched from.
+// begin clears all positions, because a new active controller has not received any Fetches.
 func (r *replicaPositions) begin() {
 	clear(r.positions)
 	clear(r.progress)
 }
 
-// stepFetched notes a replica's position (LeaderState.updateObserverState).
+// stepFetched records a replica's position (LeaderState.updateObserverState).
 func (c *Core) stepFetched(ev Fetched) {
 	if c.role != active {
 		return
 	}
-	if c.changing.request != nil {
-		c.lookAtVoters() // it may have caught up
+	if c.reconfig.request != nil {
+		c.scheduleVoterCheck() // the replica may have caught up
 	}
 	c.noteSteady(ev)
 	key := replicaKey{ev.Replica, ev.Directory}
@@ -76,29 +74,29 @@ func (c *Core) stepFetched(ev Fetched) {
 		seen = min(seen, p.Offset)
 	}
 	p.Offset, p.LastFetchMs = ev.Offset, c.now
-	c.brokers.tell(ev)
+	c.brokers.recordFetch(ev)
 	node := c.replicas.progress[ev.Replica]
 	c.replicas.progress[ev.Replica] = progress{reached: max(node.reached, ev.Offset), passed: max(node.passed, seen)}
 }
 
-// silentMs is how long a node has not fetched when it counts as stopped: it does twice a second.
-const silentMs = 5_000
+// fetchTimeoutMs is how long a node may go without fetching before it counts as stopped. Nodes fetch twice a second.
+const fetchTimeoutMs = 5_000
 
-// follows reports whether a node fetches the log, or may do so: a new active controller has to wait
-// for whom it hears.
+// follows reports whether a node is, or may be, fetching the log. A new active controller assumes that all nodes are until they have had time to
+// fetch.
 func (c *Core) follows(id kafka.NodeID) bool {
-	if c.now < c.changing.sinceMs+silentMs {
+	if c.now < c.reconfig.sinceMs+fetchTimeoutMs {
 		return true
 	}
 	for key, p := range c.replicas.positions {
-		if key.ID == id && c.now-p.LastFetchMs < silentMs {
+		if key.ID == id && c.now-p.LastFetchMs < fetchTimeoutMs {
 			return true
 		}
 	}
 	return false
 }
 
-// sorted lists the known replicas by id, then directory.
+// sorted returns the known replicas, sorted by node ID and then by directory ID.
 func (r *replicaPositions) sorted() []replicaKey {
 	return slices.SortedFunc(maps.Keys(r.positions), func(a, b replicaKey) int {
 		if a.ID != b.ID {

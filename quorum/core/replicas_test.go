@@ -10,8 +10,7 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// TestSeenByABroker tells how far a broker counts as having seen the log: past a
-// record only with the second Fetch behind it, or with one that is further on.
+// TestSeenByABroker checks the Fetch rule: a record counts as seen only on the second Fetch past it, whether at the same or a later offset.
 func TestSeenByABroker(t *testing.T) {
 	c := New(Config{})
 	c.role = active
@@ -21,20 +20,19 @@ func TestSeenByABroker(t *testing.T) {
 		want     kafka.Offset
 	}{
 		{10, true, 0}, {10, false, 10}, // the second Fetch at 10
-		{15, true, 10}, {20, true, 15}, {20, false, 20}, // records kept coming
-		{12, true, 20}, {12, false, 20}, // an older copy of the broker
-		{30, false, 30}, // whoever does not say that it arrives
+		{15, true, 10}, {20, true, 15}, {20, false, 20}, // records keep arriving
+		{12, true, 20}, {12, false, 20}, // an older replica of the same broker
+		{30, false, 30}, // a Fetch without the arriving flag
 	} {
 		c.stepFetched(Fetched{Replica: 7, Directory: kafka.UUID{1}, Offset: step.offset, Arriving: step.arriving})
 		if got := c.replicas.progress[7].passed; got != step.want {
-			t.Errorf("step %d: a Fetch at %d (arriving: %v) counts as seen up to %d, not %d", i, step.offset, step.arriving, got, step.want)
+			t.Errorf("step %d: Fetch at %d (arriving: %v): got seen offset %d, want %d", i, step.offset, step.arriving, got, step.want)
 		}
 	}
 }
 
-// What an append has to tell ends with the last record that changes something: nobody waits for
-// brokers to know of no-op records.
-func TestNoOpRecordsAreNoNews(t *testing.T) {
+// Append.News ends at the last record that is not a no-op, because no reply waits for brokers to apply no-op records.
+func TestNoOpRecordsAreNotChanges(t *testing.T) {
 	core := activeCore(t, 0)
 	write := func(records ...record.Record) *Append {
 		core.out = &Effects{}
@@ -49,24 +47,24 @@ func TestNoOpRecordsAreNoNews(t *testing.T) {
 		return a
 	}
 	if a := write(&record.NoOpRecord{}, &record.NoOpRecord{}); a.News != 0 {
-		t.Errorf("no-op records from %d on have news up to %d", a.Base, a.News)
+		t.Errorf("no-op records at offset %d: got change end %d, want 0", a.Base, a.News)
 	}
 	topic := &record.TopicRecord{Name: "a", TopicID: kafka.TopicID{1}}
 	if a := write(&record.NoOpRecord{}, topic, &record.NoOpRecord{}); a.News != a.Base+2 {
-		t.Errorf("a topic at offset %d is news up to %d", a.Base+1, a.News)
+		t.Errorf("topic record at offset %d: got change end %d", a.Base+1, a.News)
 	}
 }
 
-// TestByWallClock: a clock that was set moves all times of an answer, and what never was stays so.
+// TestByWallClock checks that a clock offset shifts all timestamps in a response except those that mean never.
 func TestByWallClock(t *testing.T) {
-	told := kmsg.NewDescribeQuorumResponseTopicPartition()
-	told.CurrentVoters = []replicaState{{LastFetchTimestamp: 1000, LastCaughtUpTimestamp: 900}}
-	told.Observers = []replicaState{{LastFetchTimestamp: 800, LastCaughtUpTimestamp: -1}}
+	partition := kmsg.NewDescribeQuorumResponseTopicPartition()
+	partition.CurrentVoters = []replicaState{{LastFetchTimestamp: 1000, LastCaughtUpTimestamp: 900}}
+	partition.Observers = []replicaState{{LastFetchTimestamp: 800, LastCaughtUpTimestamp: -1}}
 	resp := &kmsg.DescribeQuorumResponse{Topics: []kmsg.DescribeQuorumResponseTopic{
-		{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{told}}}}
+		{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{partition}}}}
 	ByWallClock(resp, -300)
-	v, o := told.CurrentVoters[0], told.Observers[0]
+	v, o := partition.CurrentVoters[0], partition.Observers[0]
 	if v.LastFetchTimestamp != 700 || v.LastCaughtUpTimestamp != 600 || o.LastFetchTimestamp != 500 || o.LastCaughtUpTimestamp != -1 {
-		t.Errorf("300 ms earlier the voter is %+v and the observer %+v", v, o)
+		t.Errorf("after a shift of -300 ms: got voter %+v and observer %+v", v, o)
 	}
 }

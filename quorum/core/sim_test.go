@@ -24,8 +24,8 @@ import (
 	"kvorum/snapshot"
 )
 
-// The simulation runs several cores on a testlog.Group without any goroutine: a
-// seed decides what happens next. What is checked is in simcheck_test.go.
+// The simulation runs several cores on a testlog.Group without goroutines. A seed determines the order of events. The invariant checks are in
+// simcheck_test.go.
 
 const (
 	simNodes    = 3
@@ -36,41 +36,41 @@ const (
 	simLevel    = image.MV40IV1 + 2 // 4.0-IV3
 )
 
-// sim is one run.
+// sim is one simulation run.
 type sim struct {
-	rnd     *rand.Rand
-	fault   *simFault // nil: the code as it is
-	now     int64
-	group   *testlog.Group
-	nodes   []*simNode
-	open    []*testlog.Proposal // not placed yet, or placed and to be placed again
-	brokers [simBrokers]simBroker
-	files   *snapshot.Dir
-	nextID  uint64
-	trace   []string
-	healing bool
-	told    bool // the events come from a script, not from rnd
-	calm    bool // leadership stays where it is, and so there is more to see of brokers
+	rnd          *rand.Rand
+	fault        *simFault // nil to run without a planted bug
+	now          int64
+	group        *testlog.Group
+	nodes        []*simNode
+	open         []*testlog.Proposal // proposals not yet placed in the log, or due to be placed again
+	brokers      [simBrokers]simBroker
+	files        *snapshot.Dir
+	nextID       uint64
+	trace        []string
+	healing      bool
+	scripted     bool // events come from a script instead of rnd
+	stableLeader bool // leadership is stable, which gives more coverage of broker behavior
 
-	simKnowledge
+	simOracle
 }
 
-// simNode is one controller: what quorum.Controller is around its core.
+// simNode is one simulated controller. It plays the role of quorum.Controller for its core.
 type simNode struct {
 	id   kafka.NodeID
 	core *Core
 	raft *testlog.Node
-	// inbox is Controller.events: requests and outcomes in order.
-	inbox []Event
-	news  *Leadership // not yet read from Log.Leadership
-	read  kafka.Offset
-	wake  int64
-	state *State
-	lives int // restarts
+	// inbox corresponds to Controller.events. It holds requests and outcomes in order.
+	inbox             []Event
+	pendingLeadership *Leadership // not yet read from Log.Leadership
+	read              kafka.Offset
+	wake              int64
+	state             *State
+	lives             int // number of starts
 
-	// follow is a second, naive replay of what the core was given.
+	// follow is an independent, naive replay of the log that the core received.
 	follow *replay.Replayer
-	// seen is how far each broker has fetched from this active controller.
+	// seen is each broker's fetch offset on this active controller.
 	seen   map[kafka.BrokerID]kafka.Offset
 	probes simProbes
 	checks nodeChecks
@@ -97,8 +97,8 @@ func newSim(seed uint64, fault *simFault) *sim {
 		panic(err)
 	}
 	s := &sim{
-		rnd: rand.New(rand.NewPCG(seed, 0)), fault: fault, now: 1_700_000_000_000, files: files, calm: seed%4 == 3,
-		group: testlog.NewGroup(kafka.LeaderEpoch(seed%3), 100, 101, 102), simKnowledge: newSimKnowledge(),
+		rnd: rand.New(rand.NewPCG(seed, 0)), fault: fault, now: 1_700_000_000_000, files: files, stableLeader: seed%4 == 3,
+		group: testlog.NewGroup(kafka.LeaderEpoch(seed%3), 100, 101, 102), simOracle: newSimOracle(),
 	}
 	for i := range simNodes {
 		n := &simNode{id: kafka.NodeID(100 + i)}
@@ -109,18 +109,18 @@ func newSim(seed uint64, fault *simFault) *sim {
 	return s
 }
 
-// boot gives a node a new core, as a start of the process does.
+// boot gives a node a new core, simulating a process start.
 func (s *sim) boot(n *simNode) {
 	n.lives++
 	n.core = New(simConfig(n.id, n.lives))
 	n.core.limits = limits{pendingBytes: 4 << 10, proposalBytes: 1 << 10, batchRecords: 10, batchBytes: 1 << 10, atomicBytes: 2 << 10}
-	n.inbox, n.news, n.read, n.wake = nil, nil, 0, 0
+	n.inbox, n.pendingLeadership, n.read, n.wake = nil, nil, 0, 0
 	n.probes = newSimProbes()
 	n.follow, n.seen, n.checks = replay.New(nil), map[kafka.BrokerID]kafka.Offset{}, nodeChecks{}
 	n.state = n.core.State()
 }
 
-// run is one seed; the error holds the story of what went wrong.
+// runSim runs one seed. The error includes the trace that led to the failure.
 func runSim(seed uint64, fault *simFault) (_ simTotals, err error) {
 	s := newSim(seed, fault)
 	defer func() {
@@ -134,18 +134,18 @@ func runSim(seed uint64, fault *simFault) (_ simTotals, err error) {
 		}
 	}()
 	for range simSteps {
-		s.something()
+		s.randomStep()
 	}
 	s.heal()
 	return s.totals, nil
 }
 
-func (s *sim) tell(format string, args ...any) {
+func (s *sim) tracef(format string, args ...any) {
 	s.trace = append(s.trace, fmt.Sprintf("%6d ", s.now-1_700_000_000_000)+fmt.Sprintf(format, args...))
 }
 
-// something happens: mostly the ordinary, now and then the rare.
-func (s *sim) something() {
+// randomStep performs one random action. Faults have low weights.
+func (s *sim) randomStep() {
 	n := s.nodes[s.rnd.IntN(len(s.nodes))]
 	switch p := s.rnd.IntN(12_000); {
 	case p >= 11_700:
@@ -154,7 +154,7 @@ func (s *sim) something() {
 		s.answerProbe(n)
 	case p >= 10_000:
 		s.fetch()
-	case p < 45 && s.calm && s.active() != nil:
+	case p < 45 && s.stableLeader && s.active() != nil:
 		s.fetch()
 	case p < 12:
 		s.elect()
@@ -169,9 +169,9 @@ func (s *sim) something() {
 	case p < 130:
 		s.cancel(n)
 	case p < 500:
-		s.hear(n)
+		s.pollLeadership(n)
 	case p < 900:
-		s.takeNews(n)
+		s.takeLeadership(n)
 	case p < 2500:
 		s.place()
 	case p < 4000:
@@ -204,25 +204,24 @@ func (s *sim) active() *simNode {
 
 func (s *sim) elect() {
 	id := s.nodes[s.rnd.IntN(len(s.nodes))].id
-	s.tell("raft: %d leads term %d", id, s.group.Elect(id))
+	s.tracef("raft: %d leads term %d", id, s.group.Elect(id))
 }
 
-func (s *sim) hear(n *simNode) {
+func (s *sim) pollLeadership(n *simNode) {
 	if n.raft.Hear() {
 		l := n.raft.Leadership
-		n.news = &Leadership{Term: l.Term, Self: l.Self}
+		n.pendingLeadership = &Leadership{Term: l.Term, Self: l.Self}
 	}
 }
 
-func (s *sim) takeNews(n *simNode) {
-	if l := n.news; l != nil {
-		n.news = nil
+func (s *sim) takeLeadership(n *simNode) {
+	if l := n.pendingLeadership; l != nil {
+		n.pendingLeadership = nil
 		s.step(n, *l)
 	}
 }
 
-// place puts a proposal into the log; sometimes one is lost, sometimes it comes
-// again.
+// place appends a proposal to the log. Some proposals are lost or duplicated.
 func (s *sim) place() {
 	if len(s.open) == 0 {
 		return
@@ -234,8 +233,7 @@ func (s *sim) place() {
 	p := s.open[i]
 	lost := s.rnd.IntN(12) == 0 && !s.healing
 	if lost {
-		// Raft proposes again while the node leads; what is lost for ever is of a
-		// node that does not.
+		// A proposal is retried while its node is the leader, so only the proposals of other nodes are lost permanently.
 		if leader, term := s.group.Leader(); leader == p.Node && term == p.Term {
 			return
 		}
@@ -244,11 +242,11 @@ func (s *sim) place() {
 		s.open = append(s.open[:i:i], s.open[i+1:]...)
 	}
 	if lost {
-		s.tell("raft: a proposal of %d is lost", p.Node)
+		s.tracef("raft: a proposal of %d is lost", p.Node)
 		return
 	}
 	o := s.group.Place(p)
-	s.tell("raft: %s of %d placed: %+v", p.Command.Kind, p.Node, o)
+	s.tracef("raft: %s of %d placed: %+v", p.Command.Kind, p.Node, o)
 	s.placed(p, o)
 }
 
@@ -258,7 +256,7 @@ func (s *sim) apply(n *simNode) {
 	}
 }
 
-// follow feeds a node's core a piece of what its store has.
+// follow feeds a node's core some of the unread batches in its store.
 func (s *sim) follow(n *simNode) {
 	data := n.raft.Batches(n.read)
 	if len(data) == 0 {
@@ -270,7 +268,7 @@ func (s *sim) follow(n *simNode) {
 			panic(err)
 		}
 		piece = append(piece, v...)
-		if !s.told && s.rnd.IntN(4) == 0 {
+		if !s.scripted && s.rnd.IntN(4) == 0 {
 			break
 		}
 	}
@@ -278,11 +276,11 @@ func (s *sim) follow(n *simNode) {
 	n.read = n.core.end()
 }
 
-// settle brings an outcome into the inbox.
+// settle delivers the outcome of a proposal to the inbox.
 func (s *sim) settle(n *simNode, unsure bool) {
 	p, o, err, ok := n.raft.Settle(unsure)
 	if !ok && !s.healing && s.rnd.IntN(80) == 0 {
-		// The log gave up although its node still leads.
+		// The log abandons the proposal although its node is still the leader.
 		p, ok = n.raft.Abandon()
 		err = raft.ErrBusy
 	}
@@ -309,14 +307,14 @@ func (s *sim) cancel(n *simNode) {
 	for _, q := range s.order {
 		if q.node == n && q.open && s.rnd.IntN(3) == 0 {
 			q.open = false
-			s.tell("%d: client of %d is gone", n.id, q.id)
+			s.tracef("%d: client of request %d disconnects", n.id, q.id)
 			n.inbox = append(n.inbox, Cancelled{ID: q.id})
 			return
 		}
 	}
 }
 
-// fetch lets a broker fetch from whichever controller is active, or thinks so.
+// fetch makes a broker fetch from each controller that considers itself active.
 func (s *sim) fetch() {
 	for _, n := range s.nodes {
 		if n.core.role == active {
@@ -328,7 +326,7 @@ func (s *sim) fetch() {
 	}
 }
 
-// pass lets up to so many milliseconds pass.
+// pass advances the clock by up to ms milliseconds.
 func (s *sim) pass(ms int64) {
 	s.now += 1 + s.rnd.Int64N(ms)
 	for _, n := range s.nodes {
@@ -347,11 +345,10 @@ func (s *sim) save(n *simNode) {
 	if err != nil {
 		panic(err)
 	}
-	s.tell("%d: made snapshot %v", n.id, id)
+	s.tracef("%d: generated snapshot %v", n.id, id)
 }
 
-// restart is a crash and a start, from the newest snapshot that the node's store
-// reaches, or from the beginning of the log.
+// restart crashes and restarts a node. It recovers from the latest snapshot that its store covers, or from the start of the log.
 func (s *sim) restart(n *simNode) {
 	if leader, _ := s.group.Leader(); leader == n.id {
 		s.elect()
@@ -364,12 +361,11 @@ func (s *sim) restart(n *simNode) {
 	}
 	s.boot(n)
 	s.totals.Restarts++
-	s.tell("%d: restarts", n.id)
+	s.tracef("%d: restarts", n.id)
 	s.load(n)
 }
 
-// replaceStore is a node that was so far behind that it got another one's store:
-// its core has to go on from a snapshot.
+// replaceStore simulates a node that fell so far behind that it received another node's store. Its core must continue from a snapshot.
 func (s *sim) replaceStore(n *simNode) {
 	if n.core.role == active || n.raft.Behind() == 0 {
 		return
@@ -380,8 +376,7 @@ func (s *sim) replaceStore(n *simNode) {
 	s.load(n)
 }
 
-// load gives the core the newest snapshot that its store reaches, if that is
-// further than it is.
+// load feeds the core the latest snapshot that its store covers, if the snapshot is ahead of the core.
 func (s *sim) load(n *simNode) {
 	end := kafka.Offset(0)
 	for v := range batch.All(n.raft.Batches(0)) {
@@ -406,10 +401,10 @@ func (s *sim) load(n *simNode) {
 	}
 }
 
-// step runs an event and its effects, and checks everything.
+// step processes an event, executes its effects, and checks all invariants.
 func (s *sim) step(n *simNode, ev Event) {
 	if _, quiet := ev.(Fetched); !quiet {
-		s.tell("%d: %s", n.id, describeEvent(ev))
+		s.tracef("%d: %s", n.id, describeEvent(ev))
 	}
 	before := n.core.role
 	ev = s.fault.beforeStep(n, ev)
@@ -418,39 +413,39 @@ func (s *sim) step(n *simNode, ev Event) {
 	}
 	out, err := n.core.Step(s.now, ev)
 	if err != nil {
-		panic(simViolation(fmt.Sprintf("node %d cannot understand the log: %v", n.id, err)))
+		panic(simViolation(fmt.Sprintf("node %d cannot apply the log: %v", n.id, err)))
 	}
 	s.noteStep(n, ev, before)
 	s.fault.afterStep(n, ev, before, &out)
 	for _, note := range out.Notes {
-		s.tell("%d:   %s", n.id, note.Text)
+		s.tracef("%d:   %s", n.id, note.Text)
 	}
 	if out.Claim != nil {
-		s.tell("%d:   claims term %d", n.id, out.Claim.Term)
+		s.tracef("%d:   claims term %d", n.id, out.Claim.Term)
 		s.open = append(s.open, n.raft.Propose(rules.Command{Kind: rules.Claim, Node: n.id, Directory: testlog.Directory(n.id),
 			Term: out.Claim.Term, Batches: out.Claim.Batch, BatchIfEmpty: out.Claim.BatchIfEmpty}))
 	}
 	if a := out.Append; a != nil {
-		s.tell("%d:   appends %s", n.id, describeBatches(a.Batches))
+		s.tracef("%d:   appends %s", n.id, describeBatches(a.Batches))
 		s.proposed(n, a)
 		s.open = append(s.open, n.raft.Propose(rules.Command{Kind: rules.Append, Epoch: a.Epoch, Base: a.Base, Batches: a.Batches}))
 	}
 	for _, p := range out.Probes {
-		s.tell("%d:   probes broker %d at %s:%d", n.id, p.Broker, p.Endpoint.Host, p.Endpoint.Port)
+		s.tracef("%d:   probes broker %d at %s:%d", n.id, p.Broker, p.Endpoint.Host, p.Endpoint.Port)
 	}
 	for _, d := range out.Dials {
 		does := "dials"
 		if d.Ask {
-			does = "dials and asks"
+			does = "dials and checks"
 		}
-		s.tell("%d:   %s broker %d at %s", n.id, does, d.Broker, strings.Join(d.Addresses, ", "))
+		s.tracef("%d:   %s broker %d at %s", n.id, does, d.Broker, strings.Join(d.Addresses, ", "))
 	}
 	for _, q := range out.LogQueries {
-		s.tell("%d:   asks broker %d at %s:%d for the ends of %d logs", n.id, q.Broker, q.Endpoints[0].Host, q.Endpoints[0].Port,
+		s.tracef("%d:   queries broker %d at %s:%d for %d log ends", n.id, q.Broker, q.Endpoints[0].Host, q.Endpoints[0].Port,
 			len(q.Partitions))
 	}
 	for _, r := range out.Replies {
-		s.tell("%d:   answers %s", n.id, describeReply(r))
+		s.tracef("%d:   replies to %s", n.id, describeReply(r))
 	}
 	if out.State != nil {
 		n.state = out.State
@@ -466,16 +461,16 @@ func describeEvent(ev Event) string {
 	case Loaded:
 		return fmt.Sprintf("loaded %v", ev.Snapshot.Image.At())
 	case MigrationBatch:
-		return fmt.Sprintf("batch %d of a migration: %d records", ev.ID, len(ev.Records))
+		return fmt.Sprintf("migration batch %d: %d records", ev.ID, len(ev.Records))
 	case Request:
 		return fmt.Sprintf("request %d: %s", ev.ID, kmsg.NameForKey(ev.Body.Key()))
 	case LogsTold:
-		return fmt.Sprintf("broker %d tells of %d logs%s", ev.Broker, len(ev.Logs), strings.TrimSuffix(", "+ev.Problem, ", "))
+		return fmt.Sprintf("broker %d reports %d logs%s", ev.Broker, len(ev.Logs), strings.TrimSuffix(", "+ev.Problem, ", "))
 	}
 	return fmt.Sprintf("%T%+v", ev, ev)
 }
 
-// describeBatches lists batches as first-last@epoch.
+// describeBatches formats each batch as first-last@epoch.
 func describeBatches(data []byte) string {
 	var story []string
 	for v := range batch.All(data) {
@@ -489,35 +484,35 @@ func describeReply(r Reply) string {
 		return fmt.Sprintf("%d: %s", r.ID, r.Err.Error())
 	}
 	if r.Response == nil {
-		return fmt.Sprintf("%d: the log's end is %d", r.ID, r.End)
+		return fmt.Sprintf("%d: log end %d", r.ID, r.End)
 	}
 	return fmt.Sprintf("%d: %s", r.ID, strings.TrimPrefix(fmt.Sprintf("%T", r.Response), "*kmsg."))
 }
 
-// heal ends all faults: from here on everything must come to rest.
+// heal stops injecting faults. From then on, the cluster must converge.
 func (s *sim) heal() {
 	s.healing = true
 	if leader, _ := s.group.Leader(); leader == kafka.NoNode || s.rnd.IntN(2) == 0 {
 		s.elect()
 	}
-	s.tell("all faults end")
+	s.tracef("fault injection stops")
 	for range 40 {
-		s.settleDown()
+		s.drain()
 		s.pass(300)
 	}
-	s.settleDown()
+	s.drain()
 	s.checkHealed()
 }
 
-// settleDown delivers everything until nothing is left.
-func (s *sim) settleDown() {
+// drain delivers events until none are left.
+func (s *sim) drain() {
 	for range 1000 {
 		busy := len(s.open) > 0
 		s.place()
 		for _, n := range s.nodes {
-			s.hear(n)
-			busy = busy || n.news != nil || len(n.inbox) > 0 || n.raft.Behind() > 0
-			s.takeNews(n)
+			s.pollLeadership(n)
+			busy = busy || n.pendingLeadership != nil || len(n.inbox) > 0 || n.raft.Behind() > 0
+			s.takeLeadership(n)
 			s.takeInbox(n)
 			s.apply(n)
 			for len(n.raft.Batches(n.read)) > 0 {
@@ -531,11 +526,10 @@ func (s *sim) settleDown() {
 			return
 		}
 	}
-	panic(simViolation("the controllers do not come to rest"))
+	panic(simViolation("the controllers did not converge"))
 }
 
-// TestSimulation runs cores through elections, crashes, delayed, lost, repeated
-// and late commits.
+// TestSimulation runs cores through elections, crashes, and delayed, lost, duplicated and late commits.
 func TestSimulation(t *testing.T) {
 	first, n := testseeds.Asked(t, 120)
 	var total simTotals
@@ -547,5 +541,5 @@ func TestSimulation(t *testing.T) {
 		total.add(totals)
 	}
 	t.Logf("%d seeds: %+v", n, total)
-	total.mustHaveSeenEverything(t, n)
+	total.checkCoverage(t, n)
 }

@@ -18,31 +18,31 @@ import (
 	"kvorum/quorum/raft"
 )
 
-// simViolation is what a run ends with when something is not as it must be.
+// simViolation is the panic value for a violated invariant.
 type simViolation string
 
 func (v simViolation) Error() string { return string(v) }
 
 func violated(format string, args ...any) { panic(simViolation(fmt.Sprintf(format, args...))) }
 
-// simKnowledge is what the simulation knows and no controller does.
-type simKnowledge struct {
-	asked map[uint64]*simAsked
-	// migrations are the batches of migrations that are not answered, by id.
+// simOracle is the global state that the simulation knows but no controller does.
+type simOracle struct {
+	requests map[uint64]*simRequest
+	// migrations maps the ID of each migration batch without a reply to its node.
 	migrations map[uint64]*simNode
-	order      []*simAsked
+	order      []*simRequest
 
-	// world is the fold of the whole log; the maps are what it has ever held.
+	// world is the fold of the entire log. The maps below record everything that it has ever contained.
 	world  *replay.Replayer
 	topics map[kafka.TopicID]bool
 	names  map[string]bool
 	epochs map[brokerIncarnation]bool
-	blocks map[int64]bool // producer ids that were given
-	// hashes are those of committed images, by the offset of their last record.
+	blocks map[int64]bool // allocated producer ID blocks
+	// hashes maps the last offset of each committed image to its hash.
 	hashes map[kafka.Offset][sha256.Size]byte
-	// leaders are who was active or named as leader in each epoch.
+	// leaders maps each epoch to the node that was active or reported as leader in it.
 	leaders map[kafka.LeaderEpoch]kafka.NodeID
-	// transaction is the epoch of the open metadata transaction, 0 if none is.
+	// transaction is the epoch of the open metadata transaction, or 0 if there is none.
 	transaction kafka.LeaderEpoch
 
 	totals simTotals
@@ -53,20 +53,20 @@ type brokerIncarnation struct {
 	epoch kafka.BrokerEpoch
 }
 
-// simAsked is a request and what is known of it.
-type simAsked struct {
+// simRequest tracks one request.
+type simRequest struct {
 	id       uint64
 	node     *simNode
 	body     kmsg.Request
-	open     bool // somebody waits for the reply
-	gone     bool // the core was told that nobody does
+	open     bool // the client is waiting for the reply
+	gone     bool // the core has received the cancellation
 	replies  int
-	need     kafka.Offset // what must be committed before the reply
-	visible  bool         // the brokers must have fetched it, too
+	need     kafka.Offset // end offset that must be committed before the reply
+	visible  bool         // the brokers must also have fetched up to need
 	commitMs int64        // when need was committed
 }
 
-// nodeChecks is what the checks remember of a node's life.
+// nodeChecks is the state that the checks keep for a node between restarts.
 type nodeChecks struct {
 	pending *image.Image
 	image   *image.Image
@@ -74,7 +74,7 @@ type nodeChecks struct {
 	epoch   kafka.LeaderEpoch
 }
 
-// simTotals count what a simulation has met.
+// simTotals counts the situations that a simulation has covered.
 type simTotals struct {
 	Active, Loads, Restarts                 int
 	Placed, Refused, Unknown                int
@@ -93,28 +93,28 @@ func (t *simTotals) add(o simTotals) {
 	}
 }
 
-// mustHaveSeenEverything fails a test whose seeds met too little.
-func (t *simTotals) mustHaveSeenEverything(tb testing.TB, seeds uint64) {
+// checkCoverage fails the test if its seeds missed any situation.
+func (t *simTotals) checkCoverage(tb testing.TB, seeds uint64) {
 	if seeds < 50 {
 		return
 	}
 	v := reflect.ValueOf(*t)
 	for i := range v.NumField() {
 		if f := v.Type().Field(i); f.IsExported() && v.Field(i).Int() == 0 {
-			tb.Errorf("%d seeds met no %s", seeds, f.Name)
+			tb.Errorf("%d seeds never covered %s", seeds, f.Name)
 		}
 	}
 }
 
-func newSimKnowledge() simKnowledge {
-	return simKnowledge{
-		asked: map[uint64]*simAsked{}, migrations: map[uint64]*simNode{}, world: replay.New(nil),
+func newSimOracle() simOracle {
+	return simOracle{
+		requests: map[uint64]*simRequest{}, migrations: map[uint64]*simNode{}, world: replay.New(nil),
 		topics: map[kafka.TopicID]bool{}, names: map[string]bool{}, epochs: map[brokerIncarnation]bool{}, blocks: map[int64]bool{},
 		hashes: map[kafka.Offset][sha256.Size]byte{}, leaders: map[kafka.LeaderEpoch]kafka.NodeID{},
 	}
 }
 
-// placed looks at what has come into the log.
+// placed updates the oracle with a proposal that was placed in the log.
 func (s *sim) placed(p *testlog.Proposal, o raft.Outcome) {
 	if !o.Accepted {
 		s.totals.Refused++
@@ -140,13 +140,13 @@ func (s *sim) placed(p *testlog.Proposal, o raft.Outcome) {
 	}
 }
 
-// watchTransactions checks that the records of a metadata transaction come from
-// one decision, and that a new controller ends what it finds open.
+// watchTransactions checks that the records of a metadata transaction come from one decision, and that a new controller aborts a transaction that it
+// finds open.
 func (s *sim) watchTransactions(v batch.View) {
 	it := v.MetadataRecords()
 	if v.Control() {
 		if s.transaction != 0 && v.Epoch() == s.transaction {
-			violated("a control batch at offset %d is inside of a transaction", v.BaseOffset())
+			violated("control batch at offset %d is inside a transaction", v.BaseOffset())
 		}
 		return
 	}
@@ -157,7 +157,7 @@ func (s *sim) watchTransactions(v batch.View) {
 		}
 		if s.transaction != 0 && v.Epoch() != s.transaction {
 			if _, abort := m.Record.(*record.AbortTransactionRecord); !abort {
-				violated("epoch %d goes on at offset %d with %s inside of the transaction of epoch %d", v.Epoch(), it.Offset(),
+				violated("epoch %d continues at offset %d with %s inside the transaction of epoch %d", v.Epoch(), it.Offset(),
 					m.Record.RecordName(), s.transaction)
 			}
 		}
@@ -173,19 +173,19 @@ func (s *sim) watchTransactions(v batch.View) {
 		case *record.TopicRecord, *record.PartitionRecord, *record.FeatureLevelRecord, *record.ConfigRecord, *record.ZkMigrationStateRecord:
 		default:
 			if s.transaction != 0 {
-				violated("%s at offset %d is inside of a transaction", m.Record.RecordName(), it.Offset())
+				violated("%s at offset %d is inside a transaction", m.Record.RecordName(), it.Offset())
 			}
 		}
 	}
 }
 
-// proposed checks who proposes what.
+// proposed checks the proposer, offsets and epoch of an append.
 func (s *sim) proposed(n *simNode, a *Append) {
 	s.leads(n.id, a.Epoch, "proposes in")
 	at := a.Base
 	for v, err := range batch.All(a.Batches) {
 		if err != nil || v.BaseOffset() != at || v.Epoch() != a.Epoch {
-			violated("node %d proposes a batch from %d of epoch %d where %d of epoch %d belongs (%v)", n.id, v.BaseOffset(), v.Epoch(), at,
+			violated("node %d proposed a batch at offset %d in epoch %d, want offset %d in epoch %d (%v)", n.id, v.BaseOffset(), v.Epoch(), at,
 				a.Epoch, err)
 		}
 		at = v.EndOffset()
@@ -194,17 +194,17 @@ func (s *sim) proposed(n *simNode, a *Append) {
 
 func (s *sim) leads(id kafka.NodeID, epoch kafka.LeaderEpoch, what string) {
 	if other, ok := s.leaders[epoch]; ok && other != id {
-		violated("two leaders in epoch %d: %d %s it, which is %d's", epoch, id, what, other)
+		violated("two leaders in epoch %d: node %d %s it, but its leader is %d", epoch, id, what, other)
 	}
 	s.leaders[epoch] = id
 }
 
-// noteStep learns what the core promised, before anything can spoil it.
+// noteStep records the core's obligations before a planted bug can alter them.
 func (s *sim) noteStep(n *simNode, ev Event, before role) {
 	c := n.core
 	switch ev := ev.(type) {
 	case Request:
-		q := s.asked[ev.ID]
+		q := s.requests[ev.ID]
 		for _, list := range [][]parkedReply{c.parked.uncommitted, c.parked.propagating} {
 			for _, r := range list {
 				if r.id == ev.ID {
@@ -213,7 +213,7 @@ func (s *sim) noteStep(n *simNode, ev Event, before role) {
 			}
 		}
 	case Cancelled:
-		s.asked[ev.ID].gone = true
+		s.requests[ev.ID].gone = true
 	case Fetched:
 		if b := kafka.BrokerID(ev.Replica); before == active {
 			n.seen[b] = max(n.seen[b], ev.Offset)
@@ -235,13 +235,13 @@ func (s *sim) noteStep(n *simNode, ev Event, before role) {
 		s.totals.Active++
 	}
 	for i := range c.parked.propagating {
-		if q := s.asked[c.parked.propagating[i].id]; q.commitMs == 0 {
+		if q := s.requests[c.parked.propagating[i].id]; q.commitMs == 0 {
 			q.commitMs = s.now
 		}
 	}
 }
 
-// check is what must be true after every step.
+// check verifies the invariants that must hold after every step.
 func (s *sim) check(n *simNode, ev Event, before role, out Effects) {
 	c := n.core
 	if c.parked.len() > c.cfg.MaxParked {
@@ -251,7 +251,7 @@ func (s *sim) check(n *simNode, ev Event, before role, out Effects) {
 		violated("node %d has %d bytes pending", n.id, c.bytes)
 	}
 	if out.WakeAtMs > 0 && out.WakeAtMs <= s.now && c.bytes > c.limits.pendingBytes {
-		violated("node %d wants to be woken at once, and can do nothing before a commit", n.id)
+		violated("node %d requested an immediate wakeup although it is blocked until a commit", n.id)
 	}
 	s.checkProbes(n, ev, before, out)
 	s.checkState(n, out.State)
@@ -270,14 +270,14 @@ func (s *sim) checkState(n *simNode, state *State) {
 		return
 	}
 	if state.Epoch < n.checks.epoch {
-		violated("node %d goes back from epoch %d to %d", n.id, n.checks.epoch, state.Epoch)
+		violated("node %d regressed from epoch %d to %d", n.id, n.checks.epoch, state.Epoch)
 	}
 	n.checks.epoch = state.Epoch
 	if state.Leader != kafka.NoNode {
-		s.leads(state.Leader, state.Epoch, "is said to lead")
+		s.leads(state.Leader, state.Epoch, "is reported to lead")
 	}
 	if state.Active != (n.core.role == active) || state.Active && state.Leader != n.id {
-		violated("node %d publishes %+v as %d", n.id, state, n.core.role)
+		violated("node %d published %+v in role %d", n.id, state, n.core.role)
 	}
 }
 
@@ -293,12 +293,12 @@ func (s *sim) checkCommitted(n *simNode) {
 	n.checks.image = im
 	hash, at := im.Hash(), im.At().Offset
 	if known, ok := s.hashes[at]; ok && known != hash {
-		violated("node %d has another image at offset %d than others", n.id, at)
+		violated("the image of node %d at offset %d differs from the other nodes", n.id, at)
 	}
 	s.hashes[at] = hash
 }
 
-// checkPending is the invariant of Core's pending, queue and next.
+// checkPending verifies the invariant on Core's pending, queue and next.
 func (s *sim) checkPending(n *simNode) {
 	c := n.core
 	if c.pending == n.checks.pending && len(c.queue) == n.checks.queued {
@@ -310,7 +310,7 @@ func (s *sim) checkPending(n *simNode) {
 	for i, b := range c.queue {
 		v, rest, err := batch.Next(b.data)
 		if err != nil || len(rest) > 0 || v.BaseOffset() != at || v.EndOffset() != b.end || v.Epoch() != c.epoch {
-			violated("node %d: batch %d of its queue is %d-%d of epoch %d, at offset %d of epoch %d (%v)", n.id, i, v.BaseOffset(),
+			violated("node %d: queued batch %d is %d-%d in epoch %d, want offset %d in epoch %d (%v)", n.id, i, v.BaseOffset(),
 				v.LastOffset(), v.Epoch(), at, c.epoch, err)
 		}
 		at = b.end
@@ -320,33 +320,32 @@ func (s *sim) checkPending(n *simNode) {
 		}
 	}
 	if at != c.next || size != c.bytes {
-		violated("node %d: its queue ends at %d with %d bytes, it thinks %d and %d", n.id, at, size, c.next, c.bytes)
+		violated("node %d: the queue ends at %d with %d bytes, but the core has %d and %d", n.id, at, size, c.next, c.bytes)
 	}
 	if !image.Diff(c.visible(), fold.Image()).Empty() {
 		violated("node %d: the pending image is not the fold of what is committed and queued", n.id)
 	}
 }
 
-// checkReply checks one reply; renounced says that the core stopped being active
-// in the same step, so that it no longer knows about the brokers.
-func (s *sim) checkReply(n *simNode, r Reply, renounced bool) {
+// checkReply checks one reply. resigned is true if the core stopped being active in the same step and therefore no longer tracks the brokers.
+func (s *sim) checkReply(n *simNode, r Reply, resigned bool) {
 	if from, ok := s.migrations[r.ID]; ok {
 		delete(s.migrations, r.ID)
 		if from != n || r.Response != nil || r.Err == nil && r.End > n.core.end() {
-			violated("node %d answers the batch %d of a migration with %+v, committed is %d", n.id, r.ID, r, n.core.end())
+			violated("node %d replied to migration batch %d with %+v at committed end %d", n.id, r.ID, r, n.core.end())
 		}
 		return
 	}
-	q := s.asked[r.ID]
+	q := s.requests[r.ID]
 	switch {
 	case q == nil:
-		violated("node %d answers request %d, which nobody has sent", n.id, r.ID)
+		violated("node %d replied to request %d, which was never sent", n.id, r.ID)
 	case q.node != n || q.gone:
-		violated("node %d answers request %d, which was not for it or is cancelled", n.id, r.ID)
+		violated("node %d replied to request %d, which was canceled or sent to another node", n.id, r.ID)
 	case q.replies > 0:
-		violated("node %d answers request %d again", n.id, r.ID)
+		violated("node %d replied to request %d twice", n.id, r.ID)
 	case (r.Err == nil) == (r.Response == nil):
-		violated("node %d answers request %d with %v and %v", n.id, r.ID, r.Response, r.Err)
+		violated("node %d replied to request %d with %v and %v", n.id, r.ID, r.Response, r.Err)
 	}
 	q.replies++
 	q.open = false
@@ -356,15 +355,15 @@ func (s *sim) checkReply(n *simNode, r Reply, renounced bool) {
 	}
 	s.totals.Acknowledged++
 	if q.need > n.core.end() {
-		violated("node %d answers request %d before offset %d is committed", n.id, r.ID, q.need)
+		violated("node %d replied to request %d before offset %d was committed", n.id, r.ID, q.need)
 	}
-	if q.visible && !renounced {
+	if q.visible && !resigned {
 		s.checkSeen(n, q)
 	}
-	s.checkAnswer(n, q, r.Response)
+	s.checkResponse(n, q, r.Response)
 }
 
-func (s *sim) checkFailure(n *simNode, q *simAsked, err *errors.Error) {
+func (s *sim) checkFailure(n *simNode, q *simRequest, err *errors.Error) {
 	switch err.Code {
 	case errors.NotController:
 		s.totals.Renounced++
@@ -375,47 +374,46 @@ func (s *sim) checkFailure(n *simNode, q *simAsked, err *errors.Error) {
 			s.totals.Busy++
 		}
 	default:
-		violated("node %d refuses request %d: %v", n.id, q.id, err)
+		violated("node %d rejected request %d: %v", n.id, q.id, err)
 	}
 }
 
-// checkSeen is read-your-writes: the reply comes when every unfenced broker has
-// applied the change, if it answers probes, else has fetched it; or after
-// PropagationWaitMs.
-func (s *sim) checkSeen(n *simNode, q *simAsked) {
+// checkSeen verifies read-your-writes. Before the reply, every unfenced broker must have applied the change if it responds to probes, or fetched it
+// otherwise, unless PropagationWaitMs has elapsed.
+func (s *sim) checkSeen(n *simNode, q *simRequest) {
 	s.totals.Waited++
 	for b := range n.core.committed().Brokers() {
 		seen := n.seen[b.ID]
 		if n.probes.answering[b.ID] == b.Epoch {
 			seen = s.brokers[b.ID].applied + 1
 			if s.brokers[b.ID].epoch != b.Epoch {
-				continue // that process is gone, as the controller will read in the log
+				continue // that incarnation has exited, which the controller has yet to read in the log
 			}
 		}
 		if (b.Fenced || b.IsMigratingZkBroker) || seen >= q.need {
 			continue
 		}
 		if q.commitMs == 0 || s.now < q.commitMs+simWait {
-			violated("node %d answers request %d before broker %d knows offset %d", n.id, q.id, b.ID, q.need-1)
+			violated("node %d replied to request %d before broker %d had offset %d", n.id, q.id, b.ID, q.need-1)
 		}
 		s.totals.GaveUp++
 		return
 	}
 }
 
-// checkAnswer compares an answer with the log: what it says has happened.
-func (s *sim) checkAnswer(n *simNode, q *simAsked, response kmsg.Response) {
+// checkResponse verifies that the log contains what a response reports.
+func (s *sim) checkResponse(n *simNode, q *simRequest, response kmsg.Response) {
 	switch resp := response.(type) {
 	case *kmsg.CreateTopicsResponse:
 		for _, t := range resp.Topics {
 			if t.ErrorCode == 0 && !s.topics[t.TopicID] || errors.Code(t.ErrorCode) == errors.TopicAlreadyExists && !s.names[t.Topic] {
-				violated("node %d says %d about creating %s, which is not in the log", n.id, t.ErrorCode, t.Topic)
+				violated("node %d returned code %d for creating %s, which is not in the log", n.id, t.ErrorCode, t.Topic)
 			}
 		}
 	case *kmsg.DeleteTopicsResponse:
 		for _, t := range resp.Topics {
 			if t.ErrorCode == 0 && s.world.Image().Topic(t.TopicID) != nil {
-				violated("node %d says that topic %s is deleted, and it is not", n.id, kafka.TopicID(t.TopicID))
+				violated("node %d reported topic %s as deleted, but it still exists", n.id, kafka.TopicID(t.TopicID))
 			}
 		}
 	case *kmsg.BrokerRegistrationResponse:
@@ -429,13 +427,13 @@ func (s *sim) checkAnswer(n *simNode, q *simAsked, response kmsg.Response) {
 		}
 		if s.blocks[resp.ProducerIDStart] ||
 			s.world.Image().ProducerIDs().Next < kafka.ProducerID(resp.ProducerIDStart+int64(resp.ProducerIDLen)) {
-			violated("node %d gives producer ids from %d on, which were given before or are not in the log", n.id, resp.ProducerIDStart)
+			violated("node %d allocated producer IDs from %d, which were already allocated or are not in the log", n.id, resp.ProducerIDStart)
 		}
 		s.blocks[resp.ProducerIDStart] = true
 	}
 }
 
-// checkHealed is what must be true when everything has been delivered.
+// checkHealed verifies the invariants that must hold once all events have been delivered.
 func (s *sim) checkHealed() {
 	var leader *simNode
 	for _, n := range s.nodes {
@@ -450,14 +448,14 @@ func (s *sim) checkHealed() {
 		}
 	}
 	if id, term := s.group.Leader(); leader == nil || leader.id != id {
-		violated("node %d leads raft's term %d, but is not active", id, term)
+		violated("node %d leads Raft term %d but is not active", id, term)
 	}
 	if len(leader.core.queue) > 0 || leader.core.parked.len() > 0 {
 		violated("node %d still has %d batches and %d replies", leader.id, len(leader.core.queue), leader.core.parked.len())
 	}
 	for _, q := range s.order {
 		if q.open {
-			violated("request %d, %s to node %d, has no answer", q.id, kmsg.NameForKey(q.body.Key()), q.node.id)
+			violated("request %d (%s to node %d) has no reply", q.id, kmsg.NameForKey(q.body.Key()), q.node.id)
 		}
 	}
 }

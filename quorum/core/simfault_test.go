@@ -7,8 +7,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// simFault is a bug that is planted around a core, to show that the simulation
-// finds its like.
+// simFault is a planted bug that wraps a core, to show that the simulation finds bugs of that kind.
 type simFault struct {
 	name   string
 	before func(n *simNode, ev Event) Event
@@ -46,21 +45,21 @@ var simFaults = []simFault{
 			}
 		}
 	}},
-	{name: "an applied offset beyond the log is believed", before: func(n *simNode, ev Event) Event {
+	{name: "an applied offset past the log end is accepted", before: func(n *simNode, ev Event) Event {
 		if p, ok := ev.(Probed); ok && p.Applied >= n.core.end() {
 			p.Applied = n.core.end() - 1
 			return p
 		}
 		return ev
 	}},
-	{name: "an unknown outcome is taken for a commit", before: func(n *simNode, ev Event) Event {
+	{name: "an unknown outcome is treated as a commit", before: func(n *simNode, ev Event) Event {
 		if a, ok := ev.(Appended); ok && !a.Accepted {
 			n.core.parked.propagating = append(n.core.parked.propagating, n.core.parked.uncommitted...)
 			n.core.parked.uncommitted = nil
 		}
 		return ev
 	}},
-	{name: "an unknown outcome is not minded", before: func(n *simNode, ev Event) Event {
+	{name: "an unknown outcome is ignored", before: func(n *simNode, ev Event) Event {
 		if a, ok := ev.(Appended); ok && !a.Accepted && n.core.role == active {
 			n.core.queue, n.core.inFlight = n.core.queue[n.core.inFlight:], 0
 			return nil
@@ -93,17 +92,17 @@ var simFaults = []simFault{
 			p.uncommitted = p.uncommitted[:1]
 		}
 	}},
-	{name: "a reply comes twice", after: func(n *simNode, _ Event, _ role, out *Effects) {
+	{name: "a reply is sent twice", after: func(n *simNode, _ Event, _ role, out *Effects) {
 		if len(out.Replies) == 1 && out.Replies[0].Err == nil {
 			n.core.parked.propagating = append(n.core.parked.propagating, parkedReply{id: out.Replies[0].ID, response: out.Replies[0].Response})
 		}
 	}},
-	{name: "those who wait are told nothing when leadership is lost", after: func(n *simNode, _ Event, before role, out *Effects) {
+	{name: "waiting requests get no reply when leadership is lost", after: func(n *simNode, _ Event, before role, out *Effects) {
 		if before == active && n.core.role != active {
 			out.Replies = nil
 		}
 	}},
-	{name: "losing leadership is told as success", after: func(n *simNode, _ Event, before role, out *Effects) {
+	{name: "losing leadership is reported as success", after: func(n *simNode, _ Event, before role, out *Effects) {
 		for i := range out.Replies {
 			if r := &out.Replies[i]; before == active && r.Err != nil && r.Err.Code == errors.NotController {
 				*r = Reply{ID: r.ID, Response: simDescribeQuorum().ResponseKind()}
@@ -112,7 +111,7 @@ var simFaults = []simFault{
 	}},
 }
 
-// TestSimulationFindsFaults plants each bug: some seed must find it.
+// TestSimulationFindsFaults plants each bug and checks that some seed finds it.
 func TestSimulationFindsFaults(t *testing.T) {
 	for i := range simFaults {
 		t.Run(simFaults[i].name, func(t *testing.T) { findFault(t, &simFaults[i]) })
@@ -127,5 +126,5 @@ func findFault(t *testing.T, fault *simFault) {
 			return
 		}
 	}
-	t.Errorf("%d seeds have not found it", seeds)
+	t.Errorf("%d seeds did not find the bug", seeds)
 }

@@ -10,8 +10,7 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// request sends one to the active controller, or to whoever thinks to be it, and
-// now and then to another.
+// request sends a request to a controller that considers itself active, or occasionally to a random controller.
 func (s *sim) request() {
 	var n *simNode
 	for _, other := range s.nodes {
@@ -23,22 +22,22 @@ func (s *sim) request() {
 		n = s.nodes[s.rnd.IntN(len(s.nodes))]
 	}
 	if n != nil {
-		s.ask(n, s.body(n))
+		s.send(n, s.body(n))
 	}
 }
 
-func (s *sim) ask(n *simNode, body kmsg.Request) {
+func (s *sim) send(n *simNode, body kmsg.Request) {
 	s.nextID++
-	patience := int64(2000)
-	if !s.told {
-		patience = 1 + s.rnd.Int64N(3000)
+	timeout := int64(2000)
+	if !s.scripted {
+		timeout = 1 + s.rnd.Int64N(3000)
 	}
-	q := &simAsked{id: s.nextID, node: n, body: body, open: true}
-	s.asked[q.id] = q
+	q := &simRequest{id: s.nextID, node: n, body: body, open: true}
+	s.requests[q.id] = q
 	s.order = append(s.order, q)
 	n.inbox = append(n.inbox, Request{
 		ID: q.id, Caller: controller.Caller{Principal: "User:sim", Host: "127.0.0.1"},
-		Body: body, DeadlineMs: s.now + patience,
+		Body: body, DeadlineMs: s.now + timeout,
 	})
 }
 
@@ -53,7 +52,7 @@ func (s *sim) body(n *simNode) kmsg.Request {
 	case p < 10:
 		name := fmt.Sprintf("t%d", s.rnd.IntN(6))
 		if s.rnd.IntN(4) == 0 {
-			return simCreate(name, 14+s.rnd.IntN(20)) // more than one batch holds
+			return simCreate(name, 14+s.rnd.IntN(20)) // too large for one batch
 		}
 		return simCreate(name, 1+s.rnd.IntN(3))
 	case p < 12:

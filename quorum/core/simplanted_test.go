@@ -8,8 +8,7 @@ import (
 	"kvorum/internal/planted"
 )
 
-// TestPlantedBugs leaves out rules of the replicated log: the simulation of
-// controllers finds that, too.
+// TestPlantedBugs disables rules of the replicated log and of hang detection, and checks that the simulations notice.
 func TestPlantedBugs(t *testing.T) {
 	defer planted.Set(planted.None)
 	for _, bug := range []planted.Bug{planted.StaleControllerCommits, planted.AnyTermClaims} {
@@ -23,7 +22,7 @@ func TestPlantedBugs(t *testing.T) {
 			planted.Set(bug)
 			problem, _ := findHang(t, 60)
 			if problem == "" {
-				t.Fatal("60 seeds of the model do not find it")
+				t.Fatal("60 seeds of the model did not find the bug")
 			}
 			t.Log(problem)
 		})

@@ -6,23 +6,21 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// simBroker is a broker as it really is: what it has fetched, and what it has
-// applied of that.
+// simBroker is a broker's actual state: what it has fetched and what it has applied.
 type simBroker struct {
 	epoch   kafka.BrokerEpoch
-	fetched kafka.Offset // the end of its log
+	fetched kafka.Offset // the broker's log end offset
 	applied kafka.Offset // the last offset in its metadata cache
 }
 
-// registered is a new process if the epoch is a new one: it has its log, and
-// applies it from the start.
+// registered simulates a restart if the epoch is new. The broker keeps its log and applies it again from the start.
 func (b *simBroker) registered(epoch kafka.BrokerEpoch) {
 	if b.epoch != epoch {
 		b.epoch, b.applied = epoch, kafka.NoOffset
 	}
 }
 
-// brokerApplies lets a broker get on with what it has fetched.
+// brokerApplies makes a broker apply some of the records that it has fetched.
 func (s *sim) brokerApplies() {
 	b := &s.brokers[s.rnd.IntN(simBrokers)]
 	if behind := b.fetched - 1 - b.applied; behind > 0 {
@@ -30,12 +28,12 @@ func (s *sim) brokerApplies() {
 	}
 }
 
-// simProbes is what the simulation knows of a node's probes.
+// simProbes is the simulation's record of a node's probes.
 type simProbes struct {
 	inFlight map[kafka.BrokerID]*simProbe
-	// overruled are those whose outcome came too late for the core.
-	overruled map[kafka.BrokerID]bool
-	// answering are the brokers, and their epochs, whose newest probe was answered.
+	// discardInFlight is the set of brokers whose probe result the core will ignore as too late.
+	discardInFlight map[kafka.BrokerID]bool
+	// answering maps each broker whose latest probe succeeded to its epoch.
 	answering map[kafka.BrokerID]kafka.BrokerEpoch
 }
 
@@ -48,32 +46,30 @@ func newSimProbes() simProbes {
 	return simProbes{map[kafka.BrokerID]*simProbe{}, map[kafka.BrokerID]bool{}, map[kafka.BrokerID]kafka.BrokerEpoch{}}
 }
 
-// answerProbe brings the outcome of a probe into the inbox: the truth, a failure
-// or, rarely, nonsense.
+// answerProbe delivers the outcome of a probe to the inbox: the correct offset, a failure or, rarely, a bogus offset.
 func (s *sim) answerProbe(n *simNode) {
 	id := kafka.BrokerID(s.rnd.IntN(simBrokers))
 	p := n.probes.inFlight[id]
-	if p == nil || p.answered || s.told {
+	if p == nil || p.answered || s.scripted {
 		return
 	}
 	p.answered = true
 	ev := Probed{Broker: id, Epoch: p.Epoch, Leader: p.Leader, Applied: s.brokers[id].applied}
 	switch {
 	case s.rnd.IntN(15) == 0 && !s.healing:
-		ev.Problem = "nobody is there"
+		ev.Problem = "connection refused"
 	case ev.Applied < 0:
-		ev.Problem = "it has nothing"
+		ev.Problem = "no metadata applied"
 	case s.rnd.IntN(6) == 0 && !s.healing:
 		ev.Applied = n.core.end() + 1_000_000
 	}
 	n.inbox = append(n.inbox, ev)
 }
 
-// checkProbes follows which brokers answer, as far as the core can know, and
-// checks that no broker is asked twice at a time or without need.
+// checkProbes tracks which brokers respond, as far as the core can know, and checks that no broker is probed concurrently or unnecessarily.
 func (s *sim) checkProbes(n *simNode, ev Event, before role, out Effects) {
 	k := &n.probes
-	if ev, ok := ev.(Probed); ok && before == active && ev.Leader == n.core.epoch && !k.overruled[ev.Broker] {
+	if ev, ok := ev.(Probed); ok && before == active && ev.Leader == n.core.epoch && !k.discardInFlight[ev.Broker] {
 		switch b := n.core.committed().Broker(ev.Broker); {
 		case b == nil || b.Epoch != ev.Epoch:
 		case ev.Problem != "":
@@ -85,7 +81,7 @@ func (s *sim) checkProbes(n *simNode, ev Event, before role, out Effects) {
 		}
 	}
 	if ev, ok := ev.(Probed); ok && ev.Leader == n.core.epoch {
-		delete(k.overruled, ev.Broker)
+		delete(k.discardInFlight, ev.Broker)
 		if p := k.inFlight[ev.Broker]; p != nil && p.Epoch == ev.Epoch {
 			delete(k.inFlight, ev.Broker)
 		}
@@ -95,7 +91,7 @@ func (s *sim) checkProbes(n *simNode, ev Event, before role, out Effects) {
 			id := kafka.BrokerID(note.Text[len("broker ")] - '0')
 			delete(k.answering, id)
 			if _, ok := k.inFlight[id]; ok {
-				k.overruled[id] = true
+				k.discardInFlight[id] = true
 			}
 		}
 	}
@@ -106,13 +102,13 @@ func (s *sim) checkProbes(n *simNode, ev Event, before role, out Effects) {
 	}
 	for _, p := range out.Probes {
 		if n.core.role != active {
-			violated("node %d probes and is not active", n.id)
+			violated("node %d sent a probe while not active", n.id)
 		}
 		if other, ok := k.inFlight[p.Broker]; ok && other.Epoch == p.Epoch {
-			violated("node %d probes broker %d twice at a time", n.id, p.Broker)
+			violated("node %d has two probes in flight for broker %d", n.id, p.Broker)
 		}
 		if k.answering[p.Broker] == p.Epoch && n.core.parked.len() == 0 {
-			violated("node %d probes broker %d, for which nobody waits", n.id, p.Broker)
+			violated("node %d probed broker %d although no reply is waiting", n.id, p.Broker)
 		}
 		k.inFlight[p.Broker] = &simProbe{Probe: p}
 	}

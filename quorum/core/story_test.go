@@ -20,31 +20,35 @@ import (
 	"kvorum/quorum/raft/rules"
 )
 
-// TestControllerLoopAsRecorded runs scripts of three cores. The commands:
+// TestControllerLoopAsRecorded runs scripts against three cores. The commands are:
 //
-//	start [limits=real] [death] [migrates] [eligible] [recovers] [hangs]  three new controllers, 100 to 102, which fence on proof of
-//	                                                              death, are there for a migration from ZooKeeper, know
-//	                                                              eligible leader replicas, recover uncleanly, or fence who hangs
-//	elect N                   raft elects N; nobody has heard of it
-//	hear N                    N hears who leads
-//	place [COUNT]             the oldest proposals come into the log
-//	drop                      what is not in the log never will be
-//	apply N                   N's core is given what is in the log
-//	settle N                  N learns the outcome of its oldest proposal
-//	rest                      all of the above until nothing happens
-//	create N NAME PARTITIONS  a request to N; register N BROKER [again], unfence N BROKER, list N, elect-unclean N likewise
-//	migrate N ID RECORD...    a batch of a migration: begin, end, abort, a state, or tID for a topic
-//	fetch N BROKER [steady]   a broker has fetched all that N has
-//	answer N BROKER OFFSET    a broker answers N's probe: it has applied OFFSET
-//	mute N BROKER             N's probe of a broker has failed
-//	hang-up N BROKER [ours]   the broker closes the connection of its last request to N, or N does
-//	dialed N BROKER refused|reached|spoke|silent   what became of N's newest dial
-//	told N BROKER EPOCH END   the broker answers N's newest query: its logs end at END, in leader epoch EPOCH
-//	untold N BROKER [old]     N's newest query of the broker has failed, or one before that
-//	pass MS                   time passes
-//	pause MS                  the same while no controller runs
-//	restart N                 N crashes and starts again
-//	log [from=OFFSET]         what is in the log
+//	start [OPTION...]         create controllers 100 to 102; the options are:
+//	    limits=real           use the production limits
+//	    death                 fence crashed brokers
+//	    hangs                 fence hanging brokers
+//	    migrates              enable migration from ZooKeeper
+//	    eligible              enable ELR
+//	    recovers              enable unclean recovery
+//	elect N                   Raft elects N; no node is notified yet
+//	hear N                    notify N of the current leader
+//	place [COUNT]             append the oldest proposals to the log
+//	drop                      discard the proposals that are not in the log
+//	apply N                   feed the log to N's core
+//	settle N                  deliver the outcome of N's oldest proposal
+//	rest                      deliver events until nothing is left
+//	create N NAME PARTITIONS  send a request to N; likewise register N BROKER [again], unfence N BROKER, list N, elect-unclean N
+//	migrate N ID RECORD...    send a migration batch; a record is begin, end, abort, a state, or tID for a topic
+//	fetch N BROKER [steady]   the broker fetches at N's log end
+//	answer N BROKER OFFSET    the broker responds to N's probe with applied offset OFFSET
+//	mute N BROKER             N's probe of the broker fails
+//	hang-up N BROKER [ours]   the broker closes the connection of its last request to N, or with "ours" N does
+//	dialed N BROKER refused|reached|spoke|silent   complete N's latest dial
+//	told N BROKER EPOCH END   the broker responds to N's latest query: its logs end at END in leader epoch EPOCH
+//	untold N BROKER [old]     N's latest query of the broker fails, or with "old" the previous one does
+//	pass MS                   advance the clock
+//	pause MS                  advance the clock while all controllers are paused
+//	restart N                 crash and restart N
+//	log [from=OFFSET]         print the log
 func TestControllerLoopAsRecorded(t *testing.T) {
 	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
 		var s *story
@@ -66,7 +70,7 @@ type story struct {
 func newStory(d *datadriven.TestData) *story {
 	s := &story{sim: newSim(0, nil), real: d.HasArg("limits"), death: d.HasArg("death"), migrates: d.HasArg("migrates"),
 		eligible: d.HasArg("eligible"), recovers: d.HasArg("recovers"), hangs: d.HasArg("hangs")}
-	s.told = true
+	s.scripted = true
 	for _, n := range s.nodes {
 		s.limit(n)
 	}
@@ -85,7 +89,7 @@ func (s *story) limit(n *simNode) {
 		n.core.cfg.Settings.UncleanRecovery, n.core.cfg.Settings.UncleanRecoveryTimeoutMs = controller.RecoveryAlways, 60_000
 	}
 	if s.eligible {
-		n.core.cfg.BalanceIntervalMs = 0 // it would hold elections, too
+		n.core.cfg.BalanceIntervalMs = 0 // leader balancing would also trigger elections
 		n.core.cfg.Bootstrap = controller.BootstrapRecords(image.MaxMetadataVersion, controller.DefaultFeatures(image.MaxMetadataVersion), nil)
 	}
 	if s.migrates {
@@ -100,13 +104,13 @@ func (s *story) node(t *testing.T, d *datadriven.TestData) *simNode {
 			return n
 		}
 	}
-	d.Fatalf(t, "%s of which node?", d.Cmd)
+	d.Fatalf(t, "%s: missing or unknown node", d.Cmd)
 	return nil
 }
 
 func (s *story) argument(t *testing.T, d *datadriven.TestData, i int) (v int64) {
 	if i >= len(d.CmdArgs) {
-		d.Fatalf(t, "%s wants more arguments", d.Cmd)
+		d.Fatalf(t, "%s: too few arguments", d.Cmd)
 	}
 	if _, err := fmt.Sscan(d.CmdArgs[i].Key, &v); err != nil {
 		d.Fatalf(t, "%v", err)
@@ -125,11 +129,11 @@ func (s *story) command(t *testing.T, d *datadriven.TestData) (out string) {
 	case "start":
 	case "elect":
 		id := s.node(t, d).id
-		s.tell("raft: %d leads term %d", id, s.group.Elect(id))
+		s.tracef("raft: %d leads term %d", id, s.group.Elect(id))
 	case "hear":
 		n := s.node(t, d)
-		s.hear(n)
-		s.takeNews(n)
+		s.pollLeadership(n)
+		s.takeLeadership(n)
 	case "place":
 		count := int64(1)
 		if len(d.CmdArgs) > 0 {
@@ -168,12 +172,12 @@ func (s *story) command(t *testing.T, d *datadriven.TestData) (out string) {
 	case "hang-up", "dialed":
 		s.step(s.node(t, d), s.deathEvent(t, d))
 	case "told", "untold":
-		s.step(s.node(t, d), s.logsTold(t, d))
+		s.step(s.node(t, d), s.logsReported(t, d))
 	case "pass", "pause":
 		s.now += s.argument(t, d, 0)
 		for _, n := range s.nodes {
 			if n.wake > 0 && n.wake <= s.now {
-				if d.Cmd == "pass" { // the one tick stands for all of that time
+				if d.Cmd == "pass" { // one tick stands in for all ticks in the interval
 					n.core.wakeAt = s.now
 				}
 				s.step(n, Tick{})
@@ -184,7 +188,7 @@ func (s *story) command(t *testing.T, d *datadriven.TestData) (out string) {
 		n.raft.Restart(0)
 		s.boot(n)
 		s.limit(n)
-		s.tell("%d: restarts", n.id)
+		s.tracef("%d: restarts", n.id)
 	case "migrate":
 		n := s.node(t, d)
 		ev := MigrationBatch{ID: uint64(s.argument(t, d, 1)), Epoch: n.core.epoch}
@@ -199,7 +203,7 @@ func (s *story) command(t *testing.T, d *datadriven.TestData) (out string) {
 		return describeLog(s.group.Batches(kafka.Offset(from)))
 	default:
 		n := s.node(t, d)
-		s.ask(n, s.request(t, d, n))
+		s.send(n, s.request(t, d, n))
 		if d.Cmd == "register" || d.Cmd == "unfence" {
 			q := n.inbox[len(n.inbox)-1].(Request)
 			q.Connection = uint64(10 + s.argument(t, d, 1))
@@ -223,7 +227,7 @@ func (s *story) deathEvent(t *testing.T, d *datadriven.TestData) Event {
 	return ev
 }
 
-func (s *story) logsTold(t *testing.T, d *datadriven.TestData) Event {
+func (s *story) logsReported(t *testing.T, d *datadriven.TestData) Event {
 	n, b := s.node(t, d), kafka.BrokerID(s.argument(t, d, 1))
 	ev := LogsTold{Broker: b, Round: n.core.recoveries.number}
 	if d.Cmd == "untold" {
@@ -278,7 +282,7 @@ func (s *story) request(t *testing.T, d *datadriven.TestData, n *simNode) kmsg.R
 	return nil
 }
 
-// migrationRecord is a record that a migration appends.
+// migrationRecord returns the migration record with the given name.
 func migrationRecord(t *testing.T, d *datadriven.TestData, name string) record.Message {
 	states := map[string]int8{"NONE": image.ZkNone, "MIGRATION": image.ZkMigration, "PRE_MIGRATION": image.ZkPreMigration,
 		"POST_MIGRATION": image.ZkPostMigration}
@@ -294,7 +298,7 @@ func migrationRecord(t *testing.T, d *datadriven.TestData, name string) record.M
 	}
 	id, err := strconv.Atoi(strings.TrimPrefix(name, "t"))
 	if err != nil {
-		d.Fatalf(t, "%s is no record of a migration", name)
+		d.Fatalf(t, "%s is not a migration record", name)
 	}
 	return record.Message{Record: &record.TopicRecord{Name: name, TopicID: kafka.TopicID{15: byte(id)}}}
 }
@@ -306,7 +310,7 @@ func (s *story) placeFirst() {
 	p := s.open[0]
 	s.open = s.open[1:]
 	o := s.group.Place(p)
-	s.tell("raft: %s of %d placed: %+v", p.Command.Kind, p.Node, o)
+	s.tracef("raft: %s of %d placed: %+v", p.Command.Kind, p.Node, o)
 	s.placed(p, o)
 }
 
@@ -322,9 +326,9 @@ func (s *story) rest() {
 		busy = len(s.open) > 0
 		s.placeFirst()
 		for _, n := range s.nodes {
-			s.hear(n)
-			busy = busy || n.news != nil || len(n.inbox) > 0 || n.raft.Behind() > 0
-			s.takeNews(n)
+			s.pollLeadership(n)
+			busy = busy || n.pendingLeadership != nil || len(n.inbox) > 0 || n.raft.Behind() > 0
+			s.takeLeadership(n)
 			s.applyAll(n)
 			s.settle(n, false)
 			s.takeInbox(n)
@@ -332,7 +336,7 @@ func (s *story) rest() {
 	}
 }
 
-// describeLog prints a log, equal records together.
+// describeLog formats a log, collapsing runs of the same record type.
 func describeLog(data []byte) string {
 	var out strings.Builder
 	for v := range batch.All(data) {
@@ -375,8 +379,8 @@ func recordName(v batch.View, it batch.MetadataIter) string {
 	return strings.TrimSuffix(m.Record.RecordName(), "Record")
 }
 
-// TestStartOfTheLog lets a core begin a log with the bootstrap records, clock
-// and endpoints of an Apache 4.3.1 controller: the same bytes come out.
+// TestStartOfTheLog starts a log with the bootstrap records, clock and endpoints of an Apache Kafka 4.3.1 controller, and checks that the core writes
+// the same bytes.
 func TestStartOfTheLog(t *testing.T) {
 	golden, err := os.ReadFile("testdata/apache-4.3.1-start.log")
 	if err != nil {
@@ -412,7 +416,7 @@ func TestStartOfTheLog(t *testing.T) {
 	log = append(log, out.Append.Batches...)
 	want := golden[:len(views[0])+len(views[1])]
 	if !bytes.Equal(log[:min(len(log), len(want))], want) {
-		t.Errorf("the log begins with\n%s\n%x\nApache's with\n%s\n%x", describeLog(log), log, describeLog(want), want)
+		t.Errorf("the log starts with\n%s\n%x\nApache Kafka's starts with\n%s\n%x", describeLog(log), log, describeLog(want), want)
 	}
 	v, _, err := batch.Next(log[len(want):])
 	if err != nil {
@@ -426,11 +430,11 @@ func TestStartOfTheLog(t *testing.T) {
 	}
 	own := m.Record.(*record.RegisterControllerRecord)
 	if own.IncarnationID != registration.IncarnationID || len(own.EndPoints) != 1 || own.EndPoints[0].Port != registration.EndPoints[0].Port {
-		t.Errorf("the controller registers as %+v, Apache's as %+v", own, registration)
+		t.Errorf("got registration %+v, Apache Kafka's is %+v", own, registration)
 	}
 }
 
-// apacheConfig reads a configuration out of the start of a log.
+// apacheConfig derives a Config from the first batches of a log.
 func apacheConfig(t *testing.T, views []batch.View) (Config, *record.RegisterControllerRecord) {
 	var cfg Config
 	it := views[0].MetadataRecords()

@@ -5,20 +5,19 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// timer is something the active controller decides by itself from time to time.
+// timer is a periodic decision of the active controller.
 type timer struct {
 	name   string
 	every  int64 // milliseconds
-	due    int64 // milliseconds since 1970; 0: not scheduled yet
+	due    int64 // milliseconds since the Unix epoch; 0 if not scheduled yet
 	decide func(controller.Input) (controller.Decision, bool)
 }
 
-// newTimers lists the periodic decisions. The bool of decide asks to be called
-// again at once, since the decision was one of several.
+// newTimers returns the periodic decisions. If decide returns true, it has more work and must be called again immediately.
 func (c *Core) newTimers() []timer {
 	timers := []timer{
 		{name: "fence expired brokers", every: c.sessionCheckMs(), decide: c.fenceExpired},
-		{name: "follow the membership", every: voterCheckMs, decide: c.followMembership},
+		{name: "sync the voter set with the Raft membership", every: voterCheckMs, decide: c.followMembership},
 		{name: "expire delegation tokens", every: 3_600_000, decide: once(controller.ExpireTokens)},
 	}
 	if c.cfg.MaxIdleMs > 0 {
@@ -36,7 +35,7 @@ func (c *Core) newTimers() []timer {
 // electionTimer is the name of the timer that looks for partitions without a leader.
 const electionTimer = "unclean elections"
 
-// electSoon makes that timer due, so that an election does not wait for its interval.
+// electSoon makes the election timer due now, so that an election does not wait for the timer's interval.
 func (c *Core) electSoon() {
 	for i := range c.timers {
 		if c.timers[i].name == electionTimer {
@@ -45,8 +44,8 @@ func (c *Core) electSoon() {
 	}
 }
 
-// sessionCheckMs is how often sessions are looked at: often enough that fencing
-// is late by a tenth of a session at most.
+// sessionCheckMs returns the interval between session expiry checks. It is short enough that fencing is late by at most a tenth of the session
+// timeout.
 func (c *Core) sessionCheckMs() int64 { return max(10, c.cfg.Settings.SessionTimeoutMs/20) }
 
 func once(decide func(controller.Input) controller.Decision) func(controller.Input) (controller.Decision, bool) {
@@ -67,19 +66,19 @@ func (c *Core) fenceExpired(in controller.Input) (controller.Decision, bool) {
 	return d, true
 }
 
-// excusePause keeps the time for which this controller did not run from counting against brokers: their heartbeats
-// lie unread in its sockets. It knows of that time by being woken much later than it had asked for.
-func (c *Core) excusePause() {
+// compensateForPause extends broker sessions by the time that this controller was paused, because the brokers' heartbeats are still unread in its
+// sockets. A pause is detected when the core wakes much later than it requested.
+func (c *Core) compensateForPause() {
 	if late := c.now - c.wakeAt; c.role == active && c.wakeAt > 0 && late > 2*c.sessionCheckMs() {
 		c.sessions.Excuse(late, c.now)
 	}
 }
 
-// maxTimerRounds bounds the decisions of one timer in one step, so that a large
-// rebalance cannot keep requests waiting; the rest follows in the next step.
+// maxTimerRounds limits the number of decisions per timer and step, so that a large rebalance cannot block requests. The remaining work runs in the
+// next step.
 const maxTimerRounds = 4
 
-// runTimers takes the decisions that are due.
+// runTimers runs the periodic decisions that are due.
 func (c *Core) runTimers() {
 	if c.role != active || c.transaction != nil {
 		return
@@ -107,7 +106,7 @@ func (c *Core) runTimers() {
 	}
 }
 
-// nextWake is when the core has something to do without an event.
+// nextWake returns the time at which the core must run next without an event.
 func (c *Core) nextWake() int64 {
 	next := c.parked.nextDeadline()
 	if c.reclaimAt > 0 && (next == 0 || c.reclaimAt < next) {
@@ -129,7 +128,7 @@ func (c *Core) nextWake() int64 {
 		next = c.transaction.dueMs
 	}
 	if c.role != active || c.bytes > c.limits.pendingBytes || c.transaction != nil {
-		return next // no timer runs: runTimers, and recover
+		return next // runTimers and recover are suspended
 	}
 	if due := c.recoveries.nextMs(); due > 0 && (next == 0 || due < next) {
 		next = due

@@ -12,45 +12,40 @@ import (
 	"kvorum/quorum/voters"
 )
 
-// The voter set in the log (KRaftVoters) is what brokers and tools know of the
-// controllers. It follows two things: where the controllers listen, and which directory
-// raft's membership has for each of them. Who is in it is decided by requests
-// (changing.go), and raft follows.
+// Brokers and tools learn about the controllers from the voter set in the log (KRaftVoters). The voter set tracks each controller's endpoints and the
+// directory ID that the Raft membership has for it. Additions and removals flow in the other direction: requests change the voter set (reconfig.go),
+// and the Raft membership follows.
 
-// voterCheckMs is the time between two looks at whether the voter set says what
-// the membership does. The first look is that long after the activation, so that
-// a membership change that was committed before the claim is known by then.
+// voterCheckMs is the interval between checks that the voter set matches the Raft membership. The first check runs one interval after activation, so
+// that any membership change committed before the claim is known by then.
 const voterCheckMs = 1000
 
-// maxVoterEndpoints bounds the listeners of a controller in the voter set, which every node keeps and
-// each change writes again. Kvorum's have 32 at most, and that of raft.
+// maxVoterEndpoints limits the number of listeners per controller in the voter set, which every node stores and every change rewrites. A kvorum
+// controller has at most 32, plus its Raft listener.
 const maxVoterEndpoints = 100
 
-// updateOwnEndpoints writes the voter set anew if this controller listens
-// elsewhere than it says (KafkaRaftClient's UpdateVoter for the leader itself):
-// brokers find the controllers by it.
+// updateOwnEndpoints writes a new voter set if this controller's endpoints have changed, because brokers use the voter set to find controllers. It
+// corresponds to UpdateVoter for the leader itself in KafkaRaftClient.
 func (c *Core) updateOwnEndpoints() {
 	i := c.voterAt(c.cfg.Self)
 	if i < 0 {
 		return
 	}
 	known := c.nextVoters.Voters[i].Endpoints
-	changes := c.changing.begun || slices.ContainsFunc(known, func(e record.VoterEndpoint) bool { return e.Name == voters.RaftListener })
+	changes := c.reconfig.enabled || slices.ContainsFunc(known, func(e record.VoterEndpoint) bool { return e.Name == voters.RaftListener })
 	own := c.cfg.VoterEndpoints(changes)
 	if slices.EqualFunc(known, own, sameEndpoint) {
 		return
 	}
 	c.changeVoter(i, func(v *record.QuorumVoter) { v.Endpoints = own })
-	c.note(false, "controller %d listens elsewhere than the voter set says: writing a new one", c.cfg.Self)
+	c.note(false, "endpoints of controller %d differ from the voter set; writing a new voter set", c.cfg.Self)
 }
 
-// followMembership writes the voter set anew for each controller whose directory
-// the membership knows by another id: its disk was lost and it was replaced. A
-// controller that is not a member is left as it is: it is being replaced.
+// followMembership writes a new voter set for each controller that has a different directory ID in the Raft membership, which means that it was
+// replaced after losing its disk. A controller that is not a Raft member is left unchanged, because its replacement is still in progress.
 //
-// Each change is a record of its own: brokers stop when one record changes more
-// than one voter, that is, when more than one (id, directory id) is new or gone
-// (VoterSetHistory.addAt, VoterSet.hasOverlappingMajority).
+// Each change is a separate record. Brokers stop if one record changes more than one voter, that is, if it adds or removes more than one (ID,
+// directory ID) pair (VoterSetHistory.addAt, VoterSet.hasOverlappingMajority).
 func (c *Core) followMembership(controller.Input) (controller.Decision, bool) {
 	if c.nextVoters == nil {
 		return controller.Decision{}, false
@@ -62,13 +57,12 @@ func (c *Core) followMembership(controller.Input) (controller.Decision, bool) {
 			continue
 		}
 		c.changeVoter(i, func(v *record.QuorumVoter) { v.VoterDirectoryID = directory })
-		c.note(false, "controller %d has directory %s instead of %s: writing a new voter set", v.VoterID, directory, v.VoterDirectoryID)
+		c.note(false, "controller %d has directory %s instead of %s; writing a new voter set", v.VoterID, directory, v.VoterDirectoryID)
 	}
 	return controller.Decision{}, false
 }
 
-// voterAt is the place of a controller in the newest voter set, -1 if there is
-// no set or it is not in it.
+// voterAt returns the index of a controller in the latest voter set, or -1 if there is no voter set or the controller is not in it.
 func (c *Core) voterAt(id kafka.NodeID) int {
 	if c.nextVoters == nil {
 		return -1
@@ -86,11 +80,10 @@ func (c *Core) changeVoter(i int, change func(*record.QuorumVoter)) {
 // writeVoters queues a voter set.
 func (c *Core) writeVoters(updated *record.KRaftVoters) {
 	c.enqueue(pendingBatch{end: c.next + 1, data: controlBatch(c.next, c.epoch, c.now, updated)})
-	c.nextVoters, c.changing.written = updated, c.next
+	c.nextVoters, c.reconfig.written = updated, c.next
 }
 
-// updateVoter writes where a controller listens now, as it says itself (UpdateRaftVoter). The
-// answer does not wait for the commit.
+// updateVoter handles UpdateRaftVoter, with which a controller reports its current endpoints. The response does not wait for the commit.
 func (c *Core) updateVoter(ev Request) {
 	req := ev.Body.(*kmsg.UpdateRaftVoterRequest)
 	resp := req.ResponseKind().(*kmsg.UpdateRaftVoterResponse)
@@ -110,37 +103,37 @@ func (c *Core) updateVoter(ev Request) {
 	case c.checkVoter(who, endpoints) != nil || versions.MinSupportedVersion < 0 || versions.MinSupportedVersion > kraftVersion ||
 		versions.MaxSupportedVersion < kraftVersion:
 		code = errors.InvalidRequest
-	case c.end() < c.changing.written:
+	case c.end() < c.reconfig.written:
 		code = errors.RequestTimedOut
 	case i < 0 || c.nextVoters.Voters[i].VoterDirectoryID != who.Directory:
 		code = errors.VoterNotFound
 	case !slices.EqualFunc(c.nextVoters.Voters[i].Endpoints, endpoints, sameEndpoint):
 		c.changeVoter(i, func(v *record.QuorumVoter) { v.Endpoints = endpoints })
-		c.note(false, "controller %d says that it listens elsewhere: writing a new voter set", who.Node)
+		c.note(false, "controller %d reported new endpoints; writing a new voter set", who.Node)
 	}
 	resp.ErrorCode = int16(code)
 	c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Response: resp})
 }
 
-// checkVoter refuses a controller without an id, or that brokers would not find.
+// checkVoter rejects a controller that has no valid identity or that brokers could not reach.
 func (c *Core) checkVoter(who voters.Controller, endpoints []record.VoterEndpoint) *errors.Error {
 	if who.Node < 0 || who.Directory.IsZero() {
-		return errors.New(errors.InvalidRequest, "the request names no controller, or not its directory id")
+		return errors.New(errors.InvalidRequest, "the request does not specify a valid controller ID and directory ID")
 	}
 	if len(endpoints) > maxVoterEndpoints {
-		return errors.New(errors.InvalidRequest, "the request gives controller %d %d listeners, and %d are possible",
+		return errors.New(errors.InvalidRequest, "controller %d has %d listeners in the request, which exceeds the limit of %d",
 			who.Node, len(endpoints), maxVoterEndpoints)
 	}
 	found, seen := false, map[string]bool{}
 	for _, e := range endpoints {
-		if seen[e.Name] { // some nodes would take the first one, and others the last
-			return errors.New(errors.InvalidRequest, "the request names the listener %s of controller %d twice", e.Name, who.Node)
+		if seen[e.Name] { // some nodes would use the first entry, and others the last
+			return errors.New(errors.InvalidRequest, "the request specifies listener %s of controller %d twice", e.Name, who.Node)
 		}
 		seen[e.Name] = true
 		found = found || e.Name == c.cfg.Endpoints[0].Name && e.Host != "" && e.Port != 0
 	}
 	if !found {
-		return errors.New(errors.InvalidRequest, "the request does not say where controller %d has the listener %s",
+		return errors.New(errors.InvalidRequest, "the request for controller %d has no host and port for listener %s",
 			who.Node, c.cfg.Endpoints[0].Name)
 	}
 	return nil

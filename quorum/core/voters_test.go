@@ -16,21 +16,21 @@ import (
 	"kvorum/quorum/voters"
 )
 
-// lone is one core on a log of its own, with every voter set that it writes.
-type lone struct {
+// soloCore is a single core with its own log. It records every voter set that the core writes.
+type soloCore struct {
 	t       *testing.T
 	machine *testlog.Machine
 	log     []byte
 	core    *Core
 	now     int64
-	written []*record.KRaftVoters // by the log's order
+	written []*record.KRaftVoters // in log order
 	follow  *replay.Replayer
-	steps   []voters.Step // of raft's membership, as the core wants them
+	steps   []voters.Step // Raft membership steps that the core requested
 	replies []Reply
 }
 
-func newLone(t *testing.T) *lone {
-	l := &lone{t: t, machine: testlog.NewMachine(0), now: 1_700_000_000_000}
+func newSoloCore(t *testing.T) *soloCore {
+	l := &soloCore{t: t, machine: testlog.NewMachine(0), now: 1_700_000_000_000}
 	l.follow = replay.New(func(_ kafka.Offset, _ kafka.LeaderEpoch, control record.Control) {
 		if v, ok := control.(*record.KRaftVoters); ok {
 			l.written = append(l.written, v)
@@ -39,15 +39,14 @@ func newLone(t *testing.T) *lone {
 	return l
 }
 
-func loneDirectory(id kafka.NodeID, generation byte) kafka.DirectoryID {
+func testDirectory(id kafka.NodeID, generation byte) kafka.DirectoryID {
 	return kafka.DirectoryID{0: 9, 14: generation, 15: byte(id)}
 }
 
-// start makes a new core, as a start of controller self does, and lets it become
-// active.
-func (l *lone) start(self kafka.NodeID, term uint64) {
+// start creates a new core for controller self, as on startup, and makes it active.
+func (l *soloCore) start(self kafka.NodeID, term uint64) {
 	cfg := Config{
-		Self: self, DirectoryID: loneDirectory(self, 0), Incarnation: kafka.UUID{0: 7, 14: byte(term), 15: byte(self)},
+		Self: self, DirectoryID: testDirectory(self, 0), Incarnation: kafka.UUID{0: 7, 14: byte(term), 15: byte(self)},
 		Bootstrap: controller.BootstrapRecords(image.MaxMetadataVersion, controller.DefaultFeatures(image.MaxMetadataVersion), nil),
 		Settings: controller.Settings{ClusterID: "AAAAAAAAAAAAAAAAAAAAAQ", NodeID: self, SessionTimeoutMs: 9000,
 			ControllerFeatures: image.SupportedFeatures(), VoterIDs: []kafka.NodeID{1, 2, 3}},
@@ -63,8 +62,8 @@ func (l *lone) start(self kafka.NodeID, term uint64) {
 	}
 }
 
-// step runs an event and all that follows from it.
-func (l *lone) step(ev Event) {
+// step processes an event and all events that result from it.
+func (l *soloCore) step(ev Event) {
 	l.t.Helper()
 	out, err := l.core.Step(l.now, ev)
 	if err != nil {
@@ -84,12 +83,12 @@ func (l *lone) step(ev Event) {
 	}
 }
 
-// commit puts a proposal into the log and feeds the core what became of it.
-func (l *lone) commit(c rules.Command) {
+// commit appends a proposal to the log and feeds the outcome to the core.
+func (l *soloCore) commit(c rules.Command) {
 	l.t.Helper()
 	o, data := l.machine.Apply(c)
 	if !o.Accepted {
-		l.t.Fatalf("a proposal was refused: %+v", c)
+		l.t.Fatalf("proposal was rejected: %+v", c)
 	}
 	l.log = append(l.log, data...)
 	if _, err := l.follow.Feed(data); err != nil {
@@ -103,11 +102,11 @@ func (l *lone) commit(c rules.Command) {
 	}
 }
 
-// members tells the core of generations of directories and lets time pass.
-func (l *lone) members(generations map[kafka.NodeID]byte) {
+// members reports a membership with the given directory generations to the core, and advances the clock.
+func (l *soloCore) members(generations map[kafka.NodeID]byte) {
 	directories := map[kafka.NodeID]kafka.DirectoryID{}
 	for id, g := range generations {
-		directories[id] = loneDirectory(id, g)
+		directories[id] = testDirectory(id, g)
 	}
 	l.step(Membership{Directories: directories})
 	for range 3 {
@@ -124,9 +123,9 @@ func directories(v *record.KRaftVoters) map[kafka.NodeID]kafka.DirectoryID {
 	return out
 }
 
-// checkHistory is Kafka's rule (VoterSet.hasOverlappingMajority): from one voter
-// set to the next at most one (id, directory id) goes and at most one comes.
-func (l *lone) checkHistory() {
+// checkHistory enforces Kafka's rule (VoterSet.hasOverlappingMajority): consecutive voter sets differ by at most one removed and one added (ID,
+// directory ID) pair.
+func (l *soloCore) checkHistory() {
 	l.t.Helper()
 	gone := func(a, b *record.KRaftVoters) (n int) {
 		have := directories(b)
@@ -145,11 +144,11 @@ func (l *lone) checkHistory() {
 	}
 }
 
-func (l *lone) check(sets int, generations map[kafka.NodeID]byte) {
+func (l *soloCore) check(sets int, generations map[kafka.NodeID]byte) {
 	l.t.Helper()
 	want := map[kafka.NodeID]kafka.DirectoryID{}
 	for id, g := range generations {
-		want[id] = loneDirectory(id, g)
+		want[id] = testDirectory(id, g)
 	}
 	last := l.written[len(l.written)-1]
 	if len(l.written) != sets || !maps.Equal(directories(last), want) {
@@ -157,38 +156,38 @@ func (l *lone) check(sets int, generations map[kafka.NodeID]byte) {
 	}
 	for _, v := range last.Voters {
 		if len(v.Endpoints) != 1 || v.Endpoints[0].Port != uint16(9000+v.VoterID) {
-			l.t.Errorf("voter %d has the endpoints %v", v.VoterID, v.Endpoints)
+			l.t.Errorf("voter %d has endpoints %v", v.VoterID, v.Endpoints)
 		}
 	}
 	if state := l.core.State(); state.Voters == nil || !maps.Equal(directories(state.Voters), want) {
-		l.t.Errorf("the state has the voters %v, want %v", state.Voters, want)
+		l.t.Errorf("state has voters %v, want %v", state.Voters, want)
 	}
 	l.checkHistory()
 }
 
-// The voter set follows the membership, one voter in each record.
+// The voter set tracks the Raft membership, changing one voter per record.
 func TestVotersFollowMembership(t *testing.T) {
-	l := newLone(t)
+	l := newSoloCore(t)
 	l.start(1, 1)
 	original := map[kafka.NodeID]byte{1: 0, 2: 0, 3: 0}
 	l.check(1, original)
 
 	l.members(original)
 	l.check(1, original)
-	// While a controller is being replaced it is no member: its voter stays.
+	// A controller that is being replaced is not a Raft member, but it stays in the voter set.
 	l.members(map[kafka.NodeID]byte{1: 0, 3: 0})
 	l.check(1, original)
 	l.members(map[kafka.NodeID]byte{1: 0, 2: 1, 3: 0})
 	l.check(2, map[kafka.NodeID]byte{1: 0, 2: 1, 3: 0})
-	// One that nobody formatted the quorum with is not made a voter.
+	// A Raft member that was never in the voter set is not added to it.
 	l.members(map[kafka.NodeID]byte{1: 0, 2: 1, 3: 0, 4: 0})
 	l.check(2, map[kafka.NodeID]byte{1: 0, 2: 1, 3: 0})
-	// Two at once: the first active controller after both was away.
+	// Two directories change together, as seen by the first active controller after both replacements.
 	l.members(map[kafka.NodeID]byte{1: 0, 2: 2, 3: 1})
 	l.check(4, map[kafka.NodeID]byte{1: 0, 2: 2, 3: 1})
 
-	// The next active controller reads it from the log, though it was formatted with
-	// the lost directories, and waits until it knows the membership.
+	// The next active controller was formatted with the old directories. It reads the voter set from the log, and changes nothing until it knows the
+	// membership.
 	l.start(3, 2)
 	l.now += 10 * voterCheckMs
 	l.step(Tick{})
@@ -197,21 +196,20 @@ func TestVotersFollowMembership(t *testing.T) {
 	l.check(5, map[kafka.NodeID]byte{1: 0, 2: 2, 3: 2})
 }
 
-// Voter sets go through the pipeline like everything else: with a slow quorum two
-// changes are queued, the second on top of the first.
+// Voter sets use the normal write pipeline. With a slow quorum, two changes are queued, and the second builds on the first.
 func TestVotersQueued(t *testing.T) {
-	l := newLone(t)
+	l := newSoloCore(t)
 	l.start(1, 1)
-	l.core.members = map[kafka.NodeID]kafka.DirectoryID{2: loneDirectory(2, 1), 3: loneDirectory(3, 1)}
-	l.now += voterCheckMs // the first look
+	l.core.members = map[kafka.NodeID]kafka.DirectoryID{2: testDirectory(2, 1), 3: testDirectory(3, 1)}
+	l.now += voterCheckMs // time of the first check
 	out, err := l.core.Step(l.now, Tick{})
 	if err != nil || out.Append == nil {
-		t.Fatalf("the step gave %+v, %v", out, err)
+		t.Fatalf("got %+v, %v, want an append", out, err)
 	}
 	l.now += voterCheckMs
 	again, err := l.core.Step(l.now, Tick{})
 	if err != nil || again.Append != nil {
-		t.Fatalf("with an append in flight the step gave %+v, %v", again, err)
+		t.Fatalf("with an append in flight: got %+v, %v, want no append", again, err)
 	}
 	l.commit(rules.Command{Kind: rules.Append, Epoch: out.Append.Epoch, Base: out.Append.Base, Batches: out.Append.Batches})
 	l.check(3, map[kafka.NodeID]byte{1: 0, 2: 1, 3: 1})
@@ -220,6 +218,6 @@ func TestVotersQueued(t *testing.T) {
 		ends = append(ends, v.EndOffset())
 	}
 	if !slices.IsSorted(ends) || l.core.next != l.machine.End() || len(l.core.queue) != 0 {
-		t.Errorf("the log ends at %d, the core at %d with %d batches queued", l.machine.End(), l.core.next, len(l.core.queue))
+		t.Errorf("the log ends at %d, but the core is at %d with %d queued batches", l.machine.End(), l.core.next, len(l.core.queue))
 	}
 }

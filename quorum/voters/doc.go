@@ -1,12 +1,11 @@
-// Package voters decides how a quorum of controllers changes while it runs.
+// Package voters defines the rules for changing the controller quorum at runtime.
 //
-// Two things say who belongs to the quorum: raft's membership, which counts the votes,
-// and the voter set in the metadata log (KRaftVoters), by which brokers and tools find
-// the controllers. The log decides and raft follows. A request to add or to remove a
-// controller becomes a new voter set, if MayAdd or MayRemove has nothing against it;
-// once that is committed, the active controller does what Next says until raft's
-// membership is the same. Nothing else has to be remembered: whoever becomes the active
-// controller in between finds in the two sets what is left to do.
+// Quorum membership is stored in two places. The Raft membership determines whose votes count. The voter set in the metadata log (KRaftVoters) is how
+// brokers and tools find the controllers. The voter set is authoritative, and the Raft membership follows it.
 //
-// quorum/core asks these rules; quorum/raft carries the steps out.
+// A request to add or remove a controller produces a new voter set if MayAdd or MayRemove allows it. Once that set is committed, the active
+// controller executes the steps that Next returns until the Raft membership matches. No other state is needed: after a failover, the new active
+// controller derives the remaining work from the difference between the two.
+//
+// Package quorum/core evaluates these rules, and package quorum/raft executes the steps.
 package voters

@@ -13,32 +13,31 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The model is a quorum that changes all the time while its controllers come and go. It
-// has no log but the voter sets, and of raft only what changes the membership: a majority of
-// the voters has to be there, one change is made at a time, and who was removed never comes
-// back. What the active controller decides may be carried out late, when another one leads.
+// The model simulates a quorum that is reconfigured continuously while its controllers stop and start. Its log contains only voter sets. It models
+// only Raft's membership rules: a majority of the voters must be running, one change is made at a time, and a removed member never returns. A step
+// may execute late, after another controller has become the leader.
 
 const (
 	modelNodes = 7
 	modelSteps = 400
 )
 
-// model is one run.
+// model is one simulation run.
 type model struct {
 	rnd *rand.Rand
-	// directories are those that the nodes have now; one that loses its disk gets another.
+	// directories holds each node's current directory ID. A node that loses its disk gets a new one.
 	directories Directories
-	up          map[kafka.NodeID]bool // it runs
-	slow        map[kafka.NodeID]bool // it runs, and is behind
+	up          map[kafka.NodeID]bool // running
+	slow        map[kafka.NodeID]bool // running but lagging
 
 	voting, following Directories
-	gone              map[Controller]bool // removed from raft, for ever
-	change            int                 // counts raft's changes of the membership
+	gone              map[Controller]bool // permanently removed from Raft
+	change            int                 // number of Raft membership changes
 
 	named  Directories
-	before map[kafka.NodeID]bool // who has ever been in a voter set
-	// last is what the newest voter set has changed, and writer who led then; removed are those of
-	// whom somebody was told that they are removed.
+	before map[kafka.NodeID]bool // nodes that have ever been in a voter set
+	// last is the change made by the latest voter set, and writer is the epoch in which it was written. removed holds the controllers whose removal has
+	// been acknowledged to a client.
 	last    Change
 	writer  int
 	removed map[Controller]bool
@@ -46,11 +45,11 @@ type model struct {
 	leader kafka.NodeID
 	epoch  int
 	late   []lateStep
-	story  []string
+	trace  []string
 	seen   map[string]int
 }
 
-// lateStep is a step on its way to raft, which takes it if the membership is still what it was.
+// lateStep is a step in flight. Raft accepts it only if the membership has not changed since it was issued.
 type lateStep struct {
 	Step
 	change int
@@ -73,39 +72,39 @@ func newModel(seed uint64) *model {
 	return m
 }
 
-// directory draws a new id.
+// directory generates a random directory ID.
 func (m *model) directory(n kafka.NodeID) kafka.DirectoryID {
 	return kafka.DirectoryID{0: 1, 1: byte(n), 2: byte(m.rnd.Uint32()), 3: byte(m.rnd.Uint32()), 4: byte(m.rnd.Uint32())}
 }
 
-func (m *model) tell(format string, args ...any) {
-	m.story = append(m.story, fmt.Sprintf(format, args...))
+func (m *model) tracef(format string, args ...any) {
+	m.trace = append(m.trace, fmt.Sprintf(format, args...))
 }
 
-// there reports whether a controller runs with that directory.
-func (m *model) there(c Controller) bool { return m.up[c.Node] && m.directories.has(c) }
+// isRunning reports whether a controller is running with the given directory.
+func (m *model) isRunning(c Controller) bool { return m.up[c.Node] && m.directories.has(c) }
 
 func (m *model) majority(of Directories) bool {
 	n := 0
 	for _, c := range of.each() {
-		if m.there(c) {
+		if m.isRunning(c) {
 			n++
 		}
 	}
 	return 2*n > len(of)
 }
 
-// quorum is what the active controller knows.
+// quorum returns the active controller's view.
 func (m *model) quorum() *Quorum {
 	q := &Quorum{Self: m.leader, Named: m.named, Voting: m.voting, Following: m.following,
-		Current: func(c Controller) bool { return c.Node == m.leader || m.there(c) && !m.slow[c.Node] }}
+		Current: func(c Controller) bool { return c.Node == m.leader || m.isRunning(c) && !m.slow[c.Node] }}
 	if m.writer < m.epoch {
 		q.Earlier = &m.last
 	}
 	return q
 }
 
-// leads reports whether there is an active controller that can commit something.
+// leads reports whether there is an active controller that can commit.
 func (m *model) leads() bool {
 	return m.leader != kafka.NoNode && m.up[m.leader] && m.majority(m.voting)
 }
@@ -117,28 +116,28 @@ func (m *model) elect() {
 	}
 	var can []kafka.NodeID
 	for _, c := range m.voting.each() {
-		if m.there(c) {
+		if m.isRunning(c) {
 			can = append(can, c.Node)
 		}
 	}
 	m.leader = can[m.rnd.IntN(len(can))]
 	m.epoch++
-	m.tell("%d leads", m.leader)
+	m.tracef("%d leads", m.leader)
 }
 
-// something happens.
-func (m *model) something() error {
+// randomStep performs one random action.
+func (m *model) randomStep() error {
 	n := kafka.NodeID(m.rnd.IntN(modelNodes))
 	switch m.rnd.IntN(12) {
 	case 0:
 		m.up[n] = false
-		m.tell("%d stops", n)
+		m.tracef("%d stops", n)
 		if n == m.leader {
 			m.leader = kafka.NoNode
 		}
 	case 1, 2:
 		m.up[n] = true
-		m.tell("%d runs", n)
+		m.tracef("%d starts", n)
 	case 3:
 		m.slow[n] = !m.slow[n] && n != m.leader
 	case 4:
@@ -150,14 +149,14 @@ func (m *model) something() error {
 	case 7:
 		return m.request(n)
 	case 8:
-		return m.carryOut(true)
+		return m.execute(true)
 	default:
-		return m.goOn(m.rnd.IntN(4) == 0)
+		return m.reconcile(m.rnd.IntN(4) == 0)
 	}
 	return nil
 }
 
-// join lets a node that is no voter follow raft's log, with the directory that it has or a new one.
+// join adds a non-voter as a Raft observer, with either its current directory or a new one.
 func (m *model) join(n kafka.NodeID) {
 	if _, votes := m.voting[n]; votes || !m.leads() || !m.up[n] {
 		return
@@ -168,10 +167,10 @@ func (m *model) join(n kafka.NodeID) {
 	}
 	m.following[n] = m.directories[n]
 	m.change++
-	m.tell("%d follows with directory %s", n, m.directories[n])
+	m.tracef("%d joins as an observer with directory %s", n, m.directories[n])
 }
 
-// leave ends the membership that a node has.
+// leave removes a node from the Raft membership.
 func (m *model) leave(n kafka.NodeID) {
 	for _, of := range []Directories{m.voting, m.following} {
 		if directory, is := of[n]; is {
@@ -185,8 +184,8 @@ func (m *model) leave(n kafka.NodeID) {
 	}
 }
 
-// replace is what becomes of a voter whose disk is lost (storage replace-controller): raft has a
-// new one in its place, and the voter set hears of it later.
+// replace simulates replacing a voter that has lost its disk (storage replace-controller). The Raft membership changes first, and the voter set is
+// updated later.
 func (m *model) replace(n kafka.NodeID) {
 	if _, votes := m.voting[n]; !votes || n == m.leader || !m.leads() || !m.majority(m.voting.without(n)) || len(m.voting) == 1 {
 		return
@@ -195,7 +194,7 @@ func (m *model) replace(n kafka.NodeID) {
 	m.directories[n] = m.directory(n)
 	m.voting[n] = m.directories[n]
 	m.up[n] = true
-	m.tell("%d is replaced", n)
+	m.tracef("%d is replaced", n)
 	m.seen["replaced"]++
 }
 
@@ -236,31 +235,31 @@ func (m *model) request(n kafka.NodeID) error {
 	if directory, named := m.named[n]; named {
 		wanted = Change{Controller{n, directory}, false}
 	}
-	wrote, err := m.ask(wanted)
+	wrote, err := m.submit(wanted)
 	if !wrote || err != nil || m.rnd.IntN(4) > 0 {
 		return err
 	}
-	// The answer is lost with the active controller, and the client asks the next one.
+	// The response is lost in a failover, and the client retries on the next active controller.
 	m.elect()
 	if !m.leads() {
 		return nil
 	}
-	m.seen["asked again"]++
+	m.seen["retried"]++
 	if !m.quorum().Repeats(wanted) {
-		return fmt.Errorf("%v was changed, added: %t, and who asks again is refused", wanted.Controller, wanted.Added)
+		return fmt.Errorf("the retry of a completed change of %v (added: %t) was rejected", wanted.Controller, wanted.Added)
 	}
 	return nil
 }
 
-// ask reports whether the active controller has written what a client wants.
-func (m *model) ask(wanted Change) (bool, error) {
+// submit sends a change to the active controller and reports whether the controller wrote it.
+func (m *model) submit(wanted Change) (bool, error) {
 	q, c := m.quorum(), wanted.Controller
 	if wanted.Added {
 		if err := q.MayAdd(c); err != nil {
 			m.seen["add: "+err.Code.String()]++
 			return false, nil
 		}
-		m.tell("%d is to be added", c.Node)
+		m.tracef("request to add %d", c.Node)
 		m.seen["added"]++
 		return true, m.write(m.named.with(c))
 	}
@@ -268,11 +267,11 @@ func (m *model) ask(wanted Change) (bool, error) {
 		m.seen["remove: "+err.Code.String()]++
 		return false, nil
 	}
-	m.tell("%d is to be removed", c.Node)
+	m.tracef("request to remove %d", c.Node)
 	switch first := q.First(c); first.Action {
-	case HandOver: // and the client asks that one
+	case HandOver: // the client then retries on the new leader
 		m.late = append(m.late, lateStep{first, m.change})
-		return false, m.carryOut(false)
+		return false, m.execute(false)
 	case Remove:
 		m.leave(c.Node)
 	}
@@ -284,12 +283,12 @@ func (m *model) ask(wanted Change) (bool, error) {
 	return true, nil
 }
 
-// goOn is what the active controller does by itself.
-func (m *model) goOn(late bool) error {
+// reconcile runs the active controller's background work.
+func (m *model) reconcile(late bool) error {
 	if !m.leads() {
 		return nil
 	}
-	for _, c := range m.voting.each() { // the voter set follows a replacement, one voter at a time
+	for _, c := range m.voting.each() { // update the voter set after replacements, one voter at a time
 		if directory, named := m.named[c.Node]; named && directory != c.Directory {
 			return m.write(m.named.with(c))
 		}
@@ -298,17 +297,17 @@ func (m *model) goOn(late bool) error {
 	if step.Action == Nothing {
 		return nil
 	}
-	m.tell("%d wants to %s %d", m.leader, step.Action, step.Controller.Node)
+	m.tracef("%d wants to %s %d", m.leader, step.Action, step.Controller.Node)
 	m.late = append(m.late, lateStep{step, m.change})
 	if late {
 		m.seen["late"]++
 		return nil
 	}
-	return m.carryOut(false)
+	return m.execute(false)
 }
 
-// carryOut lets raft take the newest step; or, long after, the oldest.
-func (m *model) carryOut(old bool) error {
+// execute makes Raft execute the latest step or, if old is true, the oldest delayed step.
+func (m *model) execute(old bool) error {
 	if len(m.late) == 0 || !m.leads() {
 		return nil
 	}
@@ -320,24 +319,24 @@ func (m *model) carryOut(old bool) error {
 	m.late = slices.Delete(m.late, at, at+1)
 	c := step.Controller
 	if step.Action == HandOver {
-		if m.voting.has(c) && m.there(c) {
+		if m.voting.has(c) && m.isRunning(c) {
 			m.leader = c.Node
 			m.epoch++
-			m.tell("%d leads now", c.Node)
-			m.seen["handed over"]++
+			m.tracef("%d leads now", c.Node)
+			m.seen["leadership transferred"]++
 		}
 		return nil
 	}
 	if step.change != m.change {
-		m.seen["refused by raft"]++
+		m.seen["rejected by Raft"]++
 		return nil
 	}
 	if step.Action == Promote {
 		if !m.following.has(c) {
 			return nil
 		}
-		if !old && (!m.there(c) || m.slow[c.Node]) {
-			return fmt.Errorf("%v gets a vote, and is behind or gone", c)
+		if !old && (!m.isRunning(c) || m.slow[c.Node]) {
+			return fmt.Errorf("%v was promoted although it is lagging or down", c)
 		}
 		delete(m.following, c.Node)
 		m.voting[c.Node] = c.Directory
@@ -346,22 +345,22 @@ func (m *model) carryOut(old bool) error {
 		m.leave(c.Node)
 	}
 	m.seen[step.Action.String()]++
-	m.tell("raft: %s %d, %d voters", step.Action, c.Node, len(m.voting))
+	m.tracef("raft: %s %d, %d voters", step.Action, c.Node, len(m.voting))
 	if !old && !m.majority(m.voting) {
-		return fmt.Errorf("to %s %v leaves no majority of %v", step.Action, c, m.voting.each())
+		return fmt.Errorf("step %s on %v leaves no majority of %v", step.Action, c, m.voting.each())
 	}
 	return m.check()
 }
 
-// check is what must be true after each change of raft's membership.
+// check verifies the invariants that must hold after each Raft membership change.
 func (m *model) check() error {
 	unnamed := 0
 	for _, c := range m.voting.each() {
 		if !m.before[c.Node] {
-			return fmt.Errorf("%v votes, and no voter set has ever had it: brokers would not find it if it led", c)
+			return fmt.Errorf("%v is a voter but was never in a voter set, so brokers could not find it as leader", c)
 		}
 		if m.removed[c] {
-			return fmt.Errorf("%v votes, and somebody was told that it is removed", c)
+			return fmt.Errorf("%v is a voter although its removal was acknowledged", c)
 		}
 		if _, named := m.named[c.Node]; !named {
 			unnamed++
@@ -373,7 +372,7 @@ func (m *model) check() error {
 	return nil
 }
 
-// heal ends all faults. Then raft's membership becomes what the voter set says, and one of it leads.
+// heal stops all faults. The Raft membership must then converge to the voter set, with a leader from that set.
 func (m *model) heal() error {
 	m.late = nil
 	for n := range m.up {
@@ -381,31 +380,31 @@ func (m *model) heal() error {
 	}
 	m.elect()
 	for range 10 * modelNodes {
-		if err := m.goOn(false); err != nil {
+		if err := m.reconcile(false); err != nil {
 			return err
 		}
 	}
 	voting := m.voting
-	for _, c := range m.named.each() { // one that was removed from raft by its replacement has no way back
+	for _, c := range m.named.each() { // a controller that its replacement removed from Raft can never return
 		if _, votes := voting[c.Node]; !votes && m.gone[c] {
 			voting = voting.with(c)
 		}
 	}
 	if !maps.Equal(voting, m.named) {
-		return fmt.Errorf("raft's voters are %v, the voter set has %v", m.voting.each(), m.named.each())
+		return fmt.Errorf("the Raft voters are %v, but the voter set has %v", m.voting.each(), m.named.each())
 	}
 	if _, named := m.named[m.leader]; !named {
-		return fmt.Errorf("%d leads, and the voter set does not have it", m.leader)
+		return fmt.Errorf("leader %d is not in the voter set", m.leader)
 	}
 	return nil
 }
 
-// play runs a seed; the error has its story.
+// play runs one seed. The error includes the trace.
 func play(seed uint64, seen map[string]int) error {
 	m := newModel(seed)
 	var err error
 	for range modelSteps {
-		if err = m.something(); err != nil {
+		if err = m.randomStep(); err != nil {
 			break
 		}
 	}
@@ -416,12 +415,12 @@ func play(seed uint64, seen map[string]int) error {
 		seen[what] += n
 	}
 	if err != nil {
-		return fmt.Errorf("seed %d: %w\n%s", seed, err, strings.Join(m.story[max(0, len(m.story)-40):], "\n"))
+		return fmt.Errorf("seed %d: %w\n%s", seed, err, strings.Join(m.trace[max(0, len(m.trace)-40):], "\n"))
 	}
 	return nil
 }
 
-// TestQuorumsChange plays quorums that grow and shrink while their controllers come and go.
+// TestQuorumsChange simulates quorums that grow and shrink while their controllers stop and start.
 func TestQuorumsChange(t *testing.T) {
 	first, n := testseeds.Asked(t, 500)
 	seen := map[string]int{}
@@ -434,10 +433,11 @@ func TestQuorumsChange(t *testing.T) {
 	if n < 100 {
 		return
 	}
-	for _, what := range []string{"added", "removed", "replaced", "handed over", "asked again", "late", "refused by raft", Promote.String(), Remove.String(),
+	for _,
+ what := range []string{"added", "removed", "replaced", "leadership transferred", "retried", "late", "rejected by Raft", Promote.String(), Remove.String(),
 		"add: " + errors.RequestTimedOut.String(), "remove: " + errors.RequestTimedOut.String(), "remove: " + errors.InvalidRequest.String()} {
 		if seen[what] == 0 {
-			t.Errorf("%d seeds met no %q", n, what)
+			t.Errorf("%d seeds never covered %q", n, what)
 		}
 	}
 }

@@ -5,36 +5,35 @@ import (
 	"kvorum/internal/planted"
 )
 
-// Action is what a Step does.
+// Action is the operation that a Step performs.
 type Action int8
 
-// The actions.
+// Step actions.
 const (
-	Nothing  Action = iota // raft's membership is what the voter set says
-	Begin                  // let all controllers agree that the quorum may change from now on
-	Promote                // give a member of raft that only follows a vote
-	Remove                 // take a member out of raft
-	HandOver               // let another controller lead
+	Nothing  Action = iota // no step is needed, or none is safe now
+	Begin                  // enable dynamic reconfiguration on all controllers
+	Promote                // promote a Raft observer to voter
+	Remove                 // remove a member from the Raft group
+	HandOver               // transfer leadership to another controller
 )
 
-// String is the action's name.
+// String returns the name of the action.
 func (a Action) String() string {
 	return [...]string{"nothing", "begin", "promote", "remove", "hand over"}[a]
 }
 
-// Step is one change of raft's membership, or of who leads. Each may be repeated.
+// Step is one Raft membership change or leadership transfer. Every step is safe to repeat.
 type Step struct {
 	Action Action
-	// Controller is whom it is about. For Begin it is one that is to be removed, if any, which
-	// nobody has to ask.
+	// Controller is the target of the step. For Begin, it is the controller that is about to be removed, if any, which does not have to be contacted.
 	Controller Controller
 }
 
-// Next is the step that brings raft's membership nearer to the voter set, Nothing if there is
-// none, or none that is safe now. The voter set must be committed.
+// Next returns the next step that moves the Raft membership toward the voter set. The action is Nothing if no step is needed or none is currently
+// safe. The voter set must be committed.
 //
-// Raft's voters are in the voter set at any time, but for one that is being removed: so
-// brokers find whoever leads, and one that was removed passes the lead on before anything else.
+// Invariant: every Raft voter is in the voter set, except for at most one that is being removed. Brokers can therefore find any leader. A leader that
+// has been removed from the voter set transfers leadership before any other step.
 func (q *Quorum) Next() Step {
 	if len(q.Named) == 0 {
 		return Step{}
@@ -43,26 +42,25 @@ func (q *Quorum) Next() Step {
 		return q.handOver(q.Self)
 	}
 	for _, c := range q.Voting.each() {
-		if _, named := q.Named[c.Node]; !named && c.Node != q.Self && q.lives(q.Voting.without(c.Node)) {
+		if _, named := q.Named[c.Node]; !named && c.Node != q.Self && q.hasMajority(q.Voting.without(c.Node)) {
 			return Step{Remove, c}
 		}
 	}
 	for _, c := range q.Following.each() {
-		if q.mayVote(c) && q.lives(q.Voting.with(c)) {
+		if q.mayVote(c) && q.hasMajority(q.Voting.with(c)) {
 			return Step{Promote, c}
 		}
 	}
 	return Step{}
 }
 
-// First is what has to be done before a voter set without a controller is written.
+// First returns the step that must be completed before writing a voter set without the given controller.
 //
-// Whoever leads lets another one lead, who is asked again: the voter set is written by one that
-// stays, and raft follows it within a moment. With two voters nothing commits without both until
-// it has.
+// If the controller is the leader, it transfers leadership, and the client retries on the new leader. The voter set is then written by a controller
+// that stays, and the Raft membership follows promptly. With two voters, nothing can commit without both until the Raft membership has changed.
 //
-// One that has no vote yet leaves raft. Else a promotion that is late would give it one, after it
-// was removed, and perhaps long after it has stopped.
+// If the controller is still an observer, it is removed from Raft first. Otherwise a delayed promotion could make it a voter after its removal,
+// possibly long after it has stopped.
 func (q *Quorum) First(removed Controller) Step {
 	switch {
 	case removed.Node == q.Self && !planted.Is(planted.KeepTheLead):
@@ -73,14 +71,14 @@ func (q *Quorum) First(removed Controller) Step {
 	return Step{}
 }
 
-// lives reports whether voters would be a quorum that can decide.
-func (q *Quorum) lives(voters Directories) bool {
-	_, majority := q.present(voters)
+// hasMajority reports whether a majority of the given voters is caught up.
+func (q *Quorum) hasMajority(voters Directories) bool {
+	_, majority := q.caughtUp(voters)
 	return majority || planted.Is(planted.RemoveWithoutMajority)
 }
 
-// mayVote reports whether a follower is to get a vote now. One that was behind would keep the
-// quorum waiting: with two voters nothing commits without it.
+// mayVote reports whether an observer may be promoted now. Promoting a lagging observer would stall the quorum: with two voters, nothing can commit
+// without it.
 func (q *Quorum) mayVote(c Controller) bool {
 	if _, taken := q.Voting[c.Node]; taken {
 		return false
@@ -88,8 +86,8 @@ func (q *Quorum) mayVote(c Controller) bool {
 	return (q.Named.has(c) || planted.Is(planted.PromoteBeforeRecord)) && (q.Current(c) || planted.Is(planted.PromoteBehind))
 }
 
-// handOver lets a voter lead that stays one when another is removed. A leader that was removed is
-// better than none.
+// handOver returns a step that transfers leadership to a caught-up voter that stays in the voter set. If there is none, it returns no step, because a
+// removed leader is better than no leader.
 func (q *Quorum) handOver(removed kafka.NodeID) Step {
 	for _, c := range q.Voting.each() {
 		if c.Node != removed && q.Named.has(c) && q.Current(c) {
@@ -99,12 +97,12 @@ func (q *Quorum) handOver(removed kafka.NodeID) Step {
 	return Step{}
 }
 
-// Removed reports whether a node is neither in the voter set nor a voter of raft.
+// Removed reports whether a node is neither in the voter set nor a Raft voter.
 func (q *Quorum) Removed(node kafka.NodeID) bool {
 	_, named := q.Named[node]
 	_, votes := q.Voting[node]
 	return !named && !votes
 }
 
-// Added reports whether a controller is in the voter set and votes.
+// Added reports whether a controller is both in the voter set and a Raft voter.
 func (q *Quorum) Added(c Controller) bool { return q.Named.has(c) && q.Voting.has(c) }

@@ -9,7 +9,7 @@ import (
 	"kvorum/internal/testseeds"
 )
 
-// TestPlantedBugs leaves out one rule of changing quorums after the other: the model finds each.
+// TestPlantedBugs disables each reconfiguration rule in turn and checks that the model detects it.
 func TestPlantedBugs(t *testing.T) {
 	defer planted.Set(planted.None)
 	first, n := testseeds.Asked(t, 1000)
@@ -22,7 +22,7 @@ func TestPlantedBugs(t *testing.T) {
 					return
 				}
 			}
-			t.Errorf("%d seeds did not find it", n)
+			t.Errorf("%d seeds did not find the bug", n)
 		})
 	}
 }

@@ -9,32 +9,31 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// RaftListener is the name under which a voter set has the address where a controller takes
-// raft's messages, beside those of its listeners for brokers and tools.
+// RaftListener is the endpoint name under which the voter set stores a controller's Raft address, alongside its listeners for brokers and tools.
 const RaftListener = record.RaftListener
 
-// Controller is a controller as Kafka names it: its node, and the directory of its
-// metadata log. With another disk it is another one.
+// Controller identifies a controller as KRaft does, by node ID and the directory ID of its metadata log. The same node with a new disk is a different
+// Controller.
 type Controller struct {
 	Node      kafka.NodeID
 	Directory kafka.DirectoryID
 }
 
-// String names the controller in messages.
+// String describes the controller for use in messages.
 func (c Controller) String() string {
 	return fmt.Sprintf("controller %d with directory %s", c.Node, c.Directory)
 }
 
-// Directories are several controllers, by node.
+// Directories is a set of controllers, as a map from node ID to directory ID.
 type Directories map[kafka.NodeID]kafka.DirectoryID
 
-// has reports whether a controller is among these, with the same directory.
+// has reports whether d contains c with the same directory ID.
 func (d Directories) has(c Controller) bool {
-	directory, there := d[c.Node]
-	return there && directory == c.Directory
+	directory, ok := d[c.Node]
+	return ok && directory == c.Directory
 }
 
-// with is these and another one.
+// with returns a copy of d that includes c.
 func (d Directories) with(c Controller) Directories {
 	more := make(Directories, len(d)+1)
 	maps.Copy(more, d)
@@ -42,14 +41,14 @@ func (d Directories) with(c Controller) Directories {
 	return more
 }
 
-// without is these but for one node.
+// without returns a copy of d that excludes node.
 func (d Directories) without(node kafka.NodeID) Directories {
 	rest := maps.Clone(d)
 	delete(rest, node)
 	return rest
 }
 
-// each are the controllers in the order of their ids.
+// each returns the controllers sorted by node ID.
 func (d Directories) each() []Controller {
 	var all []Controller
 	for _, node := range slices.Sorted(maps.Keys(d)) {
@@ -58,46 +57,45 @@ func (d Directories) each() []Controller {
 	return all
 }
 
-// Change is what one voter set has done to the one before it.
+// Change is the difference between a voter set and its predecessor.
 type Change struct {
 	Controller
-	Added bool // or else it was removed
+	Added bool // false if the controller was removed
 }
 
-// Between is the change from one voter set to the next; false where none came or went, or one took
-// the place of another.
+// Between returns the change from one voter set to the next. It returns false if no node was added or removed, which includes the replacement of a
+// node's directory.
 func Between(before, after Directories) (Change, bool) {
 	for _, c := range after.each() {
-		if _, there := before[c.Node]; !there {
+		if _, ok := before[c.Node]; !ok {
 			return Change{c, true}, true
 		}
 	}
 	for _, c := range before.each() {
-		if _, there := after[c.Node]; !there {
+		if _, ok := after[c.Node]; !ok {
 			return Change{c, false}, true
 		}
 	}
 	return Change{}, false
 }
 
-// Quorum is what the active controller knows of its quorum.
+// Quorum is the active controller's view of the quorum.
 type Quorum struct {
 	// Self is the active controller.
 	Self kafka.NodeID
-	// Named are the controllers of the newest voter set.
+	// Named holds the controllers in the latest voter set.
 	Named Directories
-	// Voting are raft's members that vote, Following those that only follow its log.
+	// Voting holds the Raft voters. Following holds the Raft observers.
 	Voting, Following Directories
-	// Earlier is what the newest voter set changed, if that was a moment ago, or else nil. Who asked
-	// for it may not have heard, and asks again.
+	// Earlier is the change made by the latest voter set if that change is recent, or nil. The client that requested it may have lost the response and
+	// may retry.
 	Earlier *Change
-	// Current reports whether a controller was at the end of the log a moment ago. The
-	// active one is.
+	// Current reports whether a controller has recently been at the log end. It is always true for the active controller.
 	Current func(Controller) bool
 }
 
-// present is how many of some voters are current, and whether they are a majority.
-func (q *Quorum) present(voters Directories) (n int, majority bool) {
+// caughtUp returns how many of the given voters are caught up, and whether they form a majority.
+func (q *Quorum) caughtUp(voters Directories) (n int, majority bool) {
 	for _, c := range voters.each() {
 		if q.Current(c) {
 			n++

@@ -6,73 +6,72 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// MayAdd says why a controller cannot become a voter, nil if it can. What may pass by itself
-// is REQUEST_TIMED_OUT, as AddRaftVoter answers it.
+// MayAdd returns the reason why a controller cannot become a voter, or nil if it can. As in AddRaftVoter, transient conditions are reported as
+// REQUEST_TIMED_OUT.
 func (q *Quorum) MayAdd(c Controller) *errors.Error {
 	if directory, named := q.Named[c.Node]; named {
-		return errors.New(errors.DuplicateVoter, "controller %d is part of the voter set already, with directory %s", c.Node, directory)
+		return errors.New(errors.DuplicateVoter, "controller %d is already in the voter set, with directory %s", c.Node, directory)
 	}
 	if err := q.unfinished(kafka.NoNode); err != nil {
 		return err
 	}
 	switch {
 	case !q.Following.has(c):
-		return errors.New(errors.RequestTimedOut, "%v does not follow the quorum's log yet: it has to run first, "+
-			"formatted to join this cluster", c)
+		return errors.New(errors.RequestTimedOut, "%v is not an observer of the quorum yet; format it to join this cluster and start it first", c)
 	case !q.Current(c):
 		return errors.New(errors.RequestTimedOut, "%v has not caught up with the log yet", c)
 	}
-	return q.wouldLive(q.Voting.with(c), "With")
+	return q.checkMajority(q.Voting.with(c), "with")
 }
 
-// MayRemove says why a controller cannot be removed, nil if it can; see MayAdd.
+// MayRemove returns the reason why a controller cannot be removed, or nil if it can. See MayAdd for the error codes.
 func (q *Quorum) MayRemove(c Controller) *errors.Error {
 	if !q.Named.has(c) {
-		return errors.New(errors.VoterNotFound, "%v is not part of the voter set, which has %v", c, q.Named.each())
+		return errors.New(errors.VoterNotFound, "%v is not in the voter set, which contains %v", c, q.Named.each())
 	}
 	if len(q.Named) == 1 {
-		return errors.New(errors.InvalidRequest, "controller %d is the only one: add another one first", c.Node)
+		return errors.New(errors.InvalidRequest, "controller %d is the only voter; add another controller first", c.Node)
 	}
 	if err := q.unfinished(c.Node); err != nil {
 		return err
 	}
 	if !q.Voting.has(c) {
-		return nil // it was lost, or has never voted
+		return nil // the controller was lost or was never promoted
 	}
-	return q.wouldLive(q.Voting.without(c.Node), "Without")
+	return q.checkMajority(q.Voting.without(c.Node), "without")
 }
 
-// Repeats reports whether a request asks for what has been written already: it is done when raft has
-// followed, and neither of them may be refused for what the other one did.
+// Repeats reports whether a request asks for the change that has already been written. Such a retry completes when the Raft membership matches.
+// Neither the original nor the retry may be rejected because of the other's effects.
 func (q *Quorum) Repeats(wanted Change) bool {
 	return q.Earlier != nil && *q.Earlier == wanted && !planted.Is(planted.ForgetChange)
 }
 
-// unfinished says which earlier change is still under way, but for one of a node.
-func (q *Quorum) unfinished(but kafka.NodeID) *errors.Error {
+// unfinished returns an error if an earlier change is still in progress. It ignores a pending addition of the node except.
+func (q *Quorum) unfinished(except kafka.NodeID) *errors.Error {
 	for _, c := range q.Voting.each() {
 		directory, named := q.Named[c.Node]
 		if !named {
 			return errors.New(errors.RequestTimedOut, "controller %d is still being removed", c.Node)
 		}
 		if directory != c.Directory {
-			return errors.New(errors.RequestTimedOut, "controller %d has been replaced, and the voter set does not say so yet", c.Node)
+			return errors.New(errors.RequestTimedOut, "controller %d has been replaced, but the voter set has not been updated yet", c.Node)
 		}
 	}
 	for _, c := range q.Following.each() {
-		if c.Node != but && q.Named.has(c) {
+		if c.Node != except && q.Named.has(c) {
 			return errors.New(errors.RequestTimedOut, "controller %d is still being added", c.Node)
 		}
 	}
 	return nil
 }
 
-// wouldLive refuses a change after which the voters that are there are no majority.
-func (q *Quorum) wouldLive(voters Directories, how string) *errors.Error {
-	n, majority := q.present(voters)
+// checkMajority rejects a change after which the caught-up voters would not form a majority.
+func (q *Quorum) checkMajority(voters Directories, how string) *errors.Error {
+	n, majority := q.caughtUp(voters)
 	if majority || planted.Is(planted.RemoveWithoutMajority) {
 		return nil
 	}
-	return errors.New(errors.RequestTimedOut, "%s this controller only %d of %d voters would be there and current, and they are no majority: "+
-		"nothing could be changed any more. Start the others first", how, n, len(voters))
+	return errors.New(errors.RequestTimedOut, "%s this controller, only %d of %d voters would be running and caught up, which is not a majority, so no "+
+		"metadata could be changed; start the other controllers first", how, n, len(voters))
 }

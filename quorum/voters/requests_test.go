@@ -10,11 +10,11 @@ import (
 
 func directory(generation byte) kafka.DirectoryID { return kafka.DirectoryID{0: 9, 15: generation} }
 
-// settled is a quorum of controllers 1 to 3, led by 1, that 4 follows; all are current but for some.
-func settled(but ...kafka.NodeID) *Quorum {
+// stableQuorum returns voters 1 to 3 with leader 1 and observer 4. All are caught up except the given nodes.
+func stableQuorum(lagging ...kafka.NodeID) *Quorum {
 	three := Directories{1: directory(1), 2: directory(2), 3: directory(3)}
 	return &Quorum{Self: 1, Named: three, Voting: three, Following: Directories{4: directory(4)}, Current: func(c Controller) bool {
-		for _, n := range but {
+		for _, n := range lagging {
 			if n == c.Node {
 				return false
 			}
@@ -23,91 +23,91 @@ func settled(but ...kafka.NodeID) *Quorum {
 	}}
 }
 
-// TestRequests: who may be added and removed, and what is said to others.
+// TestRequests checks which controllers may be added or removed, and the errors for the others.
 func TestRequests(t *testing.T) {
-	replaced, removing, adding, lost, alone := settled(), settled(), settled(), settled(), settled()
+	replaced, removing, adding, lost, alone := stableQuorum(), stableQuorum(), stableQuorum(), stableQuorum(), stableQuorum()
 	replaced.Voting = replaced.Voting.with(Controller{3, directory(9)})
 	removing.Named = removing.Named.without(3)
 	adding.Named = adding.Named.with(Controller{4, directory(4)})
 	lost.Voting = lost.Voting.without(3)
 	alone.Named, alone.Voting = Directories{1: directory(1)}, Directories{1: directory(1)}
 	for _, test := range []struct {
-		name   string
-		q      *Quorum
-		remove bool
-		who    Controller
-		want   errors.Code
-		says   string
+		name     string
+		q        *Quorum
+		remove   bool
+		who      Controller
+		want     errors.Code
+		wantText string
 	}{
-		{"one that follows", settled(), false, Controller{4, directory(4)}, errors.None, ""},
-		{"one that votes", settled(), false, Controller{3, directory(3)}, errors.DuplicateVoter, "directory"},
-		{"another directory of one that votes", settled(), false, Controller{3, directory(9)}, errors.DuplicateVoter, "3"},
-		{"a stranger", settled(), false, Controller{5, directory(5)}, errors.RequestTimedOut, "has to run first"},
-		{"another directory of one that follows", settled(), false, Controller{4, directory(9)}, errors.RequestTimedOut, "has to run first"},
-		{"one that is behind", settled(4), false, Controller{4, directory(4)}, errors.RequestTimedOut, "caught up"},
-		{"while another one is away", settled(3), false, Controller{4, directory(4)}, errors.None, ""},
-		{"while two are away", settled(2, 3), false, Controller{4, directory(4)}, errors.RequestTimedOut, "2 of 4"},
-		{"while another one is removed", removing, false, Controller{4, directory(4)}, errors.RequestTimedOut, "3 is still being removed"},
-		{"one that was replaced a moment ago", replaced, false, Controller{4, directory(4)}, errors.RequestTimedOut, "3 has been replaced"},
+		{"add an observer", stableQuorum(), false, Controller{4, directory(4)}, errors.None, ""},
+		{"add a voter", stableQuorum(), false, Controller{3, directory(3)}, errors.DuplicateVoter, "directory"},
+		{"add a voter with a different directory", stableQuorum(), false, Controller{3, directory(9)}, errors.DuplicateVoter, "3"},
+		{"add an unknown controller", stableQuorum(), false, Controller{5, directory(5)}, errors.RequestTimedOut, "start it first"},
+		{"add an observer with a different directory", stableQuorum(), false, Controller{4, directory(9)}, errors.RequestTimedOut, "start it first"},
+		{"add a lagging observer", stableQuorum(4), false, Controller{4, directory(4)}, errors.RequestTimedOut, "caught up"},
+		{"add while one voter is down", stableQuorum(3), false, Controller{4, directory(4)}, errors.None, ""},
+		{"add while two voters are down", stableQuorum(2, 3), false, Controller{4, directory(4)}, errors.RequestTimedOut, "2 of 4"},
+		{"add during a removal", removing, false, Controller{4, directory(4)}, errors.RequestTimedOut, "3 is still being removed"},
+		{"add right after a replacement", replaced, false, Controller{4, directory(4)}, errors.RequestTimedOut, "3 has been replaced"},
 
-		{"a voter", settled(), true, Controller{3, directory(3)}, errors.None, ""},
-		{"the active controller", settled(), true, Controller{1, directory(1)}, errors.None, ""},
-		{"one that only follows", settled(), true, Controller{4, directory(4)}, errors.VoterNotFound, "4"},
-		{"a voter with another directory", settled(), true, Controller{3, directory(9)}, errors.VoterNotFound, "controller 3"},
-		{"the only one", alone, true, Controller{1, directory(1)}, errors.InvalidRequest, "only one"},
-		{"a lost one", settled(3), true, Controller{3, directory(3)}, errors.None, ""},
-		{"one that lives, while another one is lost", settled(3), true, Controller{2, directory(2)}, errors.RequestTimedOut, "1 of 2"},
-		{"one that raft has no more", lost, true, Controller{3, directory(3)}, errors.None, ""},
-		{"one that is being added", adding, true, Controller{4, directory(4)}, errors.None, ""},
-		{"while another one is added", adding, true, Controller{3, directory(3)}, errors.RequestTimedOut, "4 is still being added"},
+		{"remove a voter", stableQuorum(), true, Controller{3, directory(3)}, errors.None, ""},
+		{"remove the active controller", stableQuorum(), true, Controller{1, directory(1)}, errors.None, ""},
+		{"remove an observer", stableQuorum(), true, Controller{4, directory(4)}, errors.VoterNotFound, "4"},
+		{"remove a voter with a different directory", stableQuorum(), true, Controller{3, directory(9)}, errors.VoterNotFound, "controller 3"},
+		{"remove the only voter", alone, true, Controller{1, directory(1)}, errors.InvalidRequest, "only voter"},
+		{"remove a voter that is down", stableQuorum(3), true, Controller{3, directory(3)}, errors.None, ""},
+		{"remove a live voter while another is down", stableQuorum(3), true, Controller{2, directory(2)}, errors.RequestTimedOut, "1 of 2"},
+		{"remove a voter that has already left Raft", lost, true, Controller{3, directory(3)}, errors.None, ""},
+		{"remove a controller that is being added", adding, true, Controller{4, directory(4)}, errors.None, ""},
+		{"remove during an addition", adding, true, Controller{3, directory(3)}, errors.RequestTimedOut, "4 is still being added"},
 	} {
-		ask := test.q.MayAdd
+		check := test.q.MayAdd
 		if test.remove {
-			ask = test.q.MayRemove
+			check = test.q.MayRemove
 		}
-		err, code, text := ask(test.who), errors.None, ""
+		err, code, text := check(test.who), errors.None, ""
 		if err != nil {
 			code, text = err.Code, err.Message
 		}
-		if code != test.want || !strings.Contains(text, test.says) {
-			t.Errorf("%s: %s %q, want %s with %q", test.name, code, text, test.want, test.says)
+		if code != test.want || !strings.Contains(text, test.wantText) {
+			t.Errorf("%s: got %s %q, want %s with %q", test.name, code, text, test.want, test.wantText)
 		}
 	}
 }
 
-// TestNext: the steps after a voter set was written, in their order.
+// TestNext checks the steps that follow a voter set change.
 func TestNext(t *testing.T) {
-	grown, shrunk, led := settled(), settled(), settled()
+	grown, shrunk, led := stableQuorum(), stableQuorum(), stableQuorum()
 	grown.Named = grown.Named.with(Controller{4, directory(4)})
 	shrunk.Named = shrunk.Named.without(2)
 	led.Named = led.Named.without(1)
-	behind, weak, stuck := settled(4), settled(3), settled(2, 3)
+	behind, weak, stuck := stableQuorum(4), stableQuorum(3), stableQuorum(2, 3)
 	behind.Named, weak.Named, stuck.Named = grown.Named, shrunk.Named, led.Named
 	for _, test := range []struct {
 		name string
 		q    *Quorum
 		want Step
 	}{
-		{"nothing was asked for", settled(), Step{}},
-		{"no voter set is known", &Quorum{Self: 1, Voting: settled().Voting}, Step{}},
-		{"one was added", grown, Step{Promote, Controller{4, directory(4)}}},
-		{"it fell behind meanwhile", behind, Step{}},
-		{"one was removed", shrunk, Step{Remove, Controller{2, directory(2)}}},
-		{"another one was lost meanwhile", weak, Step{}},
-		{"the active one was removed", led, Step{HandOver, Controller{2, directory(2)}}},
-		{"nobody can lead in its place", stuck, Step{}},
+		{"no change", stableQuorum(), Step{}},
+		{"no voter set is known", &Quorum{Self: 1, Voting: stableQuorum().Voting}, Step{}},
+		{"controller added", grown, Step{Promote, Controller{4, directory(4)}}},
+		{"added controller is lagging", behind, Step{}},
+		{"controller removed", shrunk, Step{Remove, Controller{2, directory(2)}}},
+		{"controller removed while another is down", weak, Step{}},
+		{"active controller removed", led, Step{HandOver, Controller{2, directory(2)}}},
+		{"no successor available", stuck, Step{}},
 	} {
 		if got := test.q.Next(); got != test.want {
-			t.Errorf("%s: %s %v, want %s %v", test.name, got.Action, got.Controller, test.want.Action, test.want.Controller)
+			t.Errorf("%s: got %s %v, want %s %v", test.name, got.Action, got.Controller, test.want.Action, test.want.Controller)
 		}
 	}
 	if step := grown.First(Controller{4, directory(4)}); step.Action != Remove {
-		t.Errorf("one without a vote is removed by %v", step)
+		t.Errorf("first step for removing an observer: got %v, want Remove", step)
 	}
 	if step := shrunk.First(Controller{2, directory(2)}); step.Action != Nothing {
-		t.Errorf("a voter is removed by %v before the voter set says so", step)
+		t.Errorf("first step for removing a voter: got %v, want Nothing", step)
 	}
-	if !settled().Added(Controller{3, directory(3)}) || grown.Added(Controller{4, directory(4)}) || shrunk.Removed(2) || !settled().Removed(4) {
-		t.Error("what is done counts as not done, or the reverse")
+	if !stableQuorum().Added(Controller{3, directory(3)}) || grown.Added(Controller{4, directory(4)}) || shrunk.Removed(2) || !stableQuorum().Removed(4) {
+		t.Error("Added or Removed returned the wrong result")
 	}
 }

@@ -9,23 +9,20 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Decision is what becomes of a command.
+// Decision is the result of applying a command.
 type Decision struct {
 	Accepted bool
-	// State is the next state: the old one unless a claim or a raise was accepted.
+	// State is the next state. It changes only if a Claim, RaiseBase or RaiseLevel was accepted.
 	State State
-	// Batches are to be appended to the log, nil if none. An append's are the
-	// command's own; a claim's are a copy.
+	// Batches holds the batches to append to the log, or nil. For an Append they alias the command. For a Claim they are a copy.
 	Batches []byte
 }
 
-// Apply decides about the next command of the log's order. end is the log's
-// exclusive end, with the epoch of its last batch, which does not count while the
-// log is empty. An error says that this binary lacks the rules that the command
-// brings into force, and must not go on.
+// Apply applies the next command in Raft log order. end is the exclusive end offset of the metadata log with the epoch of its last batch. The epoch
+// is ignored if the log is empty. An error means that the command enables rules that this binary does not implement, and the caller must stop.
 func Apply(s State, end kafka.EpochOffset, c Command) (Decision, error) {
 	if end.Offset == 0 {
-		end.Epoch = kafka.NoEpoch // an empty log may begin in any epoch
+		end.Epoch = kafka.NoEpoch // an empty log may start in any epoch
 	}
 	switch c.Kind {
 	case Append:
@@ -41,9 +38,8 @@ func Apply(s State, end kafka.EpochOffset, c Command) (Decision, error) {
 
 func (s State) rejected() Decision { return Decision{State: s} }
 
-// append adds a leader's batches when it is still the leader and the log ends
-// where it thinks. Both conditions make it safe to propose a command again
-// when nobody knows what became of it: at most one copy fits.
+// append accepts a leader's batches only if its epoch is still current and the log ends at the expected offset. These two conditions make it safe to
+// retry a command whose outcome is unknown, because at most one copy can be accepted.
 func (s State) append(end kafka.Offset, c Command) Decision {
 	if planted.Is(planted.StaleControllerCommits) {
 		c.Batches, c.Base = moved(c.Batches, end, c.Epoch), end
@@ -54,10 +50,8 @@ func (s State) append(end kafka.Offset, c Command) Decision {
 	return Decision{Accepted: true, State: s, Batches: c.Batches}
 }
 
-// contiguous checks that batches are what they must be to be stored: whole,
-// undamaged, of one epoch and without gaps from base on. The store checks the
-// same and fails, which would stop every controller at the same command; here
-// the command is rejected instead.
+// contiguous reports whether batches can be stored: they must be complete, intact, in one epoch, and contiguous from base. The store performs the
+// same checks, but a failure there would stop every controller at the same command. Checking here rejects the command instead.
 func contiguous(batches []byte, base kafka.Offset, epoch kafka.LeaderEpoch) bool {
 	if len(batches) == 0 {
 		return false
@@ -71,7 +65,7 @@ func contiguous(batches []byte, base kafka.Offset, epoch kafka.LeaderEpoch) bool
 	return true
 }
 
-// moved is a copy of batches at another place in the log.
+// moved returns a copy of batches, rewritten to start at base in the given epoch.
 func moved(batches []byte, base kafka.Offset, epoch kafka.LeaderEpoch) []byte {
 	batches = bytes.Clone(batches)
 	for v, err := range batch.All(batches) {
@@ -84,8 +78,8 @@ func moved(batches []byte, base kafka.Offset, epoch kafka.LeaderEpoch) []byte {
 	return batches
 }
 
-// claim makes a node the leader of epoch base + term. Only a greater epoch than
-// the current one is a new leader; the same claim again is the same leader.
+// claim makes a node the leader of epoch base + term. A new leader requires an epoch greater than the current one. Repeating the current leader's
+// claim succeeds and changes nothing.
 func (s State) claim(end kafka.EpochOffset, c Command) Decision {
 	if c.Term > math.MaxInt32-uint64(s.Base) || c.Node < 0 {
 		return s.rejected()
@@ -111,8 +105,7 @@ func (s State) claim(end kafka.EpochOffset, c Command) Decision {
 	return Decision{Accepted: true, State: s, Batches: stamped}
 }
 
-// stamp copies one control batch and gives it the log's end and an epoch. The
-// command itself belongs to raft's log and is not touched.
+// stamp returns a copy of one control batch with the given base offset and epoch. The command belongs to the Raft log and must not be modified.
 func stamp(control []byte, end kafka.Offset, epoch kafka.LeaderEpoch) ([]byte, bool) {
 	v, rest, err := batch.Next(bytes.Clone(control))
 	if err != nil || len(rest) > 0 || !v.Control() || v.CheckCRC() != nil {
@@ -130,8 +123,8 @@ func (s State) raiseBase(base kafka.LeaderEpoch) Decision {
 	return Decision{Accepted: true, State: s}
 }
 
-// raiseLevel changes the rules. A binary without them stops here, before it
-// could apply a command by the wrong ones.
+// raiseLevel switches to the rules of a higher level. A binary that does not implement them stops here, before it can apply a command under the wrong
+// rules.
 func (s State) raiseLevel(level uint32) (Decision, error) {
 	if level <= s.Level {
 		return s.rejected(), nil

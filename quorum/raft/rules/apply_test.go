@@ -14,10 +14,9 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// TestOutcomesAreWhatTheyWere applies commands of level 1 whose outcomes were
-// recorded: they are in the logs of quorums whose replicas run older binaries, and
-// each must come to the same state and log.
-func TestOutcomesAreWhatTheyWere(t *testing.T) {
+// TestGoldenOutcomes applies level 1 commands and compares the outcomes with a recording. Such commands exist in the logs of quorums that run older
+// binaries, so each must always produce the same state and log.
+func TestGoldenOutcomes(t *testing.T) {
 	file, err := os.Open("testdata/commands.golden")
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +39,7 @@ func TestOutcomesAreWhatTheyWere(t *testing.T) {
 			continue
 		case "log":
 			if got := fmt.Sprintf("%x", sha256.Sum256(log)); got != rest {
-				t.Errorf("line %d: another log, of %d bytes", n, len(log))
+				t.Errorf("line %d: the log (%d bytes) differs from the recording", n, len(log))
 			}
 			continue
 		}
@@ -64,23 +63,23 @@ func TestOutcomesAreWhatTheyWere(t *testing.T) {
 		}
 		outcome := fmt.Sprintf("%d %08x%08x%016x %x", result, uint32(s.Epoch), uint32(s.Leader), end.Offset, s.Encode(nil))
 		if outcome != rest {
-			t.Fatalf("line %d: outcome %s instead of %s", n, outcome, rest)
+			t.Fatalf("line %d: got outcome %s, want %s", n, outcome, rest)
 		}
 		if !bytes.Equal(b, before) {
-			t.Fatalf("line %d: raft's copy of the command was changed", n)
+			t.Fatalf("line %d: Raft's copy of the command was modified", n)
 		}
 		commands++
 	}
 	if lines.Err() != nil || commands != 360 {
-		t.Errorf("%d commands, %v", commands, lines.Err())
+		t.Errorf("got %d commands, %v, want 360", commands, lines.Err())
 	}
 }
 
-// TestLevels: a quorum begins at the first level, and a binary stops at one that it does not know.
+// TestLevels checks that a quorum starts at the first level and that a binary stops at a level that it does not support.
 func TestLevels(t *testing.T) {
 	s := First(0)
 	if s.Level != 1 {
-		t.Fatalf("a quorum begins at level %d: binaries of the first level could not join it", s.Level)
+		t.Fatalf("a new quorum starts at level %d, which level 1 binaries cannot join", s.Level)
 	}
 	for level := FirstLevel; level <= Level+1; level++ {
 		d, err := Apply(s, kafka.EpochOffset{}, Command{Kind: RaiseLevel, Level: level})
@@ -92,6 +91,6 @@ func TestLevels(t *testing.T) {
 		}
 	}
 	if s.Level != Level {
-		t.Errorf("the last level is %d", s.Level)
+		t.Errorf("got final level %d", s.Level)
 	}
 }

@@ -15,24 +15,24 @@ var samples = []Command{
 	{Kind: RaiseLevel, Level: 2},
 }
 
-func TestCommandComesBack(t *testing.T) {
+func TestCommandRoundTrip(t *testing.T) {
 	for _, c := range samples {
 		b := c.Encode(nil)
 		got, err := DecodeCommand(b)
 		if err != nil || !reflect.DeepEqual(got, c) {
-			t.Errorf("%+v comes back as %+v, %v", c, got, err)
+			t.Errorf("%+v was decoded as %+v, %v", c, got, err)
 		}
 		if len(b) > c.Size() {
-			t.Errorf("%+v has %d bytes, size says %d", c, len(b), c.Size())
+			t.Errorf("%+v encodes to %d bytes, but Size returns %d", c, len(b), c.Size())
 		}
 		b[0] = commandVersion + 1
 		if _, err := DecodeCommand(b); err == nil {
-			t.Errorf("a newer command is read")
+			t.Errorf("a command with a newer version was accepted")
 		}
 	}
 }
 
-// TestTooLarge: what may be proposed is what replicas apply.
+// TestTooLarge checks that replicas can decode every command that may be proposed.
 func TestTooLarge(t *testing.T) {
 	most, more := make([]byte, MaxBatches), make([]byte, MaxBatches+1)
 	for _, c := range []struct {
@@ -45,10 +45,10 @@ func TestTooLarge(t *testing.T) {
 		{Command{Kind: Claim, Batches: most, BatchIfEmpty: more}, true},
 	} {
 		if got := c.TooLarge(); got != c.tooLarge {
-			t.Errorf("kind %d with %d and %d bytes: %v", c.Kind, len(c.Batches), len(c.BatchIfEmpty), got)
+			t.Errorf("kind %d with %d and %d bytes: got TooLarge = %v", c.Kind, len(c.Batches), len(c.BatchIfEmpty), got)
 		}
 		if _, err := DecodeCommand(c.Encode(nil)); err != nil && !c.tooLarge {
-			t.Errorf("kind %d with %d and %d bytes cannot be read", c.Kind, len(c.Batches), len(c.BatchIfEmpty))
+			t.Errorf("kind %d with %d and %d bytes cannot be decoded", c.Kind, len(c.Batches), len(c.BatchIfEmpty))
 		}
 	}
 }
@@ -59,7 +59,7 @@ func FuzzCommand(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if c, err := DecodeCommand(b); err == nil && !bytes.Equal(c.Encode(nil), b) {
-			t.Errorf("%x is read as %+v", b, c)
+			t.Errorf("%x was decoded as %+v", b, c)
 		}
 	})
 }
@@ -68,7 +68,7 @@ func FuzzState(f *testing.F) {
 	f.Add(First(0).Encode(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if s, err := DecodeState(b); err == nil && !bytes.Equal(s.Encode(nil), b) {
-			t.Errorf("%x is read as %+v", b, s)
+			t.Errorf("%x was decoded as %+v", b, s)
 		}
 	})
 }

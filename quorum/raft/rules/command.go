@@ -8,22 +8,21 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// commandVersion is the format of commands that this binary writes, and the
-// newest that it applies at level 1.
+// commandVersion is the command format that this binary writes, and the latest format that it applies at level 1.
 const commandVersion = 1
 
-// Kind says what a command does. Kinds are never given another meaning.
+// Kind is the type of a command. The meaning of an existing value must never change.
 type Kind byte
 
-// The kinds of commands.
+// Command kinds.
 const (
-	Append     Kind = 1 // adds a leader's batches
+	Append     Kind = 1 // appends a leader's batches
 	Claim      Kind = 2 // makes a node the leader of a new epoch
-	RaiseBase  Kind = 3 // raises what is added to raft's terms
-	RaiseLevel Kind = 4 // raises the rules in force
+	RaiseBase  Kind = 3 // raises the base that is added to Raft terms to form epochs
+	RaiseLevel Kind = 4 // raises the level of the rules in effect
 )
 
-// String is the kind's name.
+// String returns the name of the kind.
 func (k Kind) String() string {
 	switch k {
 	case Append:
@@ -31,14 +30,14 @@ func (k Kind) String() string {
 	case Claim:
 		return "claim"
 	case RaiseBase:
-		return "raise of the base"
+		return "raise base"
 	case RaiseLevel:
-		return "raise of the level"
+		return "raise level"
 	}
 	return fmt.Sprintf("kind %d", byte(k))
 }
 
-// Places of the fixed fields; docs/internals/formats/raft-files.md draws them.
+// Offsets of the fixed-size fields. See docs/internals/formats/raft-files.md for the layout.
 const (
 	commandHead = 2                    // version, kind
 	appendHead  = commandHead + 4 + 8  // epoch, base
@@ -47,31 +46,30 @@ const (
 	raiseSize   = commandHead + 4      // epoch or level
 )
 
-// MaxBatches bounds the batches of one command, in bytes: one batch of the
-// greatest size that a metadata log may hold, or many small ones. Commands near
-// 1 MiB keep the raft log moving.
+// MaxBatches limits the total size of the batches in one command, in bytes. It allows one metadata batch of the maximum size, or many small ones.
+// Commands should stay near 1 MiB so that they do not stall replication.
 const MaxBatches = 8 << 20
 
-// Command is what a node proposes. Which fields count depends on the kind.
+// Command is a proposal to the state machine. Kind determines which fields are used.
 type Command struct {
 	Kind Kind
-	// Epoch is the proposer's in an append, and the new base in a raise.
+	// Epoch is the proposer's epoch in an Append, and the new base in a RaiseBase.
 	Epoch kafka.LeaderEpoch
-	// Base is the offset at which an append expects the log to end.
+	// Base is the log end offset that an Append expects.
 	Base kafka.Offset
-	// Batches are an append's records, or a claim's control batch.
+	// Batches holds the records of an Append, or the control batch of a Claim.
 	Batches []byte
-	// BatchIfEmpty takes Batches' place when a claim finds the log empty.
+	// BatchIfEmpty replaces Batches if a Claim is applied to an empty log.
 	BatchIfEmpty []byte
-	// Node, Directory and Term are who claims, and by which raft term.
+	// Node and Directory identify the claiming controller. Term is the Raft term that it claims.
 	Node      kafka.NodeID
 	Directory kafka.DirectoryID
 	Term      uint64
-	// Level is that of a raise.
+	// Level is the new level in a RaiseLevel.
 	Level uint32
 }
 
-// Encode encodes the command after dst.
+// Encode appends the encoded command to dst.
 func (c *Command) Encode(dst []byte) []byte {
 	be := binary.BigEndian
 	dst = append(dst, commandVersion, byte(c.Kind))
@@ -92,14 +90,13 @@ func (c *Command) Encode(dst []byte) []byte {
 	case RaiseLevel:
 		return be.AppendUint32(dst, c.Level)
 	}
-	panic(fmt.Sprintf("rules: command of kind %d", c.Kind))
+	panic(fmt.Sprintf("rules: unknown command kind %d", c.Kind))
 }
 
-// Size is at least the encoded length, in bytes.
+// Size returns an upper bound on the encoded length, in bytes.
 func (c *Command) Size() int { return claimFixed + len(c.Batches) + len(c.BatchIfEmpty) }
 
-// TooLarge reports whether the command holds more than MaxBatches, so that no
-// replica would apply it.
+// TooLarge reports whether the command exceeds the size limit based on MaxBatches, in which case it must not be proposed.
 func (c *Command) TooLarge() bool {
 	if c.Kind == Append {
 		return len(c.Batches) > MaxBatches
@@ -107,11 +104,11 @@ func (c *Command) TooLarge() bool {
 	return c.Size() > claimFixed+2*MaxBatches
 }
 
-// ErrCommand marks bytes that are no command of a known version. Every replica
-// rejects them alike, because what a level knows is part of the level.
-var ErrCommand = errors.New("not a command of this level")
+// ErrCommand is returned for bytes that are not a command of a known version. All replicas reject the same commands, because the set of known
+// commands is part of the level.
+var ErrCommand = errors.New("unknown command for this level")
 
-// DecodeCommand reads a command. The result shares memory with b.
+// DecodeCommand decodes a command. The result shares memory with b.
 func DecodeCommand(b []byte) (c Command, err error) {
 	if len(b) < commandHead || len(b) > claimFixed+2*MaxBatches || b[0] != commandVersion {
 		return c, ErrCommand

@@ -1,9 +1,7 @@
-// Package rules is the replicated state machine of the metadata log as a pure
-// function: a state, the log's end and a command give the next state and the
-// batches to append.
+// Package rules implements the replicated state machine of the metadata log as a pure function. Given a state, the log end and a command, it returns
+// the next state and the batches to append.
 //
-// Every replica must come to the same state by the same commands, whatever binary
-// it runs: State.Level numbers the rules in force, and testdata holds commands with
-// the outcomes that they have at level 1 for ever. quorum/raft applies the rules to
-// a store, the simulator to its log in memory.
+// Every replica must reach the same state from the same commands, regardless of the binary that it runs. State.Level versions the rules in effect,
+// and testdata pins the outcomes of commands at level 1 permanently. Package quorum/raft applies the rules to a store, and the simulator applies them
+// to an in-memory log.
 package rules

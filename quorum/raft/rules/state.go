@@ -7,52 +7,46 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// What the replicated state machine does is numbered by levels. The level is part of the
-// replicated state: machines behave by it, not by their binary's age, so that old and
-// new binaries apply the same log to the same state.
+// Levels version the behavior of the replicated state machine. The level is part of the replicated state, and it determines the behavior regardless
+// of the binary's version. Old and new binaries therefore reach the same state from the same log.
 const (
-	// FirstLevel is that of every new quorum, whatever binary forms it: a controller that is
-	// replaced during an upgrade applies the log from its beginning, as the others did.
+	// FirstLevel is the level of every new quorum, regardless of the binary that creates it. A controller that is replaced during an upgrade replays the
+	// log from the start under the same rules as the others did.
 	FirstLevel uint32 = 1
-	// ChangingQuorum has the same commands. But from here on controllers are added and
-	// removed while the quorum runs, and older binaries, which know only those of their
-	// configuration, must stop instead of missing some.
+	// ChangingQuorum has the same commands as FirstLevel, but allows controllers to be added and removed at runtime. Older binaries know only the
+	// controllers in their configuration, so they must stop instead of running with an incomplete view.
 	ChangingQuorum uint32 = 2
-	// Level is the newest one that this binary knows.
+	// Level is the highest level that this binary supports.
 	Level = ChangingQuorum
 )
 
-// stateVersion is the format of the stored state.
+// stateVersion is the format version of the stored state.
 const stateVersion = 1
 
-// State is the part of the replicated state that is not the log. It is written
-// in the same atomic write as the log, and published as an immutable value.
+// State is the replicated state other than the log. It is written atomically with the log and published as an immutable value.
 type State struct {
-	// Level numbers the rules in force.
+	// Level is the level of the rules in effect.
 	Level uint32
-	// Epoch is the current KRaft epoch: that of the last accepted claim, 0
-	// before the first.
+	// Epoch is the current KRaft epoch, set by the last accepted claim. It is 0 before the first claim.
 	Epoch kafka.LeaderEpoch
-	// Leader is who claimed Epoch, kafka.NoNode before the first claim. Its
-	// claim is committed; whether it still lives is another question.
+	// Leader is the node that claimed Epoch, or kafka.NoNode before the first claim. The claim is committed, but the node may no longer be running.
 	Leader kafka.NodeID
-	// Directory is the leader's directory.
+	// Directory is the leader's directory ID.
 	Directory kafka.DirectoryID
-	// Claim is the offset of that claim's first record, kafka.NoOffset before
-	// the first.
+	// Claim is the offset of the first record of that claim, or kafka.NoOffset before the first claim.
 	Claim kafka.Offset
-	// Base is added to raft's term to make an epoch. It only grows.
+	// Base is added to the Raft term to form an epoch. It never decreases.
 	Base kafka.LeaderEpoch
 }
 
-// First is the state before any command, in a quorum whose epochs begin at base.
+// First returns the initial state of a quorum whose epochs start at base.
 func First(base kafka.LeaderEpoch) State {
 	return State{Level: FirstLevel, Leader: kafka.NoNode, Claim: kafka.NoOffset, Base: base}
 }
 
 const stateSize = 1 + 4 + 4 + 4 + 16 + 8 + 4
 
-// Encode encodes the state after dst:
+// Encode appends the encoded state to dst:
 //
 //	version uint8 | level uint32 | epoch int32 | leader int32 | directory 16
 //	claim int64 | base int32
@@ -67,15 +61,14 @@ func (s State) Encode(dst []byte) []byte {
 	return be.AppendUint32(dst, uint32(s.Base))
 }
 
-// DecodeState reads a stored state. A newer one is refused: this binary does
-// not know the rules that made it.
+// DecodeState decodes a stored state. It rejects a newer format or level, because this binary does not implement the rules that produced it.
 func DecodeState(b []byte) (s State, err error) {
 	if len(b) > 0 && b[0] > stateVersion {
-		return s, fmt.Errorf("raft: the store was written in state format %d, this binary knows formats up to %d: use the newer binary",
+		return s, fmt.Errorf("raft: the store has state format %d, but this binary supports formats up to %d; use a newer binary",
 			b[0], stateVersion)
 	}
 	if len(b) != stateSize || b[0] != stateVersion {
-		return s, fmt.Errorf("raft: the store's state has %d bytes instead of %d: the store is damaged", len(b), stateSize)
+		return s, fmt.Errorf("raft: the store is corrupt: its state has %d bytes instead of %d", len(b), stateSize)
 	}
 	be := binary.BigEndian
 	s.Level = be.Uint32(b[1:])
@@ -89,6 +82,6 @@ func DecodeState(b []byte) (s State, err error) {
 }
 
 func levelTooNew(level uint32) error {
-	return fmt.Errorf("raft: the quorum runs at level %d, this binary knows levels up to %d: use the newer binary on this controller",
+	return fmt.Errorf("raft: the quorum runs at level %d, but this binary supports levels up to %d; use a newer binary on this controller",
 		level, Level)
 }

@@ -11,14 +11,14 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// probeVersion is the version of ApiVersions that probes use: the first with
-// finalized_features_epoch (KIP-584), which every broker of a KRaft cluster has.
+// probeVersion is the ApiVersions version that probes use. It is the first version with finalized_features_epoch (KIP-584), and every broker in a
+// KRaft cluster supports it.
 const probeVersion = 3
 
 // tagFeaturesEpoch is the tag of finalized_features_epoch in the response.
 const tagFeaturesEpoch = 1
 
-// probeRequest is an ApiVersions whose answer is read by readProbe.
+// probeRequest is an ApiVersions request whose response is decoded by readProbe.
 type probeRequest struct{ *kmsg.ApiVersionsRequest }
 
 func newProbeRequest() probeRequest {
@@ -29,36 +29,34 @@ func newProbeRequest() probeRequest {
 
 // ResponseKind implements kmsg.Request.
 func (probeRequest) ResponseKind() kmsg.Response {
-	a := new(probeAnswer)
+	a := new(probeResponse)
 	a.Version = probeVersion
 	return a
 }
 
-// probeAnswer is what is read of the answer.
-type probeAnswer struct {
+// probeResponse holds the only part of the response that a probe decodes.
+type probeResponse struct {
 	kmsg.ApiVersionsResponse
 	applied kafka.Offset
 }
 
 // ReadFrom implements kmsg.Response.
-func (a *probeAnswer) ReadFrom(body []byte) (err error) {
+func (a *probeResponse) ReadFrom(body []byte) (err error) {
 	a.applied, err = readProbe(body)
 	return err
 }
 
-var errShortProbe = stderrors.New("it is cut off")
+var errShortProbe = stderrors.New("response is truncated")
 
-// readProbe finds the finalized features epoch in the body of an answer to
-// ApiVersions v3. A broker at any address is asked, so that nothing in it is
-// believed: what is skipped is skipped within its bounds, and each step consumes
-// some of it.
+// readProbe extracts the finalized features epoch from the body of an ApiVersions v3 response. A broker can register any address, so the body is
+// untrusted: every skip is bounds-checked, and every iteration consumes input.
 func readProbe(body []byte) (kafka.Offset, error) {
 	r := probeReader{rest: body}
 	if code := errors.Code(binary.BigEndian.Uint16(r.take(2))); r.short == nil && code != errors.None {
 		return 0, code.Err()
 	}
 	for keys := r.uvarint(); keys > 1 && r.short == nil; keys-- {
-		r.take(6) // key, least and highest version
+		r.take(6) // API key, min version and max version
 		r.skipTags()
 	}
 	r.take(4) // throttle time
@@ -69,7 +67,7 @@ func readProbe(body []byte) (kafka.Offset, error) {
 			continue
 		}
 		if len(value) != 8 {
-			return 0, fmt.Errorf("finalized_features_epoch has %d bytes", len(value))
+			return 0, fmt.Errorf("invalid finalized_features_epoch of %d bytes", len(value))
 		}
 		epoch = int64(binary.BigEndian.Uint64(value))
 	}
@@ -79,10 +77,10 @@ func readProbe(body []byte) (kafka.Offset, error) {
 	case epoch >= 0:
 		return kafka.Offset(epoch), nil
 	}
-	return 0, stderrors.New("it has no finalized_features_epoch: this is no broker of a KRaft cluster")
+	return 0, stderrors.New("response has no finalized_features_epoch: the peer is not a broker in a KRaft cluster")
 }
 
-// probeReader reads a frame; after its end it gives zeroes.
+// probeReader reads from a frame. Reads past the end return zeros.
 type probeReader struct {
 	rest  []byte
 	short error

@@ -15,52 +15,52 @@ import (
 	"kvorum/quorum/voters"
 )
 
-// stepTimeout bounds a step of raft's membership. The core takes it again.
+// stepTimeout limits one step of a Raft membership change. The core retries a step that times out.
 const stepTimeout = 5 * time.Second
 
-// changer takes the core's steps of raft's membership.
-type changer struct {
-	handover[voters.Step]
-	quorum raft.Quorum // nil: its members never change
+// membershipChanger executes the Raft membership steps that the core requests.
+type membershipChanger struct {
+	workQueue[voters.Step]
+	quorum raft.Quorum // nil if the membership is static
 	report func(context.Context, core.QuorumChanged)
 }
 
-func newChanger(quorum raft.Quorum, report func(context.Context, core.QuorumChanged)) *changer {
-	return &changer{handover: newHandover[voters.Step](), quorum: quorum, report: report}
+func newMembershipChanger(quorum raft.Quorum, report func(context.Context, core.QuorumChanged)) *membershipChanger {
+	return &membershipChanger{workQueue: newWorkQueue[voters.Step](), quorum: quorum, report: report}
 }
 
-// run takes steps until ctx ends, and waits for the one that it has begun.
-func (d *changer) run(ctx context.Context) {
+// run executes steps until ctx is done, and then waits for the step in progress.
+func (d *membershipChanger) run(ctx context.Context) {
 	d.each(ctx, func(step voters.Step) {
 		ev := core.QuorumChanged{}
-		if err := d.take(ctx, step); err != nil {
+		if err := d.execute(ctx, step); err != nil {
 			ev.Problem = err.Error()
 		}
 		d.report(ctx, ev)
 	})
 }
 
-func (d *changer) take(ctx context.Context, step voters.Step) error {
+func (d *membershipChanger) execute(ctx context.Context, step voters.Step) error {
 	if d.quorum == nil {
-		return errors.New("the members of this quorum never change")
+		return errors.New("this quorum does not support membership changes")
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	who := step.Controller
+	target := step.Controller
 	switch step.Action {
 	case voters.Begin:
-		return d.quorum.Begin(ctx, who.Node)
+		return d.quorum.Begin(ctx, target.Node)
 	case voters.Promote:
-		return d.quorum.Promote(ctx, who.Node, who.Directory)
+		return d.quorum.Promote(ctx, target.Node, target.Directory)
 	case voters.Remove:
-		return d.quorum.Remove(ctx, who.Node, who.Directory)
+		return d.quorum.Remove(ctx, target.Node, target.Directory)
 	case voters.HandOver:
-		return d.quorum.TransferLeadership(who.Node)
+		return d.quorum.TransferLeadership(target.Node)
 	}
 	return nil
 }
 
-// membership is what raft says of its members.
+// membership is the group membership as reported by Raft.
 type membership struct {
 	voting, following []raft.Member
 	changes           bool
@@ -70,10 +70,9 @@ func (m membership) equal(o membership) bool {
 	return slices.Equal(m.voting, o.voting) && slices.Equal(m.following, o.following) && m.changes == o.changes
 }
 
-// noteMembers tells the core when the raft group's members have changed. An
-// active controller has a tick several times a second; to others they do not
-// matter.
-func (c *Controller) noteMembers() error {
+// syncMembership notifies the core if the membership of the Raft group has changed. Polling on each tick is sufficient: the active controller ticks
+// several times per second, and standby controllers do not use the membership.
+func (c *Controller) syncMembership() error {
 	now := membership{voting: c.log.Members()}
 	if c.cfg.Quorum != nil {
 		now.following, now.changes = c.cfg.Quorum.Observers(), c.cfg.Quorum.Changes()
@@ -87,23 +86,23 @@ func (c *Controller) noteMembers() error {
 		ev.Directories[m.NodeID] = m.DirectoryID
 	}
 	for _, m := range now.following {
-		who := voters.Controller{Node: m.NodeID, Directory: m.DirectoryID}
-		ev.Observers = append(ev.Observers, core.Observer{Controller: who, RaftAddress: m.RaftAddress})
+		target := voters.Controller{Node: m.NodeID, Directory: m.DirectoryID}
+		ev.Observers = append(ev.Observers, core.Observer{Controller: target, RaftAddress: m.RaftAddress})
 	}
 	return c.step(ev)
 }
 
-// tellBehind tells raft whether this controller has more of its log to read than it reads in one step: after
-// a start, and when it has got another one's store. It could not be active before.
-func (c *Controller) tellBehind(behind bool) {
-	if c.cfg.Quorum != nil && behind != c.lags {
-		c.lags = behind
+// reportBehind tells Raft whether this controller has more log to replay than it can process in one step. That happens after startup and after
+// receiving another controller's store. The controller cannot become active until it has caught up.
+func (c *Controller) reportBehind(behind bool) {
+	if c.cfg.Quorum != nil && behind != c.reportedBehind {
+		c.reportedBehind = behind
 		c.cfg.Quorum.Behind(behind)
 	}
 }
 
-// tellRaft tells raft where a new voter set has the other controllers, and where brokers are.
-func (c *Controller) tellRaft(before, now *core.State) {
+// notifyRaft passes changes in the committed state to Raft: the controllers' addresses in a new voter set, and the nodes that run brokers.
+func (c *Controller) notifyRaft(before, now *core.State) {
 	if c.cfg.Quorum == nil {
 		return
 	}
@@ -126,8 +125,8 @@ func (c *Controller) tellRaft(before, now *core.State) {
 	c.cfg.Quorum.Reach(addresses)
 }
 
-// voterUpdate is what this controller has to tell the active one of where it listens, nil where
-// the voter set says it, or is not to (KafkaRaftClient's UpdateVoter).
+// voterUpdate returns the request that reports this controller's endpoints to the active controller (UpdateVoter in KafkaRaftClient). It returns nil
+// if the voter set already has these endpoints or must not be updated.
 func (c *Controller) voterUpdate(state *core.State) *kmsg.UpdateRaftVoterRequest {
 	if c.cfg.Quorum == nil || !c.cfg.Quorum.Changes() || state.Voters == nil {
 		return nil
