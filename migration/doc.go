@@ -1,9 +1,6 @@
-// Package migration is how a cluster leaves ZooKeeper: what would be done, what
-// stands in the way, and, in the packages below, how ZooKeeper is read and written
-// and how its metadata becomes the metadata log (KIP-866).
+// Package migration plans the migration of a cluster from ZooKeeper to KRaft (KIP-866). NewPlan takes the data read from ZooKeeper and from the
+// brokers, and returns the steps of the migration and the findings that block it. The package does no I/O; package admin collects the input.
 //
-// Below it, znode has the formats of the nodes, convert makes records of them, and
-// zk is the connection. This package has the plan: NewPlan takes what was read
-// from ZooKeeper and from the brokers and says what a migration will do. It
-// decides on values alone; admin reads and asks.
+// The subpackages implement the migration itself. Package znode defines the znode formats, package convert turns znodes into metadata records, and
+// package zk is the ZooKeeper client.
 package migration

@@ -8,72 +8,67 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Facts are what a plan is made of: the znodes, and what the brokers and the
-// controllers-to-be answered.
+// Facts is the input of a plan: the znodes and the responses of the brokers and of the new controllers.
 type Facts struct {
-	Connect  string // zookeeper.connect, as it was asked for
+	Connect  string // zookeeper.connect, as given by the caller
 	Snapshot *znode.Snapshot
-	// ReadTime is how long the reading of ZooKeeper took, and Nodes how many nodes
-	// it brought.
+	// ReadTime is how long it took to read ZooKeeper, and Nodes is the number of znodes read.
 	ReadTime time.Duration
 	Nodes    int
-	// Secret says that password.encoder.secret was given, and the passwords were
-	// decrypted with it: Conversion has what failed.
+	// Secret is true if password.encoder.secret was provided and used to decrypt the passwords. Decryption failures are listed in Conversion.
 	Secret     bool
 	Conversion []znode.Problem
-	Records    int // that the copy will write
-	// Large are the nodes above ZooKeeper's usual limit, each with its size.
+	Records    int // number of records that the metadata copy will write
+	// Large lists the znodes that exceed ZooKeeper's default size limit, with their sizes.
 	Large []string
 
 	Asked
-	// Controllers is nil if no controllers were named.
+	// Controllers is nil if no controllers were specified.
 	Controllers *ControllerFacts
 }
 
-// Asked is what the brokers say, whoever their controllers are.
+// Asked holds the information collected from the brokers, in either ZooKeeper or KRaft mode.
 type Asked struct {
 	Brokers []BrokerFacts
 	Formats FormatFacts
 	Clients ClientFacts
 }
 
-// BrokerFacts is what one broker says of itself.
+// BrokerFacts holds the information that one broker reports about itself.
 type BrokerFacts struct {
 	ID      kafka.BrokerID
-	Version string // guessed from the requests that it knows, such as "v3.9"
-	// Configs are all of its configuration with a value, and Static those that its
-	// server.properties sets. Values of passwords are never told.
+	Version string // inferred from the supported API versions, such as "v3.9"
+	// Configs holds every config that has a value, and Static holds the configs set in server.properties. Brokers never return the values of passwords.
 	Configs map[string]string
 	Static  map[string]string
-	// Hidden are keys of Static whose value the broker does not tell, though it is no
-	// password: those that an authorizer or another plug-in of its defines.
+	// Hidden holds the configs in Static that are not passwords but whose values the broker still withholds. These are configs defined by an authorizer
+	// or another plugin.
 	Hidden map[string]bool
-	// Err is why it could not be asked, nil if it was.
+	// Err is non-nil if the broker could not be queried.
 	Err error
 }
 
-// FormatFacts is what the partitions' first batches are written in.
+// FormatFacts describes the message format of the first batch of each partition.
 type FormatFacts struct {
 	Old     []string // partitions whose first batch has magic 0 or 1
-	Unknown int      // partitions with records whose first batch was not seen
-	Err     error    // why, nil if there are none
+	Unknown int      // number of non-empty partitions whose first batch could not be read
+	Err     error    // cause of Unknown, or nil if Unknown is 0
 }
 
-// ControllerFacts is what the controllers that shall take over say.
+// ControllerFacts holds the information that the new KRaft controllers report.
 type ControllerFacts struct {
 	ClusterID string
 	Active    kafka.NodeID
 	Voters    int
-	// OnlyInLog is what their metadata has in a dual write and ZooKeeper does not hold, each
-	// with its reason.
+	// OnlyInLog lists the metadata that exists in the metadata log during dual write but not in ZooKeeper. Each entry includes the reason.
 	OnlyInLog []string
 	Err       error
 }
 
-// config is a value of a broker's configuration, "" if it has none.
+// config returns the value of a broker config, or "" if it is not set.
 func (b *BrokerFacts) config(key string) string { return b.Configs[key] }
 
-// logDirs are the broker's log directories.
+// logDirs returns the broker's log directories.
 func (b *BrokerFacts) logDirs() []string {
 	dirs := b.config("log.dirs")
 	if dirs == "" {
@@ -88,5 +83,5 @@ func (b *BrokerFacts) logDirs() []string {
 	return out
 }
 
-// release is the inter-broker protocol without its suffix: "3.9" of "3.9-IV0".
+// protocol returns the broker's inter.broker.protocol.version.
 func (b *BrokerFacts) protocol() string { return b.config("inter.broker.protocol.version") }

@@ -9,33 +9,32 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Severity says what a finding means for a migration.
+// Severity describes how a finding affects a migration.
 type Severity string
 
 const (
-	// Blocker findings stop a migration, or make it lose something.
+	// Blocker findings prevent the migration or would cause it to lose metadata.
 	Blocker Severity = "blocker"
-	// Later findings do not stop the migration to kvorum's controllers, but stop the
-	// step to kvorum's brokers.
+	// Later findings do not prevent the migration to kvorum controllers, but they prevent the later switch to kvorum brokers.
 	Later Severity = "later"
-	// Note findings are worth knowing.
+	// Note findings are informational.
 	Note Severity = "note"
 )
 
-// Finding is something that a plan found out.
+// Finding is a problem or notice reported by a plan.
 type Finding struct {
-	// Check is a short fixed name, such as "topic-id".
+	// Check is a short, stable name, such as "topic-id".
 	Check    string   `json:"check"`
 	Severity Severity `json:"severity"`
 	Text     string   `json:"text"`
-	// Do is what to do about it, "" if there is nothing to do.
+	// Do is the recommended action, or "" if no action is needed.
 	Do string `json:"do,omitempty"`
 }
 
-// maxListed bounds how many things of one kind a finding names.
+// maxListed is the maximum number of items that a finding lists.
 const maxListed = 5
 
-// checks are every check, in the order of the report.
+// checks lists all checks in report order.
 var checks = []func(*Facts) []Finding{
 	checkNodes, checkSizes, checkConversion, checkController, checkMigrationNode, checkRegistrations, checkProtocol, checkReleases, checkLogDirs, checkInFlight,
 	checkClocks, checkPasswords, checkAuthorizer, checkControllers, checkBrokerConfigs,
@@ -45,14 +44,14 @@ var checks = []func(*Facts) []Finding{
 
 // check runs all checks.
 func check(f *Facts) []Finding {
-	findings := []Finding{} // not null in JSON
+	findings := []Finding{} // encodes as [] rather than null in JSON
 	for _, c := range checks {
 		findings = append(findings, c(f)...)
 	}
 	return findings
 }
 
-// Listed names a few of many.
+// Listed formats the first few items of all, followed by a count of the rest.
 func Listed[T any](all []T) string {
 	var b strings.Builder
 	for i, v := range all {
@@ -68,40 +67,39 @@ func Listed[T any](all []T) string {
 	return b.String()
 }
 
-// checkNodes reports the nodes that could not be read, each by itself: nothing is
-// skipped in silence.
+// checkNodes reports each znode that could not be parsed, so that none is skipped silently.
 func checkNodes(f *Facts) []Finding {
 	var out []Finding
 	for _, p := range f.Snapshot.Problems {
-		finding := Finding{"znode", Blocker, p.Error(), "repair or remove the node"}
+		finding := Finding{"znode", Blocker, p.Error(), "repair or delete the znode"}
 		if p.Severity == znode.Orphan {
-			finding.Check, finding.Do = "orphan", "remove the node if nobody needs it"
+			finding.Check, finding.Do = "orphan", "delete the znode if it is no longer needed"
 		}
 		out = append(out, finding)
 	}
 	return out
 }
 
-// checkSizes: a node that is there is one that its servers took, but dual write writes it
-// again, through whichever server it has.
+// checkSizes reports large znodes. An existing znode was accepted by some server, but dual write rewrites it through whichever server the controller
+// is connected to, and that server may have a lower limit.
 func checkSizes(f *Facts) []Finding {
 	if len(f.Large) == 0 {
 		return nil
 	}
 	return []Finding{{"znode-size", Note,
-		fmt.Sprintf("%d nodes are larger than the 1 MiB that ZooKeeper takes unless jute.maxbuffer was raised: %s", len(f.Large), Listed(f.Large)),
-		"see that every ZooKeeper server has the same jute.maxbuffer until the migration is finalized; " +
-			"what a server does not take stays as it is in ZooKeeper, and everything else goes on"}}
+		fmt.Sprintf("%d znodes exceed ZooKeeper's default jute.maxbuffer limit of 1 MiB: %s", len(f.Large), Listed(f.Large)),
+		"use the same jute.maxbuffer on every ZooKeeper server until the migration is finalized; if a server rejects a write, that znode keeps its old value and " +
+			"dual write continues for the others"}}
 }
 
-// checkConversion reports what was read but cannot become records.
+// checkConversion reports znodes that were parsed but cannot be converted to metadata records.
 func checkConversion(f *Facts) []Finding {
 	var out []Finding
 	for _, p := range f.Conversion {
 		if !f.Secret && isPassword(f.Snapshot, p.Path) {
-			continue // checkPasswords says it once
+			continue // checkPasswords reports the missing secret once
 		}
-		out = append(out, Finding{"conversion", Blocker, p.Error(), "repair the node"})
+		out = append(out, Finding{"conversion", Blocker, p.Error(), "repair the znode"})
 	}
 	return out
 }
@@ -110,7 +108,7 @@ func isPassword(s *znode.Snapshot, path string) bool {
 	return slices.ContainsFunc(passwords(s), func(key string) bool { return strings.HasPrefix(key, path+" ") })
 }
 
-// passwords are the dynamic broker configs of type password, as "PATH KEY".
+// passwords returns the dynamic broker configs of type password, formatted as "PATH KEY".
 func passwords(s *znode.Snapshot) []string {
 	var out []string
 	for _, n := range s.BrokerConfigs {
@@ -128,33 +126,34 @@ func checkController(f *Facts) []Finding {
 	s := f.Snapshot
 	switch {
 	case s.ClusterID == "":
-		return []Finding{{"cluster-id", Blocker, "ZooKeeper has no /cluster/id: is " + f.Connect + " the brokers' zookeeper.connect, chroot and all?", ""}}
+		return []Finding{{"cluster-id", Blocker, "/cluster/id not found in ZooKeeper: check that " + f.Connect +
+			" matches the brokers' zookeeper.connect, including the chroot", ""}}
 	case s.ControllerEpoch == nil:
-		return []Finding{{"controller", Blocker, "ZooKeeper has no /controller_epoch: no broker has ever been the controller", "start the brokers"}}
+		return []Finding{{"controller", Blocker, "/controller_epoch not found in ZooKeeper: no broker has ever been the controller", "start the brokers"}}
 	case s.Controller == nil:
-		return []Finding{{"controller", Blocker, "nobody is the controller: ZooKeeper has no /controller",
-			"find out why no broker takes it; in a rollback one does so at once"}}
+		return []Finding{{"controller", Blocker, "the cluster has no controller: /controller not found in ZooKeeper",
+			"find out why no broker becomes the controller; during a rollback a broker is elected immediately"}}
 	}
 	c := s.Controller.Value
 	var out []Finding
 	if c.KRaftEpoch >= 0 && s.Migration == nil {
 		out = append(out, Finding{"controller", Blocker,
-			fmt.Sprintf("/controller was claimed by the KRaft controller %d at epoch %d, but there is no /migration", c.ID, c.KRaftEpoch),
-			"if those controllers are gone for good, delete /controller: a broker takes it at once"})
+			fmt.Sprintf("/controller was claimed by KRaft controller %d at epoch %d, but /migration does not exist", c.ID, c.KRaftEpoch),
+			"if the KRaft controllers are permanently shut down, delete /controller; a broker then becomes the controller immediately"})
 	}
 	if c.KRaftEpoch > s.ControllerEpoch.Value {
-		out = append(out, Finding{"controller-epoch", Blocker, fmt.Sprintf("/controller_epoch is %d, below the KRaft epoch %d of the controller: "+
-			"after a rollback the brokers' controller would refuse elections of every partition that was written under it",
-			s.ControllerEpoch.Value, c.KRaftEpoch), fmt.Sprintf("before a rollback set /controller_epoch to %d at least", c.KRaftEpoch)})
+		out = append(out, Finding{"controller-epoch", Blocker, fmt.Sprintf("/controller_epoch is %d, which is lower than the controller's KRaft epoch %d: after "+
+			"a rollback, the ZooKeeper controller would refuse to elect leaders for partitions written in that epoch",
+			s.ControllerEpoch.Value, c.KRaftEpoch), fmt.Sprintf("set /controller_epoch to at least %d before a rollback", c.KRaftEpoch)})
 	}
 	return append(out, epochsAbove(s)...)
 }
 
-// epochsAbove finds partitions whose state was written under a higher epoch than
-// /controller_epoch: no controller in ZooKeeper mode elects a leader for them.
+// epochsAbove reports partitions whose state has a controller epoch higher than /controller_epoch. A ZooKeeper controller refuses to elect a leader
+// for them.
 func epochsAbove(s *znode.Snapshot) []Finding {
 	if s.Controller != nil && s.Controller.Value.KRaftEpoch >= 0 {
-		return nil // said of the controller already
+		return nil // checkController already covers this case
 	}
 	var above []string
 	highest := s.ControllerEpoch.Value
@@ -169,10 +168,10 @@ func epochsAbove(s *znode.Snapshot) []Finding {
 	if len(above) == 0 {
 		return nil
 	}
-	return []Finding{{"controller-epoch", Blocker, fmt.Sprintf("/controller_epoch is %d, "+
-		"but the state of %d partitions (%s) was written under epoch %d: the controller refuses to elect leaders for them",
-		s.ControllerEpoch.Value, len(above), Listed(above), highest),
-		fmt.Sprintf("set /controller_epoch to %d, then delete /controller: a broker takes it at once, with a higher epoch", highest)}}
+	return []Finding{{"controller-epoch", Blocker,
+		fmt.Sprintf("/controller_epoch is %d, but the state of %d partitions (%s) was written in epoch %d: the controller refuses to elect leaders for them",
+			s.ControllerEpoch.Value, len(above), Listed(above), highest),
+		fmt.Sprintf("set /controller_epoch to %d, then delete /controller; a broker immediately becomes the controller with a higher epoch", highest)}}
 }
 
 func checkMigrationNode(f *Facts) []Finding {
@@ -185,24 +184,24 @@ func checkMigrationNode(f *Facts) []Finding {
 	v := m.Value
 	switch {
 	case v.Copied() && !kraft:
-		return []Finding{{"migration-znode", Blocker, fmt.Sprintf("/migration says that ZooKeeper was copied into a metadata log "+
-			"up to offset %d by controller %d, but a broker is the controller: it is left over from a rollback", v.Offset, v.ControllerID),
-			"delete /migration, and begin with controllers that are formatted anew"}}
+		return []Finding{{"migration-znode", Blocker, fmt.Sprintf("/migration is left over from a rollback: it records a metadata copy up to offset %d by "+
+			"controller %d, but a broker is the controller", v.Offset, v.ControllerID),
+			"delete /migration and start again with newly formatted controllers"}}
 	case v.Copied():
-		return []Finding{{"migration-znode", Note, fmt.Sprintf("a migration is in dual write: "+
-			"controller %d at epoch %d has written ZooKeeper up to offset %d", v.ControllerID, v.ControllerEpoch, v.Offset), ""}}
+		return []Finding{{"migration-znode", Note, fmt.Sprintf("the migration is in dual write: controller %d at epoch %d has written metadata to ZooKeeper up "+
+			"to offset %d", v.ControllerID, v.ControllerEpoch, v.Offset), ""}}
 	}
-	return []Finding{{"migration-znode", Note, "/migration exists and nothing was copied yet: " +
-		"controllers of a migration run, or have run, and wait for the brokers", "if none run, delete /migration"}}
+	return []Finding{{"migration-znode", Note, "/migration exists, but no metadata has been copied yet: KRaft controllers are waiting, or were waiting, for " +
+		"the brokers to register", "if no KRaft controllers are running, delete /migration"}}
 }
 
-// Stops are the findings that stop a migration: blockers, and with toBrokers also
-// those of the step to kvorum's brokers, but not those whose check is allowed.
+// Stops returns the findings that block the migration. These are the Blocker findings and, if toBrokers is set, the Later findings. It skips findings
+// whose check is in allowed.
 func (p *Plan) Stops(toBrokers bool, allowed []string) []Finding {
 	return Stops(p.Findings, toBrokers, allowed)
 }
 
-// Stops are those of findings that stop a move.
+// Stops filters findings in the same way as Plan.Stops.
 func Stops(findings []Finding, toBrokers bool, allowed []string) []Finding {
 	out := []Finding{}
 	for _, f := range findings {

@@ -6,17 +6,16 @@ import (
 	"time"
 )
 
-// Clocks further apart than clockStops are a machine's that nobody keeps in time: its
-// records would be kept too long or too short, tokens end at the wrong time, and the logs of
-// two machines are not to be read side by side in a migration. Less than clockNotes is
-// what a registration takes.
+// A skew of blockerClockSkew or more indicates a host without time synchronization. Such a host retains records for too long or too short a time and
+// expires tokens at the wrong time, and its logs cannot be correlated with other hosts' logs during a migration. A skew below noteClockSkew can be
+// explained by the latency of the registration.
 const (
-	clockNotes = 2 * time.Second
-	clockStops = 30 * time.Second
+	noteClockSkew    = 2 * time.Second
+	blockerClockSkew = 30 * time.Second
 )
 
-// checkClocks compares what each broker said the time was when it registered with what
-// ZooKeeper's clock said. It needs no request: both are in the broker's node.
+// checkClocks compares the timestamp that each broker wrote when it registered with the creation time that ZooKeeper recorded. Both are in the
+// broker's znode, so no request is needed.
 func checkClocks(f *Facts) []Finding {
 	var notes, stops []string
 	for _, b := range f.Snapshot.Brokers {
@@ -24,21 +23,21 @@ func checkClocks(f *Facts) []Finding {
 			continue
 		}
 		off := time.Duration(b.TimestampMs-b.CreatedMs) * time.Millisecond
-		text := fmt.Sprintf("broker %d's by %v", b.ID, off)
+		text := fmt.Sprintf("broker %d by %v", b.ID, off)
 		switch {
-		case off.Abs() >= clockStops:
+		case off.Abs() >= blockerClockSkew:
 			stops = append(stops, text)
-		case off.Abs() >= clockNotes:
+		case off.Abs() >= noteClockSkew:
 			notes = append(notes, text)
 		}
 	}
-	const do = "set the clocks, and let something keep them in time; a broker that is restarted registers anew"
+	const do = "synchronize the clocks, for example with NTP; a broker registers again when it restarts"
 	var out []Finding
 	if len(stops) > 0 {
-		out = append(out, Finding{"clock", Blocker, "clocks differed from ZooKeeper's when the brokers registered: " + strings.Join(stops, ", "), do})
+		out = append(out, Finding{"clock", Blocker, "broker clocks differed from the ZooKeeper clock at registration: " + strings.Join(stops, ", "), do})
 	}
 	if len(notes) > 0 {
-		out = append(out, Finding{"clock", Note, "clocks differed from ZooKeeper's when the brokers registered: " + strings.Join(notes, ", "), do})
+		out = append(out, Finding{"clock", Note, "broker clocks differed from the ZooKeeper clock at registration: " + strings.Join(notes, ", "), do})
 	}
 	return out
 }

@@ -5,23 +5,23 @@ import (
 	"strconv"
 )
 
-// checkInFlight: what was asked for and is not done yet. Deletions and
-// reassignments survive the copy, but are easier to follow when they are over.
+// checkInFlight reports operations that were requested but have not completed. Deletions and reassignments survive the metadata copy, but are easier
+// to track if they complete first.
 func checkInFlight(f *Facts) []Finding {
 	s := f.Snapshot
 	var out []Finding
 	if len(s.Deletions) > 0 {
-		out = append(out, Finding{"deletion", Blocker, fmt.Sprintf("%d topics are being deleted: %s. They would not be copied",
-			len(s.Deletions), Listed(s.Deletions)), "wait until they are gone; a broker that does not run holds a deletion up"})
+		out = append(out, Finding{"deletion", Blocker, fmt.Sprintf("%d topics are being deleted and would not be copied: %s",
+			len(s.Deletions), Listed(s.Deletions)), "wait for the deletions to complete; an offline broker blocks a deletion"})
 	}
 	if len(s.Moves) > 0 {
 		out = append(out, Finding{"reassignment", Blocker,
-			fmt.Sprintf("/admin/reassign_partitions asks for %d partitions to be moved: the controller of a migration does not read it", len(s.Moves)),
-			"wait until it is done"})
+			fmt.Sprintf("/admin/reassign_partitions requests the reassignment of %d partitions: the KRaft controller does not read this znode", len(s.Moves)),
+			"wait for the reassignment to complete"})
 	}
 	if len(s.Elections) > 0 {
-		out = append(out, Finding{"election", Blocker, fmt.Sprintf("/admin/preferred_replica_election asks for the election of %d leaders: "+
-			"the controller of a migration does not read it", len(s.Elections)), "wait until it is done"})
+		out = append(out, Finding{"election", Blocker, fmt.Sprintf("/admin/preferred_replica_election requests leader elections for %d partitions: the KRaft "+
+			"controller does not read this znode", len(s.Elections)), "wait for the elections to complete"})
 	}
 	var moving, behind, leaderless []string
 	for _, t := range s.Topics {
@@ -39,70 +39,71 @@ func checkInFlight(f *Facts) []Finding {
 		}
 	}
 	if len(moving) > 0 {
-		out = append(out, Finding{"reassignment", Note, fmt.Sprintf("%d partitions are being moved (%s): the reassignment goes on after the copy",
-			len(moving), Listed(moving)), "better wait until it is done"})
+		out = append(out, Finding{"reassignment", Note, fmt.Sprintf("%d partitions are being reassigned (%s): the reassignment continues after the metadata copy",
+			len(moving), Listed(moving)), "consider waiting for the reassignment to complete"})
 	}
 	if len(behind) > 0 {
-		out = append(out, Finding{"under-replicated", Note, fmt.Sprintf("%d partitions have replicas out of sync: %s", len(behind), Listed(behind)),
-			"every broker is restarted twice: wait until all are in sync"})
+		out = append(out, Finding{"under-replicated", Note, fmt.Sprintf("%d partitions are under-replicated: %s", len(behind), Listed(behind)),
+			"the migration restarts every broker twice; wait until all replicas are in sync"})
 	}
 	if len(leaderless) > 0 {
 		out = append(out, Finding{"offline", Blocker, fmt.Sprintf("%d partitions have no leader: %s", len(leaderless), Listed(leaderless)),
-			"bring their brokers back first"})
+			"bring their brokers back online first"})
 	}
 	if s.ISRChanges+s.LogDirFails > 0 {
 		out = append(out, Finding{"notifications", Note,
-			fmt.Sprintf("%d ISR changes and %d failed log directories wait for the controller", s.ISRChanges, s.LogDirFails), ""})
+			fmt.Sprintf("%d ISR changes and %d log directory failures are waiting to be processed by the controller", s.ISRChanges, s.LogDirFails), ""})
 	}
 	return out
 }
 
-// checkPasswords says what will be readable where.
+// checkPasswords reports the passwords that will be stored in clear text, and a missing password.encoder.secret.
 func checkPasswords(f *Facts) []Finding {
 	keys := passwords(f.Snapshot)
 	if len(keys) == 0 {
 		return nil
 	}
-	out := []Finding{{"passwords", Note, fmt.Sprintf("%d dynamic broker configs are passwords (%s). ZooKeeper has them encrypted; in the metadata log, "+
-		"its snapshots and every controller's and broker's copy they are in clear text, as with Apache's controllers", len(keys), Listed(keys)),
-		"protect the metadata directories, or move these values into the brokers' files before"}}
+	out := []Finding{{"passwords", Note, fmt.Sprintf("%d dynamic broker configs are passwords (%s). They are encrypted in ZooKeeper, but will be stored in "+
+		"clear text in the metadata log and its snapshots on every controller and broker, as with Apache Kafka controllers", len(keys), Listed(keys)),
+		"restrict access to the metadata directories, or move these values to the brokers' config files first"}}
 	if !f.Secret {
 		out = append(out, Finding{"password-secret", Blocker, "passwords cannot be decrypted without the brokers' password.encoder.secret",
-			"give it with --password-encoder-secret-file"})
+			"provide the secret with --password-encoder-secret-file"})
 	}
 	return out
 }
 
-// checkControllers compares the controllers that shall take over with the cluster.
+// checkControllers checks that the new KRaft controllers match the cluster.
 func checkControllers(f *Facts) []Finding {
 	c := f.Controllers
 	if c == nil {
 		return nil
 	}
 	if c.Err != nil {
-		return []Finding{{"controllers", Blocker, fmt.Sprintf("the controllers could not be asked: %v", c.Err), "start them, and check --bootstrap-controller"}}
+		return []Finding{{"controllers", Blocker, fmt.Sprintf("cannot query the controllers: %v", c.Err), "start the controllers and check --bootstrap-controller"}}
 	}
 	var out []Finding
 	if c.ClusterID != f.Snapshot.ClusterID {
-		out = append(out, Finding{"controllers", Blocker, fmt.Sprintf("the controllers are of cluster %s, ZooKeeper has cluster %s",
-			c.ClusterID, f.Snapshot.ClusterID), "format them with --cluster-id " + f.Snapshot.ClusterID})
+		out = append(out, Finding{"controllers", Blocker, fmt.Sprintf("the controllers have cluster ID %s, but ZooKeeper has cluster ID %s",
+			c.ClusterID, f.Snapshot.ClusterID), "format the controllers with --cluster-id " + f.Snapshot.ClusterID})
 	}
 	for _, text := range c.OnlyInLog {
-		out = append(out, Finding{"only-in-log", Note, text, "a rollback loses it; brokers in ZooKeeper mode do not know it"})
+		out = append(out, Finding{"only-in-log", Note, text, "this metadata is lost in a rollback and is not visible to brokers in ZooKeeper mode"})
 	}
 	if c.Voters < 3 {
-		out = append(out, Finding{"controllers", Note, fmt.Sprintf("the quorum has %d controllers: one that dies stops every change", c.Voters), "run three"})
+		out = append(out, Finding{"controllers", Note,
+			fmt.Sprintf("the quorum has %d controllers: a single controller failure blocks all metadata changes", c.Voters), "run three controllers"})
 	}
 	for _, b := range f.Snapshot.Brokers {
 		if int32(b.ID) == int32(c.Active) {
-			out = append(out, Finding{"controllers", Blocker, fmt.Sprintf("controller %d has the id of a broker", b.ID),
-				"controllers and brokers share one space of ids: format the controllers with others"})
+			out = append(out, Finding{"controllers", Blocker, fmt.Sprintf("controller %d has the same ID as a broker", b.ID),
+				"controllers and brokers share one ID space; format the controllers with unused IDs"})
 		}
 	}
 	return out
 }
 
-// checkFormatConfigs finds topics that were to be written in formats of older Kafka.
+// checkFormatConfigs reports topics that are configured with a legacy message format.
 func checkFormatConfigs(f *Facts) []Finding {
 	var old []string
 	for _, t := range f.Snapshot.Topics {
@@ -115,27 +116,27 @@ func checkFormatConfigs(f *Facts) []Finding {
 	if len(old) == 0 {
 		return nil
 	}
-	return []Finding{{"message-format", Later, fmt.Sprintf("message.format.version of %d topics is from before 0.11: "+
-		"%s. Their segments may hold records of magic 0 or 1, which kvorum's brokers do not read", len(old), Listed(old)),
-		"remove the config and wait until retention has taken the old segments"}}
+	return []Finding{{"message-format", Later, fmt.Sprintf("%d topics have a message.format.version older than 0.11: %s. Their segments may contain records "+
+		"with magic 0 or 1, which kvorum brokers cannot read", len(old), Listed(old)),
+		"remove the config and wait until retention has deleted the old segments"}}
 }
 
-// checkFormats finds records in formats that only older Kafka writes.
+// checkFormats reports partitions that contain records in a legacy message format.
 func checkFormats(a *Asked) []Finding {
 	var out []Finding
 	if seen := a.Formats; len(seen.Old) > 0 {
 		out = append(out, Finding{"message-format", Later,
-			fmt.Sprintf("the first records of %d partitions are of magic 0 or 1, which kvorum's brokers do not read: %s", len(seen.Old), Listed(seen.Old)),
-			"wait until retention has taken them, delete them (kafka-delete-records.sh), or copy the topic"})
+			fmt.Sprintf("%d partitions start with records with magic 0 or 1, which kvorum brokers cannot read: %s", len(seen.Old), Listed(seen.Old)),
+			"wait until retention has deleted the records, delete them with kafka-delete-records.sh, or copy the topic"})
 	}
 	if seen := a.Formats; seen.Unknown > 0 {
-		out = append(out, Finding{"message-format", Later, fmt.Sprintf("the format of the first records of %d partitions could not be seen: %v",
-			seen.Unknown, seen.Err), "ask again, with a longer --timeout"})
+		out = append(out, Finding{"message-format", Later, fmt.Sprintf("cannot determine the message format of the first records of %d partitions: %v",
+			seen.Unknown, seen.Err), "retry with a longer --timeout"})
 	}
 	return out
 }
 
-// checkTiered finds topics whose older records are in remote storage.
+// checkTiered reports topics that use tiered storage.
 func checkTiered(f *Facts) []Finding {
 	var tiered []string
 	for _, t := range f.Snapshot.Topics {
@@ -146,11 +147,12 @@ func checkTiered(f *Facts) []Finding {
 	return Tiered(tiered)
 }
 
-// Tiered is what topics with remote storage mean, which are named.
+// Tiered returns the finding for the given topics that use tiered storage, or nil if there are none.
 func Tiered(tiered []string) []Finding {
 	if len(tiered) == 0 {
 		return nil
 	}
-	return []Finding{{"remote-storage", Later, fmt.Sprintf("remote.storage.enable=true on %d topics: "+
-		"%s. kvorum's brokers do not read what is in remote storage", len(tiered), Listed(tiered)), keepApache}}
+	return []Finding{{"remote-storage", Later,
+		fmt.Sprintf("remote.storage.enable=true on %d topics: %s. kvorum brokers cannot read records in remote storage", len(tiered), Listed(tiered)),
+		keepApacheAdvice}}
 }

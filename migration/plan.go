@@ -11,33 +11,33 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Plan is what a migration of a cluster will do, as it is now. It changes nothing
-// and promises nothing about what changes after it was made.
+// Plan describes the migration of a cluster in its current state. Creating a plan changes nothing, and the plan does not account for later changes to
+// the cluster.
 type Plan struct {
 	ClusterID string `json:"cluster_id"`
 	Connect   string `json:"zookeeper_connect"`
-	// Phase is how far the cluster has come: see the Phase constants.
+	// Phase is the current migration phase, one of the Phase constants.
 	Phase string `json:"phase"`
-	// MetadataVersion is the level at which the controllers must be formatted.
+	// MetadataVersion is the metadata.version with which the controllers must be formatted.
 	MetadataVersion string       `json:"metadata_version"`
 	Brokers         []PlanBroker `json:"brokers"`
 	Counts          Counts       `json:"counts"`
 	ReadMs          int64        `json:"read_ms"`
 	Findings        []Finding    `json:"findings"`
 	Steps           []Step       `json:"steps"`
-	// Estimate is in words: it rests on assumptions that it names.
+	// Estimate is the expected duration as text, including the assumptions behind it.
 	Estimate string `json:"estimate"`
 }
 
-// The phases that ZooKeeper alone can show.
+// The migration phases that can be determined from ZooKeeper alone.
 const (
-	PhaseZooKeeper = "zookeeper"     // a broker is the controller, and no migration was begun
-	PhasePrepared  = "pre-migration" // KRaft controllers wait for the brokers
+	PhaseZooKeeper = "zookeeper"     // a broker is the controller, and no migration has started
+	PhasePrepared  = "pre-migration" // KRaft controllers are waiting for the brokers
 	PhaseDualWrite = "dual-write"    // a KRaft controller writes to ZooKeeper
-	PhaseUnknown   = "unknown"       // the nodes contradict each other: see the findings
+	PhaseUnknown   = "unknown"       // the znodes are inconsistent; see the findings
 )
 
-// PlanBroker is one broker in a plan.
+// PlanBroker describes one broker in a plan.
 type PlanBroker struct {
 	ID        kafka.BrokerID `json:"id"`
 	Address   string         `json:"address"`
@@ -48,7 +48,7 @@ type PlanBroker struct {
 	Replicas  int            `json:"replicas"`
 }
 
-// Counts are what will be converted.
+// Counts holds the number of objects of each kind that will be migrated.
 type Counts struct {
 	Topics        int `json:"topics"`
 	Partitions    int `json:"partitions"`
@@ -63,7 +63,7 @@ type Counts struct {
 	ZNodes        int `json:"znodes_read"`
 }
 
-// NewPlan decides on facts.
+// NewPlan creates a plan from f.
 func NewPlan(f *Facts) *Plan {
 	p := &Plan{
 		ClusterID: f.Snapshot.ClusterID, Connect: f.Connect, Phase: phase(f.Snapshot),
@@ -78,14 +78,14 @@ func NewPlan(f *Facts) *Plan {
 	return p
 }
 
-// phase reads the state of a migration from /controller and /migration.
+// phase derives the migration phase from /controller and /migration.
 func phase(s *znode.Snapshot) string {
 	kraft := s.Controller != nil && s.Controller.Value.KRaftEpoch >= 0
 	switch {
 	case s.Migration == nil && !kraft:
 		return PhaseZooKeeper
 	case s.Migration == nil:
-		return PhaseUnknown // a KRaft controller without a migration
+		return PhaseUnknown // a KRaft controller without /migration
 	case s.Migration.Value.Copied() && kraft:
 		return PhaseDualWrite
 	case !kraft && !s.Migration.Value.Copied():
@@ -125,9 +125,8 @@ func count(f *Facts) Counts {
 	return c
 }
 
-// MetadataVersion is the level that belongs to the brokers' inter-broker protocol:
-// they register with exactly this one (BrokerRegistration in migration mode). It
-// is false if they do not agree, or did not say.
+// MetadataVersion returns the metadata.version that corresponds to the brokers' inter-broker protocol version. In migration mode, brokers send
+// exactly this version in BrokerRegistration. The second result is false if the brokers disagree or did not report a version.
 func MetadataVersion(brokers []BrokerFacts) (image.MetadataVersion, bool) {
 	text := ""
 	for _, b := range brokers {
@@ -166,12 +165,11 @@ func planBrokers(f *Facts) []PlanBroker {
 	return out
 }
 
-// estimate says how long it may take. The seconds for a broker are what three
-// brokers of Kafka 3.9 took to stop and start on two busy cores.
+// estimate returns the expected duration of the migration. The restart time per broker was measured with three Kafka 3.9 brokers on two busy cores.
 func estimate(f *Facts) string {
 	const stopAndStart = 30
 	n := len(f.Snapshot.Brokers)
-	return fmt.Sprintf("reading ZooKeeper took %d ms now; each of the two rolls of %d brokers takes about %d minutes at %d "+
-		"s for a broker's stop, start and catching up, longer where logs are large",
+	return fmt.Sprintf("reading ZooKeeper took %d ms; each of the two rolling restarts of %d brokers takes about %d minutes, assuming %d s for a broker to "+
+		"stop, start and catch up (longer with large logs)",
 		f.ReadTime.Milliseconds(), n, max(1, (n*stopAndStart+59)/60), stopAndStart)
 }

@@ -16,7 +16,7 @@ import (
 	"kvorum/migration/znode"
 )
 
-// loadTree reads a recorded tree of migration/znode's testdata.
+// loadTree reads a recorded znode tree from migration/znode/testdata.
 func loadTree(t testing.TB, name string) *znode.Tree {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("znode", "testdata", name+".jsonl"))
@@ -42,7 +42,7 @@ func loadTree(t testing.TB, name string) *znode.Tree {
 	return tree
 }
 
-// facts are those of a recorded tree, with brokers that are as they should be.
+// facts returns the Facts for a recorded tree, with three correctly configured brokers.
 func facts(t testing.TB, tree *znode.Tree) *Facts {
 	t.Helper()
 	f := &Facts{Connect: "zk:2181/kafka", Snapshot: znode.Decode(tree), ReadTime: 7 * time.Millisecond, Nodes: tree.Len(), Secret: true, Records: 60}
@@ -57,8 +57,7 @@ func facts(t testing.TB, tree *znode.Tree) *Facts {
 	return f
 }
 
-// stops are the checks of a plan's blockers, but for the authorizer that the brokers of
-// these tests have.
+// stops returns the check names of a plan's blocking findings. It ignores the finding about the authorizer that the brokers in these tests use.
 func stops(p *Plan) []string {
 	out := []string{}
 	for _, f := range p.Stops(true, []string{"kvorum-authorizer"}) {
@@ -67,31 +66,31 @@ func stops(p *Plan) []string {
 	return out
 }
 
-func TestNothingStandsInTheWay(t *testing.T) {
+func TestHealthyClusterHasNoBlockers(t *testing.T) {
 	p := NewPlan(facts(t, loadTree(t, "before")))
 	if s := stops(p); len(s) > 0 {
-		t.Errorf("stops on %v: %+v", s, p.Findings)
+		t.Errorf("unexpected blockers %v: %+v", s, p.Findings)
 	}
 	if p.Phase != PhaseZooKeeper || p.MetadataVersion != "3.9-IV0" || p.ClusterID != "7RyY3jD5SWiPIBiocbCRNw" {
-		t.Errorf("phase %s, metadata.version %s, cluster %s", p.Phase, p.MetadataVersion, p.ClusterID)
+		t.Errorf("got phase %s, metadata.version %s, cluster ID %s", p.Phase, p.MetadataVersion, p.ClusterID)
 	}
 	want := Counts{Topics: 6, Partitions: 24, TopicConfigs: 8, BrokerConfigs: 4, Passwords: 1, Users: 3, Quotas: 7, ACLs: 7, Records: 60,
 		ZNodes: p.Counts.ZNodes}
 	if p.Counts != want {
-		t.Errorf("counts %+v", p.Counts)
+		t.Errorf("unexpected counts %+v", p.Counts)
 	}
 	if p.Brokers[0].Replicas != 24 || p.Brokers[0].Address != "127.0.0.1:41091" {
-		t.Errorf("broker %+v", p.Brokers[0])
+		t.Errorf("unexpected broker %+v", p.Brokers[0])
 	}
 }
 
-// TestAnEmptyMigrationIsNone: Apache's zookeeper-security-migration makes one in a cluster that has
-// not begun to migrate.
-func TestAnEmptyMigrationIsNone(t *testing.T) {
+// TestEmptyMigrationZNodeIsIgnored checks that an empty /migration does not count as a migration. Apache Kafka's zookeeper-security-migration tool
+// creates that znode in clusters that have not started to migrate.
+func TestEmptyMigrationZNodeIsIgnored(t *testing.T) {
 	tree := loadTree(t, "before")
 	tree.Add(znode.MigrationPath, znode.Node{})
 	if p := NewPlan(facts(t, tree)); p.Phase != PhaseZooKeeper || len(stops(p)) > 0 {
-		t.Errorf("phase %s, stops on %v: %+v", p.Phase, stops(p), p.Findings)
+		t.Errorf("got phase %s, blockers %v: %+v", p.Phase, stops(p), p.Findings)
 	}
 }
 
@@ -109,117 +108,118 @@ func TestThePhaseIsReadFromZooKeeper(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := NewPlan(facts(t, loadTree(t, name)))
 			if got := slices.Compact(stops(p)); p.Phase != want.phase || strings.Join(got, " ") != strings.Join(want.stops, " ") {
-				t.Errorf("phase %s, stops on %v: %+v", p.Phase, stops(p), p.Findings)
+				t.Errorf("got phase %s, blockers %v: %+v", p.Phase, stops(p), p.Findings)
 			}
 		})
 	}
 }
 
-// TestEachObstacleIsFound: each thing that is wrong is found, by the name of its check.
-func TestEachObstacleIsFound(t *testing.T) {
+// TestBlockersAreReported checks that each problem is reported under the name of its check.
+func TestBlockersAreReported(t *testing.T) {
 	each := func(f *Facts, key, value string) {
 		for i := range f.Brokers {
 			f.Brokers[i].Configs[key] = value
 		}
 	}
 	for _, c := range []struct {
-		name   string
-		spoil  func(*znode.Tree)
-		change func(*Facts)
-		check  string
-		text   string
+		name     string
+		editTree func(*znode.Tree)
+		change   func(*Facts)
+		check    string
+		text     string
 	}{
 		{"garbage", func(t *znode.Tree) { t.Add("/brokers/topics/orders", znode.Node{Data: []byte("x")}) }, nil, "znode", "/brokers/topics/orders"},
-		{"an orphan", func(t *znode.Tree) {
+		{"orphan znode", func(t *znode.Tree) {
 			t.Add("/config/topics/gone", znode.Node{Data: []byte(`{"version":1,"config":{}}`)})
 		}, nil, "orphan", "/config/topics/gone"},
-		{"no cluster id", func(t *znode.Tree) { t.Remove("/cluster/id") }, nil, "cluster-id", "zookeeper.connect"},
-		{"no controller", func(t *znode.Tree) { t.Remove("/controller") }, nil, "controller", "nobody"},
-		{"a KRaft controller without migration", func(t *znode.Tree) {
+		{"no cluster ID", func(t *znode.Tree) { t.Remove("/cluster/id") }, nil, "cluster-id", "zookeeper.connect"},
+		{"no controller", func(t *znode.Tree) { t.Remove("/controller") }, nil, "controller", "has no controller"},
+		{"KRaft controller without migration", func(t *znode.Tree) {
 			t.Add("/controller", znode.Node{Data: []byte(`{"version":2,"brokerid":3001,"timestamp":"1","kraftControllerEpoch":1}`)})
-		}, nil, "controller", "/controller was claimed by the KRaft controller 3001"},
-		{"a left-over migration", func(t *znode.Tree) {
+		}, nil, "controller", "/controller was claimed by KRaft controller 3001"},
+		{"leftover migration znode", func(t *znode.Tree) {
 			t.Add("/migration", znode.Node{Data: []byte(
 				`{"version":0,"kraft_metadata_offset":9,"kraft_controller_id":3001,"kraft_metadata_epoch":1,"kraft_controller_epoch":1}`)})
 		}, nil, "migration-znode", "left over"},
-		{"a deletion", func(t *znode.Tree) { t.Add("/admin/delete_topics/plain", znode.Node{}) }, nil, "deletion", "plain"},
-		{"a reassignment", func(t *znode.Tree) {
+		{"pending deletion", func(t *znode.Tree) { t.Add("/admin/delete_topics/plain", znode.Node{}) }, nil, "deletion", "plain"},
+		{"pending reassignment", func(t *znode.Tree) {
 			t.Add("/admin/reassign_partitions", znode.Node{Data: []byte(`{"version":1,"partitions":[{"topic":"x","partition":0,"replicas":[1]}]}`)})
 		}, nil, "reassignment", "1 partitions"},
-		{"an election", func(t *znode.Tree) {
+		{"pending election", func(t *znode.Tree) {
 			t.Add("/admin/preferred_replica_election", znode.Node{Data: []byte(`{"version":1,"partitions":[{"topic":"x","partition":0}]}`)})
-		}, nil, "election", "1 leaders"},
-		{"a dead broker", func(t *znode.Tree) { t.Remove("/brokers/ids/3") }, nil, "broker-missing", "broker 3 has"},
+		}, nil, "election", "elections for 1 partitions"},
+		{"offline broker", func(t *znode.Tree) { t.Remove("/brokers/ids/3") }, nil, "broker-missing", "broker 3 has"},
 		{"no leader", func(t *znode.Tree) {
 			t.Add("/brokers/topics/plain/partitions/0/state",
 				znode.Node{Data: []byte(`{"controller_epoch":1,"leader":-1,"version":1,"leader_epoch":1,"isr":[1]}`)})
 		}, nil, "offline", "plain-0"},
-		{"an old format", func(t *znode.Tree) {
+		{"legacy message format", func(t *znode.Tree) {
 			t.Add("/config/topics/plain", znode.Node{Data: []byte(`{"version":1,"config":{"message.format.version":"0.10.2"}}`)})
 		}, nil, "message-format", "plain"},
 
-		{"a clock that is off", func(t *znode.Tree) {
+		{"clock skew", func(t *znode.Tree) {
 			n, _ := t.Get("/brokers/ids/2")
 			b, err := znode.DecodeBroker(2, n.Data)
 			if err != nil || b.TimestampMs == 0 {
-				panic(fmt.Sprint("the broker says no time: ", err))
+				panic(fmt.Sprint("broker registration has no timestamp: ", err))
 			}
 			n.CreatedMs = b.TimestampMs + 45_000
 			t.Add("/brokers/ids/2", n)
-		}, nil, "clock", "broker 2's by -45s"},
-		{"a broker that does not answer", nil, func(f *Facts) { f.Brokers[1].Err = errors.New("refused") }, "broker-unreachable", "broker 2"},
-		{"two protocols", nil, func(f *Facts) { f.Brokers[1].Configs["inter.broker.protocol.version"] = "3.8" }, "inter-broker-protocol",
+		}, nil, "clock", "broker 2 by -45s"},
+		{"unreachable broker", nil, func(f *Facts) { f.Brokers[1].Err = errors.New("refused") }, "broker-unreachable", "broker 2"},
+		{"mixed protocol versions", nil, func(f *Facts) { f.Brokers[1].Configs["inter.broker.protocol.version"] = "3.8" }, "inter-broker-protocol",
 			`"3.8" on broker 2, "3.9" on broker 1, 3`},
-		{"an old protocol", nil, func(f *Facts) { each(f, "inter.broker.protocol.version", "3.4") }, "inter-broker-protocol", "3.4"},
-		{"an unknown protocol", nil, func(f *Facts) { each(f, "inter.broker.protocol.version", "9.9") }, "inter-broker-protocol", "unknown"},
-		{"disks before 3.7", nil, func(f *Facts) { each(f, "inter.broker.protocol.version", "3.6"); each(f, "log.dirs", "/a,/b") },
+		{"old protocol version", nil, func(f *Facts) { each(f, "inter.broker.protocol.version", "3.4") }, "inter-broker-protocol", "3.4"},
+		{"unknown protocol version", nil, func(f *Facts) { each(f, "inter.broker.protocol.version", "9.9") }, "inter-broker-protocol", "unknown"},
+		{"JBOD before 3.7", nil, func(f *Facts) { each(f, "inter.broker.protocol.version", "3.6"); each(f, "log.dirs", "/a,/b") },
 			"jbod", "2 log directories"},
-		{"an id from ZooKeeper", nil, func(f *Facts) {
+		{"generated broker ID", nil, func(f *Facts) {
 			delete(f.Brokers[0].Static, "broker.id")
 			each(f, "broker.id.generation.enable", "true")
 		}, "broker-id", "broker 1"},
-		{"somebody's authorizer", nil, func(f *Facts) { each(f, "authorizer.class.name", "com.example.Ranger") }, "authorizer", "com.example.Ranger"},
-		{"two authorizers", nil, func(f *Facts) { f.Brokers[0].Configs["authorizer.class.name"] = "" }, "authorizer", "differs"},
+		{"custom authorizer", nil, func(f *Facts) { each(f, "authorizer.class.name", "com.example.Ranger") }, "authorizer", "com.example.Ranger"},
+		{"mixed authorizers", nil, func(f *Facts) { f.Brokers[0].Configs["authorizer.class.name"] = "" }, "authorizer", "differs"},
 		{"no secret", nil, func(f *Facts) { f.Secret = false }, "password-secret", "password.encoder.secret"},
-		{"a bad quota", nil, func(f *Facts) {
+		{"invalid quota", nil, func(f *Facts) {
 			f.Conversion = []znode.Problem{{Path: "/config/users/x", Err: errors.New("no number")}}
 		}, "conversion", "/config/users/x: no number"},
-		{"controllers of another cluster", nil, func(f *Facts) { f.Controllers = &ControllerFacts{ClusterID: "x", Active: 3001, Voters: 3} },
-			"controllers", "cluster x"},
-		{"controllers that are gone", nil, func(f *Facts) { f.Controllers = &ControllerFacts{Err: errors.New("refused")} }, "controllers", "refused"},
-		{"a controller with a broker's id", nil, func(f *Facts) {
+		{"cluster ID mismatch", nil, func(f *Facts) { f.Controllers = &ControllerFacts{ClusterID: "x", Active: 3001, Voters: 3} },
+			"controllers", "cluster ID x"},
+		{"unreachable controllers", nil, func(f *Facts) { f.Controllers = &ControllerFacts{Err: errors.New("refused")} }, "controllers", "refused"},
+		{"controller with a broker ID", nil, func(f *Facts) {
 			f.Controllers = &ControllerFacts{ClusterID: f.Snapshot.ClusterID, Active: 2, Voters: 3}
-		}, "controllers", "id of a broker"},
-		{"old records", nil, func(f *Facts) { f.Formats.Old = []string{"x-0"} }, "message-format", "the first records of 1 partitions are of magic 0 or 1"},
-		{"records that were not seen", nil, func(f *Facts) { f.Formats.Unknown, f.Formats.Err = 2, errors.New("late") }, "message-format",
-			"2 partitions could not be seen: late"},
-		{"a tiered topic", func(t *znode.Tree) {
+		}, "controllers", "same ID as a broker"},
+		{"legacy records", nil, func(f *Facts) { f.Formats.Old = []string{"x-0"} }, "message-format", "1 partitions start with records with magic 0 or 1"},
+		{"unknown record format", nil, func(f *Facts) { f.Formats.Unknown, f.Formats.Err = 2, errors.New("late") }, "message-format",
+			"cannot determine the message format of the first records of 2 partitions: late"},
+		{"tiered topic", func(t *znode.Tree) {
 			t.Add("/config/topics/plain", znode.Node{Data: []byte(`{"version":1,"config":{"remote.storage.enable":"true"}}`)})
 		}, nil, "remote-storage", "plain"},
-		{"a key that kvorum's broker refuses", nil, func(f *Facts) { f.Brokers[2].Static["metric.reporters"] = "com.example.Reporter" },
+		{"config rejected by kvorum brokers", nil, func(f *Facts) { f.Brokers[2].Static["metric.reporters"] = "com.example.Reporter" },
 			"kvorum-broker", "metric.reporters (broker 3)"},
 		{"remote storage", nil, func(f *Facts) { f.Brokers[2].Static["remote.log.storage.system.enable"] = "true" }, "remote-storage",
 			"remote.log.storage.system.enable (broker 3)"},
-		{"somebody's authorizer", nil, func(f *Facts) { f.Brokers[2].Configs["authorizer.class.name"] = "com.example.Ranger" }, "kvorum-authorizer",
-			"authorizer.class.name (broker 3): what this authorizer decides by"},
-		{"a policy", nil, func(f *Facts) { f.Brokers[0].Static["create.topic.policy.class.name"] = "com.example.Policy" }, "broker-config",
+		{"custom authorizer on kvorum brokers", nil, func(f *Facts) { f.Brokers[2].Configs["authorizer.class.name"] = "com.example.Ranger" }, "kvorum-authorizer",
+			"authorizer.class.name (broker 3): this authorizer does not store its rules"},
+		{"topic policy", nil, func(f *Facts) { f.Brokers[0].Static["create.topic.policy.class.name"] = "com.example.Policy" }, "broker-config",
 			"create.topic.policy.class.name (broker 1)"},
-		{"brokers that log in to each other by a mechanism of their own", nil, func(f *Facts) {
+		{"unsupported inter-broker SASL mechanism", nil, func(f *Facts) {
 			for i := range f.Brokers {
 				f.Brokers[i].Static["sasl.mechanism.inter.broker.protocol"] = "OTHER"
 			}
 			each(f, "listener.security.protocol.map", "PLAINTEXT:SASL_SSL")
 			each(f, "inter.broker.listener.name", "PLAINTEXT")
-		}, "broker-config", "sasl.mechanism.inter.broker.protocol (broker 1, 2, 3): the controllers tell brokers in ZooKeeper mode what to do, and cannot log in"},
-		{"a listener with SASL", nil, func(f *Facts) {
+		}, "broker-config",
+			"sasl.mechanism.inter.broker.protocol (broker 1, 2, 3): the controllers send requests to brokers in ZooKeeper mode and cannot authenticate"},
+		{"unsupported SASL listener", nil, func(f *Facts) {
 			f.Brokers[0].Configs["listeners"], f.Brokers[0].Configs["listener.security.protocol.map"] = "A://:1,B://:2,C://:3", "A:PLAINTEXT,B:SASL_SSL,C:SSL,D:SASL_SSL"
 			f.Brokers[0].Configs["listener.name.b.sasl.enabled.mechanisms"] = "PLAIN,OTHER"
 		}, "kvorum-listener", "listener B:SASL_SSL"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			tree := loadTree(t, "before")
-			if c.spoil != nil {
-				c.spoil(tree)
+			if c.editTree != nil {
+				c.editTree(tree)
 			}
 			f := facts(t, tree)
 			if c.change != nil {
@@ -228,35 +228,35 @@ func TestEachObstacleIsFound(t *testing.T) {
 			p := NewPlan(f)
 			i := slices.IndexFunc(p.Stops(true, nil), func(x Finding) bool { return x.Check == c.check && strings.Contains(x.Text, c.text) })
 			if i < 0 {
-				t.Errorf("not found: %+v", p.Findings)
+				t.Errorf("finding not reported: %+v", p.Findings)
 			}
 			if s := p.Stops(true, []string{c.check}); slices.ContainsFunc(s, func(x Finding) bool { return x.Check == c.check }) {
-				t.Errorf("allowed and still in the way: %+v", s)
+				t.Errorf("allowed finding still blocks the migration: %+v", s)
 			}
 		})
 	}
 }
 
-// TestClocksThatDifferAreFound: small differences are what a registration takes, others are noted.
-func TestClocksThatDifferAreFound(t *testing.T) {
+// TestClockSkewIsReported checks the severity for each skew. A small skew is attributed to registration latency and is not reported.
+func TestClockSkewIsReported(t *testing.T) {
 	for off, want := range map[int64]Severity{0: "", 1999: "", -1999: "", 2000: Note, -29_999: Note, 30_000: Blocker, -86_400_000: Blocker} {
 		f := &Facts{Snapshot: &znode.Snapshot{Brokers: []znode.Broker{{ID: 1, TimestampMs: 1_800_000_000_000 + off, CreatedMs: 1_800_000_000_000},
 			{ID: 2, TimestampMs: 5}, {ID: 3, CreatedMs: 5}}}}
 		got := checkClocks(f)
-		if len(got) > 1 || (len(got) == 1) != (want != "") || len(got) == 1 && (got[0].Severity != want || !strings.Contains(got[0].Text, "broker 1's by ")) {
-			t.Errorf("%d ms: %+v, want %q", off, got, want)
+		if len(got) > 1 || (len(got) == 1) != (want != "") || len(got) == 1 && (got[0].Severity != want || !strings.Contains(got[0].Text, "broker 1 by ")) {
+			t.Errorf("skew %d ms: got %+v, want %q", off, got, want)
 		}
 	}
 }
 
-func TestFindingsNameAFew(t *testing.T) {
+func TestFindingListsAreTruncated(t *testing.T) {
 	if got := Listed([]int{1, 2, 3, 4, 5, 6, 7}); got != "1, 2, 3, 4, 5 and 2 more" {
 		t.Error(got)
 	}
 }
 
-// TestBrokersLinesForEachStep: the lines for a broker, one way and the other.
-func TestBrokersLinesForEachStep(t *testing.T) {
+// TestBrokerLinesForEachStep checks the lines that each step adds to and removes from a broker's config.
+func TestBrokerLinesForEachStep(t *testing.T) {
 	f := facts(t, loadTree(t, "before"))
 	b := &f.Brokers[0]
 	delete(b.Static, "broker.id")
@@ -266,7 +266,7 @@ func TestBrokersLinesForEachStep(t *testing.T) {
 	var lines []string
 	for _, s := range NewPlan(f).Steps {
 		for _, n := range s.Nodes {
-			if n.Node == "broker 1" && !strings.HasPrefix(s.Title, "If kvorum") {
+			if n.Node == "broker 1" && !strings.HasPrefix(s.Title, "To switch to kvorum") {
 				for _, l := range n.Remove {
 					lines = append(lines, "- "+l)
 				}
@@ -288,7 +288,7 @@ func TestBrokersLinesForEachStep(t *testing.T) {
 	}
 }
 
-// TestControllersStep: what a controller needs is what the brokers have.
+// TestControllersStep checks that the controller config is derived from the brokers' config.
 func TestControllersStep(t *testing.T) {
 	f := facts(t, loadTree(t, "before"))
 	b := &f.Brokers[1]
@@ -297,33 +297,33 @@ func TestControllersStep(t *testing.T) {
 	s := NewPlan(f).Steps[1]
 	want := []string{"process.roles=controller", "zookeeper.metadata.migration.enable=true",
 		"zookeeper.connect=" + f.Connect, "inter.broker.listener.name=INSIDE",
-		"password.encoder.secret=(the brokers')", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin"}
+		"password.encoder.secret=(same as the brokers)", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin"}
 	if got := s.Nodes[0].Add; len(got) != len(want)+1 || !slices.Equal(got[:len(want)], want) {
 		t.Errorf("lines\n%s", strings.Join(got, "\n"))
 	}
 	if !strings.Contains(s.Commands[0], "-t "+f.Snapshot.ClusterID) || !strings.Contains(s.Commands[0], "--release-version 3.9 ") {
-		t.Errorf("commands %q", s.Commands)
+		t.Errorf("unexpected commands %q", s.Commands)
 	}
 	b.Static["allow.everyone.if.no.acl.found"], b.Hidden = "", map[string]bool{"allow.everyone.if.no.acl.found": true}
 	p := NewPlan(f)
-	if got := p.Steps[1].Nodes[0].Add; !slices.Contains(got, "allow.everyone.if.no.acl.found=(the brokers')") {
-		t.Errorf("what no ACL is about is denied by the controllers and not by the brokers:\n%s", strings.Join(got, "\n"))
+	if got := p.Steps[1].Nodes[0].Add; !slices.Contains(got, "allow.everyone.if.no.acl.found=(same as the brokers)") {
+		t.Errorf("allow.everyone.if.no.acl.found is missing from the controller config:\n%s", strings.Join(got, "\n"))
 	}
 	for _, found := range check(f) {
 		if strings.Contains(found.Text, "allow.everyone") {
-			t.Errorf("a value that the broker does not tell is judged: %s", found.Text)
+			t.Errorf("unexpected finding for a value that the broker withholds: %s", found.Text)
 		}
 	}
 	delete(b.Static, "password.encoder.secret")
 	b.Configs = map[string]string{"inter.broker.protocol.version": "3.9"}
 	if got := NewPlan(f).Steps[1].Nodes[0].Add; len(got) != 5 || got[3] != "inter.broker.listener.name=PLAINTEXT" {
-		t.Errorf("lines of a broker that says little\n%s", strings.Join(got, "\n"))
+		t.Errorf("unexpected lines for a broker with a minimal config:\n%s", strings.Join(got, "\n"))
 	}
 }
 
-// TestClosedControllersStep: a controller gets into closed brokers and a closed ZooKeeper as
-// the brokers do, and the plan shows no password.
-func TestClosedControllersStep(t *testing.T) {
+// TestSecuredControllersStep checks that a controller connects to secured brokers and a secured ZooKeeper in the same way as the brokers, and that
+// the plan shows no passwords.
+func TestSecuredControllersStep(t *testing.T) {
 	f := facts(t, loadTree(t, "before"))
 	b := &f.Brokers[0]
 	b.Configs["inter.broker.listener.name"], b.Configs["listener.security.protocol.map"] = "INSIDE", "CLIENTS:SASL_SSL,INSIDE:SASL_SSL"
@@ -338,21 +338,22 @@ func TestClosedControllersStep(t *testing.T) {
 	p := NewPlan(f)
 	got := strings.Join(p.Steps[1].Nodes[0].Add, "\n")
 	for _, want := range []string{
-		"zookeeper.set.acl=true", "zookeeper.ssl.client.enable=true", "zookeeper.ssl.truststore.location=/zk.pem", "zookeeper.ssl.truststore.password=(the brokers')",
+		"zookeeper.set.acl=true", "zookeeper.ssl.client.enable=true", "zookeeper.ssl.truststore.location=/zk.pem",
+		"zookeeper.ssl.truststore.password=(same as the brokers)",
 		"kvorum.zookeeper.jaas.file=(the brokers' JAAS file", "listener.security.protocol.map=INSIDE:SASL_SSL,CONTROLLER:SASL_SSL",
-		"ssl.keystore.location=(a key", "ssl.truststore.location=/ca.pem", "sasl.enabled.mechanisms=SCRAM-SHA-512",
+		"ssl.keystore.location=(this controller's own key", "ssl.truststore.location=/ca.pem", "sasl.enabled.mechanisms=SCRAM-SHA-512",
 		"sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512", "sasl.mechanism.controller.protocol=SCRAM-SHA-512",
-		"listener.name.inside.scram-sha-512.sasl.jaas.config=(the brokers')", "listener.name.controller.scram-sha-512.sasl.jaas.config=(the brokers')",
+		"listener.name.inside.scram-sha-512.sasl.jaas.config=(same as the brokers)", "listener.name.controller.scram-sha-512.sasl.jaas.config=(same as the brokers)",
 	} {
 		if !strings.Contains("\n"+got, "\n"+want) {
-			t.Errorf("there is no line %s in\n%s", want, got)
+			t.Errorf("line %s not found in\n%s", want, got)
 		}
 	}
 	if command := p.Steps[1].Commands[0]; !strings.Contains(command, "--add-scram 'SCRAM-SHA-512=[name=NAME,password=PASSWORD]'") {
-		t.Errorf("the brokers could not log in before the copy: %s", command)
+		t.Errorf("--add-scram is missing, so brokers cannot authenticate before the metadata copy: %s", command)
 	}
 	if add := strings.Join(p.Steps[2].Nodes[0].Add, "\n"); !strings.Contains(add, "listener.name.controller.scram-sha-512.sasl.jaas.config=(hidden)") ||
 		!strings.Contains(add, "sasl.mechanism.controller.protocol=SCRAM-SHA-512") {
-		t.Errorf("how the broker logs in to the controllers:\n%s", add)
+		t.Errorf("missing SASL settings for the controller listener:\n%s", add)
 	}
 }

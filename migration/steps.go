@@ -11,69 +11,68 @@ import (
 	"kvorum/migration/brokerconfig"
 )
 
-// Step is one step of the procedure, with the lines that change on each node.
+// Step is one step of the migration procedure, with the config changes for each node.
 type Step struct {
 	Title string   `json:"title"`
 	Why   string   `json:"why,omitempty"`
 	Nodes []Change `json:"nodes,omitempty"`
-	// Commands are what to type, one after the other.
+	// Commands lists the commands to run, in order.
 	Commands []string `json:"commands,omitempty"`
 }
 
-// Change is the lines of one node's properties file that a step changes.
+// Change lists the lines that a step adds to or removes from one node's properties file.
 type Change struct {
 	Node   string   `json:"node"`
 	Add    []string `json:"add,omitempty"`
 	Remove []string `json:"remove,omitempty"`
 }
 
-// votersPlaceholder stands for what only the operator knows.
+// votersPlaceholder stands for the controller addresses, which only the operator knows.
 const votersPlaceholder = "ID@HOST:PORT,ID@HOST:PORT,ID@HOST:PORT"
 
-// steps are the operator's part, broker by broker.
+// steps returns the steps that the operator must perform, with the changes for each broker.
 func steps(f *Facts, p *Plan) []Step {
 	return []Step{
-		{Title: "Bring every broker to one state that can migrate", Why: "nothing changes in what the brokers do", Nodes: prepare(f)},
+		{Title: "Prepare every broker for the migration", Why: "this does not change the brokers' behavior", Nodes: prepare(f)},
 		controllersStep(f, p),
 		{Title: "Restart every broker in migration mode, one at a time",
-			Why: "each goes on with ZooKeeper and registers with the controllers too; when the last has registered, " +
-				"the controllers copy ZooKeeper and take over, at once or, with kvorum.migration.start=command, at kvorum migrate start",
+			Why: "each broker keeps using ZooKeeper and also registers with the controllers; after the last broker registers, the controllers copy the metadata " +
+				"from ZooKeeper and take over (with kvorum.migration.start=command, they first wait for kvorum migrate start)",
 			Nodes: convertAll(f, brokerconfig.Migration)},
-		{Title: "Restart every broker in KRaft mode, one at a time, on the same log directories",
-			Why:   "ZooKeeper is still written, so that there is a way back; kvorum migrate broker-config FILE --to apache-kraft writes the file",
+		{Title: "Restart every broker in KRaft mode, one at a time, with the same log directories",
+			Why:   "dual write continues, so rollback is still possible; kvorum migrate broker-config FILE --to apache-kraft generates the config file",
 			Nodes: convertAll(f, brokerconfig.ApacheKRaft)},
-		{Title: "Finalize: the controllers stop writing to ZooKeeper",
-			Why: fmt.Sprintf("after it only kvorum migrate restore goes back to ZooKeeper, with everything stopped; cluster %s runs at metadata.version %s",
+		{Title: "Finalize the migration: the controllers stop writing to ZooKeeper",
+			Why: fmt.Sprintf("after this step, returning to ZooKeeper requires kvorum migrate restore and a full cluster shutdown; cluster %s runs at "+
+				"metadata.version %s",
 				p.ClusterID, p.MetadataVersion)},
-		{Title: "If kvorum's brokers are to take over: restart every broker as one of kvorum's, one at a time, on the same log directories",
-			Why: "kvorum migrate broker-config FILE --to kvorum writes the file, and says what they refuse", Nodes: convertAll(f, brokerconfig.Kvorum)},
+		{Title: "To switch to kvorum brokers: restart every broker as a kvorum broker, one at a time, with the same log directories",
+			Why: "kvorum migrate broker-config FILE --to kvorum generates the config file and reports unsupported configs", Nodes: convertAll(f, brokerconfig.Kvorum)},
 	}
 }
 
-// controllersStep is how the controllers are made that take over.
+// controllersStep returns the step that formats and starts the KRaft controllers.
 func controllersStep(f *Facts, p *Plan) Step {
 	release := strings.TrimSuffix(p.MetadataVersion, "-IV0")
 	if release == "" {
 		release = "3.9"
 	}
 	return Step{
-		Title: "Format and start three controllers, with ids that no broker has",
-		Why:   "they wait for the brokers; the lines are those of each, beside node.id, controller.quorum.voters, listeners and log.dirs of its own",
+		Title: "Format and start three controllers, with IDs that no broker uses",
+		Why:   "the controllers wait for the brokers; each needs these lines in addition to its own node.id, controller.quorum.voters, listeners and log.dirs",
 		Nodes: []Change{{Node: "each controller", Add: controllerLines(f)}},
 		Commands: []string{
-			fmt.Sprintf("kvorum storage format -t %s -c controller.properties --release-version %s --initial-controllers "+
-				"ID@HOST:PORT:DIRECTORY-ID,...%s   (the same list on each; kvorum storage random-uuid makes the ids)", p.ClusterID, release, firstUser(f)),
+			fmt.Sprintf("kvorum storage format -t %s -c controller.properties --release-version %s --initial-controllers ID@HOST:PORT:DIRECTORY-ID,...%s   (use the "+
+				"same list on each controller; kvorum storage random-uuid generates the directory IDs)", p.ClusterID, release, addSCRAMFlag(f)),
 			"kvorum server --config controller.properties",
 		},
 	}
 }
 
-// allowEveryone is a key of the authorizer's: without it a controller denies what no ACL
-// is about, the brokers' own requests included.
+// allowEveryone is an authorizer config. Without it, a controller denies access to resources that have no ACL, even for requests from brokers.
 const allowEveryone = "allow.everyone.if.no.acl.found"
 
-// controllerLines are the lines of a controller that a migration needs, as the brokers
-// have them.
+// controllerLines returns the config lines that a controller needs for the migration, derived from the brokers' configuration.
 func controllerLines(f *Facts) []string {
 	lines := []string{"process.roles=controller", "zookeeper.metadata.migration.enable=true", "zookeeper.connect=" + f.Connect}
 	for i := range f.Brokers {
@@ -82,32 +81,32 @@ func controllerLines(f *Facts) []string {
 			continue
 		}
 		listener := b.interBroker()
-		lines = append(append(lines, "inter.broker.listener.name="+listener), closedLines(b, listener)...)
+		lines = append(append(lines, "inter.broker.listener.name="+listener), securityLines(b, listener)...)
 		if _, ok := b.Static["password.encoder.secret"]; ok {
-			lines = append(lines, "password.encoder.secret=(the brokers')")
+			lines = append(lines, "password.encoder.secret=(same as the brokers)")
 		}
 		if b.config("authorizer.class.name") != "" {
-			lines = append(lines, "authorizer.class.name="+config.StandardAuthorizer, "super.users="+cmp.Or(b.config("super.users"), "(the brokers')"))
+			lines = append(lines, "authorizer.class.name="+config.StandardAuthorizer, "super.users="+cmp.Or(b.config("super.users"), "(same as the brokers)"))
 			if value, ok := b.Static[allowEveryone]; ok {
-				lines = append(lines, allowEveryone+"="+cmp.Or(value, "(the brokers')"))
+				lines = append(lines, allowEveryone+"="+cmp.Or(value, "(same as the brokers)"))
 			}
 		}
-		break // the findings say where brokers differ
+		break // the findings report differences between brokers
 	}
-	return append(lines, "kvorum.migration.start=command   (if ZooKeeper is not to be claimed before kvorum migrate start)")
+	return append(lines, "kvorum.migration.start=command   (optional: do not claim ZooKeeper until kvorum migrate start is run)")
 }
 
-// change collects the lines for one broker.
+// change returns the Change for one broker.
 func change(b *BrokerFacts, add, remove []string) Change {
 	return Change{Node: fmt.Sprintf("broker %d", b.ID), Add: add, Remove: remove}
 }
 
-// prepare is what must be true of each broker before anything else.
+// prepare returns the config changes that each broker needs before the migration starts.
 func prepare(f *Facts) []Change {
 	var out []Change
 	for i := range f.Brokers {
 		if b := &f.Brokers[i]; b.Err == nil {
-			if add := preparing(f, b); len(add) > 0 {
+			if add := prerequisiteLines(f, b); len(add) > 0 {
 				out = append(out, change(b, add, nil))
 			}
 		}
@@ -115,8 +114,8 @@ func prepare(f *Facts) []Change {
 	return out
 }
 
-// preparing are the lines that a broker needs before a migration.
-func preparing(f *Facts, b *BrokerFacts) []string {
+// prerequisiteLines returns the config lines that a broker needs before the migration starts.
+func prerequisiteLines(f *Facts, b *BrokerFacts) []string {
 	var add []string
 	if b.Static["broker.id"] == "" && b.Static["node.id"] == "" {
 		add = append(add, fmt.Sprintf("broker.id=%d", b.ID))
@@ -127,7 +126,7 @@ func preparing(f *Facts, b *BrokerFacts) []string {
 	return add
 }
 
-// convertAll is the lines of every broker that a step changes.
+// convertAll returns the config changes that the target step makes on each broker.
 func convertAll(f *Facts, target brokerconfig.Target) []Change {
 	var out []Change
 	for i := range f.Brokers {
@@ -142,7 +141,7 @@ func convertAll(f *Facts, target brokerconfig.Target) []Change {
 	return out
 }
 
-// changeOf is the lines that a step's notes change on one broker.
+// changeOf converts the notes of a step into the Change for one broker.
 func changeOf(b *BrokerFacts, notes []brokerconfig.Note) Change {
 	var add, remove []string
 	for _, n := range notes {
@@ -156,8 +155,7 @@ func changeOf(b *BrokerFacts, notes []brokerconfig.Note) Change {
 	return change(b, add, remove)
 }
 
-// ToKvorum is the lines of every broker in KRaft mode that change when it becomes one of
-// kvorum's.
+// ToKvorum returns the config changes that turn each KRaft broker into a kvorum broker.
 func (a *Asked) ToKvorum() []Change {
 	var out []Change
 	for i := range a.Brokers {
@@ -170,24 +168,23 @@ func (a *Asked) ToKvorum() []Change {
 	return out
 }
 
-// kvorumNotes are what becomes of the lines of a broker in KRaft mode that becomes one of
-// kvorum's.
+// kvorumNotes returns the action for each config when a KRaft broker becomes a kvorum broker.
 func (b *BrokerFacts) kvorumNotes() []brokerconfig.Note {
 	return decide(b.lines(), brokerconfig.Kvorum, b)
 }
 
-// lines are what the broker's server.properties says, as far as the steps need it.
+// lines returns the contents of the broker's server.properties, to the extent that the steps need them.
 func (b *BrokerFacts) lines() map[string]string {
 	values := map[string]string{}
 	for key, value := range b.Static {
 		if value == "" && brokerconfig.Secret(key) {
-			value = "(hidden)" // passwords are never told
+			value = "(hidden)" // brokers never return passwords
 		}
-		if !b.Hidden[key] { // nothing can be said of what is not told
+		if !b.Hidden[key] { // a withheld value cannot be checked
 			values[key] = value
 		}
 	}
-	for _, key := range toldWithDefaults {
+	for _, key := range configsWithDefaults {
 		if v := b.config(key); v != "" {
 			values[key] = v
 		}
@@ -195,16 +192,14 @@ func (b *BrokerFacts) lines() map[string]string {
 	return values
 }
 
-// toldWithDefaults are keys of which a broker's answer also counts where it is a
-// default: what a step makes of them depends on it.
-var toldWithDefaults = []string{"listeners", "listener.security.protocol.map", "inter.broker.listener.name",
+// configsWithDefaults lists the configs whose reported value is used even if it is the default, because the result of a step depends on it.
+var configsWithDefaults = []string{"listeners", "listener.security.protocol.map", "inter.broker.listener.name",
 	"security.inter.broker.protocol", "authorizer.class.name"}
 
-// notes are what a step does with each key of a broker's server.properties, after the
-// steps before it.
+// notes returns the action that the target step takes for each config in a broker's server.properties, after applying the preceding steps.
 func notes(f *Facts, b *BrokerFacts, target brokerconfig.Target) []brokerconfig.Note {
 	values := b.lines()
-	for _, line := range preparing(f, b) {
+	for _, line := range prerequisiteLines(f, b) {
 		key, value, _ := strings.Cut(line, "=")
 		values[key] = value
 	}
@@ -222,10 +217,10 @@ func notes(f *Facts, b *BrokerFacts, target brokerconfig.Target) []brokerconfig.
 			}
 		}
 	}
-	panic("migration: no target " + string(target))
+	panic("migration: unknown target " + string(target))
 }
 
-// decide is what one step does with the values that a file would have.
+// decide returns the actions that one step takes for a properties file with the given values.
 func decide(values map[string]string, target brokerconfig.Target, b *BrokerFacts) []brokerconfig.Note {
 	var properties config.Properties
 	for _, key := range slices.Sorted(maps.Keys(values)) {

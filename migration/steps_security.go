@@ -10,65 +10,65 @@ import (
 )
 
 const (
-	// theirs stands for a value that only the brokers' files have.
-	theirs = "(the brokers')"
-	// ownCertificate stands for the file that a controller has yet to get.
-	ownCertificate = "(a key and a certificate of this controller's own, from the brokers' authority)"
+	// brokerValuePlaceholder stands for a value that is available only in the brokers' config files.
+	brokerValuePlaceholder = "(same as the brokers)"
+	// keystorePlaceholder stands for the keystore that the operator must create for a controller.
+	keystorePlaceholder = "(this controller's own key and certificate, signed by the brokers' CA)"
 )
 
-// closedLines are the lines by which a controller gets into a closed ZooKeeper, and into the
-// brokers' own listener, as a broker does.
-func closedLines(b *BrokerFacts, listener string) []string {
+// securityLines returns the config lines that a controller needs to connect to a secured ZooKeeper ensemble and to the inter-broker listener in the
+// same way as a broker.
+func securityLines(b *BrokerFacts, listener string) []string {
 	var lines []string
 	for _, key := range slices.Sorted(maps.Keys(b.Static)) {
 		if key == "zookeeper.set.acl" || strings.HasPrefix(key, "zookeeper.ssl.") {
-			lines = append(lines, key+"="+cmp.Or(b.Static[key], theirs))
+			lines = append(lines, key+"="+cmp.Or(b.Static[key], brokerValuePlaceholder))
 		}
 	}
 	if b.config("zookeeper.set.acl") == "true" && b.config("zookeeper.ssl.keystore.location") == "" {
-		lines = append(lines, "kvorum.zookeeper.jaas.file=(the brokers' JAAS file, which has the login to ZooKeeper)")
+		lines = append(lines, "kvorum.zookeeper.jaas.file=(the brokers' JAAS file with the ZooKeeper credentials)")
 	}
-	protocol := b.speaks(listener)
+	protocol := b.securityProtocol(listener)
 	if protocol == "PLAINTEXT" {
 		return lines
 	}
 	lines = append(lines, "listener.security.protocol.map="+listener+":"+protocol+",CONTROLLER:"+protocol)
 	if strings.HasSuffix(protocol, "SSL") {
-		lines = append(lines, "ssl.keystore.location="+ownCertificate,
-			"ssl.truststore.location="+cmp.Or(b.Static["ssl.truststore.location"], theirs))
+		lines = append(lines, "ssl.keystore.location="+keystorePlaceholder,
+			"ssl.truststore.location="+cmp.Or(b.Static["ssl.truststore.location"], brokerValuePlaceholder))
 	}
 	if strings.HasPrefix(protocol, "SASL_") {
 		m := b.mechanism()
 		lines = append(lines, "sasl.enabled.mechanisms="+m, "sasl.mechanism.inter.broker.protocol="+m, "sasl.mechanism.controller.protocol="+m)
 		for _, name := range []string{listener, "CONTROLLER"} {
-			lines = append(lines, "listener.name."+strings.ToLower(name)+"."+strings.ToLower(m)+".sasl.jaas.config="+theirs)
+			lines = append(lines, "listener.name."+strings.ToLower(name)+"."+strings.ToLower(m)+".sasl.jaas.config="+brokerValuePlaceholder)
 		}
 	}
 	return lines
 }
 
-// speaks is the protocol of a listener.
-func (b *BrokerFacts) speaks(listener string) string {
+// securityProtocol returns the security protocol of a listener.
+func (b *BrokerFacts) securityProtocol(listener string) string {
 	return cmp.Or(config.MappedProtocol(b.config("listener.security.protocol.map"), listener), "PLAINTEXT")
 }
 
-// interBroker is the name of the brokers' own listener: without one it is called after its protocol.
+// interBroker returns the name of the inter-broker listener. If no name is configured, the listener is named after its security protocol.
 func (b *BrokerFacts) interBroker() string {
 	return cmp.Or(b.config("inter.broker.listener.name"), b.config("security.inter.broker.protocol"), "PLAINTEXT")
 }
 
-// mechanism is how brokers log in to each other.
+// mechanism returns the inter-broker SASL mechanism.
 func (b *BrokerFacts) mechanism() string {
 	return cmp.Or(b.config("sasl.mechanism.inter.broker.protocol"), "GSSAPI")
 }
 
-// firstUser is what formatting the controllers needs where brokers log in by SCRAM: they do so
-// before ZooKeeper is copied, which has their passwords.
-func firstUser(f *Facts) string {
+// addSCRAMFlag returns the --add-scram flag for formatting the controllers if the brokers authenticate with SCRAM. The flag is needed because brokers
+// authenticate before their credentials are copied from ZooKeeper.
+func addSCRAMFlag(f *Facts) string {
 	for i := range f.Brokers {
 		b := &f.Brokers[i]
-		if m := b.mechanism(); b.Err == nil && strings.HasPrefix(b.speaks(b.interBroker()), "SASL_") && strings.HasPrefix(m, "SCRAM-") {
-			return " --add-scram '" + m + "=[name=NAME,password=PASSWORD]'   (whom the brokers log in as)"
+		if m := b.mechanism(); b.Err == nil && strings.HasPrefix(b.securityProtocol(b.interBroker()), "SASL_") && strings.HasPrefix(m, "SCRAM-") {
+			return " --add-scram '" + m + "=[name=NAME,password=PASSWORD]'   (the inter-broker user)"
 		}
 	}
 	return ""

@@ -10,47 +10,44 @@ import (
 	"kvorum/security/jaas"
 )
 
-// Target is what a file is converted for.
+// Target is the migration step for which a file is converted.
 type Target string
 
-// The targets, in the order of a migration.
+// The targets, in migration order.
 const (
-	// Migration is ZooKeeper mode with the keys by which a broker also registers with
-	// the controllers.
+	// Migration is ZooKeeper mode plus the configs that make a broker register with the KRaft controllers.
 	Migration Target = "migration"
-	// ApacheKRaft is KRaft mode of Apache's broker.
+	// ApacheKRaft is an Apache Kafka broker in KRaft mode.
 	ApacheKRaft Target = "apache-kraft"
-	// Kvorum is kvorum's broker.
+	// Kvorum is a kvorum broker.
 	Kvorum Target = "kvorum"
 )
 
-// Targets are all of them.
+// Targets lists all targets in migration order.
 var Targets = []Target{Migration, ApacheKRaft, Kvorum}
 
-// Options are what a file does not say by itself.
+// Options holds the conversion inputs that are not in the file.
 type Options struct {
 	Target Target
-	// ID is the broker's id where the file has none (broker.id.generation.enable); -1
-	// if it is not known.
+	// ID is the broker ID to use if the file has none (broker.id.generation.enable), or -1 if it is unknown.
 	ID kafka.BrokerID
-	// Controllers are the controllers' addresses, ID@HOST:PORT,... for
-	// controller.quorum.voters or HOST:PORT,... for
-	// controller.quorum.bootstrap.servers; empty to keep what the file has.
+	// Controllers holds the controller addresses, either ID@HOST:PORT,... for controller.quorum.voters or HOST:PORT,... for
+	// controller.quorum.bootstrap.servers. If it is empty, the addresses in the file are kept.
 	Controllers string
-	// Allow names keys whose refusal is to be passed over; one that ends in an asterisk
-	// stands for all that begin so. What happens with such a key then is in its note.
+	// Allow lists configs that should not be refused. An entry that ends in an asterisk matches by prefix. The note for an allowed config states what
+	// happens to it instead.
 	Allow []string
-	// ControllerProtocol is what the controllers' listener speaks, such as SASL_SSL; "" for
-	// what the file says, else for what brokers speak among themselves.
+	// ControllerProtocol is the security protocol of the controller listener, such as SASL_SSL. If it is empty, the protocol comes from the file, and
+	// defaults to the inter-broker protocol.
 	ControllerProtocol string
-	// JAAS is the broker's JAAS file, nil for none. Apache's brokers go on reading it.
+	// JAAS is the broker's JAAS file, or nil if there is none. Apache Kafka brokers continue to read the file itself.
 	JAAS jaas.File
 }
 
-// Action is what is done with a key.
+// Action is what the conversion does with a config.
 type Action string
 
-// The actions.
+// The possible actions.
 const (
 	Kept    Action = "kept"
 	Changed Action = "changed"
@@ -59,30 +56,30 @@ const (
 	Refused Action = "refused"
 )
 
-// Note is what is done with one key.
+// Note describes what the conversion does with one config.
 type Note struct {
 	Key    string `json:"key"`
-	Line   int    `json:"line,omitempty"` // in the file that was read; 0 for an added key
+	Line   int    `json:"line,omitempty"` // line in the input file; 0 for an added config
 	Action Action `json:"action"`
-	// From and To are the values before and after, without secrets.
+	// From and To are the old and new values, with secrets redacted.
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`
-	// Why is empty for a key that is kept and means what it meant.
+	// Why explains the action. It is empty if the config is kept and its meaning is unchanged.
 	Why string `json:"why,omitempty"`
-	// Allowable says that --allow passes over this refusal.
+	// Allowable is true if --allow can override this refusal.
 	Allowable bool `json:"allowable,omitempty"`
 
-	value string // To, with secrets
+	value string // To, without redaction
 }
 
 // Result is a converted file.
 type Result struct {
-	// Text is the new file, "" if something is refused.
+	// Text is the new file, or "" if any config is refused.
 	Text  string
-	Notes []Note // in the order of the file, those of added keys behind
+	Notes []Note // in file order, followed by the notes for added configs
 }
 
-// Refused are the notes of what is refused.
+// Refused returns the notes for refused configs.
 func (r *Result) Refused() []Note {
 	var out []Note
 	for _, n := range r.Notes {
@@ -93,32 +90,32 @@ func (r *Result) Refused() []Note {
 	return out
 }
 
-// maxKeys bounds the work for a wrong file; Kafka knows some 400 keys.
+// maxKeys limits the work done if the input is the wrong file. Kafka has about 400 broker configs.
 const maxKeys = 2000
 
-// Convert converts the text of a server.properties. The error is of a text that is
-// no properties file, or of options that mean nothing.
+// Convert converts the text of a server.properties file. It returns an error if the text is not a valid properties file or if the options are
+// invalid.
 func Convert(text string, o Options) (*Result, error) {
 	if !slices.Contains(Targets, o.Target) {
-		return nil, fmt.Errorf("there is no target %q: the targets are %v", o.Target, Targets)
+		return nil, fmt.Errorf("unknown target %q: valid targets are %v", o.Target, Targets)
 	}
 	if err := checkControllers(o.Controllers); err != nil {
 		return nil, err
 	}
 	if _, known := kafka.ParseSecurityProtocol(o.ControllerProtocol); o.ControllerProtocol != "" && !known {
-		return nil, fmt.Errorf("the controllers' protocol %q is none of PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL", o.ControllerProtocol)
+		return nil, fmt.Errorf("invalid controller protocol %q: must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", o.ControllerProtocol)
 	}
 	properties, err := config.Parse(text)
 	if err != nil {
 		return nil, err
 	}
 	if len(properties) > maxKeys {
-		return nil, fmt.Errorf("the text has %d keys; at most %d are read", len(properties), maxKeys)
+		return nil, fmt.Errorf("the file has %d configs, which exceeds the limit of %d", len(properties), maxKeys)
 	}
 	r := &Result{Notes: Decide(properties, o)}
 	out := write(text, properties, r.Notes, o.Target)
 	if o.Target == Kvorum {
-		r.whole(out)
+		r.validate(out)
 	}
 	if len(r.Refused()) == 0 {
 		r.Text = out
@@ -126,11 +123,11 @@ func Convert(text string, o Options) (*Result, error) {
 	return r, nil
 }
 
-// whole reads the new file as kvorum's start does, and notes what no single line shows.
-func (r *Result) whole(text string) {
+// validate parses the new file as kvorum does at startup, and records errors that checking one line at a time cannot find.
+func (r *Result) validate(text string) {
 	properties, err := config.Parse(text)
 	if err != nil {
-		panic(fmt.Sprintf("brokerconfig: wrote what cannot be read: %v", err))
+		panic(fmt.Sprintf("brokerconfig: cannot parse the generated file: %v", err))
 	}
 	_, err = config.ParseNode(properties)
 	for _, e := range config.NodeErrors(err) {
@@ -144,8 +141,8 @@ func (r *Result) whole(text string) {
 	}
 }
 
-// write makes the new text: the lines of the old one, but for those of keys that are
-// changed or dropped, and the added keys below a comment at the end.
+// write generates the new text. It copies the old lines, replaces or omits the lines of changed or dropped configs, and appends the added configs
+// below a comment.
 func write(text string, properties config.Properties, notes []Note, target Target) string {
 	lines := splitLines(text)
 	end := "\n"
@@ -153,12 +150,12 @@ func write(text string, properties config.Properties, notes []Note, target Targe
 		end = "\r\n"
 	}
 	for _, p := range properties {
-		for _, old := range p.Earlier { // which have no effect
+		for _, old := range p.Earlier { // overridden duplicates have no effect
 			clear(lines[old[0]-1 : min(old[1], len(lines))])
 		}
 	}
 	var b strings.Builder
-	next := 0 // the first line that is not written
+	next := 0 // index of the first line not yet written
 	for i, p := range properties {
 		for ; next < p.Line-1; next++ {
 			b.WriteString(lines[next])
@@ -171,7 +168,7 @@ func write(text string, properties config.Properties, notes []Note, target Targe
 		case Changed:
 			b.WriteString(line(p.Name, notes[i].value) + end)
 		}
-		next = min(p.Last, len(lines)) // a continuation at the end has one line more
+		next = min(p.Last, len(lines)) // a trailing continuation extends one line past the end
 	}
 	for ; next < len(lines); next++ {
 		b.WriteString(lines[next])
@@ -191,7 +188,7 @@ func write(text string, properties config.Properties, notes []Note, target Targe
 	return b.String()
 }
 
-// separator ends the last line of a text, and the value that it continues.
+// separator returns the line endings needed to terminate the last line of text and, if that line ends in a continuation, its value.
 func separator(text, end string) string {
 	lines := splitLines(text)
 	if len(lines) == 0 {
@@ -206,12 +203,12 @@ func separator(text, end string) string {
 		out += end
 	}
 	if strings.HasSuffix(text, "\r") && strings.HasPrefix(out, "\n") {
-		out = end + out // the first one is a part of the line's own end
+		out = end + out // the first \n combines with the preceding \r
 	}
 	return out
 }
 
-// splitLines parts a text at \n, \r and \r\n, which stay at the ends of the lines.
+// splitLines splits text after each \n, \r or \r\n. Each line keeps its terminator.
 func splitLines(text string) []string {
 	var lines []string
 	for text != "" {
@@ -230,15 +227,15 @@ func splitLines(text string) []string {
 	return lines
 }
 
-// escapes are what a value must not have as it is in a properties file.
+// escapes escapes the special characters in a properties file value.
 var escapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`, "\t", `\t`, "\f", `\f`)
 
-// inKeys are what a key must not have as it is besides.
-var inKeys = strings.NewReplacer(" ", `\ `, "=", `\=`, ":", `\:`, "#", `\#`, "!", `\!`)
+// keyEscapes escapes the additional characters that are special in a property name.
+var keyEscapes = strings.NewReplacer(" ", `\ `, "=", `\=`, ":", `\:`, "#", `\#`, "!", `\!`)
 
-// line is a key and its value as a line.
+// line formats a config as a line of a properties file.
 func line(key, value string) string {
-	key = inKeys.Replace(escapes.Replace(key))
+	key = keyEscapes.Replace(escapes.Replace(key))
 	value = escapes.Replace(value)
 	if strings.HasPrefix(value, " ") {
 		value = `\` + value
@@ -246,8 +243,8 @@ func line(key, value string) string {
 	return key + "=" + value
 }
 
-// shown is a value without secrets.
-func shown(key, value string) string {
+// redacted returns value, or a placeholder if the config may hold a secret.
+func redacted(key, value string) string {
 	if k, ok := config.Lookup(config.ScopeNode, key); ok {
 		if k.Sensitive() && value != "" {
 			return "(hidden)"
@@ -262,22 +259,22 @@ func shown(key, value string) string {
 	return value
 }
 
-// Secret reports whether the value of a key is not to be shown.
-func Secret(key string) bool { return shown(key, "x") != "x" }
+// Secret reports whether the value of a config must be redacted.
+func Secret(key string) bool { return redacted(key, "x") != "x" }
 
-// checkControllers reads the controllers' addresses.
+// checkControllers validates the controller addresses.
 func checkControllers(text string) error {
 	if text == "" {
 		return nil
 	}
 	k, _ := config.Lookup(config.ScopeNode, quorumKey(text))
 	if _, err := k.Parse(text); err != nil {
-		return fmt.Errorf("the controllers %q: %w", text, err)
+		return fmt.Errorf("invalid controllers %q: %w", text, err)
 	}
 	return nil
 }
 
-// quorumKey is the key that controllers' addresses are for.
+// quorumKey returns the name of the config that takes the given controller addresses.
 func quorumKey(controllers string) string {
 	if strings.Contains(controllers, "@") {
 		return "controller.quorum.voters"

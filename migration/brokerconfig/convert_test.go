@@ -15,8 +15,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestConvert runs the scripts of testdata/convert: a file, what is said of it, and
-// what becomes of it.
+// TestConvert runs the scripts in testdata/convert. Each case has an input file, the expected notes and the converted file.
 func TestConvert(t *testing.T) {
 	datadriven.Walk(t, filepath.Join("testdata", "convert"), func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -37,14 +36,14 @@ func TestConvert(t *testing.T) {
 				case "file":
 					text = read(t, value)
 				default:
-					d.Fatalf(t, "there is no argument %s", arg.Key)
+					d.Fatalf(t, "unknown argument %s", arg.Key)
 				}
 			}
 			r, err := Convert(text, o)
 			if err != nil {
 				return err.Error() + "\n"
 			}
-			return told(r)
+			return formatResult(r)
 		})
 	})
 }
@@ -58,8 +57,8 @@ func read(t testing.TB, name string) string {
 	return string(text)
 }
 
-// told is a result in lines; keys that stay as they are, are counted.
-func told(r *Result) string {
+// formatResult formats a result as text. Unchanged configs are only counted.
+func formatResult(r *Result) string {
 	var b strings.Builder
 	same := 0
 	for _, n := range r.Notes {
@@ -80,8 +79,7 @@ func told(r *Result) string {
 	return b.String()
 }
 
-// FuzzConvert: whatever the text, what is written says what the notes say, and holds
-// every comment; converting it again changes nothing more.
+// FuzzConvert checks that, for any input, the converted file matches the notes and that converting it again changes nothing.
 func FuzzConvert(f *testing.F) {
 	f.Add(read(f, "zookeeper.properties"))
 	f.Add("broker.id=1\nzookeeper.connect=a\\")
@@ -106,17 +104,17 @@ func FuzzConvert(f *testing.F) {
 				}
 			}
 			if !maps.Equal(got.Map(), want) {
-				t.Errorf("%s: the notes say %q, the text %q", target, want, got.Map())
+				t.Errorf("%s: the notes have %q, but the text has %q", target, want, got.Map())
 			}
 			again, err := Convert(r.Text, o)
 			if err != nil || again.Text != r.Text {
-				t.Errorf("%s: a second time gives %v\n%s\nafter\n%s", target, err, again.Text, r.Text)
+				t.Errorf("%s: second conversion returned %v\n%s\nwant\n%s", target, err, again.Text, r.Text)
 			}
 		}
 	})
 }
 
-// TestSecretsAreHidden: no note shows a password.
+// TestSecretsAreHidden checks that no note contains a password.
 func TestSecretsAreHidden(t *testing.T) {
 	const text = "broker.id=1\nzookeeper.connect=z\npassword.encoder.secret=hush\nlistener.name.x.sasl.jaas.config=hush\n" +
 		"ssl.keystore.password=hush\nmy.plugin.Token=hush\ndelegation.token.master.key=hush\n"
@@ -133,18 +131,18 @@ func TestSecretsAreHidden(t *testing.T) {
 	}
 }
 
-// TestMeaninglessOptionsAreRefused: options that mean nothing are errors.
-func TestMeaninglessOptionsAreRefused(t *testing.T) {
+// TestInvalidOptionsAreRejected checks that invalid options return an error.
+func TestInvalidOptionsAreRejected(t *testing.T) {
 	for want, o := range map[string]Options{
-		"there is no target": {Target: "zookeeper"},
-		"the controllers":    {Target: Kvorum, Controllers: "3001@c"},
-		"a:b:c":              {Target: Kvorum, Controllers: "a:b:c"},
+		"unknown target":      {Target: "zookeeper"},
+		"invalid controllers": {Target: Kvorum, Controllers: "3001@c"},
+		"a:b:c":               {Target: Kvorum, Controllers: "a:b:c"},
 	} {
 		if _, err := Convert("a=b", o); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%+v: error %v, want %s", o, err, want)
+			t.Errorf("%+v: got error %v, want %s", o, err, want)
 		}
 	}
 	if _, err := Convert("=1", Options{Target: Kvorum}); err == nil {
-		t.Error("a value without a name")
+		t.Error("got no error for a value without a name")
 	}
 }

@@ -18,13 +18,13 @@ const (
 	bootstrapServers = "controller.quorum.bootstrap.servers"
 )
 
-// file is the properties of a broker, as they are read.
+// file holds a broker's parsed properties and the conversion options.
 type file struct {
 	values map[string]string
 	o      Options
 }
 
-// value is what the file says, else the key's default.
+// value returns the value in the file, or the config's default if the file does not set it.
 func (f *file) value(key string) string {
 	if v, ok := f.values[key]; ok {
 		return v
@@ -37,8 +37,8 @@ func (f *file) value(key string) string {
 
 func (f *file) has(key string) bool { _, ok := f.values[key]; return ok }
 
-// Decide says what is done with each of the properties, in their order, and then what
-// is added. It needs no text: a plan has only what a broker tells.
+// Decide returns a note for each property in order, followed by notes for the added configs. It does not need the text of the file, because a plan
+// has only the values that a broker reports.
 func Decide(properties config.Properties, o Options) []Note {
 	f := &file{values: properties.Map(), o: o}
 	wants := f.wants()
@@ -50,7 +50,7 @@ func Decide(properties config.Properties, o Options) []Note {
 		if f.has(w.key) {
 			continue
 		}
-		n := Note{Key: w.key, Action: Added, value: w.value, To: shown(w.key, w.value), Why: w.why}
+		n := Note{Key: w.key, Action: Added, value: w.value, To: redacted(w.key, w.value), Why: w.why}
 		if w.refuse != "" {
 			n = Note{Key: w.key, Action: Refused, Why: w.refuse}
 		}
@@ -59,15 +59,15 @@ func Decide(properties config.Properties, o Options) []Note {
 	return notes
 }
 
-// note decides on one line.
+// note decides the action for one property.
 func (f *file) note(p config.Property, wants []want) Note {
-	n := Note{Key: p.Name, Line: p.Line, Action: Kept, From: shown(p.Name, p.Value), To: shown(p.Name, p.Value), value: p.Value}
+	n := Note{Key: p.Name, Line: p.Line, Action: Kept, From: redacted(p.Name, p.Value), To: redacted(p.Name, p.Value), value: p.Value}
 	if i := slices.IndexFunc(wants, func(w want) bool { return w.key == p.Name }); i >= 0 {
 		switch w := wants[i]; {
 		case w.refuse != "":
 			return n.refused(w.refuse, false)
 		case w.value != p.Value:
-			n.Action, n.Why, n.value, n.To = Changed, w.why, w.value, shown(p.Name, w.value)
+			n.Action, n.Why, n.value, n.To = Changed, w.why, w.value, redacted(p.Name, w.value)
 			return n
 		}
 		return n
@@ -84,20 +84,20 @@ func (f *file) note(p config.Property, wants []want) Note {
 	return apache(n, p)
 }
 
-// refused makes a note one of a refusal.
+// refused returns n with its action set to Refused.
 func (n Note) refused(why string, allowable bool) Note {
 	n.Action, n.To, n.value, n.Why, n.Allowable = Refused, "", "", why, allowable
 	return n
 }
 
-// dropped makes a note one of a line that goes.
+// dropped returns n with its action set to Dropped.
 func (n Note) dropped(why string) Note {
 	n.Action, n.To, n.value, n.Why = Dropped, "", "", why
 	return n
 }
 
-// allowed passes over a refusal that is named: Apache's brokers keep the line, which
-// they know, and kvorum's do without it.
+// allowed overrides a refusal if the config is in Options.Allow. The line is kept for Apache Kafka brokers, which support it, and dropped for kvorum
+// brokers.
 func (f *file) allowed(n Note) Note {
 	if n.Action != Refused || !n.Allowable || !slices.ContainsFunc(f.o.Allow, func(a string) bool {
 		prefix, all := strings.CutSuffix(a, "*")
@@ -114,44 +114,44 @@ func (f *file) allowed(n Note) Note {
 	return n
 }
 
-// want is a key that a target needs.
+// want is a config that a target requires.
 type want struct {
 	key, value, why string
-	refuse          string // why there is no value
+	refuse          string // reason that no value is available
 }
 
-// wants are the keys that the target needs, with their values.
+// wants returns the configs that the target requires, with their values.
 func (f *file) wants() []want {
 	var out []want
 	add := func(key, value, why string) { out = append(out, want{key: key, value: value, why: why}) }
 	id, refuse := f.id()
 	switch f.o.Target {
 	case Migration:
-		out = append(out, want{key: "broker.id", value: id, refuse: refuse, why: "a broker that migrates has its id in its configuration"})
-		add(migrationEnable, "true", "the broker registers with the controllers too")
+		out = append(out, want{key: "broker.id", value: id, refuse: refuse, why: "a migrating broker must have its ID in its configuration"})
+		add(migrationEnable, "true", "makes the broker also register with the KRaft controllers")
 	default:
-		add("process.roles", "broker", "KRaft mode")
-		out = append(out, want{key: "node.id", value: id, refuse: refuse, why: "the broker's id, which its log directories have in meta.properties"})
+		add("process.roles", "broker", "enables KRaft mode")
+		out = append(out, want{key: "node.id", value: id, refuse: refuse, why: "the broker ID, which must match meta.properties in the log directories"})
 	}
 	out = append(out, f.quorum()...)
-	add(listenerNames, f.controllerListener(), "the controllers' listener; the broker does not listen on it")
-	out = append(append(out, f.protocols()), f.entrance()...)
+	add(listenerNames, f.controllerListener(), "names the controller listener; the broker does not listen on it")
+	out = append(append(out, f.protocols()), f.controllerSecurity()...)
 	if f.o.Target == Kvorum {
 		out = append(append(out, f.renamed()...), f.logins()...)
 	}
 	for i := range out {
 		if w := &out[i]; w.key == "process.roles" && strings.Contains(f.values[w.key], "controller") {
-			w.refuse = "this node is a controller too: kvorum's controllers take that part; " +
-				"give the broker a file of its own, without the controller's listener"
+			w.refuse = "this is a combined node, but kvorum controllers replace its controller role; create a separate file for the broker, without the controller " +
+				"listener"
 		}
 	}
 	if f.o.Target == Migration && !f.has("zookeeper.connect") {
-		out = append(out, want{key: "zookeeper.connect", refuse: "the file is not of a broker in ZooKeeper mode; take the one from before KRaft mode"})
+		out = append(out, want{key: "zookeeper.connect", refuse: "the file is not for a broker in ZooKeeper mode; use the file from before the switch to KRaft mode"})
 	}
 	return out
 }
 
-// renamed are the keys that took the place of old ones, with their values.
+// renamed returns the configs that replace deprecated ones, with the old values.
 func (f *file) renamed() []want {
 	var out []want
 	for _, r := range []struct{ old, new string }{
@@ -160,40 +160,40 @@ func (f *file) renamed() []want {
 		{"log.message.timestamp.difference.max.ms", "log.message.timestamp.after.max.ms"},
 	} {
 		if v, ok := f.values[r.old]; ok && !f.has(r.new) {
-			out = append(out, want{key: r.new, value: v, why: "it takes the place of " + r.old})
+			out = append(out, want{key: r.new, value: v, why: "replaces " + r.old})
 		}
 	}
 	return out
 }
 
-// id is the broker's id, or why it has none.
+// id returns the broker ID, or the reason that it cannot be determined.
 func (f *file) id() (id, refuse string) {
 	node, broker := f.values["node.id"], f.values["broker.id"]
 	if node != "" && broker != "" && node != broker {
-		return "", fmt.Sprintf("node.id=%s and broker.id=%s differ: which is the broker's?", node, broker)
+		return "", fmt.Sprintf("node.id=%s conflicts with broker.id=%s", node, broker)
 	}
 	for _, id = range []string{node, broker} {
-		if id == "" || id == "-1" { // -1: generated by ZooKeeper
+		if id == "" || id == "-1" { // -1 means that ZooKeeper generates the ID
 			continue
 		}
 		n, err := strconv.ParseInt(id, 10, 32)
 		switch {
 		case err != nil || n < 0:
-			return "", fmt.Sprintf("%q is no broker id", id)
+			return "", fmt.Sprintf("invalid broker ID %q", id)
 		case f.o.ID >= 0 && int32(n) != int32(f.o.ID):
-			return "", fmt.Sprintf("the file says that the broker's id is %s, and not %d", id, f.o.ID)
+			return "", fmt.Sprintf("the file sets broker ID %s, but %d was specified", id, f.o.ID)
 		}
 		return id, ""
 	}
 	if f.o.ID < 0 {
-		return "", "the file has no id, so ZooKeeper gave the broker one: it is broker.id in meta.properties of the log directory; name it with --id"
+		return "", "the file has no broker ID, so the ID was generated by ZooKeeper; pass the broker.id from meta.properties in the log directory with --id"
 	}
 	return strconv.Itoa(int(f.o.ID)), ""
 }
 
-// quorum is where the controllers are.
+// quorum returns the config that holds the controller addresses.
 func (f *file) quorum() []want {
-	why := "where the controllers are"
+	why := "the controller addresses"
 	key := quorumKey(f.o.Controllers)
 	switch {
 	case f.o.Controllers != "":
@@ -202,13 +202,13 @@ func (f *file) quorum() []want {
 	case f.has(bootstrapServers):
 		return []want{{key: bootstrapServers, value: f.values[bootstrapServers]}}
 	default:
-		return []want{{key: voters, refuse: "the file does not say where the controllers are; name them with --controllers ID@HOST:PORT,..."}}
+		return []want{{key: voters, refuse: "the file has no controller addresses; specify them with --controllers ID@HOST:PORT,..."}}
 	}
 	return []want{{key: key, value: f.o.Controllers, why: why}}
 }
 
-// controllerListener is the name of the controllers' listener, which none of the
-// broker's has.
+// controllerListener returns the name of the controller listener. If the file does not set one, it chooses a name that none of the broker's listeners
+// uses.
 func (f *file) controllerListener() string {
 	if v := f.values[listenerNames]; v != "" {
 		return v
@@ -220,29 +220,29 @@ func (f *file) controllerListener() string {
 	return name
 }
 
-// protocols is the map of listeners' protocols with the controllers' listener in it.
+// protocols returns listener.security.protocol.map with the controller listener added.
 func (f *file) protocols() want {
-	w := want{key: protocolMap, value: f.value(protocolMap), why: "with the controllers' listener"}
+	w := want{key: protocolMap, value: f.value(protocolMap), why: "includes the controller listener"}
 	for name := range strings.SplitSeq(f.controllerListener(), ",") {
 		if name = strings.TrimSpace(name); f.protocol(name) == "" {
-			w.value += "," + name + ":" + f.speaks(name)
+			w.value += "," + name + ":" + f.controllerProtocol(name)
 		}
 	}
 	if inter := f.interBroker(); f.o.Target == Migration && f.protocol(inter) == "" {
-		w.refuse = fmt.Sprintf("the brokers' own listener %s has no protocol in %s", inter, protocolMap)
+		w.refuse = fmt.Sprintf("inter-broker listener %s has no security protocol in %s", inter, protocolMap)
 	}
 	return w
 }
 
-// interBroker is the name of the brokers' listener for one another.
+// interBroker returns the name of the inter-broker listener.
 func (f *file) interBroker() string {
 	if v := f.values["inter.broker.listener.name"]; v != "" {
 		return v
 	}
-	return f.value("security.inter.broker.protocol") // named after its protocol, as Kafka does
+	return f.value("security.inter.broker.protocol") // Kafka names the listener after its protocol
 }
 
-// protocol is what a listener speaks, "" if the map does not name it.
+// protocol returns the security protocol of a listener, or "" if the listener is not in the protocol map.
 func (f *file) protocol(listener string) string {
 	return config.MappedProtocol(f.value(protocolMap), listener)
 }

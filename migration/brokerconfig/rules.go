@@ -8,13 +8,12 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// policies are classes that Apache's controllers run in KRaft mode, and kvorum's do
-// not have.
+// policies lists the configs for policy classes, which Apache Kafka controllers run in KRaft mode and kvorum controllers do not support.
 var policies = []string{"create.topic.policy.class.name", "alter.config.policy.class.name"}
 
-// controllers' keys decide there what they decided on the broker that was the
-// controller, or that a client asked: KafkaConfig reads them on both in KRaft mode.
-var controllersKeys = []string{
+// controllerConfigs lists the configs that take effect on the controllers in KRaft mode. In ZooKeeper mode they took effect on the controller broker
+// or on the broker that received the request. In KRaft mode, KafkaConfig reads them on both brokers and controllers.
+var controllerConfigs = []string{
 	"num.partitions", "default.replication.factor", "delete.topic.enable", "auto.leader.rebalance.enable",
 	"leader.imbalance.check.interval.seconds", "unclean.leader.election.enable", "unclean.leader.election.interval.ms",
 	"controller.quota.window.num", "controller.quota.window.size.seconds",
@@ -22,43 +21,43 @@ var controllersKeys = []string{
 }
 
 const (
-	policyWhy     = "the controllers would have to run this policy, and kvorum's have none: topics and configs would no longer be checked by it"
-	controllerWhy = "the controllers decide by it from the migration on: their files need the same line"
-	unknownWhy    = "no key of Kafka's: kept for what reads it (a plug-in)"
+	policyWhy     = "policies run on the controllers, and kvorum controllers do not support them: this policy would no longer validate topics and configs"
+	controllerWhy = "after the migration the controllers apply this config; add the same line to their config files"
+	unknownWhy    = "not a Kafka config; kept because a plugin may read it"
 )
 
-// zooKeeper decides on a line for migration mode, in which nearly all stays.
+// zooKeeper decides the action for a property in migration mode, which keeps almost all properties.
 func (f *file) zooKeeper(n Note, p config.Property) Note {
 	switch {
 	case p.Name == "process.roles" || p.Name == "node.id":
-		return n.dropped("KRaft mode's")
+		return n.dropped("applies only in KRaft mode")
 	case p.Name == "inter.broker.protocol.version":
 		v, err := image.ParseMetadataVersion(p.Value)
 		switch {
 		case err != nil:
 			return n.refused(err.Error(), false)
 		case v.Before(image.MV36IV1):
-			return n.refused("a migration needs 3.6 at least, and the same on every broker: set 3.9 first, and restart the brokers with it", false)
+			return n.refused("migration requires version 3.6 or later, identical on every broker; set 3.9 and restart the brokers first", false)
 		}
-		n.Why = "it must be the same on every broker, and is the metadata.version of the controllers"
+		n.Why = "must be the same on every broker, and determines the controllers' metadata.version"
 	case p.Name == "broker.id.generation.enable" && p.Value == "true":
-		n.Why = "without effect beside broker.id"
+		n.Why = "has no effect when broker.id is set"
 	case p.Name == authorizer:
 		if p.Value != "" && !config.KeepsACLsInZooKeeper(p.Value) {
-			return n.refused("what this authorizer decides by is not in ZooKeeper's ACLs: find out how it works without ZooKeeper", true)
+			return n.refused("this authorizer does not store its rules as ZooKeeper ACLs; check whether it works without ZooKeeper", true)
 		}
 	default:
-		return controllersPart(n, p)
+		return controllerRules(n, p)
 	}
 	return n
 }
 
-// controllersPart is about keys of which the controllers have a part.
-func controllersPart(n Note, p config.Property) Note {
+// controllerRules decides the action for configs that also concern the controllers.
+func controllerRules(n Note, p config.Property) Note {
 	switch {
 	case slices.Contains(policies, p.Name) && p.Value != "":
 		return n.refused(policyWhy, true)
-	case slices.Contains(controllersKeys, p.Name):
+	case slices.Contains(controllerConfigs, p.Name):
 		n.Why = controllerWhy
 	case unknown(p.Name):
 		n.Why = unknownWhy
@@ -66,7 +65,7 @@ func controllersPart(n Note, p config.Property) Note {
 	return n
 }
 
-// unknown reports whether Kafka has and had no such key.
+// unknown reports whether key is neither a current nor a removed Kafka config.
 func unknown(key string) bool {
 	if _, ok := config.Lookup(config.ScopeNode, key); ok {
 		return false
@@ -77,49 +76,49 @@ func unknown(key string) bool {
 	return true
 }
 
-// zooKeeperOnly says why a key of ZooKeeper mode goes in KRaft mode, "" if it is none.
+// zooKeeperOnly returns the reason that a ZooKeeper-mode config is dropped in KRaft mode, or "" for any other config.
 func zooKeeperOnly(key string) string {
 	switch {
 	case strings.HasPrefix(key, "zookeeper."), key == "kvorum.zookeeper.digest.file":
-		return "only a broker in ZooKeeper mode speaks with ZooKeeper"
+		return "only brokers in ZooKeeper mode connect to ZooKeeper"
 	case strings.HasPrefix(key, "password.encoder."):
-		return "it encrypted passwords in ZooKeeper; they are in the metadata log now"
+		return "only used to encrypt passwords in ZooKeeper; passwords are now stored in the metadata log"
 	}
 	switch key {
 	case "broker.id":
-		return "node.id takes its place"
+		return "replaced by node.id"
 	case "broker.id.generation.enable", "reserved.broker.max.id":
-		return "ids are given by hand, as node.id"
+		return "IDs are assigned manually with node.id"
 	case "inter.broker.protocol.version":
-		return "the cluster's metadata.version takes its place"
+		return "replaced by the cluster's metadata.version"
 	case "control.plane.listener.name":
-		return "brokers in KRaft mode ask the controllers for changes: controller.listener.names"
+		return "brokers in KRaft mode fetch metadata changes from the controllers; see controller.listener.names"
 	}
 	return ""
 }
 
-// authorizedByACLs decides on an authorizer other than that of KRaft mode.
+// authorizedByACLs decides the action for an authorizer other than the KRaft StandardAuthorizer.
 func authorizedByACLs(n Note, p config.Property) Note {
 	if !config.KeepsACLsInZooKeeper(p.Value) {
-		return n.refused("what this authorizer decides by is not in ZooKeeper's ACLs: find out how it works without ZooKeeper", true)
+		return n.refused("this authorizer does not store its rules as ZooKeeper ACLs; check whether it works without ZooKeeper", true)
 	}
 	n.Action, n.value, n.To, n.Why = Changed, config.StandardAuthorizer, config.StandardAuthorizer,
-		"its ACLs are in the metadata log now, and the controllers change them: their files need this authorizer and super.users too"
+		"ACLs are now stored in the metadata log and modified by the controllers; also set this authorizer and super.users in the controllers' config files"
 	return n
 }
 
-// apache decides on a line for Apache's broker in KRaft mode.
+// apache decides the action for a property of an Apache Kafka broker in KRaft mode.
 func apache(n Note, p config.Property) Note {
 	if p.Name == authorizer && p.Value != "" && p.Value != config.StandardAuthorizer {
 		return authorizedByACLs(n, p)
 	}
-	return controllersPart(n, p)
+	return controllerRules(n, p)
 }
 
-// kvorum decides on a line for kvorum's broker.
+// kvorum decides the action for a property of a kvorum broker.
 func kvorum(n Note, p config.Property) Note {
 	if hint, ok := config.Removed(p.Name); ok {
-		return n.dropped("Kafka 4 has no such key: " + hint)
+		return n.dropped("removed in Kafka 4: " + hint)
 	}
 	if p.Name == authorizer && p.Value != "" && p.Value != config.StandardAuthorizer {
 		return authorizedByACLs(n, p)
@@ -128,15 +127,15 @@ func kvorum(n Note, p config.Property) Note {
 		return n.refused(policyWhy, true)
 	}
 	if strings.Contains(p.Value, "${") {
-		return n.refused("a config provider fills in this value (config.providers), and it is not known here: write the value itself", false)
+		return n.refused("this value comes from a config provider (config.providers) and cannot be resolved here; write the literal value instead", false)
 	}
 	effect, err := config.CheckBrokerLine(p)
 	switch {
 	case err != nil:
 		return n.refused(err.Error(), true)
 	case !effect:
-		n.Why = "without effect on kvorum's broker"
-	case slices.Contains(controllersKeys, p.Name):
+		n.Why = "has no effect on a kvorum broker"
+	case slices.Contains(controllerConfigs, p.Name):
 		n.Why = controllerWhy
 	}
 	return n

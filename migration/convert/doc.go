@@ -1,9 +1,6 @@
-// Package convert turns what Kafka keeps in ZooKeeper into records of the metadata
-// log, and what the metadata log says into znodes.
+// Package convert translates between Kafka's znodes and the records of the metadata log.
 //
-// Records is the copy at the beginning of a migration (KIP-866): the records that
-// Apache's controllers write for the same nodes. The way back is dual write: All
-// and Changed say which nodes an image asks for, and Writes compares them with
-// the nodes that there are, so that only what is different is written. Pure: ids
-// and randomness come in as values, and nothing is read or written here.
+// Records implements the metadata copy at the start of a migration (KIP-866). It returns the same records that Apache Kafka controllers write for the
+// same znodes. Dual write goes in the other direction: All and Changed return the znodes that a metadata image requires, and Writes compares them
+// with the existing znodes so that only the differences are written. The package does no I/O; the caller supplies IDs and randomness.
 package convert

@@ -13,7 +13,7 @@ import (
 	"kvorum/migration/znode"
 )
 
-// logTypes are the record types in the recorded log.
+// logTypes lists the record types in the recorded log.
 var logTypes = map[string]func() record.Record{
 	"TOPIC_RECORD":                      func() record.Record { return &record.TopicRecord{} },
 	"REMOVE_TOPIC_RECORD":               func() record.Record { return &record.RemoveTopicRecord{} },
@@ -34,7 +34,7 @@ var logTypes = map[string]func() record.Record{
 	"NO_OP_RECORD":                      func() record.Record { return &record.NoOpRecord{} },
 }
 
-// parseRecord reads what Apache's dump-log printed.
+// parseRecord parses a record printed by Apache Kafka's dump-log tool.
 func parseRecord(t testing.TB, text []byte) record.Record {
 	t.Helper()
 	var v struct {
@@ -46,14 +46,14 @@ func parseRecord(t testing.TB, text []byte) record.Record {
 	}
 	make, ok := logTypes[v.Type]
 	if !ok {
-		t.Fatalf("the log has a record of type %s", v.Type)
+		t.Fatalf("unexpected record type %s in the log", v.Type)
 	}
 	r := make()
 	parseStruct(t, reflect.ValueOf(r).Elem(), v.Data)
 	return r
 }
 
-// parseStruct fills the fields by their names in Kafka's schemas.
+// parseStruct fills the fields of a struct by their names in Kafka's schemas.
 func parseStruct(t testing.TB, into reflect.Value, data map[string]json.RawMessage) {
 	t.Helper()
 	for i := range into.NumField() {
@@ -82,18 +82,18 @@ func parseValue(t testing.TB, into reflect.Value, raw json.RawMessage) {
 		return
 	}
 	if err := json.Unmarshal(raw, into.Addr().Interface()); err != nil {
-		t.Fatalf("%s into %v: %v", raw, elem, err)
+		t.Fatalf("cannot decode %s into %v: %v", raw, elem, err)
 	}
 }
 
-// replayLog folds the log record by record and calls each with the changes.
+// replayLog folds the log one record at a time and calls each with the resulting changes.
 func replayLog(t testing.TB, each func(l logged, c *image.Changes)) {
 	t.Helper()
 	im := image.Empty()
 	for _, l := range loadLog(t) {
 		d := image.NewDelta(im)
 		switch r := parseRecord(t, l.Record).(type) {
-		case *record.BeginTransactionRecord, *record.EndTransactionRecord: // no state
+		case *record.BeginTransactionRecord, *record.EndTransactionRecord: // these do not change the image
 		default:
 			if err := d.ReplayAt(l.Offset, r); err != nil {
 				t.Fatalf("offset %d: %v", l.Offset, err)
@@ -109,9 +109,8 @@ func writeOptions(epoch kafka.LeaderEpoch) WriteOptions {
 	return WriteOptions{ControllerEpoch: epoch, Secret: testSecret, Random: func() [saltBytes + 16]byte { return [saltBytes + 16]byte{7} }}
 }
 
-// recordedMoments are the recorded trees of dual write, and the offset of the log
-// that each of them shows (its /migration).
-func recordedMoments(t *testing.T) map[kafka.Offset]string {
+// recordedCheckpoints returns the names of the trees recorded during dual write, keyed by the log offset in their /migration znode.
+func recordedCheckpoints(t *testing.T) map[kafka.Offset]string {
 	t.Helper()
 	out := map[kafka.Offset]string{}
 	for _, name := range []string{"dual-write", "dual-write-changed", "after-failover"} {
@@ -120,11 +119,10 @@ func recordedMoments(t *testing.T) map[kafka.Offset]string {
 	return out
 }
 
-// lastMoment is the newest recorded moment that the log has reached, as the log's
-// idle records were left out of the test data.
-func lastMoment(moments map[kafka.Offset]string, before, at kafka.Offset) []string {
+// checkpointsBetween returns the checkpoints with offsets in [before, at). It takes a range because no-op records were removed from the test data.
+func checkpointsBetween(checkpoints map[kafka.Offset]string, before, at kafka.Offset) []string {
 	var out []string
-	for offset, name := range moments {
+	for offset, name := range checkpoints {
 		if offset >= before && offset < at {
 			out = append(out, name)
 		}
@@ -132,24 +130,22 @@ func lastMoment(moments map[kafka.Offset]string, before, at kafka.Offset) []stri
 	return out
 }
 
-// TestDualWriteIsApaches replays Apache's log over the tree as it was at the copy,
-// writes what our dual write would write, and compares the result with the trees
-// that Apache's dual write left at three moments: equal as JSON, and every version
-// of a state equal to the partition epoch. What is different has its reason in
-// differences.
-func TestDualWriteIsApaches(t *testing.T) {
-	moments := recordedMoments(t)
-	tree := encryptAgain(t, loadTree(t, "at-copy"))
+// TestDualWriteMatchesApacheKafka replays Apache Kafka's log and applies kvorum's dual write to the tree from the time of the metadata copy. At three
+// checkpoints it compares the result with the tree that Apache Kafka's dual write produced. The znodes must be equal as JSON, and the version of
+// every state znode must equal the partition epoch. sameNode documents the allowed differences.
+func TestDualWriteMatchesApacheKafka(t *testing.T) {
+	checkpoints := recordedCheckpoints(t)
+	tree := reencrypt(t, loadTree(t, "at-copy"))
 	compared, before := 0, kafka.Offset(0)
 	var im *image.Image
 	replayLog(t, func(l logged, c *image.Changes) {
-		for _, name := range lastMoment(moments, before, l.Offset) {
+		for _, name := range checkpointsBetween(checkpoints, before, l.Offset) {
 			compared++
-			compareTrees(t, name, tree, encryptAgain(t, loadTree(t, name)), im)
+			compareTrees(t, name, tree, reencrypt(t, loadTree(t, name)), im)
 		}
 		before, im = l.Offset, c.New
 		if l.Offset <= 325 {
-			return // the copy itself: ZooKeeper has it
+			return // records of the metadata copy, which ZooKeeper already has
 		}
 		w := Changed(c, writeOptions(6))
 		for _, p := range w.Problems {
@@ -158,23 +154,23 @@ func TestDualWriteIsApaches(t *testing.T) {
 		writes := Writes(tree, w.Nodes)
 		for _, write := range writes {
 			if !tree.Apply(write) {
-				t.Fatalf("offset %d: ZooKeeper would refuse %v %s at version %d", l.Offset, write.Op, write.Path, write.Version)
+				t.Fatalf("offset %d: ZooKeeper would reject %v %s at version %d", l.Offset, write.Op, write.Path, write.Version)
 			}
 		}
 	})
-	if compared != len(moments) {
-		t.Errorf("%d of %d moments were compared", compared, len(moments))
+	if compared != len(checkpoints) {
+		t.Errorf("compared %d checkpoints, want %d", compared, len(checkpoints))
 	}
 }
 
-// managed are the roots of what dual write writes.
+// managed lists the path prefixes that dual write modifies.
 var managed = []string{znode.TopicsPath, "/config/topics", "/config/brokers", "/config/users", "/config/clients", "/config/ips",
 	"/kafka-acl/", "/kafka-acl-extended/", znode.ProducerIDBlockPath}
 
-// compareTrees compares our tree with Apache's.
-func compareTrees(t *testing.T, name string, ours, apaches *znode.Tree, im *image.Image) {
+// compareTrees compares kvorum's tree with Apache Kafka's.
+func compareTrees(t *testing.T, name string, ours, apache *znode.Tree, im *image.Image) {
 	t.Helper()
-	for _, path := range append(ours.Paths(), apaches.Paths()...) {
+	for _, path := range append(ours.Paths(), apache.Paths()...) {
 		under := false
 		for _, root := range managed {
 			under = under || strings.HasPrefix(path, root)
@@ -183,13 +179,13 @@ func compareTrees(t *testing.T, name string, ours, apaches *znode.Tree, im *imag
 			continue
 		}
 		a, inOurs := ours.Get(path)
-		b, inApaches := apaches.Get(path)
-		if inOurs != inApaches {
-			t.Errorf("%s: %s exists in ours %v, in Apache's %v", name, path, inOurs, inApaches)
+		b, inApache := apache.Get(path)
+		if inOurs != inApache {
+			t.Errorf("%s: %s exists: got %v, want %v as in Apache Kafka", name, path, inOurs, inApache)
 			continue
 		}
 		if same, why := sameNode(path, a.Data, b.Data); !same {
-			t.Errorf("%s: %s %s\nours    %s\nApache's %s", name, path, why, a.Data, b.Data)
+			t.Errorf("%s: %s %s\nkvorum       %s\nApache Kafka %s", name, path, why, a.Data, b.Data)
 		}
 		if znode.Base(path) == "state" {
 			checkVersion(t, name, path, a, im)
@@ -197,22 +193,21 @@ func compareTrees(t *testing.T, name string, ours, apaches *znode.Tree, im *imag
 	}
 }
 
-// differences between our tree and Apache's:
+// sameNode reports whether kvorum's znode data matches Apache Kafka's. It allows these differences:
 //
-//   - the controller_epoch in the state of a partition: after a failover Apache's
-//     controllers write every state again under their own epoch, ours only what has
-//     changed (here one epoch plays both controllers);
-//   - passwords: each encryption has its own salt;
-//   - {"version":1,"config":{}} of an entity is the same as no data.
-func sameNode(path string, ours, apaches []byte) (bool, string) {
-	if len(ours) == 0 || len(apaches) == 0 {
-		return len(ours) == len(apaches), "has data in one of them only"
+//   - The controller_epoch in a partition state. After a failover, Apache Kafka controllers rewrite every state with their own epoch, while kvorum
+//     writes only what changed. This test uses one epoch for both controllers.
+//   - Passwords, because each encryption has its own salt.
+//   - {"version":1,"config":{}} for an entity, which is equivalent to no data.
+func sameNode(path string, ours, apache []byte) (bool, string) {
+	if len(ours) == 0 || len(apache) == 0 {
+		return len(ours) == len(apache), "has data in only one tree"
 	}
 	var a, b map[string]any
 	if err := json.Unmarshal(ours, &a); err != nil {
 		return false, err.Error()
 	}
-	if err := json.Unmarshal(apaches, &b); err != nil {
+	if err := json.Unmarshal(apache, &b); err != nil {
 		return false, err.Error()
 	}
 	if znode.Base(path) == "state" {
@@ -225,7 +220,7 @@ func sameNode(path string, ours, apaches []byte) (bool, string) {
 				config[passwordKey] = "a password"
 			}
 		}
-		if rules, ok := m["acls"].([]any); ok { // a set
+		if rules, ok := m["acls"].([]any); ok { // order does not matter
 			set := map[string]bool{}
 			for _, r := range rules {
 				set[fmt.Sprint(r)] = true
@@ -233,10 +228,10 @@ func sameNode(path string, ours, apaches []byte) (bool, string) {
 			m["acls"] = set
 		}
 	}
-	return reflect.DeepEqual(a, b), "is different"
+	return reflect.DeepEqual(a, b), "differs"
 }
 
-// checkVersion: the version of a state is the partition epoch, whatever happened.
+// checkVersion checks that the version of a state znode equals the partition epoch.
 func checkVersion(t *testing.T, name, path string, n znode.Node, im *image.Image) {
 	t.Helper()
 	part := strings.Split(path, "/")
@@ -245,22 +240,21 @@ func checkVersion(t *testing.T, name, path string, n znode.Node, im *image.Image
 		t.Fatal(err)
 	}
 	if p := im.TopicByName(part[3]).Partition(id); int32(p.PartitionEpoch) != n.Version {
-		t.Errorf("%s: %s has version %d, the partition epoch is %d", name, path, n.Version, p.PartitionEpoch)
+		t.Errorf("%s: %s has version %d, want partition epoch %d", name, path, n.Version, p.PartitionEpoch)
 	}
 }
 
-// TestNothingIsWrittenTwice: over the tree that Apache's dual write left, our
-// reconciliation of the same image writes nothing. Apache's own writes seven
-// quotas after the copy, and every topic and partition after a failover.
-func TestNothingIsWrittenTwice(t *testing.T) {
-	moments := recordedMoments(t)
+// TestReconciliationSkipsUnchangedZNodes checks that reconciling an image against the tree that Apache Kafka's dual write produced from it writes
+// nothing. Apache Kafka itself rewrites seven quotas after the metadata copy, and every topic and partition after a failover.
+func TestReconciliationSkipsUnchangedZNodes(t *testing.T) {
+	checkpoints := recordedCheckpoints(t)
 	before := kafka.Offset(0)
 	var im *image.Image
 	compared := 0
 	replayLog(t, func(l logged, c *image.Changes) {
-		for _, name := range lastMoment(moments, before, l.Offset) {
+		for _, name := range checkpointsBetween(checkpoints, before, l.Offset) {
 			compared++
-			tree := encryptAgain(t, loadTree(t, name))
+			tree := reencrypt(t, loadTree(t, name))
 			w := All(im, writeOptions(7))
 			for _, p := range w.Problems {
 				t.Errorf("%s: %v", name, p)
@@ -271,7 +265,7 @@ func TestNothingIsWrittenTwice(t *testing.T) {
 		}
 		before, im = l.Offset, c.New
 	})
-	if compared != len(moments) {
-		t.Errorf("%d of %d moments were compared", compared, len(moments))
+	if compared != len(checkpoints) {
+		t.Errorf("compared %d checkpoints, want %d", compared, len(checkpoints))
 	}
 }

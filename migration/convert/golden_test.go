@@ -14,7 +14,7 @@ import (
 	"kvorum/migration/znode"
 )
 
-// loadTree reads a recorded tree of migration/znode's testdata.
+// loadTree reads a recorded znode tree from migration/znode/testdata.
 func loadTree(t testing.TB, name string) *znode.Tree {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "znode", "testdata", name+".jsonl"))
@@ -41,13 +41,13 @@ func loadTree(t testing.TB, name string) *znode.Tree {
 	return tree
 }
 
-// logged is a record of Apache's log, as its dump-log prints it.
+// logged is a record of Apache Kafka's metadata log, as printed by its dump-log tool.
 type logged struct {
 	Offset kafka.Offset
 	Record json.RawMessage
 }
 
-// loadLog reads the log that Apache's controllers wrote in the recorded migration.
+// loadLog reads the log that Apache Kafka controllers wrote during the recorded migration.
 func loadLog(t testing.TB) []logged {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", "log.jsonl"))
@@ -65,8 +65,8 @@ func loadLog(t testing.TB) []logged {
 	return out
 }
 
-// The recorded brokers' password.encoder.secret is not kept anywhere, so the one
-// password of the recorded trees is put there again under a secret of our own.
+// The password.encoder.secret of the recorded brokers was not saved, so the tests re-encrypt the only password in the recorded trees with a test
+// secret.
 const (
 	testSecret   = "golden-secret"
 	passwordPath = "/config/brokers/2"
@@ -74,12 +74,12 @@ const (
 	passwordText = "org.apache.kafka.common.security.scram.ScramLoginModule required;"
 )
 
-func encryptAgain(t testing.TB, tree *znode.Tree) *znode.Tree {
+func reencrypt(t testing.TB, tree *znode.Tree) *znode.Tree {
 	t.Helper()
 	n, _ := tree.Get(passwordPath)
 	config, err := znode.DecodeConfig(n.Data)
 	if err != nil || config[passwordKey] == "" {
-		t.Fatalf("the recorded password is not there: %v, %v", config, err)
+		t.Fatalf("recorded password not found: %v, %v", config, err)
 	}
 	if config[passwordKey], err = EncodePassword(testSecret, passwordText, [saltBytes + 16]byte{1, 2, 3}); err != nil {
 		t.Fatal(err)
@@ -97,11 +97,10 @@ func testOptions() Options {
 	}}
 }
 
-// TestTheCopyIsApaches: the records of the recorded tree are those that Apache's
-// controllers wrote when they read the same tree, one for one, kind after kind.
-// Free are the order inside a kind and the random ids of ACLs.
-func TestTheCopyIsApaches(t *testing.T) {
-	s := znode.Decode(encryptAgain(t, loadTree(t, "at-copy")))
+// TestCopyMatchesApacheKafka checks that the recorded tree converts to the same records that Apache Kafka controllers wrote for it, with the kinds in
+// the same order. The order within a kind and the random ACL IDs may differ.
+func TestCopyMatchesApacheKafka(t *testing.T) {
+	s := znode.Decode(reencrypt(t, loadTree(t, "at-copy")))
 	if err := s.Blocking(); err != nil {
 		t.Fatal(err)
 	}
@@ -109,37 +108,37 @@ func TestTheCopyIsApaches(t *testing.T) {
 	if len(problems) > 0 {
 		t.Fatal(problems)
 	}
-	var ours, apaches []string
+	var ours, apache []string
 	for _, m := range messages {
-		ours = append(ours, normal(t, m.AppendJSON(nil)))
+		ours = append(ours, normalize(t, m.AppendJSON(nil)))
 	}
 	for _, l := range loadLog(t) {
 		if l.Offset >= 264 && l.Offset <= 323 { // between BeginTransaction and the state record
-			apaches = append(apaches, normal(t, l.Record))
+			apache = append(apache, normalize(t, l.Record))
 		}
 	}
-	if a, b := kinds(ours), kinds(apaches); a != b {
-		t.Errorf("the kinds come as\n%s\nand in Apache's log as\n%s", a, b)
+	if a, b := kinds(ours), kinds(apache); a != b {
+		t.Errorf("got kinds\n%s\nwant, as in Apache Kafka's log,\n%s", a, b)
 	}
 	slices.Sort(ours)
-	slices.Sort(apaches)
-	for i := range max(len(ours), len(apaches)) {
+	slices.Sort(apache)
+	for i := range max(len(ours), len(apache)) {
 		switch {
 		case i >= len(ours):
-			t.Errorf("missing: %s", apaches[i])
-		case i >= len(apaches):
-			t.Errorf("too many: %s", ours[i])
-		case ours[i] != apaches[i]:
-			t.Errorf("record %d is\n%s\nand in Apache's log\n%s", i, ours[i], apaches[i])
+			t.Errorf("missing: %s", apache[i])
+		case i >= len(apache):
+			t.Errorf("unexpected: %s", ours[i])
+		case ours[i] != apache[i]:
+			t.Errorf("record %d: got\n%s\nwant, as in Apache Kafka's log,\n%s", i, ours[i], apache[i])
 		}
 	}
 	if len(ours) != 60 {
-		t.Errorf("%d records, Apache's log has 60", len(ours))
+		t.Errorf("got %d records, want 60 as in Apache Kafka's log", len(ours))
 	}
 }
 
-// normal is a record's JSON in one spelling, without the random id of an ACL.
-func normal(t testing.TB, text []byte) string {
+// normalize returns a record's JSON in canonical form, without the random ID of an ACL.
+func normalize(t testing.TB, text []byte) string {
 	t.Helper()
 	var v struct {
 		Type    string         `json:"type"`
@@ -159,8 +158,8 @@ func normal(t testing.TB, text []byte) string {
 	return string(out)
 }
 
-// kinds are the resources that records are about, in their order, each once in a
-// row. Topics, their configs and partitions are one kind, users and quotas another.
+// kinds returns the sequence of resource kinds in records, with consecutive duplicates removed. Topics, topic configs and partitions count as one
+// kind, and users and quotas as another.
 func kinds(records []string) string {
 	var out []string
 	for _, r := range records {
@@ -185,10 +184,9 @@ func kinds(records []string) string {
 	return strings.Join(out, ", ")
 }
 
-// TestTheCopyIsAnImage: the records can be folded, and the image has what the
-// znodes had.
-func TestTheCopyIsAnImage(t *testing.T) {
-	s := znode.Decode(encryptAgain(t, loadTree(t, "at-copy")))
+// TestCopyFoldsIntoImage checks that the records can be folded into an image that has the same content as the znodes.
+func TestCopyFoldsIntoImage(t *testing.T) {
+	s := znode.Decode(reencrypt(t, loadTree(t, "at-copy")))
 	messages, problems := Records(s, testOptions())
 	if len(problems) > 0 {
 		t.Fatal(problems)
@@ -198,12 +196,12 @@ func TestTheCopyIsAnImage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if im.TopicCount() != 6 || im.PartitionCount() != 24 || im.ACLCount() != 7 {
-		t.Errorf("%d topics, %d partitions, %d ACLs", im.TopicCount(), im.PartitionCount(), im.ACLCount())
+		t.Errorf("got %d topics, %d partitions, %d ACLs", im.TopicCount(), im.PartitionCount(), im.ACLCount())
 	}
 	if v, ok := im.ConfigValue(image.Resource{Type: image.ResourceBroker, Name: "2"}, passwordKey); !ok || v != passwordText {
-		t.Errorf("the password is %q, %v", v, ok)
+		t.Errorf("got password %q, %v", v, ok)
 	}
 	if im.ProducerIDs().Next != 2000 {
-		t.Errorf("the next producer id is %d", im.ProducerIDs().Next)
+		t.Errorf("got next producer ID %d, want 2000", im.ProducerIDs().Next)
 	}
 }

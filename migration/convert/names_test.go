@@ -12,8 +12,8 @@ import (
 	"kvorum/migration/znode"
 )
 
-// names are of resources, users and clients; true for those that ZooKeeper has no node for
-// as they are. Users and clients are escaped first.
+// names holds names of resources, users and clients. The value is true if the name is not a valid znode name without escaping. User and client names
+// are escaped first.
 var names = map[string]bool{
 	"orders": false, "a b": false, "a*b": false, "*": false, "100%": false, "a+b": false, "a%2Fb": false, "...": false, "clients": false,
 	"<default>": false, "größe": false, "名前": false, "CN=a,O=b": false,
@@ -21,7 +21,7 @@ var names = map[string]bool{
 	"\ue000": true, "😀": true, "\ufffd": true,
 }
 
-// imageOfNames has rules, quotas and credentials for every name.
+// imageOfNames returns an image with ACLs and quotas for every name.
 func imageOfNames(t *testing.T) *image.Image {
 	t.Helper()
 	d := image.NewDelta(image.Empty())
@@ -48,33 +48,33 @@ func imageOfNames(t *testing.T) *image.Image {
 	return d.Apply(image.Position{Offset: 9, Epoch: 1})
 }
 
-// TestEachNameGoesThroughZooKeeperOrIsNamed: what can be a node is one and means the same
-// when it is read, and what cannot be is a problem and no node.
-func TestEachNameGoesThroughZooKeeperOrIsNamed(t *testing.T) {
+// TestNamesRoundTripOrAreReported checks that each valid name survives a round trip through ZooKeeper, and that each invalid name produces a problem
+// and no znode.
+func TestNamesRoundTripOrAreReported(t *testing.T) {
 	im := imageOfNames(t)
 	wanted := All(im, WriteOptions{})
 	tree := znode.NewTree()
 	for _, w := range Writes(tree, wanted.Nodes) {
 		for _, part := range strings.Split(w.Path, "/")[1:] {
 			if err := znode.CheckName(part); err != nil {
-				t.Errorf("%q is to be written: %v", w.Path, err)
+				t.Errorf("write to invalid path %q: %v", w.Path, err)
 			}
 		}
 		if !tree.Apply(w) {
-			t.Errorf("%v %q cannot be done", w.Op, w.Path)
+			t.Errorf("%v %q was rejected", w.Op, w.Path)
 		}
 	}
 	if left := Writes(tree, append(wanted.Nodes, Extra(tree, im, wanted.Nodes)...)); len(left) > 0 {
-		t.Errorf("what was written is to be changed: %+v", left)
+		t.Errorf("unexpected writes on the second pass: %+v", left)
 	}
 	s := znode.Decode(tree)
 	if len(s.Problems) > 0 {
-		t.Errorf("what was written cannot be read: %v", s.Problems)
+		t.Errorf("cannot decode the written tree: %v", s.Problems)
 	}
 	rules, users := map[string]int{}, map[string]int{}
 	for _, a := range s.ACLs {
 		if len(a.Entries) != 1 || a.Entries[0].Principal != "User:"+a.Name {
-			t.Errorf("%q has the rules %+v", a.Name, a.Entries)
+			t.Errorf("%q has unexpected ACLs %+v", a.Name, a.Entries)
 		}
 		rules[a.Name]++
 	}
@@ -91,22 +91,21 @@ func TestEachNameGoesThroughZooKeeperOrIsNamed(t *testing.T) {
 			want = 0
 		}
 		if rules[name] != want {
-			t.Errorf("%q has rules in %d nodes, want %d", name, rules[name], want)
+			t.Errorf("%q has ACLs in %d znodes, want %d", name, rules[name], want)
 		}
 		if dot {
 			dots += 3
 		} else if users[name] != 3 {
-			t.Errorf("%q has quotas in %d nodes, want 3", name, users[name])
+			t.Errorf("%q has quotas in %d znodes, want 3", name, users[name])
 		}
 	}
 	if len(wanted.Problems) != lost+dots {
-		t.Errorf("%d problems, want %d rules and %d quotas: %v", len(wanted.Problems), lost, dots, wanted.Problems)
+		t.Errorf("got %d problems, want %d for ACLs and %d for quotas: %v", len(wanted.Problems), lost, dots, wanted.Problems)
 	}
 }
 
-// TestRulesBelowRulesGo: what a name with a slash has left behind is taken away, children
-// first.
-func TestRulesBelowRulesGo(t *testing.T) {
+// TestNestedACLZNodesAreDeleted checks that the znodes left by a resource name with a slash are deleted, children first.
+func TestNestedACLZNodesAreDeleted(t *testing.T) {
 	tree := znode.NewTree()
 	for _, path := range []string{"/kafka-acl", "/kafka-acl/Topic", "/kafka-acl/Topic/team", "/kafka-acl/Topic/team/app"} {
 		tree.Add(path, znode.Node{})
@@ -117,7 +116,7 @@ func TestRulesBelowRulesGo(t *testing.T) {
 	writes := Writes(tree, Extra(tree, image.Empty(), nil))
 	for _, w := range writes {
 		if !tree.Apply(w) {
-			t.Errorf("%v %s cannot be done", w.Op, w.Path)
+			t.Errorf("%v %s was rejected", w.Op, w.Path)
 		}
 	}
 	if left := tree.Children("/kafka-acl/Topic"); len(writes) != 2 || len(left) > 0 {

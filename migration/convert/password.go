@@ -17,9 +17,8 @@ import (
 	"unicode/utf16"
 )
 
-// passwordKeys end the names of the dynamic broker configs of type password:
-// ZooKeeper has their values encrypted (DynamicBrokerConfig.DynamicPasswordConfigs,
-// matched by their end because of the prefixes "listener.name.X.").
+// passwordKeys lists the dynamic broker configs of type password, whose values are encrypted in ZooKeeper
+// (DynamicBrokerConfig.DynamicPasswordConfigs). They are matched by suffix because a name may have a "listener.name.X." prefix.
 var passwordKeys = []string{
 	"ssl.keystore.password", "ssl.key.password", "ssl.truststore.password", "ssl.keystore.key",
 	"ssl.keystore.certificate.chain", "ssl.truststore.certificates", "sasl.jaas.config",
@@ -31,26 +30,23 @@ func IsPassword(key string) bool {
 }
 
 const (
-	// maxIterations bounds the work that a znode can ask for; Kafka's default is
-	// 4096, and a million takes under a second.
+	// maxIterations limits the CPU time that a znode can demand. Kafka's default is 4096, and a million iterations take less than a second.
 	maxIterations = 1_000_000
-	// newIterations and newKeyBits are Kafka's defaults for passwords that it writes
-	// (password.encoder.iterations, password.encoder.key.length).
+	// newIterations and newKeyBits are Kafka's defaults for encrypting passwords (password.encoder.iterations, password.encoder.key.length).
 	newIterations = 4096
 	newKeyBits    = 128
-	// saltBytes is the salt's length (EncryptingPasswordEncoder).
+	// saltBytes is the salt length (EncryptingPasswordEncoder).
 	saltBytes = 256
 
 	newKeyFactory = "PBKDF2WithHmacSHA512"
 	newCipher     = "AES/CBC/PKCS5Padding"
 )
 
-// ErrPassword is in the chain when a password of ZooKeeper cannot be decrypted.
-var ErrPassword = errors.New("the password cannot be decrypted: is password.encoder.secret the brokers'?")
+// ErrPassword is returned, possibly wrapped, if a password stored in ZooKeeper cannot be decrypted.
+var ErrPassword = errors.New("cannot decrypt the password: check that password.encoder.secret matches the brokers' secret")
 
-// DecodePassword decrypts a password config with the brokers'
-// password.encoder.secret (EncryptingPasswordEncoder). The errors hold nothing of
-// the value.
+// DecodePassword decrypts a password config with the brokers' password.encoder.secret (EncryptingPasswordEncoder). Its errors never contain any part
+// of the password.
 func DecodePassword(secret, text string) (string, error) {
 	fields, err := passwordFields(text)
 	if err != nil {
@@ -64,7 +60,7 @@ func DecodePassword(secret, text string) (string, error) {
 	iv, err2 := base64.StdEncoding.DecodeString(fields["initializationVector"])
 	length, err3 := strconv.Atoi(fields["passwordLength"])
 	if err := errors.Join(err1, err2, err3); err != nil {
-		return "", fmt.Errorf("an encrypted password has a bad field: %w", err)
+		return "", fmt.Errorf("invalid field in encrypted password: %w", err)
 	}
 	var plain []byte
 	switch algorithm := fields["cipherAlgorithm"]; algorithm {
@@ -73,44 +69,43 @@ func DecodePassword(secret, text string) (string, error) {
 	case "AES/GCM/NoPadding":
 		plain, err = openGCM(block, iv, sealed)
 	default:
-		return "", fmt.Errorf("passwords are encrypted with %s: AES/CBC/PKCS5Padding and AES/GCM/NoPadding are known", algorithm)
+		return "", fmt.Errorf("unsupported password cipher %s: must be AES/CBC/PKCS5Padding or AES/GCM/NoPadding", algorithm)
 	}
 	if err != nil {
 		return "", err
 	}
-	if len(utf16.Encode([]rune(string(plain)))) != length { // Java counts UTF-16 units
+	if len(utf16.Encode([]rune(string(plain)))) != length { // Java counts UTF-16 code units
 		return "", ErrPassword
 	}
 	return string(plain), nil
 }
 
-// passwordFields splits name:value,name:value (Csv.parseCsvMap). Base64 has
-// neither separator.
+// passwordFields parses name:value,name:value (Csv.parseCsvMap). Neither separator occurs in base64.
 func passwordFields(text string) (map[string]string, error) {
 	fields := map[string]string{}
 	for part := range strings.SplitSeq(text, ",") {
 		name, value, ok := strings.Cut(strings.TrimSpace(part), ":")
 		if !ok {
-			return nil, errors.New("a password config is not encrypted as Kafka does, in fields of name:value")
+			return nil, errors.New("invalid encrypted password: expected Kafka's name:value format")
 		}
 		fields[strings.TrimSpace(name)] = strings.TrimSpace(value)
 	}
 	return fields, nil
 }
 
-// passwordCipher derives the key.
+// passwordCipher derives the AES key and returns the cipher.
 func passwordCipher(secret string, fields map[string]string) (cipher.Block, error) {
 	salt, err := base64.StdEncoding.DecodeString(fields["salt"])
 	if err != nil {
-		return nil, fmt.Errorf("the salt of an encrypted password is not base64: %w", err)
+		return nil, fmt.Errorf("invalid base64 salt in encrypted password: %w", err)
 	}
 	iterations, err := strconv.Atoi(fields["iterations"])
 	if err != nil || iterations < 1 || iterations > maxIterations {
-		return nil, fmt.Errorf("an encrypted password has %q iterations: 1 to %d are known", fields["iterations"], maxIterations)
+		return nil, fmt.Errorf("invalid iteration count %q in encrypted password: must be between 1 and %d", fields["iterations"], maxIterations)
 	}
 	bits, err := strconv.Atoi(fields["keyLength"])
 	if err != nil || (bits != 128 && bits != 192 && bits != 256) {
-		return nil, fmt.Errorf("an encrypted password has a key of %q bits: 128, 192 and 256 are known", fields["keyLength"])
+		return nil, fmt.Errorf("invalid key length %q in encrypted password: must be 128, 192 or 256 bits", fields["keyLength"])
 	}
 	var sum func() hash.Hash
 	switch name := fields["keyFactoryAlgorithm"]; name {
@@ -123,7 +118,7 @@ func passwordCipher(secret string, fields map[string]string) (cipher.Block, erro
 	case "PBKDF2WithHmacSHA1":
 		sum = sha1.New
 	default:
-		return nil, fmt.Errorf("the keys of passwords are derived with %s: PBKDF2WithHmacSHA512, SHA384, SHA256 and SHA1 are known", name)
+		return nil, fmt.Errorf("unsupported key derivation algorithm %s: must be PBKDF2WithHmacSHA512, SHA384, SHA256 or SHA1", name)
 	}
 	key, err := pbkdf2.Key(sum, secret, salt, iterations, bits/8)
 	if err != nil {
@@ -165,9 +160,8 @@ func openGCM(block cipher.Block, iv, sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// EncodePassword encrypts a password config as Kafka 3.9 does by default. random
-// must have 272 bytes, fresh for each password: the salt and the initialization
-// vector.
+// EncodePassword encrypts a password config with the defaults of Kafka 3.9. random provides the salt and the initialization vector, and must hold 272
+// fresh random bytes for each password.
 func EncodePassword(secret, password string, random [saltBytes + aes.BlockSize]byte) (string, error) {
 	b64 := base64.StdEncoding.EncodeToString
 	salt, iv := random[:saltBytes], random[saltBytes:]

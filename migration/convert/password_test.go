@@ -8,38 +8,37 @@ import (
 	"testing"
 )
 
-// apachesPasswords are what is encrypted in testdata/passwords.txt, line by line,
-// by Apache's EncryptingPasswordEncoder: CBC with SHA-512, CBC with SHA-1 and a
-// key of 256 bits, GCM with SHA-256.
-var apachesPasswords = []string{passwordText, "", "p\u00e4ss\U0001F511"}
+// apachePasswords holds the plaintext of each line in testdata/passwords.txt. Apache Kafka's EncryptingPasswordEncoder encrypted them using CBC with
+// SHA-512, CBC with SHA-1 and a 256-bit key, and GCM with SHA-256.
+var apachePasswords = []string{passwordText, "", "p\u00e4ss\U0001F511"}
 
-func TestApachesPasswords(t *testing.T) {
+func TestDecodeApacheKafkaPasswords(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("testdata", "passwords.txt"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	if len(lines) != len(apachesPasswords) {
-		t.Fatalf("%d lines", len(lines))
+	if len(lines) != len(apachePasswords) {
+		t.Fatalf("unexpected line count %d", len(lines))
 	}
 	for i, line := range lines {
-		if got, err := DecodePassword(testSecret, line); err != nil || got != apachesPasswords[i] {
-			t.Errorf("password %d is %q, %v", i, got, err)
+		if got, err := DecodePassword(testSecret, line); err != nil || got != apachePasswords[i] {
+			t.Errorf("password %d: got %q, %v", i, got, err)
 		}
 		if got, err := DecodePassword("another", line); !errors.Is(err, ErrPassword) {
-			t.Errorf("with a wrong secret password %d is %q, %v", i, got, err)
+			t.Errorf("password %d with the wrong secret: got %q, %v, want ErrPassword", i, got, err)
 		}
 	}
 }
 
-func TestPasswordsComeBack(t *testing.T) {
+func TestPasswordRoundTrip(t *testing.T) {
 	for i, want := range []string{"", "x", "fifteen bytes!!", "sixteen bytes!!!", strings.Repeat("long ", 200), "p\u00e4ss\U0001F511", "a,b:c=d\n"} {
 		text, err := EncodePassword("s", want, [saltBytes + 16]byte{byte(i), 200: 9, 270: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got, err := DecodePassword("s", text); err != nil || got != want {
-			t.Errorf("%q came back as %q, %v", want, got, err)
+			t.Errorf("round trip of %q: got %q, %v", want, got, err)
 		}
 	}
 }
@@ -51,22 +50,22 @@ func TestBadPasswords(t *testing.T) {
 	}
 	for _, c := range []struct{ from, to, want string }{
 		{"keyLength:128", "keyLength:129", "bits"},
-		{"iterations:4096", "iterations:99999999", "iterations"},
-		{"iterations:4096", "iterations:0", "iterations"},
-		{"PBKDF2WithHmacSHA512", "MD5", "derived with MD5"},
-		{"AES/CBC/PKCS5Padding", "DES", "encrypted with DES"},
+		{"iterations:4096", "iterations:99999999", "invalid iteration count"},
+		{"iterations:4096", "iterations:0", "invalid iteration count"},
+		{"PBKDF2WithHmacSHA512", "MD5", "key derivation algorithm MD5"},
+		{"AES/CBC/PKCS5Padding", "DES", "password cipher DES"},
 		{"passwordLength:1", "passwordLength:2", "password.encoder.secret"},
 		{"salt:", "salt:!", "salt"},
 		{"initializationVector:", "initializationVector:AAAA", "password.encoder.secret"},
-		{"encryptedPassword:", "encryptedPassword:!", "bad field"},
-		{",", ";", "iterations"},
+		{"encryptedPassword:", "encryptedPassword:!", "invalid field"},
+		{",", ";", "invalid iteration count"},
 	} {
 		if _, err := DecodePassword(testSecret, strings.ReplaceAll(good, c.from, c.to)); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s instead of %s: %v", c.to, c.from, err)
+			t.Errorf("with %s instead of %s: unexpected error %v", c.to, c.from, err)
 		}
 	}
 	if _, err := DecodePassword(testSecret, "clear text"); err == nil || strings.Contains(err.Error(), "clear text") {
-		t.Errorf("a password in clear text: %v", err)
+		t.Errorf("clear-text password: got %v, want an error that omits the password", err)
 	}
 }
 
@@ -81,7 +80,7 @@ func FuzzDecodePassword(f *testing.F) {
 	f.Add("a:b")
 	f.Fuzz(func(t *testing.T, text string) {
 		if strings.Contains(text, "iterations:") && !strings.Contains(text, "iterations:4096") {
-			return // a million of them take long
+			return // large iteration counts are too slow
 		}
 		if got, err := DecodePassword(testSecret, text); err == nil && len(got) > len(text) {
 			t.Errorf("%q is longer than %q", got, text)

@@ -14,27 +14,23 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Options are what a conversion needs besides the znodes.
+// Options holds the inputs that a conversion needs in addition to the znodes.
 type Options struct {
-	// MetadataVersion is the level at which the records are written. It must equal
-	// the brokers' inter.broker.protocol.version.
+	// MetadataVersion is the metadata.version of the records. It must equal the brokers' inter.broker.protocol.version.
 	MetadataVersion image.MetadataVersion
-	// Secret is the brokers' password.encoder.secret, "" if they have none. The
-	// records hold passwords in clear text, as Apache's do.
+	// Secret is the brokers' password.encoder.secret, or "" if they have none. The records hold passwords in clear text, as in Apache Kafka.
 	Secret string
-	// NewID gives the id of each access control entry: ZooKeeper has none.
+	// NewID generates the ID of each ACL, because ACLs in ZooKeeper have no IDs.
 	NewID func() kafka.UUID
 }
 
-// Records is the copy of a migration: the records for everything in s, in the
-// order of Apache's controllers (KRaftMigrationDriver.migrateZkMetadata): topics
-// with their configuration and partitions, broker configs, quotas and SCRAM
-// credentials, the producer ids, ACLs, delegation tokens. Inside a kind it is the
-// order of s, and values are ordered by name, so that equal trees give equal
+// Records returns the records of the metadata copy for everything in s. It uses the same order as Apache Kafka controllers
+// (KRaftMigrationDriver.migrateZkMetadata): topics with their configs and partitions, broker configs, quotas and SCRAM credentials, producer IDs,
+// ACLs, and delegation tokens. Within each kind, the records follow the order of s and values are sorted by name, so equal trees produce equal
 // records.
 //
-// The second result is what could not be converted, by path; the records are then
-// incomplete and must not be written. What Decode could not read is not in it.
+// The second result lists the znodes that could not be converted. If it is not empty, the records are incomplete and must not be written. It does not
+// include the problems that Decode reported.
 func Records(s *znode.Snapshot, o Options) ([]record.Message, []znode.Problem) {
 	c := &converter{o: o}
 	c.topics(s.Topics)
@@ -56,20 +52,20 @@ type converter struct {
 	problems []znode.Problem
 }
 
-// add appends a record at version 0, which the copy has for all of them: a
-// PartitionRecord without directories says that the brokers will name them.
+// add appends a record at version 0, which the metadata copy uses for all records. A PartitionRecord without directories means that the brokers will
+// report them later.
 func (c *converter) add(r record.Record) { c.out = append(c.out, record.Message{Record: r}) }
 
 func (c *converter) fail(path string, err error) {
 	c.problems = append(c.problems, znode.Problem{Path: path, Severity: znode.Blocking, Err: err})
 }
 
-// needs reports whether the log can hold what a metadata.version brought.
+// needs reports whether the metadata.version is at least level. If it is not, needs records a problem.
 func (c *converter) needs(path, what string, level image.MetadataVersion) bool {
 	if !c.o.MetadataVersion.Before(level) {
 		return true
 	}
-	c.fail(path, fmt.Errorf("%s need metadata.version %v, the cluster is at %v: raise the brokers' inter.broker.protocol.version",
+	c.fail(path, fmt.Errorf("%s require metadata.version %v, but the cluster is at %v: raise the brokers' inter.broker.protocol.version",
 		what, level, c.o.MetadataVersion))
 	return false
 }
@@ -118,7 +114,7 @@ func (c *converter) brokerConfigs(nodes []znode.ConfigNode) {
 	}
 }
 
-// quotas converts users, clients, clients of users and addresses, in this order.
+// quotas converts the quotas of users, clients, user and client pairs, and IP addresses, in that order.
 func (c *converter) quotas(s *znode.Snapshot) {
 	for _, n := range s.Users {
 		c.scram(n)
@@ -135,7 +131,7 @@ func (c *converter) quotas(s *znode.Snapshot) {
 	}
 }
 
-// part is one part of an entity; the default has no name.
+// part returns one component of a quota entity. The default entity has no name.
 func part(kind, name string) record.QuotaEntity {
 	if name == "" {
 		return record.QuotaEntity{EntityType: kind}
@@ -154,7 +150,7 @@ func (c *converter) scram(n znode.ConfigNode) {
 		}
 		s, err := znode.DecodeScram(text)
 		if err == nil && n.Name == "" {
-			err = errors.New("the default user has a SCRAM credential, which nobody could log in with")
+			err = errors.New("the default user has a SCRAM credential, which cannot be used to authenticate")
 		}
 		if err != nil {
 			c.fail(n.Path, err)
@@ -181,11 +177,11 @@ func (c *converter) entity(n znode.ConfigNode, parts ...record.QuotaEntity) {
 	}
 }
 
-// parseQuota reads a quota, which ZooKeeper has as text.
+// parseQuota parses a quota value, which ZooKeeper stores as text.
 func parseQuota(text string) (float64, error) {
 	v, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
 	if err != nil || math.IsNaN(v) || math.IsInf(v, 0) {
-		return 0, fmt.Errorf("%.40q is no number, which a quota is", text)
+		return 0, fmt.Errorf("invalid quota value %.40q: not a number", text)
 	}
 	return v, nil
 }

@@ -14,9 +14,9 @@ import (
 	"kvorum/migration/znode"
 )
 
-// drawImage makes an image of everything that ZooKeeper can hold.
+// drawImage generates a random image with every kind of metadata that ZooKeeper can store.
 func drawImage(t *rapid.T) *image.Image {
-	d := &drawer{t: t}
+	d := &recordGenerator{t: t}
 	for i := range rapid.IntRange(0, 4).Draw(t, "topics") {
 		d.topic(i)
 	}
@@ -40,21 +40,20 @@ func drawImage(t *rapid.T) *image.Image {
 	return im
 }
 
-// drawer draws the records of an image.
-type drawer struct {
+// recordGenerator generates the records of a random image.
+type recordGenerator struct {
 	t   *rapid.T
 	out []record.Message
 }
 
-func (d *drawer) add(r record.Record) { d.out = append(d.out, record.Message{Record: r}) }
+func (d *recordGenerator) add(r record.Record) { d.out = append(d.out, record.Message{Record: r}) }
 
-// name is any text but the empty one, which would be the default entity, and those that
-// ZooKeeper has no node for.
-func (d *drawer) name(label string) string {
+// name generates a name. It excludes the empty string, which denotes the default entity, and names that are not valid znode names.
+func (d *recordGenerator) name(label string) string {
 	return rapid.StringN(1, 6, -1).Filter(func(s string) bool { return s != "." && s != ".." }).Draw(d.t, label)
 }
 
-func (d *drawer) topic(i int) {
+func (d *recordGenerator) topic(i int) {
 	id := kafka.UUID{15: byte(i + 1), 0: 9}
 	name := fmt.Sprint("topic_", i)
 	d.add(&record.TopicRecord{Name: name, TopicID: id})
@@ -81,20 +80,20 @@ func (d *drawer) topic(i int) {
 	}
 }
 
-func (d *drawer) configs() {
+func (d *recordGenerator) configs() {
 	for _, broker := range []string{"", "1", "77"} {
 		if rapid.Bool().Draw(d.t, "broker config") {
 			value := rapid.String().Draw(d.t, "value")
 			d.add(&record.ConfigRecord{ResourceType: 4, ResourceName: broker, Name: "log.retention.ms", Value: &value})
 		}
 	}
-	if rapid.IntRange(0, 15).Draw(d.t, "password") == 9 { // seldom: a key takes thousands of hashes
+	if rapid.IntRange(0, 15).Draw(d.t, "password") == 9 { // rare, because key derivation takes thousands of hashes
 		value := rapid.String().Draw(d.t, "value")
 		d.add(&record.ConfigRecord{ResourceType: 4, ResourceName: "1", Name: "listener.name.x.ssl.key.password", Value: &value})
 	}
 }
 
-func (d *drawer) entities() {
+func (d *recordGenerator) entities() {
 	for range rapid.IntRange(0, 5).Draw(d.t, "quotas") {
 		part := func(kind string) record.QuotaEntity {
 			if rapid.Bool().Draw(d.t, "default") {
@@ -120,7 +119,7 @@ func (d *drawer) entities() {
 	}
 }
 
-func (d *drawer) acls() {
+func (d *recordGenerator) acls() {
 	seen := map[znode.ACLEntry]bool{}
 	for i := range rapid.IntRange(0, 5).Draw(d.t, "acls") {
 		r := &record.AccessControlEntryRecord{
@@ -136,9 +135,8 @@ func (d *drawer) acls() {
 	}
 }
 
-// describe is what ZooKeeper can hold of an image, as sorted lines: without the ids
-// of ACLs, which it does not keep, and with partition epochs only if they matter:
-// they may be higher in ZooKeeper when the old image's were.
+// describe returns, as sorted lines, the parts of an image that ZooKeeper can store. It omits ACL IDs, which ZooKeeper does not store. It includes
+// partition epochs only if epochs is true, because ZooKeeper keeps the higher epochs of a previous image.
 func describe(t *rapid.T, im *image.Image, epochs bool) []string {
 	var out []string
 	for m := range im.Records(image.MV36IV2) {
@@ -170,7 +168,7 @@ func describe(t *rapid.T, im *image.Image, epochs bool) []string {
 func build(t *rapid.T, tree *znode.Tree, writes []znode.Write) {
 	for _, w := range writes {
 		if !tree.Apply(w) {
-			t.Fatalf("ZooKeeper would refuse %v %s at version %d", w.Op, w.Path, w.Version)
+			t.Fatalf("ZooKeeper would reject %v %s at version %d", w.Op, w.Path, w.Version)
 		}
 	}
 }
@@ -191,9 +189,8 @@ func decodeAll(t *rapid.T, tree *znode.Tree) *image.Image {
 	return im
 }
 
-// TestImagesComeBack: an image, written to an empty ZooKeeper and read again, is
-// the same image; and writing it once more writes nothing.
-func TestImagesComeBack(t *testing.T) {
+// TestImageRoundTrip checks that an image written to an empty ZooKeeper reads back unchanged, and that writing it again produces no writes.
+func TestImageRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		im := drawImage(t)
 		w := All(im, writeOptions(5))
@@ -206,14 +203,14 @@ func TestImagesComeBack(t *testing.T) {
 			t.Fatalf("written\n%q\nread\n%q", a, b)
 		}
 		if again := Writes(tree, append(w.Nodes, Extra(tree, im, w.Nodes)...)); len(again) > 0 {
-			t.Fatalf("written twice: %+v", again)
+			t.Fatalf("unexpected writes on the second pass: %+v", again)
 		}
 	})
 }
 
-// TestChangesAreEnough: from one image to another, the nodes of the changes alone
-// lead to the same tree as everything of the new image; so does reconciliation.
-func TestChangesAreEnough(t *testing.T) {
+// TestIncrementalWritesMatchFullImage checks that writing only the changes between two images produces a tree that matches the new image, and that
+// reconciliation does too.
+func TestIncrementalWritesMatchFullImage(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		old, next := drawImage(t), drawImage(t)
 		start := func() *znode.Tree {
@@ -225,22 +222,21 @@ func TestChangesAreEnough(t *testing.T) {
 		build(t, changed, Writes(changed, Changed(image.Diff(old, next), writeOptions(6)).Nodes))
 		want := describe(t, next, false)
 		if old.ProducerIDs().Next > 0 && next.ProducerIDs().Next == 0 {
-			return // a log never takes a block back
+			return // a real log never removes a producer ID block
 		}
 		if got := describe(t, decodeAll(t, changed), false); !slices.Equal(got, want) {
-			t.Fatalf("after the changes\n%q\ninstead of\n%q", got, want)
+			t.Fatalf("after the changes: got\n%q\nwant\n%q", got, want)
 		}
 		reconciled := start()
 		all := All(next, writeOptions(6)).Nodes
 		build(t, reconciled, Writes(reconciled, append(all, Extra(reconciled, next, all)...)))
 		if got := describe(t, decodeAll(t, reconciled), false); !slices.Equal(got, want) {
-			t.Fatalf("after reconciliation\n%q\ninstead of\n%q", got, want)
+			t.Fatalf("after reconciliation: got\n%q\nwant\n%q", got, want)
 		}
 	})
 }
 
-// TestVersionsReachTheEpoch: the version of a state never stays below the partition
-// epoch, by how much so ever it has moved.
+// TestVersionsReachTheEpoch checks that the version of a state znode is never lower than the partition epoch, however far the epoch has advanced.
 func TestVersionsReachTheEpoch(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		old, next := drawImage(t), drawImage(t)
@@ -250,7 +246,7 @@ func TestVersionsReachTheEpoch(t *testing.T) {
 		for topic := range next.Topics() {
 			for id, p := range topic.Partitions() {
 				if n, ok := tree.Get(znode.StatePath(topic.Name, id)); !ok || n.Version < int32(p.PartitionEpoch) {
-					t.Fatalf("%s-%d: version %d, partition epoch %d", topic.Name, id, n.Version, p.PartitionEpoch)
+					t.Fatalf("%s-%d: got version %d, want at least partition epoch %d", topic.Name, id, n.Version, p.PartitionEpoch)
 				}
 			}
 		}
@@ -268,15 +264,15 @@ func TestQuotaText(t *testing.T) {
 		{"request_percentage", 1e7, "1.0E7"}, {"request_percentage", 0.0005, "5.0E-4"}, {"request_percentage", 0, "0.0"},
 	} {
 		if got := quotaText(c.key, c.v); got != c.want {
-			t.Errorf("%s %v: %s, want %s", c.key, c.v, got, c.want)
+			t.Errorf("%s %v: got %s, want %s", c.key, c.v, got, c.want)
 		}
 	}
 }
 
-func TestWhoIsToldOfAWrite(t *testing.T) {
+func TestChangeNotifications(t *testing.T) {
 	empty := znode.EncodeConfig(nil)
 	set := znode.EncodeConfig(map[string]string{"a": "b"})
-	const unheard = znode.TokenChangesPath
+	const missingParent = znode.TokenChangesPath
 	got := WithNotices([]znode.Write{
 		{Op: znode.Create, Path: "/brokers/topics/t", Data: []byte("{}")},
 		{Op: znode.Create, Path: "/config/topics/t", Data: empty},
@@ -287,9 +283,9 @@ func TestWhoIsToldOfAWrite(t *testing.T) {
 		{Op: znode.Delete, Path: "/config/brokers/1"},
 		{Op: znode.Set, Path: "/kafka-acl/TransactionalId/x", Data: set},
 		{Op: znode.Delete, Path: "/kafka-acl-extended/prefixed/Group/p"},
-		{Op: znode.Create, Path: "/delegation_token/tokens/id", Data: set}, // no broker has tokens
+		{Op: znode.Create, Path: "/delegation_token/tokens/id", Data: set}, // tokens are disabled on all brokers
 		{Op: znode.Set, Path: znode.ProducerIDBlockPath, Data: set},
-	}, func(path string) bool { return path != unheard })
+	}, func(path string) bool { return path != missingParent })
 	var b bytes.Buffer
 	for i, w := range got {
 		if w.Op == znode.CreateSequential {

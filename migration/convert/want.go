@@ -11,46 +11,40 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Node is what an image asks of one znode.
+// Node is the desired state of one znode according to a metadata image.
 type Node struct {
 	Path string
-	// Data is what the node shall hold; nil for a node that only carries others.
+	// Data is the desired content. It is nil for a znode that exists only as a parent.
 	Data []byte
-	// Gone says that the node shall not exist.
+	// Gone is true if the znode must not exist.
 	Gone bool
-	// Version is the version that the node must have reached at least. It is the
-	// partition epoch for the state of a partition, because after a rollback the
-	// version is the partition epoch again and must never be below one that brokers
-	// have seen; 0 for all others.
+	// Version is the minimum version that the znode must reach. For a partition state znode it is the partition epoch: after a rollback the znode
+	// version serves as the partition epoch again, so it must not be lower than any epoch that brokers have seen. It is 0 for all other znodes.
 	Version int32
-	// always says that the node is made even where it says nothing.
+	// always is true if the znode is created even when it has no content.
 	always bool
-	// same reports whether data that is there means the same as Data, so that a node
-	// is not written again for another spelling.
+	// same reports whether existing data is equivalent to Data, so that a znode is not rewritten only because its formatting differs.
 	same func(data []byte) bool
 }
 
-// WriteOptions are what writing needs besides an image.
+// WriteOptions holds the inputs that dual write needs in addition to the image.
 type WriteOptions struct {
-	// ControllerEpoch goes into the state of partitions: the KRaft epoch of the
-	// controller that writes.
+	// ControllerEpoch is the KRaft epoch of the writing controller. It is stored in partition state znodes.
 	ControllerEpoch kafka.LeaderEpoch
-	// Secret is the brokers' password.encoder.secret; Random gives fresh bytes for the
-	// salt and initialization vector of each password.
+	// Secret is the brokers' password.encoder.secret. Random returns fresh bytes for the salt and initialization vector of each password.
 	Secret string
 	Random func() [saltBytes + 16]byte
 }
 
-// Wanted are the nodes that an image asks for, and what of it has no place in
-// ZooKeeper or cannot be written.
+// Wanted holds the znodes that an image requires, and the problems for metadata that ZooKeeper cannot represent or that cannot be written.
 type Wanted struct {
-	Nodes    []Node // parents before children, and what shall be gone children first
+	Nodes    []Node // parents first for writes, children first for deletions
 	Problems []znode.Problem
 }
 
-// All are the nodes for everything in an image.
+// All returns the znodes for the entire image.
 func All(im *image.Image, o WriteOptions) Wanted {
-	w := &wanter{im: im, o: o}
+	w := &nodeCollector{im: im, o: o}
 	for t := range im.TopicsByName("") {
 		w.topic(t)
 		w.config(image.Resource{Type: image.ResourceTopic, Name: t.Name})
@@ -81,9 +75,9 @@ func All(im *image.Image, o WriteOptions) Wanted {
 	return w.out
 }
 
-// Changed are the nodes that may be different after changes.
+// Changed returns the znodes that the changes in c may affect.
 func Changed(c *image.Changes, o WriteOptions) Wanted {
-	w := &wanter{im: c.New, o: o}
+	w := &nodeCollector{im: c.New, o: o}
 	for t := range c.Topics() {
 		w.topicChange(t)
 	}
@@ -122,25 +116,25 @@ func userEntity(user string) image.QuotaEntity {
 	return image.QuotaEntity{User: image.QuotaName{Set: true, Name: user}}
 }
 
-// wanter collects nodes.
-type wanter struct {
+// nodeCollector collects the desired znodes.
+type nodeCollector struct {
 	im   *image.Image
 	o    WriteOptions
 	out  Wanted
-	done map[string]bool // the entities that are in out already
+	done map[string]bool // entities that are already in out
 }
 
-func (w *wanter) want(n Node) { w.out.Nodes = append(w.out.Nodes, n) }
+func (w *nodeCollector) want(n Node) { w.out.Nodes = append(w.out.Nodes, n) }
 
-func (w *wanter) gone(path string) { w.want(Node{Path: path, Gone: true}) }
+func (w *nodeCollector) gone(path string) { w.want(Node{Path: path, Gone: true}) }
 
-func (w *wanter) problem(path string, severity znode.Severity, err error) {
+func (w *nodeCollector) problem(path string, severity znode.Severity, err error) {
 	w.out.Problems = append(w.out.Problems, znode.Problem{Path: path, Severity: severity, Err: err})
 }
 
-// topicChange is a topic that was made, changed or deleted. One that was deleted
-// and made again under its name keeps its nodes: they get another id.
-func (w *wanter) topicChange(t image.TopicChange) {
+// topicChange handles a topic that was created, changed or deleted. A topic that was deleted and recreated with the same name keeps its znodes, which
+// get the new topic ID.
+func (w *nodeCollector) topicChange(t image.TopicChange) {
 	switch {
 	case t.New != nil:
 		w.topic(t.New)
@@ -174,8 +168,8 @@ func (w *wanter) topicChange(t image.TopicChange) {
 	}
 }
 
-// topic is the node of a topic, and the parent of its partitions.
-func (w *wanter) topic(t *image.Topic) {
+// topic adds the topic znode and the parent znode of its partitions.
+func (w *nodeCollector) topic(t *image.Topic) {
 	node := znode.Topic{Name: t.Name, ID: t.ID, Partitions: map[kafka.PartitionID]znode.Assignment{}}
 	for id, p := range t.Partitions() {
 		node.Partitions[id] = znode.Assignment{Replicas: p.Replicas, Adding: p.Adding, Removing: p.Removing}
@@ -200,14 +194,13 @@ func sameTopic(a, b *znode.Topic) bool {
 	return true
 }
 
-// sameSet compares lists of brokers, whatever their order.
+// sameSet reports whether two lists contain the same brokers in any order.
 func sameSet(a, b []kafka.BrokerID) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(id kafka.BrokerID) bool { return !slices.Contains(b, id) })
 }
 
-// partition is the node of a partition and its state. The controller's epoch alone
-// is no reason to write a state again.
-func (w *wanter) partition(topic string, id kafka.PartitionID, p *image.Partition) {
+// partition adds the partition znode and its state znode. The state is not rewritten if only the controller epoch differs.
+func (w *nodeCollector) partition(topic string, id kafka.PartitionID, p *image.Partition) {
 	w.want(Node{Path: znode.PartitionPath(topic, id)})
 	s := znode.PartitionState{
 		ControllerEpoch: w.o.ControllerEpoch, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, ISR: p.ISR, RecoveryState: int8(p.Recovery),
@@ -218,9 +211,8 @@ func (w *wanter) partition(topic string, id kafka.PartitionID, p *image.Partitio
 	}})
 }
 
-// config is the node of a topic's or broker's configuration. A topic always has
-// one, a broker only with something in it.
-func (w *wanter) config(r image.Resource) {
+// config adds the config znode of a topic or broker. A topic always has one. A broker has one only if it has dynamic configs.
+func (w *nodeCollector) config(r image.Resource) {
 	var values map[string]string
 	if c := w.im.Config(r); c != nil {
 		values = c.Values()
@@ -234,7 +226,7 @@ func (w *wanter) config(r image.Resource) {
 		w.brokerConfig(znode.BrokerConfigsPath+"/"+znode.EntityNode(r.Name), values)
 	case len(values) > 0:
 		w.problem(fmt.Sprintf("/config (resource type %d)/%s", r.Type, r.Name), znode.Orphan,
-			errors.New("ZooKeeper has no place for this configuration: it stays in the metadata log alone"))
+			errors.New("ZooKeeper cannot store this config: it exists only in the metadata log"))
 	}
 }
 
@@ -245,8 +237,8 @@ func sameConfig(want map[string]string) func([]byte) bool {
 	}
 }
 
-// brokerConfig is the node of a broker's configuration, with passwords encrypted.
-func (w *wanter) brokerConfig(path string, values map[string]string) {
+// brokerConfig adds the config znode of a broker, with passwords encrypted.
+func (w *nodeCollector) brokerConfig(path string, values map[string]string) {
 	if len(values) == 0 {
 		w.gone(path)
 		return
@@ -285,10 +277,9 @@ func (w *wanter) brokerConfig(path string, values map[string]string) {
 	}})
 }
 
-// producerIDs is the block that ends where the next one begins. Apache writes the
-// next block itself there, so that a rollback skips one; ours gives back what was
-// read.
-func (w *wanter) producerIDs() {
+// producerIDs adds the producer ID block that ends just before the next unallocated ID. Apache Kafka writes the next block instead, so a rollback
+// skips one block. kvorum writes back the same block that it read.
+func (w *nodeCollector) producerIDs() {
 	const block = 1000 // ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE
 	ids := w.im.ProducerIDs()
 	if ids.Next <= 0 {
@@ -301,8 +292,8 @@ func (w *wanter) producerIDs() {
 	}})
 }
 
-// token is the node of a delegation token.
-func (w *wanter) token(t *image.DelegationToken) {
+// token adds the znode of a delegation token.
+func (w *nodeCollector) token(t *image.DelegationToken) {
 	node := znode.Token{
 		ID: t.TokenID, Owner: t.Owner, Requester: t.Requester, Renewers: t.Renewers,
 		Issued: t.IssueTimestamp, Max: t.MaxTimestamp, Expires: t.ExpirationTimestamp,

@@ -13,10 +13,9 @@ import (
 	"kvorum/migration/znode"
 )
 
-// entity is the node of a user, a client, a client of a user or an address, with
-// its quotas and, for a user, its SCRAM credentials. An entity without any keeps an
-// empty node, because it may be the parent of others; Kafka leaves it there too.
-func (w *wanter) entity(e image.QuotaEntity) {
+// entity adds the znode of a user, client, user and client pair, or IP address. The znode holds the quotas and, for a user, the SCRAM credentials. An
+// entity without values keeps an empty znode because it may have children, as in Apache Kafka.
+func (w *nodeCollector) entity(e image.QuotaEntity) {
 	path := entityPath(e)
 	if w.done[path] {
 		return
@@ -26,7 +25,7 @@ func (w *wanter) entity(e image.QuotaEntity) {
 			continue
 		}
 		if err := znode.CheckName(znode.Sanitize(n.Name)); err != nil {
-			w.problem(path, znode.Orphan, fmt.Errorf("%w: its quotas and credentials stay in the metadata log alone", err))
+			w.problem(path, znode.Orphan, fmt.Errorf("%w: its quotas and credentials exist only in the metadata log", err))
 			return
 		}
 	}
@@ -61,7 +60,7 @@ func (w *wanter) entity(e image.QuotaEntity) {
 	}})
 }
 
-// sameQuota compares two texts, as numbers if both are: 10 is 10.0.
+// sameQuota reports whether two values are equal. It compares them numerically if both are numbers, so 10 equals 10.0.
 func sameQuota(a, b string) bool {
 	if a == b {
 		return true
@@ -71,7 +70,7 @@ func sameQuota(a, b string) bool {
 	return err1 == nil && err2 == nil && x == y
 }
 
-// entityPath is the node of an entity.
+// entityPath returns the znode path of an entity.
 func entityPath(e image.QuotaEntity) string {
 	name := func(n image.QuotaName) string {
 		if n.Default {
@@ -90,12 +89,10 @@ func entityPath(e image.QuotaEntity) string {
 	return znode.ClientConfigsPath + "/" + name(e.ClientID)
 }
 
-// fractional are the quotas that Kafka keeps as doubles; the others are whole
-// numbers (QuotaConfig).
+// fractional lists the quotas that Kafka stores as doubles. The others are integers (QuotaConfig).
 var fractional = map[string]bool{"request_percentage": true, "controller_mutation_rate": true}
 
-// quotaText writes a quota as Kafka does: whole numbers as such, doubles as
-// java.lang.Double.toString, which always has a fraction.
+// quotaText formats a quota as Kafka does. Integers have no fraction. Doubles follow java.lang.Double.toString, which always includes a fraction.
 func quotaText(key string, v float64) string {
 	if !fractional[key] && v == math.Trunc(v) && math.Abs(v) < 1<<63 {
 		return strconv.FormatInt(int64(v), 10)
@@ -108,7 +105,7 @@ func quotaText(key string, v float64) string {
 		}
 		n, err := strconv.Atoi(exponent)
 		if err != nil {
-			panic("convert: " + text) // FormatFloat writes a number there
+			panic("convert: " + text) // FormatFloat always writes a numeric exponent
 		}
 		return mantissa + "E" + strconv.Itoa(n)
 	}
@@ -119,7 +116,7 @@ func quotaText(key string, v float64) string {
 	return text
 }
 
-// resource is what ACLs are about: one node has all rules of one.
+// resource identifies an ACL resource. One znode holds all ACLs of a resource.
 type resource struct {
 	pattern znode.PatternType
 	kind    znode.ResourceType
@@ -130,8 +127,8 @@ func resourceOf(a *image.ACL) resource {
 	return resource{znode.PatternType(a.PatternType), znode.ResourceType(a.ResourceType), a.ResourceName}
 }
 
-// acls are the nodes of resources. The rules are looked for in one pass.
-func (w *wanter) acls(resources map[resource]bool) {
+// acls adds the ACL znodes of the given resources. It scans the image's ACLs only once.
+func (w *nodeCollector) acls(resources map[resource]bool) {
 	if len(resources) == 0 {
 		return
 	}
@@ -153,12 +150,12 @@ func (w *wanter) acls(resources map[resource]bool) {
 	}
 }
 
-// rules is the node of one resource.
-func (w *wanter) rules(r resource, entries []znode.ACLEntry) {
-	if err := znode.CheckName(r.name); err != nil { // as AclAuthorizer, which refuses such rules
+// rules adds the ACL znode of one resource.
+func (w *nodeCollector) rules(r resource, entries []znode.ACLEntry) {
+	if err := znode.CheckName(r.name); err != nil { // AclAuthorizer also rejects such ACLs
 		if len(entries) > 0 {
 			w.problem(znode.ACLPath(r.pattern, r.kind, r.name), znode.Orphan,
-				fmt.Errorf("%w: its %d rules stay in the metadata log alone, and brokers in ZooKeeper mode do not know them", err, len(entries)))
+				fmt.Errorf("%w: its %d ACLs exist only in the metadata log and are not visible to brokers in ZooKeeper mode", err, len(entries)))
 		}
 		return
 	}

@@ -7,12 +7,11 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Writes are the changes that turn the nodes that there are into those that are
-// wanted, in an order in which ZooKeeper takes them: parents are made before their
-// children. What already means the same is not written. tree is not changed. Of
-// nodes with one path the first counts; All and Changed make them alike.
+// Writes returns the writes that bring tree to the desired state in nodes. Parents are created before their children, as ZooKeeper requires. Znodes
+// whose data is already equivalent are skipped, and tree is not modified. If a path appears more than once, the first entry is used; All and Changed
+// produce identical entries for a path.
 func Writes(tree *znode.Tree, nodes []Node) []znode.Write {
-	d := &differ{tree: tree, made: map[string]bool{}}
+	d := &differ{tree: tree, created: map[string]bool{}}
 	seen := map[string]bool{}
 	for _, n := range nodes {
 		if !seen[n.Path] {
@@ -25,9 +24,9 @@ func Writes(tree *znode.Tree, nodes []Node) []znode.Write {
 
 // differ collects writes.
 type differ struct {
-	tree *znode.Tree
-	made map[string]bool // the paths that out creates
-	out  []znode.Write
+	tree    *znode.Tree
+	created map[string]bool // paths that out creates
+	out     []znode.Write
 }
 
 func (d *differ) node(n Node) {
@@ -37,43 +36,40 @@ func (d *differ) node(n Node) {
 		d.out = append(d.out, znode.Write{Op: znode.Delete, Path: n.Path, Version: have.Version})
 	case n.Gone:
 	case !exists && !n.always && n.same != nil && n.same(nil) && n.Version == 0:
-		// An entity without values that has no node needs none.
+		// An entity without values does not need a new znode.
 	case !exists:
 		d.create(n.Path, n.Data)
-		d.reach(n, 0)
+		d.bumpVersion(n, 0)
 	case n.same == nil:
 	case !n.same(have.Data):
 		d.out = append(d.out, znode.Write{Op: znode.Set, Path: n.Path, Data: n.Data, Version: have.Version})
-		d.reach(n, have.Version+1)
+		d.bumpVersion(n, have.Version+1)
 	default:
-		d.reach(n, have.Version)
+		d.bumpVersion(n, have.Version)
 	}
 }
 
-// create makes a node, and first every parent that is missing.
+// create creates a znode, after creating any missing parents.
 func (d *differ) create(path string, data []byte) {
-	if parent := znode.Parent(path); parent != "/" && !d.made[parent] {
+	if parent := znode.Parent(path); parent != "/" && !d.created[parent] {
 		if _, ok := d.tree.Get(parent); !ok {
 			d.create(parent, nil)
 		}
 	}
-	d.made[path] = true
+	d.created[path] = true
 	d.out = append(d.out, znode.Write{Op: znode.Create, Path: path, Data: data})
 }
 
-// reach sets a node again until its version is what it must be at least: the
-// version counts the writes, and a partition's epoch may have moved by more than
-// one since the last of them.
-func (d *differ) reach(n Node, version int32) {
+// bumpVersion rewrites a znode until it reaches its minimum version. The version counts writes, and the partition epoch may have advanced by more
+// than one since the last write.
+func (d *differ) bumpVersion(n Node, version int32) {
 	for ; version < n.Version; version++ {
 		d.out = append(d.out, znode.Write{Op: znode.Set, Path: n.Path, Data: n.Data, Version: version})
 	}
 }
 
-// Extra are the nodes of a tree that an image does not know: topics and their
-// configurations, quotas and users, broker configs, ACLs, tokens, and the topic
-// deletions that the copy has already carried out. Only a controller whose image
-// is the truth may remove them.
+// Extra returns the znodes in tree that have no counterpart in the image: topics and their configs, quotas and users, broker configs, ACLs, tokens,
+// and topic deletions that the metadata copy has already applied. Only a controller whose image is authoritative may remove them.
 func Extra(tree *znode.Tree, im *image.Image, wanted []Node) []Node {
 	known := map[string]bool{}
 	for _, n := range wanted {
@@ -96,7 +92,7 @@ func Extra(tree *znode.Tree, im *image.Image, wanted []Node) []Node {
 		e.below(root)
 	}
 	for _, name := range tree.Children(znode.BrokerConfigsPath) {
-		// One without values says nothing, and ZooKeeper mode leaves such nodes.
+		// A broker config znode without values has no effect, and ZooKeeper mode leaves such znodes behind.
 		path := znode.BrokerConfigsPath + "/" + name
 		if n, _ := tree.Get(path); !emptyConfig(n.Data) {
 			e.gone(path)
@@ -118,7 +114,7 @@ func Extra(tree *znode.Tree, im *image.Image, wanted []Node) []Node {
 	return e.out
 }
 
-// extra collects what is too much.
+// extra collects the znodes that are not in the image.
 type extra struct {
 	tree  *znode.Tree
 	known map[string]bool
@@ -127,7 +123,7 @@ type extra struct {
 
 func (e *extra) gone(path string) {
 	if !e.known[path] {
-		e.known[path] = true // once
+		e.known[path] = true // prevents duplicates
 		e.out = append(e.out, Node{Path: path, Gone: true})
 	}
 }
@@ -138,7 +134,7 @@ func (e *extra) below(root string) {
 	}
 }
 
-// all is a node with everything below it, children first.
+// all removes a znode and its descendants, children first.
 func (e *extra) all(path string) {
 	for _, name := range e.tree.Children(path) {
 		e.all(path + "/" + name)
@@ -146,8 +142,7 @@ func (e *extra) all(path string) {
 	e.gone(path)
 }
 
-// empty asks for entities without values: they may have children, so the node
-// stays.
+// empty clears the values of unknown entities under root. The znodes remain because they may have children.
 func (e *extra) empty(root string) {
 	for _, name := range e.tree.Children(root) {
 		if path := root + "/" + name; !e.known[path] {
@@ -156,7 +151,7 @@ func (e *extra) empty(root string) {
 	}
 }
 
-// topic is a whole topic, children first.
+// topic removes all znodes of a topic, children first.
 func (e *extra) topic(name string) {
 	for _, id := range e.tree.Children(znode.PartitionsPath(name)) {
 		path := znode.PartitionsPath(name) + "/" + id
@@ -170,32 +165,31 @@ func (e *extra) topic(name string) {
 	e.gone(znode.TopicPath(name))
 }
 
-// WithNotices puts behind each write the notification by which brokers in ZooKeeper
-// mode learn of it, so that both can be in one transaction: after a crash in between,
-// nobody would tell them. Topics and partitions have none: brokers are told of them
-// by requests. Unlike Apache's controllers, ours also tell of tokens. heard reports
-// whether a parent of notifications is there.
-func WithNotices(writes []znode.Write, heard func(path string) bool) []znode.Write {
+// WithNotices inserts after each write the change notification that informs brokers in ZooKeeper mode, so that both can be in one transaction.
+// Otherwise a crash between the two would lose the notification. Topics and partitions have no notifications, because brokers learn about them from
+// controller requests. Unlike Apache Kafka controllers, kvorum also writes notifications for delegation tokens. parentExists reports whether the
+// parent znode of a notification exists.
+func WithNotices(writes []znode.Write, parentExists func(path string) bool) []znode.Write {
 	out := make([]znode.Write, 0, len(writes))
 	for _, w := range writes {
 		out = append(out, w)
-		if n, ok := notice(w); ok && heard(znode.Parent(n.Path)) {
+		if n, ok := notice(w); ok && parentExists(znode.Parent(n.Path)) {
 			out = append(out, n)
 		}
 	}
 	return out
 }
 
-// notice is the notification of one write.
+// notice returns the change notification for a write, if it needs one.
 func notice(w znode.Write) (znode.Write, bool) {
 	entity, config := strings.CutPrefix(w.Path, "/config/")
 	switch {
 	case w.Data == nil && w.Op == znode.Create:
-		return znode.Write{}, false // a parent
+		return znode.Write{}, false // a parent znode
 	case config && w.Op == znode.Delete && strings.HasPrefix(entity, "topics/"):
-		return znode.Write{}, false // the topic goes with it
+		return znode.Write{}, false // the topic is deleted too
 	case config && w.Op == znode.Create && strings.HasPrefix(entity, "topics/") && emptyConfig(w.Data):
-		return znode.Write{}, false // a new topic without configuration
+		return znode.Write{}, false // a new topic without configs
 	case config:
 		return znode.Write{Op: znode.CreateSequential, Path: znode.ConfigChangePrefix, Data: znode.EncodeConfigChange(entity)}, true
 	case strings.HasPrefix(w.Path, znode.TokensPath+"/"):
@@ -206,7 +200,7 @@ func notice(w znode.Write) (znode.Write, bool) {
 
 func emptyConfig(data []byte) bool { return sameConfig(nil)(data) }
 
-// aclNotice is the notification of written rules.
+// aclNotice returns the change notification for a write to an ACL znode.
 func aclNotice(path string) (znode.Write, bool) {
 	a := znode.ACLs{Pattern: znode.PatternPrefixed}
 	rest, ok := strings.CutPrefix(path, znode.PrefixedACLsPath+"/")

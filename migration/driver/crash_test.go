@@ -11,8 +11,7 @@ import (
 	"kvorum/migration/znode"
 )
 
-// world is the metadata log and ZooKeeper as they outlive a controller, and the one
-// driver that leads now.
+// world holds the metadata log and ZooKeeper, which outlive a controller, and the driver of the current leader.
 type world struct {
 	t       *rapid.T
 	log     driver.Log
@@ -21,19 +20,18 @@ type world struct {
 	driver  *driver.Driver
 	actions []driver.Action // at most one
 	retry   *driver.Retry
-	copies  int // committed migration transactions
-	faults  int // how many more may happen
+	copies  int // number of committed migration transactions
+	faults  int // number of faults left to inject
 }
 
-// outcomes of a point in an action.
+// The possible outcomes at each point in an action.
 const (
-	goOn = iota
+	proceed = iota
 	fail
 	crash
 )
 
-// elect begins a leadership from what is there. The controller's activation aborts a
-// transaction that its predecessor left open.
+// elect starts a new leader on the existing state. Like a real controller on activation, it aborts a transaction that the previous leader left open.
 func (w *world) elect() {
 	w.epoch++
 	w.driver, w.actions, w.retry = &driver.Driver{}, nil, nil
@@ -50,36 +48,35 @@ func (w *world) step(e driver.Event) {
 		switch effect := effect.(type) {
 		case driver.Action:
 			if len(w.actions) > 0 {
-				w.t.Fatalf("%v while %v is unanswered", effect, w.actions[0])
+				w.t.Fatalf("got %v while %v is in progress", effect, w.actions[0])
 			}
 			w.actions = append(w.actions, effect)
 		case driver.RetryIn:
 			w.retry = &driver.Retry{Epoch: effect.Epoch}
 		case driver.Tell:
 			if w.log.State != driver.Migration || effect.Offset > w.zk.Migration.Offset {
-				w.t.Fatalf("brokers are told of offset %d, ZooKeeper holds %d", effect.Offset, w.zk.Migration.Offset)
+				w.t.Fatalf("offset %d was published to brokers, but ZooKeeper is at %d", effect.Offset, w.zk.Migration.Offset)
 			}
 		}
 	}
 }
 
-// fate draws what happens at a point.
-func (w *world) fate() int {
+// drawOutcome chooses a random outcome for one point in an action.
+func (w *world) drawOutcome() int {
 	if w.faults == 0 {
-		return goOn
+		return proceed
 	}
-	f := rapid.SampledFrom([]int{goOn, goOn, fail, crash}).Draw(w.t, "fate")
-	if f != goOn {
+	f := rapid.SampledFrom([]int{proceed, proceed, fail, crash}).Draw(w.t, "outcome")
+	if f != proceed {
 		w.faults--
 	}
 	return f
 }
 
-// carryOut does an action's writes one by one; any of them may be the last one of
-// this controller, or be refused.
-func (w *world) carryOut(a driver.Action) {
+// execute performs the writes of an action one at a time. Before each write and after the last, the action may fail or the controller may crash.
+func (w *world) execute(a driver.Action) {
 	for _, write := range append(w.writes(a.Kind), func() {}) {
-		switch w.fate() {
+		switch w.drawOutcome() {
 		case fail:
 			w.step(driver.Done{Epoch: a.Epoch, Failed: true, Log: w.log})
 			return
@@ -99,7 +96,7 @@ func (w *world) writes(k driver.ActionKind) []func() {
 	switch k {
 	case driver.Claim:
 		if len(w.log.Unready) > 0 || w.log.State == driver.PreMigration && len(w.log.ZooKeeperMode) < len(w.zk.Brokers) {
-			w.t.Fatalf("a claim before everybody is there: %+v", w.log)
+			w.t.Fatalf("claimed ZooKeeper before all nodes registered: %+v", w.log)
 		}
 		return []func(){
 			func() { w.zk.HasController, w.zk.Controller = true, znode.Controller{ID: 1, KRaftEpoch: w.epoch} },
@@ -109,7 +106,7 @@ func (w *world) writes(k driver.ActionKind) []func() {
 		return []func(){func() { w.log.Offset++; w.log.Open = false }}
 	case driver.Copy:
 		if w.log.Open || w.log.State != driver.PreMigration {
-			w.t.Fatalf("a copy into a log that is not ready for it: %+v", w.log)
+			w.t.Fatalf("metadata copy into a log that is not ready: %+v", w.log)
 		}
 		return []func(){
 			func() { w.log.Offset++; w.log.Open = true },
@@ -118,15 +115,14 @@ func (w *world) writes(k driver.ActionKind) []func() {
 		}
 	case driver.Mirror:
 		if w.log.State != driver.Migration {
-			w.t.Fatalf("ZooKeeper is written in state %d", w.log.State)
+			w.t.Fatalf("dual write in log state %d", w.log.State)
 		}
 		return []func(){func() {}, func() { w.zk.Migration.Offset, w.zk.Migration.Epoch = w.log.Offset, w.epoch }}
 	}
 	return nil
 }
 
-// idle is what happens around the driver: somebody registers, time passes, the log
-// grows.
+// idle advances the environment: a node registers, the log grows, and a scheduled retry fires.
 func (w *world) idle() {
 	switch {
 	case len(w.log.Unready) > 0:
@@ -146,8 +142,7 @@ func (w *world) mirrored() bool {
 	return w.driver.Status().State == driver.DualWrite && w.driver.Status().Lag == 0 && len(w.actions) == 0
 }
 
-// TestCrashAnywhere: wherever controllers die and whatever fails, the next one
-// completes the migration, with one copy.
+// TestCrashAnywhere checks that the migration completes with exactly one metadata copy, regardless of where controllers crash or actions fail.
 func TestCrashAnywhere(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &world{t: t, faults: rapid.IntRange(0, 20).Draw(t, "faults")}
@@ -159,7 +154,7 @@ func TestCrashAnywhere(t *testing.T) {
 		w.elect()
 		for steps := 0; w.faults > 0 || !w.mirrored(); steps++ {
 			if steps > 1000 {
-				t.Fatalf("no end: %+v, log %+v, ZooKeeper %+v", w.driver.Status(), w.log, w.zk)
+				t.Fatalf("migration did not complete: %+v, log %+v, ZooKeeper %+v", w.driver.Status(), w.log, w.zk)
 			}
 			if len(w.actions) == 0 {
 				w.idle()
@@ -167,24 +162,24 @@ func TestCrashAnywhere(t *testing.T) {
 			}
 			a := w.actions[0]
 			w.actions = nil
-			if rapid.Bool().Draw(t, "the log grows meanwhile") {
+			if rapid.Bool().Draw(t, "log grows during the action") {
 				w.log.Offset++
 				before := len(w.actions)
 				w.commit()
 				if len(w.actions) != before {
-					t.Fatalf("%v while %v is unanswered", w.actions, a)
+					t.Fatalf("got %v while %v is in progress", w.actions, a)
 				}
 			}
-			w.carryOut(a)
+			w.execute(a)
 		}
 		if w.copies != 1 || w.log.Open {
-			t.Fatalf("%d copies, open %v", w.copies, w.log.Open)
+			t.Fatalf("got %d copies, open transaction %v, want 1 and false", w.copies, w.log.Open)
 		}
 		w.log.State = driver.PostMigration
 		w.log.Offset++
 		w.commit()
 		if s := w.driver.Status().State; s != driver.KRaft || len(w.actions) > 0 {
-			t.Fatalf("finalized, and %v with %v", s, w.actions)
+			t.Fatalf("after finalizing: got state %v with actions %v", s, w.actions)
 		}
 	})
 }

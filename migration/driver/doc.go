@@ -1,17 +1,13 @@
-// Package driver decides what a migration from ZooKeeper (KIP-866) does next. It is
-// pure: events go in, effects come out, and the active controller's shell carries
-// them out, one at a time, and answers with what it then saw.
+// Package driver is the state machine of a migration from ZooKeeper (KIP-866). It does no I/O: it takes events and returns effects. The active
+// controller's shell executes the effects one at a time and reports each result as an event.
 //
-// What survives a controller is in two places: ZkMigrationState in the metadata log,
-// and /migration with /controller in ZooKeeper. A new leader's driver starts from
-// those alone, so it does not matter where its predecessor died. The order of writes
-// makes that so:
+// The durable state is in two places: ZkMigrationState in the metadata log, and /migration and /controller in ZooKeeper. The driver of a new leader
+// starts from that state alone, so the previous leader may fail at any point. This relies on the order of the writes:
 //
-//  1. /controller and /migration name us (one claim, before anything is read);
-//  2. the copy, one metadata transaction, whose end also says MIGRATION in the log;
-//  3. /migration gets an offset, with the first image that is in ZooKeeper.
+//  1. One claim writes this controller to /controller and /migration, before any metadata is read.
+//  2. One metadata transaction writes the metadata copy and ends by setting the state to MIGRATION.
+//  3. /migration gets an offset when the first image is written to ZooKeeper.
 //
-// The states are those of Apache's KRaftMigrationDriver (3.9), without UNINITIALIZED
-// (a driver is made when it is first needed) and KRAFT_CONTROLLER_TO_BROKER_COMM
-// (requests are handed to zkbroker.Sender, which never makes the driver wait).
+// The states follow KRaftMigrationDriver in Apache Kafka 3.9, with two omissions. There is no UNINITIALIZED, because a driver is created when
+// it is first needed. There is no KRAFT_CONTROLLER_TO_BROKER_COMM, because requests are handed to zkbroker.Sender, which never blocks the driver.
 package driver

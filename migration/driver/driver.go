@@ -8,27 +8,26 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// State is where a controller's part in the migration stands.
+// State is the migration state of one controller.
 type State int8
 
-// The states; their strings are Apache's names, but for WaitForStart and the last
-// three.
+// The states. Their string forms are Apache Kafka's names, except for WaitForStart and the last three.
 const (
-	Inactive         State = iota // another controller leads
-	WaitForQuorum                 // some controller of the quorum is not ready
-	WaitForBrokers                // some broker has not registered in ZooKeeper mode
-	WaitForStart                  // a person has not said yet that it may begin
+	Inactive         State = iota // another controller is the leader
+	WaitForQuorum                 // a controller in the quorum is not ready
+	WaitForBrokers                // a broker has not yet registered in ZooKeeper mode
+	WaitForStart                  // the operator has not started the migration yet
 	BecomeController              // ZooKeeper is being claimed
 	Copying                       // the migration transaction is being written
 	Syncing                       // the whole image is being written to ZooKeeper
-	DualWrite                     // each image is written to ZooKeeper, and told to its brokers
-	KRaft                         // the migration is over
-	Stopped                       // it cannot go on by itself: Status says why
-	RollingBack                   // ZooKeeper is being given back to its brokers
-	RolledBack                    // it was: this cluster of controllers is of no more use
+	DualWrite                     // each image is written to ZooKeeper and sent to ZooKeeper-mode brokers
+	KRaft                         // the migration is finalized
+	Stopped                       // operator action is required; see Status.Reason
+	RollingBack                   // control of ZooKeeper is being returned to the brokers
+	RolledBack                    // rollback is complete; this quorum cannot be reused
 )
 
-// String is the name of the state.
+// String returns the name of the state.
 func (s State) String() string {
 	return [...]string{
 		"INACTIVE", "WAIT_FOR_CONTROLLER_QUORUM", "WAIT_FOR_BROKERS", "WAIT_FOR_START", "BECOME_CONTROLLER",
@@ -37,42 +36,41 @@ func (s State) String() string {
 }
 
 const (
-	firstRetry = 100 * time.Millisecond // as KRaftMigrationDriver's first
-	lastRetry  = 5 * time.Second        // Apache's is a minute; a person waits for this
-	lookAgain  = 500 * time.Millisecond // one small read of ZooKeeper, for as long as brokers are awaited
+	initialRetryBackoff = 100 * time.Millisecond // same initial backoff as KRaftMigrationDriver
+	maxRetryBackoff     = 5 * time.Second        // shorter than Apache Kafka's minute, because an operator is waiting
+	pollInterval        = 500 * time.Millisecond // interval between small ZooKeeper reads while waiting for brokers
 )
 
-// Driver is the state of one controller. The zero value is Inactive. It has one user
-// at a time.
+// Driver is the migration state machine of one controller. The zero value is Inactive. It is not safe for concurrent use.
 type Driver struct {
-	state     State
-	epoch     kafka.LeaderEpoch // of our leadership
-	log       Log
-	zookeeper ZooKeeper
-	looked    bool // zookeeper is of this leadership
-	claimed   bool // ZooKeeper is ours since this leadership began
-	busy      bool // an Action is unanswered
-	waiting   bool // a Retry is on its way
-	onCommand bool // ZooKeeper is not claimed before a person says so
-	started   bool // who has, in this leadership
-	leaving   bool // a person has asked to go back
-	over      bool // and that from Stopped: whoever else has claimed ZooKeeper is to go
-	retry     time.Duration
-	written   kafka.Offset // what ZooKeeper holds, of this leadership
-	reason    string       // why it is Stopped
+	state             State
+	epoch             kafka.LeaderEpoch // epoch in which this controller is the leader
+	log               Log
+	zookeeper         ZooKeeper
+	zookeeperRead     bool // the zookeeper field was read in this epoch
+	claimed           bool // this controller has claimed ZooKeeper in this epoch
+	busy              bool // an Action is in progress
+	waiting           bool // a Retry is scheduled
+	onCommand         bool // wait for the operator's start command before claiming ZooKeeper
+	started           bool // the operator has sent the start command in this epoch
+	rollbackRequested bool // the operator has requested a rollback
+	force             bool // rollback from Stopped, which overrides another controller's claim
+	retry             time.Duration
+	written           kafka.Offset // last offset written to ZooKeeper in this epoch
+	reason            string       // why the state is Stopped
 }
 
-// Status is what a person may ask a driver.
+// Status describes the state of a driver for the operator.
 type Status struct {
 	State       State
-	Controllers []kafka.NodeID   // of the quorum, awaited
-	Brokers     []kafka.BrokerID // in ZooKeeper, awaited
-	// Lag counts the offsets of the log that are not yet in ZooKeeper in DualWrite.
+	Controllers []kafka.NodeID   // voters that are not ready yet
+	Brokers     []kafka.BrokerID // ZooKeeper brokers that have not registered yet
+	// Lag is the number of log offsets not yet written to ZooKeeper. It is set only in DualWrite.
 	Lag    int64
-	Reason string // why it is Stopped, and what to do
+	Reason string // why the state is Stopped, and what to do
 }
 
-// Status says where the migration stands.
+// Status returns the current status of the migration.
 func (d *Driver) Status() Status {
 	s := Status{State: d.state, Reason: d.reason}
 	switch d.state {
@@ -86,8 +84,7 @@ func (d *Driver) Status() Status {
 	return s
 }
 
-// Step takes an event and says what is to be done. Events of a leadership that is
-// over change nothing.
+// Step processes an event and returns the effects to execute. It ignores events from an earlier epoch.
 func (d *Driver) Step(e Event) []Effect {
 	switch e := e.(type) {
 	case Elected:
@@ -112,9 +109,9 @@ func (d *Driver) Step(e Event) []Effect {
 			return nil
 		}
 		if d.state == Stopped {
-			*d = Driver{state: RollingBack, epoch: d.epoch, log: d.log, over: true}
+			*d = Driver{state: RollingBack, epoch: d.epoch, log: d.log, force: true}
 		}
-		d.leaving, d.waiting = true, false
+		d.rollbackRequested, d.waiting = true, false
 	case Done:
 		if e.Epoch != d.epoch || !d.busy {
 			return nil
@@ -126,15 +123,14 @@ func (d *Driver) Step(e Event) []Effect {
 	return d.next()
 }
 
-// commit keeps the newest of what is known of the log: answers and commits come by
-// different ways.
+// commit keeps the latest known state of the log. Action results and commits arrive by different paths and may be reordered.
 func (d *Driver) commit(l Log) {
 	if l.Offset >= d.log.Offset {
 		d.log = l
 	}
 }
 
-// done takes an answer in.
+// done processes the result of an Action.
 func (d *Driver) done(e Done) []Effect {
 	d.busy = false
 	d.commit(e.Log)
@@ -142,16 +138,16 @@ func (d *Driver) done(e Done) []Effect {
 		return nil
 	}
 	if e.Rival {
-		d.stop("another controller has claimed ZooKeeper: stop the one of the two that is not to lead this cluster, then let this migration go on")
+		d.stop("another controller has claimed ZooKeeper: stop whichever of the two should not control this cluster, then resume this migration")
 		return nil
 	}
 	if e.Failed {
-		d.looked = d.claimed // before the claim anything may have changed in ZooKeeper
-		return d.later(min(max(2*d.retry, firstRetry), lastRetry))
+		d.zookeeperRead = d.claimed // until the claim succeeds, ZooKeeper may change and must be reread
+		return d.retryAfter(min(max(2*d.retry, initialRetryBackoff), maxRetryBackoff))
 	}
 	switch d.state {
 	case WaitForBrokers, WaitForStart:
-		d.zookeeper, d.looked = e.ZooKeeper, true
+		d.zookeeper, d.zookeeperRead = e.ZooKeeper, true
 	case BecomeController:
 		d.claimed = true
 	case RollingBack:
@@ -166,31 +162,31 @@ func (d *Driver) done(e Done) []Effect {
 	return d.next()
 }
 
-// next is the decision: what is known of the log and of ZooKeeper says what to do.
+// next chooses the next action from the known state of the log and of ZooKeeper.
 func (d *Driver) next() []Effect {
 	switch d.state {
 	case Inactive, Stopped, KRaft, RolledBack:
 		return nil
 	}
 	if d.log.State == PostMigration {
-		d.state = KRaft // an Action on its way is answered in vain
+		d.state = KRaft // the result of an Action in progress is ignored
 		return nil
 	}
 	if d.busy || d.waiting {
 		return nil
 	}
-	if d.leaving {
+	if d.rollbackRequested {
 		return d.act(RollingBack, GiveBack)
 	}
 	if !d.claimed {
-		return d.approach()
+		return d.advanceToClaim()
 	}
 	switch {
 	case d.log.State == None:
-		d.stop("the metadata log says that this cluster does not leave ZooKeeper, while it does: format the controllers anew before the next migration")
+		d.stop("the metadata log is not in migration mode, but a migration from ZooKeeper is in progress: reformat the controllers before the next migration")
 		return nil
 	case d.log.State == Migration && d.state == DualWrite:
-		if d.log.Offset > d.written && !d.log.Open { // the image is that before an open transaction
+		if d.log.Offset > d.written && !d.log.Open { // during an open transaction, the image predates the transaction
 			return d.act(DualWrite, Mirror)
 		}
 		return nil
@@ -203,20 +199,20 @@ func (d *Driver) next() []Effect {
 	}
 }
 
-// approach goes up to the claim.
-func (d *Driver) approach() []Effect {
+// advanceToClaim runs the states up to and including the claim of ZooKeeper.
+func (d *Driver) advanceToClaim() []Effect {
 	look := WaitForBrokers
 	if d.state == WaitForStart {
-		look = WaitForStart // who looks again stands where it stood
+		look = WaitForStart // polling does not change the state
 	}
 	d.state = WaitForQuorum
 	if d.log.State == None {
-		return nil // the log's first records are not committed yet, or it is not to migrate
+		return nil // the log's first records are not committed yet, or migration is not enabled
 	}
 	if d.log.State == PreMigration && len(d.log.Unready) > 0 {
 		return nil
 	}
-	if !d.looked {
+	if !d.zookeeperRead {
 		return d.act(look, Look)
 	}
 	d.state = WaitForBrokers
@@ -225,47 +221,45 @@ func (d *Driver) approach() []Effect {
 		return nil
 	}
 	if d.log.State == PreMigration && len(d.awaited()) > 0 {
-		return d.lookAgain()
+		return d.pollLater()
 	}
-	if d.toBeStarted() {
+	if d.needsStartCommand() {
 		d.state = WaitForStart
-		return d.lookAgain()
+		return d.pollLater()
 	}
 	return d.act(BecomeController, Claim)
 }
 
-// lookAgain waits: brokers may come and go in ZooKeeper.
-func (d *Driver) lookAgain() []Effect {
-	d.looked, d.waiting = false, true
-	return []Effect{RetryIn{After: lookAgain, Epoch: d.epoch}}
+// pollLater schedules another read of ZooKeeper, because brokers may register or leave.
+func (d *Driver) pollLater() []Effect {
+	d.zookeeperRead, d.waiting = false, true
+	return []Effect{RetryIn{After: pollInterval, Epoch: d.epoch}}
 }
 
-// toBeStarted reports whether a person has to say first that ZooKeeper may be claimed.
-// What a controller before has claimed has no controller but us: that goes on.
-func (d *Driver) toBeStarted() bool {
+// needsStartCommand reports whether the operator must start the migration before ZooKeeper is claimed. If a previous controller has already claimed
+// ZooKeeper, the cluster has no other controller, so the migration continues without the command.
+func (d *Driver) needsStartCommand() bool {
 	return d.onCommand && !d.started && d.log.State == PreMigration && !d.zookeeper.held()
 }
 
-// contradiction says how ZooKeeper and the log belong to different migrations. Apache
-// goes on in the first case, and copies over what was copied; it stops in silence in
-// the second.
+// contradiction returns an explanation if ZooKeeper and the metadata log belong to different migrations, and "" otherwise. In the first case Apache
+// Kafka continues and copies the metadata again. In the second case it stops silently.
 //
-// A log with the copy and a /migration without an offset alone is none: that is a
-// controller that died between the two, as long as /controller is still a KRaft
-// controller's. A rollback takes that away.
+// A log that has the metadata copy is consistent with a /migration that has no offset, as long as /controller still names a KRaft controller. It
+// means that a controller failed between the two writes. After a rollback, /controller no longer names a KRaft controller.
 func (d *Driver) contradiction() string {
 	switch z := d.zookeeper; {
 	case d.log.State == PreMigration && z.Migration.Copied():
-		return fmt.Sprintf("/migration says that controller %d has copied ZooKeeper (offset %d), and the metadata log has no copy: "+
-			"another quorum migrates this cluster, or did; end that, or delete /migration after its rollback", z.Migration.ControllerID, z.Migration.Offset)
+		return fmt.Sprintf("/migration records a metadata copy by controller %d (offset %d), but the metadata log has no copy: another quorum is migrating or "+
+			"has migrated this cluster; end that migration, or delete /migration after rolling it back", z.Migration.ControllerID, z.Migration.Offset)
 	case d.log.State == Migration && !z.held():
-		return "the metadata log has a copy of ZooKeeper, and /controller is not a KRaft controller's: the migration was rolled back; " +
-			"format the controllers anew before the next one"
+		return "the metadata log has a copy of ZooKeeper, but /controller does not name a KRaft controller: the migration was rolled back; reformat the " +
+			"controllers before the next migration"
 	}
 	return ""
 }
 
-// awaited are ZooKeeper's brokers that are not registered in ZooKeeper mode.
+// awaited returns the brokers in ZooKeeper that have not registered with the controller in ZooKeeper mode.
 func (d *Driver) awaited() []kafka.BrokerID {
 	var out []kafka.BrokerID
 	for _, b := range d.zookeeper.Brokers {
@@ -278,10 +272,10 @@ func (d *Driver) awaited() []kafka.BrokerID {
 
 func (d *Driver) act(s State, k ActionKind) []Effect {
 	d.state, d.busy = s, true
-	return []Effect{Action{Kind: k, Epoch: d.epoch, Over: d.over}}
+	return []Effect{Action{Kind: k, Epoch: d.epoch, Over: d.force}}
 }
 
-func (d *Driver) later(after time.Duration) []Effect {
+func (d *Driver) retryAfter(after time.Duration) []Effect {
 	d.waiting, d.retry = true, after
 	return []Effect{RetryIn{After: after, Epoch: d.epoch}}
 }

@@ -27,8 +27,7 @@ func action(k driver.ActionKind) []driver.Effect {
 	return []driver.Effect{driver.Action{Kind: k, Epoch: 7}}
 }
 
-// TestMigration is the recorded migration (offsets 4, 256, 325), from the election to
-// its end.
+// TestMigration replays the recorded migration (offsets 4, 256, 325) from the election to finalization.
 func TestMigration(t *testing.T) {
 	var d driver.Driver
 	pre := driver.Log{Offset: 4, State: driver.PreMigration, Unready: []kafka.NodeID{3002}}
@@ -52,7 +51,7 @@ func TestMigration(t *testing.T) {
 		{driver.Retry{Epoch: 7}, action(driver.Look), driver.Status{State: driver.WaitForBrokers}},
 		{driver.Done{Epoch: 7, ZooKeeper: zk}, action(driver.Claim), driver.Status{State: driver.BecomeController}},
 		{driver.Done{Epoch: 7}, action(driver.Copy), driver.Status{State: driver.Copying}},
-		{driver.Done{Epoch: 6, Failed: true, Rival: true}, nil, driver.Status{State: driver.Copying}}, // of a leadership before
+		{driver.Done{Epoch: 6, Failed: true, Rival: true}, nil, driver.Status{State: driver.Copying}}, // from an earlier epoch
 		{driver.Done{Epoch: 7, Log: ready(driver.Migration, 325)}, action(driver.Mirror), driver.Status{State: driver.Syncing}},
 		{driver.Committed{Log: ready(driver.Migration, 327)}, nil, driver.Status{State: driver.Syncing}},
 		{driver.Done{Epoch: 7, Written: 325}, append([]driver.Effect{driver.Tell{Offset: 325}}, action(driver.Mirror)...),
@@ -64,16 +63,16 @@ func TestMigration(t *testing.T) {
 		{driver.Deposed{}, nil, driver.Status{State: driver.Inactive}},
 	} {
 		if got := d.Step(s.event); !reflect.DeepEqual(got, s.want) {
-			t.Fatalf("%d: %+v gives %+v, want %+v", i, s.event, got, s.want)
+			t.Fatalf("step %d: %+v returned %+v, want %+v", i, s.event, got, s.want)
 		}
 		if got := d.Status(); !reflect.DeepEqual(got, s.status) {
-			t.Fatalf("%d: after %+v: %+v, want %+v", i, s.event, got, s.status)
+			t.Fatalf("step %d: after %+v: got status %+v, want %+v", i, s.event, got, s.status)
 		}
 	}
 }
 
-// TestNewLeaderGoesOnFromWhatItFinds is what a new leader makes of what it finds.
-func TestNewLeaderGoesOnFromWhatItFinds(t *testing.T) {
+// TestNewLeaderResumesFromStoredState checks the state that a new leader enters for each combination of log and ZooKeeper state.
+func TestNewLeaderResumesFromStoredState(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		log    driver.LogState
@@ -81,18 +80,18 @@ func TestNewLeaderGoesOnFromWhatItFinds(t *testing.T) {
 		state  driver.State
 		reason string
 	}{
-		{"at first", driver.PreMigration, driver.ZooKeeper{Migration: znode.NoMigration, HasController: true, Controller: byBroker},
+		{"new migration", driver.PreMigration, driver.ZooKeeper{Migration: znode.NoMigration, HasController: true, Controller: byBroker},
 			driver.BecomeController, ""},
-		{"no broker is the controller just now", driver.PreMigration, driver.ZooKeeper{Migration: znode.NoMigration}, driver.BecomeController, ""},
-		{"died in the copy", driver.PreMigration, driver.ZooKeeper{Migration: claimed, HasController: true, Controller: byKRaft}, driver.BecomeController, ""},
-		{"died after the copy", driver.Migration, driver.ZooKeeper{Migration: claimed, HasController: true, Controller: byKRaft}, driver.BecomeController, ""},
-		{"died in dual write", driver.Migration, driver.ZooKeeper{Migration: copied, HasController: true, Controller: byKRaft}, driver.BecomeController, ""},
-		{"a second migration", driver.PreMigration, driver.ZooKeeper{Migration: copied, HasController: true, Controller: byKRaft},
-			driver.Stopped, "another quorum migrates"},
+		{"no ZooKeeper controller", driver.PreMigration, driver.ZooKeeper{Migration: znode.NoMigration}, driver.BecomeController, ""},
+		{"crash during the copy", driver.PreMigration, driver.ZooKeeper{Migration: claimed, HasController: true, Controller: byKRaft}, driver.BecomeController, ""},
+		{"crash after the copy", driver.Migration, driver.ZooKeeper{Migration: claimed, HasController: true, Controller: byKRaft}, driver.BecomeController, ""},
+		{"crash during dual write", driver.Migration, driver.ZooKeeper{Migration: copied, HasController: true, Controller: byKRaft}, driver.BecomeController, ""},
+		{"second migration", driver.PreMigration, driver.ZooKeeper{Migration: copied, HasController: true, Controller: byKRaft},
+			driver.Stopped, "another quorum is migrating"},
 		{"rolled back", driver.Migration, driver.ZooKeeper{Migration: znode.NoMigration, HasController: true, Controller: byBroker},
 			driver.Stopped, "rolled back"},
-		{"in a rollback", driver.Migration, driver.ZooKeeper{Migration: copied}, driver.Stopped, "rolled back"},
-		{"a broker took it back", driver.Migration, driver.ZooKeeper{Migration: copied, HasController: true, Controller: byBroker},
+		{"rollback in progress", driver.Migration, driver.ZooKeeper{Migration: copied}, driver.Stopped, "rolled back"},
+		{"broker is the controller again", driver.Migration, driver.ZooKeeper{Migration: copied, HasController: true, Controller: byBroker},
 			driver.Stopped, "rolled back"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -101,15 +100,14 @@ func TestNewLeaderGoesOnFromWhatItFinds(t *testing.T) {
 			d.Step(driver.Elected{Epoch: 7})
 			d.Step(driver.Done{Epoch: 7, ZooKeeper: c.zk})
 			if s := d.Status(); s.State != c.state || !strings.Contains(s.Reason, c.reason) || (s.Reason == "") != (c.reason == "") {
-				t.Fatalf("%v %q, want %v %q", s.State, s.Reason, c.state, c.reason)
+				t.Fatalf("got %v %q, want %v %q", s.State, s.Reason, c.state, c.reason)
 			}
 		})
 	}
 }
 
-// TestLoserOfZooKeeperWritesNothing: who lost ZooKeeper to another writes nothing more, until it is elected
-// again.
-func TestLoserOfZooKeeperWritesNothing(t *testing.T) {
+// TestStopsAfterLosingClaim checks that a controller that loses ZooKeeper to another controller writes nothing until it is elected again.
+func TestStopsAfterLosingClaim(t *testing.T) {
 	var d driver.Driver
 	d.Step(driver.Committed{Log: ready(driver.Migration, 400)})
 	d.Step(driver.Elected{Epoch: 7})
@@ -117,29 +115,28 @@ func TestLoserOfZooKeeperWritesNothing(t *testing.T) {
 	d.Step(driver.Done{Epoch: 7, ZooKeeper: zk})
 	d.Step(driver.Done{Epoch: 7})
 	if got := d.Step(driver.Done{Epoch: 7, Failed: true, Rival: true}); got != nil || d.Status().State != driver.Stopped {
-		t.Fatalf("%+v in %v", got, d.Status().State)
+		t.Fatalf("got effects %+v in state %v, want none in Stopped", got, d.Status().State)
 	}
 	if got := d.Step(driver.Committed{Log: ready(driver.Migration, 401)}); got != nil {
-		t.Fatalf("it goes on with %+v", got)
+		t.Fatalf("stopped driver returned effects %+v", got)
 	}
 	stopped := d
 	d.Step(driver.Elected{Epoch: 9})
 	if s := d.Status(); s.State != driver.WaitForBrokers || s.Reason != "" {
-		t.Fatalf("elected again: %+v", s)
+		t.Fatalf("unexpected status after reelection: %+v", s)
 	}
-	// A person who knows of the other one goes back.
-	over := []driver.Effect{driver.Action{Kind: driver.GiveBack, Epoch: 7, Over: true}}
-	if got := stopped.Step(driver.RollBack{Epoch: 7}); !reflect.DeepEqual(got, over) || stopped.Status().State != driver.RollingBack {
-		t.Fatalf("%+v in %+v", got, stopped.Status())
+	// The operator, aware of the other controller, requests a rollback.
+	force := []driver.Effect{driver.Action{Kind: driver.GiveBack, Epoch: 7, Over: true}}
+	if got := stopped.Step(driver.RollBack{Epoch: 7}); !reflect.DeepEqual(got, force) || stopped.Status().State != driver.RollingBack {
+		t.Fatalf("rollback: got effects %+v with status %+v", got, stopped.Status())
 	}
 	stopped.Step(driver.Done{Epoch: 7, Failed: true})
-	if got := stopped.Step(driver.Retry{Epoch: 7}); !reflect.DeepEqual(got, over) {
-		t.Fatalf("again: %+v", got)
+	if got := stopped.Step(driver.Retry{Epoch: 7}); !reflect.DeepEqual(got, force) {
+		t.Fatalf("retry: got effects %+v", got)
 	}
 }
 
-// TestRollBack: from wherever it is asked for, nothing else is begun; what fails is
-// tried again, and after it nothing happens any more.
+// TestRollBack checks that, from any state, a rollback starts no other action, is retried on failure, and leaves the driver idle when it completes.
 func TestRollBack(t *testing.T) {
 	zk := driver.ZooKeeper{Migration: znode.NoMigration, HasController: true, Controller: byBroker, Brokers: brokers}
 	for name, events := range map[string][]driver.Event{
@@ -157,28 +154,27 @@ func TestRollBack(t *testing.T) {
 			d.Step(e)
 		}
 		if got := d.Step(driver.RollBack{Epoch: 6}); len(got) > 0 {
-			t.Errorf("%s: a rollback of another leadership: %v", name, got)
+			t.Errorf("%s: rollback from another epoch returned %v", name, got)
 		}
 		if got := d.Step(driver.RollBack{Epoch: 7}); !reflect.DeepEqual(got, action(driver.GiveBack)) {
 			t.Errorf("%s: %v", name, got)
 		}
 		if got := d.Step(driver.Done{Epoch: 7, Failed: true}); len(got) != 1 {
-			t.Errorf("%s: after a failure: %v", name, got)
+			t.Errorf("%s: after a failure: got %v, want one effect", name, got)
 		}
 		if got := d.Step(driver.Retry{Epoch: 7}); !reflect.DeepEqual(got, action(driver.GiveBack)) {
-			t.Errorf("%s: again: %v", name, got)
+			t.Errorf("%s: retry: got %v", name, got)
 		}
 		d.Step(driver.Committed{Log: ready(driver.None, 900)})
 		got := append(d.Step(driver.Done{Epoch: 7, Log: ready(driver.None, 900)}), d.Step(driver.Committed{Log: ready(driver.None, 901)})...)
 		if len(got) > 0 || d.Status().State != driver.RolledBack {
-			t.Errorf("%s: at the end %v, %+v", name, got, d.Status())
+			t.Errorf("%s: after the rollback: got effects %v, status %+v", name, got, d.Status())
 		}
 	}
 }
 
-// TestClaimWaitsForTheCommand: with OnCommand ZooKeeper is looked at again and again, and claimed when a
-// person says so and every broker is there; what a controller before has claimed is
-// claimed at once.
+// TestClaimWaitsForTheCommand checks that, with OnCommand, the driver polls ZooKeeper and claims it only after Start and after every broker has
+// registered. If a previous controller has already claimed ZooKeeper, the driver claims it immediately.
 func TestClaimWaitsForTheCommand(t *testing.T) {
 	free := driver.ZooKeeper{Migration: znode.NoMigration, HasController: true, Controller: byBroker, Brokers: brokers}
 	more := driver.ZooKeeper{Migration: znode.NoMigration, HasController: true, Controller: byBroker, Brokers: []kafka.BrokerID{1, 2, 3, 4}}
@@ -195,30 +191,30 @@ func TestClaimWaitsForTheCommand(t *testing.T) {
 		{driver.Retry{Epoch: 7}, action(driver.Look), driver.WaitForStart},
 	}
 	for name, steps := range map[string][]step{
-		"while it looks": {
+		"start during a poll": {
 			{driver.Start{Epoch: 6}, nil, driver.WaitForStart},
 			{driver.Start{Epoch: 7}, nil, driver.WaitForStart},
 			{driver.Done{Epoch: 7, ZooKeeper: free}, action(driver.Claim), driver.BecomeController},
 		},
-		"between two looks": {
+		"start between polls": {
 			{driver.Done{Epoch: 7, ZooKeeper: free}, again, driver.WaitForStart},
 			{driver.Start{Epoch: 7}, action(driver.Look), driver.WaitForStart},
 			{driver.Done{Epoch: 7, Failed: true}, []driver.Effect{driver.RetryIn{After: 100 * time.Millisecond, Epoch: 7}}, driver.WaitForStart},
 			{driver.Retry{Epoch: 7}, action(driver.Look), driver.WaitForStart},
 			{driver.Done{Epoch: 7, ZooKeeper: free}, action(driver.Claim), driver.BecomeController},
 		},
-		"a broker comes": {
+		"new broker appears": {
 			{driver.Done{Epoch: 7, ZooKeeper: more}, again, driver.WaitForBrokers},
 			{driver.Start{Epoch: 7}, nil, driver.WaitForBrokers},
 			{driver.Retry{Epoch: 7}, action(driver.Look), driver.WaitForBrokers},
 			{driver.Done{Epoch: 7, ZooKeeper: more}, again, driver.WaitForBrokers},
 		},
-		"another controller begins": {
+		"already claimed by another controller": {
 			{driver.Deposed{}, nil, driver.Inactive},
 			{driver.Elected{Epoch: 9, OnCommand: true}, []driver.Effect{driver.Action{Kind: driver.Look, Epoch: 9}}, driver.WaitForBrokers},
 			{driver.Done{Epoch: 9, ZooKeeper: held}, []driver.Effect{driver.Action{Kind: driver.Claim, Epoch: 9}}, driver.BecomeController},
 		},
-		"back": {
+		"rollback": {
 			{driver.RollBack{Epoch: 7}, nil, driver.WaitForStart},
 			{driver.Done{Epoch: 7, ZooKeeper: free}, action(driver.GiveBack), driver.RollingBack},
 		},
@@ -227,7 +223,7 @@ func TestClaimWaitsForTheCommand(t *testing.T) {
 		d.Step(driver.Committed{Log: ready(driver.PreMigration, 4)})
 		for i, s := range append(begin[:len(begin):len(begin)], steps...) {
 			if got := d.Step(s.event); !reflect.DeepEqual(got, s.want) || d.Status().State != s.state {
-				t.Errorf("%s, %d: %+v gives %+v in %v, want %+v in %v", name, i, s.event, got, d.Status().State, s.want, s.state)
+				t.Errorf("%s, step %d: %+v returned %+v in state %v, want %+v in state %v", name, i, s.event, got, d.Status().State, s.want, s.state)
 				break
 			}
 		}

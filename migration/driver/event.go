@@ -7,86 +7,82 @@ import (
 	"kvorum/migration/znode"
 )
 
-// LogState is the state of a ZkMigrationStateRecord.
+// LogState is the state stored in a ZkMigrationStateRecord.
 type LogState int8
 
-// The codes of ZkMigrationState, but for 4 (ZK), which no controller writes.
+// The values of ZkMigrationState, except for 4 (ZK), which no controller writes.
 const (
-	None          LogState = 0 // the cluster was never to leave ZooKeeper
-	Migration     LogState = 1 // the copy is in the log
-	PreMigration  LogState = 2 // the log is there for a copy
-	PostMigration LogState = 3 // ZooKeeper is done with
+	None          LogState = 0 // the cluster is not migrating from ZooKeeper
+	Migration     LogState = 1 // the log contains the metadata copy
+	PreMigration  LogState = 2 // the log is waiting for the metadata copy
+	PostMigration LogState = 3 // the migration is finalized
 )
 
-// Log is what the driver has to know of the committed metadata log. Its slices are
-// not changed after they were handed over.
+// Log is the driver's view of the committed metadata log. The caller must not modify its slices after passing it to the driver.
 type Log struct {
 	Offset kafka.Offset
 	State  LogState
-	// Open says that a metadata transaction was begun and neither ended nor aborted.
+	// Open is true if a metadata transaction has started and has not yet ended or been aborted.
 	Open bool
-	// Unready are controllers of the quorum that have not registered as ready
-	// (zkMigrationReady).
+	// Unready lists the voters that have not registered as ready for migration (zkMigrationReady).
 	Unready []kafka.NodeID
-	// ZooKeeperMode are the brokers that are registered in ZooKeeper mode, fenced or
-	// not: a broker stays fenced until it is told of its partitions.
+	// ZooKeeperMode lists the brokers that are registered in ZooKeeper mode. It includes fenced brokers, because a broker stays fenced until it receives
+	// its partitions.
 	ZooKeeperMode []kafka.BrokerID
 }
 
-// ZooKeeper is what the driver has to know of ZooKeeper.
+// ZooKeeper is the driver's view of ZooKeeper.
 type ZooKeeper struct {
-	Migration     znode.Migration // znode.NoMigration if there is no /migration
+	Migration     znode.Migration // znode.NoMigration if /migration does not exist
 	Controller    znode.Controller
-	HasController bool // /controller is there
-	// Brokers are those in /brokers/ids and those that a partition is assigned to.
+	HasController bool // /controller exists
+	// Brokers lists the brokers in /brokers/ids and the brokers in any partition assignment.
 	Brokers []kafka.BrokerID
 }
 
-// held reports whether a KRaft controller has ZooKeeper. Its /controller stays when
-// it dies; only an operator who rolls back, or a rival, takes it away.
+// held reports whether a KRaft controller has claimed ZooKeeper. Its /controller znode remains after it fails; only a rollback or a competing
+// controller replaces the znode.
 func (z ZooKeeper) held() bool { return z.HasController && z.Controller.KRaftEpoch >= 0 }
 
-// Event is something that happened.
+// Event is an input to the driver.
 type Event interface{ event() }
 
-// Elected says that this controller leads the quorum at an epoch. Given again for the
-// same epoch it lets a Stopped driver look again where things stand, when a person
-// has put them in order.
+// Elected reports that this controller is the leader of the quorum in an epoch. Sending it again for the same epoch makes a Stopped driver reevaluate
+// the state, after the operator has fixed the problem.
 type Elected struct {
 	Epoch kafka.LeaderEpoch
-	// OnCommand says that ZooKeeper is not claimed before Start.
+	// OnCommand makes the driver wait for Start before it claims ZooKeeper.
 	OnCommand bool
 }
 
-// Deposed says that it leads no longer.
+// Deposed reports that this controller is no longer the leader.
 type Deposed struct{}
 
-// Committed says how far the metadata log has come.
+// Committed reports the latest committed state of the metadata log.
 type Committed struct{ Log Log }
 
-// Retry says that the time of a RetryIn is over.
+// Retry reports that the delay requested by a RetryIn has elapsed.
 type Retry struct{ Epoch kafka.LeaderEpoch }
 
-// Start says that a person wants the migration to begin; it is forgotten with the
-// leadership. One that begins by itself, or has begun, goes on as it would.
+// Start reports that the operator wants the migration to start. It applies only to the current epoch. It has no effect on a migration that starts
+// automatically or has already started.
 type Start struct{ Epoch kafka.LeaderEpoch }
 
-// RollBack says that a person wants to go back to ZooKeeper: nothing else is begun
-// from now on. A Stopped driver begins with it, too.
+// RollBack reports that the operator wants to roll back to ZooKeeper. The driver starts no other action afterward. A Stopped driver also accepts this
+// event.
 type RollBack struct{ Epoch kafka.LeaderEpoch }
 
-// Done answers an Action, after everything that it appended to the log is committed
-// or was refused; Log says what is committed then. Nothing else need be known of a
-// failure: the driver looks where things stand and goes on from there.
+// Done reports the result of an Action. The shell sends it after everything that the action appended to the log has been committed or rejected, and
+// Log is the committed state at that point. A failure needs no further detail, because the driver reevaluates the state and continues from there.
 type Done struct {
-	Epoch  kafka.LeaderEpoch // the Action's
+	Epoch  kafka.LeaderEpoch // epoch of the Action
 	Failed bool
-	// Rival: it failed because another controller has claimed ZooKeeper. Only the
-	// next leadership may claim it again.
+	// Rival is true if the action failed because another controller has claimed ZooKeeper. This controller may claim it again only after the next
+	// Elected event.
 	Rival     bool
 	Log       Log
-	ZooKeeper ZooKeeper    // the answer to Look
-	Written   kafka.Offset // the answer to Mirror: ZooKeeper holds the image at this offset
+	ZooKeeper ZooKeeper    // result of Look
+	Written   kafka.Offset // result of Mirror: offset of the image that ZooKeeper now holds
 }
 
 func (Elected) event()   {}
@@ -97,44 +93,42 @@ func (Start) event()     {}
 func (RollBack) event()  {}
 func (Done) event()      {}
 
-// Effect is something to carry out.
+// Effect is an output of the driver that the shell must execute.
 type Effect interface{ effect() }
 
-// Action is work that is answered with Done. There is at most one at a time, and it
-// is given up, unanswered, at Deposed.
+// Action is work whose result is reported with Done. At most one is in progress at a time. After Deposed, the action is abandoned without a result.
 type Action struct {
 	Kind  ActionKind
 	Epoch kafka.LeaderEpoch
-	// Over says of GiveBack that the migration had stopped: another KRaft controller that
-	// has claimed ZooKeeper since is replaced, whatever its epoch.
+	// Over applies to GiveBack and is true if the migration was Stopped. The rollback then overrides the claim of any other KRaft controller, regardless
+	// of its epoch.
 	Over bool
 }
 
-// ActionKind is a kind of work.
+// ActionKind is the type of an Action.
 type ActionKind int8
 
-// The kinds of work.
+// The action kinds.
 const (
-	Look   ActionKind = iota // read what ZooKeeper says
-	Claim                    // take /controller and /migration, as zk.Client.Claim
+	Look   ActionKind = iota // read the migration state from ZooKeeper
+	Claim                    // write /controller and /migration; see zk.Client.Claim
 	Abort                    // abort the open metadata transaction
-	Copy                     // read ZooKeeper, and commit the migration transaction with MIGRATION at its end
-	Mirror                   // write the newest image to ZooKeeper, as mirror.Mirror.Apply
-	// GiveBack stops the metadata log, writes what ZooKeeper lacks, gives it back to its
-	// brokers, and says None in the log, in this order.
+	Copy                     // read ZooKeeper and commit the migration transaction, which ends in MIGRATION
+	Mirror                   // write the latest image to ZooKeeper; see mirror.Mirror.Apply
+	// GiveBack performs a rollback. In order, it stops changes to the metadata log, writes the remaining changes to ZooKeeper, returns control of
+	// ZooKeeper to the brokers, and sets the log state to None.
 	GiveBack
 )
 
-// String is the kind's name.
+// String returns the name of the kind.
 func (k ActionKind) String() string {
 	return [...]string{"look", "claim", "abort", "copy", "mirror", "give back"}[k]
 }
 
-// Tell hands the newest image that is in ZooKeeper to the brokers in ZooKeeper mode
-// (zkbroker.Sender.Publish). It is not answered.
+// Tell sends the latest image that has been written to ZooKeeper to the brokers in ZooKeeper mode (zkbroker.Sender.Publish). It has no result.
 type Tell struct{ Offset kafka.Offset }
 
-// RetryIn asks for a Retry. It replaces one that is on its way.
+// RetryIn schedules a Retry, replacing any that is already scheduled.
 type RetryIn struct {
 	After time.Duration
 	Epoch kafka.LeaderEpoch

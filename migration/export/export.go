@@ -1,6 +1,6 @@
-// Package export is the file that keeps what ZooKeeper held: a line for each node, with
-// a head before them and a foot after them (docs/internals/formats/zookeeper-export.md). Package
-// admin writes it before a migration is finalized, and reads it to go back after all.
+// Package export reads and writes ZooKeeper export files. An export has a header line, one line per znode, and a footer line
+// (docs/internals/formats/zookeeper-export.md). Package admin writes an export before it finalizes a migration, and reads the export to restore
+// ZooKeeper afterward.
 package export
 
 import (
@@ -19,29 +19,28 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Export says what an export of ZooKeeper holds.
+// Export describes the contents of a ZooKeeper export.
 type Export struct {
 	File      string `json:"file"`
 	ClusterID string `json:"cluster_id"`
-	// Offset is what /migration named before ZooKeeper was read, and OffsetAfter after it;
-	// kafka.NoOffset without a copy. What the metadata log changed between the two may be in
-	// the export or not; if they are equal it is exact.
+	// Offset and OffsetAfter are the offsets in /migration before and after ZooKeeper was read, or kafka.NoOffset if no metadata was copied. Metadata
+	// changes between the two offsets may or may not be in the export. If the offsets are equal, the export is exact.
 	Offset      kafka.Offset `json:"offset"`
 	OffsetAfter kafka.Offset `json:"offset_after"`
 	Nodes       int          `json:"nodes"`
-	SHA256      string       `json:"sha256"` // of the lines of the nodes
+	SHA256      string       `json:"sha256"` // checksum of the znode lines
 }
 
-// format is in the first line of an export (docs/internals/formats/zookeeper-export.md).
+// format identifies the file format in the first line of an export (docs/internals/formats/zookeeper-export.md).
 const format = "kvorum-zookeeper-export-1"
 
-type head struct {
+type header struct {
 	Format    string       `json:"format"`
 	ClusterID string       `json:"cluster_id"`
 	Offset    kafka.Offset `json:"offset"`
 }
 
-// node is one line; Base64 holds data that is no text.
+// node is the line for one znode. Base64 holds data that is not valid UTF-8.
 type node struct {
 	Path      string `json:"path"`
 	Data      string `json:"data,omitempty"`
@@ -50,25 +49,23 @@ type node struct {
 	Ephemeral bool   `json:"ephemeral,omitempty"`
 }
 
-type foot struct {
+type footer struct {
 	OffsetAfter kafka.Offset `json:"offset_after"`
 	Nodes       int          `json:"nodes"`
 	SHA256      string       `json:"sha256"`
 }
 
 const (
-	// maxLine bounds one line: a node of ZooKeeper's has 1 MiB at most, and every
-	// byte of it may be escaped to six.
+	// maxLine is the maximum line length. A znode holds at most 1 MiB, and JSON escaping can expand each byte to six.
 	maxLine = 8 << 20
-	// maxNodes is what zk.Client.Read reads at most.
+	// maxNodes matches the limit of zk.Client.Read.
 	maxNodes = 2_000_000
 )
 
-// Write writes the lines of an export: a head, the nodes by path, and a foot that a file
-// that was cut off does not have. It fills in Nodes and SHA256.
+// Write writes an export: the header, the znodes sorted by path, and a footer whose absence reveals a truncated file. It sets e.Nodes and e.SHA256.
 func (e *Export) Write(w io.Writer, tree *znode.Tree) error {
 	lines := json.NewEncoder(w)
-	if err := lines.Encode(head{Format: format, ClusterID: e.ClusterID, Offset: e.Offset}); err != nil {
+	if err := lines.Encode(header{Format: format, ClusterID: e.ClusterID, Offset: e.Offset}); err != nil {
 		return err
 	}
 	digest := sha256.New()
@@ -87,43 +84,43 @@ func (e *Export) Write(w io.Writer, tree *znode.Tree) error {
 		}
 	}
 	e.Nodes, e.SHA256 = len(paths), hex.EncodeToString(digest.Sum(nil))
-	return lines.Encode(foot{OffsetAfter: e.OffsetAfter, Nodes: e.Nodes, SHA256: e.SHA256})
+	return lines.Encode(footer{OffsetAfter: e.OffsetAfter, Nodes: e.Nodes, SHA256: e.SHA256})
 }
 
-// Read reads what Write has written, all of it into memory. What was cut off or changed
-// is an error that names the line.
+// Read reads an entire export into memory. It returns an error if the file is truncated or modified; an error for a malformed line includes the line
+// number.
 func Read(r io.Reader) (*Export, *znode.Tree, error) {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxLine)
-	var first head
+	var first header
 	if !lines.Scan() || json.Unmarshal(lines.Bytes(), &first) != nil || first.Format != format {
-		return nil, nil, errors.Join(fmt.Errorf("line 1 is not that of a %s", format), lines.Err())
+		return nil, nil, errors.Join(fmt.Errorf("line 1 is not a %s header", format), lines.Err())
 	}
 	e, tree, digest := &Export{ClusterID: first.ClusterID, Offset: first.Offset}, znode.NewTree(), sha256.New()
 	for number := 2; lines.Scan(); number++ {
 		if bytes.HasPrefix(lines.Bytes(), []byte(`{"offset_after"`)) {
-			return e, tree, e.checkFoot(lines.Bytes(), tree, hex.EncodeToString(digest.Sum(nil)))
+			return e, tree, e.checkFooter(lines.Bytes(), tree, hex.EncodeToString(digest.Sum(nil)))
 		}
-		if err := takeLine(lines.Bytes(), tree); err != nil {
+		if err := parseLine(lines.Bytes(), tree); err != nil {
 			return nil, nil, fmt.Errorf("line %d: %w", number, err)
 		}
 		digest.Write(lines.Bytes())
 		digest.Write([]byte{'\n'})
 	}
-	return nil, nil, errors.Join(errors.New("it was cut off: the last line is not there"), lines.Err())
+	return nil, nil, errors.Join(errors.New("the file is truncated: the footer line is missing"), lines.Err())
 }
 
-// takeLine puts the node of one line into the tree.
-func takeLine(line []byte, tree *znode.Tree) error {
+// parseLine adds the znode in one line to the tree.
+func parseLine(line []byte, tree *znode.Tree) error {
 	n := node{}
 	if err := json.Unmarshal(line, &n); err != nil {
 		return err
 	}
-	if _, twice := tree.Get(n.Path); twice || n.Path == "" || n.Path[0] != '/' {
-		return fmt.Errorf("the path %q is no path, or there twice", n.Path)
+	if _, duplicate := tree.Get(n.Path); duplicate || n.Path == "" || n.Path[0] != '/' {
+		return fmt.Errorf("invalid or duplicate path %q", n.Path)
 	}
 	if tree.Len() >= maxNodes {
-		return fmt.Errorf("there are more than %d nodes", maxNodes)
+		return fmt.Errorf("the number of znodes exceeds the limit of %d", maxNodes)
 	}
 	data := n.Base64
 	if data == nil {
@@ -133,14 +130,14 @@ func takeLine(line []byte, tree *znode.Tree) error {
 	return nil
 }
 
-// checkFoot checks the last line.
-func (e *Export) checkFoot(line []byte, tree *znode.Tree, digest string) error {
-	last := foot{OffsetAfter: kafka.NoOffset}
+// checkFooter verifies the znode count and checksum in the footer.
+func (e *Export) checkFooter(line []byte, tree *znode.Tree, digest string) error {
+	last := footer{OffsetAfter: kafka.NoOffset}
 	if err := json.Unmarshal(line, &last); err != nil {
-		return fmt.Errorf("the last line: %w", err)
+		return fmt.Errorf("invalid footer line: %w", err)
 	}
 	if last.Nodes != tree.Len() || last.SHA256 != digest {
-		return fmt.Errorf("it has %d nodes with SHA-256 %s, and its last line says %d with %s: it was changed", tree.Len(), digest, last.Nodes, last.SHA256)
+		return fmt.Errorf("the file was modified: it has %d znodes with SHA-256 %s, but the footer records %d with %s", tree.Len(), digest, last.Nodes, last.SHA256)
 	}
 	e.OffsetAfter, e.Nodes, e.SHA256 = last.OffsetAfter, last.Nodes, digest
 	return nil

@@ -14,38 +14,36 @@ import (
 
 // The kinds of differences.
 const (
-	Missing  = "missing"   // the earlier metadata has it, the later has not
-	Changed  = "changed"   // both have it, with other values
-	WentBack = "went back" // an epoch, an offset or an id that only grows is lower
+	Missing  = "missing"   // present before, but absent now
+	Changed  = "changed"   // present in both, with different values
+	WentBack = "went back" // a monotonic epoch, offset or ID has decreased
 )
 
-// Difference is one thing that is not as it was. Secrets are not shown.
+// Difference describes one metadata item that differs. Secrets are redacted.
 type Difference struct {
 	Kind   string `json:"kind"`
-	Path   string `json:"path"` // as `kvorum metadata tree` names it
+	Path   string `json:"path"` // same path as in `kvorum metadata tree`
 	Before string `json:"before,omitempty"`
 	Now    string `json:"now,omitempty"`
 }
 
-// Comparison is what became of a cluster's metadata.
+// Comparison is the result of comparing a cluster's earlier and current metadata.
 type Comparison struct {
-	// Items is how many things were compared.
+	// Items is the number of items compared.
 	Items       int            `json:"items"`
 	BeforeEnd   image.Position `json:"before"`
 	NowEnd      image.Position `json:"now"`
 	Differences []Difference   `json:"differences"`
-	// New are the paths of what is there now and was not before.
+	// New lists the paths that exist now but did not exist before.
 	New []string `json:"new"`
 }
 
-// Equal reports whether everything is as it was.
+// Equal reports whether there are no differences.
 func (c *Comparison) Equal() bool { return len(c.Differences) == 0 }
 
-// Compare compares the metadata that controllers had when they stopped with that of the
-// controllers that went on with it. What changes by itself in a cluster that runs is left
-// out: leaders, in-sync replicas, who is fenced, incarnations, and the controllers'
-// registrations. Epochs, broker epochs and producer ids must not have gone back. secret
-// says which configurations' values must not be shown.
+// Compare compares the metadata of the old controllers at shutdown with the metadata of the controllers that replaced them. It ignores state that
+// changes during normal operation: leaders, ISRs, broker fencing, incarnation IDs and controller registrations. Epochs, broker epochs and producer
+// IDs must not have decreased. secret reports whether the value of a config must be redacted.
 func Compare(before, now *image.Image, secret func(image.ResourceType, string) bool) Comparison {
 	c := Comparison{BeforeEnd: before.At(), NowEnd: now.At(), Differences: []Difference{}, New: []string{}}
 	have := map[string]item{}
@@ -72,8 +70,8 @@ func (c *Comparison) compare(was, is item, ok bool) {
 		c.differ(Missing, was, item{})
 	case was.value != is.value:
 		c.differ(Changed, was, is)
-	case is.grows < was.grows || is.grows2 < was.grows2:
-		was.value, is.value = was.growing(), is.growing()
+	case is.counter < was.counter || is.counter2 < was.counter2:
+		was.value, is.value = was.formatCounters(), is.formatCounters()
 		c.differ(WentBack, was, is)
 	}
 }
@@ -86,34 +84,33 @@ func (c *Comparison) differ(kind string, was, is item) {
 	c.Differences = append(c.Differences, d)
 }
 
-// item is one thing that is compared: its value is to be equal, and what grows is not to
-// be lower.
+// item is one unit of comparison. Its value must be unchanged, and its counters must not decrease.
 type item struct {
-	path, value   string
-	grows, grows2 int64
-	secret        bool
-	expiresMs     int64 // when it may be gone by itself, 0: never
+	path, value       string
+	counter, counter2 int64
+	secret            bool
+	expiresMs         int64 // time after which the item may have expired; 0 means never
 }
 
-func (i item) growing() string {
-	if i.grows2 == 0 {
-		return fmt.Sprint(i.grows)
+func (i item) formatCounters() string {
+	if i.counter2 == 0 {
+		return fmt.Sprint(i.counter)
 	}
-	return fmt.Sprintf("leader epoch %d, partition epoch %d", i.grows, i.grows2)
+	return fmt.Sprintf("leader epoch %d, partition epoch %d", i.counter, i.counter2)
 }
 
-// items are all things of an image, in a fixed order.
+// items returns all items of an image in a deterministic order.
 func items(im *image.Image, secret func(image.ResourceType, string) bool) iter.Seq[item] {
 	return func(yield func(item) bool) {
 		at, ids := im.At(), im.ProducerIDs()
-		ok := yield(item{path: "/position/offset", grows: int64(at.Offset)}) &&
-			yield(item{path: "/position/epoch", grows: int64(at.Epoch)}) &&
-			yield(item{path: "/producer-ids/nextProducerId", grows: int64(ids.Next)})
+		ok := yield(item{path: "/position/offset", counter: int64(at.Offset)}) &&
+			yield(item{path: "/position/epoch", counter: int64(at.Epoch)}) &&
+			yield(item{path: "/producer-ids/nextProducerId", counter: int64(ids.Next)})
 		for name, level := range im.Features() {
 			ok = ok && yield(item{path: "/features/" + name, value: fmt.Sprint(level)})
 		}
 		for b := range im.Brokers() {
-			ok = ok && yield(item{path: fmt.Sprintf("/brokers/%d", b.ID), grows: int64(b.Epoch)})
+			ok = ok && yield(item{path: fmt.Sprintf("/brokers/%d", b.ID), counter: int64(b.Epoch)})
 		}
 		for t := range im.TopicsByName("") {
 			ok = ok && yieldTopic(t, yield)
@@ -133,7 +130,7 @@ func yieldTopic(t *image.Topic, yield func(item) bool) bool {
 		return false
 	}
 	for id, p := range t.Partitions() {
-		i := item{path: fmt.Sprintf("%s/%d", path, id), value: replicas(p), grows: int64(p.LeaderEpoch), grows2: int64(p.PartitionEpoch)}
+		i := item{path: fmt.Sprintf("%s/%d", path, id), value: replicas(p), counter: int64(p.LeaderEpoch), counter2: int64(p.PartitionEpoch)}
 		if !yield(i) {
 			return false
 		}
@@ -141,8 +138,8 @@ func yieldTopic(t *image.Topic, yield func(item) bool) bool {
 	return true
 }
 
-// replicas is where a partition is. While it is being moved only the replicas that stay
-// and come count, which are what the move ends with.
+// replicas formats a partition's replica assignment. During a reassignment it returns the target assignment, which excludes the replicas being
+// removed.
 func replicas(p *image.Partition) string {
 	end := slices.DeleteFunc(slices.Clone(p.Replicas), func(id kafka.BrokerID) bool { return slices.Contains(p.Removing, id) })
 	return fmt.Sprint(end)
@@ -160,7 +157,7 @@ func yieldConfig(r *image.ResourceConfig, secret func(image.ResourceType, string
 	return true
 }
 
-// name is a name as one part of a path.
+// name escapes s for use as a path component.
 func name(s string) string {
 	if s == "" {
 		return "<default>"
@@ -168,7 +165,7 @@ func name(s string) string {
 	return strings.ReplaceAll(s, "/", "%2F")
 }
 
-// yieldPrincipals is who may do what, and how much of it.
+// yieldPrincipals yields the quotas, ACLs, SCRAM credentials and delegation tokens.
 func yieldPrincipals(im *image.Image, yield func(item) bool) {
 	for q := range im.ClientQuotas() {
 		for _, key := range q.Keys() {
@@ -196,8 +193,7 @@ func yieldPrincipals(im *image.Image, yield func(item) bool) {
 	}
 }
 
-// tokenPath names a token without its id, which is a secret: its HMAC is computed from
-// that.
+// tokenPath returns the path of a token without revealing its ID. The ID is secret because the token's HMAC is computed from it.
 func tokenPath(t *image.DelegationToken) string {
 	id := sha256.Sum256([]byte(t.TokenID))
 	return fmt.Sprintf("/delegation-tokens/%s-%x", name(t.Owner), id[:6])

@@ -1,6 +1,4 @@
-// Package kraft is how a cluster whose controllers are Apache's own (KRaft) comes to
-// kvorum's, and back: what would be done and what stands in the way (NewPlan), and
-// whether the running controllers have all that the others had (Compare). It decides on
-// values alone; admin reads and asks. The metadata itself is taken by admin.Import and
-// given back by admin.Export.
+// Package kraft plans the migration of a KRaft cluster from Apache Kafka controllers to kvorum controllers, and back. NewPlan returns the steps and
+// the findings that block them. Compare checks that the running controllers have all the metadata of the previous ones. The package does no I/O;
+// package admin collects the input. admin.Import and admin.Export transfer the metadata itself.
 package kraft

@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// newDirectory and raftPort stand for what only the operator knows.
+	// newDirectory and raftPort are placeholders for values that only the operator knows.
 	newDirectory = "/NEW/DIRECTORY"
 	raftPort     = "RAFT-PORT"
-	// asNow stands for what the old file has and nobody is told.
-	asNow = "(as it is now)"
-	// inJAASFile is where Java's nodes may have a login, and kvorum's have none.
-	inJAASFile   = "(the login in section KafkaServer of its JAAS file, in one line)"
-	listenerName = "CONTROLLER" // what most files call it
+	// currentValuePlaceholder stands for a value in the old file that the controller does not report.
+	currentValuePlaceholder = "(same as the current value)"
+	// inJAASFile stands for credentials in a JAAS file, which Apache Kafka nodes can read and kvorum nodes cannot.
+	inJAASFile   = "(the KafkaServer entry of the controller's JAAS file, on one line)"
+	listenerName = "CONTROLLER" // the conventional name
 )
 
-// files are those of the new controllers.
+// files returns the config files of the new controllers.
 func files(f *Facts) []migration.Change {
 	var raft []string
 	for _, c := range f.Controllers {
@@ -37,7 +37,7 @@ func files(f *Facts) []migration.Change {
 			lines = append(lines, "kvorum.raft.tls.certificate.file=raft.pem", "kvorum.raft.tls.key.file=raft.pem", "kvorum.raft.tls.ca.file=raft-ca.pem")
 		}
 		if c.Static == nil {
-			lines = append(lines, usual(f, c)...)
+			lines = append(lines, defaultLines(f, c)...)
 		} else {
 			lines = append(lines, kept(f, c)...)
 		}
@@ -46,19 +46,19 @@ func files(f *Facts) []migration.Change {
 	return out
 }
 
-// identity are the lines that take the place of old ones.
+// identity returns the lines that replace the node's identity, directory and quorum configs.
 func identity(f *Facts, c *Controller) []string {
 	lines := []string{
 		"process.roles=controller", fmt.Sprintf("node.id=%d", c.ID), "log.dirs=" + newDirectory,
 		"kvorum.raft.listener=" + net.JoinHostPort(host(c.Address), raftPort),
 	}
 	if f.KRaftVersion == 0 {
-		return append(lines, "controller.quorum.voters="+cmp.Or(c.Static["controller.quorum.voters"], asNow))
+		return append(lines, "controller.quorum.voters="+cmp.Or(c.Static["controller.quorum.voters"], currentValuePlaceholder))
 	}
 	return append(lines, "controller.quorum.bootstrap.servers="+strings.Join(bootstrap(f), ","))
 }
 
-// replaced reports whether identity has the place of a key, or nothing has.
+// replaced reports whether a config is replaced by identity or is no longer needed.
 func replaced(key string) bool {
 	switch key {
 	case "process.roles", "node.id", "broker.id", "log.dir", "log.dirs", "metadata.log.dir", "controller.quorum.voters", "controller.quorum.bootstrap.servers":
@@ -67,41 +67,40 @@ func replaced(key string) bool {
 	return strings.HasPrefix(key, "kvorum.raft.") || strings.HasPrefix(key, "zookeeper.") || strings.HasPrefix(key, "kvorum.migration.")
 }
 
-// usual are the lines of a controller that does not say what its file has.
-func usual(f *Facts, c *Controller) []string {
+// defaultLines returns typical config lines for a controller that did not report its config.
+func defaultLines(f *Facts, c *Controller) []string {
 	lines := []string{"listeners=" + listenerName + "://" + cmp.Or(c.Address, "HOST:PORT"), "controller.listener.names=" + listenerName}
 	if f.Image.ACLCount() > 0 {
-		lines = append(lines, "authorizer.class.name="+config.StandardAuthorizer, "super.users="+asNow)
+		lines = append(lines, "authorizer.class.name="+config.StandardAuthorizer, "super.users="+currentValuePlaceholder)
 	}
 	return lines
 }
 
-// kept are the lines of the old file by which kvorum's controllers go, too: who gets into the
-// listeners and how, and what the controllers decide by. With them come those by which they get
-// into the brokers' own listener, which Apache's controllers never do.
+// kept returns the lines of the old file that also apply to kvorum controllers, such as listener security and controller behavior. It adds the lines
+// for connecting to the inter-broker listener, which Apache Kafka controllers do not need.
 func kept(f *Facts, c *Controller) []string {
 	values := maps.Clone(c.Static)
 	maps.Copy(values, fromJAASFile(c.Static))
 	maps.Copy(values, f.AmongBrokers(c.Static))
 	var lines []string
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		if effect, err := goesBy(key, values[key]); effect && err == nil && !replaced(key) {
-			lines = append(lines, key+"="+strings.ReplaceAll(cmp.Or(values[key], asNow), `\`, `\\`))
+		if effect, err := checkLine(key, values[key]); effect && err == nil && !replaced(key) {
+			lines = append(lines, key+"="+strings.ReplaceAll(cmp.Or(values[key], currentValuePlaceholder), `\`, `\\`))
 		}
 	}
 	return lines
 }
 
-// goesBy reports whether a line has an effect on kvorum's controllers, and why they refuse it.
-// A value that is not told is taken for one that can be.
-func goesBy(key, value string) (effect bool, err error) {
+// checkLine reports whether a line has an effect on kvorum controllers, and returns an error if they reject it. A withheld value is assumed to be
+// valid.
+func checkLine(key, value string) (effect bool, err error) {
 	if k, known := config.Lookup(config.ScopeNode, key); known && value == "" {
 		value = k.Default.Text
 	}
 	return config.CheckControllerLine(config.Property{Name: key, Value: value})
 }
 
-// fromJAASFile are the logins of a controller's own listeners that its file does not have.
+// fromJAASFile returns placeholders for the sasl.jaas.config lines that the controller's listeners need and its file lacks.
 func fromJAASFile(file map[string]string) map[string]string {
 	found := map[string]string{}
 	for name := range strings.SplitSeq(file["controller.listener.names"], ",") {
@@ -113,7 +112,7 @@ func fromJAASFile(file map[string]string) map[string]string {
 		mechanisms := cmp.Or(file[own+"sasl.enabled.mechanisms"], file["sasl.enabled.mechanisms"], config.GSSAPI)
 		for mechanism := range strings.SplitSeq(mechanisms, ",") {
 			key := own + strings.ToLower(strings.TrimSpace(mechanism)) + ".sasl.jaas.config"
-			if _, there := file[key]; !there {
+			if _, ok := file[key]; !ok {
 				found[key] = inJAASFile
 			}
 		}
@@ -121,7 +120,7 @@ func fromJAASFile(file map[string]string) map[string]string {
 	return found
 }
 
-// bootstrap are the controllers' addresses, as far as they are known.
+// bootstrap returns the known controller addresses.
 func bootstrap(f *Facts) []string {
 	var out []string
 	for _, c := range f.Controllers {
@@ -142,7 +141,7 @@ func host(address string) string {
 	return "HOST"
 }
 
-// loopback reports whether an address is of this machine alone, where Raft needs no certificates.
+// loopback reports whether an address is a loopback address, for which Raft needs no certificates.
 func loopback(address string) bool {
 	e, err := config.ParseEndpoint(address)
 	return err == nil && e.Loopback()

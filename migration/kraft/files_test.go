@@ -13,9 +13,9 @@ import (
 	"kvorum/migration"
 )
 
-// closedFacts are of a cluster whose controllers take PLAIN with a certificate, and whose brokers
-// log in to each other by SCRAM.
-func closedFacts(t *testing.T, more ...record.Record) *Facts {
+// securedFacts returns the facts of a cluster whose controllers require PLAIN and a client certificate, and whose brokers authenticate to each other
+// with SCRAM.
+func securedFacts(t *testing.T, more ...record.Record) *Facts {
 	t.Helper()
 	f := facts(t, more...)
 	for i := range f.Controllers {
@@ -36,72 +36,73 @@ func closedFacts(t *testing.T, more ...record.Record) *Facts {
 	return f
 }
 
-// TestFilesStayClosed: the new controllers let in whom the old ones did, and get in where brokers do.
-func TestFilesStayClosed(t *testing.T) {
-	p := NewPlan(closedFacts(t))
+// TestFilesKeepSecuritySettings checks that the new controllers accept the same clients as the old ones and can connect to the inter-broker listener.
+func TestFilesKeepSecuritySettings(t *testing.T) {
+	p := NewPlan(securedFacts(t))
 	if stops := p.Stops(true, nil); len(stops) > 0 {
-		t.Errorf("a closed cluster stops at %+v", stops)
+		t.Errorf("unexpected blockers for a secured cluster: %+v", stops)
 	}
 	if slices.ContainsFunc(p.Findings, func(f migration.Finding) bool { return f.Check == "authorizer" }) {
-		t.Errorf("the lines have an authorizer, and %+v", p.Findings)
+		t.Errorf("unexpected authorizer finding although an authorizer is configured: %+v", p.Findings)
 	}
 	lines := p.Steps[0].Nodes[1].Add
 	for _, want := range []string{
 		"node.id=2", "log.dirs=" + newDirectory, "controller.quorum.bootstrap.servers=c1:9093,c2:9093,c3:9093",
 		"listeners=QUORUM://:9093", "advertised.listeners=QUORUM://c:9093", "controller.listener.names=QUORUM",
-		"listener.security.protocol.map=QUORUM:SASL_SSL,INSIDE:SASL_SSL", "ssl.keystore.location=/keys", "ssl.keystore.password=" + asNow,
-		"listener.name.quorum.ssl.client.auth=required", "listener.name.quorum.plain.sasl.jaas.config=" + asNow,
-		`ssl.principal.mapping.rules=RULE:^CN=(\\w+)$/$1/`, "super.users=" + asNow, "delegation.token.secret.key=" + asNow, "num.partitions=6",
+		"listener.security.protocol.map=QUORUM:SASL_SSL,INSIDE:SASL_SSL", "ssl.keystore.location=/keys", "ssl.keystore.password=" + currentValuePlaceholder,
+		"listener.name.quorum.ssl.client.auth=required", "listener.name.quorum.plain.sasl.jaas.config=" + currentValuePlaceholder,
+		`ssl.principal.mapping.rules=RULE:^CN=(\\w+)$/$1/`, "super.users=" + currentValuePlaceholder, "delegation.token.secret.key=" + currentValuePlaceholder,
+		"num.partitions=6",
 		"inter.broker.listener.name=INSIDE", "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512",
-		"listener.name.inside.scram-sha-512.sasl.jaas.config=(the brokers')", "kvorum.raft.tls.ca.file=raft-ca.pem",
+		"listener.name.inside.scram-sha-512.sasl.jaas.config=(same as the brokers)", "kvorum.raft.tls.ca.file=raft-ca.pem",
 	} {
 		if !slices.Contains(lines, want) {
-			t.Errorf("no %q among\n%s", want, strings.Join(lines, "\n"))
+			t.Errorf("%q not found in\n%s", want, strings.Join(lines, "\n"))
 		}
 	}
 	for _, line := range lines {
 		for _, gone := range []string{"broker.id", "num.network.threads", "zookeeper.", "node.id=7", "log.dirs=/old"} {
 			if strings.HasPrefix(line, gone) {
-				t.Errorf("there is still %q", line)
+				t.Errorf("unexpected line %q", line)
 			}
 		}
 	}
 	if verify := p.Steps[4].Commands[0]; !strings.Contains(verify, "--command-config") || !strings.Contains(p.Steps[0].Commands[1], "1@c1,2@c2,3@c3") {
-		t.Errorf("the commands are %q and %q", p.Steps[0].Commands, verify)
+		t.Errorf("unexpected commands %q and %q", p.Steps[0].Commands, verify)
 	}
 }
 
-// TestFilesThatAreClosedElsewhere: what a controller's file does not say has its place all the same.
-func TestFilesThatAreClosedElsewhere(t *testing.T) {
-	f := closedFacts(t)
+// TestFilesIncludeExternalSecuritySettings checks that the new files include security settings that the old files do not state.
+func TestFilesIncludeExternalSecuritySettings(t *testing.T) {
+	f := securedFacts(t)
 	first, second := f.Controllers[0].Static, f.Controllers[1].Static
-	delete(first, "listener.name.quorum.plain.sasl.jaas.config") // which is in the file that KAFKA_OPTS names
+	delete(first, "listener.name.quorum.plain.sasl.jaas.config") // set in the JAAS file that KAFKA_OPTS names
 	delete(first, "ssl.truststore.location")
 	delete(first, "ssl.truststore.password")
-	delete(second, "listener.security.protocol.map") // an open listener
+	delete(second, "listener.security.protocol.map") // an unsecured listener
 	second["controller.listener.names"] = "QUORUM,SSL"
 	p := NewPlan(f)
 	for i, all := range [][]string{
-		{"listener.name.quorum.plain.sasl.jaas.config=" + inJAASFile, "listener.name.inside.ssl.truststore.location=(the brokers')"},
+		{"listener.name.quorum.plain.sasl.jaas.config=" + inJAASFile, "listener.name.inside.ssl.truststore.location=(same as the brokers)"},
 		{"listener.security.protocol.map=QUORUM:PLAINTEXT,SSL:SSL,INSIDE:SASL_SSL"},
 	} {
 		for _, want := range all {
 			if lines := p.Steps[0].Nodes[i].Add; !slices.Contains(lines, want) {
-				t.Errorf("no %q among\n%s", want, strings.Join(lines, "\n"))
+				t.Errorf("%q not found in\n%s", want, strings.Join(lines, "\n"))
 			}
 		}
 	}
 }
 
-// TestEachObstacleInFilesIsFound: what kvorum's controllers cannot do as the old ones did.
-func TestEachObstacleInFilesIsFound(t *testing.T) {
+// TestUnsupportedControllerConfigsAreReported checks the findings for settings that kvorum controllers handle differently or not at all.
+func TestUnsupportedControllerConfigsAreReported(t *testing.T) {
 	everyone := func(f *Facts) {
 		for _, c := range f.Controllers {
 			c.Static["allow.everyone.if.no.acl.found"] = ""
 			delete(c.Static, "super.users")
 		}
 	}
-	mayAct := &record.AccessControlEntryRecord{ID: [16]byte{15: 9}, ResourceType: int8(kmsg.ACLResourceTypeCluster), ResourceName: "kafka-cluster",
+	clusterActionACL := &record.AccessControlEntryRecord{ID: [16]byte{15: 9}, ResourceType: int8(kmsg.ACLResourceTypeCluster), ResourceName: "kafka-cluster",
 		PatternType: int8(kmsg.ACLResourcePatternTypeLiteral), Principal: "User:node", Host: "*", Operation: int8(kmsg.ACLOperationClusterAction),
 		PermissionType: int8(kmsg.ACLPermissionTypeAllow)}
 	for _, c := range []struct {
@@ -109,22 +110,22 @@ func TestEachObstacleInFilesIsFound(t *testing.T) {
 		change      func(*Facts)
 		more        []record.Record
 		severity    migration.Severity
-		says        string
+		wantText    string
 	}{
-		{"a class of Java's", "controller-config", func(f *Facts) { f.Controllers[2].Static["principal.builder.class"] = "com.example.Roles" }, nil,
+		{"Java class", "controller-config", func(f *Facts) { f.Controllers[2].Static["principal.builder.class"] = "com.example.Roles" }, nil,
 			migration.Blocker, "principal.builder.class (controller 3)"},
-		{"a plug-in's key", "controller-config", func(f *Facts) { f.Controllers[0].Static["com.example.key"] = "" }, nil, migration.Note, "com.example.key"},
-		{"one that does not tell", "controller-settings", func(f *Facts) {
+		{"plugin config", "controller-config", func(f *Facts) { f.Controllers[0].Static["com.example.key"] = "" }, nil, migration.Note, "com.example.key"},
+		{"config not reported", "controller-settings", func(f *Facts) {
 			f.Controllers[1].Static, f.Controllers[1].Err = nil, errors.New("refused")
 		}, nil, migration.Note, "controller 2"},
-		{"brokers whom nobody names", "node-principals", everyone, nil, migration.Blocker, "allow.everyone"},
-		{"brokers whom an ACL names", "node-principals", everyone, []record.Record{mayAct}, migration.Note, "allow.everyone"},
+		{"brokers not authorized explicitly", "node-principals", everyone, nil, migration.Blocker, "allow.everyone"},
+		{"brokers authorized by an ACL", "node-principals", everyone, []record.Record{clusterActionACL}, migration.Note, "allow.everyone"},
 	} {
-		f := closedFacts(t, c.more...)
+		f := securedFacts(t, c.more...)
 		c.change(f)
 		p := NewPlan(f)
 		i := slices.IndexFunc(p.Findings, func(f migration.Finding) bool { return f.Check == c.check })
-		if i < 0 || p.Findings[i].Severity != c.severity || !strings.Contains(p.Findings[i].Text, c.says) {
+		if i < 0 || p.Findings[i].Severity != c.severity || !strings.Contains(p.Findings[i].Text, c.wantText) {
 			t.Errorf("%s: %+v", c.what, p.Findings)
 		}
 	}

@@ -9,14 +9,14 @@ import (
 	"kvorum/migration"
 )
 
-// checks are every check, in the order of the report.
+// checks lists all checks in report order.
 var checks = []func(*Facts) []migration.Finding{
-	checkSupported, checkVoters, checkFiles, checkNodesAct, checkBrokers, checkInFlight, checkACLs, checkSecrets, checkTiered,
+	checkSupported, checkVoters, checkFiles, checkNodePrincipals, checkBrokers, checkInFlight, checkACLs, checkSecrets, checkTiered,
 	func(f *Facts) []migration.Finding { return f.KvorumBrokers() },
 }
 
 func check(f *Facts) []migration.Finding {
-	findings := []migration.Finding{} // not null in JSON
+	findings := []migration.Finding{} // encodes as [] rather than null in JSON
 	for _, c := range checks {
 		findings = append(findings, c(f)...)
 	}
@@ -30,57 +30,57 @@ func checkSupported(f *Facts) []migration.Finding {
 	return nil
 }
 
-// checkVoters: who the controllers are must be known, and none is a broker as well.
+// checkVoters checks that the voters are known and that none is a combined node.
 func checkVoters(f *Facts) []migration.Finding {
 	var out []migration.Finding
 	if f.KRaftVersion == 0 {
 		out = append(out, migration.Finding{Check: "kraft-version", Severity: migration.Note,
-			Text: "the quorum is of kraft.version 0: its log does not say who the controllers are. " +
-				"The import takes them from controller.quorum.voters and writes kraft.version 1",
-			Do: "keep controller.quorum.voters in the controllers' files, and name the directories of all of them with --import"})
+			Text: "the quorum uses kraft.version 0, so its log does not list the voters. The import reads them from controller.quorum.voters and writes kraft.version 1",
+			Do:   "keep controller.quorum.voters in the controllers' config files, and pass the directories of all controllers with --import"})
 	}
 	if len(f.Controllers) < 3 {
 		out = append(out, migration.Finding{Check: "controllers", Severity: migration.Note,
-			Text: fmt.Sprintf("the quorum has %d controllers: one that dies stops every change", len(f.Controllers)), Do: "run three"})
+			Text: fmt.Sprintf("the quorum has %d controllers: a single controller failure blocks all metadata changes", len(f.Controllers)),
+			Do:   "run three controllers"})
 	}
 	for _, c := range f.Controllers {
 		if f.Image.Broker(kafka.BrokerID(c.ID)) != nil {
 			out = append(out, migration.Finding{Check: "combined", Severity: migration.Blocker,
-				Text: fmt.Sprintf("node %d is controller and broker in one process: both would stop, and the import is for controllers by themselves", c.ID),
-				Do:   "let other nodes be the controllers first (kafka-metadata-quorum.sh add-controller and remove-controller, from kraft.version 1 on)"})
+				Text: fmt.Sprintf("node %d is a combined node: stopping its controller also stops its broker, and the import supports only dedicated controllers", c.ID),
+				Do:   "first move the controller role to dedicated nodes (kafka-metadata-quorum.sh add-controller and remove-controller; requires kraft.version 1)"})
 		}
 	}
 	return out
 }
 
-// checkBrokers: each goes on with other controllers, so it must understand them.
+// checkBrokers checks that every broker is compatible with the new controllers, because the brokers keep running.
 func checkBrokers(f *Facts) []migration.Finding {
 	var out []migration.Finding
 	for b := range f.Image.Brokers() {
 		for _, r := range b.Features {
 			if r.Name == image.FeatureMetadataVersion && r.MaxSupportedVersion < int16(image.MV39IV0) {
 				out = append(out, migration.Finding{Check: "release", Severity: migration.Blocker,
-					Text: fmt.Sprintf("broker %d knows metadata.version up to %s: it is older than Kafka 3.9, "+
-						"and kvorum is tested with brokers of 3.9 and newer", b.ID, image.MetadataVersion(r.MaxSupportedVersion)),
-					Do: "upgrade it first"})
+					Text: fmt.Sprintf("broker %d supports metadata.version only up to %s, so it is older than Kafka 3.9; kvorum is tested with Kafka 3.9 and later brokers",
+						b.ID, image.MetadataVersion(r.MaxSupportedVersion)),
+					Do: "upgrade the broker first"})
 			}
 		}
 		if b.Fenced {
 			out = append(out, migration.Finding{Check: "fenced", Severity: migration.Note,
-				Text: fmt.Sprintf("broker %d is registered and fenced: it does not run, or is not heard", b.ID),
-				Do:   "start it, or remove it with kafka-cluster.sh unregister"})
+				Text: fmt.Sprintf("broker %d is registered but fenced: it is not running or cannot reach the controllers", b.ID),
+				Do:   "start the broker, or remove it with kafka-cluster.sh unregister"})
 		}
 	}
 	for i := range f.Asked.Brokers {
 		if b := &f.Asked.Brokers[i]; b.Err != nil {
 			out = append(out, migration.Finding{Check: "broker-unreachable", Severity: migration.Later,
-				Text: fmt.Sprintf("broker %d could not be asked: %v", b.ID, b.Err), Do: "name a listener that this machine reaches with --bootstrap-server"})
+				Text: fmt.Sprintf("cannot query broker %d: %v", b.ID, b.Err), Do: "set --bootstrap-server to a listener that is reachable from this host"})
 		}
 	}
 	return out
 }
 
-// checkInFlight: while no controller is active no leader is elected.
+// checkInFlight reports unhealthy and reassigning partitions, because no leaders are elected while there is no active controller.
 func checkInFlight(f *Facts) []migration.Finding {
 	var moving, behind, leaderless []string
 	for t := range f.Image.TopicsByName("") {
@@ -100,41 +100,41 @@ func checkInFlight(f *Facts) []migration.Finding {
 	var out []migration.Finding
 	if len(moving) > 0 {
 		out = append(out, migration.Finding{Check: "reassignment", Severity: migration.Note,
-			Text: fmt.Sprintf("%d partitions are being moved (%s): it goes on under the new controllers", len(moving), migration.Listed(moving)),
-			Do:   "better wait until it is done"})
+			Text: fmt.Sprintf("%d partitions are being reassigned (%s): the reassignment continues under the new controllers", len(moving), migration.Listed(moving)),
+			Do:   "consider waiting for the reassignment to complete"})
 	}
 	if len(behind) > 0 {
 		out = append(out, migration.Finding{Check: "under-replicated", Severity: migration.Note,
-			Text: fmt.Sprintf("%d partitions have replicas out of sync (%s): while no controller is active nobody elects another leader for them",
-				len(behind), migration.Listed(behind)), Do: "wait until all are in sync"})
+			Text: fmt.Sprintf("%d partitions are under-replicated (%s): no new leader can be elected for them while there is no active controller",
+				len(behind), migration.Listed(behind)), Do: "wait until all replicas are in sync"})
 	}
 	if len(leaderless) > 0 {
 		out = append(out, migration.Finding{Check: "offline", Severity: migration.Note,
-			Text: fmt.Sprintf("%d partitions have no leader: %s", len(leaderless), migration.Listed(leaderless)), Do: "bring their brokers back first"})
+			Text: fmt.Sprintf("%d partitions have no leader: %s", len(leaderless), migration.Listed(leaderless)), Do: "bring their brokers back online first"})
 	}
 	return out
 }
 
-// checkACLs: the new controllers decide by their own files, which have the authorizer of the old ones.
+// checkACLs reports ACLs that the new controllers would not enforce. Their config files inherit the authorizer from the old controllers.
 func checkACLs(f *Facts) []migration.Finding {
 	without := slices.ContainsFunc(f.Controllers, func(c Controller) bool { return c.Static["authorizer.class.name"] == "" })
 	if f.Image.ACLCount() == 0 || !without {
 		return nil
 	}
 	return []migration.Finding{{Check: "authorizer", Severity: migration.Note, Text: fmt.Sprintf(
-		"there are %d ACLs: without an authorizer in the new controllers' files nobody enforces or changes them there", f.Image.ACLCount()),
-		Do: "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer and the old super.users in each controller's file"}}
+		"the cluster has %d ACLs: without an authorizer in their config files, the new controllers cannot enforce or modify them", f.Image.ACLCount()),
+		Do: "set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer and the current super.users in each controller's config file"}}
 }
 
-// checkSecrets says what is readable where.
+// checkSecrets reports the passwords that are stored in clear text.
 func checkSecrets(f *Facts) []migration.Finding {
 	keys := passwords(f.Image)
 	if len(keys) == 0 {
 		return nil
 	}
-	return []migration.Finding{{Check: "passwords", Severity: migration.Note, Text: fmt.Sprintf("%d dynamic broker configs are passwords (%s): "+
-		"in the metadata log, its snapshots and every node's copy they are in clear text, as they are now", len(keys), migration.Listed(keys)),
-		Do: "protect the metadata directories, the old ones too, or move these values into the brokers' files"}}
+	return []migration.Finding{{Check: "passwords", Severity: migration.Note, Text: fmt.Sprintf("%d dynamic broker configs are passwords (%s): they remain in "+
+		"clear text in the metadata log and its snapshots on every node", len(keys), migration.Listed(keys)),
+		Do: "restrict access to the old and new metadata directories, or move these values to the brokers' config files"}}
 }
 
 func checkTiered(f *Facts) []migration.Finding {

@@ -13,21 +13,22 @@ import (
 	"kvorum/migration"
 )
 
-// checkFiles says what the old controllers' files have that the new ones' cannot have.
+// checkFiles reports configs of the old controllers that the new controllers do not support.
 func checkFiles(f *Facts) []migration.Finding {
 	var out []migration.Finding
 	refused, why := map[string][]kafka.NodeID{}, map[string]error{}
 	for _, c := range f.Controllers {
 		if c.Err != nil {
 			out = append(out, migration.Finding{Check: "controller-settings", Severity: migration.Note,
-				Text: fmt.Sprintf("controller %d did not tell its settings, and its lines below are those that most have: %v", c.ID, c.Err),
-				Do:   "take over how its own file closes its listeners: listener.security.protocol.map and what begins with ssl., sasl. or listener.name."})
+				Text: fmt.Sprintf("controller %d did not report its config, so the lines below use typical values: %v", c.ID, c.Err),
+				Do: "copy the listener security settings from its config file: listener.security.protocol.map and all configs that start with ssl., sasl. or " +
+					"listener.name."})
 		}
 		for key, value := range c.Static {
 			if _, gone := config.Removed(key); gone || replaced(key) {
 				continue
 			}
-			if _, err := goesBy(key, value); err != nil {
+			if _, err := checkLine(key, value); err != nil {
 				refused[key], why[key] = append(refused[key], c.ID), err
 			}
 		}
@@ -35,31 +36,31 @@ func checkFiles(f *Facts) []migration.Finding {
 	for _, key := range slices.Sorted(maps.Keys(refused)) {
 		finding := migration.Finding{Check: "controller-config", Severity: migration.Blocker,
 			Text: fmt.Sprintf("%s (controller %s): %v", key, migration.Listed(refused[key]), why[key]),
-			Do:   "find out what changes without the line, which is left out below, and pass over it with --allow controller-config"}
+			Do:   "the config is omitted below; check the effect of removing it, then ignore this finding with --allow controller-config"}
 		if _, known := config.Lookup(config.ScopeNode, key); !known && !strings.HasPrefix(key, "listener.name.") {
-			finding.Severity, finding.Do = migration.Note, "it is left out below; see whether a plug-in reads it"
+			finding.Severity, finding.Do = migration.Note, "the config is omitted below; check whether a plugin reads it"
 		}
 		out = append(out, finding)
 	}
 	return out
 }
 
-// checkNodesAct: where Apache's controllers take everybody for a node who may do everything,
-// kvorum's want to be told who is one.
-func checkNodesAct(f *Facts) []migration.Finding {
+// checkNodePrincipals reports clusters that rely on allow.everyone.if.no.acl.found to authorize brokers. Apache Kafka controllers then accept any
+// principal as a node, but kvorum controllers require node principals to be authorized explicitly.
+func checkNodePrincipals(f *Facts) []migration.Finding {
 	i := slices.IndexFunc(f.Controllers, func(c Controller) bool { return c.Static != nil })
 	if i < 0 {
 		return nil
 	}
 	file := f.Controllers[i].Static
 	listener, _, _ := strings.Cut(file["controller.listener.names"], ",")
-	everyone, set := file["allow.everyone.if.no.acl.found"] // whose value is not told, as a rule
+	everyone, set := file["allow.everyone.if.no.acl.found"] // the value is usually withheld
 	if file["authorizer.class.name"] == "" || !set || everyone == "false" || migration.Spoken(file, listener) == "PLAINTEXT" {
 		return nil
 	}
 	finding := migration.Finding{Check: "node-principals", Severity: migration.Note,
-		Text: "allow.everyone.if.no.acl.found lets brokers act as nodes at the closed listener of Apache's controllers, and does not at that of kvorum's",
-		Do:   "see that super.users of the controllers has the names by which brokers get in there, or give these CLUSTER_ACTION on the cluster"}
+		Text: "allow.everyone.if.no.acl.found authorizes brokers as cluster nodes on the secured listener of Apache Kafka controllers, but not on kvorum controllers",
+		Do:   "add the brokers' principals to super.users on the controllers, or grant them CLUSTER_ACTION on the cluster"}
 	for a := range f.Image.ACLs() {
 		if a.ResourceType == int8(kmsg.ACLResourceTypeCluster) && a.PermissionType == int8(kmsg.ACLPermissionTypeAllow) &&
 			(a.Operation == int8(kmsg.ACLOperationClusterAction) || a.Operation == int8(kmsg.ACLOperationAll)) {

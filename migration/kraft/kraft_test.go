@@ -25,7 +25,7 @@ func broker(id kafka.BrokerID, epoch kafka.BrokerEpoch) *record.RegisterBrokerRe
 	}
 }
 
-// sample has an item of every kind.
+// sample returns records with one item of every kind.
 func sample() []record.Record {
 	return []record.Record{
 		&record.FeatureLevelRecord{Name: image.FeatureMetadataVersion, FeatureLevel: int16(image.MV43IV0)},
@@ -57,63 +57,63 @@ func imageOf(t *testing.T, at image.Position, records ...record.Record) *image.I
 	return d.Apply(at)
 }
 
-func shown(_ image.ResourceType, key string) bool { return strings.Contains(key, "password") }
+func isSecret(_ image.ResourceType, key string) bool { return strings.Contains(key, "password") }
 
-// TestDifferencesBetweenQuorumsAreNamed: each thing that is missing, different or lower is told by its path, and
-// no secret with it; what changes by itself is not told.
-func TestDifferencesBetweenQuorumsAreNamed(t *testing.T) {
+// TestCompareReportsDifferences checks that each missing, changed or decreased item is reported by path and without secrets, and that changes from
+// normal operation are ignored.
+func TestCompareReportsDifferences(t *testing.T) {
 	at := image.Position{Offset: 70, Epoch: 4, TimestampMs: 400}
 	later := image.Position{Offset: 90, Epoch: 1005, TimestampMs: 450}
 	for _, c := range []struct {
-		name string
-		now  []record.Record // after the sample
-		at   image.Position
-		want []string // KIND PATH
-		news []string
+		name    string
+		now     []record.Record // replayed after the sample
+		at      image.Position
+		want    []string // KIND PATH
+		wantNew []string
 	}{
 		{"nothing", nil, later, nil, nil},
-		{"what changes by itself", []record.Record{
+		{"normal operation", []record.Record{
 			broker(11, 80),
 			&record.PartitionChangeRecord{TopicID: topic, Leader: 12, ISR: []kafka.BrokerID{12}, LeaderRecoveryState: -1},
 		}, later, nil, nil},
-		{"a new topic", []record.Record{&record.TopicRecord{Name: "new", TopicID: kafka.TopicID{15: 9}}}, later, nil, []string{"/topics/new"}},
-		{"no topic", []record.Record{&record.RemoveTopicRecord{TopicID: topic}}, later,
+		{"new topic", []record.Record{&record.TopicRecord{Name: "new", TopicID: kafka.TopicID{15: 9}}}, later, nil, []string{"/topics/new"}},
+		{"deleted topic", []record.Record{&record.RemoveTopicRecord{TopicID: topic}}, later,
 			[]string{"missing /topics/orders", "missing /topics/orders/0", "missing /configs/topic/orders/retention.ms"}, nil},
-		{"the same name again",
+		{"recreated topic",
 			[]record.Record{&record.RemoveTopicRecord{TopicID: topic}, &record.TopicRecord{Name: "orders", TopicID: kafka.TopicID{15: 9}}}, later,
 			[]string{"changed /topics/orders", "missing /topics/orders/0", "missing /configs/topic/orders/retention.ms"}, nil},
-		{"other replicas", []record.Record{&record.PartitionChangeRecord{TopicID: topic, Leader: -2, Replicas: []kafka.BrokerID{12, 11},
+		{"changed replicas", []record.Record{&record.PartitionChangeRecord{TopicID: topic, Leader: -2, Replicas: []kafka.BrokerID{12, 11},
 			LeaderRecoveryState: -1}}, later, []string{"changed /topics/orders/0"}, nil},
-		{"a config", []record.Record{&record.ConfigRecord{ResourceType: int8(image.ResourceTopic), ResourceName: "orders",
+		{"changed config", []record.Record{&record.ConfigRecord{ResourceType: int8(image.ResourceTopic), ResourceName: "orders",
 			Name: "retention.ms", Value: text("2")}}, later, []string{"changed /configs/topic/orders/retention.ms"}, nil},
-		{"a password", []record.Record{&record.ConfigRecord{ResourceType: int8(image.ResourceBroker),
+		{"changed password", []record.Record{&record.ConfigRecord{ResourceType: int8(image.ResourceBroker),
 			Name: "listener.name.x.ssl.key.password", Value: text("hunter3")}}, later,
 			[]string{"changed /configs/broker/<default>/listener.name.x.ssl.key.password"}, nil},
-		{"a quota", []record.Record{&record.ClientQuotaRecord{Entity: []record.QuotaEntity{{EntityType: "user", EntityName: text("a/b")}},
+		{"deleted quota", []record.Record{&record.ClientQuotaRecord{Entity: []record.QuotaEntity{{EntityType: "user", EntityName: text("a/b")}},
 			Key: "request_percentage", Remove: true}}, later, []string{"missing /quotas/user=a%2Fb/request_percentage"}, nil},
-		{"a credential", []record.Record{&record.UserScramCredentialRecord{Name: "a user", Mechanism: 1, Salt: []byte("salt"),
+		{"changed credential", []record.Record{&record.UserScramCredentialRecord{Name: "a user", Mechanism: 1, Salt: []byte("salt"),
 			StoredKey: []byte("other"), ServerKey: []byte("server"), Iterations: 4096}}, later, []string{"changed /scram/1:a user"}, nil},
-		{"an entry", []record.Record{&record.RemoveAccessControlEntryRecord{ID: kafka.UUID{15: 3}}},
+		{"deleted ACL", []record.Record{&record.RemoveAccessControlEntryRecord{ID: kafka.UUID{15: 3}}},
 			later, []string{"missing /acls/" + kafka.UUID{15: 3}.String()}, nil},
-		{"a token", []record.Record{&record.RemoveDelegationTokenRecord{TokenID: "tok-secret"}},
+		{"deleted token", []record.Record{&record.RemoveDelegationTokenRecord{TokenID: "tok-secret"}},
 			later, []string{"missing /delegation-tokens/User:a-b45db8111186"}, nil},
-		{"a token that has expired", []record.Record{&record.RemoveDelegationTokenRecord{TokenID: "tok-secret"}},
+		{"expired token", []record.Record{&record.RemoveDelegationTokenRecord{TokenID: "tok-secret"}},
 			image.Position{Offset: 90, Epoch: 5, TimestampMs: 500}, nil, nil},
-		{"a feature", []record.Record{&record.FeatureLevelRecord{Name: image.FeatureMetadataVersion, FeatureLevel: int16(image.MV39IV0)}},
+		{"changed feature", []record.Record{&record.FeatureLevelRecord{Name: image.FeatureMetadataVersion, FeatureLevel: int16(image.MV39IV0)}},
 			later, []string{"changed /features/metadata.version"}, nil},
-		{"no broker", []record.Record{&record.UnregisterBrokerRecord{BrokerID: 11, BrokerEpoch: 40}}, later, []string{"missing /brokers/11"}, nil},
-		{"an older log", nil, image.Position{Offset: 69, Epoch: 4, TimestampMs: 400}, []string{"went back /position/offset"}, nil},
-		{"an older epoch", nil, image.Position{Offset: 90, Epoch: 3, TimestampMs: 400}, []string{"went back /position/epoch"}, nil},
-		{"a broker epoch", []record.Record{broker(11, 39)}, later, []string{"went back /brokers/11"}, nil},
+		{"unregistered broker", []record.Record{&record.UnregisterBrokerRecord{BrokerID: 11, BrokerEpoch: 40}}, later, []string{"missing /brokers/11"}, nil},
+		{"lower offset", nil, image.Position{Offset: 69, Epoch: 4, TimestampMs: 400}, []string{"went back /position/offset"}, nil},
+		{"lower epoch", nil, image.Position{Offset: 90, Epoch: 3, TimestampMs: 400}, []string{"went back /position/epoch"}, nil},
+		{"lower broker epoch", []record.Record{broker(11, 39)}, later, []string{"went back /brokers/11"}, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := Compare(imageOf(t, at, sample()...), imageOf(t, c.at, append(sample(), c.now...)...), shown)
-			var told []string
+			got := Compare(imageOf(t, at, sample()...), imageOf(t, c.at, append(sample(), c.now...)...), isSecret)
+			var diffs []string
 			for _, d := range got.Differences {
-				told = append(told, d.Kind+" "+d.Path)
+				diffs = append(diffs, d.Kind+" "+d.Path)
 			}
-			if !slices.Equal(told, c.want) || !slices.Equal(got.New, append([]string{}, c.news...)) || got.Equal() != (len(c.want) == 0) {
-				t.Errorf("differences %q, want %q; new %q, want %q", told, c.want, got.New, c.news)
+			if !slices.Equal(diffs, c.want) || !slices.Equal(got.New, append([]string{}, c.wantNew...)) || got.Equal() != (len(c.want) == 0) {
+				t.Errorf("got differences %q, want %q; got new paths %q, want %q", diffs, c.want, got.New, c.wantNew)
 			}
 			all, err := json.Marshal(got)
 			if err != nil {
@@ -121,14 +121,14 @@ func TestDifferencesBetweenQuorumsAreNamed(t *testing.T) {
 			}
 			for _, secret := range []string{"hunter", "stored", "tok-secret"} {
 				if strings.Contains(string(all), secret) {
-					t.Errorf("%q is shown: %s", secret, all)
+					t.Errorf("secret %q is not redacted: %s", secret, all)
 				}
 			}
 		})
 	}
 }
 
-// TestPartitionEpochs: neither epoch of a partition goes back.
+// TestPartitionEpochs checks that a decrease in the leader epoch or the partition epoch is reported.
 func TestPartitionEpochs(t *testing.T) {
 	at := image.Position{Offset: 70, Epoch: 4}
 	with := func(leader kafka.LeaderEpoch, partition kafka.PartitionEpoch) *image.Image {
@@ -142,35 +142,35 @@ func TestPartitionEpochs(t *testing.T) {
 		partition kafka.PartitionEpoch
 		equal     bool
 	}{{7, 9, true}, {8, 10, true}, {6, 10, false}, {8, 8, false}} {
-		if got := Compare(before, with(c.leader, c.partition), shown); got.Equal() != c.equal {
+		if got := Compare(before, with(c.leader, c.partition), isSecret); got.Equal() != c.equal {
 			t.Errorf("leader epoch %d, partition epoch %d: %+v", c.leader, c.partition, got.Differences)
 		}
 	}
 }
 
-// TestProducerIDs: an id that was given out is not given out again.
+// TestProducerIDs checks that a decrease in the next producer ID, which would reuse IDs, is reported.
 func TestProducerIDs(t *testing.T) {
 	at := image.Position{Offset: 70, Epoch: 4}
 	upTo := func(next kafka.ProducerID) *image.Image {
 		return imageOf(t, at, &record.ProducerIDsRecord{BrokerID: 1, BrokerEpoch: 1, NextProducerID: next})
 	}
-	if got := Compare(upTo(2000), upTo(1000), shown); len(got.Differences) != 1 ||
+	if got := Compare(upTo(2000), upTo(1000), isSecret); len(got.Differences) != 1 ||
 		got.Differences[0] != (Difference{WentBack, "/producer-ids/nextProducerId", "2000", "1000"}) {
 		t.Errorf("%+v", got.Differences)
 	}
-	if got := Compare(upTo(1000), upTo(2000), shown); !got.Equal() {
+	if got := Compare(upTo(1000), upTo(2000), isSecret); !got.Equal() {
 		t.Errorf("%+v", got.Differences)
 	}
 }
 
-// TestMoveIsNoDifference: a partition that was being moved may be where the move ends.
-func TestMoveIsNoDifference(t *testing.T) {
+// TestCompletedReassignmentIsNoDifference checks that a partition may complete a reassignment that was in progress.
+func TestCompletedReassignmentIsNoDifference(t *testing.T) {
 	moving := &record.PartitionRecord{TopicID: topic, Replicas: []kafka.BrokerID{1, 2, 3}, ISR: []kafka.BrokerID{1, 2}, Leader: 1,
 		AddingReplicas: []kafka.BrokerID{3}, RemovingReplicas: []kafka.BrokerID{2}}
 	moved := &record.PartitionRecord{TopicID: topic, Replicas: []kafka.BrokerID{1, 3}, ISR: []kafka.BrokerID{1, 3}, Leader: 1, PartitionEpoch: 2}
 	named := &record.TopicRecord{Name: "orders", TopicID: topic}
 	at := image.Position{Offset: 70, Epoch: 4}
-	if got := Compare(imageOf(t, at, named, moving), imageOf(t, at, named, moved), shown); !got.Equal() {
+	if got := Compare(imageOf(t, at, named, moving), imageOf(t, at, named, moved), isSecret); !got.Equal() {
 		t.Errorf("%+v", got.Differences)
 	}
 }
@@ -186,46 +186,45 @@ func facts(t *testing.T, more ...record.Record) *Facts {
 	return f
 }
 
-// TestEachObstacleIsFound: each thing that stands in the way has a check and a severity, and a
-// cluster that has none of them has no blocker.
-func TestEachObstacleIsFound(t *testing.T) {
+// TestFindingsAreReported checks the name and severity of the finding for each problem, and that a healthy cluster has no blockers.
+func TestFindingsAreReported(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		change   func(*Facts)
 		more     []record.Record
-		check    string // "": nothing stops
+		check    string // "" means that no blocker is expected
 		severity migration.Severity
-		says     string
+		wantText string
 	}{
 		{"nothing", nil, nil, "", "", ""},
 		{"ACLs", nil, nil, "authorizer", migration.Note, "1 ACLs"},
 		{"passwords", nil, nil, "passwords", migration.Note, "broker <default> listener.name.x.ssl.key.password"},
-		{"a metadata.version that is too old", nil, []record.Record{&record.FeatureLevelRecord{Name: image.FeatureMetadataVersion, FeatureLevel: 6}},
+		{"old metadata.version", nil, []record.Record{&record.FeatureLevelRecord{Name: image.FeatureMetadataVersion, FeatureLevel: 6}},
 			"metadata-version", migration.Blocker, "metadata.version"},
-		{"a migration from ZooKeeper", nil, []record.Record{&record.ZkMigrationStateRecord{ZkMigrationState: image.ZkMigration}},
+		{"ZooKeeper migration in progress", nil, []record.Record{&record.ZkMigrationStateRecord{ZkMigrationState: image.ZkMigration}},
 			"metadata-version", migration.Blocker, "ZooKeeper"},
 		{"kraft.version 0", func(f *Facts) { f.KRaftVersion = 0 }, nil, "kraft-version", migration.Note, "controller.quorum.voters"},
 		{"one controller", func(f *Facts) { f.Controllers = f.Controllers[:1] }, nil, "controllers", migration.Note, "1 controllers"},
-		{"a node of both roles", func(f *Facts) { f.Controllers[1].ID = 11 }, nil, "combined", migration.Blocker, "node 11"},
-		{"an old broker", nil, []record.Record{&record.RegisterBrokerRecord{BrokerID: 12, BrokerEpoch: 50, IncarnationID: kafka.UUID{2},
+		{"combined node", func(f *Facts) { f.Controllers[1].ID = 11 }, nil, "combined", migration.Blocker, "node 11"},
+		{"old broker", nil, []record.Record{&record.RegisterBrokerRecord{BrokerID: 12, BrokerEpoch: 50, IncarnationID: kafka.UUID{2},
 			Features: []record.FeatureRange{{Name: image.FeatureMetadataVersion, MaxSupportedVersion: int16(image.MV39IV0) - 1}}}},
 			"release", migration.Blocker, "broker 12"},
-		{"a fenced broker", nil, []record.Record{&record.FenceBrokerRecord{ID: 11, Epoch: 40}}, "fenced", migration.Note, "broker 11"},
-		{"a broker that does not answer", func(f *Facts) { f.Asked.Brokers[0].Err = errors.New("refused") }, nil, "broker-unreachable",
+		{"fenced broker", nil, []record.Record{&record.FenceBrokerRecord{ID: 11, Epoch: 40}}, "fenced", migration.Note, "broker 11"},
+		{"unreachable broker", func(f *Facts) { f.Asked.Brokers[0].Err = errors.New("refused") }, nil, "broker-unreachable",
 			migration.Later, "refused"},
-		{"a move", nil, []record.Record{&record.PartitionChangeRecord{TopicID: topic, Leader: -2, LeaderRecoveryState: -1,
+		{"reassignment", nil, []record.Record{&record.PartitionChangeRecord{TopicID: topic, Leader: -2, LeaderRecoveryState: -1,
 			Replicas: []kafka.BrokerID{11, 12, 13}, AddingReplicas: []kafka.BrokerID{13}}}, "reassignment", migration.Note, "orders-0"},
-		{"a replica behind", nil, []record.Record{&record.PartitionChangeRecord{TopicID: topic, Leader: -2, LeaderRecoveryState: -1,
+		{"under-replicated partition", nil, []record.Record{&record.PartitionChangeRecord{TopicID: topic, Leader: -2, LeaderRecoveryState: -1,
 			ISR: []kafka.BrokerID{11}}}, "under-replicated", migration.Note, "orders-0"},
 		{"no leader", nil, []record.Record{&record.PartitionChangeRecord{TopicID: topic, Leader: -1, LeaderRecoveryState: -1}},
 			"offline", migration.Note, "orders-0"},
 		{"remote storage", nil, []record.Record{&record.ConfigRecord{ResourceType: int8(image.ResourceTopic), ResourceName: "orders",
 			Name: "remote.storage.enable", Value: text("true")}}, "remote-storage", migration.Later, "orders"},
-		{"a login of another kind", func(f *Facts) {
+		{"unsupported SASL mechanism", func(f *Facts) {
 			f.Asked.Brokers[0].Configs = map[string]string{"listeners": "PLAINTEXT://:9092,TLS://:9094",
 				"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,TLS:SASL_SSL", "sasl.enabled.mechanisms": "OTHER"}
 		}, nil, "kvorum-listener", migration.Later, "TLS"},
-		{"somebody's authorizer", func(f *Facts) {
+		{"custom authorizer", func(f *Facts) {
 			f.Asked.Brokers[0].Static["authorizer.class.name"] = "com.example.Ranger"
 		}, nil, "kvorum-authorizer", migration.Later, "authorizer.class.name"},
 	} {
@@ -236,20 +235,20 @@ func TestEachObstacleIsFound(t *testing.T) {
 			}
 			p := NewPlan(f)
 			i := slices.IndexFunc(p.Findings, func(f migration.Finding) bool { return f.Check == c.check })
-			if c.check != "" && (i < 0 || p.Findings[i].Severity != c.severity || !strings.Contains(p.Findings[i].Text, c.says)) {
+			if c.check != "" && (i < 0 || p.Findings[i].Severity != c.severity || !strings.Contains(p.Findings[i].Text, c.wantText)) {
 				t.Errorf("%+v", p.Findings)
 			}
 			if stops := p.Stops(false, nil); (len(stops) > 0) != (c.severity == migration.Blocker) {
-				t.Errorf("without kvorum's brokers it stops at %+v", stops)
+				t.Errorf("unexpected blockers without kvorum brokers: %+v", stops)
 			}
 			if stops := p.Stops(true, []string{c.check}); len(stops) > 0 {
-				t.Errorf("with kvorum's brokers, and %s allowed, it stops at %+v", c.check, stops)
+				t.Errorf("unexpected blockers with kvorum brokers and %s allowed: %+v", c.check, stops)
 			}
 		})
 	}
 }
 
-// TestControllersLinesForEachStep: every controller has its lines, and the brokers those of broker-config.
+// TestControllersLinesForEachStep checks the config lines of each controller, the commands of the steps, and the plan's counts.
 func TestControllersLinesForEachStep(t *testing.T) {
 	p := NewPlan(facts(t))
 	if len(p.Steps) != 7 || len(p.Steps[0].Nodes) != 3 {
@@ -260,7 +259,7 @@ func TestControllersLinesForEachStep(t *testing.T) {
 		"kvorum.raft.voters=1@c1:RAFT-PORT,2@c2:RAFT-PORT,3@c3:RAFT-PORT",
 		"controller.quorum.bootstrap.servers=c1:9093,c2:9093,c3:9093", "authorizer.class.name="} {
 		if !strings.Contains(second, want) {
-			t.Errorf("no %q among\n%s", want, second)
+			t.Errorf("%q not found in\n%s", want, second)
 		}
 	}
 	if got := fmt.Sprint(p.Steps[4].Commands, p.Steps[6].Commands); !strings.Contains(got, "verify OLD/1 --bootstrap-controller c1:9093,c2:9093,c3:9093") ||
@@ -272,7 +271,7 @@ func TestControllersLinesForEachStep(t *testing.T) {
 	first := strings.Join(NewPlan(static).Steps[0].Nodes[0].Add, "\n")
 	if !strings.Contains(first, "controller.quorum.voters=") || !strings.Contains(first, "listeners=CONTROLLER://HOST:PORT") ||
 		strings.Contains(first, "bootstrap.servers") {
-		t.Errorf("kraft.version 0, no address:\n%s", first)
+		t.Errorf("unexpected lines for kraft.version 0 without an address:\n%s", first)
 	}
 	want := Counts{Topics: 1, Partitions: 1, Configs: 2, Passwords: 1, Users: 1, Quotas: 1, ACLs: 1, Tokens: 1}
 	if p.Counts != want || len(p.Brokers) != 1 || p.Brokers[0].Replicas != 1 || p.Brokers[0].Version != "v4.3" || p.Brokers[0].Address != "b:9092" {

@@ -12,57 +12,55 @@ import (
 	"kvorum/migration/convert"
 )
 
-// Facts are what a plan is made of: the metadata of the running controllers, and what
-// they and the brokers answered.
+// Facts is the input of a plan: the metadata of the running controllers, and the responses of the controllers and brokers.
 type Facts struct {
 	ClusterID   string
 	Controllers []Controller
-	// Image is the state up to the end of the log, Records how many the log and its
-	// snapshot had, and ReadTime how long the reading took.
+	// Image is the metadata as of the end of the log, and ReadTime is how long it took to read.
 	Image        *image.Image
 	KRaftVersion int16
 	ReadTime     time.Duration
 	migration.Asked
 }
 
-// Controller is a voter of the quorum.
+// Controller is a voter in the quorum.
 type Controller struct {
 	ID          kafka.NodeID      `json:"id"`
 	DirectoryID kafka.DirectoryID `json:"directory_id"`
-	// Address is HOST:PORT of its listener, "" if it did not say.
+	// Address is the HOST:PORT of the controller's listener, or "" if it is unknown.
 	Address string `json:"address"`
-	// Static is what its server.properties sets. Of secrets, and of the authorizer's keys, nodes
-	// tell no value, and it is empty. nil: it does not say, for the reason Err.
+	// Static holds the configs set in the controller's server.properties. Secrets and authorizer configs have empty values, because nodes withhold them.
+	// Static is nil if the controller did not report its config, and Err holds the cause.
 	Static map[string]string `json:"-"`
 	Err    error             `json:"-"`
 }
 
-// Plan is what a move from Apache's controllers to kvorum's will do, as the cluster is
-// now. It changes nothing.
+// Plan describes the migration from Apache Kafka controllers to kvorum controllers for the current state of the cluster. Creating a plan changes
+// nothing.
 type Plan struct {
 	ClusterID       string              `json:"cluster_id"`
 	MetadataVersion string              `json:"metadata_version"`
 	KRaftVersion    int16               `json:"kraft_version"`
-	Offset          kafka.Offset        `json:"offset"` // of the last record that was read
+	Offset          kafka.Offset        `json:"offset"` // offset of the last record read
 	Controllers     []Controller        `json:"controllers"`
 	Brokers         []Broker            `json:"brokers"`
 	Counts          Counts              `json:"counts"`
 	Findings        []migration.Finding `json:"findings"`
 	Steps           []migration.Step    `json:"steps"`
-	Estimate        string              `json:"estimate"` // in words
+	Estimate        string              `json:"estimate"` // expected duration, as text
 }
 
-// Broker is one broker in a plan.
+// Broker describes one broker in a plan.
 type Broker struct {
 	ID       kafka.BrokerID `json:"id"`
 	Address  string         `json:"address"`
-	Version  string         `json:"version"` // guessed from the requests that it knows
+	Version  string         `json:"version"` // inferred from the supported API versions
 	LogDirs  int            `json:"log_dirs"`
 	Fenced   bool           `json:"fenced"`
 	Replicas int            `json:"replicas"`
 }
 
-// Counts are what the metadata has; all of it is taken as it is.
+// Counts holds the number of metadata objects of each kind. All of them are imported unchanged.
 type Counts struct {
 	Topics     int `json:"topics"`
 	Partitions int `json:"partitions"`
@@ -74,7 +72,7 @@ type Counts struct {
 	Tokens     int `json:"delegation_tokens"`
 }
 
-// NewPlan decides on facts.
+// NewPlan creates a plan from f.
 func NewPlan(f *Facts) *Plan {
 	return &Plan{
 		ClusterID: f.ClusterID, MetadataVersion: f.Image.MetadataVersion().String(), KRaftVersion: f.KRaftVersion, Offset: f.Image.At().Offset,
@@ -82,7 +80,7 @@ func NewPlan(f *Facts) *Plan {
 	}
 }
 
-// Stops are the findings that stop the move: see migration.Stops.
+// Stops returns the findings that block the migration. See migration.Stops.
 func (p *Plan) Stops(toBrokers bool, allowed []string) []migration.Finding {
 	return migration.Stops(p.Findings, toBrokers, allowed)
 }
@@ -127,7 +125,7 @@ func count(im *image.Image) Counts {
 	return c
 }
 
-// passwords are the dynamic broker configs of type password, as "broker N KEY".
+// passwords returns the dynamic broker configs of type password, formatted as "broker N KEY".
 func passwords(im *image.Image) []string {
 	var out []string
 	for r := range im.Configs() {
@@ -143,12 +141,12 @@ func passwords(im *image.Image) []string {
 	return out
 }
 
-// estimate says how long it may take. The seconds are what an import of three
-// controllers, and a broker's stop and start, took on two busy cores.
+// estimate returns the expected duration of the migration. The times for importing three controllers and for restarting a broker were measured on two
+// busy cores.
 func estimate(f *Facts) string {
 	const stopAndStart = 30
 	n := f.Image.BrokerCount()
-	return fmt.Sprintf("reading the metadata took %d ms now, and an import reads it once on each controller; "+
-		"three controllers were replaced in 8 s by a script. Brokers that kvorum's take over: about %d s for each of %d, longer where logs are large",
+	return fmt.Sprintf("reading the metadata took %d ms, and the import reads it once on each controller; a script replaced three controllers in 8 s. "+
+		"Switching to kvorum brokers takes about %d s for each of the %d brokers (longer with large logs)",
 		f.ReadTime.Milliseconds(), stopAndStart, n)
 }

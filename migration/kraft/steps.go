@@ -8,37 +8,37 @@ import (
 	"kvorum/migration"
 )
 
-// steps are the operator's part.
+// steps returns the steps that the operator must perform.
 func steps(f *Facts) []migration.Step {
 	running := " --bootstrap-controller " + strings.Join(bootstrap(f), ",")
-	if closed(f) {
+	if secured(f) {
 		running += " --command-config client.properties"
 	}
 	return []migration.Step{
-		{Title: "Write a server.properties for each of kvorum's controllers", Why: "ids and listeners stay, so that the brokers " +
-			"find the new controllers where the old ones were; the directory is new, the old one is the way back", Nodes: files(f), Commands: certificates(f)},
-		{Title: "Stop all of Apache's controllers",
-			Why: "from here to step 4 the brokers serve produce and fetch, but no topic is created and no leader elected"},
-		{Title: "On each controller's machine, with the old directories of a majority, better of all, of the controllers (or copies) at hand",
-			Why: "the digest must be the same on every machine; the old directories are only read",
+		{Title: "Write a server.properties for each kvorum controller", Why: "keep the IDs and listeners so that the brokers find the new controllers at the " +
+			"same addresses; use a new directory and keep the old one for rollback", Nodes: files(f), Commands: certificates(f)},
+		{Title: "Stop all Apache Kafka controllers",
+			Why: "until step 4, the brokers serve produce and fetch requests, but topics cannot be created and leaders cannot be elected"},
+		{Title: "On each controller host, import the old directories (or copies) of a majority of the controllers, preferably all",
+			Why: "the digest must be the same on every host; the old directories are not modified",
 			Commands: []string{"kvorum storage format -c server.properties --import OLD/1 --import OLD/2 --import OLD/3 --dry-run",
 				"kvorum storage format -c server.properties --import OLD/1 --import OLD/2 --import OLD/3"}},
-		{Title: "Start kvorum's controllers", Why: "the brokers are not restarted", Commands: []string{"kvorum server --config server.properties"}},
-		{Title: "Compare, with the old directory that the import took",
+		{Title: "Start the kvorum controllers", Why: "the brokers do not need a restart", Commands: []string{"kvorum server --config server.properties"}},
+		{Title: "Verify the metadata against the old directory that the import used",
 			Commands: []string{"kvorum migrate kraft verify OLD/1" + running}},
-		{Title: "If kvorum's brokers are to take over: one at a time, on the same log directories, when every replica is in sync",
-			Why: "what broker-config refuses, kvorum's brokers do not have yet",
+		{Title: "To switch to kvorum brokers: replace one broker at a time, with the same log directories, while all replicas are in sync",
+			Why: "broker-config refuses configs that kvorum brokers do not support yet",
 			Commands: []string{"kvorum migrate broker-config server.properties --to kvorum --out kvorum.properties",
 				"kvorum server --config kvorum.properties"}, Nodes: f.ToKvorum()},
-		{Title: "The way back to Apache's controllers", Why: "until step 4 start the old ones again; after it stop kvorum's, " +
-			"export from the one whose log ends last for a majority of the ids, start Apache's controllers on that, and compare",
+		{Title: "To roll back to Apache Kafka controllers", Why: "before step 4, restart the old controllers; after step 4, stop the kvorum controllers, export " +
+			"from the one with the latest log for a majority of the node IDs, start Apache Kafka controllers on the exports, and verify",
 			Commands: []string{"kvorum metadata export DIR --to NEW/1 --node-id " + firstID(f),
 				"kvorum migrate kraft verify DIR" + running}},
 	}
 }
 
-// closed reports whether a command needs a way into the controllers' listener.
-func closed(f *Facts) bool {
+// secured reports whether commands need TLS or SASL settings to connect to the controller listener.
+func secured(f *Facts) bool {
 	return slices.ContainsFunc(f.Controllers, func(c Controller) bool {
 		first, _, _ := strings.Cut(c.Static["controller.listener.names"], ",")
 		return first != "" && migration.Spoken(c.Static, first) != "PLAINTEXT"
@@ -52,7 +52,7 @@ func firstID(f *Facts) string {
 	return fmt.Sprint(f.Controllers[0].ID)
 }
 
-// certificates are how those of the Raft port are made, where it needs any.
+// certificates returns the commands that create certificates for the Raft port, or nil if none are needed.
 func certificates(f *Facts) []string {
 	var nodes []string
 	for _, c := range f.Controllers {
@@ -61,5 +61,5 @@ func certificates(f *Facts) []string {
 		}
 		nodes = append(nodes, fmt.Sprintf("%d@%s", c.ID, host(c.Address)))
 	}
-	return []string{"kvorum tls init", "kvorum tls issue --node " + strings.Join(nodes, ",") + "   (node-ID/raft.pem and raft-ca.pem go to each controller)"}
+	return []string{"kvorum tls init", "kvorum tls issue --node " + strings.Join(nodes, ",") + "   (copy node-ID/raft.pem and raft-ca.pem to each controller)"}
 }

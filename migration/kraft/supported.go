@@ -7,20 +7,20 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Supported reports why kvorum's controllers cannot go on with this metadata, nil if
-// they can.
+// Supported returns an error if kvorum controllers cannot use this metadata.
 func Supported(im *image.Image) error {
 	mv := im.MetadataVersion()
 	if mv < image.MinMetadataVersion || mv > image.MaxMetadataVersion {
-		return fmt.Errorf("the cluster's metadata.version is %s, and kvorum runs at %s to %s: set one of those with Apache's kafka-features before the import",
+		return fmt.Errorf("the cluster's metadata.version is %s, but kvorum supports %s to %s: set a supported version with Apache Kafka's kafka-features before "+
+			"the import",
 			mv, image.MinMetadataVersion, image.MaxMetadataVersion)
 	}
 	if s := im.ZkMigrationState(); s == image.ZkPreMigration || s == image.ZkMigration {
-		return errors.New("the cluster is in the middle of a migration from ZooKeeper: finish that before the import")
+		return errors.New("a migration from ZooKeeper is in progress: finalize it before the import")
 	}
 	for _, f := range image.SupportedFeatures() {
 		if level := im.FeatureLevel(f.Name); level > f.MaxSupportedVersion {
-			return fmt.Errorf("the cluster's %s is %d, and kvorum knows levels up to %d: use a newer kvorum", f.Name, level, f.MaxSupportedVersion)
+			return fmt.Errorf("the cluster's %s is %d, but kvorum supports only levels up to %d: upgrade kvorum", f.Name, level, f.MaxSupportedVersion)
 		}
 	}
 	return nil

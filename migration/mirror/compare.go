@@ -15,21 +15,20 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Kind says how a node differs.
+// Kind describes how a znode differs.
 type Kind string
 
 // The kinds of differences.
 const (
-	Missing   Kind = "missing"   // ZooKeeper does not have it
-	Extra     Kind = "extra"     // ZooKeeper alone has it
-	Different Kind = "different" // they say different things
-	// Behind is a partition's state whose version is below the partition epoch: after a
-	// rollback brokers would refuse it as old.
+	Missing   Kind = "missing"   // only in the image
+	Extra     Kind = "extra"     // only in ZooKeeper
+	Different Kind = "different" // in both, with different content
+	// Behind means that the version of a partition state znode is lower than the partition epoch. After a rollback, brokers would reject the state as
+	// stale.
 	Behind Kind = "behind"
 )
 
-// Difference is one node in which ZooKeeper and the metadata log do not agree. The
-// texts have no secrets.
+// Difference describes one znode on which ZooKeeper and the metadata log disagree. Secrets are redacted.
 type Difference struct {
 	Path      string `json:"path"`
 	Kind      Kind   `json:"kind"`
@@ -37,26 +36,26 @@ type Difference struct {
 	Image     string `json:"image,omitempty"`
 }
 
-// Comparison is ZooKeeper beside the image of one offset.
+// Comparison is the result of comparing ZooKeeper with the image at one offset.
 type Comparison struct {
-	Offset kafka.Offset      `json:"offset"` // the last one that the image contains
+	Offset kafka.Offset      `json:"offset"` // last offset included in the image
 	Epoch  kafka.LeaderEpoch `json:"epoch"`
-	// Items is the number of nodes that were compared.
+	// Items is the number of znodes compared.
 	Items int `json:"items"`
-	// ZooKeeperHash and ImageHash are SHA-256 of what each side says, path by path: equal
-	// exactly if no item is missing, extra or different.
+	// ZooKeeperHash and ImageHash are SHA-256 digests of each side's paths and canonical content. They are equal if and only if no item is missing,
+	// extra or different.
 	ZooKeeperHash string       `json:"zookeeper_sha256"`
 	ImageHash     string       `json:"image_sha256"`
-	Differences   []Difference `json:"differences"` // by path
-	// OnlyInLog is what the image holds and ZooKeeper has no place for.
+	Differences   []Difference `json:"differences"` // sorted by path
+	// OnlyInLog lists the metadata in the image that ZooKeeper cannot store.
 	OnlyInLog []string `json:"only_in_log"`
 }
 
-// Equal reports whether nothing differs.
+// Equal reports whether there are no differences.
 func (c *Comparison) Equal() bool { return len(c.Differences) == 0 }
 
-// Compare compares what ZooKeeper holds with an image, item by item. secret is the
-// brokers' password.encoder.secret. A node that cannot be read differs.
+// Compare compares the contents of ZooKeeper with an image, item by item. secret is the brokers' password.encoder.secret. A znode that cannot be
+// parsed counts as a difference.
 func Compare(tree *znode.Tree, im *image.Image, secret string) Comparison {
 	wanted := convert.All(im, convert.WriteOptions{Secret: secret, Random: random})
 	c := comparer{tree: tree, secret: secret, ours: map[string]string{}, theirs: map[string]string{}, found: map[string]Difference{}}
@@ -84,9 +83,8 @@ func Compare(tree *znode.Tree, im *image.Image, secret string) Comparison {
 	return out
 }
 
-// Unheld is what ZooKeeper does not hold of an image and will not: what it has no place for,
-// and nodes that are larger than it takes, unless they are there. Passwords are left out
-// where secret is "".
+// Unheld lists the metadata in an image that dual write cannot store in ZooKeeper: items that have no znode representation, and znodes above the
+// default size limit that ZooKeeper has not accepted. It skips passwords if secret is "".
 func Unheld(tree *znode.Tree, im *image.Image, secret string) (out []string) {
 	wanted := convert.All(im, convert.WriteOptions{Secret: secret, Random: random})
 	for _, p := range wanted.Problems {
@@ -96,25 +94,26 @@ func Unheld(tree *znode.Tree, im *image.Image, secret string) (out []string) {
 	}
 	for _, n := range wanted.Nodes {
 		if have, _ := tree.Get(n.Path); len(n.Data) > zk.DefaultNode && len(have.Data) <= zk.DefaultNode {
-			out = append(out, fmt.Sprintf("%s: ZooKeeper did not take its %d bytes: raise jute.maxbuffer on its servers and brokers", n.Path, len(n.Data)))
+			out = append(out,
+				fmt.Sprintf("%s: ZooKeeper rejected the znode of %d bytes: raise jute.maxbuffer on the ZooKeeper servers and the brokers", n.Path, len(n.Data)))
 		}
 	}
 	return out
 }
 
-// comparer collects what both sides say.
+// comparer collects the content of both sides.
 type comparer struct {
 	tree         *znode.Tree
 	secret       string
-	ours, theirs map[string]string // path to meaning
+	ours, theirs map[string]string // canonical content by path, for the image and ZooKeeper
 	found        map[string]Difference
 }
 
-// node compares a node that the image asks for.
+// node compares a znode that the image requires.
 func (c *comparer) node(n convert.Node) {
-	ours, shown := c.meaning(n.Path, n.Data)
+	ours, shown := c.canonical(n.Path, n.Data)
 	have, exists := c.tree.Get(n.Path)
-	theirs, theirsShown := c.meaning(n.Path, have.Data)
+	theirs, theirsShown := c.canonical(n.Path, have.Data)
 	if ours != "" {
 		c.ours[n.Path] = ours
 	}
@@ -134,33 +133,33 @@ func (c *comparer) node(n convert.Node) {
 		d.Kind = Extra
 	default:
 		if d.Kind = Different; d.Image == d.ZooKeeper {
-			d.ZooKeeper += ", with another secret"
+			d.ZooKeeper += ", with a different secret"
 		}
 	}
 	c.found[n.Path] = d
 }
 
-// extra notes a node that the image does not ask for, if it says anything.
+// extra records a znode that is not in the image, unless the znode is empty.
 func (c *comparer) extra(path string) {
 	n, _ := c.tree.Get(path)
-	if theirs, shown := c.meaning(path, n.Data); theirs != "" {
+	if theirs, shown := c.canonical(path, n.Data); theirs != "" {
 		c.theirs[path] = theirs
 		c.found[path] = Difference{Path: path, Kind: Extra, ZooKeeper: shown}
 	}
 }
 
-// meaning is what data says, and the same to be shown.
-func (c *comparer) meaning(path string, data []byte) (text, shown string) {
+// canonical returns the canonical form of data, without and with secrets redacted.
+func (c *comparer) canonical(path string, data []byte) (text, shown string) {
 	text, err := convert.Meaning(path, data, c.secret, false)
 	if err != nil {
-		text = "cannot be read: " + err.Error()
+		text = "cannot be parsed: " + err.Error()
 		return text, text
 	}
-	shown, _ = convert.Meaning(path, data, c.secret, true) // as before: no error
+	shown, _ = convert.Meaning(path, data, c.secret, true) // cannot fail, because the first call succeeded
 	return text, shown
 }
 
-// hash is a digest of what a side says.
+// hash returns a digest of one side's content.
 func hash(items map[string]string) string {
 	h := sha256.New()
 	for _, path := range slices.Sorted(maps.Keys(items)) {

@@ -13,7 +13,7 @@ import (
 
 const secret = "the brokers' secret"
 
-// sample is an image with an item of every kind.
+// sample returns an image with one item of every kind.
 func sample(t *testing.T) *image.Image {
 	t.Helper()
 	id := kafka.TopicID{15: 1}
@@ -40,7 +40,7 @@ func sample(t *testing.T) *image.Image {
 	return d.Apply(image.Position{Offset: 70, Epoch: 4})
 }
 
-// mirrored is the tree that dual write makes of an image.
+// mirrored returns the tree that dual write produces for an image.
 func mirrored(t *testing.T, im *image.Image) *znode.Tree {
 	t.Helper()
 	tree := znode.NewTree()
@@ -52,38 +52,38 @@ func mirrored(t *testing.T, im *image.Image) *znode.Tree {
 	return tree
 }
 
-// TestDifferencesFromZooKeeperAreNamed: what is the same is equal whatever its spelling, and each difference
-// is told by its path, without secrets.
-func TestDifferencesFromZooKeeperAreNamed(t *testing.T) {
+// TestCompareReportsDifferences checks that equivalent znodes compare equal regardless of formatting, and that each difference is reported by path
+// and without secrets.
+func TestCompareReportsDifferences(t *testing.T) {
 	for _, c := range []struct {
-		name, path, data string // "" takes the node away
-		want             Kind   // "" for none
-		hashes           bool   // the hashes differ
+		name, path, data string // empty data removes the znode
+		want             Kind   // "" means no difference
+		hashes           bool   // whether the hashes should differ
 	}{
 		{"nothing", "", "", "", false},
-		{"another spelling of a number", "/config/users/a%20user",
+		{"different number format", "/config/users/a%20user",
 			`{"config":{"request_percentage":"1e1","SCRAM-SHA-256":"salt=c2FsdA==,stored_key=c3RvcmVk,server_key=c2VydmVy,iterations=4096"},"version":1}`,
 			"", false},
-		{"another epoch of a controller, another order", "/brokers/topics/t/partitions/0/state",
+		{"different controller epoch and ISR order", "/brokers/topics/t/partitions/0/state",
 			`{"version":1,"leader":1,"leader_epoch":0,"controller_epoch":99,"isr":[1,2]}`, "", false},
-		{"an entity without values", "/config/clients/c", `{"version":1,"config":{}}`, "", false},
-		{"another leader", "/brokers/topics/t/partitions/0/state",
+		{"entity without values", "/config/clients/c", `{"version":1,"config":{}}`, "", false},
+		{"different leader", "/brokers/topics/t/partitions/0/state",
 			`{"version":1,"leader":2,"leader_epoch":0,"controller_epoch":4,"isr":[1,2]}`, Different, true},
 		{"garbage", "/brokers/topics/t", "garbage", Different, true},
-		{"no configuration", "/config/topics/t", "", Missing, true},
-		{"a topic more", "/brokers/topics/more",
+		{"missing config", "/config/topics/t", "", Missing, true},
+		{"extra topic", "/brokers/topics/more",
 			`{"version":3,"topic_id":"AAAAAAAAAAAAAAAAAAAACQ","partitions":{"0":[1]},"adding_replicas":{},"removing_replicas":{}}`, Extra, true},
-		{"a rule more", "/kafka-acl/Topic/t",
+		{"extra ACL", "/kafka-acl/Topic/t",
 			`{"version":1,"acls":[{"principal":"User:a","permissionType":"Allow","operation":"Read","host":"*"},` +
 				`{"principal":"User:b","permissionType":"Deny","operation":"Read","host":"*"}]}`, Different, true},
-		{"no rules", "/kafka-acl/Topic/t", "", Missing, true},
-		{"another credential", "/config/users/a%20user",
+		{"missing ACLs", "/kafka-acl/Topic/t", "", Missing, true},
+		{"different credential", "/config/users/a%20user",
 			`{"config":{"request_percentage":"10.0","SCRAM-SHA-256":"salt=c2FsdA==,stored_key=c3RvcmVk,server_key=b3RoZXI=,iterations=4096"},"version":1}`,
 			Different, true},
-		{"no token", "/delegation_token/tokens/tok", "", Missing, true},
-		{"a deletion that nobody carries out", "/admin/delete_topics/t", "x", Extra, true},
-		{"another block", znode.ProducerIDBlockPath, `{"version":1,"broker":1,"block_start":"0","block_end":"999"}`, Different, true},
-		{"a password that cannot be decrypted", "/config/brokers/1", `{"version":1,"config":{"listener.name.x.ssl.key.password":"nonsense"}}`, Different, true},
+		{"missing token", "/delegation_token/tokens/tok", "", Missing, true},
+		{"stale topic deletion", "/admin/delete_topics/t", "x", Extra, true},
+		{"different producer ID block", znode.ProducerIDBlockPath, `{"version":1,"broker":1,"block_start":"0","block_end":"999"}`, Different, true},
+		{"undecryptable password", "/config/brokers/1", `{"version":1,"config":{"listener.name.x.ssl.key.password":"nonsense"}}`, Different, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			im := sample(t)
@@ -99,7 +99,7 @@ func TestDifferencesFromZooKeeperAreNamed(t *testing.T) {
 				t.Fatalf("%+v", got)
 			}
 			if (got.ZooKeeperHash != got.ImageHash) != c.hashes {
-				t.Errorf("hashes %s and %s", got.ZooKeeperHash, got.ImageHash)
+				t.Errorf("unexpected hashes %s and %s", got.ZooKeeperHash, got.ImageHash)
 			}
 			for _, d := range got.Differences {
 				if d.Path != c.path || d.Kind != c.want || strings.Contains(d.Image+d.ZooKeeper, "hunter2") ||
@@ -107,17 +107,17 @@ func TestDifferencesFromZooKeeperAreNamed(t *testing.T) {
 					t.Errorf("%+v", d)
 				}
 			}
-			// What dual write would write, and nothing else, is different.
+			// Compare reports a difference if and only if dual write would write something.
 			nodes := convert.All(im, convert.WriteOptions{ControllerEpoch: 4, Secret: secret, Random: random}).Nodes
 			writes := convert.Writes(tree, append(nodes, convert.Extra(tree, im, nodes)...))
 			if (len(writes) == 0) != got.Equal() {
-				t.Errorf("it would write %+v", writes)
+				t.Errorf("dual write disagrees with Compare: got writes %+v", writes)
 			}
 		})
 	}
 }
 
-// It is one of the version alone: what the states say is equal.
+// Only the znode version differs; the partition states are equal.
 func TestAVersionBelowThePartitionEpochIsADifference(t *testing.T) {
 	im := sample(t)
 	tree := mirrored(t, im)

@@ -1,6 +1,4 @@
-// Package mirror keeps ZooKeeper written while brokers may still go back to it
-// (KIP-866, dual write), and compares what ZooKeeper holds with an image. The
-// migration's driver gives each image to a Mirror after it has been committed;
-// package convert says which nodes an image asks for, and package zk carries the
-// writes out under the fence of a claim.
+// Package mirror implements dual write (KIP-866), which keeps ZooKeeper up to date for as long as a rollback is possible. It also compares the
+// contents of ZooKeeper with a metadata image. The migration driver passes each committed image to a Mirror. Package convert computes the znodes that
+// the image requires, and package zk executes the writes, fenced by the controller's claim.
 package mirror

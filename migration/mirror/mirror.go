@@ -19,117 +19,106 @@ import (
 )
 
 const (
-	// maxConflicts is how often a node may turn out to be changed behind our back
-	// while one image is written. Somebody who writes without end is no reason to go on
-	// without end.
+	// maxConflicts limits how often a concurrent modification is retried while writing one image, so that another writer cannot keep Apply busy forever.
 	maxConflicts = 8
-	// pause is the rest after a lost connection; the client connects by itself.
-	pause = 100 * time.Millisecond
-	// tries is how often a connection must end at a large node before its size is taken for
-	// the reason.
-	tries = 2
+	// reconnectBackoff is the delay after a lost connection. The client reconnects automatically.
+	reconnectBackoff = 100 * time.Millisecond
+	// tooLargeAfterTries is the number of times that the connection must drop while writing a large znode before the size is assumed to be the cause.
+	tooLargeAfterTries = 2
 )
 
-// ErrOlder is in the chain when an image is older than what ZooKeeper holds.
+// ErrOlder is returned, wrapped, if an image is older than the metadata in ZooKeeper.
 var ErrOlder = errors.New("ZooKeeper holds newer metadata")
 
-// Config is what a Mirror is made of.
+// Config configures a Mirror.
 type Config struct {
 	Client *zk.Client
-	// Fence is that of our claim; the Mirror is its one user from now on.
+	// Fence is the fence of this controller's claim. The Mirror takes exclusive ownership of it.
 	Fence *zk.Fence
-	// Secret is the brokers' password.encoder.secret, "" if they have none.
+	// Secret is the brokers' password.encoder.secret, or "" if they have none.
 	Secret string
-	// Read is what Client.Read has read since the claim, for the first reconciliation to
-	// compare with; nil to read. The Mirror changes it, and keeps it no longer than that.
+	// Read is a tree that Client.Read returned after the claim, for use by the first reconciliation. If it is nil, the Mirror reads ZooKeeper itself.
+	// The Mirror modifies the tree and releases it after that reconciliation.
 	Read *znode.Tree
-	// Waits, which may be nil, is called while Apply waits for ZooKeeper: with each error
-	// that says that the connection is lost.
+	// Waits, if not nil, is called with each connection error while Apply waits for ZooKeeper.
 	Waits func(err error)
 }
 
-// Mirror writes images to ZooKeeper. It has one user at a time.
+// Mirror writes images to ZooKeeper. It is not safe for concurrent use.
 //
-// Nothing that it remembers is needed to go on: a new Mirror, of this controller or
-// of the next, begins with a reconciliation that reads ZooKeeper and writes what is
-// different, and nothing else.
+// A Mirror has no state that must survive a failover. A new Mirror, on this controller or the next, starts with a reconciliation that reads ZooKeeper
+// and writes only the differences.
 type Mirror struct {
 	config Config
-	// at is the image that ZooKeeper holds, nil if that is not known.
+	// at is the image that ZooKeeper holds, or nil if that is unknown.
 	at *image.Image
-	// large are the nodes that ZooKeeper did not take.
+	// large holds the znodes that ZooKeeper rejected, by path.
 	large map[string]tooLarge
 }
 
-// tooLarge is a node that was not taken: with how many bytes, and how often in a row.
+// tooLarge records the size of a rejected znode and the number of consecutive failures.
 type tooLarge struct{ bytes, tries int }
 
-// New returns a Mirror that has not looked at ZooKeeper yet.
+// New returns a Mirror that has not yet read ZooKeeper.
 func New(c Config) *Mirror { return &Mirror{config: c} }
 
-// Written is what /migration says: the last offset of the metadata log that
-// ZooKeeper has, and its epoch.
+// Written returns the position stored in /migration: the last metadata log offset written to ZooKeeper, and its epoch.
 func (m *Mirror) Written() (kafka.Offset, kafka.LeaderEpoch) {
 	v := m.config.Fence.Migration.Value
 	return v.Offset, v.Epoch
 }
 
-// Report is what one Apply did.
+// Report describes the work done by one call to Apply.
 type Report struct {
-	// Writes is the number of nodes that were created, set, deleted or told of.
+	// Writes is the number of znodes created, updated or deleted, including change notifications.
 	Writes int
-	// Reconciled says that everything was read and compared, not only what changed.
+	// Reconciled is true if the entire tree was read and compared, rather than only the changes.
 	Reconciled bool
-	// Conflicts is the number of times that a node was changed behind our back.
+	// Conflicts is the number of concurrent modifications detected.
 	Conflicts int
-	// Problems are what of the image ZooKeeper cannot hold, with reasons. The rest was
-	// written.
+	// Problems lists the parts of the image that ZooKeeper cannot store, with reasons. Everything else was written.
 	Problems []znode.Problem
 }
 
-// Apply makes ZooKeeper hold an image, and then says so in /migration: when it
-// returns without an error, both are on a majority of the ZooKeeper servers. The
-// image must be committed, and complete: what is not in it is deleted.
+// Apply writes an image to ZooKeeper and then records its offset in /migration. If Apply returns no error, a majority of the ZooKeeper servers have
+// both. The image must be committed and complete, because anything that is not in it is deleted.
 //
-// Only nodes that mean something else than the image are written, each with the
-// version that was read just before. A node that was changed behind our back is read
-// and written again. One that is too large for ZooKeeper is a problem of the report, and
-// stays as it is. When the connection or the session is lost, Apply waits for the
-// next, reads what became of the transaction on its way, and goes on. It gives up
-// when ctx ends, which also ends the client; with zk.ErrDeposed when another
-// controller has claimed ZooKeeper; with ErrOlder, without a write, when the image is
-// older than what is there. After an error the next Apply reconciles.
+// Apply writes only the znodes that differ from the image, each conditional on the version that it just read. If a znode was modified concurrently,
+// Apply reads and writes it again. If a znode is too large for ZooKeeper, Apply leaves it unchanged and adds a problem to the report. If the
+// connection or session is lost, Apply waits to reconnect, determines the outcome of the in-flight transaction, and continues.
+//
+// Apply fails if ctx is done, which also closes the client. It returns zk.ErrDeposed if another controller has claimed ZooKeeper, and ErrOlder,
+// without writing, if the image is older than the metadata in ZooKeeper. After an error, the next Apply reconciles.
 func (m *Mirror) Apply(ctx context.Context, im *image.Image) (Report, error) {
 	if written, _ := m.Written(); im.At().Offset < written {
 		return Report{}, fmt.Errorf("write the metadata up to offset %d to ZooKeeper: %w, up to offset %d", im.At().Offset, ErrOlder, written)
 	}
-	var conflicts, doubts int
+	var conflicts, deposedRetries int
 	for {
 		report, err := m.write(ctx, im)
 		if err == nil {
 			m.at = im
-			maps.DeleteFunc(m.large, func(_ string, n tooLarge) bool { return n.tries < tries }) // it was the connection
+			maps.DeleteFunc(m.large, func(_ string, n tooLarge) bool { return n.tries < tooLargeAfterTries }) // the connection caused these failures, not the size
 			report.Conflicts = conflicts
 			return report, nil
 		}
 		var conflict *zk.ConflictError
 		var large *zk.TooLargeError
 		if errors.As(err, &large) {
-			m.refused(large)
+			m.recordTooLarge(large)
 		}
 		switch {
 		case errors.As(err, &conflict) && conflicts < maxConflicts:
 			if conflicts++; conflicts > 1 {
-				m.at = nil // it is not what changed alone: look at everything
+				m.at = nil // repeated conflicts require a full reconciliation
 			}
 			continue
-		case ctx.Err() == nil && (zk.Lost(err) || large != nil || errors.Is(err, zk.ErrDeposed) && doubts == 0):
-			// A transaction of ours whose answer was lost may have moved /migration, which then
-			// looks like somebody else's work.
+		case ctx.Err() == nil && (zk.Lost(err) || large != nil || errors.Is(err, zk.ErrDeposed) && deposedRetries == 0):
+			// If the response to one of this controller's transactions was lost, /migration may have a new version that looks like another controller's write.
 			if errors.Is(err, zk.ErrDeposed) {
-				doubts++
+				deposedRetries++
 			}
-			clock.Rest(ctx, pause)
+			clock.Rest(ctx, reconnectBackoff)
 			if err = m.refence(ctx); err == nil {
 				continue
 			}
@@ -139,8 +128,8 @@ func (m *Mirror) Apply(ctx context.Context, im *image.Image) (Report, error) {
 	}
 }
 
-// refused remembers a node that ZooKeeper did not take.
-func (m *Mirror) refused(e *zk.TooLargeError) {
+// recordTooLarge records a znode that ZooKeeper rejected.
+func (m *Mirror) recordTooLarge(e *zk.TooLargeError) {
 	if m.config.Waits != nil {
 		m.config.Waits(e)
 	}
@@ -149,14 +138,14 @@ func (m *Mirror) refused(e *zk.TooLargeError) {
 	}
 	n := tooLarge{e.Bytes, m.large[e.Path].tries + 1}
 	if !zk.Lost(e) {
-		n.tries = tries // it was not even sent
+		n.tries = tooLargeAfterTries // the client rejected it without sending it
 	}
 	m.large[e.Path] = n
 }
 
-// fitting are the writes without those that ZooKeeper does not take, and without what
-// would be below a node that is missing for it.
-func (m *Mirror) fitting(writes []znode.Write, report *Report) []znode.Write {
+// dropOversized returns writes without the znodes that are too large for ZooKeeper, and without the descendants of znodes that could not be created
+// for that reason.
+func (m *Mirror) dropOversized(writes []znode.Write, report *Report) []znode.Write {
 	if len(m.large) == 0 {
 		return writes
 	}
@@ -166,9 +155,10 @@ func (m *Mirror) fitting(writes []znode.Write, report *Report) []znode.Write {
 		known := m.large[w.Path]
 		switch {
 		case slices.ContainsFunc(missing, func(parent string) bool { return strings.HasPrefix(w.Path, parent) }):
-		case known.tries >= tries && len(w.Data) >= known.bytes:
+		case known.tries >= tooLargeAfterTries && len(w.Data) >= known.bytes:
 			report.Problems = append(report.Problems, znode.Problem{Path: w.Path, Severity: znode.Blocking,
-				Err: fmt.Errorf("ZooKeeper does not take %d bytes, and keeps what it has: raise jute.maxbuffer on its servers and brokers", len(w.Data))})
+				Err: fmt.Errorf("ZooKeeper rejects a znode of %d bytes and keeps the previous value: raise jute.maxbuffer on the ZooKeeper servers and the brokers",
+					len(w.Data))})
 			if w.Op == znode.Create {
 				missing = append(missing, w.Path+"/")
 			}
@@ -179,7 +169,7 @@ func (m *Mirror) fitting(writes []znode.Write, report *Report) []znode.Write {
 	return out
 }
 
-// refence waits for the connection and finds out whether we may still write.
+// refence waits for the connection and checks that this controller still holds the claim.
 func (m *Mirror) refence(ctx context.Context) error {
 	for {
 		err := m.config.Client.Refence(ctx, m.config.Fence)
@@ -189,13 +179,13 @@ func (m *Mirror) refence(ctx context.Context) error {
 		if m.config.Waits != nil {
 			m.config.Waits(err)
 		}
-		if !clock.Rest(ctx, pause) {
+		if !clock.Rest(ctx, reconnectBackoff) {
 			return errors.Join(context.Cause(ctx), err)
 		}
 	}
 }
 
-// write reads what the image may change and writes what is different.
+// write reads the znodes that the image may affect and writes the differences.
 func (m *Mirror) write(ctx context.Context, im *image.Image) (Report, error) {
 	options := convert.WriteOptions{ControllerEpoch: m.config.Fence.Migration.Value.ControllerEpoch, Secret: m.config.Secret, Random: random}
 	report := Report{Reconciled: m.at == nil}
@@ -203,7 +193,7 @@ func (m *Mirror) write(ctx context.Context, im *image.Image) (Report, error) {
 	var wanted convert.Wanted
 	var err error
 	if m.at == nil {
-		if tree, m.config.Read = m.config.Read, nil; tree == nil { // a second try looks at ZooKeeper itself
+		if tree, m.config.Read = m.config.Read, nil; tree == nil { // a retry reads ZooKeeper again
 			if tree, err = m.config.Client.Read(ctx, nil); err != nil {
 				return report, err
 			}
@@ -213,11 +203,11 @@ func (m *Mirror) write(ctx context.Context, im *image.Image) (Report, error) {
 	} else {
 		tree, wanted = znode.NewTree(), convert.Changed(image.Diff(m.at, im), options)
 	}
-	if err := m.look(ctx, tree, wanted.Nodes, m.at != nil); err != nil {
+	if err := m.prefetch(ctx, tree, wanted.Nodes, m.at != nil); err != nil {
 		return report, err
 	}
 	report.Problems = wanted.Problems
-	writes := convert.WithNotices(m.fitting(convert.Writes(tree, wanted.Nodes), &report), func(path string) bool { _, ok := tree.Get(path); return ok })
+	writes := convert.WithNotices(m.dropOversized(convert.Writes(tree, wanted.Nodes), &report), func(path string) bool { _, ok := tree.Get(path); return ok })
 	report.Writes = len(writes)
 	at := im.At()
 	mine := m.config.Fence.Migration.Value
@@ -226,26 +216,26 @@ func (m *Mirror) write(ctx context.Context, im *image.Image) (Report, error) {
 	})
 }
 
-// look reads into the tree what writing must know of nodes: they themselves if
-// fresh, the parents of those that are missing, and where brokers watch.
-func (m *Mirror) look(ctx context.Context, tree *znode.Tree, nodes []convert.Node, fresh bool) error {
+// prefetch reads into tree the znodes needed to compute the writes: the znodes themselves if fresh is true, the ancestors of missing znodes, and the
+// notification parents that brokers watch.
+func (m *Mirror) prefetch(ctx context.Context, tree *znode.Tree, nodes []convert.Node, fresh bool) error {
 	if len(nodes) == 0 {
 		return nil
 	}
-	asked := map[string]bool{}
+	queued := map[string]bool{}
 	var paths []string
-	ask := func(path string) {
-		if !asked[path] {
-			asked[path] = true
+	enqueue := func(path string) {
+		if !queued[path] {
+			queued[path] = true
 			paths = append(paths, path)
 		}
 	}
 	for _, path := range znode.ChangePaths {
-		ask(path)
+		enqueue(path)
 	}
 	for _, n := range nodes {
 		if fresh && (n.Data != nil || n.Gone) {
-			ask(n.Path)
+			enqueue(n.Path)
 		}
 	}
 	if err := m.get(ctx, tree, paths); err != nil {
@@ -258,14 +248,14 @@ func (m *Mirror) look(ctx context.Context, tree *znode.Tree, nodes []convert.Nod
 		}
 		for path := n.Path; path != "/"; path = znode.Parent(path) {
 			if _, ok := tree.Get(path); !ok {
-				ask(path)
+				enqueue(path)
 			}
 		}
 	}
 	return m.get(ctx, tree, paths)
 }
 
-// get reads nodes into the tree. The parents of a node that is there are there.
+// get reads znodes into tree. It also adds the ancestors of each existing znode, because they must exist too.
 func (m *Mirror) get(ctx context.Context, tree *znode.Tree, paths []string) error {
 	if len(paths) == 0 {
 		return nil
@@ -288,8 +278,8 @@ func (m *Mirror) get(ctx context.Context, tree *znode.Tree, paths []string) erro
 	return nil
 }
 
-// random is the salt and the initialization vector of one password.
+// random returns the salt and the initialization vector for one password.
 func random() (out [272]byte) {
-	rand.Read(out[:]) // never fails: crypto/rand ends the process instead
+	rand.Read(out[:]) // never returns an error; crypto/rand crashes the process instead
 	return out
 }

@@ -1,7 +1,5 @@
-// Package progress is what people and scripts see of a migration from ZooKeeper that
-// is under way. The active controller fills it from its driver (node), it
-// travels as JSON in the answer to DescribeMigration, and the command line shows it.
-// It is pure.
+// Package progress defines the status of a running migration from ZooKeeper, as shown to operators and scripts. The active controller fills it in
+// from its driver (package node) and returns it as JSON in the DescribeMigration response, and the CLI displays it. The package does no I/O.
 package progress
 
 import (
@@ -12,53 +10,51 @@ import (
 	"kvorum/migration/driver"
 )
 
-// Progress is where one controller's part of the migration stands.
+// Progress is the migration status reported by one controller.
 type Progress struct {
 	Node   kafka.NodeID `json:"node"`
-	Active bool         `json:"active"` // it leads the quorum; only then is the rest more than the log's
+	Active bool         `json:"active"` // true on the quorum leader; other controllers report only the log state
 	// ZooKeeper is the controller's zookeeper.connect.
 	ZooKeeper string `json:"zookeeper"`
 	ClusterID string `json:"cluster_id"`
-	// State is one of driver.State, by name, and Log the state in the metadata log: none,
-	// pre-migration, migration, post-migration.
+	// State is the name of a driver.State. Log is the state in the metadata log: none, pre-migration, migration or post-migration.
 	State string `json:"state"`
 	Log   string `json:"log"`
-	// Reason is why State is STOPPED, and Error why the last step failed, which is tried
-	// again.
+	// Reason explains why State is STOPPED. Error is the error of the last failed step, which is retried.
 	Reason string `json:"reason,omitempty"`
 	Error  string `json:"error,omitempty"`
-	// Action is the step under way, since SinceMs of the Unix epoch.
+	// Action is the step in progress, and SinceMs is its start time in Unix milliseconds.
 	Action  string `json:"action,omitempty"`
 	SinceMs int64  `json:"since_ms,omitempty"`
-	// NodesRead are the nodes of ZooKeeper that were read for the copy.
+	// NodesRead is the number of znodes read for the metadata copy.
 	NodesRead int `json:"nodes_read,omitempty"`
-	// Offset is the end of the committed log, inclusive, Written up to where ZooKeeper
-	// holds it (-1: not yet in this leadership), and Lag what lies between in dual write.
+	// Offset is the last committed offset. Written is the last offset written to ZooKeeper, or -1 if nothing has been written in this leader epoch. Lag
+	// is the difference between them during dual write.
 	Offset  kafka.Offset `json:"offset"`
 	Written kafka.Offset `json:"written"`
 	Lag     int64        `json:"lag"`
-	// ControllerEpoch is /controller_epoch of our claim, 0 before it.
+	// ControllerEpoch is the /controller_epoch of this controller's claim, or 0 before the claim.
 	ControllerEpoch int32 `json:"controller_epoch"`
-	// AwaitedControllers have not registered as ready for a migration, AwaitedBrokers
-	// are in ZooKeeper and have not registered here.
+	// AwaitedControllers lists the controllers that have not registered as ready for migration. AwaitedBrokers lists the brokers in ZooKeeper that have
+	// not registered with this controller.
 	AwaitedControllers []kafka.NodeID   `json:"awaited_controllers"`
 	AwaitedBrokers     []kafka.BrokerID `json:"awaited_brokers"`
 	ZooKeeperMode      []kafka.BrokerID `json:"zookeeper_mode_brokers"`
 	KRaftMode          []kafka.BrokerID `json:"kraft_mode_brokers"`
-	// Told says how far the brokers in ZooKeeper mode have been told.
+	// Told reports how much metadata each broker in ZooKeeper mode has received.
 	Told []Told `json:"told"`
 }
 
-// Told is how far one broker in ZooKeeper mode has been told of the metadata.
+// Told reports how much metadata one broker in ZooKeeper mode has received.
 type Told struct {
 	Broker  kafka.BrokerID `json:"broker"`
 	Address string         `json:"address"`
-	Offset  kafka.Offset   `json:"offset"` // -1 before the first
+	Offset  kafka.Offset   `json:"offset"` // -1 before the first update
 	Lag     int64          `json:"lag"`
 	Error   string         `json:"error,omitempty"`
 }
 
-// LogName names a state of the metadata log.
+// LogName returns the name of a migration state in the metadata log.
 func LogName(s driver.LogState) string {
 	switch s {
 	case driver.None:
@@ -73,49 +69,49 @@ func LogName(s driver.LogState) string {
 	return fmt.Sprintf("unknown (%d)", s)
 }
 
-// Next says what is awaited, and whose turn it is.
+// Next describes the next step. The prefix states whether the operator or the controllers perform it.
 func (p *Progress) Next() string {
 	switch p.State {
 	case driver.Inactive.String():
-		return "nobody's: another controller is active, or none"
+		return "none: this is not the active controller"
 	case driver.WaitForQuorum.String():
 		if len(p.AwaitedControllers) == 0 {
-			return "the controllers': they look at ZooKeeper"
+			return "controllers: reading the state of ZooKeeper"
 		}
-		return fmt.Sprintf("yours: start the controllers %s with zookeeper.metadata.migration.enable=true", List(p.AwaitedControllers))
+		return fmt.Sprintf("operator: start controllers %s with zookeeper.metadata.migration.enable=true", List(p.AwaitedControllers))
 	case driver.WaitForBrokers.String():
 		if len(p.AwaitedBrokers) == 0 {
-			return "the controllers': they wait for brokers in ZooKeeper"
+			return "controllers: waiting for brokers in ZooKeeper"
 		}
-		return fmt.Sprintf("yours: restart the brokers %s with zookeeper.metadata.migration.enable=true, one after the other", List(p.AwaitedBrokers))
+		return fmt.Sprintf("operator: restart brokers %s with zookeeper.metadata.migration.enable=true, one at a time", List(p.AwaitedBrokers))
 	case driver.WaitForStart.String():
-		return "yours: every broker has registered; kvorum migrate start begins, as kvorum.migration.start=command says"
+		return "operator: all brokers have registered; run kvorum migrate start (required by kvorum.migration.start=command)"
 	case driver.BecomeController.String(), driver.Copying.String(), driver.Syncing.String():
-		return "the controllers'"
+		return "controllers: claiming ZooKeeper and copying the metadata"
 	case driver.DualWrite.String():
 		if len(p.ZooKeeperMode) > 0 {
-			return fmt.Sprintf("yours: restart the brokers %s in KRaft mode, one after the other; or go back: kvorum migrate rollback", List(p.ZooKeeperMode))
+			return fmt.Sprintf("operator: restart brokers %s in KRaft mode, one at a time, or roll back with kvorum migrate rollback", List(p.ZooKeeperMode))
 		}
-		return "yours: when you are content, kvorum migrate finalize; after it only kvorum migrate restore goes back, with everything stopped"
+		return "operator: when you are ready, run kvorum migrate finalize; after that, returning to ZooKeeper requires kvorum migrate restore and a full cluster " +
+			"shutdown"
 	case driver.KRaft.String():
-		return "yours: remove the keys of ZooKeeper from the controllers, restart them one after the other, and stop ZooKeeper"
+		return "operator: remove the ZooKeeper configs from the controllers, restart them one at a time, and stop ZooKeeper"
 	case driver.RollingBack.String():
-		return "the controllers': they give ZooKeeper back"
+		return "controllers: returning control of ZooKeeper to the brokers"
 	case driver.RolledBack.String():
-		return "yours: stop the controllers, restart the brokers without zookeeper.metadata.migration.enable, " +
-			"and format the controllers anew before the next attempt"
+		return "operator: stop the controllers, restart the brokers without zookeeper.metadata.migration.enable, and reformat the controllers before the next attempt"
 	case driver.Stopped.String():
-		return "yours: mend what the reason names, then run kvorum migrate resume"
+		return "operator: fix the reported problem, then run kvorum migrate resume"
 	}
-	return "unknown to this release"
+	return "unknown: this release does not recognize the state"
 }
 
-// Over reports whether nothing will change by itself any more.
+// Over reports whether the migration has ended, by finalization or rollback.
 func (p *Progress) Over() bool {
 	return p.State == driver.KRaft.String() || p.State == driver.RolledBack.String()
 }
 
-// List writes ids with commas, "-" for none.
+// List formats IDs as a comma-separated list, or "-" if there are none.
 func List[T ~int32](ids []T) string {
 	if len(ids) == 0 {
 		return "-"

@@ -8,8 +8,8 @@ import (
 	"kvorum/migration/driver"
 )
 
-// TestEachStateSaysWhoseTurnItIs: each state has something to say, and says who is awaited.
-func TestEachStateSaysWhoseTurnItIs(t *testing.T) {
+// TestNextStepForEachState checks that every state has a next step, and that the step lists the nodes that the migration is waiting for.
+func TestNextStepForEachState(t *testing.T) {
 	brokers := Progress{AwaitedControllers: []kafka.NodeID{3000, 3001}, AwaitedBrokers: []kafka.BrokerID{1, 2}, ZooKeeperMode: []kafka.BrokerID{0, 1}}
 	for s := driver.Inactive; s <= driver.RolledBack; s++ {
 		for _, p := range []Progress{{}, brokers} {
@@ -18,18 +18,18 @@ func TestEachStateSaysWhoseTurnItIs(t *testing.T) {
 				t.Errorf("%s: %s", s, next)
 			}
 			if p.Over() != (s == driver.KRaft || s == driver.RolledBack) {
-				t.Errorf("%s is over: %v", s, p.Over())
+				t.Errorf("%s: unexpected Over() = %v", s, p.Over())
 			}
 		}
 	}
 	for state, names := range map[driver.State]string{driver.WaitForQuorum: "3000,3001", driver.WaitForBrokers: "1,2", driver.DualWrite: "0,1"} {
 		brokers.State = state.String()
-		if next := brokers.Next(); !strings.Contains(next, names) || !strings.HasPrefix(next, "yours") {
+		if next := brokers.Next(); !strings.Contains(next, names) || !strings.HasPrefix(next, "operator") {
 			t.Errorf("%s: %s", state, next)
 		}
 	}
 	if p := (Progress{State: "LATER"}); !strings.Contains(p.Next(), "unknown") {
-		t.Errorf("a state of a later release: %s", p.Next())
+		t.Errorf("state from a later release: got %s, want unknown", p.Next())
 	}
 }
 
@@ -37,7 +37,7 @@ func TestLogName(t *testing.T) {
 	for s, want := range map[driver.LogState]string{driver.None: "none", driver.Migration: "migration",
 		driver.PreMigration: "pre-migration", driver.PostMigration: "post-migration", 9: "unknown (9)"} {
 		if got := LogName(s); got != want {
-			t.Errorf("%d is %s, want %s", s, got, want)
+			t.Errorf("LogName(%d) = %s, want %s", s, got, want)
 		}
 	}
 }

@@ -20,24 +20,24 @@ import (
 	"kvorum/migration/znode"
 )
 
-// look reads who controls the cluster and which brokers it has.
-func (t *term) look(ctx context.Context, done *driver.Done) error {
+// readState reads the current controller and the brokers from ZooKeeper.
+func (t *term) readState(ctx context.Context, done *driver.Done) error {
 	tree, err := t.client.Look(ctx)
 	if err != nil {
 		return err
 	}
-	z, err := t.seen(tree)
+	z, err := t.driverView(tree)
 	done.ZooKeeper = z
 	return err
 }
 
-// seen is what the driver has to know of a tree.
-func (t *term) seen(tree *znode.Tree) (driver.ZooKeeper, error) {
+// driverView extracts the driver's view of ZooKeeper from a tree.
+func (t *term) driverView(tree *znode.Tree) (driver.ZooKeeper, error) {
 	z := driver.ZooKeeper{Migration: znode.NoMigration}
 	snapshot := znode.Decode(tree)
 	if snapshot.ClusterID != t.runner.config.ClusterID {
-		return z, fmt.Errorf("ZooKeeper's /cluster/id is %q, and this cluster of controllers is %q: "+
-			"format the controllers with ZooKeeper's, or correct zookeeper.connect", snapshot.ClusterID, t.runner.config.ClusterID)
+		return z, fmt.Errorf("ZooKeeper's /cluster/id is %q, but the controllers have cluster ID %q: format the controllers with ZooKeeper's cluster ID, or "+
+			"correct zookeeper.connect", snapshot.ClusterID, t.runner.config.ClusterID)
 	}
 	if snapshot.Migration != nil {
 		z.Migration = snapshot.Migration.Value
@@ -45,7 +45,7 @@ func (t *term) seen(tree *znode.Tree) (driver.ZooKeeper, error) {
 	if snapshot.Controller != nil {
 		z.Controller, z.HasController = snapshot.Controller.Value, true
 	}
-	for _, p := range snapshot.Problems { // a node that is there and says nothing must not count as none
+	for _, p := range snapshot.Problems { // an unparsable znode must not be treated as absent
 		if p.Path == znode.ControllerPath || p.Path == znode.MigrationPath {
 			return z, p
 		}
@@ -54,7 +54,7 @@ func (t *term) seen(tree *znode.Tree) (driver.ZooKeeper, error) {
 	for _, name := range tree.Children(znode.BrokerIDsPath) {
 		id, err := strconv.ParseInt(name, 10, 32)
 		if err != nil {
-			return z, fmt.Errorf("%s/%s is no broker id", znode.BrokerIDsPath, name)
+			return z, fmt.Errorf("invalid broker ID in %s/%s", znode.BrokerIDsPath, name)
 		}
 		found[kafka.BrokerID(id)] = true
 	}
@@ -72,13 +72,12 @@ func (t *term) seen(tree *znode.Tree) (driver.ZooKeeper, error) {
 	return z, nil
 }
 
-// claim takes ZooKeeper. Before the copy it first makes sure that everything can be
-// converted and every broker be told: a cluster that cannot be copied keeps its
-// controller.
+// claim makes this controller the controller in ZooKeeper. Before the metadata copy, it first checks that all metadata can be converted and that it
+// can send requests to every broker. A cluster that cannot be migrated therefore keeps its ZooKeeper controller.
 func (t *term) claim(ctx context.Context) error {
-	floor := kafka.NoEpoch // after the copy it is below ours: dual write puts the epochs of our predecessors there
-	if im := t.runner.newestImage(); im.ZkMigrationState() == int8(driver.PreMigration) {
-		if err := t.canSpeak(ctx, im); err != nil {
+	floor := kafka.NoEpoch // after the copy, states carry the epochs of earlier KRaft leaders, which are lower than t.epoch
+	if im := t.runner.latestImage(); im.ZkMigrationState() == int8(driver.PreMigration) {
+		if err := t.checkBrokerAccess(ctx, im); err != nil {
 			return err
 		}
 		snapshot, _, err := t.convert(ctx)
@@ -87,51 +86,50 @@ func (t *term) claim(ctx context.Context) error {
 		}
 		floor = highestEpoch(snapshot)
 	}
-	return t.take(ctx, floor, false)
+	return t.acquire(ctx, floor, false)
 }
 
-// canSpeak makes sure that every broker in ZooKeeper mode can be told what changes.
-func (t *term) canSpeak(ctx context.Context, im *image.Image) error {
-	c := t.runner.telling(0)
+// checkBrokerAccess checks that this controller can send requests to every broker in ZooKeeper mode.
+func (t *term) checkBrokerAccess(ctx context.Context, im *image.Image) error {
+	c := t.runner.senderConfig(0)
 	for b := range im.Brokers() {
 		if !b.IsMigratingZkBroker {
 			continue
 		}
 		if err := zkbroker.CanSpeak(ctx, c, b); err != nil {
-			return fmt.Errorf("ZooKeeper is not claimed: %w", err)
+			return fmt.Errorf("not claiming ZooKeeper: %w", err)
 		}
 	}
 	return nil
 }
 
-// take claims ZooKeeper with a /controller_epoch of at least floor; over says that it
-// may be a controller's of a higher KRaft epoch.
-func (t *term) take(ctx context.Context, floor kafka.LeaderEpoch, over bool) error {
+// acquire claims ZooKeeper with a /controller_epoch of at least floor. If force is true, it overrides a claim with a higher KRaft epoch.
+func (t *term) acquire(ctx context.Context, floor kafka.LeaderEpoch, force bool) error {
 	r := t.runner
-	fence, err := t.client.Claim(ctx, zk.Claim{ID: r.config.Node, Epoch: t.epoch, NowMs: r.config.Clock.Now().UnixMilli(), Floor: floor, Over: over})
+	fence, err := t.client.Claim(ctx, zk.Claim{ID: r.config.Node, Epoch: t.epoch, NowMs: r.config.Clock.Now().UnixMilli(), Floor: floor, Over: force})
 	if err != nil {
 		return err
 	}
-	if t.sender != nil { // of a claim before this one
+	if t.sender != nil { // left from a previous claim
 		t.sender.Close()
 		t.sender = nil
 	}
-	t.fence, t.mirror, t.read = fence, nil, nil // what was read before it may be old
-	if t.sender, err = zkbroker.New(r.telling(fence.ControllerEpoch.Value)); err != nil {
+	t.fence, t.mirror, t.read = fence, nil, nil // data read before the claim may be stale
+	if t.sender, err = zkbroker.New(r.senderConfig(fence.ControllerEpoch.Value)); err != nil {
 		return err
 	}
-	r.note(t, func(s *Status) { s.ControllerEpoch, s.sender = fence.ControllerEpoch.Value, t.sender })
+	r.updateStatus(t, func(s *Status) { s.ControllerEpoch, s.sender = fence.ControllerEpoch.Value, t.sender })
 	return nil
 }
 
-// telling is how brokers are told under an epoch of /controller_epoch.
-func (r *Runner) telling(epoch int32) zkbroker.Config {
+// senderConfig returns the configuration for sending requests to brokers with the given /controller_epoch.
+func (r *Runner) senderConfig(epoch int32) zkbroker.Config {
 	return zkbroker.Config{
 		Head: control.Head{Controller: r.config.Node, ControllerEpoch: epoch, Listener: r.config.Listener}, Dial: r.config.Dial, Log: r.config.Log,
 	}
 }
 
-// highestEpoch is the highest epoch in the state of any partition.
+// highestEpoch returns the highest controller epoch in any partition state.
 func highestEpoch(s *znode.Snapshot) kafka.LeaderEpoch {
 	highest := kafka.NoEpoch
 	for i := range s.Topics {
@@ -142,43 +140,42 @@ func highestEpoch(s *znode.Snapshot) kafka.LeaderEpoch {
 	return highest
 }
 
-// convert reads all of ZooKeeper and makes the records of it. What cannot be
-// converted is an error.
+// convert reads all of ZooKeeper and converts it to metadata records. It returns an error if any znode cannot be converted.
 func (t *term) convert(ctx context.Context) (*znode.Snapshot, []record.Message, error) {
 	r := t.runner
 	read := 0
 	tree, err := t.client.Read(ctx, func(nodes int) {
-		if nodes-read >= 1000 { // the status is for people
+		if nodes-read >= 1000 { // coarse progress is enough for the status
 			read = nodes
-			r.note(t, func(s *Status) { s.Read = nodes })
+			r.updateStatus(t, func(s *Status) { s.Read = nodes })
 		}
 	})
 	if err != nil {
 		return nil, nil, err
 	}
-	r.note(t, func(s *Status) { s.Read = tree.Len() })
+	r.updateStatus(t, func(s *Status) { s.Read = tree.Len() })
 	t.read = tree
 	snapshot := znode.Decode(tree)
 	if err := snapshot.Blocking(); err != nil {
-		return nil, nil, fmt.Errorf("ZooKeeper cannot be copied: %w", err)
+		return nil, nil, fmt.Errorf("cannot copy metadata from ZooKeeper: %w", err)
 	}
 	messages, problems := convert.Records(snapshot, convert.Options{
-		MetadataVersion: r.newestImage().MetadataVersion(), Secret: r.config.Secret, NewID: newID,
+		MetadataVersion: r.latestImage().MetadataVersion(), Secret: r.config.Secret, NewID: newID,
 	})
 	if len(problems) > 0 {
 		var all []error
 		for _, p := range problems[:min(len(problems), maxProblems)] {
 			all = append(all, p)
 		}
-		return nil, nil, fmt.Errorf("ZooKeeper cannot be copied, %d nodes cannot be converted: %w", len(problems), errors.Join(all...))
+		return nil, nil, fmt.Errorf("cannot copy metadata from ZooKeeper: %d znodes cannot be converted: %w", len(problems), errors.Join(all...))
 	}
 	return snapshot, messages, nil
 }
 
-// maxProblems bounds what one message tells of nodes.
+// maxProblems is the maximum number of znode problems in one error message.
 const maxProblems = 10
 
-// newID is a fresh id of an access control entry.
+// newID returns a random ID for an ACL.
 func newID() kafka.UUID {
 	id, err := kafka.RandomUUID(rand.Reader)
 	if err != nil {
@@ -187,36 +184,36 @@ func newID() kafka.UUID {
 	return id
 }
 
-// waits says for people that ZooKeeper is awaited; the end of the action takes it back.
-func (t *term) waits(err error) {
-	t.runner.note(t, func(s *Status) { s.Err = "ZooKeeper is awaited: " + err.Error() })
+// reportWaiting records in the status that the action is waiting for ZooKeeper. The message is cleared when the action ends.
+func (t *term) reportWaiting(err error) {
+	t.runner.updateStatus(t, func(s *Status) { s.Err = "waiting for ZooKeeper: " + err.Error() })
 }
 
-// maxTold bounds the paths that a leadership remembers to have complained about.
-const maxTold = 1000
+// maxWarnedPaths limits the number of paths that a term remembers having logged a warning for.
+const maxWarnedPaths = 1000
 
-// tell says what ZooKeeper cannot hold, once for each node.
-func (t *term) tell(problems []znode.Problem) {
+// warnOnce logs the metadata that ZooKeeper cannot store, once per znode.
+func (t *term) warnOnce(problems []znode.Problem) {
 	for _, p := range problems {
-		if t.complained[p.Path] || len(t.complained) >= maxTold {
+		if t.warned[p.Path] || len(t.warned) >= maxWarnedPaths {
 			continue
 		}
-		if t.complained == nil {
-			t.complained = map[string]bool{}
+		if t.warned == nil {
+			t.warned = map[string]bool{}
 		}
-		t.complained[p.Path] = true
-		t.runner.config.Log.Warn("ZooKeeper cannot hold a part of the metadata; everything else goes on", "path", p.Path, "err", p.Err)
+		t.warned[p.Path] = true
+		t.runner.config.Log.Warn("cannot store part of the metadata in ZooKeeper, dual write continues", "path", p.Path, "err", p.Err)
 	}
 }
 
-// write writes the newest image to ZooKeeper.
+// write writes the latest image to ZooKeeper.
 func (t *term) write(ctx context.Context, done *driver.Done) error {
-	im := t.runner.newestImage()
+	im := t.runner.latestImage()
 	if state := driver.LogState(im.ZkMigrationState()); state != driver.Migration {
-		panic(fmt.Sprintf("run: an image in state %d is to replace what ZooKeeper holds", state)) // it would delete everything
+		panic(fmt.Sprintf("run: attempt to write an image in migration state %d to ZooKeeper", state)) // the write would delete all metadata
 	}
 	if t.mirror == nil {
-		t.mirror = mirror.New(mirror.Config{Client: t.client, Fence: t.fence, Secret: t.runner.config.Secret, Read: t.read, Waits: t.waits})
+		t.mirror = mirror.New(mirror.Config{Client: t.client, Fence: t.fence, Secret: t.runner.config.Secret, Read: t.read, Waits: t.reportWaiting})
 		t.read = nil
 	}
 	report, err := t.mirror.Apply(ctx, im)
@@ -224,11 +221,11 @@ func (t *term) write(ctx context.Context, done *driver.Done) error {
 		return err
 	}
 	if report.Reconciled || report.Conflicts > 0 {
-		t.runner.config.Log.Info("ZooKeeper holds the metadata", "offset", im.At().Offset, "writes", report.Writes, "reconciled",
+		t.runner.config.Log.Info("wrote metadata to ZooKeeper", "offset", im.At().Offset, "writes", report.Writes, "reconciled",
 			report.Reconciled, "conflicts", report.Conflicts)
 	}
-	t.tell(report.Problems)
-	t.told, done.Written = im, im.At().Offset
-	t.runner.note(t, func(s *Status) { s.Written = im.At().Offset })
+	t.warnOnce(report.Problems)
+	t.written, done.Written = im, im.At().Offset
+	t.runner.updateStatus(t, func(s *Status) { s.Written = im.At().Offset })
 	return nil
 }

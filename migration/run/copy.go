@@ -11,23 +11,21 @@ import (
 )
 
 const (
-	// maxBatchRecords and maxBatchBytes bound one batch of the copy. Apache's are of 200
-	// records at least. The quorum takes 10,000 records and 1 MiB; batches of a quarter
-	// let it do other things in between.
+	// maxBatchRecords and maxBatchBytes limit one batch of the metadata copy. Apache Kafka uses batches of at least 200 records. The quorum accepts
+	// 10,000 records and 1 MiB; batches of about a quarter of that let it interleave other work.
 	maxBatchRecords = 2000
 	maxBatchBytes   = 256 << 10
 )
 
-// transactionName is what BeginTransaction says, as Apache's controllers have it.
+// transactionName is the name in the BeginTransaction record, as in Apache Kafka.
 const transactionName = "ZK Migration"
 
-// copy reads ZooKeeper and commits the records in a metadata transaction, whose end
-// also says that the migration is begun. Nothing is read from it before that. An
-// error leaves it open, to be aborted.
+// copy reads ZooKeeper and commits the records in one metadata transaction, whose last batch also sets the state to MIGRATION. The records are not
+// visible until the transaction ends. After an error, the transaction stays open and must be aborted.
 func (t *term) copy(ctx context.Context) error {
 	began := t.runner.config.Clock.Now()
 	var messages []record.Message
-	err := t.with(ctx, func(ctx context.Context) (err error) {
+	err := t.withSession(ctx, func(ctx context.Context) (err error) {
 		_, messages, err = t.convert(ctx)
 		return err
 	})
@@ -48,19 +46,19 @@ func (t *term) copy(ctx context.Context) error {
 		}
 		left = left[n:]
 	}
-	// What was read is the truth only if nobody has taken ZooKeeper from us meanwhile.
-	if err := t.with(ctx, func(ctx context.Context) error { return t.client.Refence(ctx, t.fence) }); err != nil {
+	// The copy is valid only if no other controller has claimed ZooKeeper since it was read.
+	if err := t.withSession(ctx, func(ctx context.Context) error { return t.client.Refence(ctx, t.fence) }); err != nil {
 		return err
 	}
 	if err := t.append(ctx, &record.ZkMigrationStateRecord{ZkMigrationState: int8(driver.Migration)}, &record.EndTransactionRecord{}); err != nil {
 		return err
 	}
-	t.runner.config.Log.Info("ZooKeeper was copied to the metadata log",
+	t.runner.config.Log.Info("copied ZooKeeper metadata to the metadata log",
 		"records", len(messages), "took", t.runner.config.Clock.Now().Sub(began).Round(time.Millisecond))
 	return nil
 }
 
-// batchLength is how many records fit into one batch, at least one.
+// batchLength returns the number of records that fit in one batch, which is at least one.
 func batchLength(messages []record.Message) (int, error) {
 	var encoded []byte
 	bytes := 0
@@ -76,14 +74,13 @@ func batchLength(messages []record.Message) (int, error) {
 	return len(messages), nil
 }
 
-// abort ends the open transaction without what is in it.
+// abort aborts the open transaction, discarding its records.
 func (t *term) abort(ctx context.Context) error {
 	reason := "the copy of ZooKeeper was not finished"
 	return t.append(ctx, &record.AbortTransactionRecord{Reason: &reason})
 }
 
-// append commits records of version 0 in one batch, and waits until they are in
-// what the driver is told.
+// append commits records at version 0 in one batch, and waits until the commit is visible to the driver.
 func (t *term) append(ctx context.Context, records ...record.Record) error {
 	var batch []record.Message
 	for _, r := range records {
@@ -96,11 +93,11 @@ func (t *term) append(ctx context.Context, records ...record.Record) error {
 	return t.runner.await(ctx, last)
 }
 
-// await waits until the log up to an offset has been given to Committed.
+// await waits until the log up to offset has been passed to Committed.
 func (r *Runner) await(ctx context.Context, offset kafka.Offset) error {
 	for {
-		newest, changed := r.committed()
-		if newest.Offset >= offset {
+		latest, changed := r.committed()
+		if latest.Offset >= offset {
 			return nil
 		}
 		select {

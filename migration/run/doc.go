@@ -1,15 +1,11 @@
-// Package run carries a migration from ZooKeeper out (KIP-866): it is the shell of
-// migration/driver on each controller. The quorum tells it who leads and what is
-// committed, and commits what it appends; migration/zk, convert, mirror and zkbroker
-// do what the driver asks for.
+// Package run executes a migration from ZooKeeper (KIP-866). It is the shell of migration/driver on each controller. The quorum reports leadership
+// changes and commits to it, and commits the records that it appends. Packages migration/zk, convert, mirror and zkbroker perform the driver's
+// actions.
 //
-// There are two goroutines. The loop owns the driver: events come to it through an
-// inbox of the newest leadership and the newest image, so that nobody who tells it
-// something waits. Each leadership has a goroutine of its own (term) that owns the
-// session with ZooKeeper and the connections to brokers, and does one action after
-// the other; it waits for the end of the one before it. When the leadership ends, so
-// does what is under way: an action that is broken off is never answered.
+// There are two goroutines. The loop owns the driver. It receives events through an inbox that holds only the latest leadership change and the latest
+// image, so senders never block. Each leader epoch has its own goroutine (term), which owns the ZooKeeper session and the broker connections and
+// executes actions one at a time. A term starts only after the previous one has ended. When leadership is lost, the action in progress is canceled
+// and its result is never reported.
 //
-// Nothing is kept here that a crash could lose: the next leader's driver begins with
-// the metadata log and ZooKeeper.
+// The package has no state that must survive a crash. The next leader's driver starts from the metadata log and ZooKeeper.
 package run

@@ -11,19 +11,19 @@ import (
 	"kvorum/migration/driver"
 )
 
-// loop is what the runner's one loop owns.
+// loop holds the state owned by the runner's event loop.
 type loop struct {
 	runner *Runner
 	driver driver.Driver
 	leads  bool
 	epoch  kafka.LeaderEpoch
-	term   *term           // nil unless this controller leads and there is something to do
-	ended  <-chan struct{} // of the last term that was cancelled
-	timer  clock.Timer     // nil unless a retry is on its way
+	term   *term           // nil unless this controller is the leader and has work to do
+	ended  <-chan struct{} // closed when the last canceled term has ended
+	timer  clock.Timer     // nil unless a retry is scheduled
 	retry  driver.Retry
 }
 
-// run is the loop.
+// run runs the event loop.
 func (r *Runner) run(ctx context.Context) {
 	defer close(r.done)
 	none := make(chan struct{})
@@ -34,9 +34,9 @@ func (r *Runner) run(ctx context.Context) {
 		<-l.ended
 	}()
 	for {
-		var answers <-chan driver.Done
+		var results <-chan driver.Done
 		if l.term != nil {
-			answers = l.term.answers
+			results = l.term.results
 		}
 		var retry <-chan time.Time
 		if l.timer != nil {
@@ -44,8 +44,8 @@ func (r *Runner) run(ctx context.Context) {
 		}
 		select {
 		case <-r.wake:
-			l.take(ctx)
-		case d := <-answers:
+			l.drainInbox(ctx)
+		case d := <-results:
 			l.step(d)
 		case <-retry:
 			l.timer = nil
@@ -57,47 +57,47 @@ func (r *Runner) run(ctx context.Context) {
 	}
 }
 
-// take empties the inbox.
-func (l *loop) take(ctx context.Context) {
+// drainInbox processes the pending events in the inbox.
+func (l *loop) drainInbox(ctx context.Context) {
 	r := l.runner
 	r.mu.Lock()
-	became, resume, start, back, newest := r.role, r.resume, r.start, r.back, r.newest
-	r.role, r.resume, r.start, r.back = nil, false, false, false
+	change, resume, start, rollback, latest := r.role, r.resume, r.start, r.rollback, r.latest
+	r.role, r.resume, r.start, r.rollback = nil, false, false, false
 	r.mu.Unlock()
-	if became != nil && l.leads {
+	if change != nil && l.leads {
 		l.leads = false
 		l.cancel()
 		r.forget()
 		l.step(driver.Deposed{})
 	}
-	if newest.Image != nil {
-		l.step(driver.Committed{Log: newest.log()})
+	if latest.Image != nil {
+		l.step(driver.Committed{Log: latest.log()})
 	}
-	if start && became == nil {
+	if start && change == nil {
 		l.step(driver.Start{Epoch: l.epoch})
 	}
 	stopped := l.driver.Status().State == driver.Stopped
-	if back && became == nil {
+	if rollback && change == nil {
 		if stopped {
 			l.cancel()
-			l.term = begin(ctx, r, l.epoch, l.ended)
+			l.term = startTerm(ctx, r, l.epoch, l.ended)
 		}
 		l.step(driver.RollBack{Epoch: l.epoch})
 		return
 	}
 	switch {
-	case became != nil && became.leads:
-		l.leads, l.epoch = true, became.epoch
-	case became == nil && resume && stopped:
+	case change != nil && change.leads:
+		l.leads, l.epoch = true, change.epoch
+	case change == nil && resume && stopped:
 	default:
 		return
 	}
 	l.cancel()
-	l.term = begin(ctx, r, l.epoch, l.ended)
+	l.term = startTerm(ctx, r, l.epoch, l.ended)
 	l.step(driver.Elected{Epoch: l.epoch, OnCommand: r.config.OnCommand})
 }
 
-// log is what the driver has to know of the log.
+// log returns the driver's view of the log.
 func (c Committed) log() driver.Log {
 	l := driver.Log{Offset: c.Offset, State: driver.LogState(c.Image.ZkMigrationState()), Open: c.Open, Unready: c.Unready}
 	for b := range c.Image.Brokers() {
@@ -108,12 +108,12 @@ func (c Committed) log() driver.Log {
 	return l
 }
 
-// step gives an event to the driver and begins what it asks for.
+// step passes an event to the driver and starts the resulting effects.
 func (l *loop) step(e driver.Event) {
 	before := l.driver.Status()
 	for _, effect := range l.driver.Step(e) {
 		if r, ok := effect.(driver.RetryIn); ok {
-			l.rest(r)
+			l.scheduleRetry(r)
 			continue
 		}
 		select {
@@ -128,9 +128,9 @@ func (l *loop) step(e driver.Event) {
 	}
 	log := l.runner.config.Log.With("from", before.State.String(), "to", after.State.String(), "epoch", l.epoch)
 	if after.State == driver.Stopped {
-		log.Error("the migration from ZooKeeper has stopped", "reason", after.Reason)
+		log.Error("migration from ZooKeeper stopped", "reason", after.Reason)
 	} else {
-		log.Info("the migration from ZooKeeper goes on")
+		log.Info("migration state changed")
 	}
 	switch after.State {
 	case driver.Stopped, driver.KRaft, driver.RolledBack:
@@ -138,15 +138,15 @@ func (l *loop) step(e driver.Event) {
 	}
 }
 
-// rest arms the one retry.
-func (l *loop) rest(r driver.RetryIn) {
+// scheduleRetry starts the retry timer, replacing any previous one.
+func (l *loop) scheduleRetry(r driver.RetryIn) {
 	if l.timer != nil {
 		l.timer.Stop()
 	}
 	l.timer, l.retry = l.runner.config.Clock.NewTimer(r.After), driver.Retry{Epoch: r.Epoch}
 }
 
-// cancel breaks off the term. It ends by itself, and the next begins after it.
+// cancel cancels the current term without waiting for it. The next term waits for it to end.
 func (l *loop) cancel() {
 	if l.timer != nil {
 		l.timer.Stop()
@@ -158,9 +158,8 @@ func (l *loop) cancel() {
 	}
 }
 
-// newestImage is the newest image; a term is asked for one only after there was
-// one.
-func (r *Runner) newestImage() *image.Image {
+// latestImage returns the latest committed image. A term calls it only after an image has been committed.
+func (r *Runner) latestImage() *image.Image {
 	c, _ := r.committed()
 	return c.Image
 }

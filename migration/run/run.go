@@ -14,24 +14,23 @@ import (
 	"kvorum/protocol/link"
 )
 
-// Config is what a Runner is made of.
+// Config configures a Runner.
 type Config struct {
 	Node kafka.NodeID
-	// ClusterID is the metadata log's. Nothing is claimed of a ZooKeeper whose
-	// /cluster/id is another.
+	// ClusterID is the cluster ID of the metadata log. The runner never claims a ZooKeeper with a different /cluster/id.
 	ClusterID string
 	ZooKeeper zk.Config
-	// Secret is the brokers' password.encoder.secret, "" if they have none.
+	// Secret is the brokers' password.encoder.secret, or "" if they have none.
 	Secret string
-	// Listener is inter.broker.listener.name: where brokers in ZooKeeper mode are told.
+	// Listener is inter.broker.listener.name, the listener on which brokers in ZooKeeper mode receive controller requests.
 	Listener string
-	// OnCommand says that ZooKeeper is not claimed before Start is called.
+	// OnCommand delays claiming ZooKeeper until Start is called.
 	OnCommand bool
 	// Dial connects to brokers in ZooKeeper mode.
 	Dial link.Dial
 	// Log may be nil.
 	Log *slog.Logger
-	// Clock is the machine's if nil.
+	// Clock defaults to the system clock.
 	Clock clock.Clock
 }
 
@@ -41,62 +40,58 @@ func (c *Config) validate() error {
 	}
 	switch {
 	case c.Listener == "":
-		return errors.New("inter.broker.listener.name is not set: set it to the listener on which brokers in ZooKeeper mode speak to each other")
+		return errors.New("inter.broker.listener.name is not set: set it to the inter-broker listener of the brokers in ZooKeeper mode")
 	case c.ClusterID == "":
-		return errors.New("run a migration: the cluster id is not known")
+		return errors.New("cannot run a migration: the cluster ID is unknown")
 	}
 	return nil
 }
 
-// Append commits one batch of records as they are, as the leader of an epoch: all or
-// none, in order. It returns the offset of the last one when they are committed and
-// Committed has been or will be called with them. An error while the epoch leads is
-// final: nothing of the batch comes later. ctx ends with the leadership.
+// Append commits one batch of records as the leader of epoch e, atomically, in order and unmodified. It returns the offset of the last record after
+// the batch is committed; Committed has then been or will be called with it. An error returned while the epoch is still current is final, so no part
+// of the batch commits later. ctx is canceled when leadership is lost.
 type Append func(ctx context.Context, e kafka.LeaderEpoch, batch []record.Message) (kafka.Offset, error)
 
-// Committed is how far the metadata log has come.
+// Committed is the committed state of the metadata log.
 type Committed struct {
-	// Image is everything that is published: what is before an open transaction, else
-	// everything that is committed.
+	// Image is the published metadata. It includes all committed records except those in an open transaction.
 	Image *image.Image
-	// Offset is the last one that is committed.
+	// Offset is the last committed offset.
 	Offset kafka.Offset
-	// Open says that a metadata transaction is open.
+	// Open is true if a metadata transaction is open.
 	Open bool
-	// Unready are controllers of the quorum that have not registered as ready.
+	// Unready lists the voters that have not registered as ready for migration.
 	Unready []kafka.NodeID
 }
 
-// Runner runs the part of one controller in a migration. Its methods may be called
-// by any goroutine; Elected, Deposed, Committed and Resume never wait.
+// Runner runs one controller's part of a migration. It is safe for concurrent use. Elected, Deposed, Committed and Resume never block.
 type Runner struct {
 	config Config
 	cancel context.CancelFunc
 	done   chan struct{}
-	wake   chan struct{} // something is in the inbox; holds one
+	wake   chan struct{} // signals that the inbox is not empty; capacity 1
 
-	mu      sync.Mutex
-	role    *role  // the newest leadership, until the loop has taken it
-	log     Append // what the newest leadership came with
-	resume  bool
-	start   bool // Start was called
-	back    bool // RollBack was called
-	backs   int  // how often
-	newest  Committed
-	changed chan struct{} // closed when newest is replaced
-	moved   chan struct{} // closed when the loop has done something
-	current *term         // whose Status it is
-	status  Status
+	mu         sync.Mutex
+	role       *role  // latest leadership change not yet processed by the loop
+	log        Append // Append function of the latest leader epoch
+	resume     bool
+	start      bool // Start was called
+	rollback   bool // RollBack was called
+	rollbacks  int  // number of RollBack calls
+	latest     Committed
+	changed    chan struct{} // closed when latest is replaced
+	progressed chan struct{} // closed after each iteration of the loop
+	current    *term         // term that status describes
+	status     Status
 }
 
-// role is a leadership that has begun or ended.
+// role describes a gain or loss of leadership.
 type role struct {
 	leads bool
 	epoch kafka.LeaderEpoch
 }
 
-// New starts a runner that does not lead. Nothing is read or written before
-// Elected.
+// New starts a runner in the inactive state. It reads and writes nothing until Elected is called.
 func New(c Config) (*Runner, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -109,42 +104,40 @@ func New(c Config) (*Runner, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &Runner{
-		config: c, cancel: cancel, done: make(chan struct{}), wake: make(chan struct{}, 1), changed: make(chan struct{}), moved: make(chan struct{}),
-		newest: Committed{Offset: kafka.NoOffset},
+		config: c, cancel: cancel, done: make(chan struct{}), wake: make(chan struct{}, 1), changed: make(chan struct{}), progressed: make(chan struct{}),
+		latest: Committed{Offset: kafka.NoOffset},
 		status: Status{Written: kafka.NoOffset},
 	}
 	go r.run(ctx)
 	return r, nil
 }
 
-// Elected says that this controller leads at an epoch, and appends to the log by
-// appendTo. Everything of the epochs before has been given to Committed.
+// Elected reports that this controller is the leader in epoch e and can append to the log with appendTo. The caller must already have passed all
+// records of earlier epochs to Committed.
 func (r *Runner) Elected(e kafka.LeaderEpoch, appendTo Append) {
 	r.put(func() { r.role, r.log = &role{true, e}, appendTo })
 }
 
-// Deposed says that this controller leads no longer: what is under way is broken
-// off.
+// Deposed reports that this controller is no longer the leader. The action in progress is canceled.
 func (r *Runner) Deposed() { r.put(func() { r.role = &role{} }) }
 
-// Resume lets a stopped migration look again where things stand, when a person has
-// put in order what Status.Reason names. It does nothing unless it is stopped.
+// Resume makes a stopped migration reevaluate its state, after the operator has fixed the problem in Status.Reason. It does nothing in any other
+// state.
 func (r *Runner) Resume() { r.put(func() { r.resume = true }) }
 
-// Committed gives the newest of the metadata log, on every controller. An older one
-// than the last is ignored.
+// Committed reports the latest committed state of the metadata log. It is called on every controller. A state older than the previous one is ignored.
 func (r *Runner) Committed(s Committed) {
 	r.put(func() {
-		if s.Offset < r.newest.Offset {
+		if s.Offset < r.latest.Offset {
 			return
 		}
-		r.newest = s
+		r.latest = s
 		close(r.changed)
 		r.changed = make(chan struct{})
 	})
 }
 
-// append commits a batch as the leader of an epoch, which the log refuses if another leads.
+// append commits a batch as the leader of epoch e. The log rejects the batch if that epoch has ended.
 func (r *Runner) append(ctx context.Context, e kafka.LeaderEpoch, batch []record.Message) (kafka.Offset, error) {
 	r.mu.Lock()
 	appendTo := r.log
@@ -152,31 +145,31 @@ func (r *Runner) append(ctx context.Context, e kafka.LeaderEpoch, batch []record
 	return appendTo(ctx, e, batch)
 }
 
-// ZooKeeper is Config.ZooKeeper's zookeeper.connect.
+// ZooKeeper returns the configured zookeeper.connect.
 func (r *Runner) ZooKeeper() string { return r.config.ZooKeeper.Connect }
 
-// ClusterID is Config.ClusterID.
+// ClusterID returns Config.ClusterID.
 func (r *Runner) ClusterID() string { return r.config.ClusterID }
 
-// put changes the inbox and wakes the loop.
+// put updates the inbox and wakes the loop.
 func (r *Runner) put(change func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	change()
 	select {
 	case r.wake <- struct{}{}:
-	default: // it has not taken what came before
+	default: // a wakeup is already pending
 	}
 }
 
-// committed is the newest of the log, and what is closed when there is a newer.
+// committed returns the latest committed state and a channel that is closed when that state is replaced.
 func (r *Runner) committed() (Committed, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.newest, r.changed
+	return r.latest, r.changed
 }
 
-// Close breaks off what is under way and waits until no goroutine is left.
+// Close cancels the action in progress and waits for all goroutines to exit.
 func (r *Runner) Close() {
 	r.cancel()
 	<-r.done

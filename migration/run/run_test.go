@@ -19,8 +19,8 @@ import (
 
 func TestMain(m *testing.M) { testleak.Main(m) }
 
-// waiting is a log in state PRE_MIGRATION.
-func waiting(t *testing.T) Committed {
+// preMigrationLog returns a log in the PRE_MIGRATION state.
+func preMigrationLog(t *testing.T) Committed {
 	t.Helper()
 	im, err := image.Fold(image.Empty(), 0, 1, 0, []record.Message{
 		{Record: &record.FeatureLevelRecord{Name: image.FeatureMetadataVersion, FeatureLevel: int16(image.MV39IV0)}},
@@ -42,15 +42,15 @@ func start(t *testing.T, connect string) *Runner {
 }
 
 func noAppend(context.Context, kafka.LeaderEpoch, []record.Message) (kafka.Offset, error) {
-	return 0, errors.New("nothing is to be appended")
+	return 0, errors.New("unexpected append")
 }
 
-func TestTheMissingKeyIsNamed(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	good := Config{ClusterID: "c", ZooKeeper: zk.Config{Connect: "a:1"}, Listener: "PLAINTEXT"}
 	for want, change := range map[string]func(*Config){
 		"zookeeper.connect":          func(c *Config) { c.ZooKeeper.Connect = "a" },
 		"inter.broker.listener.name": func(c *Config) { c.Listener = "" },
-		"cluster id":                 func(c *Config) { c.ClusterID = "" },
+		"cluster ID":                 func(c *Config) { c.ClusterID = "" },
 	} {
 		c := good
 		change(&c)
@@ -60,9 +60,8 @@ func TestTheMissingKeyIsNamed(t *testing.T) {
 	}
 }
 
-// TestSilentZooKeeper: a ZooKeeper that takes connections and says nothing. Nobody
-// who tells the runner something waits for it; a leadership that ends breaks the
-// action off, and so does Close.
+// TestSilentZooKeeper uses a ZooKeeper server that accepts connections but never responds. It checks that the runner's event methods do not block,
+// and that both a loss of leadership and Close cancel the action in progress.
 func TestSilentZooKeeper(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -71,7 +70,7 @@ func TestSilentZooKeeper(t *testing.T) {
 	defer silent.Close()
 	r := start(t, silent.Addr().String())
 	defer r.Close()
-	r.Committed(waiting(t))
+	r.Committed(preMigrationLog(t))
 	for epoch := range kafka.LeaderEpoch(3) {
 		r.Elected(epoch, noAppend)
 		wait(t, r, func(s Status) bool { return s.Epoch == epoch && s.Action == "look" && s.State == driver.WaitForBrokers })
@@ -86,14 +85,13 @@ func wait(t *testing.T, r *Runner, done func(Status) bool) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); !done(r.Status()); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("waited in vain: %+v", r.Status())
+			t.Fatalf("timed out waiting for the expected status: %+v", r.Status())
 		}
 	}
 }
 
-// TestQuorumNotReady: nothing is looked at before every controller is ready, nor in
-// a cluster that is not to leave ZooKeeper; events that come before anybody leads
-// change nothing.
+// TestQuorumNotReady checks that the runner does not read ZooKeeper until every controller is ready, or in a cluster that is not migrating. Events
+// that arrive before the election have no effect.
 func TestQuorumNotReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, "127.0.0.1:1")
@@ -105,10 +103,10 @@ func TestQuorumNotReady(t *testing.T) {
 		if s := r.Status(); s.State != driver.WaitForQuorum || !s.Leads {
 			t.Errorf("%+v", s)
 		}
-		c := waiting(t)
+		c := preMigrationLog(t)
 		c.Unready = []kafka.NodeID{3002}
 		r.Committed(c)
-		r.Committed(Committed{Image: image.Empty(), Offset: -1}) // older
+		r.Committed(Committed{Image: image.Empty(), Offset: -1}) // stale, so it is ignored
 		synctest.Wait()
 		if s := r.Status(); s.State != driver.WaitForQuorum || len(s.Controllers) != 1 || s.Offset != 1 || s.LogState != driver.PreMigration {
 			t.Errorf("%+v", s)
@@ -129,10 +127,10 @@ func TestBatchLength(t *testing.T) {
 			all = append(all, message(c.bytes))
 		}
 		if n, err := batchLength(all); n != c.want || err != nil {
-			t.Errorf("%d records of %d bytes: %d, %v, want %d", c.count, c.bytes, n, err, c.want)
+			t.Errorf("%d records of %d bytes: got %d, %v, want %d", c.count, c.bytes, n, err, c.want)
 		}
 	}
 	if _, err := batchLength([]record.Message{{Record: &record.NoOpRecord{}, Version: 99}}); err == nil {
-		t.Error("a record of an unknown version")
+		t.Error("got no error for a record with an unknown version")
 	}
 }

@@ -8,45 +8,44 @@ import (
 	"kvorum/migration/zkbroker"
 )
 
-// Status is where a controller's part of the migration stands.
+// Status is the migration status of one controller.
 type Status struct {
 	driver.Status
 	Leads bool
-	Epoch kafka.LeaderEpoch // of the last leadership
-	// Offset is the last committed one, and LogState the state of the migration there.
+	Epoch kafka.LeaderEpoch // epoch in which this controller was last the leader
+	// Offset is the last committed offset, and LogState is the migration state at that offset.
 	Offset   kafka.Offset
 	LogState driver.LogState
-	// ZooKeeperMode and KRaftMode are the registered brokers, by id.
+	// ZooKeeperMode and KRaftMode list the registered brokers in each mode, sorted by ID.
 	ZooKeeperMode, KRaftMode []kafka.BrokerID
 
-	// Of this leadership:
+	// The remaining fields apply to the current leader epoch.
 
-	// Action is the step under way, since Since; "" if there is none.
+	// Action is the step in progress, or "" if there is none. Since is its start time.
 	Action string
 	Since  time.Time
-	// Err is why the last step failed, "" if it did not. It is tried again.
+	// Err is the error of the last step, or "" if it succeeded. A failed step is retried.
 	Err string
-	// Read is the number of nodes that were read for the copy.
+	// Read is the number of znodes read for the metadata copy.
 	Read int
-	// ControllerEpoch is /controller_epoch of our claim, 0 before it.
+	// ControllerEpoch is the /controller_epoch of this controller's claim, or 0 before the claim.
 	ControllerEpoch int32
-	// Written is the offset up to which ZooKeeper holds the metadata, -1 if this
-	// leadership has not written yet.
+	// Written is the last offset written to ZooKeeper, or -1 if nothing has been written in this epoch.
 	Written kafka.Offset
-	// Told says how far each broker in ZooKeeper mode has been told.
+	// Told reports how much metadata each broker in ZooKeeper mode has received.
 	Told []zkbroker.Status
 
-	sender *zkbroker.Sender
-	backs  int // how many calls of RollBack this is later than
+	sender    *zkbroker.Sender
+	rollbacks int // number of RollBack calls processed before this status
 }
 
-// Status says where the migration stands, as far as this controller knows.
+// Status returns the migration status as known to this controller.
 func (r *Runner) Status() Status {
 	r.mu.Lock()
-	s, newest := r.status, r.newest
+	s, latest := r.status, r.latest
 	r.mu.Unlock()
-	s.Offset = newest.Offset
-	if im := newest.Image; im != nil {
+	s.Offset = latest.Offset
+	if im := latest.Image; im != nil {
 		s.LogState = driver.LogState(im.ZkMigrationState())
 		for b := range im.Brokers() {
 			if b.IsMigratingZkBroker {
@@ -62,27 +61,27 @@ func (r *Runner) Status() Status {
 	return s
 }
 
-// publish takes over what the loop knows.
+// publish updates the status with the loop's state.
 func (r *Runner) publish(s driver.Status, leads bool, epoch kafka.LeaderEpoch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.status.Status, r.status.Leads, r.status.Epoch = s, leads, epoch
-	if !r.back {
-		r.status.backs = r.backs
+	if !r.rollback {
+		r.status.rollbacks = r.rollbacks
 	}
-	close(r.moved)
-	r.moved = make(chan struct{})
+	close(r.progressed)
+	r.progressed = make(chan struct{})
 }
 
-// forget drops what is known of a leadership that is over.
+// forget resets the status after leadership is lost.
 func (r *Runner) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.current, r.status = nil, Status{Written: kafka.NoOffset}
 }
 
-// note changes what is known of a term, unless there is a newer one.
-func (r *Runner) note(t *term, change func(*Status)) {
+// updateStatus applies change to the status if t is still the current term.
+func (r *Runner) updateStatus(t *term, change func(*Status)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.current == t {

@@ -15,49 +15,47 @@ import (
 	"kvorum/migration/znode"
 )
 
-// patience bounds the part of one action that ZooKeeper has a hand in. Reading or
-// writing 100,000 partitions takes about ten seconds; a connection that is lost is
-// made again by the client, many times if need be. After it the session is given up
-// and the driver tries again with another.
-const patience = 2 * time.Minute
+// zooKeeperTimeout limits the ZooKeeper part of one action. Reading or writing 100,000 partitions takes about ten seconds, and the client may
+// reconnect several times within the limit. After the timeout, the session is closed and the driver retries with a new one.
+const zooKeeperTimeout = 2 * time.Minute
 
-// term is one leadership. Its goroutine owns everything but the channels.
+// term holds the state of one leader epoch. Its goroutine owns all fields except the channels.
 type term struct {
 	runner   *Runner
 	epoch    kafka.LeaderEpoch
-	commands chan driver.Effect // Action and Tell: at most one of each is outstanding
-	answers  chan driver.Done
+	commands chan driver.Effect // at most one Action and one Tell are outstanding
+	results  chan driver.Done
 	cancel   context.CancelFunc
 	done     chan struct{}
 
-	client *zk.Client       // nil without a session
-	fence  *zk.Fence        // of our claim, nil before it
-	mirror *mirror.Mirror   // of client and fence
-	read   *znode.Tree      // by the copy, since the claim, until the mirror has it; else nil
-	sender *zkbroker.Sender // of the claim
-	told   *image.Image     // what ZooKeeper holds
-	frozen bool             // the open transaction is the one of a way back
+	client  *zk.Client       // nil if there is no session
+	fence   *zk.Fence        // nil before the claim
+	mirror  *mirror.Mirror   // uses client and fence
+	read    *znode.Tree      // tree read by the copy after the claim, until the mirror takes it; otherwise nil
+	sender  *zkbroker.Sender // uses the controller epoch of the claim
+	written *image.Image     // image last written to ZooKeeper
+	frozen  bool             // the open transaction belongs to a rollback
 
-	complained map[string]bool // of which nodes it was said that ZooKeeper cannot hold them
+	warned map[string]bool // paths that warnOnce has logged
 }
 
-// begin starts a term, which does nothing before the last one has ended.
-func begin(ctx context.Context, r *Runner, epoch kafka.LeaderEpoch, last <-chan struct{}) *term {
+// startTerm starts a term, which waits for the previous term to end before it does any work.
+func startTerm(ctx context.Context, r *Runner, epoch kafka.LeaderEpoch, last <-chan struct{}) *term {
 	ctx, cancel := context.WithCancel(ctx)
-	t := &term{runner: r, epoch: epoch, commands: make(chan driver.Effect, 2), answers: make(chan driver.Done), cancel: cancel, done: make(chan struct{})}
+	t := &term{runner: r, epoch: epoch, commands: make(chan driver.Effect, 2), results: make(chan driver.Done), cancel: cancel, done: make(chan struct{})}
 	r.mu.Lock()
 	r.current = t
 	r.status = Status{Leads: true, Epoch: epoch, Written: kafka.NoOffset}
 	r.mu.Unlock()
 	go func() {
 		defer close(t.done)
-		<-last // it was cancelled, and waits for ZooKeeper a second at most
+		<-last // already canceled, and waits at most a second for ZooKeeper
 		t.run(ctx)
 	}()
 	return t
 }
 
-// run carries out commands until ctx ends.
+// run executes commands until ctx is done.
 func (t *term) run(ctx context.Context) {
 	defer t.end()
 	for {
@@ -65,11 +63,11 @@ func (t *term) run(ctx context.Context) {
 		case c := <-t.commands:
 			switch c := c.(type) {
 			case driver.Tell:
-				t.sender.Publish(t.told)
+				t.sender.Publish(t.written)
 			case driver.Action:
 				done := t.act(ctx, c)
 				select {
-				case t.answers <- done:
+				case t.results <- done:
 				case <-ctx.Done():
 				}
 			}
@@ -79,40 +77,39 @@ func (t *term) run(ctx context.Context) {
 	}
 }
 
-// end gives the connections up. Our claim stays in ZooKeeper: the next controller
-// takes it over, and no broker comes in between.
+// end closes the connections. The claim remains in ZooKeeper so that no broker becomes the controller before the next leader takes over.
 func (t *term) end() {
-	t.runner.note(t, func(s *Status) { s.Action = "" })
+	t.runner.updateStatus(t, func(s *Status) { s.Action = "" })
 	if t.sender != nil {
 		t.sender.Close()
 	}
-	t.hangUp()
+	t.closeSession()
 }
 
-func (t *term) hangUp() {
+func (t *term) closeSession() {
 	if t.client != nil {
 		t.client.Close()
 		t.client, t.mirror, t.read = nil, nil, nil
 	}
 }
 
-// act does one action and says what came of it.
+// act executes one action and returns its result.
 func (t *term) act(ctx context.Context, a driver.Action) driver.Done {
 	r := t.runner
-	r.note(t, func(s *Status) { s.Action, s.Since = a.Kind.String(), r.config.Clock.Now() })
+	r.updateStatus(t, func(s *Status) { s.Action, s.Since = a.Kind.String(), r.config.Clock.Now() })
 	done := driver.Done{Epoch: a.Epoch}
 	err := t.do(ctx, a, &done)
-	newest, _ := r.committed()
-	done.Log = newest.log()
+	latest, _ := r.committed()
+	done.Log = latest.log()
 	done.Failed, done.Rival = err != nil, errors.Is(err, zk.ErrDeposed)
-	r.note(t, func(s *Status) {
+	r.updateStatus(t, func(s *Status) {
 		s.Action, s.Err = "", ""
 		if err != nil {
 			s.Err = err.Error()
 		}
 	})
 	if err != nil && ctx.Err() == nil {
-		r.config.Log.Warn("a step of the migration from ZooKeeper failed", "step", a.Kind.String(), "epoch", t.epoch, "err", err)
+		r.config.Log.Warn("migration step failed", "step", a.Kind.String(), "epoch", t.epoch, "err", err)
 	}
 	return done
 }
@@ -120,25 +117,24 @@ func (t *term) act(ctx context.Context, a driver.Action) driver.Done {
 func (t *term) do(ctx context.Context, a driver.Action, done *driver.Done) error {
 	switch a.Kind {
 	case driver.Look:
-		return t.with(ctx, func(ctx context.Context) error { return t.look(ctx, done) })
+		return t.withSession(ctx, func(ctx context.Context) error { return t.readState(ctx, done) })
 	case driver.Claim:
-		return t.with(ctx, t.claim)
+		return t.withSession(ctx, t.claim)
 	case driver.Abort:
 		return t.abort(ctx)
 	case driver.Copy:
 		return t.copy(ctx)
 	case driver.GiveBack:
-		return t.giveBack(ctx, a.Over)
+		return t.rollBack(ctx, a.Over)
 	case driver.Mirror:
-		return t.with(ctx, func(ctx context.Context) error { return t.write(ctx, done) })
+		return t.withSession(ctx, func(ctx context.Context) error { return t.write(ctx, done) })
 	}
-	panic(fmt.Sprintf("run: the unknown action %d", a.Kind))
+	panic(fmt.Sprintf("run: unknown action %d", a.Kind))
 }
 
-// with does something with a session, which it opens if there is none, and gives it
-// up if it takes too long.
-func (t *term) with(ctx context.Context, do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("ZooKeeper took longer than %v", patience))
+// withSession calls do with a ZooKeeper session, which it opens if necessary. It closes the session on timeout.
+func (t *term) withSession(ctx context.Context, do func(context.Context) error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, zooKeeperTimeout, fmt.Errorf("timed out after %v waiting for ZooKeeper", zooKeeperTimeout))
 	defer cancel()
 	if t.client == nil {
 		var err error
@@ -147,8 +143,8 @@ func (t *term) with(ctx context.Context, do func(context.Context) error) error {
 		}
 	}
 	err := do(ctx)
-	if ctx.Err() != nil { // which has closed the client
-		t.hangUp()
+	if ctx.Err() != nil { // cancellation has closed the client
+		t.closeSession()
 	}
 	return err
 }

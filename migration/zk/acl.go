@@ -6,14 +6,13 @@ import (
 	"kvorum/migration/znode"
 )
 
-// creation is the request that creates a node.
-func (z *Client) creation(path string, data []byte) *client.CreateRequest {
+// createRequest returns the request that creates a znode.
+func (z *Client) createRequest(path string, data []byte) *client.CreateRequest {
 	return &client.CreateRequest{Path: z.path(path), Data: data, Acl: z.acl(path)}
 }
 
-// acl is what a node gets when it is created, as brokers do it (ZkData.defaultAcls): open, or
-// with Security.SetACL to be changed only by whom this session is, and to be read by all
-// unless there are secrets in it. Nobody changes the ACL of a node that is there.
+// acl returns the ACL for a new znode, as brokers choose it (ZkData.defaultAcls). By default the znode is unrestricted. With Security.SetACL, only
+// this session's principal may modify it, and anyone may read it unless it holds secrets. The ACL of an existing znode is never changed.
 func (z *Client) acl(path string) []client.ACL {
 	if !z.setACL {
 		return client.WorldACL(client.PermAll)

@@ -11,33 +11,30 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Claim is a KRaft controller's claim to be the controller of ZooKeeper's brokers.
+// Claim is a KRaft controller's request to become the controller of the brokers in ZooKeeper mode.
 type Claim struct {
 	ID    kafka.NodeID
-	Epoch kafka.LeaderEpoch // the KRaft epoch of its leadership
+	Epoch kafka.LeaderEpoch // the controller's KRaft leader epoch
 	NowMs int64
-	// Floor is the highest epoch in the state of any partition.
+	// Floor is the highest controller epoch in any partition state.
 	Floor kafka.LeaderEpoch
-	// Over takes /controller away from a controller of an equal or higher epoch, too: a
-	// person has said that it is not to go on.
+	// Over also takes /controller from a controller with an equal or higher epoch. It is set if the operator has decided that the other controller must
+	// not continue.
 	Over bool
 }
 
-// epoch is the new /controller_epoch. Apache adds one to the old. That may leave it
-// below the KRaft epochs that dual write puts into the states of partitions, and
-// after a rollback no broker could elect leaders for those: so it is never below
-// our own epoch, nor below any that is there.
+// epoch returns the new /controller_epoch. Apache Kafka increments the old value, which may leave it below the KRaft epochs that dual write stores in
+// partition states. After a rollback, no broker could then elect leaders for those partitions. The result is therefore never lower than the
+// claimant's epoch or any stored epoch.
 func (c Claim) epoch(old kafka.LeaderEpoch) kafka.LeaderEpoch {
 	return max(old+1, c.Epoch, c.Floor)
 }
 
-// Claim takes /controller away from whoever has it, unless that is a controller of
-// an equal or higher KRaft epoch, which is ErrDeposed. It is one transaction: the
-// epoch, and the node, which is persistent, so that no broker takes it while
-// controllers change. /migration is made if it is not there, and then names the
-// claimant.
+// Claim takes over /controller. It returns ErrDeposed if a controller with an equal or higher KRaft epoch holds it. One transaction updates
+// /controller_epoch and writes /controller as a persistent znode, so that no broker becomes the controller during a failover. Claim then writes the
+// claimant to /migration, creating the znode if necessary.
 //
-// After ErrUnknown it may be repeated: a claim that was carried out is recognized.
+// Claim can be retried after ErrUnknown, because it detects a claim that already succeeded.
 func (z *Client) Claim(ctx context.Context, c Claim) (*Fence, error) {
 	defer z.closeWhenDone(ctx)()
 	f, err := z.claimController(ctx, c)
@@ -45,19 +42,19 @@ func (z *Client) Claim(ctx context.Context, c Claim) (*Fence, error) {
 		return nil, fmt.Errorf("claim ZooKeeper for controller %d at epoch %d: %w", c.ID, c.Epoch, err)
 	}
 	if err := z.claimMigration(ctx, f, c); err != nil {
-		return nil, fmt.Errorf("claim ZooKeeper's /migration for controller %d at epoch %d: %w", c.ID, c.Epoch, err)
+		return nil, fmt.Errorf("claim /migration in ZooKeeper for controller %d at epoch %d: %w", c.ID, c.Epoch, err)
 	}
 	return f, nil
 }
 
-// claimController takes /controller and raises /controller_epoch.
+// claimController takes over /controller and raises /controller_epoch.
 func (z *Client) claimController(ctx context.Context, c Claim) (*Fence, error) {
 	old, ok, err := z.Get(ctx, znode.ControllerEpochPath)
 	if err != nil {
 		return nil, err
 	}
 	if !ok {
-		return nil, errors.New("there is no /controller_epoch: no broker was ever the controller")
+		return nil, errors.New("/controller_epoch not found: no broker has ever been the controller")
 	}
 	epoch, err := znode.DecodeControllerEpoch(old.Data)
 	if err != nil {
@@ -69,31 +66,30 @@ func (z *Client) claimController(ctx context.Context, c Claim) (*Fence, error) {
 		return nil, err
 	}
 	if ok {
-		rival, err := znode.DecodeController(present.Data)
+		holder, err := znode.DecodeController(present.Data)
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("%s: %w", znode.ControllerPath, err)
-		case rival.ID == c.ID && rival.KRaftEpoch == c.Epoch: // our own, of which we did not hear
+		case holder.ID == c.ID && holder.KRaftEpoch == c.Epoch: // an earlier attempt succeeded, but its response was lost
 			return &Fence{ControllerEpoch: znode.Versioned[int32]{Value: int32(epoch), Version: old.Version}}, nil
-		case rival.KRaftEpoch >= c.Epoch && !c.Over:
-			return nil, fmt.Errorf("%w: it is controller %d at epoch %d", ErrDeposed, rival.ID, rival.KRaftEpoch)
+		case holder.KRaftEpoch >= c.Epoch && !c.Over:
+			return nil, fmt.Errorf("%w: controller %d at epoch %d", ErrDeposed, holder.ID, holder.KRaftEpoch)
 		}
 		ops = append(ops, &client.DeleteRequest{Path: z.path(znode.ControllerPath), Version: present.Version})
 	}
 	me := znode.Controller{ID: c.ID, TimestampMs: c.NowMs, KRaftEpoch: c.Epoch}
-	ops = append(ops, z.creation(znode.ControllerPath, me.Encode()))
+	ops = append(ops, z.createRequest(znode.ControllerPath, me.Encode()))
 	results, err := z.conn.Multi(ops...)
 	switch {
 	case errors.Is(err, client.ErrBadVersion), errors.Is(err, client.ErrNodeExists), errors.Is(err, client.ErrNoNode):
-		return nil, fmt.Errorf("another controller was faster; the next try shows which: %w", err)
+		return nil, fmt.Errorf("lost a race with another controller; the next attempt will identify it: %w", err)
 	case err != nil:
-		return nil, z.refused(ctx, nil, nil, 0, err)
+		return nil, z.transactionError(ctx, nil, nil, 0, err)
 	}
 	return &Fence{ControllerEpoch: znode.Versioned[int32]{Value: int32(c.epoch(epoch)), Version: results[0].Stat.Version}}, nil
 }
 
-// claimMigration makes or reads /migration, and puts the claimant's name there.
-// How far ZooKeeper had come stays.
+// claimMigration writes the claimant to /migration, creating the znode if necessary. It preserves the stored offset and epoch.
 func (z *Client) claimMigration(ctx context.Context, f *Fence, c Claim) error {
 	n, ok, err := z.Get(ctx, znode.MigrationPath)
 	if err != nil {
@@ -110,11 +106,11 @@ func (z *Client) claimMigration(ctx context.Context, f *Fence, c Claim) error {
 	if ok {
 		ops = append(ops, &client.SetDataRequest{Path: z.path(znode.MigrationPath), Data: m.Encode(), Version: n.Version})
 	} else {
-		ops = append(ops, z.creation(znode.MigrationPath, m.Encode()))
+		ops = append(ops, z.createRequest(znode.MigrationPath, m.Encode()))
 	}
 	results, err := z.conn.Multi(ops...)
 	if err != nil {
-		return z.refused(ctx, results, nil, 2, err)
+		return z.transactionError(ctx, results, nil, 2, err)
 	}
 	f.Migration = znode.Versioned[znode.Migration]{Value: m}
 	if ok {
@@ -123,11 +119,9 @@ func (z *Client) claimMigration(ctx context.Context, f *Fence, c Claim) error {
 	return nil
 }
 
-// Release gives ZooKeeper back: /controller and /migration go in one transaction, so
-// that a broker can be the controller again at once. /controller_epoch stays, and is
-// raised to floor if it is below: the highest epoch that the states of partitions
-// hold. A release that was carried out, of which we did not hear, is recognized.
-// Durable when it returns.
+// Release returns control of ZooKeeper to the brokers. It deletes /controller and /migration in one transaction, so that a broker can become the
+// controller immediately. It keeps /controller_epoch but raises it to at least floor, the highest epoch in any partition state. Release detects an
+// earlier attempt that succeeded without a response. The change is durable when Release returns.
 func (z *Client) Release(ctx context.Context, f *Fence, floor kafka.LeaderEpoch) error {
 	defer z.closeWhenDone(ctx)()
 	if released, err := z.Released(ctx); released || err != nil {
@@ -137,17 +131,16 @@ func (z *Client) Release(ctx context.Context, f *Fence, floor kafka.LeaderEpoch)
 		&client.SetDataRequest{Path: z.path(znode.ControllerEpochPath),
 			Data: znode.EncodeControllerEpoch(max(floor, kafka.LeaderEpoch(f.ControllerEpoch.Value))), Version: f.ControllerEpoch.Version},
 		&client.DeleteRequest{Path: z.path(znode.MigrationPath), Version: f.Migration.Version},
-		&client.DeleteRequest{Path: z.path(znode.ControllerPath), Version: -1}, // ours, as long as the epoch's version holds
+		&client.DeleteRequest{Path: z.path(znode.ControllerPath), Version: -1}, // the epoch's version check proves that this controller owns it
 	}
 	results, err := z.conn.Multi(ops...)
 	if err != nil {
-		return fmt.Errorf("give ZooKeeper back to its brokers: %w", z.refused(ctx, results, nil, len(ops), err))
+		return fmt.Errorf("return control of ZooKeeper to the brokers: %w", z.transactionError(ctx, results, nil, len(ops), err))
 	}
 	return nil
 }
 
-// Released reports whether neither /controller nor /migration is a KRaft
-// controller's.
+// Released reports whether /migration is absent and no KRaft controller holds /controller.
 func (z *Client) Released(ctx context.Context) (bool, error) {
 	_, ok, err := z.Get(ctx, znode.MigrationPath)
 	if ok || err != nil {

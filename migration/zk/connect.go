@@ -13,48 +13,45 @@ import (
 	client "github.com/go-zookeeper/zk"
 )
 
-// maxAnswer bounds one answer of ZooKeeper: the names of 100,000 topics are about
-// 4 MiB, a node's data is 1 MiB at most unless servers were told otherwise.
-const maxAnswer = 64 << 20
+// maxResponse limits the size of one ZooKeeper response. The names of 100,000 topics take about 4 MiB, and a znode holds at most 1 MiB with the
+// default server configuration.
+const maxResponse = 64 << 20
 
-// maxRequest bounds one request: a topic of 250,000 partitions. Servers take 1 MiB unless
-// they were told otherwise (jute.maxbuffer); what is larger they answer by closing the
-// connection.
+// maxRequest limits the size of one request, and is enough for a topic with 250,000 partitions. By default, servers accept 1 MiB (jute.maxbuffer) and
+// close the connection on a larger request.
 const maxRequest = 8 << 20
 
-// DefaultSessionTimeout is Kafka's zookeeper.session.timeout.ms.
+// DefaultSessionTimeout is Kafka's default zookeeper.session.timeout.ms.
 const DefaultSessionTimeout = 18 * time.Second
 
-// Config says which ZooKeeper and how.
+// Config configures a connection to ZooKeeper.
 type Config struct {
-	// Connect is Kafka's zookeeper.connect: HOST:PORT separated by commas, and a
-	// chroot behind the last if the cluster has one, as in a:2181,b:2181/kafka.
+	// Connect is Kafka's zookeeper.connect: a comma-separated list of HOST:PORT with an optional chroot at the end, such as a:2181,b:2181/kafka.
 	Connect string
-	// SessionTimeout is proposed to ZooKeeper; 0 is DefaultSessionTimeout.
+	// SessionTimeout is the timeout requested from ZooKeeper. Zero means DefaultSessionTimeout.
 	SessionTimeout time.Duration
 	Security
-	// Log gets what the connection has to say; nil for nobody.
+	// Log receives the connection's log messages. If it is nil, they are discarded.
 	Log *slog.Logger
 }
 
-// Client is a session with ZooKeeper. Its methods may be called by several
-// goroutines. Whoever opened it closes it.
+// Client is a ZooKeeper session. It is safe for concurrent use. The caller of Open must close it.
 type Client struct {
 	conn   *client.Conn
 	chroot string
 	setACL bool
-	door   *door
+	dialer *dialer
 	events <-chan client.Event
 	closed atomic.Bool // Close was called
 }
 
-// ParseConnect splits zookeeper.connect into servers and chroot ("" for none).
+// ParseConnect splits zookeeper.connect into the servers and the chroot, which is "" if there is none.
 func ParseConnect(connect string) (servers []string, chroot string, err error) {
 	hosts, path, found := strings.Cut(connect, "/")
 	if found && path != "" {
 		chroot = "/" + strings.TrimSuffix(path, "/")
 		if strings.Contains(chroot, "//") {
-			return nil, "", fmt.Errorf("zookeeper.connect %q has the bad chroot %q", connect, chroot)
+			return nil, "", fmt.Errorf("zookeeper.connect %q has invalid chroot %q", connect, chroot)
 		}
 	}
 	for server := range strings.SplitSeq(hosts, ",") {
@@ -67,7 +64,7 @@ func ParseConnect(connect string) (servers []string, chroot string, err error) {
 	return servers, chroot, nil
 }
 
-// Open connects and waits for the session, until ctx ends.
+// Open connects to ZooKeeper and waits until a session is established or ctx is done.
 func Open(ctx context.Context, c Config) (*Client, error) {
 	servers, chroot, err := ParseConnect(c.Connect)
 	if err != nil {
@@ -79,38 +76,38 @@ func Open(ctx context.Context, c Config) (*Client, error) {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	z := &Client{chroot: chroot, setACL: c.SetACL, door: &door{security: c.Security}}
+	z := &Client{chroot: chroot, setACL: c.SetACL, dialer: &dialer{security: c.Security}}
 	z.conn, z.events, err = client.Connect(servers, c.SessionTimeout,
-		client.WithHostProvider(new(hosts)), client.WithDialer(z.door.dial), client.WithLogger(logger{c.Log}), client.WithLogInfo(false),
-		client.WithMaxBufferSize(maxAnswer), client.WithMaxConnBufferSize(maxRequest))
+		client.WithHostProvider(new(hosts)), client.WithDialer(z.dialer.dial), client.WithLogger(logger{c.Log}), client.WithLogInfo(false),
+		client.WithMaxBufferSize(maxResponse), client.WithMaxConnBufferSize(maxRequest))
 	if err != nil {
 		return nil, fmt.Errorf("connect to ZooKeeper at %s: %w", c.Connect, err)
 	}
-	if err := z.begin(ctx, c.Digest); err != nil {
+	if err := z.awaitSession(ctx, c.Digest); err != nil {
 		z.conn.Close()
 		return nil, fmt.Errorf("connect to ZooKeeper at %s: %w", c.Connect, err)
 	}
 	return z, nil
 }
 
-// begin waits for the session, and shows who we are.
-func (z *Client) begin(ctx context.Context, digest string) error {
+// awaitSession waits for the session and then adds the digest credentials, if any.
+func (z *Client) awaitSession(ctx context.Context, digest string) error {
 	for z.conn.State() != client.StateHasSession {
 		select {
 		case e := <-z.events:
-			refused, err := z.door.trouble()
+			refused, err := z.dialer.lastError()
 			if refused {
 				return err
 			}
 			if e.State == client.StateAuthFailed {
-				return errors.New("ZooKeeper refused the authentication")
+				return errors.New("ZooKeeper authentication failed")
 			}
 		case <-ctx.Done():
 			err := context.Cause(ctx)
-			if _, why := z.door.trouble(); why != nil {
+			if _, why := z.dialer.lastError(); why != nil {
 				err = fmt.Errorf("%w (%w)", err, why)
 			}
-			return fmt.Errorf("no session yet: %w", err)
+			return fmt.Errorf("no session established: %w", err)
 		}
 	}
 	if digest == "" {
@@ -123,19 +120,19 @@ func (z *Client) begin(ctx context.Context, digest string) error {
 	return nil
 }
 
-// Close ends the session and waits a second at most for ZooKeeper to know.
+// Close ends the session. It waits at most a second for ZooKeeper to acknowledge.
 func (z *Client) Close() {
 	z.closed.Store(true)
 	z.conn.Close()
 }
 
-// closeWhenDone makes every request fail when ctx ends: the library's requests
-// know no context. The session is then gone, and so is the use of the client.
+// closeWhenDone closes the connection when ctx is done, because the library's requests do not take a context. This fails all requests and ends the
+// session, and the client cannot be used afterward.
 func (z *Client) closeWhenDone(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, z.conn.Close)
 }
 
-// path puts the chroot before a path of Kafka's.
+// path prepends the chroot to a Kafka path.
 func (z *Client) path(p string) string {
 	if p == "/" && z.chroot != "" {
 		return z.chroot
@@ -143,9 +140,9 @@ func (z *Client) path(p string) string {
 	return z.chroot + p
 }
 
-// logger gives the library's lines to slog. They repeat while no server answers,
-// and what matters to us comes back as an error.
+// logger forwards the library's messages to slog at debug level. They repeat while no server responds, and important failures are also returned as
+// errors.
 type logger struct{ log *slog.Logger }
 
-// Printf is what the library calls.
+// Printf implements the library's Logger interface.
 func (l logger) Printf(format string, args ...any) { l.log.Debug(fmt.Sprintf(format, args...)) }

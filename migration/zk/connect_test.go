@@ -39,14 +39,14 @@ func TestParseConnect(t *testing.T) {
 func TestPaths(t *testing.T) {
 	for chroot, want := range map[string]string{"": "/a", "/kafka": "/kafka/a"} {
 		if got := (&Client{chroot: chroot}).path("/a"); got != want {
-			t.Errorf("chroot %q: %s", chroot, got)
+			t.Errorf("chroot %q: got %s", chroot, got)
 		}
 	}
 }
 
-// TestNobodyAnswers: a server that takes connections and says nothing, and one
-// that is not there, do not keep Open longer than its context.
-func TestNobodyAnswers(t *testing.T) {
+// TestOpenHonorsContext checks that Open returns when its context is done, both for a server that accepts connections but never responds and for a
+// server that is down.
+func TestOpenHonorsContext(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func TestNobodyAnswers(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		_, err := Open(ctx, Config{Connect: address})
 		cancel()
-		if err == nil || !strings.Contains(err.Error(), address) || !strings.Contains(err.Error(), "no session yet") {
+		if err == nil || !strings.Contains(err.Error(), address) || !strings.Contains(err.Error(), "no session established") {
 			t.Errorf("%s: %v", address, err)
 		}
 	}

@@ -10,32 +10,32 @@ import (
 	"strings"
 )
 
-// Login is a name and a password by which ZooKeeper knows a client (SASL): what brokers have
-// in the section Client of their JAAS file. The zero one is none.
+// Login holds the SASL username and password for ZooKeeper, which brokers keep in the Client section of their JAAS file. The zero value means no
+// credentials.
 type Login struct{ User, Password string }
 
-// digestMD5 is one login by DIGEST-MD5 (RFC 2831), the only mechanism of ZooKeeper's besides
-// Kerberos. Broken as MD5 is, the password does not go over the wire.
+// digestMD5 is one DIGEST-MD5 (RFC 2831) authentication exchange. It is ZooKeeper's only SASL mechanism other than Kerberos. MD5 is weak, but the
+// password itself is never sent.
 type digestMD5 struct {
 	Login
-	// service is SERVICE/HOST, which ZooKeeper's clients and servers have as a constant.
+	// service is SERVICE/HOST, which is a constant in ZooKeeper clients and servers.
 	service string
-	// nonce is ours, fresh for each login.
+	// nonce is the client nonce, which is new for each exchange.
 	nonce string
 }
 
 const zooKeeperService = "zookeeper/zk-sasl-md5"
 
-// answer answers a server's challenge. proof is what the server has to say then, which only
-// who knows the password can.
-func (d digestMD5) answer(challenge string) (answer, proof string, err error) {
+// respond computes the response to a server's challenge. proof is the reply expected from the server, which proves that the server knows the
+// password.
+func (d digestMD5) respond(challenge string) (answer, proof string, err error) {
 	c := directives(challenge)
 	nonce, realm := c["nonce"], c["realm"]
 	switch {
 	case nonce == "":
-		return "", "", errors.New("the server's challenge is not one of DIGEST-MD5")
+		return "", "", errors.New("invalid DIGEST-MD5 challenge from the server")
 	case c["qop"] != "" && !slices.Contains(strings.Split(c["qop"], ","), "auth"):
-		return "", "", fmt.Errorf("the server wants all that follows to be signed by SASL (qop=%s), which is not done here: use TLS", c["qop"])
+		return "", "", fmt.Errorf("the server requires a SASL security layer (qop=%s), which is not supported: use TLS", c["qop"])
 	}
 	secret := md5.Sum([]byte(latin1(d.User) + ":" + latin1(realm) + ":" + latin1(d.Password)))
 	session := hash(string(secret[:]) + ":" + nonce + ":" + d.nonce)
@@ -53,7 +53,7 @@ func hash(text string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// latin1 is a text as it is hashed: in ISO 8859-1 if it has no other characters.
+// latin1 encodes text for hashing. It uses ISO 8859-1 if every character is representable, and UTF-8 otherwise.
 func latin1(text string) string {
 	out := make([]byte, 0, len(text))
 	for _, r := range text {
@@ -65,10 +65,10 @@ func latin1(text string) string {
 	return string(out)
 }
 
-// directive is a name and a value, which may stand in quotes.
+// directive matches a name and an optionally quoted value.
 var directive = regexp.MustCompile(`([a-zA-Z-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^",\s]*))`)
 
-// directives are the parts of a challenge; of several realms the first is taken.
+// directives parses a challenge. If there are several realms, it keeps the first.
 func directives(challenge string) map[string]string {
 	out := map[string]string{}
 	for _, d := range directive.FindAllStringSubmatch(challenge, -1) {

@@ -1,8 +1,6 @@
-// Package zk is the connection of a migration to ZooKeeper: it reads every node
-// that Kafka keeps there into a znode.Tree, and writes nodes only under a fence,
-// as part of one transaction with the nodes that say who the controller is.
+// Package zk is the ZooKeeper client for a migration. It reads all of Kafka's znodes into a znode.Tree. Its writes are fenced: each transaction also
+// checks the znodes that identify the controller.
 //
-// It stands on github.com/go-zookeeper/zk. That library speaks plain TCP and the digest
-// scheme of authentication; TLS and logins by SASL are done here, beneath it, by
-// connections that are ready when the library gets their first answer.
+// The package is built on github.com/go-zookeeper/zk, which supports only plain TCP and digest authentication. TLS and SASL are implemented below the
+// library, in connections that complete both before the library sees the server's first response.
 package zk

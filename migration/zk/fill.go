@@ -11,18 +11,17 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Fill creates the nodes of a tree, and the nodes above them, in a ZooKeeper that has none
-// of Kafka's: it has no fence, since there is nobody yet. A node that is there stays as it
-// is, so that Fill may be repeated after an error; /cluster/id comes last, and says that
-// everything is there. Nodes that go with a session, and those that say who the controller
-// is, are left out. It returns how many nodes it created, durable on a majority of the
-// ZooKeeper servers. When ctx ends the client is closed.
+// Fill creates the znodes of a tree, and their ancestors, in a ZooKeeper that has no Kafka metadata. It needs no fence because there is no controller
+// yet. Existing znodes are left unchanged, so Fill can be retried after an error. /cluster/id is created last and marks the tree as complete.
+// Ephemeral znodes and the znodes that identify the controller are skipped.
+//
+// Fill returns the number of znodes created, which are durable on a majority of the ZooKeeper servers. The client is closed when ctx is done.
 func (z *Client) Fill(ctx context.Context, tree *znode.Tree) (created int, err error) {
 	defer z.closeWhenDone(ctx)()
 	if err := z.makeChroot(); err != nil {
 		return 0, err
 	}
-	writes := filling(tree)
+	writes := fillWrites(tree)
 	for len(writes) > 0 {
 		batch := writes[:batchLength(writes)]
 		writes = writes[len(batch):]
@@ -34,8 +33,8 @@ func (z *Client) Fill(ctx context.Context, tree *znode.Tree) (created int, err e
 	return created, nil
 }
 
-// filling are the nodes to create, parents first.
-func filling(tree *znode.Tree) []znode.Write {
+// fillWrites returns the znodes to create, parents first.
+func fillWrites(tree *znode.Tree) []znode.Write {
 	made := map[string]bool{"/": true, znode.ControllerPath: true, znode.MigrationPath: true, znode.ClusterIDPath: true}
 	var writes []znode.Write
 	var add func(path string)
@@ -58,7 +57,7 @@ func filling(tree *znode.Tree) []znode.Write {
 	return writes
 }
 
-// makeChroot creates the node below which everything is, and those above it.
+// makeChroot creates the chroot znode and its ancestors.
 func (z *Client) makeChroot() error {
 	var paths []string
 	for path := z.chroot; path != "" && path != "/"; path = znode.Parent(path) {
@@ -72,7 +71,7 @@ func (z *Client) makeChroot() error {
 	return nil
 }
 
-// create creates nodes in one transaction, or one by one if some are there.
+// create creates znodes in one transaction, or one at a time if some already exist.
 func (z *Client) create(ctx context.Context, writes []znode.Write) (created int, err error) {
 	var ops []any
 	for _, w := range writes {
@@ -83,7 +82,7 @@ func (z *Client) create(ctx context.Context, writes []znode.Write) (created int,
 	case err == nil:
 		return len(writes), nil
 	case !errors.Is(err, client.ErrNodeExists):
-		return 0, z.refused(ctx, results, writes, 0, err)
+		return 0, z.transactionError(ctx, results, writes, 0, err)
 	}
 	for _, w := range writes {
 		_, err := z.conn.Create(z.path(w.Path), w.Data, 0, z.acl(w.Path))

@@ -2,17 +2,16 @@ package zk
 
 import "sync"
 
-// hosts gives the library its servers in turn, each by the name that was given: that is what
-// its certificate is for, and a server that has another address by now is found again. The
-// library's own provider looks names up once and dials addresses.
+// hosts provides servers to the library in round-robin order, by their configured names. Names are needed to verify certificates and to find a server
+// whose address has changed. The library's default provider resolves names once and then dials the addresses.
 type hosts struct {
 	mu      sync.Mutex
 	servers []string
 	next    int
-	since   int // the one with which the round of those that do not answer began
+	since   int // server at which the current round of failed attempts started
 }
 
-// Init is what the library calls first.
+// Init sets the list of servers. The library calls it first.
 func (h *hosts) Init(servers []string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -20,14 +19,14 @@ func (h *hosts) Init(servers []string) error {
 	return nil
 }
 
-// Len is the number of servers.
+// Len returns the number of servers.
 func (h *hosts) Len() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.servers)
 }
 
-// Next is the next server; again says that all were tried since one has answered.
+// Next returns the next server. again is true if every server has been tried since the last successful connection.
 func (h *hosts) Next() (server string, again bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -37,7 +36,7 @@ func (h *hosts) Next() (server string, again bool) {
 	return h.servers[h.next], again
 }
 
-// Connected says that the last server has answered.
+// Connected records that the connection to the last server succeeded.
 func (h *hosts) Connected() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -13,40 +13,39 @@ import (
 )
 
 const (
-	// outstanding bounds the requests that are on their way: enough to hide a round
-	// trip of a millisecond, few enough for a ZooKeeper that also has brokers.
-	outstanding = 64
-	// maxNodes bounds what is read: five times what 100,000 partitions have.
+	// maxInFlight limits the number of concurrent requests. It is high enough to hide a round-trip time of one millisecond, and low enough for a
+	// ZooKeeper that also serves brokers.
+	maxInFlight = 64
+	// maxNodes limits the number of znodes read. It is five times the count for 100,000 partitions.
 	maxNodes = 2_000_000
 )
 
-// single are the nodes that are read by themselves.
-var single = []string{
+// singlePaths lists the znodes that are read individually.
+var singlePaths = []string{
 	znode.ClusterIDPath, znode.FeaturePath, znode.ControllerPath, znode.ControllerEpochPath, znode.MigrationPath,
 	znode.ProducerIDBlockPath, znode.ReassignmentsPath, znode.PreferredElectionPath,
 }
 
-// lists are the nodes whose children are read with their data.
-var lists = []string{
+// childDataPaths lists the znodes whose children are read with their data.
+var childDataPaths = []string{
 	znode.BrokerIDsPath, znode.BrokerConfigsPath, znode.ClientConfigsPath, znode.IPConfigsPath, znode.TopicConfigsPath, znode.TokensPath,
 }
 
-// names are the nodes whose children matter by name or number alone.
-var names = []string{
+// childNamePaths lists the znodes for which only the names or the number of children matter.
+var childNamePaths = []string{
 	znode.DeleteTopicsPath, znode.ISRChangesPath, znode.LogDirEventsPath,
 }
 
-// Read reads every node that znode.Decode looks at. Nodes that go away meanwhile
-// are as if they had never been: ZooKeeper has no snapshot of many nodes, so the
-// tree is exact only when nobody writes, which a claimed controller knows.
+// Read reads every znode that znode.Decode uses. A znode that is deleted during the read is treated as absent. ZooKeeper cannot snapshot multiple
+// znodes, so the tree is consistent only if there are no concurrent writes, which a controller can rely on after its claim.
 //
-// read, if not nil, is told how many nodes have been read so far, by one goroutine
-// at a time. When ctx ends the client is closed. Errors name the node.
+// If read is not nil, it is called with the number of znodes read so far, by one goroutine at a time. The client is closed when ctx is done. Errors
+// include the znode path.
 func (z *Client) Read(ctx context.Context, read func(nodes int)) (*znode.Tree, error) {
 	defer z.closeWhenDone(ctx)()
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(outstanding)
-	r := &reader{z: z, group: group, tree: znode.NewTree(), told: read}
+	group.SetLimit(maxInFlight)
+	r := &reader{z: z, group: group, tree: znode.NewTree(), onProgress: read}
 	if err := r.all(ctx); err != nil {
 		_ = group.Wait()
 		return nil, err
@@ -57,29 +56,27 @@ func (z *Client) Read(ctx context.Context, read func(nodes int)) (*znode.Tree, e
 	return r.tree, nil
 }
 
-// reader is one Read. The goroutines of group fetch, and put what they got into
-// the tree one at a time.
+// reader holds the state of one Read. The goroutines of group fetch znodes and add them to the tree under mu.
 type reader struct {
-	z     *Client
-	group *errgroup.Group
-	told  func(int)
+	z          *Client
+	group      *errgroup.Group
+	onProgress func(int)
 
 	mu   sync.Mutex
 	tree *znode.Tree
 }
 
-// all starts every fetch. It runs beside the goroutines of the group and starts no
-// fetch from inside one, so that the limit cannot stop the reader itself.
+// all starts every fetch. It runs outside the group, and no goroutine in the group starts another, so the group's limit cannot deadlock the reader.
 func (r *reader) all(ctx context.Context) error {
-	for _, path := range single {
+	for _, path := range singlePaths {
 		r.fetch(ctx, path)
 	}
-	for _, root := range lists {
+	for _, root := range childDataPaths {
 		if err := r.each(ctx, root, func(path string) error { r.fetch(ctx, path); return nil }); err != nil {
 			return err
 		}
 	}
-	for _, root := range names {
+	for _, root := range childNamePaths {
 		if err := r.each(ctx, root, r.name); err != nil {
 			return err
 		}
@@ -87,7 +84,7 @@ func (r *reader) all(ctx context.Context) error {
 	return errors.Join(r.users(ctx), r.acls(ctx), r.topics(ctx))
 }
 
-// each puts a node into the tree and does something with the path of each child.
+// each adds root to the tree and calls do with the path of each child.
 func (r *reader) each(ctx context.Context, root string, do func(path string) error) error {
 	children, exists, err := r.z.children(ctx, root)
 	if err != nil || !exists {
@@ -104,7 +101,7 @@ func (r *reader) each(ctx context.Context, root string, do func(path string) err
 	return ctx.Err()
 }
 
-// users reads the quotas of users and of their clients.
+// users reads the quotas of users and of user and client pairs.
 func (r *reader) users(ctx context.Context) error {
 	return r.each(ctx, znode.UserConfigsPath, func(path string) error {
 		r.group.Go(func() error {
@@ -117,8 +114,7 @@ func (r *reader) users(ctx context.Context) error {
 	})
 }
 
-// acls reads the rules below both patterns. The patterns and types themselves are
-// put into the tree by name, so that Decode can tell of one that it does not know.
+// acls reads the literal and prefixed ACLs. It also adds the pattern and resource type znodes by name, so that Decode can report unknown ones.
 func (r *reader) acls(ctx context.Context) error {
 	err := r.each(ctx, znode.ExtendedACLsPath, r.name)
 	for _, root := range []string{znode.LiteralACLsPath, znode.PrefixedACLsPath} {
@@ -132,7 +128,7 @@ func (r *reader) acls(ctx context.Context) error {
 	return err
 }
 
-// rules reads the rules of a resource, and what lies below them, which nobody needs.
+// rules reads the ACL znode of a resource and its descendants, which Kafka does not use.
 func (r *reader) rules(ctx context.Context, path string) error {
 	n, below, ok, err := r.z.get(ctx, path)
 	if err != nil || !ok {
@@ -152,15 +148,14 @@ func (r *reader) topics(ctx context.Context) error {
 	})
 }
 
-// topic reads one topic: its assignment, then the state of each partition. The
-// states are asked for together, because one topic may have most of a cluster's
-// partitions.
+// topic reads a topic's assignment and then the state of each partition. It reads the states concurrently, because one topic may have most of the
+// cluster's partitions.
 func (r *reader) topic(ctx context.Context, path string) error {
 	if err := r.get(ctx, path); err != nil {
 		return err
 	}
 	states, ctx := errgroup.WithContext(ctx)
-	states.SetLimit(outstanding)
+	states.SetLimit(maxInFlight)
 	err := r.each(ctx, path+"/partitions", func(partition string) error {
 		states.Go(func() error { return r.get(ctx, partition+"/state") })
 		return r.name(partition)
@@ -168,15 +163,15 @@ func (r *reader) topic(ctx context.Context, path string) error {
 	return errors.Join(err, states.Wait())
 }
 
-// name puts a node into the tree whose data nobody reads.
+// name adds a znode to the tree without reading its data.
 func (r *reader) name(path string) error { return r.add(path, znode.Node{}) }
 
-// fetch reads a node in a goroutine of the group.
+// fetch reads a znode in a goroutine of the group.
 func (r *reader) fetch(ctx context.Context, path string) {
 	r.group.Go(func() error { return r.get(ctx, path) })
 }
 
-// get reads a node into the tree, if it exists.
+// get reads a znode into the tree, if it exists.
 func (r *reader) get(ctx context.Context, path string) error {
 	n, ok, err := r.z.Get(ctx, path)
 	if err != nil || !ok {
@@ -185,29 +180,29 @@ func (r *reader) get(ctx context.Context, path string) error {
 	return r.add(path, n)
 }
 
-// add puts a node into the tree.
+// add adds a znode to the tree.
 func (r *reader) add(path string, n znode.Node) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.tree.Len() >= maxNodes {
-		return fmt.Errorf("ZooKeeper has more than %d nodes of Kafka's", maxNodes)
+		return fmt.Errorf("the number of Kafka znodes exceeds the limit of %d", maxNodes)
 	}
 	if _, ok := r.tree.Get(path); !ok || n.Data != nil {
 		r.tree.Add(path, n)
 	}
-	if r.told != nil {
-		r.told(r.tree.Len())
+	if r.onProgress != nil {
+		r.onProgress(r.tree.Len())
 	}
 	return nil
 }
 
-// Get reads one node; the second result is false if it does not exist.
+// Get reads one znode. The second result is false if the znode does not exist.
 func (z *Client) Get(ctx context.Context, path string) (znode.Node, bool, error) {
 	n, _, ok, err := z.get(ctx, path)
 	return n, ok, err
 }
 
-// get is Get, with the number of the node's children.
+// get is like Get but also returns the number of children.
 func (z *Client) get(ctx context.Context, path string) (n znode.Node, children int32, exists bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return n, 0, false, context.Cause(ctx)
@@ -222,12 +217,11 @@ func (z *Client) get(ctx context.Context, path string) (n znode.Node, children i
 	return znode.Node{Data: data, Version: stat.Version, Ephemeral: stat.EphemeralOwner != 0, CreatedMs: stat.Ctime}, stat.NumChildren, true, nil
 }
 
-// GetAll reads some nodes, many at a time. Those that do not exist are not in the
-// result.
+// GetAll reads the given znodes concurrently. The result omits znodes that do not exist.
 func (z *Client) GetAll(ctx context.Context, paths []string) (map[string]znode.Node, error) {
 	defer z.closeWhenDone(ctx)()
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(outstanding)
+	group.SetLimit(maxInFlight)
 	var mu sync.Mutex
 	found := make(map[string]znode.Node, len(paths))
 	for _, path := range paths {
@@ -247,7 +241,7 @@ func (z *Client) GetAll(ctx context.Context, paths []string) (map[string]znode.N
 	return found, nil
 }
 
-// children are the names of a node's children, and whether the node exists.
+// children returns the names of a znode's children and whether the znode exists.
 func (z *Client) children(ctx context.Context, path string) (list []string, exists bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, false, context.Cause(ctx)
@@ -262,7 +256,7 @@ func (z *Client) children(ctx context.Context, path string) (list []string, exis
 	return list, true, nil
 }
 
-// explain says what a failed request was about, and what helps.
+// explain wraps the error of a failed request with its operation, its path and any advice.
 func (z *Client) explain(ctx context.Context, verb, path string, err error) error {
 	switch {
 	case ctx.Err() != nil:
@@ -270,7 +264,7 @@ func (z *Client) explain(ctx context.Context, verb, path string, err error) erro
 	case z.closed.Load():
 		err = fmt.Errorf("%w: %w", ErrClosed, err)
 	case errors.Is(err, client.ErrNoAuth):
-		err = fmt.Errorf("%w: the node's ACL does not let this session; log in as the brokers do, by SASL or with their certificate", err)
+		err = fmt.Errorf("%w: the znode's ACL denies access to this session; authenticate as the brokers do, with SASL or with their certificate", err)
 	}
-	return fmt.Errorf("%s ZooKeeper's %s: %w", verb, z.path(path), err)
+	return fmt.Errorf("%s %s in ZooKeeper: %w", verb, z.path(path), err)
 }

@@ -14,8 +14,8 @@ import (
 	"kvorum/security/login"
 )
 
-// ReadSecurity reads the files that a node's settings name. javaOptions are those of the
-// brokers' JVM (KAFKA_OPTS), which name their JAAS file; no error has a secret in it.
+// ReadSecurity loads the files named in a node's ZooKeeper settings. javaOptions are the brokers' JVM options (KAFKA_OPTS), which name their JAAS
+// file. Errors never contain secrets.
 func ReadSecurity(z *config.ZooKeeper, javaOptions string) (Security, error) {
 	s := Security{SetACL: z.SetACL}
 	if z.TLS != nil {
@@ -23,7 +23,7 @@ func ReadSecurity(z *config.ZooKeeper, javaOptions string) (Security, error) {
 		properties["security.protocol"] = "SSL"
 		settings, err := login.FromProperties(properties)
 		if err != nil {
-			return s, fmt.Errorf("zookeeper.%w", err) // it begins with the name of a client's key
+			return s, fmt.Errorf("zookeeper.%w", err) // err starts with the name of a client config
 		}
 		s.TLS = settings.TLS
 	}
@@ -33,21 +33,21 @@ func ReadSecurity(z *config.ZooKeeper, javaOptions string) (Security, error) {
 			return s, fmt.Errorf("read kvorum.zookeeper.digest.file: %w", err)
 		}
 		if s.Digest = strings.TrimRight(text, "\r\n"); !strings.Contains(s.Digest, ":") {
-			return s, fmt.Errorf("kvorum.zookeeper.digest.file: %s does not hold USER:PASSWORD", z.DigestFile)
+			return s, fmt.Errorf("kvorum.zookeeper.digest.file: %s does not contain USER:PASSWORD", z.DigestFile)
 		}
 	}
 	if err := s.readLogin(z.JAASFile, javaOptions); err != nil {
 		return s, err
 	}
-	if s.SetACL && !s.logsIn() && s.Digest == "" && z.TLS["ssl.keystore.location"] == "" {
-		return s, errors.New("zookeeper.set.acl=true: whose are the nodes to be? Log in to ZooKeeper as the brokers do: " +
-			"by their JAAS file (kvorum.zookeeper.jaas.file), or by their certificate (zookeeper.ssl.keystore.location)")
+	if s.SetACL && !s.usesSASL() && s.Digest == "" && z.TLS["ssl.keystore.location"] == "" {
+		return s, errors.New("zookeeper.set.acl=true requires an identity to own the znodes: authenticate to ZooKeeper as the brokers do, with their JAAS file " +
+			"(kvorum.zookeeper.jaas.file) or their certificate (zookeeper.ssl.keystore.location)")
 	}
 	return s, nil
 }
 
-// readLogin is the login to ZooKeeper of a JAAS file: of the one that is named, which has to
-// have one, or of the brokers' own, which may be for other things.
+// readLogin reads the ZooKeeper credentials from a JAAS file. An explicitly configured file must contain them. The file named in javaOptions need
+// not, because it may serve other purposes.
 func (s *Security) readLogin(file, javaOptions string) error {
 	section := jaas.Option(javaOptions, "zookeeper.sasl.clientconfig")
 	if section == "" {
@@ -62,16 +62,16 @@ func (s *Security) readLogin(file, javaOptions string) error {
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return fmt.Errorf("read the login to ZooKeeper: %w", err)
+		return fmt.Errorf("read ZooKeeper credentials: %w", err)
 	}
 	sections, err := jaas.ParseFile(string(text))
 	if err != nil {
-		return fmt.Errorf("the JAAS file %s: %w", file, err)
+		return fmt.Errorf("invalid JAAS file %s: %w", file, err)
 	}
 	logins := sections[section]
 	switch {
 	case len(logins) == 0 && named:
-		return fmt.Errorf("the JAAS file %s has no section %s, by which brokers log in to ZooKeeper", file, section)
+		return fmt.Errorf("JAAS file %s has no section %s, which brokers use to authenticate to ZooKeeper", file, section)
 	case len(logins) == 0:
 		return nil
 	case strings.HasSuffix(logins[0].Module, ".Krb5LoginModule"):
@@ -80,20 +80,19 @@ func (s *Security) readLogin(file, javaOptions string) error {
 		s.Login, err = digestLogin(logins[0])
 	}
 	if err != nil {
-		return fmt.Errorf("the section %s of the JAAS file %s: %w", section, file, err)
+		return fmt.Errorf("section %s of JAAS file %s: %w", section, file, err)
 	}
 	return nil
 }
 
-// digestLogin reads the name and the password of a login.
+// digestLogin returns the username and password in a JAAS entry.
 func digestLogin(l jaas.Login) (Login, error) {
 	out := Login{User: l.Options["username"], Password: l.Options["password"]}
 	switch {
 	case !strings.HasSuffix(l.Module, ".DigestLoginModule"):
-		return Login{}, fmt.Errorf("%s is a Java class that cannot run here; "+
-			"ZooKeeper's own org.apache.zookeeper.server.auth.DigestLoginModule logs in by a name and a password", l.Module)
+		return Login{}, fmt.Errorf("unsupported Java login module %s; for a username and password, use org.apache.zookeeper.server.auth.DigestLoginModule", l.Module)
 	case out.User == "" || out.Password == "":
-		return Login{}, errors.New("there is no username, or no password")
+		return Login{}, errors.New("missing username or password")
 	}
 	return out, nil
 }

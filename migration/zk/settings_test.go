@@ -12,8 +12,7 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// TestReadSecurity: what the keys name is read at start, and what is wrong with it is said
-// then, without secrets.
+// TestReadSecurity checks that the configured files are read at startup, and that errors are reported then and contain no secrets.
 func TestReadSecurity(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name string, text []byte) string {
@@ -35,27 +34,27 @@ func TestReadSecurity(t *testing.T) {
 	for _, c := range []struct {
 		z       config.ZooKeeper
 		options string
-		want    string // the error's, or "", "login", "kerberos", "tls", "digest"
+		want    string // error substring, or "", "login", "kerberos", "tls" or "digest"
 	}{
 		{config.ZooKeeper{}, "", ""},
 		{config.ZooKeeper{}, option + jaas, "login"},
 		{config.ZooKeeper{}, option + jaas + " -Dzookeeper.sasl.client=false", ""},
-		{config.ZooKeeper{}, option + kerberos, ""}, // it is for other things
+		{config.ZooKeeper{}, option + kerberos, ""}, // the file has no ZooKeeper section
 		{config.ZooKeeper{JAASFile: jaas, SetACL: true}, option + "/gone", "login"},
 		{config.ZooKeeper{DigestFile: digest, SetACL: true}, "", "digest"},
 		{config.ZooKeeper{TLS: withKeys, SetACL: true}, "", "tls"},
 		{config.ZooKeeper{TLS: map[string]string{}}, "", "tls"},
-		{config.ZooKeeper{SetACL: true}, "", "whose are the nodes to be"},
-		{config.ZooKeeper{TLS: map[string]string{"ssl.truststore.location": trusted}, SetACL: true}, "", "whose are the nodes to be"},
-		{config.ZooKeeper{}, option + "/gone", "read the login to ZooKeeper: open /gone"},
+		{config.ZooKeeper{SetACL: true}, "", "requires an identity to own the znodes"},
+		{config.ZooKeeper{TLS: map[string]string{"ssl.truststore.location": trusted}, SetACL: true}, "", "requires an identity to own the znodes"},
+		{config.ZooKeeper{}, option + "/gone", "read ZooKeeper credentials: open /gone"},
 		{config.ZooKeeper{JAASFile: kerberos}, "", "has no section Client"},
 		{config.ZooKeeper{JAASFile: other}, "", "after no stands no {"},
 		{config.ZooKeeper{}, option + kerberos + " -Dzookeeper.sasl.clientconfig=Kerberos", "there is neither useTicketCache=true"},
 		{config.ZooKeeper{JAASFile: tickets, SetACL: true}, "", "kerberos"},
 		{config.ZooKeeper{JAASFile: section("Client2", "a.Module required")}, "-Dzookeeper.sasl.clientconfig=Client2",
-			"a.Module is a Java class that cannot run here"},
+			"unsupported Java login module a.Module"},
 		{config.ZooKeeper{DigestFile: filepath.Join(dir, "gone")}, "", "read kvorum.zookeeper.digest.file"},
-		{config.ZooKeeper{DigestFile: other}, "", "does not hold USER:PASSWORD"},
+		{config.ZooKeeper{DigestFile: other}, "", "does not contain USER:PASSWORD"},
 		{config.ZooKeeper{TLS: map[string]string{"ssl.truststore.location": filepath.Join(dir, "gone")}}, "", "zookeeper.ssl.truststore.location: open"},
 		{config.ZooKeeper{TLS: map[string]string{"ssl.truststore.location": other}}, "", "zookeeper.ssl.truststore.location=" + other},
 		{config.ZooKeeper{TLS: map[string]string{"ssl.keystore.location": other}}, "", "zookeeper.ssl.keystore.location=" + other},
@@ -75,7 +74,7 @@ func TestReadSecurity(t *testing.T) {
 			got = "digest"
 		}
 		if (c.want == "") != (got == "") || !strings.Contains(got, c.want) || strings.Contains(got, "s3cret") || s.SetACL != c.z.SetACL {
-			t.Errorf("%+v with %s gives %q, want %q", c.z, c.options, got, c.want)
+			t.Errorf("%+v with %s: got %q, want %q", c.z, c.options, got, c.want)
 		}
 	}
 }

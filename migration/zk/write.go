@@ -13,18 +13,15 @@ import (
 )
 
 const (
-	// maxOps and maxBytes bound one transaction. ZooKeeper takes 1 MiB in a request
-	// (jute.maxbuffer), names and headers included.
+	// maxOps and maxBytes limit one transaction. ZooKeeper accepts requests of up to 1 MiB (jute.maxbuffer), including paths and headers.
 	maxOps   = 500
 	maxBytes = 512 << 10
-	// DefaultNode is about the most bytes that a node can have where ZooKeeper's
-	// jute.maxbuffer is as it comes: 1 MiB with what is around them in a transaction.
+	// DefaultNode is the approximate maximum size of a znode with the default jute.maxbuffer. It is 1 MiB less the overhead of a transaction.
 	DefaultNode = 1<<20 - 4<<10
 )
 
-// TooLargeError says that ZooKeeper has not taken a node, and that its size is the
-// reason: servers close the connection then and say nothing. A connection that was lost by
-// chance just then looks alike, so that only a second try is sure.
+// TooLargeError reports that ZooKeeper did not accept a znode because of its size. Servers close the connection in that case without returning an
+// error. An unrelated connection loss looks the same, so only a second failure confirms the cause.
 type TooLargeError struct {
 	Path  string
 	Bytes int
@@ -32,17 +29,16 @@ type TooLargeError struct {
 }
 
 func (e *TooLargeError) Error() string {
-	return fmt.Sprintf("ZooKeeper does not take %s with %d bytes: raise jute.maxbuffer on its servers and brokers (1 MiB unless it was set): %v",
+	return fmt.Sprintf("ZooKeeper rejected %s with %d bytes: raise jute.maxbuffer (default 1 MiB) on the ZooKeeper servers and the brokers: %v",
 		e.Path, e.Bytes, e.Err)
 }
 
-// Unwrap returns what was seen.
+// Unwrap returns the underlying error.
 func (e *TooLargeError) Unwrap() error { return e.Err }
 
-// tooLarge finds the reason of a request that got no answer in the size of a node, nil if
-// it is not that.
+// tooLarge returns a TooLargeError if the size of a znode can explain why a request got no response, and nil otherwise.
 func tooLarge(writes []znode.Write, err error) error {
-	if !unknown(err) && !errors.Is(err, client.ErrShortBuffer) {
+	if !outcomeUnknown(err) && !errors.Is(err, client.ErrShortBuffer) {
 		return nil
 	}
 	for _, w := range writes {
@@ -53,50 +49,44 @@ func tooLarge(writes []znode.Write, err error) error {
 	return nil
 }
 
-// ErrDeposed is in the chain when a write was refused because another controller
-// has claimed ZooKeeper, or moved /migration, since the claim: this one must stop.
+// ErrDeposed is returned, wrapped, if a write was rejected because another controller has claimed ZooKeeper or updated /migration since this
+// controller's claim. This controller must stop.
 var ErrDeposed = errors.New("another controller has claimed ZooKeeper")
 
-// ErrUnknown is in the chain when the connection was lost while a transaction was
-// on its way: it was carried out as a whole or not at all, and only reading tells.
-var ErrUnknown = errors.New("the connection was lost, so it is not known whether ZooKeeper has carried it out")
+// ErrUnknown is returned, wrapped, if the connection was lost during a transaction. The transaction was applied either entirely or not at all, and
+// only a read can determine which.
+var ErrUnknown = errors.New("connection lost, so the outcome of the transaction is unknown")
 
-// ErrClosed is in the chain of what a client answers after its Close.
-var ErrClosed = errors.New("the client of ZooKeeper was closed")
+// ErrClosed is returned, wrapped, by a client after Close.
+var ErrClosed = errors.New("the ZooKeeper client is closed")
 
-// ConflictError says that a node was not as it was known: somebody has changed it
-// behind our back. Nothing of its transaction was carried out.
+// ConflictError reports that a znode was modified concurrently. No part of the transaction was applied.
 type ConflictError struct {
 	Write znode.Write
 	Err   error
 }
 
 func (e *ConflictError) Error() string {
-	return fmt.Sprintf("%v ZooKeeper's %s at version %d: somebody else has changed it: %v", e.Write.Op, e.Write.Path, e.Write.Version, e.Err)
+	return fmt.Sprintf("%v %s in ZooKeeper at version %d: the znode was modified concurrently: %v", e.Write.Op, e.Write.Path, e.Write.Version, e.Err)
 }
 
 // Unwrap returns ZooKeeper's error.
 func (e *ConflictError) Unwrap() error { return e.Err }
 
-// Fence is the right to write: the versions of the two nodes that change when
-// another controller takes over. Every transaction checks both. A Fence comes from
-// Claim and has one user at a time.
+// Fence authorizes writes. It holds the versions of the two znodes that change when another controller takes over, and every transaction checks both.
+// A Fence is returned by Claim and is not safe for concurrent use.
 type Fence struct {
-	// ControllerEpoch is what /controller_epoch holds, the epoch in the head of every
-	// request to a broker in ZooKeeper mode.
+	// ControllerEpoch is the content of /controller_epoch. Every request to a broker in ZooKeeper mode carries this epoch.
 	ControllerEpoch znode.Versioned[int32]
-	// Migration is what /migration holds.
+	// Migration is the content of /migration.
 	Migration znode.Versioned[znode.Migration]
 }
 
-// Apply carries out writes in their order, in transactions of a bounded size, each
-// of them under the fence. The last of them, or one of its own if there are no
-// writes, also moves /migration to m if m is not nil: then ZooKeeper has everything
-// up to m.Offset. A transaction that is acknowledged is durable on a majority of
-// the ZooKeeper servers.
+// Apply executes writes in order, in fenced transactions of bounded size. If m is not nil, the last transaction also sets /migration to m, which
+// records that ZooKeeper has all metadata up to m.Offset. If there are no writes, that update gets its own transaction. An acknowledged transaction
+// is durable on a majority of the ZooKeeper servers.
 //
-// After an error some of the earlier transactions may have been carried out; the
-// fence stays good unless the error is ErrDeposed or ErrUnknown.
+// After an error, some of the earlier transactions may have been applied. The fence remains valid unless the error is ErrDeposed or ErrUnknown.
 func (z *Client) Apply(ctx context.Context, f *Fence, writes []znode.Write, m *znode.Migration) error {
 	defer z.closeWhenDone(ctx)()
 	for len(writes) > 0 {
@@ -119,8 +109,8 @@ func (z *Client) Apply(ctx context.Context, f *Fence, writes []znode.Write, m *z
 	return z.transact(ctx, f, nil, m)
 }
 
-// batchLength is how many writes fit into one transaction, at least one. A
-// notification stays with the write that it tells of.
+// batchLength returns the number of writes that fit in one transaction, which is at least one. A change notification stays in the same transaction as
+// its write.
 func batchLength(writes []znode.Write) int {
 	bytes := 0
 	for i, w := range writes {
@@ -132,7 +122,7 @@ func batchLength(writes []znode.Write) int {
 	return len(writes)
 }
 
-// transact is one transaction: the fence, then the writes.
+// transact executes one transaction that consists of the fence checks followed by the writes.
 func (z *Client) transact(ctx context.Context, f *Fence, writes []znode.Write, m *znode.Migration) error {
 	ops := []any{&client.CheckVersionRequest{Path: z.path(znode.ControllerEpochPath), Version: f.ControllerEpoch.Version}}
 	if m == nil {
@@ -146,7 +136,7 @@ func (z *Client) transact(ctx context.Context, f *Fence, writes []znode.Write, m
 	}
 	results, err := z.conn.Multi(ops...)
 	if err != nil {
-		return z.refused(ctx, results, writes, fence, err)
+		return z.transactionError(ctx, results, writes, fence, err)
 	}
 	if m != nil {
 		f.Migration = znode.Versioned[znode.Migration]{Value: *m, Version: results[1].Stat.Version}
@@ -154,13 +144,13 @@ func (z *Client) transact(ctx context.Context, f *Fence, writes []znode.Write, m
 	return nil
 }
 
-// op is a write as the library wants it.
+// op converts a write to the library's request type.
 func (z *Client) op(w znode.Write) any {
 	switch w.Op {
 	case znode.Create:
-		return z.creation(w.Path, w.Data)
+		return z.createRequest(w.Path, w.Data)
 	case znode.CreateSequential:
-		request := z.creation(w.Path, w.Data)
+		request := z.createRequest(w.Path, w.Data)
 		request.Flags = client.FlagSequence
 		return request
 	case znode.Set:
@@ -168,12 +158,12 @@ func (z *Client) op(w znode.Write) any {
 	case znode.Delete:
 		return &client.DeleteRequest{Path: z.path(w.Path), Version: w.Version}
 	}
-	panic(fmt.Sprintf("zk: a write of the unknown kind %d", w.Op))
+	panic(fmt.Sprintf("zk: unknown write operation %d", w.Op))
 }
 
-// refused says why a transaction failed. ZooKeeper answers with a result for each
-// operation: the first with an error of its own is the one that failed.
-func (z *Client) refused(ctx context.Context, results []client.MultiResponse, writes []znode.Write, fence int, err error) error {
+// transactionError returns the error for a failed transaction. ZooKeeper returns a result for each operation, and the first result with a specific
+// error identifies the operation that failed.
+func (z *Client) transactionError(ctx context.Context, results []client.MultiResponse, writes []znode.Write, fence int, err error) error {
 	for i, r := range results {
 		if errors.Is(r.Error, client.ErrNoAuth) && i >= fence {
 			return z.explain(ctx, "write", writes[i-fence].Path, err)
@@ -190,15 +180,14 @@ func (z *Client) refused(ctx context.Context, results []client.MultiResponse, wr
 	if large := tooLarge(writes, err); large != nil && !z.closed.Load() && ctx.Err() == nil {
 		return large
 	}
-	if unknown(err) && !z.closed.Load() {
+	if outcomeUnknown(err) && !z.closed.Load() {
 		return fmt.Errorf("write to ZooKeeper: %w: %w", ErrUnknown, err)
 	}
 	return z.explain(ctx, "write", "/", err)
 }
 
-// unknown reports whether a request may have been carried out although it failed.
-// The library gives the error of a write to the socket as it is.
-func unknown(err error) bool {
+// outcomeUnknown reports whether a failed request may still have been applied. The library returns socket write errors unwrapped.
+func outcomeUnknown(err error) bool {
 	var socket *net.OpError
 	if errors.As(err, &socket) || errors.Is(err, io.EOF) {
 		return true
@@ -207,15 +196,13 @@ func unknown(err error) bool {
 		errors.Is(err, client.ErrSessionMoved) || errors.Is(err, client.ErrNoServer) || errors.Is(err, client.ErrClosing)
 }
 
-// Lost reports whether an error says that the connection or the session was lost,
-// and not what ZooKeeper thinks of the request. The client connects again by
-// itself; what was written must be read to know (Refence).
-func Lost(err error) bool { return unknown(err) && !errors.Is(err, ErrClosed) }
+// Lost reports whether err means that the connection or session was lost, as opposed to ZooKeeper rejecting the request. The client reconnects
+// automatically. The caller must read ZooKeeper to learn what was written (see Refence).
+func Lost(err error) bool { return outcomeUnknown(err) && !errors.Is(err, ErrClosed) }
 
-// Refence reads the two nodes of the fence again, after an error that leaves open
-// whether a transaction was carried out: one of ours may have moved /migration, and
-// then the fence is brought up to date. It is ErrDeposed if somebody else has claimed
-// or written, or /migration is gone. Nothing but the fence is changed.
+// Refence rereads the two znodes of the fence after an error that leaves the outcome of a transaction unknown. If this controller's transaction
+// updated /migration, Refence updates the fence. It returns ErrDeposed if another controller has claimed or written to ZooKeeper, or if /migration
+// does not exist. It modifies nothing but f.
 func (z *Client) Refence(ctx context.Context, f *Fence) error {
 	defer z.closeWhenDone(ctx)()
 	epoch, ok, err := z.Get(ctx, znode.ControllerEpochPath)
@@ -230,14 +217,14 @@ func (z *Client) Refence(ctx context.Context, f *Fence) error {
 	case err != nil:
 		return err
 	case !ok:
-		return fmt.Errorf("%w, or somebody has begun a rollback: /migration is gone", ErrDeposed)
+		return fmt.Errorf("%w, or a rollback has started: /migration does not exist", ErrDeposed)
 	}
 	m, err := znode.DecodeMigration(n.Data)
 	if err != nil {
 		return fmt.Errorf("%s: %w", znode.MigrationPath, err)
 	}
 	if mine := f.Migration.Value; m.ControllerID != mine.ControllerID || m.ControllerEpoch != mine.ControllerEpoch {
-		return fmt.Errorf("%w: /migration is controller %d's, of epoch %d", ErrDeposed, m.ControllerID, m.ControllerEpoch)
+		return fmt.Errorf("%w: /migration names controller %d at epoch %d", ErrDeposed, m.ControllerID, m.ControllerEpoch)
 	}
 	f.Migration = znode.Versioned[znode.Migration]{Value: m, Version: n.Version}
 	return nil

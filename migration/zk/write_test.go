@@ -8,7 +8,7 @@ import (
 	"kvorum/migration/znode"
 )
 
-func TestTransactionsKeepToTheirLimits(t *testing.T) {
+func TestTransactionSizeLimits(t *testing.T) {
 	write := func(bytes int) znode.Write {
 		return znode.Write{Op: znode.Create, Path: "/x", Data: []byte(strings.Repeat("a", bytes))}
 	}
@@ -22,12 +22,12 @@ func TestTransactionsKeepToTheirLimits(t *testing.T) {
 			writes = append(writes, write(c.bytes))
 		}
 		if got := batchLength(writes); got != c.want {
-			t.Errorf("%d writes of %d bytes: the first transaction has %d, want %d", c.count, c.bytes, got, c.want)
+			t.Errorf("%d writes of %d bytes: got %d in the first transaction, want %d", c.count, c.bytes, got, c.want)
 		}
 	}
 }
 
-// TestClaimedEpoch: never below the KRaft epoch, nor below any that is there.
+// TestClaimedEpoch checks that the new /controller_epoch is never lower than the KRaft epoch or any stored epoch.
 func TestClaimedEpoch(t *testing.T) {
 	for _, c := range []struct {
 		old, kraft, floor, want int32

@@ -1,7 +1,4 @@
-// Package zkbroker keeps brokers in ZooKeeper mode told, for as long as a KRaft
-// controller stands in for ZooKeeper's controller (KIP-866, hybrid mode). The
-// migration's driver publishes each image; the sender has a connection of its own to
-// every broker that is registered in ZooKeeper mode and not fenced, and tells it what
-// is different from what that broker has acknowledged. Package control makes the
-// requests.
+// Package zkbroker sends metadata to brokers in ZooKeeper mode while a KRaft controller acts as their controller (KIP-866, hybrid mode). The
+// migration driver publishes each image. The sender keeps one connection to every unfenced broker that is registered in ZooKeeper mode, and sends the
+// changes since the last image that the broker acknowledged. Package control builds the requests.
 package zkbroker

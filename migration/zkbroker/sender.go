@@ -16,54 +16,50 @@ import (
 	"kvorum/protocol/link"
 )
 
-// DefaultTimeout is how long a broker may take for one request
-// (controller.socket.timeout.ms).
+// DefaultTimeout is the default timeout for one request to a broker (controller.socket.timeout.ms).
 const DefaultTimeout = 30 * time.Second
 
-// ErrDeposed is in the chain when a broker has seen a higher /controller_epoch than
-// ours: another controller has claimed ZooKeeper.
-var ErrDeposed = errors.New("the broker knows a controller of a higher epoch")
+// ErrDeposed is returned, wrapped, if a broker has seen a higher /controller_epoch than this controller's, which means that another controller has
+// claimed ZooKeeper.
+var ErrDeposed = errors.New("the broker has seen a controller with a higher epoch")
 
-// Config is one claim of ZooKeeper by one controller. A new claim needs a new
-// Sender.
+// Config configures a Sender for one controller's claim of ZooKeeper. A new claim requires a new Sender.
 type Config struct {
 	control.Head
-	// Timeout is for how long a broker may say and take nothing; 0 is DefaultTimeout.
+	// Timeout is how long a request may go without sending or receiving any data. Zero means DefaultTimeout.
 	Timeout time.Duration
 	// Dial connects to a broker's listener.
 	Dial link.Dial
-	// Deposed, if not nil, is called once, by a goroutine of the sender, when a broker
-	// answers that there is a newer controller. It must not call Close.
+	// Deposed, if not nil, is called once from a goroutine of the sender when a broker reports a newer controller. It must not call Close.
 	Deposed func(error)
-	// Log gets what brokers refuse; nil for nobody.
+	// Log receives failed and rejected requests. If it is nil, they are discarded.
 	Log *slog.Logger
 }
 
 func (c *Config) validate() error {
 	if c.Listener == "" {
-		return errors.New("tell brokers in ZooKeeper mode: the controller's inter.broker.listener.name is not set, so it is not known where they listen for it")
+		return errors.New("cannot send metadata to brokers in ZooKeeper mode: the controller's inter.broker.listener.name is not set")
 	}
 	if c.ControllerEpoch <= 0 {
-		return fmt.Errorf("tell brokers in ZooKeeper mode: %d is no /controller_epoch of a claim", c.ControllerEpoch)
+		return fmt.Errorf("cannot send metadata to brokers in ZooKeeper mode: invalid /controller_epoch %d", c.ControllerEpoch)
 	}
 	return nil
 }
 
-// Sender tells brokers. Its methods may be called by several goroutines; whoever
-// made it closes it.
+// Sender sends metadata to brokers in ZooKeeper mode. It is safe for concurrent use. The caller of New must close it.
 type Sender struct {
 	config Config
 	images mailbox
 	cancel context.CancelFunc
 	done   chan struct{}
-	once   sync.Once // Config.Deposed
+	once   sync.Once // guards the call to Config.Deposed
 
 	mu     sync.Mutex
-	newest kafka.Offset // of the published images
-	links  map[kafka.BrokerID]*teller
+	latest kafka.Offset // offset of the latest published image
+	links  map[kafka.BrokerID]*brokerLink
 }
 
-// New starts a sender that knows no image yet.
+// New starts a sender that has no image yet.
 func New(c Config) (*Sender, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -75,72 +71,69 @@ func New(c Config) (*Sender, error) {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Sender{config: c, images: newMailbox(), cancel: cancel, done: make(chan struct{}), newest: -1, links: map[kafka.BrokerID]*teller{}}
+	s := &Sender{config: c, images: newMailbox(), cancel: cancel, done: make(chan struct{}), latest: -1, links: map[kafka.BrokerID]*brokerLink{}}
 	go s.run(ctx)
 	return s, nil
 }
 
-// Publish gives an image to tell of, and returns at once. Only the newest is kept:
-// a broker that is slow is told of several changes together. Images must come in
-// the order of their offsets; an older one is ignored. A published image must be
-// the whole truth: what is not in it, brokers delete.
+// Publish queues an image for the brokers and returns immediately. Only the latest image is kept, so a slow broker receives several changes together.
+// Images must be published in offset order; an older image is ignored. A published image must be complete, because brokers delete anything that is
+// not in it.
 func (s *Sender) Publish(im *image.Image) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if im.At().Offset < s.newest {
+	if im.At().Offset < s.latest {
 		return
 	}
-	s.newest = im.At().Offset
+	s.latest = im.At().Offset
 	s.images.put(im)
 }
 
-// Close stops telling and waits until no goroutine of the sender is left. Requests
-// that are on their way are broken off.
+// Close stops the sender, cancels in-flight requests and waits for all goroutines to exit.
 func (s *Sender) Close() {
 	s.cancel()
 	<-s.done
 }
 
-// Status is how far a broker has been told.
+// Status reports how much metadata a broker has received.
 type Status struct {
 	Broker  kafka.BrokerID
-	Epoch   kafka.BrokerEpoch // of its registration
+	Epoch   kafka.BrokerEpoch // epoch of the broker's registration
 	Address string
-	// Told is the offset of the newest image that the broker has acknowledged, -1
-	// before the first.
+	// Told is the offset of the latest image that the broker has acknowledged, or -1 if there is none.
 	Told kafka.Offset
-	// Lag is by how many offsets Told is behind what was published last.
+	// Lag is the number of offsets by which Told is behind the latest published image.
 	Lag int64
-	// Requests is the number of requests that were answered.
+	// Requests is the number of requests that received a response.
 	Requests int64
-	// Refused is the number of partitions for which an answer had an error.
+	// Refused is the number of partition-level errors in the responses.
 	Refused int64
-	// Err is why the last attempt failed, nil after one that did not.
+	// Err is the error of the last attempt, or nil if it succeeded.
 	Err error
 }
 
-// Status says how far each broker in ZooKeeper mode is, by id.
+// Status returns the status of each broker in ZooKeeper mode, sorted by ID.
 func (s *Sender) Status() []Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []Status
 	for _, id := range slices.Sorted(maps.Keys(s.links)) {
 		st := s.links[id].report()
-		if s.newest >= 0 {
-			st.Lag = int64(s.newest - max(st.Told, -1))
+		if s.latest >= 0 {
+			st.Lag = int64(s.latest - max(st.Told, -1))
 		}
 		out = append(out, st)
 	}
 	return out
 }
 
-// run owns the set of links: one for each broker that is to be told.
+// run owns the set of links, one for each broker that receives control requests.
 func (s *Sender) run(ctx context.Context) {
 	defer close(s.done)
 	for ctx.Err() == nil {
 		select {
 		case <-s.images.wake:
-			s.tell(ctx, s.images.take())
+			s.dispatch(ctx, s.images.take())
 		case <-ctx.Done():
 		}
 	}
@@ -149,9 +142,9 @@ func (s *Sender) run(ctx context.Context) {
 	}
 }
 
-// tell gives an image to every link, after it has ended those of brokers that are
-// gone, and begun those of new ones. A broker that has registered again is another.
-func (s *Sender) tell(ctx context.Context, im *image.Image) {
+// dispatch passes an image to every link. It first stops the links of departed brokers and starts links for new ones. A broker that has registered
+// again gets a new link.
+func (s *Sender) dispatch(ctx context.Context, im *image.Image) {
 	for id, l := range s.links {
 		if b := im.Broker(id); b == nil || !control.Target(b) || b.Epoch != l.broker.Epoch {
 			s.drop(id)
@@ -162,15 +155,15 @@ func (s *Sender) tell(ctx context.Context, im *image.Image) {
 			continue
 		}
 		if s.links[b.ID] == nil {
-			s.begin(ctx, b)
+			s.startLink(ctx, b)
 		}
 		s.links[b.ID].images.put(im)
 	}
 }
 
-func (s *Sender) begin(ctx context.Context, b *image.Broker) {
+func (s *Sender) startLink(ctx context.Context, b *image.Broker) {
 	ctx, cancel := context.WithCancel(ctx)
-	l := &teller{sender: s, broker: b, images: newMailbox(), cancel: cancel, done: make(chan struct{})}
+	l := &brokerLink{sender: s, broker: b, images: newMailbox(), cancel: cancel, done: make(chan struct{})}
 	l.status = Status{Broker: b.ID, Epoch: b.Epoch, Told: -1}
 	s.mu.Lock()
 	s.links[b.ID] = l
@@ -178,7 +171,7 @@ func (s *Sender) begin(ctx context.Context, b *image.Broker) {
 	go l.run(ctx)
 }
 
-// drop ends a link and waits for it.
+// drop stops a link and waits for it to exit.
 func (s *Sender) drop(id kafka.BrokerID) {
 	l := s.links[id]
 	l.cancel()
@@ -188,16 +181,15 @@ func (s *Sender) drop(id kafka.BrokerID) {
 	s.mu.Unlock()
 }
 
-// deposed passes on that there is a newer controller.
+// deposed reports a newer controller to Config.Deposed.
 func (s *Sender) deposed(err error) {
 	if s.config.Deposed != nil {
 		s.once.Do(func() { s.config.Deposed(err) })
 	}
 }
 
-// mailbox holds the newest image that its reader has not taken yet: a bounded queue
-// of one, in which a newer image replaces an older, because it has all that the
-// older had.
+// mailbox is a queue of capacity one that holds the latest image. A newer image replaces an older one because it includes all of the older image's
+// changes.
 type mailbox struct {
 	mu   *sync.Mutex
 	held **image.Image
@@ -214,11 +206,11 @@ func (m mailbox) put(im *image.Image) {
 	*m.held = im
 	select {
 	case m.wake <- struct{}{}:
-	default: // the reader has not woken yet
+	default: // a wakeup is already pending
 	}
 }
 
-// take returns the newest image; there is one after a wake.
+// take returns the latest image. It is non-nil after a wakeup.
 func (m mailbox) take() *image.Image {
 	m.mu.Lock()
 	defer m.mu.Unlock()

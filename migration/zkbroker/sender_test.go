@@ -25,19 +25,18 @@ import (
 
 func TestMain(m *testing.M) { testleak.Main(m) }
 
-// patience is how long a test waits for what must come.
-const patience = time.Minute
+// testTimeout is how long a test waits for an expected event.
+const testTimeout = time.Minute
 
-// scripted is a listener in a broker's place that can be slow, refuse and hang up.
-// Real brokers are in integration/leaving.
+// scripted is a fake broker that can delay, reject or disconnect. Tests with real brokers are in integration/leaving.
 type scripted struct {
 	listener net.Listener
-	seen     chan kmsg.Request // every request, before its answer
-	hold     chan struct{}     // if not nil, nothing is answered before it is closed
+	seen     chan kmsg.Request // receives every request before the response is sent
+	hold     chan struct{}     // if not nil, responses are held until it is closed
 	wait     sync.WaitGroup
 
-	mu      sync.Mutex
-	answers []errors.Code // of the next requests, 0 when there are no more; hangUp hangs up
+	mu        sync.Mutex
+	responses []errors.Code // error codes for the next requests, then 0; hangUp closes the connection
 }
 
 const hangUp errors.Code = 9999
@@ -65,21 +64,21 @@ func listen(t *testing.T) *scripted {
 func (s *scripted) script(codes ...errors.Code) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.answers = codes
+	s.responses = codes
 }
 
 func (s *scripted) next() errors.Code {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.answers) == 0 {
+	if len(s.responses) == 0 {
 		return errors.None
 	}
-	code := s.answers[0]
-	s.answers = s.answers[1:]
+	code := s.responses[0]
+	s.responses = s.responses[1:]
 	return code
 }
 
-// serve reads requests and answers them. The headers of all three are flexible.
+// serve reads requests and responds to them. All three request types use flexible headers.
 func (s *scripted) serve(c net.Conn) {
 	defer c.Close()
 	for {
@@ -97,7 +96,7 @@ func (s *scripted) serve(c net.Conn) {
 		}
 		r := kmsg.RequestForKey(int16(header.Key))
 		r.SetVersion(header.Version)
-		if header.Key != 5 { // kmsg reads the head of a StopReplica wrongly
+		if header.Key != 5 { // kmsg decodes the first fields of StopReplica incorrectly
 			body := frame[8:]
 			body = body[2+int(binary.BigEndian.Uint16(body))+1:]
 			if err := r.ReadFrom(body); err != nil {
@@ -112,8 +111,8 @@ func (s *scripted) serve(c net.Conn) {
 		if code == hangUp {
 			return
 		}
-		answer := r.ResponseKind()
-		switch a := answer.(type) {
+		response := r.ResponseKind()
+		switch a := response.(type) {
 		case *kmsg.UpdateMetadataResponse:
 			a.ErrorCode = int16(code)
 		case *kmsg.LeaderAndISRResponse:
@@ -121,30 +120,30 @@ func (s *scripted) serve(c net.Conn) {
 		case *kmsg.StopReplicaResponse:
 			a.ErrorCode = int16(code)
 		}
-		if _, err := c.Write(protocol.AppendResponse(nil, header.CorrelationID, answer)); err != nil {
+		if _, err := c.Write(protocol.AppendResponse(nil, header.CorrelationID, response)); err != nil {
 			return
 		}
 	}
 }
 
-// expect waits for a request of a kind.
+// expect waits for a request of type R.
 func expect[R kmsg.Request](t *testing.T, s *scripted) R {
 	t.Helper()
 	select {
 	case r := <-s.seen:
 		want, ok := r.(R)
 		if !ok {
-			t.Fatalf("a %T came", r)
+			t.Fatalf("got unexpected request %T", r)
 		}
 		return want
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		var want R
-		t.Fatalf("no %T came", want)
+		t.Fatalf("timed out waiting for %T", want)
 		panic("not reached")
 	}
 }
 
-// nodes is an image that grows.
+// nodes builds an image incrementally.
 type nodes struct {
 	t  *testing.T
 	im *image.Image
@@ -193,10 +192,10 @@ func start(t *testing.T, deposed func(error)) *Sender {
 	return s
 }
 
-// told waits until every broker has acknowledged an image.
-func told(t *testing.T, s *Sender, brokers int, im *image.Image) []Status {
+// waitForAcks waits until every broker has acknowledged an image.
+func waitForAcks(t *testing.T, s *Sender, brokers int, im *image.Image) []Status {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		all := s.Status()
 		ok := len(all) == brokers
 		for _, st := range all {
@@ -206,13 +205,13 @@ func told(t *testing.T, s *Sender, brokers int, im *image.Image) []Status {
 			return all
 		}
 	}
-	t.Fatalf("offset %d was not told: %+v", im.At().Offset, s.Status())
+	t.Fatalf("timed out waiting for brokers to acknowledge offset %d: %+v", im.At().Offset, s.Status())
 	return nil
 }
 
-// TestBrokersAreToldWhatChanged: everything at first, then what is different; a broker that registers
-// again gets everything again; one in KRaft mode gets nothing.
-func TestBrokersAreToldWhatChanged(t *testing.T) {
+// TestBrokersReceiveFullThenIncrementalUpdates checks that a broker receives the full metadata first and only changes afterward. A broker that
+// registers again receives the full metadata again, and a broker in KRaft mode receives nothing.
+func TestBrokersReceiveFullThenIncrementalUpdates(t *testing.T) {
 	one, two, kraft := listen(t), listen(t), listen(t)
 	n := &nodes{t: t, im: image.Empty()}
 	n.register(1, 10, true, one)
@@ -228,36 +227,36 @@ func TestBrokersAreToldWhatChanged(t *testing.T) {
 			t.Errorf("broker %d got %+v and %+v", id, metadata, replicas)
 		}
 	}
-	told(t, s, 2, n.im)
+	waitForAcks(t, s, 2, n.im)
 	s.Publish(n.lead(2))
 	for _, b := range []*scripted{one, two} {
 		if r := expect[*kmsg.LeaderAndISRRequest](t, b); r.Type != 1 || r.TopicStates[0].PartitionStates[0].Leader != 2 {
-			t.Errorf("after an election: %+v", r)
+			t.Errorf("unexpected request after an election: %+v", r)
 		}
 		expect[*kmsg.UpdateMetadataRequest](t, b)
 	}
 	s.Publish(n.add(&record.NoOpRecord{}))
-	for _, st := range told(t, s, 2, n.im) {
+	for _, st := range waitForAcks(t, s, 2, n.im) {
 		if st.Requests != 4 || st.Lag != 0 {
 			t.Errorf("%+v", st)
 		}
 	}
 	s.Publish(n.register(2, 21, true, two))
 	if r := expect[*kmsg.UpdateMetadataRequest](t, two); r.BrokerEpoch != 21 || len(r.TopicStates) != 1 {
-		t.Errorf("after its registration: %+v", r)
+		t.Errorf("unexpected request after re-registration: %+v", r)
 	}
 	expect[*kmsg.LeaderAndISRRequest](t, two)
-	told(t, s, 2, n.im)
-	s.Publish(n.register(2, 22, false, two)) // in KRaft mode from now on
-	told(t, s, 1, n.im)
+	waitForAcks(t, s, 2, n.im)
+	s.Publish(n.register(2, 22, false, two)) // restarts in KRaft mode
+	waitForAcks(t, s, 1, n.im)
 	if len(two.seen)+len(kraft.seen) > 0 {
-		t.Error("a broker in KRaft mode was told")
+		t.Error("a broker in KRaft mode received a control request")
 	}
 }
 
-// TestOneAfterAnother: while a broker is busy or away, what happens is told
-// together, and nothing is lost when a request fails.
-func TestOneAfterAnother(t *testing.T) {
+// TestUpdatesAreCoalescedAndRetried checks that changes are combined while a broker is busy or unreachable, and that none is lost when a request
+// fails.
+func TestUpdatesAreCoalescedAndRetried(t *testing.T) {
 	b := listen(t)
 	b.hold = make(chan struct{})
 	b.script(hangUp, errors.None, errors.StaleBrokerEpoch)
@@ -265,28 +264,28 @@ func TestOneAfterAnother(t *testing.T) {
 	n.register(1, 10, true, b)
 	s := start(t, nil)
 	s.Publish(n.topic(1, 2))
-	expect[*kmsg.UpdateMetadataRequest](t, b) // is held, then hung up
+	expect[*kmsg.UpdateMetadataRequest](t, b) // held, then disconnected
 	for range 100 {
 		n.lead(2)
 		s.Publish(n.lead(1))
 	}
 	close(b.hold)
 	expect[*kmsg.UpdateMetadataRequest](t, b)
-	expect[*kmsg.LeaderAndISRRequest](t, b) // refused
+	expect[*kmsg.LeaderAndISRRequest](t, b) // rejected
 	expect[*kmsg.UpdateMetadataRequest](t, b)
 	last := expect[*kmsg.LeaderAndISRRequest](t, b)
 	if p := last.TopicStates[0].PartitionStates[0]; p.LeaderEpoch != 200 || last.Type != 2 {
-		t.Errorf("the last it was told is %+v", p)
+		t.Errorf("unexpected final partition state %+v", p)
 	}
-	if st := told(t, s, 1, n.im)[0]; st.Requests != 4 {
+	if st := waitForAcks(t, s, 1, n.im)[0]; st.Requests != 4 {
 		t.Errorf("%+v", st)
 	}
-	s.Publish(image.Empty()) // older: ignored
-	told(t, s, 1, n.im)
+	s.Publish(image.Empty()) // stale, so it is ignored
+	waitForAcks(t, s, 1, n.im)
 }
 
-// TestNewerControllerEndsTheTelling: a broker that knows a newer controller is the end.
-func TestNewerControllerEndsTheTelling(t *testing.T) {
+// TestNewerControllerStopsTheSender checks that no more requests are sent after a broker reports a newer controller.
+func TestNewerControllerStopsTheSender(t *testing.T) {
 	b := listen(t)
 	b.script(errors.StaleControllerEpoch)
 	n := &nodes{t: t, im: image.Empty()}
@@ -300,8 +299,8 @@ func TestNewerControllerEndsTheTelling(t *testing.T) {
 		if !stderrors.Is(err, ErrDeposed) {
 			t.Error(err)
 		}
-	case <-time.After(patience):
-		t.Fatal("nobody was told")
+	case <-time.After(testTimeout):
+		t.Fatal("timed out waiting for the Deposed callback")
 	}
 	s.Publish(n.lead(1))
 	if st := s.Status(); len(st) != 1 || !stderrors.Is(st[0].Err, ErrDeposed) || st[0].Lag != 3 {
@@ -309,14 +308,14 @@ func TestNewerControllerEndsTheTelling(t *testing.T) {
 	}
 	s.Close()
 	if len(b.seen) != 1 {
-		t.Errorf("%d requests after that", len(b.seen)-1)
+		t.Errorf("got %d requests after the sender was deposed, want 0", len(b.seen)-1)
 	}
 }
 
-// TestNoListener: what the operator has to know is in the status.
+// TestNoListener checks that a missing or unusable listener is reported in the status.
 func TestNoListener(t *testing.T) {
 	if _, err := New(Config{Dial: link.Plaintext, Head: control.Head{Controller: 1, ControllerEpoch: 1}}); err == nil {
-		t.Error("no listener's name")
+		t.Error("got no error for an empty listener name")
 	}
 	n := &nodes{t: t, im: image.Empty()}
 	n.add(&record.RegisterBrokerRecord{BrokerID: 1, BrokerEpoch: 1, IsMigratingZkBroker: true,
@@ -327,12 +326,12 @@ func TestNoListener(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Publish(n.im)
-		for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+		for deadline := time.Now().Add(testTimeout); ; time.Sleep(time.Millisecond) {
 			if st := s.Status(); len(st) == 1 && st[0].Err != nil {
 				break
 			}
 			if time.Now().After(deadline) {
-				t.Errorf("%s: no error: %+v", name, s.Status())
+				t.Errorf("%s: timed out waiting for an error: %+v", name, s.Status())
 				break
 			}
 		}
@@ -340,15 +339,15 @@ func TestNoListener(t *testing.T) {
 	}
 }
 
-// TestCanSpeak: a closed broker is asked before ZooKeeper is claimed, an open one is not.
-func TestCanSpeak(t *testing.T) {
+// TestCheckAccess checks that a broker with a secured listener is probed and that a broker with an unsecured listener is not.
+func TestCheckAccess(t *testing.T) {
 	s := listen(t)
 	at := s.listener.Addr().(*net.TCPAddr)
 	c := Config{
 		Head: control.Head{Controller: 3001, Listener: "INSIDE"},
-		Dial: func(ctx context.Context, to kafka.Endpoint) (net.Conn, error) { // the handshake is protocol/link's
+		Dial: func(ctx context.Context, to kafka.Endpoint) (net.Conn, error) { // protocol/link performs the handshake
 			if to.Host == "closed" {
-				return nil, stderrors.New("the login failed")
+				return nil, stderrors.New("authentication failed")
 			}
 			return new(net.Dialer).DialContext(ctx, "tcp", at.String())
 		},
@@ -356,27 +355,27 @@ func TestCanSpeak(t *testing.T) {
 	for _, test := range []struct {
 		name, host, listener string
 		security             kafka.SecurityProtocol
-		answer               errors.Code
-		want                 string // in the error, "" for none
-		asked                bool
+		response             errors.Code
+		want                 string // expected error substring, or "" for success
+		probed               bool
 	}{
-		{"open", "127.0.0.1", "INSIDE", kafka.Plaintext, 0, "", false},
-		{"another listener", "127.0.0.1", "CLIENTS", kafka.Plaintext, 0, "broker 7 has no listener INSIDE", false},
-		{"closed", "127.0.0.1", "INSIDE", kafka.SASLSSL, errors.StaleControllerEpoch, "", true},
-		{"no login", "closed", "INSIDE", kafka.SASLSSL, 0, "the login failed", false},
+		{"unsecured", "127.0.0.1", "INSIDE", kafka.Plaintext, 0, "", false},
+		{"different listener", "127.0.0.1", "CLIENTS", kafka.Plaintext, 0, "broker 7 has no listener INSIDE", false},
+		{"secured", "127.0.0.1", "INSIDE", kafka.SASLSSL, errors.StaleControllerEpoch, "", true},
+		{"authentication failure", "closed", "INSIDE", kafka.SASLSSL, 0, "authentication failed", false},
 		{"not a super user", "127.0.0.1", "INSIDE", kafka.SSL, errors.ClusterAuthorizationFailed, "super.users", true},
-		{"another error", "127.0.0.1", "INSIDE", kafka.SSL, errors.StaleBrokerEpoch, "broker 7 takes no orders: ", true},
-		{"hangs up", "127.0.0.1", "INSIDE", kafka.SSL, hangUp, "EOF", true},
+		{"other error", "127.0.0.1", "INSIDE", kafka.SSL, errors.StaleBrokerEpoch, "broker 7 rejects control requests: ", true},
+		{"disconnect", "127.0.0.1", "INSIDE", kafka.SSL, hangUp, "EOF", true},
 	} {
-		s.script(test.answer)
+		s.script(test.response)
 		b := &image.Broker{ID: 7, Endpoints: []image.Endpoint{{Name: test.listener, Host: test.host, Port: uint16(at.Port), SecurityProtocol: int16(test.security)}}}
 		err := CanSpeak(t.Context(), c, b)
 		if (err == nil) != (test.want == "") || err != nil && !strings.Contains(err.Error(), test.want) {
-			t.Errorf("%s: %v, want %q", test.name, err, test.want)
+			t.Errorf("%s: got %v, want %q", test.name, err, test.want)
 		}
-		if asked := len(s.seen) > 0; asked != test.asked {
-			t.Errorf("%s: the broker was asked: %v", test.name, asked)
-		} else if asked {
+		if probed := len(s.seen) > 0; probed != test.probed {
+			t.Errorf("%s: unexpected probed = %v", test.name, probed)
+		} else if probed {
 			<-s.seen
 		}
 	}

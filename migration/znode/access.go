@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// ResourceType is Kafka's code of what an ACL is about.
+// ResourceType is Kafka's code for the resource type of an ACL.
 type ResourceType int8
 
-// The resource types, in the order in which Apache's migration reads them.
+// The resource types, in the order in which Apache Kafka's migration reads them.
 const (
 	ResourceTopic           ResourceType = 2
 	ResourceGroup           ResourceType = 3
@@ -19,12 +19,12 @@ const (
 	ResourceUser            ResourceType = 7
 )
 
-// ResourceTypes are all of them.
+// ResourceTypes lists all resource types.
 var ResourceTypes = []ResourceType{ResourceTopic, ResourceGroup, ResourceCluster, ResourceTransactionalID, ResourceDelegationToken, ResourceUser}
 
 var resourceNames = [...]string{2: "Topic", 3: "Group", 4: "Cluster", 5: "TransactionalId", 6: "DelegationToken", 7: "User"}
 
-// String is the name of the type in paths, such as "TransactionalId".
+// String returns the name of the type as used in paths, such as "TransactionalId".
 func (t ResourceType) String() string {
 	if t >= ResourceTopic && int(t) < len(resourceNames) {
 		return resourceNames[t]
@@ -32,8 +32,7 @@ func (t ResourceType) String() string {
 	return fmt.Sprintf("ResourceType(%d)", int8(t))
 }
 
-// constant is the name of the type in change notifications, such as
-// "TRANSACTIONAL_ID".
+// constant returns the name of the type as used in change notifications, such as "TRANSACTIONAL_ID".
 func (t ResourceType) constant() string {
 	var b strings.Builder
 	for i, c := range t.String() {
@@ -45,15 +44,15 @@ func (t ResourceType) constant() string {
 	return strings.ToUpper(b.String())
 }
 
-// ParseResourceType reads a node name below /kafka-acl.
+// ParseResourceType parses the name of a child of /kafka-acl.
 func ParseResourceType(name string) (ResourceType, error) {
 	if i := slices.Index(resourceNames[:], name); i > 0 && name != "" {
 		return ResourceType(i), nil
 	}
-	return 0, fmt.Errorf("%q is no resource type: %s are known", shorten([]byte(name)), strings.Join(resourceNames[2:], ", "))
+	return 0, fmt.Errorf("unknown resource type %q: valid types are %s", shorten([]byte(name)), strings.Join(resourceNames[2:], ", "))
 }
 
-// PatternType is Kafka's code of how a resource name is meant.
+// PatternType is Kafka's code for how an ACL matches resource names.
 type PatternType int8
 
 // The pattern types of stored ACLs.
@@ -62,11 +61,10 @@ const (
 	PatternPrefixed PatternType = 4
 )
 
-// PatternTypes are both.
+// PatternTypes lists both pattern types.
 var PatternTypes = []PatternType{PatternLiteral, PatternPrefixed}
 
-// The names of operations and permissions by code (AclOperation,
-// AclPermissionType). "Any" only occurs in filters.
+// The names of operations and permissions, indexed by code (AclOperation, AclPermissionType). "Any" is omitted because it occurs only in filters.
 var (
 	operationNames = []string{
 		2: "All", 3: "Read", 4: "Write", 5: "Create", 6: "Delete", 7: "Alter", 8: "Describe", 9: "ClusterAction",
@@ -75,25 +73,24 @@ var (
 	permissionNames = []string{2: "Deny", 3: "Allow"}
 )
 
-// ACLEntry is one rule about a resource. Operation and Permission are Kafka's
-// codes.
+// ACLEntry is one ACL of a resource. Operation and Permission are Kafka's codes.
 type ACLEntry struct {
 	Principal, Host       string
 	Operation, Permission int8
 }
 
-// ACLs are the rules about one resource and the node they are in.
+// ACLs holds the ACLs of one resource, which are stored in one znode.
 type ACLs struct {
 	Pattern PatternType
 	Type    ResourceType
 	Name    string
-	Entries []ACLEntry // distinct
+	Entries []ACLEntry // no duplicates
 }
 
-// Path is the node of the ACLs.
+// Path returns the path of the ACL znode.
 func (a *ACLs) Path() string { return ACLPath(a.Pattern, a.Type, a.Name) }
 
-// entry is an ACL as the node has it.
+// entry is the JSON form of an ACL.
 type entry struct {
 	Principal  string `json:"principal"`
 	Permission string `json:"permissionType"`
@@ -101,7 +98,7 @@ type entry struct {
 	Operation  string `json:"operation"`
 }
 
-// DecodeACLs reads the rules in the node of a resource.
+// DecodeACLs decodes the ACL znode of a resource.
 func DecodeACLs(data []byte) ([]ACLEntry, error) {
 	if len(data) == 0 {
 		return nil, nil
@@ -119,7 +116,7 @@ func DecodeACLs(data []byte) ([]ACLEntry, error) {
 	for i, m := range members {
 		e, err := readEntry(m)
 		if err != nil {
-			return nil, fmt.Errorf("rule %d: %w", i, err)
+			return nil, fmt.Errorf("ACL %d: %w", i, err)
 		}
 		if !seen[e] {
 			out, seen[e] = append(out, e), true
@@ -137,7 +134,7 @@ func readEntry(o object) (ACLEntry, error) {
 		}
 	}
 	if kind, name, ok := strings.Cut(texts[0], ":"); !ok || kind == "" || name == "" {
-		return ACLEntry{}, fmt.Errorf("the principal %q is not a type and a name, as User:alice is", shorten([]byte(texts[0])))
+		return ACLEntry{}, fmt.Errorf("invalid principal %q: expected TYPE:NAME, such as User:alice", shorten([]byte(texts[0])))
 	}
 	operation, err := code(operationNames, "operation", texts[2])
 	if err != nil {
@@ -150,8 +147,7 @@ func readEntry(o object) (ACLEntry, error) {
 	return ACLEntry{Principal: texts[0], Host: texts[1], Operation: operation, Permission: permission}, nil
 }
 
-// code finds a name as Kafka does: in either of its spellings, DescribeConfigs
-// and DESCRIBE_CONFIGS.
+// code returns the code for a name. Like Kafka, it accepts both forms, such as DescribeConfigs and DESCRIBE_CONFIGS.
 func code(names []string, noun, text string) (int8, error) {
 	plain := strings.ReplaceAll(text, "_", "")
 	for i, name := range names {
@@ -159,10 +155,10 @@ func code(names []string, noun, text string) (int8, error) {
 			return int8(i), nil
 		}
 	}
-	return 0, fmt.Errorf("the %s %q is unknown", noun, shorten([]byte(text)))
+	return 0, fmt.Errorf("unknown %s %q", noun, shorten([]byte(text)))
 }
 
-// Encode writes the node of the rules.
+// Encode encodes the ACL znode.
 func (a *ACLs) Encode() []byte {
 	entries := make([]entry, len(a.Entries))
 	for i, e := range a.Entries {
@@ -174,8 +170,7 @@ func (a *ACLs) Encode() []byte {
 	}{entries, 1})
 }
 
-// Change is the notification of changed rules: the prefix of the sequential node,
-// and its data.
+// Change returns the change notification for the ACLs: the path prefix of the sequential znode, and its data.
 func (a *ACLs) Change() (prefix string, data []byte) {
 	if a.Pattern == PatternLiteral {
 		return ACLChangePrefix, []byte(a.Type.constant() + ":" + a.Name)
@@ -188,8 +183,7 @@ func (a *ACLs) Change() (prefix string, data []byte) {
 	}{1, a.Type.constant(), a.Name, "PREFIXED"})
 }
 
-// Token is a delegation token, as /delegation_token/tokens/ID describes it. Times
-// are milliseconds since 1970.
+// Token is a delegation token, stored in /delegation_token/tokens/ID. Times are in Unix milliseconds.
 type Token struct {
 	ID               string
 	Owner, Requester string
@@ -199,8 +193,7 @@ type Token struct {
 	Expires          int64
 }
 
-// DecodeToken reads a delegation token. Before version 3 the owner had asked for
-// it itself.
+// DecodeToken decodes a delegation token. Before version 3, the requester is always the owner.
 func DecodeToken(data []byte) (Token, error) {
 	o, err := parseVersion(data, 1, 3)
 	if err != nil {
@@ -248,12 +241,12 @@ func principal(o object, name string) (string, error) {
 		return "", fmt.Errorf("%q: %w", name, err)
 	}
 	if kind, rest, ok := strings.Cut(text, ":"); !ok || kind == "" || rest == "" {
-		return "", fmt.Errorf("%q is %q, not a type and a name as User:alice is", name, shorten([]byte(text)))
+		return "", fmt.Errorf("%q has invalid principal %q: expected TYPE:NAME, such as User:alice", name, shorten([]byte(text)))
 	}
 	return text, nil
 }
 
-// Encode writes a delegation token, at version 3.
+// Encode encodes a delegation token at version 3.
 func (t Token) Encode() []byte {
 	renewers := make([]string, len(t.Renewers))
 	for i, r := range t.Renewers {

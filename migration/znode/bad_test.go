@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestBadNodes: each bad node gives an error that says what is wrong with it.
+// TestBadNodes checks that each malformed znode produces an error that describes the problem.
 func TestBadNodes(t *testing.T) {
 	topic := func(data []byte) error { _, err := DecodeTopic("t", data); return err }
 	state := func(data []byte) error { _, err := DecodePartitionState(data); return err }
@@ -30,71 +30,71 @@ func TestBadNodes(t *testing.T) {
 		want   string
 	}{
 		{"garbage", topic, "\x00\xff\x17", "not a JSON object"},
-		{"bytes that are no text", cluster, "{\"version\":\"1\",\"id\":\"a\xffb\"}", "not UTF-8"},
+		{"invalid UTF-8", cluster, "{\"version\":\"1\",\"id\":\"a\xffb\"}", "invalid UTF-8"},
 		{"null", topic, "null", "it is null"},
-		{"a list", topic, "[]", "not a JSON object"},
-		{"empty", topic, "", "the node is empty"},
-		{"too big", topic, strings.Repeat(" ", MaxData+1), "more than"},
+		{"array", topic, "[]", "not a JSON object"},
+		{"empty", topic, "", "the znode is empty"},
+		{"too big", topic, strings.Repeat(" ", MaxData+1), "exceeds the limit of"},
 		{"deep", topic, strings.Repeat(`{"a":`, 20000), "not a JSON object"},
 		{"no version", topic, "{}", `"version" is missing`},
-		{"version is text", topic, `{"version":"x"}`, "not a number"},
-		{"a newer version", topic, `{"version":4}`, "version 4 of this node is unknown"},
+		{"non-numeric version", topic, `{"version":"x"}`, "not a number"},
+		{"newer version", topic, `{"version":4}`, "unsupported znode version 4"},
 		{"no partitions", topic, `{"version":3}`, `"partitions" is missing`},
-		{"a partition without number", topic, `{"version":3,"partitions":{"x":[1]}}`, "no partition number"},
-		{"a number in another spelling", topic, `{"version":3,"partitions":{"01":[1]}}`, "no partition number"},
-		{"a negative partition", topic, `{"version":3,"partitions":{"-1":[1]}}`, "no partition number"},
+		{"non-numeric partition", topic, `{"version":3,"partitions":{"x":[1]}}`, "invalid partition number"},
+		{"partition with a leading zero", topic, `{"version":3,"partitions":{"01":[1]}}`, "invalid partition number"},
+		{"negative partition", topic, `{"version":3,"partitions":{"-1":[1]}}`, "invalid partition number"},
 		{"no replicas", topic, `{"version":3,"partitions":{"0":[]}}`, "no replicas"},
-		{"a replica twice", topic, `{"version":3,"partitions":{"0":[1,1]}}`, "occurs twice"},
-		{"a negative broker", topic, `{"version":3,"partitions":{"0":[-1]}}`, "no broker id"},
-		{"a broker of 33 bits", topic, `{"version":3,"partitions":{"0":[4294967296]}}`, "not what it should be"},
-		{"added but no replica", topic, `{"version":3,"partitions":{"0":[1]},"adding_replicas":{"0":[2]}}`, "is no replica"},
-		{"added to nothing", topic, `{"version":3,"partitions":{"0":[1]},"adding_replicas":{"5":[1]}}`, "no partition 5"},
-		{"a bad id", topic, `{"version":3,"partitions":{"0":[1]},"topic_id":"!"}`, "topic_id"},
-		{"an id of another case", topic, `{"Version":3,` + id + `}`, `"version" is missing`},
+		{"duplicate replica", topic, `{"version":3,"partitions":{"0":[1,1]}}`, "duplicate broker"},
+		{"negative broker ID", topic, `{"version":3,"partitions":{"0":[-1]}}`, "invalid broker ID"},
+		{"33-bit broker ID", topic, `{"version":3,"partitions":{"0":[4294967296]}}`, "invalid value for"},
+		{"added broker is not a replica", topic, `{"version":3,"partitions":{"0":[1]},"adding_replicas":{"0":[2]}}`, "is not in the replica set"},
+		{"added to an unknown partition", topic, `{"version":3,"partitions":{"0":[1]},"adding_replicas":{"5":[1]}}`, "no partition 5"},
+		{"invalid topic ID", topic, `{"version":3,"partitions":{"0":[1]},"topic_id":"!"}`, "topic_id"},
+		{"member name in the wrong case", topic, `{"Version":3,` + id + `}`, `"version" is missing`},
 
 		{"no leader", state, `{"version":1,"controller_epoch":1,"leader_epoch":1,"isr":[1]}`, `"leader" is missing`},
 		{"no ISR", state, `{"version":1,"controller_epoch":1,"leader":1,"leader_epoch":1}`, `"isr" is missing`},
-		{"leader -2", state, `{"version":1,"controller_epoch":1,"leader":-2,"leader_epoch":1,"isr":[1]}`, "no broker id"},
-		{"a negative leader epoch", state, `{"version":1,"controller_epoch":1,"leader":1,"leader_epoch":-3,"isr":[1]}`, "leader epoch"},
-		{"an ISR with a broker twice", state, `{"version":1,"controller_epoch":1,"leader":1,"leader_epoch":3,"isr":[1,1]}`, "occurs twice"},
+		{"leader -2", state, `{"version":1,"controller_epoch":1,"leader":-2,"leader_epoch":1,"isr":[1]}`, "invalid broker ID"},
+		{"negative leader epoch", state, `{"version":1,"controller_epoch":1,"leader":1,"leader_epoch":-3,"isr":[1]}`, "leader epoch"},
+		{"duplicate broker in the ISR", state, `{"version":1,"controller_epoch":1,"leader":1,"leader_epoch":3,"isr":[1,1]}`, "duplicate broker"},
 		{"recovery state 9", state, `{"version":1,"controller_epoch":1,"leader":1,"leader_epoch":3,"isr":[1],"leader_recovery_state":9}`, "recovery state"},
-		{"an epoch of 33 bits", state, `{"version":1,"controller_epoch":4294967296}`, "32 bits"},
+		{"33-bit epoch", state, `{"version":1,"controller_epoch":4294967296}`, "not a 32-bit integer"},
 
 		{"no config", config, `{"version":1}`, `"config" is missing`},
-		{"a value that is a list", config, `{"version":1,"config":{"a":[]}}`, "not what it should be"},
+		{"array as a config value", config, `{"version":1,"config":{"a":[]}}`, "invalid value for"},
 
-		{"no rules", acls, `{"version":1}`, `"acls" is missing`},
-		{"an unknown operation", acls, `{"version":1,"acls":[{"principal":"User:a","host":"*","operation":"Fly","permissionType":"Allow"}]}`,
-			`operation "Fly" is unknown`},
-		{"an unknown permission", acls, `{"version":1,"acls":[{"principal":"User:a","host":"*","operation":"Read","permissionType":"Maybe"}]}`,
-			`permission "Maybe" is unknown`},
-		{"a principal without type", acls, `{"version":1,"acls":[{"principal":"a","host":"*","operation":"Read","permissionType":"Allow"}]}`, "principal"},
+		{"no ACLs", acls, `{"version":1}`, `"acls" is missing`},
+		{"unknown operation", acls, `{"version":1,"acls":[{"principal":"User:a","host":"*","operation":"Fly","permissionType":"Allow"}]}`,
+			"unknown operation \"Fly\""},
+		{"unknown permission", acls, `{"version":1,"acls":[{"principal":"User:a","host":"*","operation":"Read","permissionType":"Maybe"}]}`,
+			"unknown permission \"Maybe\""},
+		{"principal without a type", acls, `{"version":1,"acls":[{"principal":"a","host":"*","operation":"Read","permissionType":"Allow"}]}`, "principal"},
 		{"no host", acls, `{"version":1,"acls":[{"principal":"User:a","operation":"Read","permissionType":"Allow"}]}`, `"host" is missing`},
 
-		{"a token without owner", token, `{"version":3,"tokenId":"x"}`, `"owner" is missing`},
-		{"a token's bad owner", token, `{"version":3,"tokenId":"x","owner":"%zz"}`, "escape"},
-		{"a broker of version 6", broker, `{"version":6}`, "version 6"},
-		{"a broker without port", broker, `{"version":5,"endpoints":["PLAINTEXT://h:x"]}`, "no port"},
-		{"a broker without address", broker, `{"version":5,"endpoints":["PLAINTEXT://h"]}`, "not LISTENER://host:port"},
-		{"a controller without id", controller, `{"version":2}`, `"brokerid" is missing`},
-		{"an epoch that is none", epoch, "1x", "not a number"},
-		{"an empty epoch", epoch, "", "not a number"},
-		{"migration of version 1", migration, `{"version":1}`, "version 1"},
-		{"migration without offset", migration, `{"version":0,"kraft_controller_id":1,"kraft_controller_epoch":1,"kraft_metadata_epoch":1}`,
+		{"token without an owner", token, `{"version":3,"tokenId":"x"}`, `"owner" is missing`},
+		{"token with an invalid owner", token, `{"version":3,"tokenId":"x","owner":"%zz"}`, "escape"},
+		{"broker at version 6", broker, `{"version":6}`, "version 6"},
+		{"broker with an invalid port", broker, `{"version":5,"endpoints":["PLAINTEXT://h:x"]}`, "invalid port"},
+		{"broker without a port", broker, `{"version":5,"endpoints":["PLAINTEXT://h"]}`, "expected LISTENER://host:port"},
+		{"controller without an ID", controller, `{"version":2}`, `"brokerid" is missing`},
+		{"non-numeric epoch", epoch, "1x", "not a 32-bit integer"},
+		{"empty epoch", epoch, "", "not a 32-bit integer"},
+		{"migration at version 1", migration, `{"version":1}`, "version 1"},
+		{"migration without an offset", migration, `{"version":0,"kraft_controller_id":1,"kraft_controller_epoch":1,"kraft_metadata_epoch":1}`,
 			`"kraft_metadata_offset" is missing`},
-		{"a block that ends before it starts", block, `{"version":1,"broker":1,"block_start":"10","block_end":"9"}`, "is not one"},
-		{"the last block of all", block, `{"version":1,"broker":1,"block_start":"10","block_end":"9223372036854775807"}`, "is not one"},
-		{"features without status", feature, `{"version":2,"features":{}}`, `"status" is missing`},
-		{"moves that are text", moves, `{"version":1,"partitions":"x"}`, "not what it should be"},
-		{"a cluster without id", cluster, `{"version":"1"}`, `"id" is missing`},
+		{"block that ends before it starts", block, `{"version":1,"broker":1,"block_start":"10","block_end":"9"}`, "invalid producer ID block"},
+		{"block that ends at the maximum ID", block, `{"version":1,"broker":1,"block_start":"10","block_end":"9223372036854775807"}`, "invalid producer ID block"},
+		{"features without a status", feature, `{"version":2,"features":{}}`, `"status" is missing`},
+		{"reassignments as a string", moves, `{"version":1,"partitions":"x"}`, "invalid value for"},
+		{"cluster without an ID", cluster, `{"version":"1"}`, `"id" is missing`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			err := c.decode([]byte(c.data))
 			if err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("got %v, want an error with %q", err, c.want)
+				t.Errorf("got %v, want an error containing %q", err, c.want)
 			}
 			if err != nil && len(err.Error()) > 300 {
-				t.Errorf("the error has %d bytes", len(err.Error()))
+				t.Errorf("the error is %d bytes long, want at most 300", len(err.Error()))
 			}
 		})
 	}
@@ -105,15 +105,14 @@ func TestBadScram(t *testing.T) {
 		"salt=YQ==,stored_key=YQ==,server_key=YQ==,iterations=1,x=1", "salt=!,stored_key=YQ==,server_key=YQ==,iterations=1",
 		"salt=YQ==,salt=YQ==,stored_key=YQ==,server_key=YQ==,iterations=1"} {
 		if _, err := DecodeScram(text); err == nil {
-			t.Errorf("%q was taken", text)
+			t.Errorf("%q was accepted, want an error", text)
 		} else if len(text) > 0 && strings.Contains(err.Error(), text) {
-			t.Errorf("the error shows a secret: %v", err)
+			t.Errorf("the error contains a secret: %v", err)
 		}
 	}
 }
 
-// TestBadTrees: what is wrong in a tree is named with its path, and the rest of
-// the tree is still read.
+// TestBadTrees checks that each problem in a tree is reported with its path, and that the rest of the tree is still decoded.
 func TestBadTrees(t *testing.T) {
 	const ids = `"topic_id":"2ZEjyaWxQhes7aa_NzlQ4Q","partitions":{"0":[1,2]},"version":3}`
 	for _, c := range []struct {
@@ -123,39 +122,39 @@ func TestBadTrees(t *testing.T) {
 		severity Severity
 		at, want string
 	}{
-		{"a topic of the same id", "/brokers/topics/zz", `{"topic_id":"nCTRNjO9Tq-XECYbI2ZyDg","partitions":{"0":[1]},"version":3}`,
-			Blocking, "/brokers/topics/zz", "belongs to the topic orders"},
-		{"a topic without id", "/brokers/topics/zz", `{"partitions":{"0":[1]},"version":2}`, Blocking, "/brokers/topics/zz", "no id"},
-		{"a topic without partitions", "/brokers/topics/zz", `{"topic_id":"nCTRNjO9Tq-XECYbI2ZyDw","partitions":{},"version":3}`,
+		{"duplicate topic ID", "/brokers/topics/zz", `{"topic_id":"nCTRNjO9Tq-XECYbI2ZyDg","partitions":{"0":[1]},"version":3}`,
+			Blocking, "/brokers/topics/zz", "also used by topic orders"},
+		{"topic without an ID", "/brokers/topics/zz", `{"partitions":{"0":[1]},"version":2}`, Blocking, "/brokers/topics/zz", "no ID"},
+		{"topic without partitions", "/brokers/topics/zz", `{"topic_id":"nCTRNjO9Tq-XECYbI2ZyDw","partitions":{},"version":3}`,
 			Blocking, "/brokers/topics/zz", "no partitions"},
-		{"a name that is none", "/brokers/topics/z z", `{` + ids, Blocking, "/brokers/topics/z z", "no legal name"},
-		{"a topic of garbage", "/brokers/topics/orders", "\xff", Blocking, "/brokers/topics/orders", "JSON"},
-		{"a state of garbage", "/brokers/topics/orders/partitions/1/state", "\xff", Blocking, "/brokers/topics/orders/partitions/1/state", "JSON"},
-		{"a stranger leads", "/brokers/topics/orders/partitions/1/state", `{"version":1,"controller_epoch":1,"leader":9,"leader_epoch":1,"isr":[1]}`,
-			Blocking, "/brokers/topics/orders/partitions/1/state", "broker 9 leads"},
-		{"a stranger in sync", "/brokers/topics/orders/partitions/1/state", `{"version":1,"controller_epoch":1,"leader":1,"leader_epoch":1,"isr":[1,9]}`,
+		{"invalid topic name", "/brokers/topics/z z", `{` + ids, Blocking, "/brokers/topics/z z", "invalid topic name"},
+		{"malformed topic", "/brokers/topics/orders", "\xff", Blocking, "/brokers/topics/orders", "JSON"},
+		{"malformed state", "/brokers/topics/orders/partitions/1/state", "\xff", Blocking, "/brokers/topics/orders/partitions/1/state", "JSON"},
+		{"leader is not a replica", "/brokers/topics/orders/partitions/1/state", `{"version":1,"controller_epoch":1,"leader":9,"leader_epoch":1,"isr":[1]}`,
+			Blocking, "/brokers/topics/orders/partitions/1/state", "broker 9 is the leader"},
+		{"ISR member is not a replica", "/brokers/topics/orders/partitions/1/state", `{"version":1,"controller_epoch":1,"leader":1,"leader_epoch":1,"isr":[1,9]}`,
 			Blocking, "/brokers/topics/orders/partitions/1/state", "broker 9 is in the ISR"},
-		{"a state without its partition", "/brokers/topics/orders/partitions/77", "", Orphan, "/brokers/topics/orders/partitions/77", "no such partition"},
-		{"a config without its topic", "/config/topics/gone", `{"version":1,"config":{}}`, Orphan, "/config/topics/gone", "no topic"},
-		{"a broker without number", "/brokers/ids/x", `{}`, Blocking, "/brokers/ids/x", "no broker id"},
-		{"a config of no broker", "/config/brokers/x", `{"version":1,"config":{"a":"b"}}`, Blocking, "/config/brokers/x", "no broker id"},
-		{"a user of a bad name", "/config/users/%zz", `{"version":1,"config":{"a":"1"}}`, Blocking, "/config/users/%zz", "escape"},
-		{"a user written in two ways", "/config/users/bo%62", `{"version":1,"config":{"producer_byte_rate":"1"}}`,
-			Blocking, "/config/users/bob", "/config/users/bo%62 is of the same entity"},
-		{"an unknown resource type", "/kafka-acl/Moon", "", Blocking, "/kafka-acl/Moon", "no resource type"},
-		{"an unknown pattern", "/kafka-acl-extended/regex", "", Blocking, "/kafka-acl-extended/regex", "no pattern type"},
-		{"ACLs of garbage", "/kafka-acl/Topic/orders", "x", Blocking, "/kafka-acl/Topic/orders", "JSON"},
-		{"a token under another id", "/delegation_token/tokens/a",
+		{"state without a partition", "/brokers/topics/orders/partitions/77", "", Orphan, "/brokers/topics/orders/partitions/77", "no such partition"},
+		{"config without a topic", "/config/topics/gone", `{"version":1,"config":{}}`, Orphan, "/config/topics/gone", "topic not found"},
+		{"non-numeric broker ID", "/brokers/ids/x", `{}`, Blocking, "/brokers/ids/x", "invalid broker ID"},
+		{"config with a non-numeric broker ID", "/config/brokers/x", `{"version":1,"config":{"a":"b"}}`, Blocking, "/config/brokers/x", "invalid broker ID"},
+		{"invalid user name", "/config/users/%zz", `{"version":1,"config":{"a":"1"}}`, Blocking, "/config/users/%zz", "escape"},
+		{"user name escaped in two ways", "/config/users/bo%62", `{"version":1,"config":{"producer_byte_rate":"1"}}`,
+			Blocking, "/config/users/bob", "/config/users/bo%62 refers to the same entity"},
+		{"unknown resource type", "/kafka-acl/Moon", "", Blocking, "/kafka-acl/Moon", "unknown resource type"},
+		{"unknown pattern type", "/kafka-acl-extended/regex", "", Blocking, "/kafka-acl-extended/regex", "unknown pattern type"},
+		{"malformed ACLs", "/kafka-acl/Topic/orders", "x", Blocking, "/kafka-acl/Topic/orders", "JSON"},
+		{"token ID mismatch", "/delegation_token/tokens/a",
 			`{"version":3,"tokenId":"b","owner":"User%3Ax","renewers":[],"issueTimestamp":1,"maxTimestamp":2,"expiryTimestamp":3}`,
-			Blocking, "/delegation_token/tokens/a", `holds the token "b"`},
-		{"a bad reassignment", "/admin/reassign_partitions", "x", Blocking, "/admin/reassign_partitions", "JSON"},
+			Blocking, "/delegation_token/tokens/a", "different token ID \"b\""},
+		{"malformed reassignment", "/admin/reassign_partitions", "x", Blocking, "/admin/reassign_partitions", "JSON"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			tree := loadTree(t, "before")
 			tree.Add(c.path, Node{Data: []byte(c.data)})
 			s := Decode(tree)
 			if len(s.Problems) != 1 {
-				t.Fatalf("problems: %v", s.Problems)
+				t.Fatalf("got problems %v, want exactly one", s.Problems)
 			}
 			p := s.Problems[0]
 			if p.Path != c.at || p.Severity != c.severity || !strings.Contains(p.Error(), c.want) {
@@ -165,7 +164,7 @@ func TestBadTrees(t *testing.T) {
 				t.Errorf("Blocking() = %v", s.Blocking())
 			}
 			if len(s.Topics) < 5 || len(s.Users) != 3 {
-				t.Errorf("only %d topics and %d users were read", len(s.Topics), len(s.Users))
+				t.Errorf("decoded only %d topics and %d users", len(s.Topics), len(s.Users))
 			}
 		})
 	}
@@ -176,13 +175,13 @@ func TestBlockingIsBounded(t *testing.T) {
 	for i := range 1000 {
 		s.Problems = append(s.Problems, Problem{fmt.Sprint("/", i), Blocking, errors.New("bad")})
 	}
-	if text := s.Blocking().Error(); !strings.Contains(text, "and 990 nodes more") || len(text) > 1000 {
+	if text := s.Blocking().Error(); !strings.Contains(text, "and 990 more znodes") || len(text) > 1000 {
 		t.Error(text)
 	}
 }
 
-// TestTopicsInFlight: a topic that is to be deleted is not read, and a partition
-// that no controller has started is as Apache's migration assumes.
+// TestTopicsInFlight checks that a topic marked for deletion is skipped, and that an uninitialized partition gets the state that Apache Kafka's
+// migration assumes.
 func TestTopicsInFlight(t *testing.T) {
 	tree := loadTree(t, "before")
 	tree.Add("/admin/delete_topics/plain", Node{})
@@ -193,16 +192,16 @@ func TestTopicsInFlight(t *testing.T) {
 		t.Fatal(s.Problems)
 	}
 	if len(s.Deletions) != 1 || s.Deletions[0] != "plain" || len(s.Moves) != 1 || s.Moves[0].Replicas[1] != 3 {
-		t.Errorf("deletions %v, moves %v", s.Deletions, s.Moves)
+		t.Errorf("got deletions %v, reassignments %v", s.Deletions, s.Moves)
 	}
 	for _, topic := range s.Topics {
 		if topic.Name == "plain" {
-			t.Error("the topic that is to be deleted was read")
+			t.Error("a topic marked for deletion was decoded")
 		}
 		if topic.Name == "orders" {
 			st := topic.States[2]
 			if st.Found || st.Leader != 2 || len(st.ISR) != 3 || st.Epoch != 0 || st.LeaderEpoch != 0 {
-				t.Errorf("assumed %+v", st)
+				t.Errorf("unexpected default state %+v", st)
 			}
 		}
 	}

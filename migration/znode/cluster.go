@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// DecodeClusterID reads /cluster/id.
+// DecodeClusterID decodes /cluster/id.
 func DecodeClusterID(data []byte) (string, error) {
 	o, err := parseVersion(data, 1, 1)
 	if err != nil {
@@ -19,16 +19,15 @@ func DecodeClusterID(data []byte) (string, error) {
 	return get[string](o, "id")
 }
 
-// Controller is /controller: who is the controller. A broker in ZooKeeper mode
-// holds it as an ephemeral node with KRaftEpoch -1; a KRaft controller as a
-// persistent one with the KRaft epoch of its claim.
+// Controller is the content of /controller, which identifies the current controller. A broker in ZooKeeper mode creates an ephemeral znode with
+// KRaftEpoch -1. A KRaft controller creates a persistent znode with the KRaft epoch of its claim.
 type Controller struct {
 	ID          kafka.NodeID
 	TimestampMs int64
 	KRaftEpoch  kafka.LeaderEpoch
 }
 
-// DecodeController reads /controller.
+// DecodeController decodes /controller.
 func DecodeController(data []byte) (Controller, error) {
 	o, err := parse(data)
 	if err != nil {
@@ -58,7 +57,7 @@ func DecodeController(data []byte) (Controller, error) {
 	return c, nil
 }
 
-// Encode writes /controller.
+// Encode encodes /controller.
 func (c Controller) Encode() []byte {
 	return encode(struct {
 		Version   int               `json:"version"`
@@ -68,40 +67,38 @@ func (c Controller) Encode() []byte {
 	}{2, c.ID, strconv.FormatInt(c.TimestampMs, 10), c.KRaftEpoch})
 }
 
-// DecodeControllerEpoch reads /controller_epoch, a number as text.
+// DecodeControllerEpoch decodes /controller_epoch, which is a decimal number.
 func DecodeControllerEpoch(data []byte) (kafka.LeaderEpoch, error) {
 	v, err := strconv.ParseInt(string(data), 10, 32)
 	if err != nil {
-		return 0, fmt.Errorf("the epoch is %q and not a number of 32 bits", shorten(data))
+		return 0, fmt.Errorf("invalid epoch %q: not a 32-bit integer", shorten(data))
 	}
 	return kafka.LeaderEpoch(v), nil
 }
 
-// EncodeControllerEpoch writes /controller_epoch.
+// EncodeControllerEpoch encodes /controller_epoch.
 func EncodeControllerEpoch(e kafka.LeaderEpoch) []byte {
 	return strconv.AppendInt(nil, int64(e), 10)
 }
 
-// Migration is /migration: which KRaft controller writes to ZooKeeper and how far
-// it has come (KIP-866). All are -1 before the first claim.
+// Migration is the content of /migration, which records the KRaft controller that writes to ZooKeeper and its progress (KIP-866). All fields are -1
+// before the first claim.
 type Migration struct {
 	ControllerID    kafka.NodeID
 	ControllerEpoch kafka.LeaderEpoch
-	// Offset is the last offset of the metadata log that is in ZooKeeper, and Epoch
-	// the KRaft epoch of that record.
+	// Offset is the last metadata log offset written to ZooKeeper, and Epoch is the KRaft epoch of that record.
 	Offset kafka.Offset
 	Epoch  kafka.LeaderEpoch
 }
 
-// NoMigration is /migration as a controller creates it.
+// NoMigration is the initial content of /migration.
 var NoMigration = Migration{ControllerID: kafka.NoNode, ControllerEpoch: kafka.NoEpoch, Offset: kafka.NoOffset, Epoch: kafka.NoEpoch}
 
-// Copied reports whether ZooKeeper's metadata is in the metadata log
-// (ZkMigrationLeadershipState.initialZkMigrationComplete).
+// Copied reports whether the metadata in ZooKeeper has been copied to the metadata log (ZkMigrationLeadershipState.initialZkMigrationComplete).
 func (m Migration) Copied() bool { return m.Offset > 0 }
 
-// DecodeMigration reads /migration. An empty node is none yet: Apache's
-// zookeeper-security-migration makes all that Kafka knows of, and fills none.
+// DecodeMigration decodes /migration. An empty znode means that no migration has started, because Apache Kafka's zookeeper-security-migration tool
+// creates all of Kafka's znodes without data.
 func DecodeMigration(data []byte) (Migration, error) {
 	if len(data) == 0 {
 		return NoMigration, nil
@@ -126,7 +123,7 @@ func DecodeMigration(data []byte) (Migration, error) {
 	}, nil
 }
 
-// Encode writes /migration.
+// Encode encodes /migration.
 func (m Migration) Encode() []byte {
 	return encode(struct {
 		Version         int               `json:"version"`
@@ -137,16 +134,15 @@ func (m Migration) Encode() []byte {
 	}{0, m.Offset, m.ControllerID, m.Epoch, m.ControllerEpoch})
 }
 
-// Broker is /brokers/ids/N: the ephemeral registration of a broker in ZooKeeper
-// mode, or in migration mode.
+// Broker is the content of /brokers/ids/N, the ephemeral registration of a broker in ZooKeeper mode or migration mode.
 type Broker struct {
 	ID        kafka.BrokerID
-	Version   int // 1 to 5: which fields the broker wrote
+	Version   int // 1 to 5; determines which fields are present
 	Endpoints []Endpoint
 	Rack      string
 	Features  map[string]FeatureRange // KIP-584, from version 5
-	// TimestampMs is when it registered by its own clock, and CreatedMs by ZooKeeper's, in
-	// milliseconds since 1970; 0 if that is not known.
+	// TimestampMs and CreatedMs are the registration time in Unix milliseconds according to the broker's clock and ZooKeeper's clock. Each is 0 if
+	// unknown.
 	TimestampMs, CreatedMs int64
 }
 
@@ -156,13 +152,13 @@ type Endpoint struct {
 	Port                     uint16
 }
 
-// FeatureRange is the levels of a feature that a broker supports.
+// FeatureRange is the range of feature levels that a broker supports.
 type FeatureRange struct {
 	Min int16 `json:"min_version"`
 	Max int16 `json:"max_version"`
 }
 
-// DecodeBroker reads the node of a live broker.
+// DecodeBroker decodes the registration of a live broker.
 func DecodeBroker(id kafka.BrokerID, data []byte) (Broker, error) {
 	o, err := parse(data)
 	if err != nil {
@@ -198,8 +194,7 @@ func DecodeBroker(id kafka.BrokerID, data []byte) (Broker, error) {
 	return b, b.readEndpoints(o)
 }
 
-// readEndpoints reads the listeners. Without a map of protocols, before version 4,
-// a listener is named as its protocol.
+// readEndpoints decodes the listeners. Before version 4 there is no protocol map, and each listener is named after its protocol.
 func (b *Broker) readEndpoints(o object) error {
 	texts, err := get[[]string](o, "endpoints")
 	if err != nil {
@@ -222,30 +217,29 @@ func (b *Broker) readEndpoints(o object) error {
 	return nil
 }
 
-// parseEndpoint reads LISTENER://host:port; an IPv6 address may be in brackets.
+// parseEndpoint parses LISTENER://host:port. An IPv6 address may be in brackets.
 func parseEndpoint(text string) (Endpoint, error) {
 	name, address, ok := strings.Cut(text, "://")
 	colon := strings.LastIndexByte(address, ':')
 	if !ok || name == "" || colon < 0 {
-		return Endpoint{}, fmt.Errorf("the endpoint %q is not LISTENER://host:port", shorten([]byte(text)))
+		return Endpoint{}, fmt.Errorf("invalid endpoint %q: expected LISTENER://host:port", shorten([]byte(text)))
 	}
 	port, err := strconv.ParseUint(address[colon+1:], 10, 16)
 	if err != nil {
-		return Endpoint{}, fmt.Errorf("the endpoint %q has no port", shorten([]byte(text)))
+		return Endpoint{}, fmt.Errorf("invalid port in endpoint %q", shorten([]byte(text)))
 	}
 	host := strings.TrimSuffix(strings.TrimPrefix(address[:colon], "["), "]")
 	return Endpoint{Listener: name, Protocol: name, Host: host, Port: uint16(port)}, nil
 }
 
-// ProducerIDBlock is /latest_producer_id_block: the block of producer ids that was
-// given out last, both ends included.
+// ProducerIDBlock is the content of /latest_producer_id_block, the most recently allocated block of producer IDs. Start and End are inclusive.
 type ProducerIDBlock struct {
 	Broker     kafka.BrokerID
 	Start, End kafka.ProducerID
 }
 
-// DecodeProducerIDBlock reads /latest_producer_id_block; an empty node, as
-// controllers create it, means that no block was given out and is nil.
+// DecodeProducerIDBlock decodes /latest_producer_id_block. Controllers create the znode empty, which means that no block has been allocated; the
+// result is then nil.
 func DecodeProducerIDBlock(data []byte) (*ProducerIDBlock, error) {
 	if len(data) == 0 {
 		return nil, nil
@@ -267,12 +261,12 @@ func DecodeProducerIDBlock(data []byte) (*ProducerIDBlock, error) {
 		return nil, err
 	}
 	if start < 0 || end < start || end+1 <= 0 {
-		return nil, fmt.Errorf("the block %d to %d is not one", start, end)
+		return nil, fmt.Errorf("invalid producer ID block %d to %d", start, end)
 	}
 	return &ProducerIDBlock{kafka.BrokerID(broker), kafka.ProducerID(start), kafka.ProducerID(end)}, nil
 }
 
-// Encode writes /latest_producer_id_block.
+// Encode encodes /latest_producer_id_block.
 func (b ProducerIDBlock) Encode() []byte {
 	return encode(struct {
 		Version int            `json:"version"`
@@ -282,14 +276,14 @@ func (b ProducerIDBlock) Encode() []byte {
 	}{1, b.Broker, strconv.FormatInt(int64(b.Start), 10), strconv.FormatInt(int64(b.End), 10)})
 }
 
-// Feature is /feature: the finalized features of a cluster in ZooKeeper mode
-// (KIP-584). Kafka 3.9 finalizes none there.
+// Feature is the content of /feature, the finalized features of a cluster in ZooKeeper mode (KIP-584). Kafka 3.9 does not finalize any features
+// there.
 type Feature struct {
 	Enabled bool
-	Names   []string // of the finalized features, in ascending order
+	Names   []string // finalized features, in ascending order
 }
 
-// DecodeFeature reads /feature.
+// DecodeFeature decodes /feature.
 func DecodeFeature(data []byte) (Feature, error) {
 	o, err := parseVersion(data, 1, 2)
 	if err != nil {
@@ -306,15 +300,15 @@ func DecodeFeature(data []byte) (Feature, error) {
 	return Feature{Enabled: status == 1, Names: sortedKeys(features)}, nil
 }
 
-// Move is a partition that an operator asked to be moved through ZooKeeper.
+// Move is a partition reassignment that an operator requested through ZooKeeper.
 type Move struct {
 	Topic     string            `json:"topic"`
 	Partition kafka.PartitionID `json:"partition"`
 	Replicas  []kafka.BrokerID  `json:"replicas"`
 }
 
-// DecodeReassignments reads /admin/reassign_partitions, and the form without
-// replicas that /admin/preferred_replica_election has.
+// DecodeReassignments decodes /admin/reassign_partitions. It also decodes /admin/preferred_replica_election, which has the same format without
+// replicas.
 func DecodeReassignments(data []byte) ([]Move, error) {
 	o, err := parseVersion(data, 1, 1)
 	if err != nil {
@@ -323,7 +317,7 @@ func DecodeReassignments(data []byte) ([]Move, error) {
 	return getOr[[]Move](o, "partitions", nil)
 }
 
-// isEmptyObject reports whether a node holds nothing that counts.
+// isEmptyObject reports whether data is empty or an empty JSON object.
 func isEmptyObject(data []byte) bool {
 	return len(data) == 0 || bytes.Equal(bytes.TrimSpace(data), []byte("{}"))
 }

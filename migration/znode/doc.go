@@ -1,13 +1,9 @@
-// Package znode is what Apache Kafka 3.9 keeps in ZooKeeper, as typed values: the
-// paths, a decoder and an encoder for the data of each node, and Decode, which
-// reads a whole tree of nodes.
+// Package znode defines the data that Apache Kafka 3.9 stores in ZooKeeper. It has the znode paths, a decoder and an encoder for each kind of znode,
+// and Decode, which decodes an entire tree.
 //
-// It stands between migration/zk, which fetches and writes bytes, and
-// migration/convert, which makes metadata records of the values. Znodes are
-// written by other programs and by hand: every decoder takes any bytes and gives
-// a value or an error, and Decode names the path of each node it cannot read.
-// Pure: no clock, no locks, no I/O.
+// The package sits between migration/zk, which reads and writes bytes, and migration/convert, which turns the values into metadata records. Znodes
+// may be written by other programs or by hand, so every decoder accepts arbitrary bytes and returns a value or an error, and Decode reports the path
+// of each znode that it cannot parse. The package uses no clock, locks or I/O.
 //
-// The formats are those of kafka.zk.ZkData, ZkAclStore and
-// DelegationTokenManagerZk of Kafka 3.9.
+// The formats come from kafka.zk.ZkData, ZkAclStore and DelegationTokenManagerZk in Kafka 3.9.
 package znode

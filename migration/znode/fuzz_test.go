@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// seed adds the recorded nodes whose path is chosen, and a few that are bad.
+// seed adds the recorded znodes whose paths match chosen to the corpus, plus a few malformed inputs.
 func seed(f *testing.F, chosen func(path string) bool) {
 	for _, name := range []string{"at-copy", "after-failover"} {
 		tree := loadTree(f, name)
@@ -25,9 +25,8 @@ func below(root string) func(string) bool {
 	return func(path string) bool { return path == root || strings.HasPrefix(path, root+"/") }
 }
 
-// again checks that what a decoder takes is written in one form: decoding the
-// encoded value and encoding it again changes nothing.
-func again[T any](f *testing.F, decode func([]byte) (T, error), encode func(T) []byte) {
+// fuzzRoundTrip checks that any input that decodes has a stable encoding: decoding the encoded value and encoding it again gives the same bytes.
+func fuzzRoundTrip[T any](f *testing.F, decode func([]byte) (T, error), encode func(T) []byte) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		v, err := decode(data)
 		if err != nil {
@@ -36,59 +35,59 @@ func again[T any](f *testing.F, decode func([]byte) (T, error), encode func(T) [
 		once := encode(v)
 		w, err := decode(once)
 		if err != nil {
-			t.Fatalf("%q was read, and written as %q: %v", data, once, err)
+			t.Fatalf("%q was encoded as %q, which does not decode: %v", data, once, err)
 		}
 		if twice := encode(w); !bytes.Equal(once, twice) {
-			t.Fatalf("%q was written as %q, then as %q", data, once, twice)
+			t.Fatalf("%q was encoded as %q, then as %q", data, once, twice)
 		}
 	})
 }
 
 func FuzzTopic(f *testing.F) {
 	seed(f, func(path string) bool { return Parent(path) == TopicsPath })
-	again(f, func(b []byte) (Topic, error) { return DecodeTopic("t", b) }, Topic.Encode)
+	fuzzRoundTrip(f, func(b []byte) (Topic, error) { return DecodeTopic("t", b) }, Topic.Encode)
 }
 
 func FuzzPartitionState(f *testing.F) {
 	seed(f, func(path string) bool { return Base(path) == "state" })
-	again(f, DecodePartitionState, PartitionState.Encode)
+	fuzzRoundTrip(f, DecodePartitionState, PartitionState.Encode)
 }
 
 func FuzzConfig(f *testing.F) {
 	seed(f, below("/config"))
-	again(f, DecodeConfig, EncodeConfig)
+	fuzzRoundTrip(f, DecodeConfig, EncodeConfig)
 }
 
 func FuzzACLs(f *testing.F) {
 	seed(f, below(LiteralACLsPath))
-	again(f, DecodeACLs, func(e []ACLEntry) []byte { a := ACLs{Entries: e}; return a.Encode() })
+	fuzzRoundTrip(f, DecodeACLs, func(e []ACLEntry) []byte { a := ACLs{Entries: e}; return a.Encode() })
 }
 
 func FuzzToken(f *testing.F) {
 	f.Add([]byte(`{"version":3,"owner":"User%3Aalice","tokenRequester":"User%3Abob","renewers":["User%3Acarol"],` +
 		`"issueTimestamp":1,"maxTimestamp":3,"expiryTimestamp":2,"tokenId":"x"}`))
 	f.Add([]byte(`{"version":1,"owner":"User%3Aalice","renewers":[],"issueTimestamp":1,"maxTimestamp":3,"expiryTimestamp":2,"tokenId":"x"}`))
-	again(f, DecodeToken, Token.Encode)
+	fuzzRoundTrip(f, DecodeToken, Token.Encode)
 }
 
 func FuzzController(f *testing.F) {
 	seed(f, below(ControllerPath))
-	again(f, DecodeController, Controller.Encode)
+	fuzzRoundTrip(f, DecodeController, Controller.Encode)
 }
 
 func FuzzControllerEpoch(f *testing.F) {
 	seed(f, below(ControllerEpochPath))
-	again(f, DecodeControllerEpoch, EncodeControllerEpoch)
+	fuzzRoundTrip(f, DecodeControllerEpoch, EncodeControllerEpoch)
 }
 
 func FuzzMigration(f *testing.F) {
 	seed(f, below(MigrationPath))
-	again(f, DecodeMigration, Migration.Encode)
+	fuzzRoundTrip(f, DecodeMigration, Migration.Encode)
 }
 
 func FuzzProducerIDBlock(f *testing.F) {
 	seed(f, below(ProducerIDBlockPath))
-	again(f, DecodeProducerIDBlock, func(b *ProducerIDBlock) []byte {
+	fuzzRoundTrip(f, DecodeProducerIDBlock, func(b *ProducerIDBlock) []byte {
 		if b == nil {
 			return nil
 		}
@@ -98,10 +97,10 @@ func FuzzProducerIDBlock(f *testing.F) {
 
 func FuzzScram(f *testing.F) {
 	f.Add([]byte("salt=YQ==,stored_key=YQ==,server_key=YQ==,iterations=4096"))
-	again(f, func(b []byte) (Scram, error) { return DecodeScram(string(b)) }, func(s Scram) []byte { return []byte(s.Encode()) })
+	fuzzRoundTrip(f, func(b []byte) (Scram, error) { return DecodeScram(string(b)) }, func(s Scram) []byte { return []byte(s.Encode()) })
 }
 
-// FuzzReadOnly covers the nodes that kvorum reads and never writes.
+// FuzzReadOnly covers the znodes that kvorum reads but never writes.
 func FuzzReadOnly(f *testing.F) {
 	seed(f, func(path string) bool {
 		return Parent(path) == BrokerIDsPath || path == FeaturePath || path == ClusterIDPath
@@ -109,23 +108,23 @@ func FuzzReadOnly(f *testing.F) {
 	f.Add([]byte(`{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2]}]}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if b, err := DecodeBroker(1, data); err == nil && (b.Version < 1 || b.Version > 5) {
-			t.Errorf("a broker of version %d", b.Version)
+			t.Errorf("accepted a broker at version %d", b.Version)
 		}
 		if id, err := DecodeClusterID(data); err == nil && len(id) > len(data) {
-			t.Error("the id is longer than the node")
+			t.Error("the cluster ID is longer than the znode")
 		}
 		_, _ = DecodeFeature(data)
 		_, _ = DecodeReassignments(data)
 		if name, err := Desanitize(string(data)); err == nil {
 			if back, err := Desanitize(Sanitize(name)); err != nil || back != name {
-				t.Errorf("%q came back as %q, %v", name, back, err)
+				t.Errorf("round trip of %q: got %q, %v", name, back, err)
 			}
 		}
 	})
 }
 
-// FuzzDecode puts any bytes at a place of a real tree: each gives a value or a
-// problem, and the other nodes are read as before.
+// FuzzDecode puts arbitrary bytes at a path in a recorded tree. The znode must produce a value or a problem, and the other znodes must still be
+// decoded.
 func FuzzDecode(f *testing.F) {
 	for _, path := range loadTree(f, "before").Paths() {
 		f.Add(path, []byte("{}"))

@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// dumps are the recorded trees in testdata.
+// dumps lists the recorded trees in testdata.
 var dumps = []string{"before", "at-copy", "dual-write", "dual-write-changed", "after-failover", "rolled-back", "epoch-above"}
 
 // loadTree reads a recorded tree.
@@ -50,22 +50,22 @@ func TestRecordedTreesAreRead(t *testing.T) {
 				t.Error(p)
 			}
 			if s.ClusterID == "" || s.ControllerEpoch == nil || len(s.Topics) == 0 {
-				t.Errorf("cluster %q, controller epoch %v, %d topics", s.ClusterID, s.ControllerEpoch, len(s.Topics))
+				t.Errorf("got cluster ID %q, controller epoch %v, %d topics", s.ClusterID, s.ControllerEpoch, len(s.Topics))
 			}
 		})
 	}
 }
 
-func TestWhatTheCopyRead(t *testing.T) {
+func TestDecodeTreeAtCopy(t *testing.T) {
 	s := Decode(loadTree(t, "at-copy"))
 	if s.ControllerEpoch.Value != 2 || s.Controller.Value.ID != 1 || s.Controller.Value.KRaftEpoch != -1 {
-		t.Errorf("controller %+v at epoch %+v", s.Controller, s.ControllerEpoch)
+		t.Errorf("unexpected controller %+v at epoch %+v", s.Controller, s.ControllerEpoch)
 	}
 	if s.Migration.Value != NoMigration || s.Migration.Value.Copied() {
-		t.Errorf("migration %+v", s.Migration)
+		t.Errorf("unexpected migration %+v", s.Migration)
 	}
 	if want := (ProducerIDBlock{1, 1000, 1999}); s.ProducerIDs.Value != want {
-		t.Errorf("producer ids %+v", s.ProducerIDs)
+		t.Errorf("unexpected producer IDs %+v", s.ProducerIDs)
 	}
 	got := map[string]int{
 		"brokers": len(s.Brokers), "topics": len(s.Topics), "broker configs": len(s.BrokerConfigs), "users": len(s.Users),
@@ -75,23 +75,23 @@ func TestWhatTheCopyRead(t *testing.T) {
 		"brokers": 3, "topics": 6, "broker configs": 3, "users": 3, "user clients": 2, "clients": 1, "ips": 1, "acls": 6, "tokens": 0,
 	}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("read %v, want %v", got, want)
+		t.Errorf("got %v, want %v", got, want)
 	}
 	if b := s.Brokers[2]; b.ID != 3 || !reflect.DeepEqual(b.Endpoints, []Endpoint{{"PLAINTEXT", "PLAINTEXT", "127.0.0.1", 41093}}) {
-		t.Errorf("broker %+v", b)
+		t.Errorf("unexpected broker %+v", b)
 	}
 }
 
-// TestEncodersWriteWhatWasRead takes every recorded node apart and writes it
-// again: as JSON the result must be what Apache's brokers and controllers wrote.
-func TestEncodersWriteWhatWasRead(t *testing.T) {
+// TestEncodersMatchRecordedZNodes decodes and re-encodes every recorded znode. The result must be equal as JSON to what Apache Kafka's brokers and
+// controllers wrote.
+func TestEncodersMatchRecordedZNodes(t *testing.T) {
 	for _, name := range dumps {
 		t.Run(name, func(t *testing.T) {
 			tree := loadTree(t, name)
 			count := 0
 			for _, path := range tree.Paths() {
 				n, _ := tree.Get(path)
-				again := encodeAgain(t, path, n.Data)
+				again := reencode(t, path, n.Data)
 				if again == nil {
 					continue
 				}
@@ -101,14 +101,14 @@ func TestEncodersWriteWhatWasRead(t *testing.T) {
 				}
 			}
 			if count < 20 {
-				t.Errorf("only %d nodes were compared", count)
+				t.Errorf("compared only %d znodes", count)
 			}
 		})
 	}
 }
 
-// encodeAgain decodes and encodes a node; nil for those that kvorum never writes.
-func encodeAgain(t *testing.T, path string, data []byte) []byte {
+// reencode decodes and encodes a znode. It returns nil for znodes that kvorum never writes.
+func reencode(t *testing.T, path string, data []byte) []byte {
 	t.Helper()
 	if len(data) == 0 {
 		return nil
@@ -179,13 +179,13 @@ func TestChangeNotifications(t *testing.T) {
 	}
 	for _, a := range Decode(tree).ACLs {
 		if prefix, data := a.Change(); !find(prefix, data) {
-			t.Errorf("Apache wrote no notification %s of %s", data, a.Path())
+			t.Errorf("notification %s for %s not found in Apache Kafka's tree", data, a.Path())
 		}
 	}
 }
 
-// TestScramIsReadAndWritten uses the credentials of the recorded users.
-func TestScramIsReadAndWritten(t *testing.T) {
+// TestScramRoundTrip uses the credentials of the recorded users.
+func TestScramRoundTrip(t *testing.T) {
 	count := 0
 	for _, u := range Decode(loadTree(t, "dual-write-changed")).Users {
 		for _, name := range []string{ScramSHA256, ScramSHA512} {
@@ -198,12 +198,12 @@ func TestScramIsReadAndWritten(t *testing.T) {
 				t.Fatalf("%s: %v", u.Path, err)
 			}
 			if count++; s.Encode() != text {
-				t.Errorf("%s of %s: written %s", name, u.Name, s.Encode())
+				t.Errorf("%s of %s: encoded as %s", name, u.Name, s.Encode())
 			}
 		}
 	}
 	if count < 3 {
-		t.Errorf("only %d credentials", count)
+		t.Errorf("found only %d credentials", count)
 	}
 }
 
@@ -225,7 +225,7 @@ func TestSanitize(t *testing.T) {
 		}
 	}
 	if EntityNode("") != DefaultEntity || EntityNode(DefaultEntity) == DefaultEntity {
-		t.Error("a user of the name <default> is not the default user")
+		t.Error("a user named <default> must be distinct from the default user")
 	}
 }
 
@@ -237,6 +237,6 @@ func TestPaths(t *testing.T) {
 		t.Error(got)
 	}
 	if Parent("/a") != "/" || Parent("/a/b") != "/a" || Base("/a/b") != "b" || BrokerPath(kafka.BrokerID(7)) != "/brokers/ids/7" {
-		t.Error("Parent, Base or BrokerPath")
+		t.Error("wrong result from Parent, Base or BrokerPath")
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// The nodes that Kafka keeps at fixed places, below the chroot if there is one.
+// The fixed paths of Kafka's znodes, relative to the chroot if there is one.
 const (
 	ClusterIDPath          = "/cluster/id"
 	FeaturePath            = "/feature"
@@ -38,7 +38,7 @@ const (
 	TokenChangesPath       = "/delegation_token/token_changes"
 )
 
-// The names of the sequential nodes by which brokers learn of changes.
+// The path prefixes of the sequential znodes that notify brokers of changes.
 const (
 	ConfigChangePrefix = ConfigChangesPath + "/config_change_"
 	ACLChangePrefix    = LiteralACLChangesPath + "/acl_changes_"
@@ -46,45 +46,43 @@ const (
 	TokenChangePrefix  = TokenChangesPath + "/token_change_"
 )
 
-// ChangePaths are the nodes below which notifications are made. One that is not there
-// is not watched by any broker.
+// ChangePaths lists the parents of change notifications. If one does not exist, no broker watches it.
 var ChangePaths = []string{ConfigChangesPath, LiteralACLChangesPath, ExtendedACLChangesPath, TokenChangesPath}
 
-// DefaultEntity is the node name of a default: the cluster-wide broker config,
-// the quotas of every user, client or address without its own.
+// DefaultEntity is the znode name for defaults: the cluster-wide broker config, and the quotas for users, clients and IP addresses that have none of
+// their own.
 const DefaultEntity = "<default>"
 
-// Sensitive reports whether a node is below those with secrets (ZkData.SensitiveRootPaths):
-// keys of users' passwords, passwords of brokers, and delegation tokens.
+// Sensitive reports whether a path is under one of the roots that hold secrets (ZkData.SensitiveRootPaths): SCRAM credentials, broker passwords and
+// delegation tokens.
 func Sensitive(path string) bool {
 	return strings.HasPrefix(path, UserConfigsPath) || strings.HasPrefix(path, BrokerConfigsPath) || strings.HasPrefix(path, TokensPath)
 }
 
-// TopicPath is the node of a topic.
+// TopicPath returns the path of a topic's znode.
 func TopicPath(topic string) string { return TopicsPath + "/" + topic }
 
-// PartitionsPath is the parent of a topic's partition nodes.
+// PartitionsPath returns the path of the parent of a topic's partition znodes.
 func PartitionsPath(topic string) string { return TopicPath(topic) + "/partitions" }
 
-// PartitionPath is the node of a partition, which is empty.
+// PartitionPath returns the path of a partition's znode, which has no data.
 func PartitionPath(topic string, id kafka.PartitionID) string {
 	return PartitionsPath(topic) + "/" + strconv.Itoa(int(id))
 }
 
-// StatePath is the node with a partition's leader and ISR.
+// StatePath returns the path of the znode with a partition's leader and ISR.
 func StatePath(topic string, id kafka.PartitionID) string { return PartitionPath(topic, id) + "/state" }
 
-// TopicConfigPath is the node of a topic's configuration.
+// TopicConfigPath returns the path of a topic's config znode.
 func TopicConfigPath(topic string) string { return TopicConfigsPath + "/" + topic }
 
-// BrokerPath is the ephemeral node of a live broker.
+// BrokerPath returns the path of a live broker's ephemeral znode.
 func BrokerPath(id kafka.BrokerID) string { return BrokerIDsPath + "/" + strconv.Itoa(int(id)) }
 
-// UserClientsPath is the parent of the quotas of a user's clients; user is the
-// node's name, already sanitized.
+// UserClientsPath returns the path of the parent of a user's per-client quotas. user must already be sanitized.
 func UserClientsPath(user string) string { return UserConfigsPath + "/" + user + "/clients" }
 
-// ACLPath is the node of the ACLs of one resource.
+// ACLPath returns the path of a resource's ACL znode.
 func ACLPath(p PatternType, t ResourceType, name string) string {
 	return aclRoot(p) + "/" + t.String() + "/" + name
 }
@@ -96,10 +94,10 @@ func aclRoot(p PatternType) string {
 	return LiteralACLsPath
 }
 
-// Base is the last part of a path.
+// Base returns the last component of a path.
 func Base(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
 
-// Parent is a path without its last part, "/" for a node at the top.
+// Parent returns a path without its last component, or "/" for a top-level znode.
 func Parent(path string) string {
 	if i := strings.LastIndexByte(path, '/'); i > 0 {
 		return path[:i]
@@ -107,26 +105,25 @@ func Parent(path string) string {
 	return "/"
 }
 
-// CheckName says why ZooKeeper cannot have a node of a name, nil if it can
-// (PathUtils.validatePath). Java sees characters beyond U+FFFF as two surrogates, which
-// ZooKeeper refuses.
+// CheckName returns an error if name is not a valid znode name (PathUtils.validatePath). Java represents characters above U+FFFF as surrogate pairs,
+// which ZooKeeper rejects.
 func CheckName(name string) error {
 	switch {
 	case name == "", name == ".", name == "..":
-		return fmt.Errorf("ZooKeeper has no nodes of the name %q", name)
+		return fmt.Errorf("ZooKeeper does not allow the znode name %q", name)
 	case strings.Contains(name, "/"):
-		return fmt.Errorf("ZooKeeper has no nodes with a / in their name, as in %q", shorten([]byte(name)))
+		return fmt.Errorf("ZooKeeper does not allow / in the znode name %q", shorten([]byte(name)))
 	}
 	for _, r := range name {
 		if r <= 0x1f || r >= 0x7f && r <= 0x9f || r >= 0xd800 && r <= 0xf8ff || r >= 0xfff0 {
-			return fmt.Errorf("ZooKeeper has no nodes with the character %U in their name, as in %q", r, shorten([]byte(name)))
+			return fmt.Errorf("ZooKeeper does not allow the character %U in the znode name %q", r, shorten([]byte(name)))
 		}
 	}
 	return nil
 }
 
-// Sanitize makes a node name of any text, as Kafka's Sanitizer does for users,
-// clients and principals: form encoding with %20 and %2A for ' ' and '*'.
+// Sanitize escapes text for use as a znode name, as Kafka's Sanitizer does for users, clients and principals. It uses form encoding, with %20 for ' '
+// and %2A for '*'.
 func Sanitize(name string) string {
 	var b strings.Builder
 	for i := 0; i < len(name); i++ {
@@ -139,13 +136,12 @@ func Sanitize(name string) string {
 	return b.String()
 }
 
-// plain are the bytes that java.net.URLEncoder leaves as they are, but for '*'.
+// plain reports whether Sanitize leaves c unescaped. These are the bytes that java.net.URLEncoder leaves unescaped, except for '*'.
 func plain(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '.' || c == '-' || c == '_'
 }
 
-// Desanitize is the inverse of Sanitize; it also takes '+' for a space, as
-// java.net.URLDecoder does.
+// Desanitize is the inverse of Sanitize. Like java.net.URLDecoder, it also decodes '+' as a space.
 func Desanitize(name string) (string, error) {
 	var b strings.Builder
 	for i := 0; i < len(name); i++ {
@@ -154,11 +150,11 @@ func Desanitize(name string) (string, error) {
 			b.WriteByte(' ')
 		case '%':
 			if i+2 >= len(name) {
-				return "", fmt.Errorf("the name %q ends in the middle of a %% escape", name)
+				return "", fmt.Errorf("name %q ends with an incomplete %% escape", name)
 			}
 			v, err := strconv.ParseUint(name[i+1:i+3], 16, 8)
 			if err != nil {
-				return "", fmt.Errorf("the name %q has the bad escape %q", name, name[i:i+3])
+				return "", fmt.Errorf("name %q has invalid escape %q", name, name[i:i+3])
 			}
 			b.WriteByte(byte(v))
 			i += 2

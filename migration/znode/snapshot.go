@@ -8,83 +8,78 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Versioned is a value and the version of the node that it was read from, by which
-// a later write can tell whether the node has changed.
+// Versioned is a value together with the version of the znode that it was read from. A later write uses the version to detect concurrent changes.
 type Versioned[T any] struct {
 	Value   T
 	Version int32
 }
 
-// Snapshot is everything of a cluster that ZooKeeper holds, as typed values.
-// Pointers are nil and strings empty for nodes that do not exist.
+// Snapshot holds all of a cluster's metadata in ZooKeeper, as typed values. A pointer is nil and a string is empty if the znode does not exist.
 type Snapshot struct {
 	ClusterID       string
 	Controller      *Versioned[Controller]
 	ControllerEpoch *Versioned[kafka.LeaderEpoch]
-	Migration       *Versioned[Migration] // nil for an empty node, too
+	Migration       *Versioned[Migration] // also nil if the znode is empty
 	Feature         *Feature
 	ProducerIDs     *Versioned[ProducerIDBlock]
 
-	Brokers []Broker // those that live, by id as text
+	Brokers []Broker // live brokers, sorted by ID as a string
 	Topics  []TopicNode
 
 	BrokerConfigs []ConfigNode // Name is "" for the cluster-wide default
-	// Users, Clients, UserClients and IPs hold quotas, and Users SCRAM credentials.
+	// Users, Clients, UserClients and IPs hold quotas. Users also holds SCRAM credentials.
 	Users, Clients, UserClients, IPs []ConfigNode
 
 	ACLs   []ACLs
 	Tokens []Token
 
-	// What was asked for through ZooKeeper and is not done yet. Topics that are to
-	// be deleted are in Deletions and not in Topics.
+	// The operations that were requested through ZooKeeper and have not completed. Topics that are marked for deletion are in Deletions and not in
+	// Topics.
 	Deletions   []string
 	Moves       []Move
 	Elections   []Move
 	ISRChanges  int
 	LogDirFails int
 
-	// Problems are the nodes that could not be read, and those that nobody reads.
+	// Problems lists the znodes that could not be parsed and the orphaned znodes.
 	Problems []Problem
 }
 
-// TopicNode is a topic with its configuration and the states of its partitions.
+// TopicNode is a topic with its configs and partition states.
 type TopicNode struct {
 	Topic
 	Config map[string]string
 	States map[kafka.PartitionID]State
 }
 
-// State is the state of a partition and its epoch, the version of the node. For a
-// partition that no controller has started yet there is no node; Found is false,
-// and the state is the one that Apache's migration assumes: all replicas in sync,
-// the first one leads, every epoch 0.
+// State is the state of a partition and its partition epoch, which is the znode version. A partition that no controller has initialized has no state
+// znode. Found is then false, and the state is the one that Apache Kafka's migration assumes: all replicas are in sync, the first is the leader, and
+// all epochs are 0.
 type State struct {
 	PartitionState
 	Epoch kafka.PartitionEpoch
 	Found bool
 }
 
-// ConfigNode is a node below /config.
+// ConfigNode is a znode under /config.
 type ConfigNode struct {
 	Path string
-	// Name is the entity's name, and Client the client's in UserClients. "" is the
-	// default entity; no other entity has an empty name.
+	// Name is the entity's name, and Client is the client ID for entries in UserClients. Only the default entity has an empty name.
 	Name, Client string
 	Config       map[string]string
 }
 
-// Severity says what a problem means for a migration.
+// Severity describes how a problem affects a migration.
 type Severity int8
 
 const (
-	// Blocking problems stop a migration: metadata would be lost or made up.
+	// Blocking problems prevent a migration, because metadata would be lost or fabricated.
 	Blocking Severity = iota
-	// Orphan nodes belong to nothing: Apache's controllers do not read them
-	// either, and they are not converted.
+	// Orphan znodes do not belong to any object. They are not converted, and Apache Kafka controllers also ignore them.
 	Orphan
 )
 
-// String names the severity for people and JSON.
+// String returns the name of the severity, as used in messages and JSON.
 func (s Severity) String() string {
 	if s == Orphan {
 		return "orphan"
@@ -92,21 +87,20 @@ func (s Severity) String() string {
 	return "blocking"
 }
 
-// Problem is a node that was not converted, and why.
+// Problem describes a znode that was not converted.
 type Problem struct {
 	Path     string
 	Severity Severity
 	Err      error
 }
 
-// Error is the problem in one line, path first.
+// Error formats the problem on one line, starting with the path.
 func (p Problem) Error() string { return p.Path + ": " + p.Err.Error() }
 
 // Unwrap returns the cause.
 func (p Problem) Unwrap() error { return p.Err }
 
-// Blocking joins the problems that stop a migration, nil if there are none. More
-// than ten are counted and not told.
+// Blocking returns the blocking problems as one error, or nil if there are none. It lists the first ten and counts the rest.
 func (s *Snapshot) Blocking() error {
 	var list []error
 	more := 0
@@ -120,13 +114,13 @@ func (s *Snapshot) Blocking() error {
 		}
 	}
 	if more > 0 {
-		list = append(list, fmt.Errorf("and %d nodes more", more))
+		list = append(list, fmt.Errorf("and %d more znodes", more))
 	}
 	return errors.Join(list...)
 }
 
-// Decode reads a tree. It never fails: what cannot be read is in Problems, each
-// with its path, and the rest is in the snapshot.
+// Decode decodes a tree. It never fails. Znodes that cannot be parsed are listed in Problems with their paths, and everything else is in the
+// snapshot.
 func Decode(t *Tree) *Snapshot {
 	d := &decoder{t: t, s: &Snapshot{}, entities: map[[3]string]string{}}
 	d.cluster()
@@ -139,18 +133,18 @@ func Decode(t *Tree) *Snapshot {
 	return d.s
 }
 
-// decoder walks a tree; its methods are the parts of Decode.
+// decoder holds the state of one Decode.
 type decoder struct {
 	t        *Tree
 	s        *Snapshot
-	entities map[[3]string]string // the paths of users, clients, addresses and brokers, by what they are of
+	entities map[[3]string]string // znode path of each user, client, IP address and broker, by entityKey
 }
 
 func (d *decoder) problem(path string, severity Severity, err error) {
 	d.s.Problems = append(d.s.Problems, Problem{path, severity, err})
 }
 
-// read decodes one node if it exists, and keeps its problem if it cannot be read.
+// read decodes a znode if it exists, and records a problem if it cannot be parsed.
 func read[T any](d *decoder, path string, decode func([]byte) (T, error)) *Versioned[T] {
 	n, ok := d.t.Get(path)
 	if !ok {
@@ -202,12 +196,12 @@ func (d *decoder) brokers() {
 func brokerID(name string) (kafka.BrokerID, error) {
 	v, err := strconv.ParseInt(name, 10, 32)
 	if err != nil || v < 0 {
-		return 0, fmt.Errorf("%q is no broker id", shorten([]byte(name)))
+		return 0, fmt.Errorf("invalid broker ID %q", shorten([]byte(name)))
 	}
 	return kafka.BrokerID(v), nil
 }
 
-// tokens reads the delegation tokens.
+// tokens decodes the delegation tokens.
 func (d *decoder) tokens() {
 	for _, name := range d.t.Children(TokensPath) {
 		path := TokensPath + "/" + name
@@ -215,14 +209,14 @@ func (d *decoder) tokens() {
 		switch {
 		case v == nil:
 		case v.Value.ID != name:
-			d.problem(path, Blocking, fmt.Errorf("the node holds the token %q", shorten([]byte(v.Value.ID))))
+			d.problem(path, Blocking, fmt.Errorf("the znode contains a different token ID %q", shorten([]byte(v.Value.ID))))
 		default:
 			d.s.Tokens = append(d.s.Tokens, v.Value)
 		}
 	}
 }
 
-// acls reads the rules of every pattern and type, in Apache's order of types.
+// acls decodes the ACLs of all pattern and resource types, in Apache Kafka's order of resource types.
 func (d *decoder) acls() {
 	for _, pattern := range PatternTypes {
 		for _, name := range d.t.Children(aclRoot(pattern)) {
@@ -233,7 +227,7 @@ func (d *decoder) acls() {
 	}
 	for _, name := range d.t.Children(ExtendedACLsPath) {
 		if path := ExtendedACLsPath + "/" + name; path != PrefixedACLsPath {
-			d.problem(path, Blocking, fmt.Errorf("%q is no pattern type: prefixed is known", shorten([]byte(name))))
+			d.problem(path, Blocking, fmt.Errorf("unknown pattern type %q: only prefixed is valid", shorten([]byte(name))))
 		}
 	}
 	for _, kind := range ResourceTypes {
@@ -244,14 +238,14 @@ func (d *decoder) acls() {
 					d.s.ACLs = append(d.s.ACLs, ACLs{Pattern: pattern, Type: kind, Name: name, Entries: v.Value})
 				}
 				for _, below := range d.t.Children(path) {
-					d.problem(path+"/"+below, Orphan, errors.New("no broker reads rules below those of another resource"))
+					d.problem(path+"/"+below, Orphan, errors.New("brokers ignore znodes nested under the ACL znode of another resource"))
 				}
 			}
 		}
 	}
 }
 
-// requests reads what was asked for through ZooKeeper.
+// requests decodes the pending operations that were requested through ZooKeeper.
 func (d *decoder) requests() {
 	for path, into := range map[string]*[]Move{ReassignmentsPath: &d.s.Moves, PreferredElectionPath: &d.s.Elections} {
 		if n, ok := d.t.Get(path); !ok || isEmptyObject(n.Data) {

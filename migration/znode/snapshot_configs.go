@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// configs reads broker configurations, quotas and SCRAM credentials.
+// configs decodes broker configs, quotas and SCRAM credentials.
 func (d *decoder) configs() {
 	for _, name := range d.t.Children(BrokerConfigsPath) {
 		path := BrokerConfigsPath + "/" + name
@@ -31,8 +31,7 @@ func (d *decoder) configs() {
 	}
 }
 
-// config reads one node. One without a single value says nothing: Kafka leaves
-// such nodes behind when the last value is removed.
+// config decodes one config znode. It skips znodes without values, which Kafka leaves behind when the last value is removed.
 func (d *decoder) config(into *[]ConfigNode, path, name, client string) {
 	v := read(d, path, DecodeConfig)
 	if v == nil || len(v.Value) == 0 {
@@ -44,7 +43,7 @@ func (d *decoder) config(into *[]ConfigNode, path, name, client string) {
 		node.Client, err = entityName(client)
 	}
 	if other, twice := d.entities[entityKey(path, node)]; err == nil && twice {
-		err = fmt.Errorf("the node %s is of the same entity", other)
+		err = fmt.Errorf("znode %s refers to the same entity", other)
 	}
 	if err != nil {
 		d.problem(path, Blocking, err)
@@ -54,8 +53,7 @@ func (d *decoder) config(into *[]ConfigNode, path, name, client string) {
 	*into = append(*into, node)
 }
 
-// entityKey tells entities apart: one name may be written in two ways, as a%20b and
-// a+b.
+// entityKey returns a unique key for an entity. The path is not unique, because a name can be escaped in two ways, such as a%20b and a+b.
 func entityKey(path string, n ConfigNode) [3]string {
 	kind := Parent(path)
 	if n.Client != "" || Base(kind) == "clients" && kind != ClientConfigsPath {
@@ -64,23 +62,22 @@ func entityKey(path string, n ConfigNode) [3]string {
 	return [3]string{kind, n.Name, n.Client}
 }
 
-// entityName is the name of an entity by its node, "" for the default.
+// entityName returns the entity name for a znode name, or "" for the default entity.
 func entityName(node string) (string, error) {
 	if node == DefaultEntity {
 		return "", nil
 	}
 	name, err := Desanitize(node)
 	if err != nil {
-		return "", fmt.Errorf("the node's name: %w", err)
+		return "", fmt.Errorf("invalid znode name: %w", err)
 	}
 	if name == "" {
-		return "", errors.New("the node's name is empty")
+		return "", errors.New("the znode name is empty")
 	}
 	return name, nil
 }
 
-// EntityNode is the node name of an entity, the inverse of what Decode does: "" is
-// the default.
+// EntityNode returns the znode name for an entity, where "" is the default entity. It is the inverse of the mapping in Decode.
 func EntityNode(name string) string {
 	if name == "" {
 		return DefaultEntity

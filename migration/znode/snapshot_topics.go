@@ -9,8 +9,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// topics reads every topic that is not to be deleted, its configuration and its
-// partitions.
+// topics decodes every topic that is not marked for deletion, with its configs and partitions.
 func (d *decoder) topics() {
 	d.s.Deletions = d.t.Children(DeleteTopicsPath)
 	owners := map[kafka.TopicID]string{}
@@ -32,21 +31,21 @@ func (d *decoder) topics() {
 	}
 	for _, name := range d.t.Children(TopicConfigsPath) {
 		if _, ok := d.t.Get(TopicPath(name)); !ok {
-			d.problem(TopicConfigPath(name), Orphan, errors.New("there is no topic of this name; the configuration is not converted"))
+			d.problem(TopicConfigPath(name), Orphan, errors.New("topic not found, so its config is not migrated"))
 		}
 	}
 }
 
-// checkTopic refuses what cannot become a topic of the metadata log.
+// checkTopic returns an error if a topic cannot be stored in the metadata log.
 func checkTopic(t *Topic, owners map[kafka.TopicID]string) error {
 	if !legalTopicName(t.Name) {
-		return fmt.Errorf("%q is no legal name of a topic", shorten([]byte(t.Name)))
+		return fmt.Errorf("invalid topic name %q", shorten([]byte(t.Name)))
 	}
 	if t.ID.IsZero() {
-		return errors.New("the topic has no id: its controller must run with inter.broker.protocol.version 2.8 or later, which gives every topic one")
+		return errors.New("the topic has no ID: run the controller with inter.broker.protocol.version 2.8 or later, which assigns an ID to every topic")
 	}
 	if other, ok := owners[t.ID]; ok {
-		return fmt.Errorf("the topic id %v belongs to the topic %s as well", t.ID, other)
+		return fmt.Errorf("topic ID %v is also used by topic %s", t.ID, other)
 	}
 	if len(t.Partitions) == 0 {
 		return errors.New("the topic has no partitions")
@@ -61,7 +60,7 @@ func legalTopicName(name string) bool {
 	return strings.IndexFunc(name, func(c rune) bool { return c > 127 || !plain(byte(c)) }) < 0
 }
 
-// topic reads the configuration and the partitions of a topic.
+// topic decodes the configs and partitions of a topic.
 func (d *decoder) topic(t Topic) {
 	node := TopicNode{Topic: t, States: make(map[kafka.PartitionID]State, len(t.Partitions))}
 	if v := read(d, TopicConfigPath(t.Name), DecodeConfig); v != nil {
@@ -75,13 +74,13 @@ func (d *decoder) topic(t Topic) {
 	for _, name := range d.t.Children(PartitionsPath(t.Name)) {
 		id, err := ParsePartition(name)
 		if _, ok := t.Partitions[id]; err != nil || !ok {
-			d.problem(PartitionsPath(t.Name)+"/"+name, Orphan, errors.New("the topic has no such partition; the node is not converted"))
+			d.problem(PartitionsPath(t.Name)+"/"+name, Orphan, errors.New("the topic has no such partition, so the znode is not migrated"))
 		}
 	}
 	d.s.Topics = append(d.s.Topics, node)
 }
 
-// state reads the state of a partition.
+// state decodes the state of a partition.
 func (d *decoder) state(topic string, id kafka.PartitionID, a Assignment) (State, bool) {
 	path := StatePath(topic, id)
 	if n, ok := d.t.Get(path); !ok || len(n.Data) == 0 {
@@ -93,12 +92,12 @@ func (d *decoder) state(topic string, id kafka.PartitionID, a Assignment) (State
 	}
 	s := v.Value
 	if s.Leader != kafka.NoLeader && !slices.Contains(a.Replicas, s.Leader) {
-		d.problem(path, Blocking, fmt.Errorf("broker %d leads but is no replica of %v", s.Leader, a.Replicas))
+		d.problem(path, Blocking, fmt.Errorf("broker %d is the leader but is not in the replica set %v", s.Leader, a.Replicas))
 		return State{}, false
 	}
 	for _, b := range s.ISR {
 		if !slices.Contains(a.Replicas, b) {
-			d.problem(path, Blocking, fmt.Errorf("broker %d is in the ISR but is no replica of %v", b, a.Replicas))
+			d.problem(path, Blocking, fmt.Errorf("broker %d is in the ISR but is not in the replica set %v", b, a.Replicas))
 			return State{}, false
 		}
 	}

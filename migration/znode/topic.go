@@ -11,24 +11,24 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Topic is /brokers/topics/NAME: the assignment of a topic.
+// Topic is the content of /brokers/topics/NAME, the replica assignment of a topic.
 type Topic struct {
 	Name string
-	// ID is zero if the node has none: versions 1 and 2, from before Kafka 2.8.
+	// ID is zero if the znode has no topic ID, as in versions 1 and 2 from before Kafka 2.8.
 	ID         kafka.TopicID
 	Partitions map[kafka.PartitionID]Assignment
 }
 
-// Assignment is the replicas of a partition, the preferred leader first. In a
-// reassignment Replicas has old and new ones, Adding and Removing say which.
+// Assignment lists the replicas of a partition, with the preferred leader first. During a reassignment, Replicas has both the old and the new
+// replicas, and Adding and Removing identify them.
 type Assignment struct {
 	Replicas, Adding, Removing []kafka.BrokerID
 }
 
-// IDs are the topic's partitions in ascending order.
+// IDs returns the topic's partition IDs in ascending order.
 func (t *Topic) IDs() []kafka.PartitionID { return slices.Sorted(maps.Keys(t.Partitions)) }
 
-// DecodeTopic reads the node of a topic.
+// DecodeTopic decodes a topic znode.
 func DecodeTopic(name string, data []byte) (Topic, error) {
 	o, err := parse(data)
 	if err != nil {
@@ -71,19 +71,19 @@ func (t *Topic) readAssignments(o object) error {
 		}
 		t.Partitions[id] = a
 	}
-	if err := known(adding, replicas); err != nil {
+	if err := checkPartitionsExist(adding, replicas); err != nil {
 		return fmt.Errorf("\"adding_replicas\": %w", err)
 	}
-	if err := known(removing, replicas); err != nil {
+	if err := checkPartitionsExist(removing, replicas); err != nil {
 		return fmt.Errorf("\"removing_replicas\": %w", err)
 	}
 	return nil
 }
 
-// check refuses what no controller writes and no image could hold.
+// check rejects assignments that no controller writes and that an image cannot represent.
 func (a Assignment) check() error {
 	if len(a.Replicas) == 0 {
-		return errors.New("it has no replicas")
+		return errors.New("the assignment has no replicas")
 	}
 	if err := distinct(a.Replicas); err != nil {
 		return err
@@ -94,28 +94,28 @@ func (a Assignment) check() error {
 		}
 		for _, id := range list {
 			if !slices.Contains(a.Replicas, id) {
-				return fmt.Errorf("broker %d is added or removed but is no replica of %v", id, a.Replicas)
+				return fmt.Errorf("broker %d is being added or removed but is not in the replica set %v", id, a.Replicas)
 			}
 		}
 	}
 	return nil
 }
 
-// distinct refuses negative broker ids and those that occur twice.
+// distinct rejects negative and duplicate broker IDs.
 func distinct(ids []kafka.BrokerID) error {
 	for i, id := range ids {
 		if id < 0 {
-			return fmt.Errorf("%d is no broker id", id)
+			return fmt.Errorf("invalid broker ID %d", id)
 		}
 		if slices.Contains(ids[:i], id) {
-			return fmt.Errorf("broker %d occurs twice in %v", id, ids)
+			return fmt.Errorf("duplicate broker %d in %v", id, ids)
 		}
 	}
 	return nil
 }
 
-// known refuses lists of partitions that the topic does not have.
-func known(lists, replicas map[kafka.PartitionID][]kafka.BrokerID) error {
+// checkPartitionsExist rejects entries in lists for partitions that the topic does not have.
+func checkPartitionsExist(lists, replicas map[kafka.PartitionID][]kafka.BrokerID) error {
 	for id := range lists {
 		if _, ok := replicas[id]; !ok {
 			return fmt.Errorf("the topic has no partition %d", id)
@@ -124,7 +124,7 @@ func known(lists, replicas map[kafka.PartitionID][]kafka.BrokerID) error {
 	return nil
 }
 
-// replicaMap reads a member that maps partition numbers, as text, to brokers.
+// replicaMap decodes a member that maps partition numbers, as strings, to broker lists.
 func replicaMap(o object, name string) (map[kafka.PartitionID][]kafka.BrokerID, error) {
 	texts, err := getOr(o, name, map[string][]kafka.BrokerID{})
 	if err != nil {
@@ -144,16 +144,16 @@ func replicaMap(o object, name string) (map[kafka.PartitionID][]kafka.BrokerID, 
 	return out, nil
 }
 
-// ParsePartition reads a partition number, as node names and assignments have it.
+// ParsePartition parses a partition number in a znode name or an assignment.
 func ParsePartition(text string) (kafka.PartitionID, error) {
 	v, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || v < 0 || strconv.FormatInt(v, 10) != text {
-		return 0, fmt.Errorf("%q is no partition number", shorten([]byte(text)))
+		return 0, fmt.Errorf("invalid partition number %q", shorten([]byte(text)))
 	}
 	return kafka.PartitionID(v), nil
 }
 
-// Encode writes the node of a topic, at version 3.
+// Encode encodes a topic znode at version 3.
 func (t Topic) Encode() []byte {
 	lists := func(pick func(Assignment) []kafka.BrokerID, empty bool) map[string][]kafka.BrokerID {
 		out := map[string][]kafka.BrokerID{}
@@ -177,18 +177,17 @@ func (t Topic) Encode() []byte {
 	})
 }
 
-// PartitionState is /brokers/topics/NAME/partitions/N/state. The partition epoch
-// is not in the data: it is the version of the node.
+// PartitionState is the content of /brokers/topics/NAME/partitions/N/state. The partition epoch is not in the data; it is the znode version.
 type PartitionState struct {
 	ControllerEpoch kafka.LeaderEpoch
 	Leader          kafka.BrokerID // kafka.NoLeader if there is none
 	LeaderEpoch     kafka.LeaderEpoch
 	ISR             []kafka.BrokerID
-	// RecoveryState is KIP-704's: 0 recovered, 1 recovering; 3.9 writes only 1.
+	// RecoveryState is the leader recovery state (KIP-704): 0 for recovered and 1 for recovering. Kafka 3.9 writes the field only if it is 1.
 	RecoveryState int8
 }
 
-// DecodePartitionState reads the state of a partition.
+// DecodePartitionState decodes a partition state znode.
 func DecodePartitionState(data []byte) (PartitionState, error) {
 	o, err := parseVersion(data, 1, 1)
 	if err != nil {
@@ -215,11 +214,11 @@ func DecodePartitionState(data []byte) (PartitionState, error) {
 func (s *PartitionState) check() error {
 	switch {
 	case s.Leader < kafka.NoLeader:
-		return fmt.Errorf("the leader %d is no broker id", s.Leader)
+		return fmt.Errorf("invalid broker ID %d for the leader", s.Leader)
 	case s.LeaderEpoch < 0:
-		return fmt.Errorf("the leader epoch is %d", s.LeaderEpoch)
+		return fmt.Errorf("invalid leader epoch %d", s.LeaderEpoch)
 	case s.RecoveryState != 0 && s.RecoveryState != 1:
-		return fmt.Errorf("the leader recovery state is %d: 0 and 1 are known", s.RecoveryState)
+		return fmt.Errorf("invalid leader recovery state %d: must be 0 or 1", s.RecoveryState)
 	}
 	if err := distinct(s.ISR); err != nil {
 		return fmt.Errorf("\"isr\": %w", err)
@@ -227,7 +226,7 @@ func (s *PartitionState) check() error {
 	return nil
 }
 
-// Encode writes the state of a partition.
+// Encode encodes a partition state znode.
 func (s PartitionState) Encode() []byte {
 	v := struct {
 		ControllerEpoch kafka.LeaderEpoch `json:"controller_epoch"`
@@ -240,7 +239,7 @@ func (s PartitionState) Encode() []byte {
 	return encode(v)
 }
 
-// notNil makes an empty list [] and not null.
+// notNil ensures that an empty list is encoded as [] rather than null.
 func notNil(list []kafka.BrokerID) []kafka.BrokerID {
 	if list == nil {
 		return []kafka.BrokerID{}
@@ -248,7 +247,7 @@ func notNil(list []kafka.BrokerID) []kafka.BrokerID {
 	return list
 }
 
-// sortedKeys are the keys of a map in ascending order, nil for none.
+// sortedKeys returns the keys of a map in ascending order, or nil if the map is empty.
 func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K {
 	if len(m) == 0 {
 		return nil

@@ -2,31 +2,29 @@ package znode
 
 import "slices"
 
-// Node is one znode as it was read.
+// Node is the data and metadata of one znode.
 type Node struct {
 	Data []byte
-	// Version is how often the data was set (the stat's dataVersion).
+	// Version is the number of times that the data has been set (dataVersion in the znode's stat).
 	Version int32
-	// Ephemeral says that the node goes with its owner's session.
+	// Ephemeral is true if the znode is deleted when its owner's session ends.
 	Ephemeral bool
-	// CreatedMs is when it was created, by ZooKeeper's clock, in milliseconds since 1970; 0
-	// if that is not known.
+	// CreatedMs is the creation time in Unix milliseconds according to ZooKeeper's clock, or 0 if it is unknown.
 	CreatedMs int64
 }
 
-// Tree is the nodes of a cluster by path, as migration/zk reads them. Not every
-// node of a ZooKeeper is in it; what Decode looks at is (Wanted).
+// Tree holds a cluster's znodes by path, as read by migration/zk. It contains the znodes that Decode uses, not necessarily every znode in ZooKeeper.
 type Tree struct {
 	nodes    map[string]Node
-	children map[string][]string // node names, in the order of Add
+	children map[string][]string // child names, in insertion order
 }
 
-// NewTree returns a tree without nodes.
+// NewTree returns an empty tree.
 func NewTree() *Tree {
 	return &Tree{nodes: map[string]Node{}, children: map[string][]string{}}
 }
 
-// Add puts a node into the tree, or replaces it. It keeps the node's data.
+// Add adds or replaces a znode. It retains n.Data without copying it.
 func (t *Tree) Add(path string, n Node) {
 	if _, ok := t.nodes[path]; !ok && path != "/" {
 		t.children[Parent(path)] = append(t.children[Parent(path)], Base(path))
@@ -34,7 +32,7 @@ func (t *Tree) Add(path string, n Node) {
 	t.nodes[path] = n
 }
 
-// Remove takes a node without children out of the tree.
+// Remove removes a znode, which must have no children.
 func (t *Tree) Remove(path string) {
 	if _, ok := t.nodes[path]; !ok {
 		return
@@ -44,18 +42,17 @@ func (t *Tree) Remove(path string) {
 	t.children[parent] = slices.DeleteFunc(t.children[parent], func(name string) bool { return name == Base(path) })
 }
 
-// Get returns a node.
+// Get returns the znode at path and whether it exists.
 func (t *Tree) Get(path string) (Node, bool) {
 	n, ok := t.nodes[path]
 	return n, ok
 }
 
-// Children are the names of the nodes directly below path, in ascending order, so
-// that equal trees are read alike.
+// Children returns the names of the direct children of path. They are sorted so that equal trees are decoded in the same order.
 func (t *Tree) Children(path string) []string { return slices.Sorted(slices.Values(t.children[path])) }
 
-// Len is the number of nodes.
+// Len returns the number of znodes.
 func (t *Tree) Len() int { return len(t.nodes) }
 
-// Paths are the paths of all nodes, in ascending order.
+// Paths returns the paths of all znodes in ascending order.
 func (t *Tree) Paths() []string { return sortedKeys(t.nodes) }

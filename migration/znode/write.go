@@ -1,6 +1,6 @@
 package znode
 
-// Op is what a Write does.
+// Op is the operation of a Write.
 type Op int8
 
 // The operations.
@@ -8,28 +8,26 @@ const (
 	Create Op = iota + 1
 	Set
 	Delete
-	// CreateSequential creates a node whose name begins with Path and ends with a
-	// number that ZooKeeper chooses: a notification.
+	// CreateSequential creates a znode whose path is Path followed by a sequence number that ZooKeeper assigns. It is used for change notifications.
 	CreateSequential
 )
 
-// String names the operation in stories and messages.
+// String returns the name of the operation, for tests and messages.
 func (o Op) String() string {
 	return [...]string{Create: "create", Set: "set", Delete: "delete", CreateSequential: "create sequential"}[o]
 }
 
-// Write is one change of one node, made for a known state of it.
+// Write is one change to one znode, conditional on the znode's known state.
 type Write struct {
 	Op   Op
 	Path string
-	Data []byte // of Create and Set
-	// Version is the version that the node must have for Set and Delete: a node that
-	// was changed behind our back is noticed.
+	Data []byte // for Create and Set
+	// Version is the version that the znode must have for Set and Delete, so that concurrent changes are detected.
 	Version int32
 }
 
-// Apply makes a write in the tree as ZooKeeper would, and reports whether it could.
-// A sequential node is not kept: nothing is read from it.
+// Apply applies a write to the tree as ZooKeeper would, and reports whether it succeeded. Sequential znodes are not stored, because nothing reads
+// them.
 func (t *Tree) Apply(w Write) bool {
 	n, exists := t.nodes[w.Path]
 	switch w.Op {

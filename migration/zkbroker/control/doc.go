@@ -1,9 +1,6 @@
-// Package control makes the control requests of a KRaft controller to brokers that
-// still run in ZooKeeper mode (KIP-866): UpdateMetadata, LeaderAndIsr and
-// StopReplica, out of an image or of the changes between two. Package zkbroker
-// sends them. Pure.
+// Package control builds the control requests that a KRaft controller sends to brokers in ZooKeeper mode (KIP-866): UpdateMetadata, LeaderAndIsr and
+// StopReplica. It builds them from an image or from the changes between two images. It does no I/O; package zkbroker sends the requests.
 //
-// It follows MigrationPropagator and ControllerBrokerRequestBatch of Apache Kafka
-// 3.9 and leaves out what is sent twice there; docs/internals/design/0006 lists what is
-// different. Brokers in KRaft mode read the metadata log and get none of this.
+// The package follows MigrationPropagator and ControllerBrokerRequestBatch in Apache Kafka 3.9, but omits their redundant requests.
+// docs/internals/design/0006 lists the differences. Brokers in KRaft mode read the metadata log and receive no control requests.
 package control

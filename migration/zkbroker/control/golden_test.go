@@ -18,7 +18,7 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// recorded is one request that Apache's controller sent.
+// recorded is one request that an Apache Kafka controller sent.
 type recorded struct {
 	Name     string
 	Key      int16
@@ -44,10 +44,10 @@ func loadRequests(t *testing.T) []recorded {
 	return out
 }
 
-// The recorded cluster: three brokers, of which the requests went to broker 2.
+// The recorded cluster had three brokers. The recorded requests were sent to broker 2.
 var head = Head{Controller: 3001, ControllerEpoch: 4, Listener: "PLAINTEXT"}
 
-// builder makes images.
+// builder builds images.
 type builder struct {
 	t  testing.TB
 	im *image.Image
@@ -125,23 +125,22 @@ func (b *builder) topic(name string) kafka.TopicID {
 	b.t.Helper()
 	topic := b.im.TopicByName(name)
 	if topic == nil {
-		b.t.Fatalf("there is no topic %s", name)
+		b.t.Fatalf("topic %s not found", name)
 	}
 	return topic.ID
 }
 
-// TestTheRequestsAreApaches: what we would have sent in the recorded migration is
-// what Apache's controller sent, field by field; the order of topics and partitions
-// is free. Apache's first UpdateMetadata, without a type, has nothing that its full
-// one does not have, and is not sent.
-func TestTheRequestsAreApaches(t *testing.T) {
+// TestRequestsMatchApacheKafka checks, field by field, that kvorum would send the same requests as the Apache Kafka controller did in the recorded
+// migration. The order of topics and partitions may differ. kvorum omits Apache Kafka's first UpdateMetadata request, which has no type and is a
+// subset of the full request.
+func TestRequestsMatchApacheKafka(t *testing.T) {
 	want := loadRequests(t)
 	b := newBuilder(t)
 	b.topics(want[0].Request)
 	to := b.im.Broker(2)
 	got := Full(head, b.im, to)
 	if len(got) != 2 {
-		t.Fatalf("%d requests", len(got))
+		t.Fatalf("got %d requests, want 2", len(got))
 	}
 	same(t, want[2], got[0])
 	same(t, want[1], got[1])
@@ -150,7 +149,7 @@ func TestTheRequestsAreApaches(t *testing.T) {
 	b.add(&record.PartitionChangeRecord{TopicID: b.topic("orders"), PartitionID: 0, ISR: []kafka.BrokerID{1, 2, 3}, Leader: -2, LeaderRecoveryState: -1})
 	got = Changed(head, image.Diff(before, b.im), to)
 	if len(got) != 2 {
-		t.Fatalf("%d requests after the change of an ISR", len(got))
+		t.Fatalf("got %d requests after an ISR change, want 2", len(got))
 	}
 	same(t, want[3], got[0])
 
@@ -161,7 +160,7 @@ func TestTheRequestsAreApaches(t *testing.T) {
 	b.add(&record.RemoveTopicRecord{TopicID: b.topic("victim")})
 	got = Changed(head, image.Diff(before, b.im), to)
 	if len(got) != 2 {
-		t.Fatalf("%d requests after the deletion of a topic", len(got))
+		t.Fatalf("got %d requests after a topic deletion, want 2", len(got))
 	}
 	same(t, want[4], got[0])
 	same(t, want[5], got[1])
@@ -171,7 +170,7 @@ func TestTheRequestsAreApaches(t *testing.T) {
 func same(t *testing.T, want recorded, got kmsg.Request) {
 	t.Helper()
 	if got.Key() != want.Key || got.GetVersion() != want.Version {
-		t.Errorf("%s: %s version %d", want.Name, kmsg.NameForKey(got.Key()), got.GetVersion())
+		t.Errorf("%s: got %s version %d", want.Name, kmsg.NameForKey(got.Key()), got.GetVersion())
 	}
 	text, err := json.Marshal(describe(t, got))
 	if err != nil {
@@ -183,11 +182,11 @@ func same(t *testing.T, want recorded, got kmsg.Request) {
 	}
 	a, b := ordered(ours), ordered(any(want.Request))
 	if !reflect.DeepEqual(a, b) {
-		t.Errorf("%s:\nours     %v\nApache's %v", want.Name, a, b)
+		t.Errorf("%s:\nkvorum       %v\nApache Kafka %v", want.Name, a, b)
 	}
 }
 
-// describe writes a request as Kafka's request log does.
+// describe formats a request as Kafka's request log does.
 func describe(t testing.TB, r kmsg.Request) map[string]any {
 	t.Helper()
 	switch r := r.(type) {
@@ -227,7 +226,7 @@ func describe(t testing.TB, r kmsg.Request) map[string]any {
 			"brokerEpoch": r.BrokerEpoch, "topicStates": topics,
 		}
 	}
-	t.Fatalf("a %T", r)
+	t.Fatalf("unexpected request type %T", r)
 	return nil
 }
 
@@ -264,7 +263,7 @@ func describeUpdateMetadata(r *kmsg.UpdateMetadataRequest) map[string]any {
 	return out
 }
 
-// ordered sorts every list of objects by what names them.
+// ordered sorts every list of objects by their identifying field.
 func ordered(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
@@ -280,7 +279,7 @@ func ordered(v any) any {
 	return v
 }
 
-// nameOf is what names an object in a list; plain values keep their order.
+// nameOf returns the identifying field of an object in a list. It returns "" for plain values, so they keep their order.
 func nameOf(v any) string {
 	m, ok := v.(map[string]any)
 	if !ok {

@@ -10,18 +10,15 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Target reports whether a broker gets control requests: it is in ZooKeeper mode,
-// and it is there.
+// Target reports whether a broker receives control requests, which requires that it is in ZooKeeper mode and not fenced.
 func Target(b *image.Broker) bool { return b.IsMigratingZkBroker && !b.Fenced }
 
-// live are the brokers that clients and other brokers may be sent to, by id: those
-// that are not fenced, and fenced ones in ZooKeeper mode that lead something. A
-// broker that has just registered is fenced for a while and serves nevertheless;
-// one that is really gone leads nothing.
+// live lists the brokers that clients and other brokers may be directed to, sorted by ID. These are the unfenced brokers, plus fenced brokers in
+// ZooKeeper mode that lead a partition. A broker that has just registered is briefly fenced but still serves requests, while a broker that is really
+// down leads no partitions.
 type live []*image.Broker
 
-// liveIn takes time in the number of partitions only while a broker in ZooKeeper
-// mode is fenced.
+// liveIn returns the live brokers in an image. It scans the partitions only if a broker in ZooKeeper mode is fenced.
 func liveIn(im *image.Image) live {
 	var l live
 	var leads map[kafka.BrokerID]bool
@@ -36,7 +33,7 @@ func liveIn(im *image.Image) live {
 	return l
 }
 
-// leaders are the brokers that lead a partition.
+// leaders returns the brokers that lead at least one partition.
 func leaders(im *image.Image) map[kafka.BrokerID]bool {
 	out := map[kafka.BrokerID]bool{}
 	for t := range im.Topics() {
@@ -52,7 +49,7 @@ func (l live) has(id kafka.BrokerID) bool {
 	return ok
 }
 
-// same reports whether clients see the same brokers at the same places.
+// same reports whether clients see the same brokers at the same addresses and racks.
 func (l live) same(other live) bool {
 	return slices.EqualFunc(l, other, func(a, b *image.Broker) bool {
 		return a == b || a.ID == b.ID && sameRack(a.Rack, b.Rack) && slices.EqualFunc(a.Endpoints, b.Endpoints, sameEndpoint)
@@ -65,7 +62,7 @@ func sameEndpoint(a, b image.Endpoint) bool {
 
 func sameRack(a, b *string) bool { return a == b || a != nil && b != nil && *a == *b }
 
-// brokers is the list of live brokers of an UpdateMetadata.
+// brokers returns the live brokers for an UpdateMetadata request.
 func (l live) brokers() []kmsg.UpdateMetadataRequestLiveBroker {
 	out := make([]kmsg.UpdateMetadataRequestLiveBroker, 0, len(l))
 	for _, b := range l {
@@ -81,7 +78,7 @@ func (l live) brokers() []kmsg.UpdateMetadataRequestLiveBroker {
 	return out
 }
 
-// leaders is the list of live leaders of a LeaderAndIsr: where followers fetch.
+// leaders returns the live leaders for a LeaderAndIsr request, from which followers fetch.
 func (l live) leaders(h Head, leads map[kafka.BrokerID]bool) []kmsg.LeaderAndISRRequestLiveLeader {
 	var out []kmsg.LeaderAndISRRequestLiveLeader
 	for _, b := range l {

@@ -9,46 +9,40 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// The versions that brokers of Kafka 3.4 to 3.9 speak to a KRaft controller, and
-// the only ones that say that it is one.
+// The request versions that Kafka 3.4 to 3.9 brokers use with a KRaft controller. They are the only versions with the isKRaftController field.
 const (
 	leaderAndISRVersion   = 7
 	updateMetadataVersion = 8
 	stopReplicaVersion    = 4
 )
 
-// The types of a LeaderAndIsr and an UpdateMetadata (AbstractControlRequest.Type).
-// A broker that gets a full one takes what is not in it for deleted: replicas are
-// set aside as strays, topics leave its metadata.
+// The types of LeaderAndIsr and UpdateMetadata requests (AbstractControlRequest.Type). A broker treats anything missing from a full request as
+// deleted: it marks the replicas as stray and removes the topics from its metadata.
 const (
 	incremental int8 = 1
 	full        int8 = 2
 )
 
-// What says that a topic is being deleted, in place of its leader and of its leader
-// epoch (LeaderAndIsr.LEADER_DURING_DELETE, EPOCH_DURING_DELETE).
+// The leader and leader epoch values that mark a topic as being deleted (LeaderAndIsr.LEADER_DURING_DELETE, EPOCH_DURING_DELETE).
 const (
 	leaderDuringDelete = -2
 	epochDuringDelete  = -2
 )
 
-// Head is what every control request says of the controller.
+// Head holds the controller information used in every control request.
 type Head struct {
 	Controller kafka.NodeID
-	// ControllerEpoch is /controller_epoch of our claim. Brokers refuse requests with a
-	// lower one than they have seen. It is not the KRaft epoch, which stands beside
-	// each partition.
+	// ControllerEpoch is the /controller_epoch of this controller's claim. Brokers reject requests with a lower epoch than they have already seen. It
+	// differs from the KRaft epoch, which is sent with each partition.
 	ControllerEpoch int32
-	// Listener is inter.broker.listener.name: where brokers are spoken to, by us and by
-	// each other.
+	// Listener is inter.broker.listener.name, the listener that the controller and other brokers connect to.
 	Listener string
 }
 
-// Full are the requests, in their order, that tell a broker everything: one of
-// which nothing is known, because it has just registered or we have just claimed.
-// First the brokers and all partitions, so that it knows where leaders are; then
-// its own replicas. A broker without replicas gets no LeaderAndIsr, as from Apache's
-// controllers: a full one with nothing in it would set all its logs aside.
+// Full returns, in order, the requests that send a broker the complete metadata. They are used when the broker's state is unknown, because it has
+// just registered or this controller has just claimed ZooKeeper. The first request has the brokers and all partitions, so that the broker can locate
+// the leaders. The second has the broker's own replicas. As in Apache Kafka, a broker without replicas gets no LeaderAndIsr request, because an empty
+// full request would mark all of its logs as stray.
 func Full(h Head, im *image.Image, to *image.Broker) []kmsg.Request {
 	b := batch{head: h, to: to, epoch: im.At().Epoch, live: liveIn(im)}
 	for t := range im.Topics() {
@@ -59,9 +53,8 @@ func Full(h Head, im *image.Image, to *image.Broker) []kmsg.Request {
 	return b.appendLeaderAndISR([]kmsg.Request{b.updateMetadata(full, b.topics)}, full)
 }
 
-// Changed are the requests that tell a broker that has the image c.Old what is
-// different in c.New; none if nothing concerns it. Deletions come first, because a
-// topic may be there again under the same name.
+// Changed returns the requests that update a broker from image c.Old to c.New, or none if no change affects the broker. Deletions come first because
+// a topic may have been recreated with the same name.
 func Changed(h Head, c *image.Changes, to *image.Broker) []kmsg.Request {
 	b := batch{head: h, to: to, epoch: c.New.At().Epoch, live: liveIn(c.New)}
 	out := b.deletions(c)
@@ -77,8 +70,8 @@ func Changed(h Head, c *image.Changes, to *image.Broker) []kmsg.Request {
 		}
 	}
 	if !b.live.same(liveIn(c.Old)) {
-		// By itself, because a new leader may be a broker that this one does not know yet,
-		// and it must know it when it is told to follow.
+		// The broker list is sent first and separately. A new leader may be unknown to this broker, which must know the leader before it is told to follow
+		// it.
 		out = append(out, b.updateMetadata(incremental, nil))
 	}
 	out = b.appendLeaderAndISR(out, incremental)
@@ -88,20 +81,21 @@ func Changed(h Head, c *image.Changes, to *image.Broker) []kmsg.Request {
 	return b.appendStopReplica(out)
 }
 
-// batch collects what goes into the requests to one broker.
+// batch collects the contents of the requests for one broker.
 type batch struct {
 	head  Head
 	to    *image.Broker
-	epoch kafka.LeaderEpoch // the KRaft epoch, beside each partition
+	epoch kafka.LeaderEpoch // KRaft epoch, sent with each partition
 	live  live
 
 	topics   []kmsg.UpdateMetadataRequestTopicState
 	replicas []kmsg.LeaderAndISRRequestTopicState
-	leads    map[kafka.BrokerID]bool // the leaders of replicas
+	leads    map[kafka.BrokerID]bool // leaders of the partitions in replicas
 	stops    []kmsg.StopReplicaRequestTopic
 }
 
-// deletions tells of the topics that are gone: clients first, then the replicas go.
+// deletions returns the requests for deleted topics. The topics are first removed from the metadata that clients see, and then their replicas are
+// deleted.
 func (b *batch) deletions(c *image.Changes) []kmsg.Request {
 	var topics []kmsg.UpdateMetadataRequestTopicState
 	for t := range c.Topics() {
@@ -109,7 +103,7 @@ func (b *batch) deletions(c *image.Changes) []kmsg.Request {
 			continue
 		}
 		gone := kmsg.NewUpdateMetadataRequestTopicState()
-		gone.Topic = t.Old.Name // its id is zero, as from Apache's controllers
+		gone.Topic = t.Old.Name // the topic ID stays zero, as in Apache Kafka
 		for id, p := range t.Old.Partitions() {
 			w := b.metadata(id, p)
 			w.ControllerEpoch, w.Leader, w.LeaderEpoch, w.ZKVersion = b.head.ControllerEpoch, leaderDuringDelete, 0, 0
@@ -129,7 +123,7 @@ func (b *batch) deletions(c *image.Changes) []kmsg.Request {
 	return out
 }
 
-// partition adds a partition as it is now.
+// partition adds the current state of a partition.
 func (b *batch) partition(t *image.Topic, id kafka.PartitionID, p *image.Partition) {
 	if n := len(b.topics); n == 0 || b.topics[n-1].TopicID != t.ID {
 		w := kmsg.NewUpdateMetadataRequestTopicState()
@@ -154,7 +148,7 @@ func (b *batch) partition(t *image.Topic, id kafka.PartitionID, p *image.Partiti
 	b.leads[p.Leader] = true
 }
 
-// metadata is a partition as an UpdateMetadata has it.
+// metadata returns the state of a partition for an UpdateMetadata request.
 func (b *batch) metadata(id kafka.PartitionID, p *image.Partition) kmsg.UpdateMetadataRequestTopicPartition {
 	w := kmsg.NewUpdateMetadataRequestTopicPartition()
 	w.Partition, w.ControllerEpoch = int32(id), int32(b.epoch)
@@ -168,9 +162,8 @@ func (b *batch) metadata(id kafka.PartitionID, p *image.Partition) kmsg.UpdateMe
 	return w
 }
 
-// replica is a partition as a LeaderAndIsr has it. IsNew is always true, as from
-// Apache's controllers: a broker with a failed directory would otherwise refuse to
-// make a replica in another.
+// replica returns the state of a partition for a LeaderAndIsr request. As in Apache Kafka, IsNew is always true. Otherwise a broker with a failed log
+// directory would refuse to create the replica in another directory.
 func (b *batch) replica(id kafka.PartitionID, p *image.Partition) kmsg.LeaderAndISRRequestTopicPartition {
 	w := kmsg.NewLeaderAndISRRequestTopicPartition()
 	w.Partition, w.ControllerEpoch, w.IsNew, w.LeaderRecoveryState = int32(id), int32(b.epoch), true, int8(p.Recovery)
@@ -179,14 +172,14 @@ func (b *batch) replica(id kafka.PartitionID, p *image.Partition) kmsg.LeaderAnd
 	return w
 }
 
-// removed stops a replica that a reassignment took away.
+// removed stops a replica that a reassignment removed from the broker.
 func (b *batch) removed(t *image.Topic, p image.PartitionChange) {
 	if p.Old != nil && slices.Contains(p.Old.Replicas, b.to.ID) && !slices.Contains(p.New.Replicas, b.to.ID) {
 		b.stop(t.Name, p.ID, int32(p.New.LeaderEpoch))
 	}
 }
 
-// stop deletes a replica.
+// stop adds a replica to delete.
 func (b *batch) stop(topic string, id kafka.PartitionID, leaderEpoch int32) {
 	if n := len(b.stops); n == 0 || b.stops[n-1].Topic != topic {
 		w := kmsg.NewStopReplicaRequestTopic()
@@ -199,17 +192,17 @@ func (b *batch) stop(topic string, id kafka.PartitionID, leaderEpoch int32) {
 	last.PartitionStates = append(last.PartitionStates, w)
 }
 
-// updateMetadata has some topics, and always all live brokers.
+// updateMetadata returns an UpdateMetadata request with the given topics and all live brokers.
 func (b *batch) updateMetadata(kind int8, topics []kmsg.UpdateMetadataRequestTopicState) kmsg.Request {
 	r := kmsg.NewPtrUpdateMetadataRequest()
 	r.Version, r.ControllerID, r.IsKRaftController = updateMetadataVersion, int32(b.head.Controller), true
 	r.ControllerEpoch, r.BrokerEpoch = b.head.ControllerEpoch, int64(b.to.Epoch)
-	r.UnknownTags.Set(0, []byte{byte(kind)}) // Type, which kmsg does not name
+	r.UnknownTags.Set(0, []byte{byte(kind)}) // the Type tag, for which kmsg has no field
 	r.TopicStates, r.LiveBrokers = topics, b.live.brokers()
 	return r
 }
 
-// appendLeaderAndISR adds the request with the collected replicas, if there are any.
+// appendLeaderAndISR appends a LeaderAndIsr request for the collected replicas, if there are any.
 func (b *batch) appendLeaderAndISR(out []kmsg.Request, kind int8) []kmsg.Request {
 	if len(b.replicas) == 0 {
 		return out
@@ -221,8 +214,7 @@ func (b *batch) appendLeaderAndISR(out []kmsg.Request, kind int8) []kmsg.Request
 	return append(out, r)
 }
 
-// appendStopReplica adds the request with the collected replicas to delete, if
-// there are any.
+// appendStopReplica appends a StopReplica request for the collected replicas to delete, if there are any.
 func (b *batch) appendStopReplica(out []kmsg.Request) []kmsg.Request {
 	if len(b.stops) == 0 {
 		return out
@@ -233,8 +225,8 @@ func (b *batch) appendStopReplica(out []kmsg.Request) []kmsg.Request {
 	return append(out, r)
 }
 
-// Question is a request that changes nothing, since its epoch is older than any: a broker
-// says so, unless it takes no orders from who sends it.
+// Question returns a probe request that has no effect, because its controller epoch is lower than any real one. A broker responds with a stale epoch
+// error, or with an authorization error if it does not authorize the sender.
 func Question(h Head) kmsg.Request {
 	r := &StopReplica{kmsg.NewStopReplicaRequest()}
 	r.Version, r.ControllerID, r.IsKRaftController = stopReplicaVersion, int32(h.Controller), true
@@ -242,12 +234,11 @@ func Question(h Head) kmsg.Request {
 	return r
 }
 
-// StopReplica is kmsg's request with its first fields in Kafka's order: kmsg 1.15
-// writes version 4 with the controller's epoch before isKRaftController. A broker reads
-// an epoch 256 times as high there, and refuses whatever comes with the real one.
+// StopReplica wraps kmsg's request to encode its first fields in Kafka's order. In version 4, kmsg 1.15 writes the controller epoch before
+// isKRaftController. A broker then reads an epoch 256 times too high and rejects all later requests with the real epoch.
 type StopReplica struct{ kmsg.StopReplicaRequest }
 
-// AppendTo appends the request's body.
+// AppendTo appends the request body to dst.
 func (r *StopReplica) AppendTo(dst []byte) []byte {
 	const id, epoch = 4, 4
 	start := len(dst)

@@ -11,27 +11,25 @@ import (
 	"kvorum/migration/znode"
 )
 
-// hidden stands for a secret in what is shown.
+// hidden replaces secrets in printed output.
 const hidden = "(hidden)"
 
-// Meaning is what the data of a node says, in one spelling: nodes that mean the same
-// to Kafka have one text, whoever wrote them. Sets are sorted, numbers written in one
-// way, passwords decrypted with the brokers' secret; the controller epoch of a
-// partition's state is left out. "" is for a node that says nothing, such as an
-// empty configuration. show puts a word in the place of secrets, so that the text may
-// be printed.
+// Meaning returns the data of a znode in canonical form, so that znodes that Kafka treats as equal have the same text regardless of which
+// implementation wrote them. It sorts sets, normalizes numbers, decrypts passwords with the brokers' secret, and omits the controller epoch from
+// partition states. It returns "" for a znode without content, such as an empty config. If show is true, secrets are redacted so that the text can be
+// printed.
 func Meaning(path string, data []byte, secret string, show bool) (string, error) {
 	switch {
 	case len(data) == 0:
 		return "", nil
 	case strings.HasPrefix(path, "/config/"):
-		return configMeaning(path, data, secret, show)
+		return canonicalConfig(path, data, secret, show)
 	case path == znode.ProducerIDBlockPath:
 		b, err := znode.DecodeProducerIDBlock(data)
 		if err != nil || b == nil {
 			return "", err
 		}
-		return fmt.Sprint("producer ids up to ", b.End), nil
+		return fmt.Sprint("producer IDs up to ", b.End), nil
 	case strings.HasPrefix(path, znode.TokensPath+"/"):
 		t, err := znode.DecodeToken(data)
 		if err != nil {
@@ -39,7 +37,7 @@ func Meaning(path string, data []byte, secret string, show bool) (string, error)
 		}
 		return string(t.Encode()), nil
 	case strings.HasPrefix(path, znode.TopicsPath+"/") && znode.Parent(path) == znode.TopicsPath:
-		return topicMeaning(path, data)
+		return canonicalTopic(path, data)
 	case strings.HasPrefix(path, znode.TopicsPath+"/"):
 		s, err := znode.DecodePartitionState(data)
 		if err != nil {
@@ -58,7 +56,7 @@ func Meaning(path string, data []byte, secret string, show bool) (string, error)
 	return string(a.Encode()), nil
 }
 
-func topicMeaning(path string, data []byte) (string, error) {
+func canonicalTopic(path string, data []byte) (string, error) {
 	t, err := znode.DecodeTopic(znode.Base(path), data)
 	if err != nil {
 		return "", err
@@ -70,8 +68,8 @@ func topicMeaning(path string, data []byte) (string, error) {
 	return string(t.Encode()), nil
 }
 
-// configMeaning is for topics, brokers, users, clients and addresses alike.
-func configMeaning(path string, data []byte, secret string, show bool) (string, error) {
+// canonicalConfig returns the canonical form of a config znode for a topic, broker, user, client or IP address.
+func canonicalConfig(path string, data []byte, secret string, show bool) (string, error) {
 	config, err := znode.DecodeConfig(data)
 	if err != nil || len(config) == 0 {
 		return "", err
@@ -99,7 +97,7 @@ func configMeaning(path string, data []byte, secret string, show bool) (string, 
 	return string(znode.EncodeConfig(config)), nil
 }
 
-// sortEntries puts the rules of a resource into one order.
+// sortEntries sorts the ACL entries of a resource into canonical order.
 func sortEntries(entries []znode.ACLEntry) {
 	sorting.By(entries, func(a, b znode.ACLEntry) int {
 		return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Host, b.Host),

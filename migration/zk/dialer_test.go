@@ -24,11 +24,11 @@ import (
 	"kvorum/security/sasl"
 )
 
-// fake is a ZooKeeper that knows logins and nothing else.
+// fake is a ZooKeeper server that implements only authentication.
 type fake struct {
-	users    map[string]string // nil for one that has no logins
-	impostor bool              // lets in everybody, and cannot prove that it knows a password
-	tickets  *sasl.GSSAPI      // nil for one that has logins by passwords
+	users    map[string]string // nil if SASL is disabled
+	impostor bool              // accepts any credentials, but cannot prove that it knows the password
+	tickets  *sasl.GSSAPI      // nil for password authentication
 }
 
 // start serves until the test ends.
@@ -55,7 +55,7 @@ func (f *fake) start(t *testing.T, listen func() (net.Listener, error)) string {
 	return l.Addr().String()
 }
 
-// packet is what is sent at a time, of numbers and a part whose length stands before it.
+// packet encodes a length-prefixed packet of numbers followed by a length-prefixed string.
 func packet(last string, numbers ...any) []byte {
 	out := make([]byte, 4)
 	for _, n := range append(numbers, int32(len(last))) {
@@ -70,7 +70,7 @@ func (f *fake) serve(conn net.Conn) {
 	if _, err := readPacket(conn); err != nil {
 		return
 	}
-	conn.Write(packet("0123456789abcdef", int32(0), int32(4000), int64(7))) // a session
+	conn.Write(packet("0123456789abcdef", int32(0), int32(4000), int64(7))) // establishes the session
 	for {
 		request, err := readPacket(conn)
 		if err != nil {
@@ -96,14 +96,14 @@ func (f *fake) login(token string) (answer string, code int32) {
 		}
 		return string(answer), 0
 	}
-	switch said := directives(token); {
+	switch fields := directives(token); {
 	case f.users == nil:
 		return "", 0
 	case token == "":
 		return challenge, 0
 	default:
-		known := digestMD5{Login: Login{said["username"], f.users[said["username"]]}, service: "zookeeper/zk-sasl-md5", nonce: said["cnonce"]}
-		right, proof, err := known.answer(challenge)
+		known := digestMD5{Login: Login{fields["username"], f.users[fields["username"]]}, service: "zookeeper/zk-sasl-md5", nonce: fields["cnonce"]}
+		right, proof, err := known.respond(challenge)
 		switch {
 		case f.impostor:
 			return "rspauth=0", 0
@@ -114,23 +114,23 @@ func (f *fake) login(token string) (answer string, code int32) {
 	}
 }
 
-// TestTickets: who has a ticket for the server gets in, and who has none hears so.
-func TestTickets(t *testing.T) {
+// TestKerberos checks that a client with a valid service ticket authenticates, and that a client with an invalid ticket gets a clear error.
+func TestKerberos(t *testing.T) {
 	kdc := testkdc.New(t, time.Hour)
 	t.Setenv("KAFKA_OPTS", "")
 	t.Setenv("KRB5_CONFIG", kdc.Config)
 	keytab := kdc.Keytab("zookeeper/127.0.0.1")
 	server := func() *fake {
 		return &fake{tickets: &sasl.GSSAPI{
-			Accept: func(said []byte) ([]byte, *kerberos.Context, error) {
+			Accept: func(data []byte) ([]byte, *kerberos.Context, error) {
 				keys, err := login.KeysOf(keytab, kerberos.Name{Parts: []string{"zookeeper", "127.0.0.1"}, Realm: testkdc.Realm})
 				if err != nil {
 					return nil, nil, err
 				}
 				a := kerberos.Acceptor{Keys: keys, Random: rand.Reader}
-				return a.Accept(said, time.Now())
+				return a.Accept(data, time.Now())
 			},
-			User: func(who kerberos.Name) (string, error) { return who.String(), nil },
+			User: func(name kerberos.Name) (string, error) { return name.String(), nil },
 		}}
 	}
 	open := func() error {
@@ -148,16 +148,16 @@ func TestTickets(t *testing.T) {
 	if err := open(); err != nil {
 		t.Error(err)
 	}
-	kdc.Keytab("zookeeper/127.0.0.1") // which the server does not get
-	if err := open(); err == nil || !strings.Contains(err.Error(), "log in to ZooKeeper by Kerberos: the server does not take the ticket") {
-		t.Errorf("with a ticket by another key: %v", err)
+	kdc.Keytab("zookeeper/127.0.0.1") // rotates the key without updating the server's keytab
+	if err := open(); err == nil || !strings.Contains(err.Error(), "authenticate to ZooKeeper with Kerberos: the server rejected the Kerberos ticket") {
+		t.Errorf("ticket for a different key: got %v, want a rejection", err)
 	}
 }
 
 // plain listens without TLS.
 func plain() (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }
 
-// TestLogin: the right password opens a session, and what is wrong is said at once.
+// TestLogin checks that the correct password opens a session and that authentication failures are reported immediately.
 func TestLogin(t *testing.T) {
 	authority, other := testcert.New(t, "authority"), testcert.New(t, "another")
 	encrypted := func() (net.Listener, error) {
@@ -174,15 +174,15 @@ func TestLogin(t *testing.T) {
 		server   fake
 		listen   func() (net.Listener, error)
 		security Security
-		want     string // in the error, "" for none
+		want     string // expected error substring, or "" for success
 	}{
-		{"right", fake{users: users}, plain, Security{Login: kafka}, ""},
-		{"right, by TLS", fake{users: users}, encrypted, Security{Login: kafka, TLS: trusting(authority)}, ""},
-		{"by TLS alone", fake{users: users}, encrypted, Security{TLS: trusting(authority)}, ""},
-		{"wrong password", fake{users: users}, plain, Security{Login: Login{"kafka", "s3cret2"}}, "as kafka by SASL: the name or the password is wrong"},
-		{"unknown user", fake{users: users}, plain, Security{Login: Login{"other", "s3cret"}}, "as other by SASL: the name or the password is wrong"},
-		{"no logins", fake{}, plain, Security{Login: kafka}, "the server has no logins"},
-		{"another server", fake{users: users, impostor: true}, plain, Security{Login: kafka}, "does not know the password itself"},
+		{"correct password", fake{users: users}, plain, Security{Login: kafka}, ""},
+		{"correct password with TLS", fake{users: users}, encrypted, Security{Login: kafka, TLS: trusting(authority)}, ""},
+		{"TLS only", fake{users: users}, encrypted, Security{TLS: trusting(authority)}, ""},
+		{"wrong password", fake{users: users}, plain, Security{Login: Login{"kafka", "s3cret2"}}, "as kafka with SASL: invalid username or password"},
+		{"unknown user", fake{users: users}, plain, Security{Login: Login{"other", "s3cret"}}, "as other with SASL: invalid username or password"},
+		{"SASL disabled", fake{}, plain, Security{Login: kafka}, "the server does not have SASL enabled"},
+		{"impostor server", fake{users: users, impostor: true}, plain, Security{Login: kafka}, "failed to prove that it knows the password"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -196,31 +196,30 @@ func TestLogin(t *testing.T) {
 				return
 			}
 			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "s3cret") {
-				t.Errorf("the error is %v, want %s", err, c.want)
+				t.Errorf("got error %v, want %s", err, c.want)
 			}
 			if ctx.Err() != nil {
-				t.Error("it was said after a minute only")
+				t.Error("the error was reported only after the timeout")
 			}
 		})
 	}
-	d := door{security: Security{TLS: trusting(other)}}
+	d := dialer{security: Security{TLS: trusting(other)}}
 	_, err := d.dial("tcp", (&fake{}).start(t, encrypted), time.Minute)
-	if refused, why := d.trouble(); err == nil || why != err || refused || !strings.Contains(err.Error(), "unknown authority") {
-		t.Errorf("a server of another authority: %v, kept as %v", err, why)
+	if refused, why := d.lastError(); err == nil || why != err || refused || !strings.Contains(err.Error(), "unknown authority") {
+		t.Errorf("server with an untrusted CA: got %v, recorded %v", err, why)
 	}
 }
 
-// TestNoZooKeeper: what another kind of server says is not taken for a greeting.
+// TestNoZooKeeper checks that a response from another kind of server is not parsed as a ZooKeeper packet.
 func TestNoZooKeeper(t *testing.T) {
-	for said, want := range map[string]string{"HTTP/1.1 400 Bad Request\r\n": "it is no ZooKeeper", "\x00\x00": "EOF"} {
-		if _, err := readPacket(strings.NewReader(said)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v", said, err)
+	for data, want := range map[string]string{"HTTP/1.1 400 Bad Request\r\n": "the server is not ZooKeeper", "\x00\x00": "EOF"} {
+		if _, err := readPacket(strings.NewReader(data)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v", data, err)
 		}
 	}
 }
 
-// TestHosts: every server is tried before the library rests, and those are counted anew when
-// one has answered.
+// TestHosts checks that every server is tried before the library backs off, and that a successful connection starts a new round.
 func TestHosts(t *testing.T) {
 	h := new(hosts)
 	if err := h.Init([]string{"a:1", "b:1", "c:1"}); err != nil || h.Len() != 3 {
@@ -235,11 +234,11 @@ func TestHosts(t *testing.T) {
 		}
 	}
 	if want := "a:1 false b:1 false c:1 false a:1 true b:1 false c:1 false a:1 false b:1 true c:1 false "; got != want {
-		t.Errorf("the servers came as\n%s, want\n%s", got, want)
+		t.Errorf("got servers\n%s, want\n%s", got, want)
 	}
 }
 
-// TestACLs are those of Apache's brokers (ZkData.defaultAcls).
+// TestACLs checks that the ACLs match the defaults of Apache Kafka brokers (ZkData.defaultAcls).
 func TestACLs(t *testing.T) {
 	mine, all, readable := client.AuthACL(client.PermAll), client.WorldACL(client.PermAll), client.WorldACL(client.PermRead)
 	for path, want := range map[string][]client.ACL{
@@ -248,10 +247,10 @@ func TestACLs(t *testing.T) {
 		"/config/changes/config_change_": append(mine, readable...), "/delegation_token/token_changes": append(mine, readable...),
 	} {
 		if got := (&Client{setACL: true}).acl(path); fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("%s gets %v, want %v", path, got, want)
+			t.Errorf("%s: got %v, want %v", path, got, want)
 		}
 		if got := (&Client{}).acl(path); fmt.Sprint(got) != fmt.Sprint(all) {
-			t.Errorf("%s gets %v without zookeeper.set.acl", path, got)
+			t.Errorf("%s: got %v without zookeeper.set.acl", path, got)
 		}
 	}
 }

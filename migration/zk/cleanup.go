@@ -11,35 +11,33 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Leave ends what is left of a migration when /controller is a broker's, or nobody's:
-// /migration goes. If /controller_epoch is below floor, the highest epoch that the states
-// of partitions hold, it is raised to it and /controller goes, too: a broker becomes the
-// controller anew, with an epoch at which it may elect. Nothing else is changed: the rest
-// is the brokers'. It is one transaction, and an error, ErrDeposed, if a KRaft controller
-// has ZooKeeper. Durable when it returns.
+// Leave deletes the /migration znode left by a migration, when /controller is absent or held by a broker. If /controller_epoch is below floor, the
+// highest epoch in any partition state, Leave raises it to floor and also deletes /controller. A broker then becomes the controller with an epoch
+// that allows it to elect leaders. All other znodes belong to the brokers and are not changed.
+//
+// Leave uses one transaction, which is durable when it returns. It returns ErrDeposed if a KRaft controller has claimed ZooKeeper.
 func (z *Client) Leave(ctx context.Context, floor kafka.LeaderEpoch) error {
 	defer z.closeWhenDone(ctx)()
 	found, err := z.GetAll(ctx, []string{znode.ControllerEpochPath, znode.ControllerPath, znode.MigrationPath})
 	if err != nil {
 		return err
 	}
-	ops, err := z.leaving(found, floor)
+	ops, err := z.leaveOps(found, floor)
 	if err != nil || len(ops) == 0 {
 		return err
 	}
 	_, err = z.conn.Multi(ops...)
 	switch {
 	case errors.Is(err, client.ErrBadVersion), errors.Is(err, client.ErrNoNode):
-		return fmt.Errorf("end what is left of a migration: somebody else was faster, and nothing was changed: %w", err)
+		return fmt.Errorf("clean up the migration state: znodes were modified concurrently, so nothing was changed: %w", err)
 	case err != nil:
-		return fmt.Errorf("end what is left of a migration: %w", z.refused(ctx, nil, nil, 0, err))
+		return fmt.Errorf("clean up the migration state: %w", z.transactionError(ctx, nil, nil, 0, err))
 	}
 	return nil
 }
 
-// leaving are the operations of Leave. The version of /controller_epoch is what no claim
-// leaves as it is.
-func (z *Client) leaving(found map[string]znode.Node, floor kafka.LeaderEpoch) ([]any, error) {
+// leaveOps returns the operations for Leave. They are conditional on the version of /controller_epoch, which every claim changes.
+func (z *Client) leaveOps(found map[string]znode.Node, floor kafka.LeaderEpoch) ([]any, error) {
 	controller, held := found[znode.ControllerPath]
 	if held {
 		c, err := znode.DecodeController(controller.Data)
@@ -47,7 +45,7 @@ func (z *Client) leaving(found map[string]znode.Node, floor kafka.LeaderEpoch) (
 		case err != nil:
 			return nil, fmt.Errorf("%s: %w", znode.ControllerPath, err)
 		case c.KRaftEpoch >= 0:
-			return nil, fmt.Errorf("end what is left of a migration: %w: it is controller %d at epoch %d", ErrDeposed, c.ID, c.KRaftEpoch)
+			return nil, fmt.Errorf("clean up the migration state: %w: controller %d at epoch %d", ErrDeposed, c.ID, c.KRaftEpoch)
 		}
 	}
 	epoch, err := znode.DecodeControllerEpoch(found[znode.ControllerEpochPath].Data)

@@ -10,9 +10,9 @@ import (
 
 const protocolMap = "listener.security.protocol.map"
 
-// AmongBrokers are the properties by which a controller in KRaft mode gets into the listener that
-// brokers have among themselves, as far as its own server.properties lacks them. There are none
-// where that listener is open, since controllers find it by themselves then.
+// AmongBrokers returns the properties that a KRaft controller needs to connect to the inter-broker listener. It omits the TLS and SASL settings that
+// own, the controller's server.properties, already has. It returns nil if the listener is unsecured, because controllers discover such a listener
+// automatically.
 func (a *Asked) AmongBrokers(own map[string]string) map[string]string {
 	i := slices.IndexFunc(a.Brokers, func(b BrokerFacts) bool { return b.Err == nil })
 	if i < 0 {
@@ -20,11 +20,11 @@ func (a *Asked) AmongBrokers(own map[string]string) map[string]string {
 	}
 	b := &a.Brokers[i]
 	listener := b.interBroker()
-	protocol, prefix := b.speaks(listener), "listener.name."+strings.ToLower(listener)+"."
+	protocol, prefix := b.securityProtocol(listener), "listener.name."+strings.ToLower(listener)+"."
 	if protocol == "PLAINTEXT" {
 		return nil
 	}
-	lacks := func(keys string) bool { // for all listeners, and for this one
+	lacks := func(keys string) bool { // checks both the global and the per-listener form
 		for name := range own {
 			if strings.HasPrefix(strings.TrimPrefix(name, prefix), keys) {
 				return false
@@ -34,22 +34,22 @@ func (a *Asked) AmongBrokers(own map[string]string) map[string]string {
 	}
 	out := map[string]string{"inter.broker.listener.name": listener, protocolMap: withListener(own, listener, protocol)}
 	if strings.HasSuffix(protocol, "SSL") && lacks("ssl.truststore.") {
-		out[prefix+"ssl.truststore.location"] = cmp.Or(b.Static["ssl.truststore.location"], theirs)
+		out[prefix+"ssl.truststore.location"] = cmp.Or(b.Static["ssl.truststore.location"], brokerValuePlaceholder)
 	}
 	if protocol == "SSL" && lacks("ssl.keystore.") {
-		out[prefix+"ssl.keystore.location"] = ownCertificate
+		out[prefix+"ssl.keystore.location"] = keystorePlaceholder
 	}
 	if strings.HasPrefix(protocol, "SASL_") {
 		mechanism := b.mechanism()
 		out["sasl.mechanism.inter.broker.protocol"] = mechanism
 		if login := strings.ToLower(mechanism) + ".sasl.jaas.config"; lacks(login) {
-			out[prefix+login] = theirs
+			out[prefix+login] = brokerValuePlaceholder
 		}
 	}
 	return out
 }
 
-// withListener is a controller's listener.security.protocol.map with one more listener.
+// withListener returns the controller's listener.security.protocol.map with listener added.
 func withListener(own map[string]string, listener, protocol string) string {
 	protocols := own[protocolMap]
 	if config.MappedProtocol(protocols, listener) != "" {
@@ -66,8 +66,8 @@ func withListener(own map[string]string, listener, protocol string) string {
 	return strings.Join(append(entries, listener+":"+protocol), ",")
 }
 
-// Spoken is the protocol of a controller's listener, by its server.properties. Without a map in
-// that it is open, unless it is called after a protocol that is not.
+// Spoken returns the security protocol of a controller listener according to own, the controller's server.properties. If own has no protocol map, the
+// result is PLAINTEXT unless the listener is named after another protocol.
 func Spoken(own map[string]string, listener string) string {
 	protocols, set := own[protocolMap]
 	if k, known := config.Lookup(config.ScopeNode, protocolMap); !set && known {

@@ -8,14 +8,12 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Look reads what says who controls the cluster and which brokers it has:
-// /cluster/id, /controller, /migration, /brokers/ids and the assignment of every
-// topic, without the states of partitions. It is what is read again and again while
-// brokers are awaited. When ctx ends the client is closed.
+// Look reads the znodes that identify the cluster's controller and brokers: /cluster/id, /controller, /migration, /brokers/ids and every topic's
+// assignment, but not the partition states. The driver polls it while waiting for brokers. The client is closed when ctx is done.
 func (z *Client) Look(ctx context.Context) (*znode.Tree, error) {
 	defer z.closeWhenDone(ctx)()
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(outstanding)
+	group.SetLimit(maxInFlight)
 	r := &reader{z: z, group: group, tree: znode.NewTree()}
 	for _, path := range []string{znode.ClusterIDPath, znode.ControllerPath, znode.MigrationPath} {
 		r.fetch(ctx, path)

@@ -1,0 +1,53 @@
+package zkbroker
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/migration/zkbroker/control"
+	"kvorum/protocol/errors"
+	"kvorum/protocol/link"
+)
+
+// link returns the options for connecting to a broker.
+func (c *Config) link() link.Options {
+	return link.Options{Dial: c.Dial, ClientID: strconv.Itoa(int(c.Controller)), Peer: "broker", MaxAnswer: maxResponse}
+}
+
+// CanSpeak returns an error if this controller cannot send control requests to a broker in ZooKeeper mode. If the listener is secured, CanSpeak sends
+// a probe to check that the broker authenticates and authorizes the controller.
+func CanSpeak(ctx context.Context, c Config, b *image.Broker) error {
+	at, ok := b.Endpoint(c.Listener)
+	switch {
+	case !ok:
+		return fmt.Errorf("broker %d has no listener %s (the controllers' inter.broker.listener.name)", b.ID, c.Listener)
+	case at.Security == kafka.Plaintext:
+		return nil
+	}
+	ctx, cancel := clock.WithPatience(ctx, DefaultTimeout)
+	defer cancel()
+	conn, err := link.Open(ctx, at, c.link())
+	if err != nil {
+		return fmt.Errorf("broker %d: %w", b.ID, err)
+	}
+	defer conn.Close()
+	response, err := conn.Do(ctx, control.Question(c.Head))
+	if err != nil {
+		return fmt.Errorf("broker %d: %w", b.ID, err)
+	}
+	switch code := errors.Code(response.(*kmsg.StopReplicaResponse).ErrorCode); code {
+	case errors.None, errors.StaleControllerEpoch:
+		return nil
+	case errors.ClusterAuthorizationFailed:
+		return fmt.Errorf("broker %d does not authorize this controller's principal: add the principal to the brokers' super.users, or grant it ClusterAction on "+
+			"the cluster", b.ID)
+	default:
+		return fmt.Errorf("broker %d rejects control requests: %w", b.ID, code.Err())
+	}
+}

@@ -1,0 +1,190 @@
+package zkbroker
+
+import (
+	"context"
+	stderrors "errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/migration/zkbroker/control"
+	"kvorum/protocol/errors"
+	"kvorum/protocol/link"
+)
+
+const (
+	// minBackoff and maxBackoff limit the delay after a failure. A request usually fails because the broker is restarting, which takes seconds, or is
+	// about to be fenced.
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = time.Second
+	// maxResponse limits the size of one response. The response to a LeaderAndIsr request for 100,000 partitions is 1 MB.
+	maxResponse = 64 << 20
+	// maxLogged limits the number of rejected partitions that are logged per response.
+	maxLogged = 10
+)
+
+// brokerLink sends metadata to one registration of one broker. Its goroutine owns all fields except status.
+type brokerLink struct {
+	sender *Sender
+	broker *image.Broker
+	images mailbox
+	cancel context.CancelFunc
+	done   chan struct{}
+
+	conn  *link.Conn   // nil if not connected
+	acked *image.Image // last image that the broker acknowledged, or nil
+
+	mu     sync.Mutex
+	status Status
+}
+
+// run sends metadata to the broker until ctx is done or a newer controller is detected.
+func (t *brokerLink) run(ctx context.Context) {
+	defer close(t.done)
+	defer t.disconnect()
+	for {
+		select {
+		case <-t.images.wake:
+		case <-ctx.Done():
+			return
+		}
+		if !t.catchUp(ctx) {
+			return
+		}
+	}
+}
+
+// catchUp retries until the broker has the latest image, and returns false if the link must stop. Each attempt rebuilds the requests from the last
+// acknowledged image and the latest image. The requests carry state rather than deltas, so a broker can safely receive one twice.
+func (t *brokerLink) catchUp(ctx context.Context) bool {
+	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+		im := t.images.take()
+		err := t.sendImage(ctx, im)
+		if ctx.Err() != nil {
+			return false
+		}
+		t.updateStatus(func(s *Status) { s.Err = err })
+		if err == nil {
+			return true
+		}
+		t.disconnect()
+		t.log().Warn("failed to send metadata to a broker in ZooKeeper mode", "offset", im.At().Offset, "err", err)
+		if stderrors.Is(err, ErrDeposed) {
+			t.sender.deposed(err)
+			<-ctx.Done() // keeps the status available
+			return false
+		}
+		if !clock.Rest(ctx, backoff) {
+			return false
+		}
+	}
+}
+
+// sendImage sends the requests that bring the broker up to date with im.
+func (t *brokerLink) sendImage(ctx context.Context, im *image.Image) error {
+	var requests []kmsg.Request
+	if t.acked == nil {
+		requests = control.Full(t.sender.config.Head, im, t.broker)
+	} else {
+		requests = control.Changed(t.sender.config.Head, image.Diff(t.acked, im), t.broker)
+	}
+	for _, r := range requests {
+		if err := t.send(ctx, im, r); err != nil {
+			return fmt.Errorf("send broker %d the metadata up to offset %d: %w", t.broker.ID, im.At().Offset, err)
+		}
+	}
+	t.acked = im
+	t.updateStatus(func(s *Status) { s.Told = im.At().Offset })
+	return nil
+}
+
+// send sends one request and checks the response.
+func (t *brokerLink) send(ctx context.Context, im *image.Image, r kmsg.Request) error {
+	config := &t.sender.config
+	ctx, cancel := clock.WithPatience(ctx, config.Timeout)
+	defer cancel()
+	if t.conn == nil {
+		at, ok := im.Broker(t.broker.ID).Endpoint(config.Listener)
+		if !ok {
+			return fmt.Errorf("the broker has no listener %s (the controller's inter.broker.listener.name)", config.Listener)
+		}
+		t.updateStatus(func(s *Status) { s.Address = at.String() })
+		conn, err := link.Open(ctx, at, config.link())
+		if err != nil {
+			return err
+		}
+		t.conn = conn
+	}
+	response, err := t.conn.Do(ctx, r)
+	if err != nil {
+		return err
+	}
+	refused, err := t.checkResponse(r, response)
+	t.updateStatus(func(s *Status) { s.Requests++; s.Refused += int64(refused) })
+	return err
+}
+
+// checkResponse returns the number of partitions that the broker rejected, and the top-level error. As in Apache Kafka, a rejected partition is not
+// sent again. The broker either has newer state or has a disk failure, which it reports separately.
+func (t *brokerLink) checkResponse(r kmsg.Request, response kmsg.Response) (refused int, err error) {
+	var code int16
+	refuse := func(topic string, id int32, code int16) {
+		if code == 0 {
+			return
+		}
+		if refused++; refused <= maxLogged {
+			t.log().Warn("broker in ZooKeeper mode rejected a partition",
+				"request", kmsg.NameForKey(r.Key()), "topic", topic, "partition", id, "err", errors.Code(code).Err())
+		}
+	}
+	switch a := response.(type) {
+	case *kmsg.UpdateMetadataResponse:
+		code = a.ErrorCode
+	case *kmsg.StopReplicaResponse:
+		code = a.ErrorCode
+		for _, p := range a.Partitions {
+			refuse(p.Topic, p.Partition, p.ErrorCode)
+		}
+	case *kmsg.LeaderAndISRResponse:
+		code = a.ErrorCode
+		for _, t := range a.Topics {
+			for _, p := range t.Partitions {
+				refuse(kafka.UUID(t.TopicID).String(), p.Partition, p.ErrorCode)
+			}
+		}
+	}
+	switch errors.Code(code) {
+	case errors.None:
+		return refused, nil
+	case errors.StaleControllerEpoch:
+		return refused, fmt.Errorf("%s: %w: %w", kmsg.NameForKey(r.Key()), ErrDeposed, errors.Code(code).Err())
+	}
+	return refused, fmt.Errorf("%s: %w", kmsg.NameForKey(r.Key()), errors.Code(code).Err())
+}
+
+func (t *brokerLink) disconnect() {
+	if t.conn != nil {
+		t.conn.Close()
+		t.conn = nil
+	}
+}
+
+func (t *brokerLink) log() *slog.Logger { return t.sender.config.Log.With("broker", t.broker.ID) }
+
+func (t *brokerLink) updateStatus(change func(*Status)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	change(&t.status)
+}
+
+func (t *brokerLink) report() Status {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.status
+}
