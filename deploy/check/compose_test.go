@@ -9,7 +9,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// load reads a compose file as engines do.
+// load parses a Compose file the way container engines do.
 func load(t *testing.T, path string, variables types.Mapping) (*types.Project, error) {
 	t.Helper()
 	details := types.ConfigDetails{
@@ -18,20 +18,19 @@ func load(t *testing.T, path string, variables types.Mapping) (*types.Project, e
 	return loader.LoadWithContext(t.Context(), details, func(o *loader.Options) { o.SetProjectName("kvorum", true) })
 }
 
-// TestCompose: the compose files are as the specification has them, also those that
-// integration/compose plays.
+// TestCompose checks that the Compose files conform to the specification, including the files that integration/compose runs.
 func TestCompose(t *testing.T) {
 	const own = "../compose/compose.yaml"
-	played, err := filepath.Glob("../../integration/compose/testdata/*.yml")
-	if err != nil || len(played) == 0 {
-		t.Fatalf("no files are played: %v", err)
+	fixtures, err := filepath.Glob("../../integration/compose/testdata/*.yml")
+	if err != nil || len(fixtures) == 0 {
+		t.Fatalf("no Compose files found in integration/compose/testdata: %v", err)
 	}
-	for _, path := range append(played, own) {
+	for _, path := range append(fixtures, own) {
 		if p, err := load(t, path, types.Mapping{"CLUSTER_ID": "hG3xW7bqRkKq2m0yN5vUsA"}); err != nil || len(p.Services) == 0 {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
 	if _, err := load(t, own, nil); err == nil || !strings.Contains(err.Error(), "kvorum storage random-uuid") {
-		t.Errorf("without CLUSTER_ID it says %v", err)
+		t.Errorf("without CLUSTER_ID: got %v, want an error that explains how to generate an ID", err)
 	}
 }

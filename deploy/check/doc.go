@@ -1,4 +1,3 @@
-// Package check holds the files of the directory deploy against what reads them: the types
-// of Kubernetes and the specification of Compose. It is a module of its own, so that kvorum
-// depends on neither.
+// Package check validates the files in the deploy directory against the Kubernetes API types and the Compose specification. It is a separate module
+// so that kvorum does not depend on either.
 package check

@@ -22,7 +22,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 )
 
-// manifests reads all objects, as strictly as `kubectl apply --validate=strict`.
+// manifests decodes all objects as strictly as `kubectl apply --validate=strict`.
 func manifests(t *testing.T) (all []runtime.Object) {
 	t.Helper()
 	scheme := runtime.NewScheme()
@@ -37,7 +37,7 @@ func manifests(t *testing.T) (all []runtime.Object) {
 	strict := json.NewSerializerWithOptions(json.DefaultMetaFactory, scheme, scheme, json.SerializerOptions{Yaml: true, Strict: true})
 	files, err := filepath.Glob("../kubernetes/*.yaml")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("no manifests: %v", err)
+		t.Fatalf("no manifests found: %v", err)
 	}
 	for _, path := range files {
 		text, err := os.ReadFile(path)
@@ -56,7 +56,7 @@ func manifests(t *testing.T) (all []runtime.Object) {
 	return all
 }
 
-// documents are those of a YAML file.
+// documents splits a YAML file into its documents.
 func documents(t *testing.T, path string, text []byte) (all [][]byte) {
 	t.Helper()
 	for r := yaml.NewYAMLReader(bufio.NewReader(bytes.NewReader(text))); ; {
@@ -71,8 +71,7 @@ func documents(t *testing.T, path string, text []byte) (all [][]byte) {
 	}
 }
 
-// TestKubernetes: the manifests have no field that Kubernetes does not know, and services
-// and disruption budgets are for pods that there are, with the ports that they have.
+// TestKubernetes checks that the manifests have no unknown fields, and that services and disruption budgets refer to existing pods and ports.
 func TestKubernetes(t *testing.T) {
 	all := manifests(t)
 	var pods []corev1.PodTemplateSpec
@@ -89,7 +88,7 @@ func TestKubernetes(t *testing.T) {
 			for _, p := range o.Spec.Ports {
 				has := func(c corev1.ContainerPort) bool { return c.ContainerPort == p.Port }
 				if pod != nil && !slices.ContainsFunc(pod.Spec.Containers[0].Ports, has) {
-					t.Errorf("service %s is for port %d, which its pods do not have", o.Name, p.Port)
+					t.Errorf("service %s targets port %d, which its pods do not expose", o.Name, p.Port)
 				}
 			}
 		case *policyv1.PodDisruptionBudget:
@@ -109,24 +108,24 @@ func selectorOf(t *testing.T, s *metav1.LabelSelector) labels.Selector {
 	return selector
 }
 
-// selected is the pod that a selector is for.
-func selected(t *testing.T, who string, pods []corev1.PodTemplateSpec, selector labels.Selector) *corev1.PodTemplateSpec {
+// selected returns the pod template that matches selector.
+func selected(t *testing.T, owner string, pods []corev1.PodTemplateSpec, selector labels.Selector) *corev1.PodTemplateSpec {
 	t.Helper()
 	i := slices.IndexFunc(pods, func(p corev1.PodTemplateSpec) bool { return selector.Matches(labels.Set(p.Labels)) })
 	if i < 0 {
-		t.Errorf("%s is for pods %s, and there are none", who, selector)
+		t.Errorf("%s: selector %s matches no pods", owner, selector)
 		return nil
 	}
 	return &pods[i]
 }
 
-// probes checks that the ports of the probes have names.
+// probes checks that each probe refers to a named port of the container.
 func probes(t *testing.T, c *corev1.Container) {
 	t.Helper()
 	for _, p := range []*corev1.Probe{c.LivenessProbe, c.ReadinessProbe} {
 		has := func(port corev1.ContainerPort) bool { return port.Name == p.HTTPGet.Port.String() }
 		if !slices.ContainsFunc(c.Ports, has) {
-			t.Errorf("a probe asks port %s, which the container does not have", p.HTTPGet.Port.String())
+			t.Errorf("a probe uses port %s, which the container does not expose", p.HTTPGet.Port.String())
 		}
 	}
 }

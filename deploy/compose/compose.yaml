@@ -1,17 +1,17 @@
-# Three nodes, each controller and broker. Before the first start, in this directory:
-#   mkdir certificates; (cd certificates; ../../raft-certificate kvorum-1 kvorum-2 kvorum-3)   # for user 1000 to read
-#   export CLUSTER_ID=$(kvorum storage random-uuid)      # keep it, for instance in a file .env
-# Clients on this machine connect to localhost:29092, those in the network to kvorum-1:9092.
+# Three combined nodes (broker and controller). Before the first start, run in this directory:
+#   mkdir certificates; (cd certificates; ../../raft-certificate kvorum-1 kvorum-2 kvorum-3)   # must be readable by UID 1000
+#   export CLUSTER_ID=$(kvorum storage random-uuid)      # save it, for example in .env
+# Clients on this host connect to localhost:29092. Clients in the Compose network connect to kvorum-1:9092.
 x-node: &node
   image: kvorum
   command: [server]
   restart: unless-stopped
-  stop_grace_period: 6m # the controlled shutdown has 5
+  stop_grace_period: 6m # a controlled shutdown can take up to 5 minutes
   healthcheck:
     test: [CMD, kvorum, cluster, brokers]
     start_period: 1m
 x-settings: &settings
-  CLUSTER_ID: ${CLUSTER_ID:?set it to what "kvorum storage random-uuid" prints}
+  CLUSTER_ID: ${CLUSTER_ID:?set it to the output of "kvorum storage random-uuid"}
   KAFKA_PROCESS_ROLES: broker,controller
   KAFKA_LISTENERS: INSIDE://:9092,OUTSIDE://:19092,CONTROLLER://:9093
   KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT,CONTROLLER:PLAINTEXT
@@ -23,7 +23,7 @@ x-settings: &settings
   KAFKA_KVORUM_RAFT_TLS_CERTIFICATE_FILE: /certificates/raft.pem
   KAFKA_KVORUM_RAFT_TLS_KEY_FILE: /certificates/raft.key
   KAFKA_KVORUM_RAFT_TLS_CA_FILE: /certificates/ca.pem
-  KAFKA_KVORUM_METRICS_LISTENER: :9404 # for Prometheus in the same network
+  KAFKA_KVORUM_METRICS_LISTENER: :9404 # for Prometheus in the Compose network
   KAFKA_DEFAULT_REPLICATION_FACTOR: 3
   KAFKA_MIN_INSYNC_REPLICAS: 2
   KAFKA_LOG_DIRS: /var/lib/kafka/data

@@ -1,10 +1,10 @@
-# Brokers: nodes 100, 101, 102 and on. Clients connect to kafka:9092.
+# Brokers, with node IDs starting at 100. Clients connect to kafka:9092.
 apiVersion: v1
 kind: Service
 metadata:
   name: kafka
 spec:
-  publishNotReadyAddresses: true # a broker that waits for another one, or has a full disk, serves
+  publishNotReadyAddresses: true # a broker that is waiting for another broker or has a full disk still serves requests
   selector: {app: kvorum-broker}
   ports:
     - {name: kafka, port: 9092}
@@ -15,7 +15,7 @@ metadata:
   name: broker
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true # brokers copy from each other before they are ready
+  publishNotReadyAddresses: true # brokers replicate from each other before they are ready
   selector: {app: kvorum-broker}
   ports:
     - {name: kafka, port: 9092}
@@ -46,16 +46,16 @@ spec:
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "9404"}
     spec:
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 600 # more than maintenance and the controlled shutdown's 5 minutes take
+      terminationGracePeriodSeconds: 600 # covers the preStop hook and a controlled shutdown of up to 5 minutes
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
         runAsGroup: 1000
         fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch # else each start begins with a change of every file
+        fsGroupChangePolicy: OnRootMismatch # avoids changing the ownership of every file on each start
         seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
-        # No machine has two while another has none, also one that is drained and comes back.
+        # No host gets a second pod while another host has none, even if that host is temporarily drained.
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
@@ -80,10 +80,10 @@ spec:
             - name: KAFKA_NODE_ID
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
-            - name: KAFKA_BROKER_RACK # the zone, from Kubernetes 1.35 on: replicas are in different ones
+            - name: KAFKA_BROKER_RACK # spreads replicas across zones; requires Kubernetes 1.35 or later
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
-            - {name: GOMEMLIMIT, value: 1500MiB} # three quarters of the limit below
+            - {name: GOMEMLIMIT, value: 1500MiB} # three quarters of the memory limit below
             - {name: KAFKA_PROCESS_ROLES, value: broker}
             - {name: KAFKA_LISTENERS, value: "PLAINTEXT://:9092"}
             - {name: KAFKA_ADVERTISED_LISTENERS, value: "PLAINTEXT://$(POD_NAME).broker.$(POD_NAMESPACE).svc:9092"}
@@ -93,13 +93,13 @@ spec:
           lifecycle:
             preStop:
               exec: {command: [kvorum, cluster, maintenance, start]}
-          # The next one is restarted when the cluster is healthy again, and this one leads
-          # its share.
+          # A rolling restart moves on to the next broker only after the cluster is healthy and this
+          # broker leads its share of the partitions again.
           startupProbe:
             exec: {command: [kvorum, cluster, maintenance, stop, --when-healthy]}
             periodSeconds: 5
             timeoutSeconds: 60
-            failureThreshold: 1000000000 # never: a restart does not mend the others
+            failureThreshold: 1000000000 # effectively unlimited, because restarting this pod cannot fix other nodes
           livenessProbe:
             httpGet: {path: /health, port: http}
             periodSeconds: 10
@@ -109,7 +109,7 @@ spec:
             httpGet: {path: /ready, port: http}
             periodSeconds: 5
             timeoutSeconds: 5
-          # Page cache counts: without a limit it grows until the machine evicts the pod.
+          # The page cache counts as pod memory. Without a limit, it grows until the kubelet evicts the pod.
           resources:
             requests: {cpu: 500m, memory: 2Gi}
             limits: {memory: 2Gi}

@@ -1,5 +1,5 @@
-# Three controllers: nodes 0, 1 and 2. They know each other on the Raft port by a
-# certificate, in a secret that is made before (docs/operate/containers.md).
+# Three controllers, with node IDs 0, 1 and 2. They authenticate each other on the Raft port with a
+# certificate from a secret that you must create first (docs/operate/containers.md).
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -19,7 +19,7 @@ metadata:
   name: controller
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true # the first start of a quorum needs all its controllers, and none is ready before
+  publishNotReadyAddresses: true # on the first start, no controller is ready until all controllers can reach each other
   selector: {app: kvorum-controller}
   ports:
     - {name: controller, port: 9093}
@@ -40,7 +40,7 @@ metadata:
   name: controller
 spec:
   serviceName: controller
-  replicas: 3 # not to be changed: the quorum is as it was formatted
+  replicas: 3 # do not change: the voters are set when the quorum is formatted
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: kvorum-controller}
@@ -59,7 +59,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
-        # No machine has two while another has none, also one that is drained and comes back.
+        # No host gets a second pod while another host has none, even if that host is temporarily drained.
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
@@ -83,12 +83,12 @@ spec:
             - {name: controller, containerPort: 9093}
             - {name: raft, containerPort: 9094}
             - {name: http, containerPort: 9404}
-          # The next one is restarted when the quorum is whole again.
+          # A rolling restart moves on to the next controller only after the quorum is healthy again.
           startupProbe:
             exec: {command: [kvorum, quorum, status, --bootstrap-controller, "localhost:9093"]}
             periodSeconds: 5
             timeoutSeconds: 30
-            failureThreshold: 1000000000 # never: a restart does not mend the others
+            failureThreshold: 1000000000 # effectively unlimited, because restarting this pod cannot fix other nodes
           livenessProbe:
             httpGet: {path: /health, port: http}
             periodSeconds: 10

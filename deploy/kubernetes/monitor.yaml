@@ -1,4 +1,4 @@
-# For the Prometheus operator: scrape all nodes as one job.
+# Configures the Prometheus Operator to scrape all nodes as one job.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

@@ -1,5 +1,5 @@
-# Takes controller NUMBER back in, whose claim is lost and new (docs/operate/containers.md). It does
-# nothing to one that has its data.
+# Adds controller NUMBER back to the quorum after its PersistentVolumeClaim was lost and recreated
+# (docs/operate/containers.md). The job has no effect on a controller that still has its data.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -17,7 +17,7 @@ spec:
         fsGroup: 1000
         seccompProfile: {type: RuntimeDefault}
       affinity:
-        podAffinity: # a claim is on one machine at a time
+        podAffinity: # the volume can be attached to only one host at a time
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:

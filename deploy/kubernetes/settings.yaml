@@ -1,5 +1,5 @@
-# What all nodes have alike: any key of server.properties, as a variable (docs/operate/cluster.md).
-# CLUSTER_ID is to be your own: `kvorum storage random-uuid`.
+# Settings shared by all nodes. Any server.properties config can be set as an environment variable (docs/operate/cluster.md).
+# Set CLUSTER_ID to the output of `kvorum storage random-uuid`.
 apiVersion: v1
 kind: ConfigMap
 metadata:
