@@ -11,15 +11,15 @@ import (
 	"kvorum/protocol"
 )
 
-// add makes the entries of an item that was read.
+// add expands a parsed item into individual ACLs.
 func (a *aclItem) add(n *yaml.Node) {
-	a.settle()
+	a.resolveScalars()
 	for _, r := range a.resources {
 		for _, o := range a.operations {
 			if o != kmsg.ACLOperationAll && !slices.Contains(protocol.ACLOperations(r.Type), o) {
-				a.wrong(n, "%s is nothing that is done with a %s", operationWord(o), strings.ToLower(r.Type.String()))
+				a.errorf(n, "operation %s does not apply to a %s", operationName(o), strings.ToLower(r.Type.String()))
 			}
-			a.done = append(a.done, ACL{Resource: r, Operation: o})
+			a.pairs = append(a.pairs, ACL{Resource: r, Operation: o})
 		}
 	}
 	if len(a.allow)+len(a.deny) == 0 {
@@ -31,28 +31,28 @@ func (a *aclItem) add(n *yaml.Node) {
 	}
 	switch {
 	case len(a.allow)+len(a.deny) == 0:
-		a.wrong(n, "the entry does not say who: write allow: User:NAME, or deny")
+		a.errorf(n, "the ACL has no principal: set allow: User:NAME or deny: User:NAME")
 	case len(a.resources) > 0 && len(a.operations) == 0:
-		a.wrong(n, "the entry does not say what may be done: write operations: [read]")
-	case len(a.done) == 0:
-		a.wrong(n, "the entry does not say what it is about: write resources: [topic:NAME], or produce or consume in its place")
+		a.errorf(n, "the ACL has no operations: set, for example, operations: [read]")
+	case len(a.pairs) == 0:
+		a.errorf(n, "the ACL has no resources: set resources: [topic:NAME], or use produce or consume")
 	}
-	a.side(n, a.allow, kmsg.ACLPermissionTypeAllow)
-	a.side(n, a.deny, kmsg.ACLPermissionTypeDeny)
+	a.addEntries(n, a.allow, kmsg.ACLPermissionTypeAllow)
+	a.addEntries(n, a.deny, kmsg.ACLPermissionTypeDeny)
 }
 
-// side adds the entries that allow, or those that deny.
-func (a *aclItem) side(n *yaml.Node, principals []string, permission kmsg.ACLPermissionType) {
+// addEntries adds an ACL with the given permission for each combination of principal, resource, operation and host.
+func (a *aclItem) addEntries(n *yaml.Node, principals []string, permission kmsg.ACLPermissionType) {
 	hosts := a.hosts
 	if len(hosts) == 0 {
 		hosts = []string{"*"}
 	}
 	for _, p := range principals {
 		if kind, name, _ := strings.Cut(p, ":"); kind == "" || name == "" {
-			a.wrong(n, "%q is no principal: write User:%s", p, cmp.Or(strings.Trim(p, ":"), "NAME"))
+			a.errorf(n, "invalid principal %q: use User:%s", p, cmp.Or(strings.Trim(p, ":"), "NAME"))
 			continue
 		}
-		for _, entry := range a.done {
+		for _, entry := range a.pairs {
 			for _, host := range hosts {
 				if !a.visit(n) {
 					return

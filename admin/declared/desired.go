@@ -1,5 +1,5 @@
-// Package declared is topics as code: what files say that a cluster shall have, and the plan of
-// what has to change for it. Package admin reads the cluster's state and carries the plan out.
+// Package declared implements topics as code. It reads the desired state of a cluster from YAML files and computes a plan of the changes needed to
+// reach it. Package admin reads the cluster's current state and applies the plan.
 package declared
 
 import (
@@ -11,51 +11,50 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// Desired is what files want of a cluster. What they do not name stays as it is.
+// Desired is the cluster state that the files declare. Anything that the files do not mention is left unchanged.
 type Desired struct {
 	Topics []Topic
 	Users  []User
 	ACLs   []Entry
 	Quotas []Quota
 	Owns   Owned
-	// Throttle, in bytes a second, and AtOnce, in partitions, are for replicas that move. 0 is not
-	// said; of several the least counts.
+	// Throttle (bytes per second) and AtOnce (concurrent partitions) limit reassignments. 0 means unspecified. If several documents set a limit, the
+	// lowest applies.
 	Throttle int64
 	AtOnce   int
-	// Notes name what was passed over, and why.
+	// Notes lists the input that was skipped, with the reason.
 	Notes []Mistake
 	// Unmanaged and Gaps limit pruning when parts of the input were skipped.
 	Unmanaged Unmanaged
 	Gaps      []Gap
 }
 
-// Place is where something stands in a file.
+// Place is a position in a file.
 type Place struct {
 	File string
-	Line int // from 1
+	Line int // 1-based
 }
 
-// Topic is one that shall be there, or with Delete not.
+// Topic is a topic that must exist or, if Delete is set, must not exist.
 type Topic struct {
 	Name string
-	// Partitions and Replicas are 0 where they are not said: a new topic gets the cluster's defaults.
+	// Partitions and Replicas (the replication factor) are 0 if unspecified. A new topic then gets the cluster's defaults.
 	Partitions, Replicas int
-	// Configs are set; those that are nil go back to their defaults. Others stay.
+	// Configs are the configs to set. A nil value resets a config to its default. Configs that are not listed are left unchanged.
 	Configs map[string]*string
-	// Placement are the brokers of each partition, the preferred leader first; none leaves it to
-	// the cluster.
+	// Placement lists the replicas of each partition, preferred leader first. If it is empty, the cluster assigns the replicas.
 	Placement [][]int32
 	Delete    bool
 	At        Place
 }
 
-// Mistake is what is wrong with a place in a file, or worth to be known of it.
+// Mistake is an error or a note about a position in a file.
 type Mistake struct {
 	Place
 	Text string
 }
 
-// Error begins with file and line, as compilers do, so that editors find the place.
+// Error returns the text prefixed with file and line, in the compiler format that editors recognize.
 func (m Mistake) Error() string {
 	if m.Line == 0 {
 		return m.File + ": " + m.Text
@@ -63,17 +62,17 @@ func (m Mistake) Error() string {
 	return fmt.Sprintf("%s:%d: %s", m.File, m.Line, m.Text)
 }
 
-// Mistakes are all that were found, each once, in their order in the files.
+// Mistakes is a list of errors, without duplicates and sorted by file and line.
 type Mistakes []Mistake
 
-// mistakesShown is as many as somebody corrects before the next try.
-const mistakesShown = 20
+// maxErrorsShown limits the output to about as many errors as a user fixes before retrying.
+const maxErrorsShown = 20
 
-// Error has a line for each, as far as they help.
+// Error returns one line per error, up to maxErrorsShown.
 func (m Mistakes) Error() string {
 	var lines []string
-	for _, one := range m[:min(len(m), mistakesShown)] {
-		lines = append(lines, one.Error())
+	for _, e := range m[:min(len(m), maxErrorsShown)] {
+		lines = append(lines, e.Error())
 	}
 	if more := len(m) - len(lines); more > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more", more))
@@ -81,7 +80,7 @@ func (m Mistakes) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// err is nil where there are none.
+// err returns the sorted and deduplicated errors, or nil if there are none.
 func (m Mistakes) err() error {
 	if len(m) == 0 {
 		return nil

@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// Exported is what a cluster has, as Read takes it back. No secret is in it.
+// Exported is a cluster's state in the format that Read accepts. It contains no secrets.
 type Exported struct {
 	Topics map[string]ExportedTopic `json:"topics,omitempty"`
 	Users  map[string]ExportedUser  `json:"users,omitempty"`
@@ -22,30 +22,30 @@ type Exported struct {
 	Quotas []map[string]any         `json:"quotas,omitempty"`
 }
 
-// ExportedTopic is a topic with the configs that were set for it.
+// ExportedTopic is a topic with its config overrides.
 type ExportedTopic struct {
 	Partitions int            `json:"partitions"`
-	Replicas   int            `json:"replicas,omitempty"` // none where partitions differ
-	Configs    map[string]any `json:"configs,omitempty"`  // numbers, truth values and texts
+	Replicas   int            `json:"replicas,omitempty"` // omitted if it differs between partitions
+	Configs    map[string]any `json:"configs,omitempty"`  // numbers, booleans and strings
 }
 
-// ExportedUser says where the password of a user will be: no cluster tells it.
+// ExportedUser is a SCRAM user. Password refers to an environment variable, because a cluster never returns passwords.
 type ExportedUser struct {
 	Password   string   `json:"password"`
 	Mechanisms []string `json:"mechanisms"`
-	Iterations int      `json:"iterations,omitempty"` // none where mechanisms differ
+	Iterations int      `json:"iterations,omitempty"` // omitted if it differs between mechanisms
 }
 
-// ExportedACL are the entries of a principal that say the same of several resources.
+// ExportedACL groups the ACLs of a principal that differ only in their resource.
 type ExportedACL struct {
 	Allow      string   `json:"allow,omitempty"`
 	Deny       string   `json:"deny,omitempty"`
 	Operations []string `json:"operations"`
-	Resources  []any    `json:"resources"` // a word for each, or an object where no word says it
+	Resources  []any    `json:"resources"` // strings, or objects if the string form would be ambiguous
 	Hosts      []string `json:"hosts,omitempty"`
 }
 
-// Export writes a state down. Topics that brokers make themselves are left out.
+// Export converts a state to the file format. It omits internal topics.
 func Export(s *State) *Exported {
 	e := &Exported{Topics: map[string]ExportedTopic{}, Users: map[string]ExportedUser{}}
 	for name, t := range s.Topics {
@@ -56,7 +56,7 @@ func Export(s *State) *Exported {
 	variables := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(s.Users)) {
 		variable := PasswordVariable(name)
-		for n := 2; variables[variable]; n++ { // a-b and a_b are two users
+		for n := 2; variables[variable]; n++ { // Users a-b and a_b would otherwise share a variable.
 			variable = PasswordVariable(name) + "_" + strconv.Itoa(n)
 		}
 		variables[variable] = true
@@ -70,8 +70,8 @@ func Export(s *State) *Exported {
 func exportTopic(t TopicState) ExportedTopic {
 	e := ExportedTopic{Partitions: len(t.Replicas), Configs: map[string]any{}}
 	for key, value := range t.Configs {
-		if !slices.Contains(throttled, key) {
-			e.Configs[key] = plain(value)
+		if !slices.Contains(throttleConfigs, key) {
+			e.Configs[key] = typedValue(value)
 		}
 	}
 	for i, replicas := range t.Replicas {
@@ -86,8 +86,8 @@ func exportTopic(t TopicState) ExportedTopic {
 
 var plainNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]{0,18})(\.[0-9]{1,9})?$`)
 
-// plain is a config as people write it, where YAML reads the same text back.
-func plain(value string) any {
+// typedValue returns a config value as a boolean or number if YAML reads that back as the same text, and otherwise as a string.
+func typedValue(value string) any {
 	switch {
 	case value == "true" || value == "false":
 		return value == "true"
@@ -110,23 +110,23 @@ func exportUser(variable string, credentials []Credential) ExportedUser {
 	return e
 }
 
-// exportACLs puts the resources together with which a principal may do the same.
+// exportACLs groups the resources that have the same principal, host, permission and operations.
 func exportACLs(entries []ACL) []ExportedACL {
-	type about struct {
+	type aclKey struct {
 		Resource
 		principal, host string
 		permission      kmsg.ACLPermissionType
 	}
-	operations := map[about][]string{}
-	var order []about
+	operations := map[aclKey][]string{}
+	var order []aclKey
 	for _, a := range entries {
-		of := about{a.Resource, a.Principal, a.Host, a.Permission}
+		of := aclKey{a.Resource, a.Principal, a.Host, a.Permission}
 		if operations[of] == nil {
 			order = append(order, of)
 		}
-		operations[of] = append(operations[of], operationWord(a.Operation))
+		operations[of] = append(operations[of], operationName(a.Operation))
 	}
-	sorting.By(order, func(a, b about) int {
+	sorting.By(order, func(a, b aclKey) int {
 		return cmp.Or(cmp.Compare(a.principal, b.principal), -cmp.Compare(a.permission, b.permission), cmp.Compare(a.host, b.host),
 			cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern))
 	})
@@ -134,12 +134,12 @@ func exportACLs(entries []ACL) []ExportedACL {
 	for _, of := range order {
 		slices.Sort(operations[of])
 		key := strings.Join(append([]string{of.principal, of.host, of.permission.String()}, operations[of]...), "\n")
-		i, there := at[key]
-		if !there {
+		i, exists := at[key]
+		if !exists {
 			i = len(all)
 			at[key], all = i, append(all, exportACL(of.principal, of.host, of.permission, operations[of]))
 		}
-		all[i].Resources = append(all[i].Resources, of.Resource.word())
+		all[i].Resources = append(all[i].Resources, of.Resource.exportValue())
 	}
 	return all
 }
@@ -157,9 +157,9 @@ func exportACL(principal, host string, permission kmsg.ACLPermissionType, operat
 	return e
 }
 
-// word is what ParseResource reads, or an object with the resource's fields where no word means it:
-// a literal name may end with a *.
-func (r Resource) word() any {
+// exportValue returns the string that ParseResource parses to r. If there is none, as for a literal name that ends with *, it returns an object with
+// the resource's fields.
+func (r Resource) exportValue() any {
 	kind := strings.ToLower(strings.ReplaceAll(r.Type.String(), "_", "-"))
 	text := kind + ":" + r.Name
 	if r.Type == kmsg.ACLResourceTypeCluster {
@@ -179,16 +179,16 @@ func exportQuotas(quotas map[QuotaEntity]map[string]float64) []map[string]any {
 		if len(quotas[of]) == 0 {
 			continue
 		}
-		one := map[string]any{}
+		quota := map[string]any{}
 		for name, value := range map[string]string{"user": of.User, "client": of.ClientID, "ip": of.IP} {
 			if value != "" {
-				one[name] = value
+				quota[name] = value
 			}
 		}
 		for key, limit := range quotas[of] {
-			one[key] = limit
+			quota[key] = limit
 		}
-		all = append(all, one)
+		all = append(all, quota)
 	}
 	return all
 }

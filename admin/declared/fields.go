@@ -9,30 +9,27 @@ import (
 	"kvorum/config"
 )
 
-// reader reads the nodes of one file. It goes only where a form has fields, so that what an
-// alias makes large costs nothing until it is used.
+// reader reads the YAML nodes of one file. It descends only into known fields, so a large alias expansion costs nothing unless it is used.
 type reader struct {
 	file string
-	// left is how many keys and items may still be looked at. Aliases and merges let a short
-	// file name the same ones again and again.
-	left     int
-	mistakes *Mistakes
-	out      *Desired
-	plain    map[string]string // plainName of each field's name, for it is asked for again and again
-	// lookup has the variables that a text may name, as files of topicctl do; nil: none.
+	// left is the number of keys and items that may still be visited. Aliases and merges let a short file refer to the same nodes many times.
+	left       int
+	mistakes   *Mistakes
+	out        *Desired
+	normalized map[string]string // cache of normalizeName for field names
+	// lookup resolves the environment variables that topicctl files can refer to. If it is nil, variables are not expanded.
 	lookup func(string) (string, bool)
 	// skipped holds the resources of other kinds that were already inspected. Aliases can list one resource many times.
 	skipped map[*yaml.Node]bool
 }
 
-// visits is what left begins with: 50,000 topics with some configs each. It takes a few seconds.
-const visits = 500_000
+// maxVisits is the initial value of reader.left. It allows 50,000 topics with a few configs each, which takes a few seconds to read.
+const maxVisits = 500_000
 
 func (r *reader) at(n *yaml.Node) Place { return Place{r.file, n.Line} }
 
-// wrong notes a mistake. Those after the first thousand are not kept: somebody has given the
-// wrong file.
-func (r *reader) wrong(n *yaml.Node, format string, args ...any) {
+// errorf records an error. It keeps only the first 1,000, because more than that means the user passed the wrong file.
+func (r *reader) errorf(n *yaml.Node, format string, args ...any) {
 	if len(*r.mistakes) < 1000 {
 		*r.mistakes = append(*r.mistakes, r.mistake(n, format, args...))
 	}
@@ -42,25 +39,25 @@ func (r *reader) mistake(n *yaml.Node, format string, args ...any) Mistake {
 	return Mistake{r.at(n), fmt.Sprintf(format, args...)}
 }
 
-// visit counts, and is false once the file asks for too much.
+// visit counts a node and reports whether the file is still within maxVisits.
 func (r *reader) visit(n *yaml.Node) bool {
 	if r.left--; r.left == 0 {
-		r.wrong(n, "this is too much for one file, with what aliases stand for: make several files of it")
+		r.errorf(n, "the file is too large after expanding aliases: split it into several files")
 	}
 	return r.left > 0
 }
 
-// field is one that an object may have. Its names mean the same; the first is the one to use.
+// field is a field that an object may have. Its names are synonyms, and the first one is canonical.
 type field struct {
 	names []string
 	read  func(*yaml.Node)
-	null  bool // no value says something, too
+	null  bool // whether a null value is meaningful
 	// holds is set if the field contains declarations that pruning depends on. A missing value is then a gap.
 	holds Scope
 }
 
-// one is a field with its names, which are separated by spaces.
-func one(names string, read func(*yaml.Node)) field {
+// newField returns a field with the given space-separated names.
+func newField(names string, read func(*yaml.Node)) field {
 	return field{names: strings.Fields(names), read: read}
 }
 
@@ -70,17 +67,17 @@ func (f field) holding(scope Scope) field {
 	return f
 }
 
-// ignored are fields that say nothing about the cluster.
+// ignored returns a field that is accepted but has no effect on the cluster.
 func ignored(names ...string) field { return field{names: names, read: func(*yaml.Node) {}} }
 
-// plainName lets people write replicationFactor, replication_factor and replication-factor.
-func plainName(name string) string { return joints.Replace(strings.ToLower(name)) }
+// normalizeName makes replicationFactor, replication_factor and replication-factor equivalent.
+func normalizeName(name string) string { return separators.Replace(strings.ToLower(name)) }
 
-var joints = strings.NewReplacer("_", "", "-", "", ".", "")
+var separators = strings.NewReplacer("_", "", "-", "", ".", "")
 
-// object reads a mapping whose fields are known. A field without a value counts as not there.
+// object reads a mapping with known fields. A field with a null value is treated as absent.
 func (r *reader) object(n *yaml.Node, what string, fields ...field) {
-	if isNull(followed(n)) {
+	if isNull(resolveAlias(n)) {
 		return
 	}
 	known := map[string]*field{}
@@ -88,29 +85,29 @@ func (r *reader) object(n *yaml.Node, what string, fields ...field) {
 	for i, f := range fields {
 		names = append(names, f.names...)
 		for _, name := range f.names {
-			plain, there := r.plain[name]
-			if !there {
-				plain = plainName(name)
-				r.plain[name] = plain
+			normalized, exists := r.normalized[name]
+			if !exists {
+				normalized = normalizeName(name)
+				r.normalized[name] = normalized
 			}
-			known[plain] = &fields[i]
+			known[normalized] = &fields[i]
 		}
 	}
-	same := func(name string) string {
-		if f := known[plainName(name)]; f != nil {
+	canonical := func(name string) string {
+		if f := known[normalizeName(name)]; f != nil {
 			return f.names[0]
 		}
 		return name
 	}
-	for _, e := range r.entries(n, what, same) {
-		f := known[plainName(e.key.Value)]
+	for _, e := range r.entries(n, what, canonical) {
+		f := known[normalizeName(e.key.Value)]
 		switch {
 		case f == nil:
 			hint := ""
-			if meant, ok := config.Nearest(e.key.Value, names); ok {
-				hint = ": did you mean " + meant + "?"
+			if suggestion, ok := config.Nearest(e.key.Value, names); ok {
+				hint = ": did you mean " + suggestion + "?"
 			}
-			r.wrong(e.key, "%s has no field %s%s", what, e.key.Value, hint)
+			r.errorf(e.key, "%s has no field %s%s", what, e.key.Value, hint)
 		case f.null || !isNull(e.value):
 			f.read(e.value)
 		case f.holds != 0:
@@ -119,19 +116,18 @@ func (r *reader) object(n *yaml.Node, what string, fields ...field) {
 	}
 }
 
-// entry is a key of a mapping with its value, which is no alias.
+// entry is a key and value of a mapping, with aliases resolved.
 type entry struct{ key, value *yaml.Node }
 
-// entries are those of a mapping, with what is merged into it (<<). same gives the keys that
-// mean the same one name.
-func (r *reader) entries(n *yaml.Node, what string, same func(string) string) []entry {
-	if n = followed(n); n.Kind != yaml.MappingNode {
+// entries returns the entries of a mapping, including merged ones (<<). canonical maps synonymous keys to one name.
+func (r *reader) entries(n *yaml.Node, what string, canonical func(string) string) []entry {
+	if n = resolveAlias(n); n.Kind != yaml.MappingNode {
 		if !isNull(n) {
-			r.wrong(n, "%s is no mapping: write its fields below it, each as NAME: VALUE", what)
+			r.errorf(n, "%s must be a mapping: put its fields below it, each as NAME: VALUE", what)
 		}
 		return nil
 	}
-	m := merge{reader: r, same: same, seen: map[string]int{}}
+	m := merge{reader: r, canonical: canonical, seen: map[string]int{}}
 	m.add(n, 0)
 	return m.found
 }
@@ -139,68 +135,68 @@ func (r *reader) entries(n *yaml.Node, what string, same func(string) string) []
 // merge collects the entries of a mapping.
 type merge struct {
 	*reader
-	same  func(string) string
-	seen  map[string]int // line of each name
-	found []entry
+	canonical func(string) string
+	seen      map[string]int // line number by canonical name
+	found     []entry
 }
 
-// mergesDeep is how far a merged mapping may merge others. One that merges itself ends here.
-const mergesDeep = 20
+// maxMergeDepth limits the nesting of merges. It also stops a mapping that merges itself.
+const maxMergeDepth = 20
 
-// add takes the keys of a mapping, and after them those that it merges: a key of its own counts
-// before them, and the first merged one before the next.
-func (m *merge) add(n *yaml.Node, deep int) {
+// add collects the keys of a mapping and then the keys that it merges. The mapping's own keys take precedence over merged keys, and earlier merges
+// take precedence over later ones.
+func (m *merge) add(n *yaml.Node, depth int) {
 	var merged []*yaml.Node
 	own := map[string]bool{}
 	for i := 0; i+1 < len(n.Content) && m.visit(n); i += 2 {
-		key, value := followed(n.Content[i]), followed(n.Content[i+1])
+		key, value := resolveAlias(n.Content[i]), resolveAlias(n.Content[i+1])
 		if key.Kind != yaml.ScalarNode {
-			m.wrong(key, "a name is wanted here, not a list or a mapping")
+			m.errorf(key, "a key must be a name, not a list or a mapping")
 			continue
 		}
 		if key.ShortTag() == "!!merge" {
 			merged = append(merged, value)
 			continue
 		}
-		name := m.same(key.Value)
-		switch line, there := m.seen[name]; {
+		name := m.canonical(key.Value)
+		switch line, exists := m.seen[name]; {
 		case own[name]:
-			m.wrong(key, "%s is here twice, first in line %d: which one counts?", key.Value, line)
-		case !there:
+			m.errorf(key, "duplicate key %s, first defined on line %d", key.Value, line)
+		case !exists:
 			m.seen[name] = key.Line
 			m.found = append(m.found, entry{key, value})
 		}
 		own[name] = true
 	}
 	for _, value := range merged {
-		m.addMerged(value, deep+1)
+		m.addMerged(value, depth+1)
 	}
 }
 
-func (m *merge) addMerged(value *yaml.Node, deep int) {
+func (m *merge) addMerged(value *yaml.Node, depth int) {
 	switch {
-	case deep > mergesDeep:
-		m.wrong(value, "this merges more than %d mappings into each other", mergesDeep)
+	case depth > maxMergeDepth:
+		m.errorf(value, "merges are nested more than %d levels deep", maxMergeDepth)
 	case value.Kind == yaml.MappingNode:
-		m.add(value, deep)
+		m.add(value, depth)
 	case value.Kind == yaml.SequenceNode:
 		for _, item := range value.Content {
-			switch item = followed(item); {
+			switch item = resolveAlias(item); {
 			case !m.visit(item):
 				return
 			case item.Kind == yaml.MappingNode:
-				m.add(item, deep)
+				m.add(item, depth)
 			default:
-				m.wrong(item, "<< merges a mapping, as <<: *NAME")
+				m.errorf(item, "<< requires a mapping, as in <<: *NAME")
 			}
 		}
 	default:
-		m.wrong(value, "<< merges a mapping, as <<: *NAME")
+		m.errorf(value, "<< requires a mapping, as in <<: *NAME")
 	}
 }
 
-// followed is what an alias stands for. An alias never stands for another one.
-func followed(n *yaml.Node) *yaml.Node {
+// resolveAlias returns the node that an alias refers to, or n if it is not an alias. An alias never refers to another alias.
+func resolveAlias(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return n.Alias
 	}
@@ -213,7 +209,7 @@ type mapping struct {
 	entries []entry
 }
 
-// mapping reads n. A duplicate key is a mistake: it usually means that two documents were joined without a separator.
+// mapping reads n. A duplicate key is an error: it usually means that two documents were joined without a separator.
 func (r *reader) mapping(n *yaml.Node, what string) mapping {
 	return mapping{n, r.entries(n, what, func(name string) string { return name })}
 }
@@ -232,14 +228,14 @@ func isNull(n *yaml.Node) bool {
 	return n.Kind == 0 || n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null"
 }
 
-// items are those of a list, or the one thing that stands in its place.
+// items returns the items of a list. Any other node counts as a list of one.
 func (r *reader) items(n *yaml.Node) []*yaml.Node {
-	if n = followed(n); n.Kind != yaml.SequenceNode {
+	if n = resolveAlias(n); n.Kind != yaml.SequenceNode {
 		return []*yaml.Node{n}
 	}
 	var found []*yaml.Node
 	for _, item := range n.Content {
-		switch item = followed(item); {
+		switch item = resolveAlias(item); {
 		case !r.visit(item):
 			return found
 		case isNull(item):

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// FuzzRead: no text makes it panic or run for long, and what it takes can be planned.
+// FuzzRead checks that no input makes Read panic or hang, and that any accepted input can be planned.
 func FuzzRead(f *testing.F) {
 	files, err := filepath.Glob("testdata/*.yaml")
 	if err != nil {
@@ -34,20 +34,20 @@ func FuzzRead(f *testing.F) {
 		}
 		for _, topic := range want.Topics {
 			if topic.Name == "" {
-				t.Fatalf("a topic without a name in %q", text)
+				t.Fatalf("got a topic without a name from %q", text)
 			}
 		}
 	})
 }
 
-// TestLargestFiles: the worst that fits into a file ends. Each of these took minutes, or would take a stack of gigabytes, where
-// time or depth had no bound.
-func TestLargestFiles(t *testing.T) {
+// TestWorstCaseFilesAreRejected checks the worst inputs that fit in a file. Without limits on time and depth, each would take minutes or gigabytes of
+// stack.
+func TestWorstCaseFilesAreRejected(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
-		"items":    {"topics: [" + strings.Repeat("a,", visits+10) + "a]", "too much for one file"},
+		"items":    {"topics: [" + strings.Repeat("a,", maxVisits+10) + "a]", "too large after expanding aliases"},
 		"brackets": {"topics: " + strings.Repeat("[", MaxBytes/2), "exceeded max depth"},
 		"indents":  {"topics:\n" + strings.Repeat("- ", MaxBytes/4), "exceeded max depth"},
-		"bytes":    {strings.Repeat("#\n", MaxBytes/2+1), "more than 8 MiB"},
+		"bytes":    {strings.Repeat("#\n", MaxBytes/2+1), "exceeds the limit of 8 MiB"},
 	} {
 		began := time.Now()
 		_, err := Read([]Source{{"f", c.text}}, nil)

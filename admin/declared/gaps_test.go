@@ -69,7 +69,7 @@ func TestIncompleteInputStopsPrune(t *testing.T) {
 		{"topics", "topcis: &all {shop-a: }", "the field topcis is skipped"},
 		{"topics", "topcis: &all [&a {name: shop-a}, {<<: *a, name: shop-b}]", "the field topcis is skipped"},
 		{"topics", "topics:\n  shop-a:\n    configs:", "configs has no value"},
-		{"topics", "topics: {<<: [{shop-b: }, [shop-a]]}", "<< merges a mapping"},
+		{"topics", "topics: {<<: [{shop-b: }, [shop-a]]}", "<< requires a mapping"},
 		{"users", "users: {}", "users is empty"},
 		{"users", "users: {shop: }\nacls:", "acls is empty"},
 		{"users", "users: {shop: {acls: }}", "acls has no value"},
@@ -82,7 +82,7 @@ func TestIncompleteInputStopsPrune(t *testing.T) {
 		{"topics", shopA + "spec: {config: {retention.ms: }}", "config retention.ms of topic shop-a has no value"},
 		{"topics", shopA + "spec: {}\nconfig: {retention.ms: -1}", "the field config is skipped"},
 		{"topics", kafkaTopicHeader + "metadata: {name: a, topicName: shop-a}\nspec: {}", "the field topicName is skipped"},
-		{"topics", kafkaTopicHeader + "metadata: {name: b}\nspec: {}\n" + shopA, "apiVersion is here twice"},
+		{"topics", kafkaTopicHeader + "metadata: {name: b}\nspec: {}\n" + shopA, "duplicate key apiVersion"},
 		{"topics", "apiVersion: v1\nkind: List\nitems: []", "the List has no items"},
 		{"topics", "apiVersion: v1\nkind: KafkaTopicList\nitems: [{metadata: {name: shop-a}}]", `kind "" is skipped`},
 		{"topics", "apiVersion: v1\nkind: KafkaTopc\nmetadata: {name: shop-a}", `kind "KafkaTopc" is skipped`},
@@ -129,8 +129,8 @@ func TestTopicctlZeroValues(t *testing.T) {
 		"retentionMinutes: 1\n  settings: {retention.ms: }": "shop-a 1 0 retention.ms=60000",
 		"settings: {cleanup.policy: [], retention.ms: ''}":  "shop-a 1 0 cleanup.policy retention.ms",
 	} {
-		if d, err := Read([]Source{{"f", topicctlHeader + "  " + spec}}, nil); err != nil || shown(d) != want {
-			t.Errorf("%s: read as %q, %v; want %q", spec, shown(d), err, want)
+		if d, err := Read([]Source{{"f", topicctlHeader + "  " + spec}}, nil); err != nil || formatTopics(d) != want {
+			t.Errorf("%s: read as %q, %v; want %q", spec, formatTopics(d), err, want)
 		}
 	}
 }

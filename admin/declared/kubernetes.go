@@ -12,8 +12,8 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// kubernetes reads Strimzi's resources KafkaTopic and KafkaUser, also in the lists that kubectl
-// prints. Others, which often stand in the same files, are passed over.
+// kubernetes reads Strimzi's KafkaTopic and KafkaUser resources, including those in the lists that kubectl prints. It skips other resources, which
+// often share the same files.
 func (r *reader) kubernetes(resource mapping) {
 	switch kind := resource.get("kind").Value; {
 	case strings.HasSuffix(kind, "List") && (resource.get("items").Kind != 0 || kind == "List"):
@@ -67,7 +67,7 @@ func (r *reader) strimzi(resource mapping, kind string, scope Scope) {
 	r.extraFields(meta, objectMetaFields...)
 	name := r.textOrNone(meta.get("name"), "metadata.name")
 	if name == "" {
-		r.wrong(n, "this %s has no metadata.name", kind)
+		r.errorf(n, "this %s has no metadata.name", kind)
 		return
 	}
 	if reason := r.unmanagedBecause(meta); reason != "" {
@@ -108,7 +108,7 @@ func (r *reader) protectTopic(resource mapping, name string) {
 	r.out.Unmanaged.Topics[name] = true
 	for _, part := range []string{"spec", "status"} {
 		for _, e := range r.mapping(resource.get(part), part).entries {
-			if plainName(e.key.Value) == "topicname" {
+			if normalizeName(e.key.Value) == "topicname" {
 				r.out.Unmanaged.Topics[e.value.Value] = true
 			}
 		}
@@ -121,28 +121,27 @@ func (r *reader) note(n *yaml.Node, format string, args ...any) {
 
 func (r *reader) kafkaTopic(spec *yaml.Node, t Topic) {
 	r.object(spec, "the spec of "+t.Name,
-		one("topicName", func(n *yaml.Node) { t.Name = r.text(n, "topicName") }).holding(ScopeTopics),
-		one("partitions", func(n *yaml.Node) { t.Partitions = r.number(n, "partitions", 1) }),
-		one("replicas", func(n *yaml.Node) { t.Replicas = r.number(n, "replicas", 1) }),
-		one("config", func(n *yaml.Node) { t.Configs = r.configs(n) }).holding(ScopeTopics))
+		newField("topicName", func(n *yaml.Node) { t.Name = r.text(n, "topicName") }).holding(ScopeTopics),
+		newField("partitions", func(n *yaml.Node) { t.Partitions = r.number(n, "partitions", 1) }),
+		newField("replicas", func(n *yaml.Node) { t.Replicas = r.number(n, "replicas", 1) }),
+		newField("config", func(n *yaml.Node) { t.Configs = r.configs(n) }).holding(ScopeTopics))
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
 		if t.Configs[key] == nil { // Strimzi rejects this too. It is what a template renders for a missing value.
-			r.wrong(spec, "config %s of topic %s has no value: set a value, or remove the config", key, t.Name)
+			r.errorf(spec, "config %s of topic %s has no value: set a value, or remove the config", key, t.Name)
 		}
 	}
 	if t.Name == "" {
-		r.wrong(spec, "topicName is empty: leave it out where metadata.name is the topic's name")
+		r.errorf(spec, "topicName is empty: omit it if metadata.name is the topic name")
 		return
 	}
-	if kafka.InternalTopic(t.Name) { // older operators made a resource of each topic
-		r.note(spec, "brokers make topic %s themselves, and it is passed over", t.Name)
+	if kafka.InternalTopic(t.Name) { // Older Strimzi operators created a resource for every topic.
+		r.note(spec, "topic %s is an internal topic that brokers create, and is skipped", t.Name)
 		return
 	}
 	r.out.Topics = append(r.out.Topics, t)
 }
 
-// kafkaUser reads a user, who is called as Strimzi's operator calls one: by the name of the
-// certificate where one logs in with it.
+// kafkaUser reads a KafkaUser. Like the Strimzi operator, it names a user that authenticates with TLS after the certificate subject (CN=name).
 func (r *reader) kafkaUser(spec *yaml.Node, u User) {
 	authentication := r.mapping(spec, "the spec of "+u.Name).get("authentication")
 	login := r.mapping(authentication, "authentication").get("type")
@@ -154,12 +153,12 @@ func (r *reader) kafkaUser(spec *yaml.Node, u User) {
 		name = "CN=" + name
 	}
 	r.object(spec, "the spec of "+u.Name,
-		one("authentication", func(n *yaml.Node) {
+		newField("authentication", func(n *yaml.Node) {
 			r.object(n, "authentication", ignored("type", "renewalDays", "validityDays"),
-				one("password", func(n *yaml.Node) { u.Password = r.password(n, name) }))
+				newField("password", func(n *yaml.Node) { u.Password = r.password(n, name) }))
 		}),
-		one("authorization", func(n *yaml.Node) { r.authorization(n, name) }).holding(ScopeUsers),
-		one("quotas", func(n *yaml.Node) { r.quotaOf(n, QuotaEntity{User: name}) }).holding(ScopeUsers),
+		newField("authorization", func(n *yaml.Node) { r.authorization(n, name) }).holding(ScopeUsers),
+		newField("quotas", func(n *yaml.Node) { r.quotaOf(n, QuotaEntity{User: name}) }).holding(ScopeUsers),
 		ignored("template"))
 	switch strings.ToLower(login.Value) {
 	case "scram-sha-512":
@@ -167,14 +166,14 @@ func (r *reader) kafkaUser(spec *yaml.Node, u User) {
 		r.addUser(u)
 	case "", "tls", "tls-external":
 	default:
-		r.wrong(login, "authentication.type is %q: write scram-sha-512, tls or tls-external", login.Value)
+		r.errorf(login, "invalid authentication.type %q: use scram-sha-512, tls or tls-external", login.Value)
 	}
 }
 
 // authorization reads the ACLs of a user, in the form that Strimzi and topicctl share.
 func (r *reader) authorization(n *yaml.Node, user string) {
 	listed := false
-	r.object(n, "authorization", ignored("type"), one("acls", func(n *yaml.Node) {
+	r.object(n, "authorization", ignored("type"), newField("acls", func(n *yaml.Node) {
 		listed = true
 		r.acls(n, "User:"+user)
 	}))

@@ -9,23 +9,21 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Owned are the names that belong to the files. What a cluster has of them, and the files do not
-// name, goes where that is asked for (Compare).
+// Owned lists the names that the files manage. When pruning, Compare deletes the owned resources that exist in the cluster but are not declared.
 type Owned struct {
-	// Topics are names, or beginnings of names with a * behind them.
+	// Topics are topic names, or prefixes followed by *.
 	Topics []string
-	// Users are so, too. Their entries in the access control list and their quotas are owned with
-	// them, also where they log in otherwise than by SCRAM.
+	// Users are user names, or prefixes followed by *. Owning a user includes its ACLs and quotas, even if the user does not authenticate with SCRAM.
 	Users []string
 }
 
 func (r *reader) owns(n *yaml.Node) {
 	read := func(what string, to *[]string) field {
-		return one(what, func(n *yaml.Node) {
+		return newField(what, func(n *yaml.Node) {
 			for _, item := range r.items(n) {
 				text := strings.TrimPrefix(r.text(item, what), "User:")
 				if strings.Contains(strings.TrimSuffix(text, "*"), "*") {
-					r.wrong(item, "%q: a * stands for the rest of a name, and only at its end", text)
+					r.errorf(item, "invalid pattern %q: * is allowed only at the end", text)
 				}
 				*to = append(*to, text)
 			}
@@ -34,7 +32,7 @@ func (r *reader) owns(n *yaml.Node) {
 	r.object(n, "owns", read("topics", &r.out.Owns.Topics), read("users", &r.out.Owns.Users))
 }
 
-// Named reports whether a name is one of the patterns, or begins with one that ends with a *.
+// Named reports whether name matches one of the patterns. A pattern that ends with * matches by prefix.
 func Named(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		prefix, open := strings.CutSuffix(p, "*")
@@ -42,12 +40,12 @@ func Named(patterns []string, name string) bool {
 	})
 }
 
-// ownedTopic is Named, but for topics that other programs make for themselves and no file names:
-// those of Kafka Streams, which begin as its application does, and those that begin with an
-// underscore, as the registry's _schemas. A pattern has to name these, or to begin so, too.
+// ownedTopic is like Named, but protects topics that applications create for themselves and that no file declares. A Kafka Streams internal topic,
+// whose name starts with the application ID, matches only by its exact name. A topic that starts with an underscore, such as the schema registry's
+// _schemas, matches only a pattern that also starts with an underscore.
 func ownedTopic(patterns []string, topic string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
-		theirs := kafka.StreamsTopic.MatchString(topic) || strings.HasPrefix(topic, "_") && !strings.HasPrefix(p, "_")
-		return p == topic || !theirs && Named([]string{p}, topic)
+		appInternal := kafka.StreamsTopic.MatchString(topic) || strings.HasPrefix(topic, "_") && !strings.HasPrefix(p, "_")
+		return p == topic || !appInternal && Named([]string{p}, topic)
 	})
 }

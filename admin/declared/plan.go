@@ -5,35 +5,34 @@ import (
 	"slices"
 )
 
-// Action is what a plan does to a thing.
+// Action is what a plan does to a resource.
 type Action string
 
-// The actions.
+// The actions of a plan.
 const (
 	Create Action = "create"
 	Change Action = "change"
 	Delete Action = "delete"
 )
 
-// Plan is what has to change in a cluster so that it has what is desired. What is as it shall be
-// is not in it.
+// Plan lists the changes that bring a cluster to the desired state. It omits resources that are already up to date.
 type Plan struct {
 	Topics []TopicChange `json:"topics"`
 	Users  []UserChange  `json:"users"`
 	ACLs   []ACLChange   `json:"acls"`
 	Quotas []QuotaChange `json:"quotas"`
-	// Kept counts what else the files own and do not name: it goes with prune.
+	// Kept is the number of additional changes that pruning would make to owned but undeclared resources.
 	Kept int `json:"kept,omitempty"`
-	// Spared is the user who asks, if the files own them and do not name them: they stay, with what they have.
+	// Spared is the calling user, if the files own that user but do not declare it. The user is not pruned, and neither are its ACLs and quotas.
 	Spared string `json:"spared,omitempty"`
 }
 
-// Empty reports whether nothing has to change.
+// Empty reports whether the plan has no changes.
 func (p *Plan) Empty() bool { return p.size() == 0 }
 
 func (p *Plan) size() int { return len(p.Topics) + len(p.Users) + len(p.ACLs) + len(p.Quotas) }
 
-// Count says how many things are created, changed and deleted.
+// Count returns the number of resources that the plan creates, changes and deletes.
 func (p *Plan) Count() map[Action]int {
 	n := map[Action]int{}
 	for _, c := range p.Topics {
@@ -51,9 +50,9 @@ func (p *Plan) Count() map[Action]int {
 	return n
 }
 
-// Compare plans the way from what a cluster has to what is desired. With prune, what the files own
-// and do not name goes, too. The error is Mistakes: what no cluster can do, or this one cannot,
-// or the gaps in the input that make pruning unsafe.
+// Compare returns the plan that takes a cluster from its current state to the desired state. If prune is set, the plan also deletes owned resources
+// that the files do not declare. The error is of type Mistakes. It lists the changes that are impossible, in general or on this cluster, or the gaps
+// in the input that make pruning unsafe.
 func Compare(want *Desired, have *State, prune bool) (*Plan, error) {
 	all, err := compare(want, have)
 	if err != nil {
@@ -75,19 +74,19 @@ func compare(want *Desired, have *State) (*Plan, error) {
 	c.users()
 	c.acls()
 	c.quotas()
-	return c.plan, c.wrong.err()
+	return c.plan, c.errs.err()
 }
 
-// comparison is what Compare works with. Of want, Owns are what may be deleted.
+// comparison holds the working state of Compare. Only resources that match want.Owns can be pruned.
 type comparison struct {
-	want  *Desired
-	have  *State
-	plan  *Plan
-	wrong Mistakes
+	want *Desired
+	have *State
+	plan *Plan
+	errs Mistakes
 }
 
-// prunes reports whether what a user has may go where no file names it: the files own the user, who is not the one who asks. What
-// that one has goes only if the files list the user.
+// prunes reports whether a user's undeclared credentials, ACLs and quotas may be deleted, which requires that the files own the user. The calling
+// user is pruned only if the files also declare it.
 func (c *comparison) prunes(user string) bool {
 	if !Named(c.want.Owns.Users, user) || c.want.Unmanaged.Users[user] {
 		return false
@@ -104,11 +103,11 @@ func (c *comparison) topics() {
 	named := map[string]bool{}
 	for _, t := range c.want.Topics {
 		named[t.Name] = true
-		state, there := c.have.Topics[t.Name]
+		state, exists := c.have.Topics[t.Name]
 		if ownedTopic(c.want.Owns.Topics, t.Name) && !state.Internal {
 			t.Configs = withDefaults(t.Configs, state.Configs)
 		}
-		if change, ok := compareTopic(t, state, there, &c.wrong); ok {
+		if change, ok := compareTopic(t, state, exists, &c.errs); ok {
 			change.DataLoss = dataLoss(change, state.Configs, c.have.TopicDefaults)
 			c.plan.Topics = append(c.plan.Topics, change)
 		}

@@ -8,9 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestPlans: what the cluster has already is not in a plan, and what it cannot do is a mistake of
-// the file.
-func TestPlans(t *testing.T) {
+// TestTopicPlans checks that a plan omits what already matches the cluster, and that an impossible change is reported as an error in the file.
+func TestTopicPlans(t *testing.T) {
 	have := &State{Topics: map[string]TopicState{
 		"a":                  {Replicas: [][]int32{{1, 2}, {2, 1}}, Configs: map[string]string{"cleanup.policy": "compact,delete", "retention.ms": "5"}},
 		"__consumer_offsets": {Internal: true, Replicas: [][]int32{{1}, {1}}, Configs: map[string]string{"cleanup.policy": "compact"}},
@@ -19,7 +18,7 @@ func TestPlans(t *testing.T) {
 		{"a: ", `[]`},
 		{"a: {partitions: 2, replicas: 2, configs: {cleanup.policy: 'compact, delete', retention.ms: 5, segment.ms: ~}}", `[]`},
 		{"a: {partitions: 3}", `[{"action":"change","topic":"a","partitions":{"from":2,"to":3}}]`},
-		{"a: {partitions: 1}", "f:1: topic a has 2 partitions and cannot get fewer (1 partition): Kafka only adds them"},
+		{"a: {partitions: 1}", "f:1: topic a has 2 partitions and cannot shrink (1 partition declared): Kafka can only add partitions"},
 		{"a: {replicas: 3}", `[{"action":"change","topic":"a","replicas":{"from":2,"to":3}}]`},
 		{"a: {configs: {retention.ms: ~, segment.ms: 7}}",
 			`[{"action":"change","topic":"a","configs":[{"key":"retention.ms","from":"5","to":null},{"key":"segment.ms","from":null,"to":"7"}]}]`},
@@ -29,10 +28,10 @@ func TestPlans(t *testing.T) {
 			`"replicas":{"from":0,"to":0},"configs":[{"key":"segment.ms","from":null,"to":"7"}]}]`},
 		{"__consumer_offsets: {partitions: 2, replicas: 2, configs: {cleanup.policy: compact}}",
 			`[{"action":"change","topic":"__consumer_offsets","replicas":{"from":1,"to":2}}]`},
-		{"__consumer_offsets: {partitions: 3}", "f:1: brokers keep a state in topic __consumer_offsets, and would lose it with 3 partitions: it has 2"},
+		{"__consumer_offsets: {partitions: 3}", "f:1: internal topic __consumer_offsets would lose broker state with 3 partitions: it has 2"},
 		{"__consumer_offsets: {configs: {cleanup.policy: ~}}",
-			"f:1: brokers keep a state in topic __consumer_offsets, and would lose it with another cleanup.policy than compact"},
-		{"__transaction_state: ", "f:1: topic __transaction_state is not there yet, and brokers make it themselves when they need it: leave it out until then"},
+			"f:1: internal topic __consumer_offsets would lose broker state with a cleanup.policy other than compact"},
+		{"__transaction_state: ", "f:1: topic __transaction_state is an internal topic that does not exist yet: omit it until the brokers have created it"},
 	} {
 		want, err := Read([]Source{{"f", "topics: {" + c.text + "}"}}, nil)
 		if err != nil {
@@ -46,7 +45,7 @@ func TestPlans(t *testing.T) {
 	}
 }
 
-// TestPrune: only what the files own goes, and only where that is asked for.
+// TestPrune checks that only owned resources are deleted, and only if pruning is requested.
 func TestPrune(t *testing.T) {
 	entry := func(principal, topic string) ACL {
 		r, err := ParseResource("topic:" + topic)
@@ -89,9 +88,9 @@ func TestPrune(t *testing.T) {
 	}
 }
 
-// TestPruneLeavesOtherProgramsAlone: what Kafka Streams and others make for themselves stands in no
-// file, and begins as what a team owns.
-func TestPruneLeavesOtherProgramsAlone(t *testing.T) {
+// TestPruneKeepsApplicationInternalTopics covers topics that Kafka Streams and other applications create for themselves. No file declares them, and
+// they can share a prefix with the topics that a team owns.
+func TestPruneKeepsApplicationInternalTopics(t *testing.T) {
 	have := &State{Topics: map[string]TopicState{
 		"shop-old": {}, "shop-totals-KSTREAM-AGGREGATE-STATE-STORE-0000000002-changelog": {}, "shop-totals-by-day-repartition": {},
 		"_schemas": {}, "_shop": {}, "__consumer_offsets": {Internal: true, Configs: map[string]string{"cleanup.policy": "compact"}},
@@ -117,8 +116,8 @@ func TestPruneLeavesOtherProgramsAlone(t *testing.T) {
 	}
 }
 
-// TestPruneLeavesWhatIsForEverybody: owns: '*' are all users who have a name.
-func TestPruneLeavesWhatIsForEverybody(t *testing.T) {
+// TestPruneKeepsWildcardACLsAndDefaultQuotas checks that owning '*' covers only named users.
+func TestPruneKeepsWildcardACLsAndDefaultQuotas(t *testing.T) {
 	r := Resource{kmsg.ACLResourceTypeTopic, "a", kmsg.ACLResourcePatternTypeLiteral}
 	have := &State{
 		ACLs: []ACL{
@@ -133,9 +132,9 @@ func TestPruneLeavesWhatIsForEverybody(t *testing.T) {
 	}
 }
 
-// TestPruneKeepsWhoRunsIt: owns: '*' is also the user by whom a job applies the files, who could never log in again. What files say
-// of that user holds.
-func TestPruneKeepsWhoRunsIt(t *testing.T) {
+// TestPruneKeepsCallingUser checks that owning '*' does not prune the user that applies the files, which could then never authenticate again. An
+// explicit declaration of that user still applies.
+func TestPruneKeepsCallingUser(t *testing.T) {
 	r := Resource{kmsg.ACLResourceTypeTopic, "a", kmsg.ACLResourcePatternTypeLiteral}
 	have := &State{Users: map[string][]Credential{}, Quotas: map[QuotaEntity]map[string]float64{}, Asker: []string{"ci", "CN=ci"}}
 	for _, user := range []string{"ci", "old"} {
@@ -163,8 +162,8 @@ func TestPruneKeepsWhoRunsIt(t *testing.T) {
 	}
 }
 
-// TestNamesAreNoNumbers: whom an entry or a quota is for is what stands in the file.
-func TestNamesAreNoNumbers(t *testing.T) {
+// TestNumericNamesAreReadVerbatim checks that names in ACLs, quotas and owns are not parsed as numbers.
+func TestNumericNamesAreReadVerbatim(t *testing.T) {
 	d, err := Read([]Source{{"f", "quotas: [{user: 1_000, client: 2024_01, producer_byte_rate: 1_000}]\n" +
 		"acls: [{allow: User:a, operations: read, resource_type: topic, resources: [1e3]}]\nowns: {topics: 0x10}\n"}}, nil)
 	if err != nil {
@@ -172,7 +171,7 @@ func TestNamesAreNoNumbers(t *testing.T) {
 	}
 	q := d.Quotas[0]
 	if (q.QuotaEntity != QuotaEntity{User: "1_000", ClientID: "2024_01"}) || *q.Limits["producer_byte_rate"] != 1000 {
-		t.Errorf("the quota is %+v", q)
+		t.Errorf("got quota %+v", q)
 	}
 	if d.ACLs[0].Name != "1e3" || d.Owns.Topics[0] != "0x10" {
 		t.Errorf("%+v %v", d.ACLs[0], d.Owns)

@@ -8,14 +8,14 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// QuotaChange is what changes about the quota of an entity.
+// QuotaChange is a change to the quotas of an entity.
 type QuotaChange struct {
 	Action Action `json:"action"`
 	QuotaEntity
-	Limits []LimitChange `json:"limits"` // in the order of their keys
+	Limits []LimitChange `json:"limits"` // sorted by key
 }
 
-// LimitChange is a limit before and after; nil is none.
+// LimitChange is the old and new value of a quota limit. nil means no limit.
 type LimitChange struct {
 	Key  string   `json:"key"`
 	From *float64 `json:"from"`
@@ -52,7 +52,7 @@ func compareEntities(a, b QuotaEntity) int {
 	return cmp.Or(cmp.Compare(a.IP, b.IP), cmp.Compare(a.User, b.User), cmp.Compare(a.ClientID, b.ClientID))
 }
 
-// removeOthers wants none of the limits that are there and not named.
+// removeOthers marks for removal every limit that is in have but not in want.
 func removeOthers(want map[string]*float64, have map[string]float64) {
 	for key := range have {
 		if _, named := want[key]; !named {
@@ -65,19 +65,19 @@ func compareQuota(of QuotaEntity, want map[string]*float64, have map[string]floa
 	c := QuotaChange{Action: Change, QuotaEntity: of, Limits: []LimitChange{}}
 	left := len(have)
 	for _, key := range slices.Sorted(maps.Keys(want)) {
-		one := LimitChange{Key: key, To: want[key]}
+		limit := LimitChange{Key: key, To: want[key]}
 		if now, set := have[key]; set {
-			one.From = &now
+			limit.From = &now
 		}
-		if one.From == nil && one.To == nil || one.From != nil && one.To != nil && *one.From == *one.To {
+		if limit.From == nil && limit.To == nil || limit.From != nil && limit.To != nil && *limit.From == *limit.To {
 			continue
 		}
-		if one.To == nil {
+		if limit.To == nil {
 			left--
-		} else if one.From == nil {
+		} else if limit.From == nil {
 			left++
 		}
-		c.Limits = append(c.Limits, one)
+		c.Limits = append(c.Limits, limit)
 	}
 	switch {
 	case len(have) == 0:

@@ -9,17 +9,16 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TopicChange is what changes about a topic.
+// TopicChange is a change to a topic.
 type TopicChange struct {
 	Action Action `json:"action"`
 	Name   string `json:"topic"`
-	// Partitions and Replicas are nil where they stay. Of a new topic they are 0 for the cluster's
-	// defaults.
+	// Partitions and Replicas are nil if unchanged. For a new topic, 0 means the cluster's default.
 	Partitions *NumberChange `json:"partitions,omitempty"`
 	Replicas   *NumberChange `json:"replicas,omitempty"`
-	// Placement are the brokers that each partition shall have, where it has others.
+	// Placement is the desired replica assignment. It is set only if it differs from the current assignment.
 	Placement [][]int32 `json:"placement,omitempty"`
-	// Configs are in the order of their keys.
+	// Configs are sorted by name.
 	Configs []ConfigChange `json:"configs,omitempty"`
 	// DataLoss explains each way in which the change deletes records. It is empty if the change deletes none.
 	DataLoss []string `json:"data_loss,omitempty"`
@@ -27,13 +26,13 @@ type TopicChange struct {
 	At Place `json:"-"`
 }
 
-// NumberChange is a number before and after.
+// NumberChange is the old and new value of a number.
 type NumberChange struct {
 	From int `json:"from"`
 	To   int `json:"to"`
 }
 
-// ConfigChange is a config before and after; nil is the default.
+// ConfigChange is the old and new value of a config. nil means the default.
 type ConfigChange struct {
 	Key  string  `json:"key"`
 	From *string `json:"from"`
@@ -41,30 +40,29 @@ type ConfigChange struct {
 }
 
 // compareTopic reports whether a topic has to change, and how.
-func compareTopic(want Topic, have TopicState, there bool, wrong *Mistakes) (TopicChange, bool) {
+func compareTopic(want Topic, have TopicState, exists bool, errs *Mistakes) (TopicChange, bool) {
 	c := TopicChange{Action: Change, Name: want.Name, At: want.At}
 	switch {
 	case want.Delete:
 		c.Action = Delete
-		return c, there
-	case !there && kafka.InternalTopic(want.Name):
-		*wrong = append(*wrong, Mistake{want.At, "topic " + want.Name + " is not there yet, " +
-			"and brokers make it themselves when they need it: leave it out until then"})
+		return c, exists
+	case !exists && kafka.InternalTopic(want.Name):
+		*errs = append(*errs, Mistake{want.At, "topic " + want.Name + " is an internal topic that does not exist yet: omit it until the brokers have created it"})
 		return c, false
-	case !there:
+	case !exists:
 		c.Action = Create
 		c.Partitions, c.Replicas = &NumberChange{To: want.Partitions}, &NumberChange{To: want.Replicas}
 		c.Configs, c.Placement = compareConfigs(want.Configs, nil), want.Placement
 		return c, true
 	}
 	if have.Internal {
-		keepsState(want, have, wrong)
+		checkInternalTopic(want, have, errs)
 	}
 	if now := len(have.Replicas); want.Partitions > now {
 		c.Partitions = &NumberChange{now, want.Partitions}
 	} else if want.Partitions > 0 && want.Partitions < now {
-		*wrong = append(*wrong, Mistake{want.At, "topic " + want.Name + " has " + count(now, "partition") + " and cannot get fewer (" +
-			count(want.Partitions, "partition") + "): Kafka only adds them"})
+		*errs = append(*errs, Mistake{want.At, "topic " + want.Name + " has " + count(now, "partition") + " and cannot shrink (" +
+			count(want.Partitions, "partition") + " declared): Kafka can only add partitions"})
 	}
 	if len(want.Placement) > 0 && !slices.EqualFunc(want.Placement, have.Replicas, slices.Equal) {
 		c.Placement = want.Placement
@@ -79,29 +77,28 @@ func compareTopic(want Topic, have TopicState, there bool, wrong *Mistakes) (Top
 	return c, c.Partitions != nil || c.Replicas != nil || c.Placement != nil || len(c.Configs) > 0
 }
 
-// keepsState refuses what would lose the state that brokers keep in a topic. A group is in the
-// partition that the number of them gives, and what is not compacted away would be deleted by its age.
-func keepsState(want Topic, have TopicState, wrong *Mistakes) {
-	refuse := func(what string) {
-		*wrong = append(*wrong, Mistake{want.At, "brokers keep a state in topic " + want.Name + ", and would lose it with " + what})
+// checkInternalTopic rejects changes that would lose the state that brokers store in an internal topic. The partition count determines which
+// partition holds a group, and any policy other than compaction would delete live state by age.
+func checkInternalTopic(want Topic, have TopicState, errs *Mistakes) {
+	reject := func(what string) {
+		*errs = append(*errs, Mistake{want.At, "internal topic " + want.Name + " would lose broker state with " + what})
 	}
 	if now := len(have.Replicas); want.Partitions > now {
-		refuse(count(want.Partitions, "partition") + ": it has " + strconv.Itoa(now))
+		reject(count(want.Partitions, "partition") + ": it has " + strconv.Itoa(now))
 	}
-	if to, said := want.Configs[cleanupPolicy]; said && (to == nil || *to != "compact") {
-		refuse("another " + cleanupPolicy + " than compact")
+	if to, specified := want.Configs[cleanupPolicy]; specified && (to == nil || *to != "compact") {
+		reject("a " + cleanupPolicy + " other than compact")
 	}
 }
 
-// throttled are configs that moves of replicas set and take away again.
-var throttled = []string{"leader.replication.throttled.replicas", "follower.replication.throttled.replicas"}
+// throttleConfigs are the configs that a reassignment sets and later removes.
+var throttleConfigs = []string{"leader.replication.throttled.replicas", "follower.replication.throttled.replicas"}
 
-// withDefaults are the configs that are wanted where those that are set and not named shall go back
-// to their defaults.
+// withDefaults returns want, extended to reset every existing override that want does not list, except throttleConfigs.
 func withDefaults(want map[string]*string, have map[string]string) map[string]*string {
 	all := map[string]*string{}
 	for key := range have {
-		if !slices.Contains(throttled, key) {
+		if !slices.Contains(throttleConfigs, key) {
 			all[key] = nil
 		}
 	}
@@ -109,7 +106,7 @@ func withDefaults(want map[string]*string, have map[string]string) map[string]*s
 	return all
 }
 
-// compareConfigs finds the keys whose values differ.
+// compareConfigs returns the configs whose values differ.
 func compareConfigs(want map[string]*string, have map[string]string) []ConfigChange {
 	var changes []ConfigChange
 	for _, key := range slices.Sorted(maps.Keys(want)) {
@@ -124,7 +121,7 @@ func compareConfigs(want map[string]*string, have map[string]string) []ConfigCha
 	return changes
 }
 
-// sameConfig compares values as Kafka reads them: compact, delete is compact,delete.
+// sameConfig compares values after parsing them as Kafka does, so "compact, delete" equals "compact,delete".
 func sameConfig(key string, a, b *string) bool {
 	if a == nil || b == nil || *a == *b {
 		return a == b || a != nil && b != nil

@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// UserChange is a user who is made or deleted, or gets other passwords.
+// UserChange creates or deletes a user, or changes its credentials.
 type UserChange struct {
 	Action Action `json:"action"`
 	Name   string `json:"user"`
-	// Mechanisms are those for which a password is set. Iterations are 0 for Kafka's default.
+	// Mechanisms are the SCRAM mechanisms to set a password for. Iterations is 0 for Kafka's default.
 	Mechanisms []string `json:"mechanisms,omitempty"`
 	Iterations int      `json:"iterations,omitempty"`
-	// Password says where it is (User.Password).
+	// Password is a reference to the password (see User.Password).
 	Password string `json:"-"`
 	At       Place  `json:"-"`
 }
@@ -32,8 +32,8 @@ func (c *comparison) users() {
 	}
 }
 
-// compareUser goes by what a cluster tells of passwords: for which mechanisms there are some, and
-// their iterations. Whether one is another one cannot be seen.
+// compareUser compares only mechanisms and iteration counts, because that is all a cluster reports about credentials. It cannot detect a changed
+// password.
 func compareUser(want User, have []Credential) (UserChange, bool) {
 	c := UserChange{Action: Change, Name: want.Name, Iterations: want.Iterations, Password: want.Password, At: want.At}
 	switch {

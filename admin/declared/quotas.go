@@ -9,26 +9,26 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// QuotaEntity is whom a quota is for: a user, a client id, both together, or an address. A field
-// may be <default>, for all that have no quota of their own.
+// QuotaEntity is the entity that a quota applies to: a user, a client ID, both, or an IP address. A field can be <default>, which matches every
+// entity without a quota of its own.
 type QuotaEntity struct {
 	User     string `json:"user,omitempty"`
 	ClientID string `json:"client_id,omitempty"`
 	IP       string `json:"ip,omitempty"`
 }
 
-// Quota are limits that an entity shall have; those that are nil it shall not have.
+// Quota is the desired limits of an entity. A nil limit is removed.
 type Quota struct {
 	QuotaEntity
 	Limits map[string]*float64
-	Delete bool // all of them
+	Delete bool // removes all limits
 	At     Place
 }
 
-// defaultEntity stands for all users, clients or addresses that have no quota of their own.
+// defaultEntity matches all users, clients or IP addresses without a quota of their own.
 const defaultEntity = "<default>"
 
-// limits are the keys of quotas, and whether they count bytes.
+// limits lists the quota keys, and whether each is measured in bytes.
 var limits = []struct {
 	key   string
 	bytes bool
@@ -43,15 +43,15 @@ func (r *reader) quotas(n *yaml.Node) {
 	}
 }
 
-// quotaOf reads a quota. Whom it is for stands in it, unless it stands with its user.
+// quotaOf reads a quota. The quota specifies its own entity, unless it is nested under a user.
 func (r *reader) quotaOf(n *yaml.Node, of QuotaEntity) {
 	q := Quota{QuotaEntity: of, Limits: map[string]*float64{}, At: r.at(n)}
 	fields := r.limits(&q)
 	inner := append([]field(nil), fields...)
 	fields = append(fields,
-		one("limits", func(n *yaml.Node) { r.object(n, "limits", inner...) }).holding(ScopeUsers),
+		newField("limits", func(n *yaml.Node) { r.object(n, "limits", inner...) }).holding(ScopeUsers),
 		r.entityField("client client_id", &q.ClientID),
-		one("delete", func(n *yaml.Node) { q.Delete = r.yes(n, "delete") }),
+		newField("delete", func(n *yaml.Node) { q.Delete = r.boolean(n, "delete") }),
 		ignored("description"))
 	if of.User == "" {
 		fields = append(fields, r.entityField("user", &q.User), r.entityField("ip", &q.IP))
@@ -64,9 +64,9 @@ func (r *reader) quotaOf(n *yaml.Node, of QuotaEntity) {
 	}
 	switch {
 	case q.QuotaEntity == QuotaEntity{}:
-		r.wrong(n, "the quota does not say whom it is for: write user: NAME, client: NAME or ip: ADDRESS")
+		r.errorf(n, "the quota has no entity: set user: NAME, client: NAME or ip: ADDRESS")
 	case q.IP != "" && q.User+q.ClientID != "":
-		r.wrong(n, "a quota is for an address, or for users and clients")
+		r.errorf(n, "a quota cannot combine ip with user or client")
 	}
 	r.out.Quotas = append(r.out.Quotas, q)
 }
@@ -74,14 +74,14 @@ func (r *reader) quotaOf(n *yaml.Node, of QuotaEntity) {
 // entityField reads one part of a quota's entity. If the part is empty, the quota applies to a broader entity than the file may mean.
 func (r *reader) entityField(names string, to *string) field {
 	what, _, _ := strings.Cut(names, " ")
-	return one(names, func(n *yaml.Node) { *to = r.required(n, what) }).holding(ScopeUsers)
+	return newField(names, func(n *yaml.Node) { *to = r.required(n, what) }).holding(ScopeUsers)
 }
 
-// limits are the fields of a quota that say how much. Those without a value are taken away.
+// limits returns a field for each quota limit. A null value removes the limit.
 func (r *reader) limits(q *Quota) []field {
 	var fields []field
 	for _, l := range limits {
-		f := one(l.key, func(n *yaml.Node) {
+		f := newField(l.key, func(n *yaml.Node) {
 			if isNull(n) {
 				q.Limits[l.key] = nil
 				return
@@ -94,7 +94,7 @@ func (r *reader) limits(q *Quota) []field {
 				number = float64(rate)
 			}
 			if err != nil || !(number > 0) || math.IsInf(number, 0) {
-				r.wrong(n, "%s is %q: write a number above 0%s", l.key, text, map[bool]string{true: ", as 50000000, 50MB or 50MiB"}[l.bytes])
+				r.errorf(n, "invalid %s %q: must be a positive number%s", l.key, text, map[bool]string{true: ", such as 50000000, 50MB or 50MiB"}[l.bytes])
 				return
 			}
 			q.Limits[l.key] = &number
@@ -105,19 +105,19 @@ func (r *reader) limits(q *Quota) []field {
 	return fields
 }
 
-// units are what numbers of bytes may end with, with the factor; an empty one is bytes.
+// units maps each size suffix to its multiplier. No suffix means bytes.
 var units = map[string]float64{
 	"": 1, "B": 1, "KB": 1e3, "MB": 1e6, "GB": 1e9, "KIB": 1 << 10, "MIB": 1 << 20, "GIB": 1 << 30,
 }
 
-// ParseBytes reads a number of bytes above 0, in a second or not: 52428800, 50MB, 50MiB/s.
+// ParseBytes parses a positive size or byte rate, such as 52428800, 50MB or 50MiB/s.
 func ParseBytes(text string) (int64, error) {
 	number := strings.TrimSuffix(strings.TrimSpace(text), "/s")
 	digits := strings.TrimRight(number, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ ")
 	factor, known := units[strings.ToUpper(strings.TrimSpace(number[len(digits):]))]
 	n, err := strconv.ParseFloat(digits, 64)
 	if err != nil || !known || !(n*factor >= 1) || n*factor >= math.MaxInt64 {
-		return 0, errors.New("want bytes a second above 0, as 50000000, 50MB or 50MiB")
+		return 0, errors.New("must be a positive number of bytes per second, such as 50000000, 50MB or 50MiB")
 	}
 	return int64(n * factor), nil
 }

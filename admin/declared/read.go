@@ -12,30 +12,30 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Source is a file that somebody has written.
+// Source is an input file.
 type Source struct{ Name, Text string }
 
-// MaxBytes bounds a file, whose nodes take up to a hundred times its size. 10,000 topics with
-// some configs each are 2 MB.
+// MaxBytes is the maximum size of a file. Parsed nodes use up to 100 times the file size in memory. A file of 10,000 topics with a few configs each
+// is about 2 MB.
 const MaxBytes = 8 << 20
 
-// Read reads files, as one: what stands in several of them must not contradict itself. The error
-// is Mistakes. lookup finds variables of the environment, which files of topicctl may name.
+// Read parses the files into one desired state. Declarations in different files must not conflict. The error is of type Mistakes. lookup resolves the
+// environment variables that topicctl files can refer to.
 func Read(sources []Source, lookup func(string) (string, bool)) (*Desired, error) {
-	d, wrong := &Desired{Unmanaged: Unmanaged{Topics: map[string]bool{}, Users: map[string]bool{}}}, Mistakes{}
+	d, errs := &Desired{Unmanaged: Unmanaged{Topics: map[string]bool{}, Users: map[string]bool{}}}, Mistakes{}
 	for _, s := range sources {
 		if len(s.Text) > MaxBytes {
-			wrong = append(wrong, Mistake{Place{File: s.Name}, "it has more than 8 MiB: make several files of it"})
+			errs = append(errs, Mistake{Place{File: s.Name}, "the file exceeds the limit of 8 MiB: split it into several files"})
 			continue
 		}
-		r := &reader{file: s.Name, left: visits, mistakes: &wrong, out: d, plain: map[string]string{}, skipped: map[*yaml.Node]bool{}}
+		r := &reader{file: s.Name, left: maxVisits, mistakes: &errs, out: d, normalized: map[string]string{}, skipped: map[*yaml.Node]bool{}}
 		r.documents(s.Text, lookup)
 	}
-	d.contradictions(&wrong)
-	return d, wrong.err()
+	d.checkDuplicates(&errs)
+	return d, errs.err()
 }
 
-// documents reads all that are in a file, up to the first that is no YAML.
+// documents reads the YAML documents of a file and stops at the first syntax error.
 func (r *reader) documents(text string, lookup func(string) (string, bool)) {
 	decoder := yaml.NewDecoder(strings.NewReader(text))
 	for empty := true; ; {
@@ -43,13 +43,13 @@ func (r *reader) documents(text string, lookup func(string) (string, bool)) {
 		err := decoder.Decode(&n)
 		if errors.Is(err, io.EOF) {
 			if empty {
-				r.note(&yaml.Node{}, "there is nothing in it")
+				r.note(&yaml.Node{}, "the file is empty")
 				r.gap(&yaml.Node{}, ScopeAll, "the file declares nothing: restore its content, or remove the file")
 			}
 			return
 		}
 		if err != nil {
-			*r.mistakes = append(*r.mistakes, notYAML(r.file, text, err))
+			*r.mistakes = append(*r.mistakes, syntaxError(r.file, text, err))
 			return
 		}
 		if len(n.Content) > 0 && !isNull(n.Content[0]) {
@@ -59,7 +59,7 @@ func (r *reader) documents(text string, lookup func(string) (string, bool)) {
 	}
 }
 
-// document reads one in the form that it has.
+// document detects the format of a document and reads it.
 func (r *reader) document(n *yaml.Node, lookup func(string) (string, bool)) {
 	switch top := r.mapping(n, "the file"); {
 	case !isNull(top.get("apiVersion")) && !isNull(top.get("kind")):
@@ -76,7 +76,7 @@ func (r *reader) document(n *yaml.Node, lookup func(string) (string, bool)) {
 // sections are the top-level fields of kvorum's own format.
 func (r *reader) sections() []field {
 	section := func(scope Scope, names string, read func(*yaml.Node)) field {
-		f := one(names, nil)
+		f := newField(names, nil)
 		f.null = true
 		f.read = func(n *yaml.Node) {
 			if isEmpty(n) {
@@ -89,13 +89,13 @@ func (r *reader) sections() []field {
 	}
 	return []field{
 		section(ScopeTopics, "topics topic", r.topics), section(ScopeUsers, "users user", r.users),
-		section(ScopeUsers, "acls acl", func(n *yaml.Node) { r.acls(n) }), section(ScopeUsers, "quotas quota", r.quotas), one("owns", r.owns),
+		section(ScopeUsers, "acls acl", func(n *yaml.Node) { r.acls(n) }), section(ScopeUsers, "quotas quota", r.quotas), newField("owns", r.owns),
 	}
 }
 
 // isSection reports whether a top-level key belongs to kvorum's own format.
 func (r *reader) isSection(key string) bool {
-	key = plainName(key)
+	key = normalizeName(key)
 	return slices.ContainsFunc(r.sections(), func(f field) bool { return slices.Contains(f.names, key) })
 }
 
@@ -136,49 +136,49 @@ func (r *reader) isTemplate(top mapping, e entry) bool {
 
 var yamlError = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)$`)
 
-// notYAML says where a text is no YAML, and why, if that is one of the usual reasons.
-func notYAML(file, text string, err error) Mistake {
+// syntaxError converts a YAML parser error to an error with a line number, and explains the common causes.
+func syntaxError(file, text string, err error) Mistake {
 	m := Mistake{Place{File: file}, err.Error()}
 	parts := yamlError.FindStringSubmatch(err.Error())
 	if parts == nil {
 		return m
 	}
-	m.Line, _ = strconv.Atoi(parts[1]) // none is 0
-	m.Text = "this is no YAML: " + parts[2]
+	m.Line, _ = strconv.Atoi(parts[1]) // 0 if the error has no line number
+	m.Text = "invalid YAML: " + parts[2]
 	if _, name, ok := strings.Cut(parts[2], "unknown anchor '"); ok && m.Line == 0 {
 		before, _, _ := strings.Cut(text, "*"+strings.TrimSuffix(name, "' referenced"))
 		m.Line = 1 + strings.Count(before, "\n")
 	}
-	m.Line = max(m.Line, 1) // the parser does not count the first one
+	m.Line = max(m.Line, 1) // The parser omits the number for the first line.
 	if lines := strings.Split(text, "\n"); m.Line <= len(lines) {
-		// The parser names the line with the cause, or one beside it.
+		// The parser reports either the offending line or an adjacent one.
 		for i := max(0, m.Line-2); i < min(m.Line+1, len(lines)); i++ {
 			if indent := lines[i][:len(lines[i])-len(strings.TrimLeft(lines[i], " \t"))]; strings.Contains(indent, "\t") {
-				return Mistake{Place{file, i + 1}, "this line begins with a tab, which YAML does not allow: use spaces"}
+				return Mistake{Place{file, i + 1}, "this line is indented with a tab, which YAML does not allow: use spaces"}
 			}
 			if strings.Contains(lines[i], "\u00a0") {
-				return Mistake{Place{file, i + 1}, "this line has a no-break space, which YAML takes for a letter: write a space in its place"}
+				return Mistake{Place{file, i + 1}, "this line has a no-break space, which YAML does not treat as whitespace: replace it with a space"}
 			}
 		}
 	}
 	return m
 }
 
-// contradictions finds what is said twice.
-func (d *Desired) contradictions(wrong *Mistakes) {
+// checkDuplicates reports the topics, users and quota limits that are declared more than once.
+func (d *Desired) checkDuplicates(errs *Mistakes) {
 	topics := map[string]Place{}
 	for _, t := range d.Topics {
-		first, there := topics[t.Name]
-		if there {
-			*wrong = append(*wrong, twice(t.At, "topic "+t.Name, first))
+		first, exists := topics[t.Name]
+		if exists {
+			*errs = append(*errs, duplicateError(t.At, "topic "+t.Name, first))
 			continue
 		}
 		topics[t.Name] = t.At
 	}
 	users := map[string]Place{}
 	for _, u := range d.Users {
-		if first, there := users[u.Name]; there {
-			*wrong = append(*wrong, twice(u.At, "user "+u.Name, first))
+		if first, exists := users[u.Name]; exists {
+			*errs = append(*errs, duplicateError(u.At, "user "+u.Name, first))
 			continue
 		}
 		users[u.Name] = u.At
@@ -191,8 +191,8 @@ func (d *Desired) contradictions(wrong *Mistakes) {
 	for _, q := range d.Quotas {
 		for _, key := range slices.Sorted(maps.Keys(q.Limits)) {
 			at := limit{q.QuotaEntity, key}
-			if first, there := quotas[at]; there {
-				*wrong = append(*wrong, twice(q.At, key+" of this quota", first))
+			if first, exists := quotas[at]; exists {
+				*errs = append(*errs, duplicateError(q.At, key+" of this quota", first))
 				continue
 			}
 			quotas[at] = q.At
@@ -200,10 +200,10 @@ func (d *Desired) contradictions(wrong *Mistakes) {
 	}
 }
 
-func twice(at Place, what string, first Place) Mistake {
+func duplicateError(at Place, what string, first Place) Mistake {
 	where := "line " + strconv.Itoa(first.Line)
 	if first.File != at.File {
 		where = first.File + ":" + strconv.Itoa(first.Line)
 	}
-	return Mistake{at, what + " is declared twice, first in " + where + ": which one counts?"}
+	return Mistake{at, what + " is declared twice, first at " + where}
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// shown is what was read, a line for each topic.
-func shown(d *Desired) string {
+// formatTopics returns one line for each topic that was read.
+func formatTopics(d *Desired) string {
 	var lines []string
 	for _, t := range d.Topics {
 		line := fmt.Sprintf("%s %d %d", t.Name, t.Partitions, t.Replicas)
@@ -28,8 +28,8 @@ func shown(d *Desired) string {
 	return strings.Join(lines, "\n")
 }
 
-// TestWaysToWriteTopics: people guess how to write it, and the same is read.
-func TestWaysToWriteTopics(t *testing.T) {
+// TestEquivalentTopicSyntax checks that the forms that users are likely to try all produce the same result.
+func TestEquivalentTopicSyntax(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"topics:\n  a:\n    partitions: 3\n    replicas: 2\n    configs:\n      retention.ms: 1000\n", "a 3 2 retention.ms=1000"},
 		{"topics:\n- name: a\n  partitions: 3\n  replication_factor: 2\n  config: {retention.ms: '1000'}\n", "a 3 2 retention.ms=1000"},
@@ -45,66 +45,67 @@ func TestWaysToWriteTopics(t *testing.T) {
 			"retention.ms: 604_800_000, min.cleanable.dirty.ratio: 0.5, segment.ms: ~, follower.replication.throttled.replicas: ''}}}",
 			"a 0 0 cleanup.policy=compact,delete follower.replication.throttled.replicas= min.cleanable.dirty.ratio=0.5 preallocate=true " +
 				"retention.ms=604800000 segment.bytes=1073741824 segment.ms"},
-		{"topics: [2024_01, {name: 1e3}, {name: True}, {topic: 0x10}]", "2024_01 0 0\n1e3 0 0\nTrue 0 0\n0x10 0 0"}, // names are no numbers
+		{"topics: [2024_01, {name: 1e3}, {name: True}, {topic: 0x10}]", "2024_01 0 0\n1e3 0 0\nTrue 0 0\n0x10 0 0"}, // Names are not parsed as numbers.
 		{"", ""},
 	} {
 		d, err := Read([]Source{{"f", c.text}}, nil)
-		if err != nil || shown(d) != c.want {
-			t.Errorf("%s\n%v\n%s\nwant\n%s", c.text, err, shown(d), c.want)
+		if err != nil || formatTopics(d) != c.want {
+			t.Errorf("%s\n%v\n%s\nwant\n%s", c.text, err, formatTopics(d), c.want)
 		}
 	}
 }
 
-// TestMistakesNameTheirLine, and what was likely meant.
-func TestMistakesNameTheirLine(t *testing.T) {
+// TestErrorsIncludeLineNumber checks that each error has the line number and, if possible, a suggestion.
+func TestErrorsIncludeLineNumber(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"topics:\n  a:\n    partitons: 3\n", "f:3: topic a has no field partitons: did you mean partitions?"},
 		{"topcis: {a: }", "f:1: the file has no field topcis: did you mean topics?"},
-		{"topics:\n  a:\n    partitions: 3\n    partitions: 4\n", "f:4: partitions is here twice, first in line 3: which one counts?"},
-		{"topics:\n  a:\n    replicas: 3\n    replicationFactor: 4\n", "f:4: replicationFactor is here twice, first in line 3: which one counts?"},
-		{"topics:\n  a:\n  b:\n  a:\n", "f:4: a is here twice, first in line 2: which one counts?"},
-		{"topics: [a]\n---\ntopics: [a]\n", "f:3: topic a is declared twice, first in line 1: which one counts?"},
-		{"topics:\n  a:\n\t  partitions: 3\n", "f:3: this line begins with a tab, which YAML does not allow: use spaces"},
-		{"topics:\n  a: {partitions: 0}\n", `f:2: partitions is "0": write a whole number from 1 on`},
-		{"topics:\n  a: {partitions: many, replicas: 2.5}\n", `f:2: partitions is "many": write a whole number from 1 on` + "\n" +
-			`f:2: replicas is "2.5": write a whole number from 1 on`},
-		{"topics:\n  a: 3\n", "f:2: topic a is no mapping: write its fields below it, each as NAME: VALUE"},
-		{"topics:\n- partitions: 3\n", "f:2: this topic has no name: write name: NAME"},
-		{"topics: ['']\n", "f:1: this topic has no name: write name: NAME"},
-		{"users: ''\n", "f:1: this user has no name: write name: NAME"},
+		{"topics:\n  a:\n    partitions: 3\n    partitions: 4\n", "f:4: duplicate key partitions, first defined on line 3"},
+		{"topics:\n  a:\n    replicas: 3\n    replicationFactor: 4\n", "f:4: duplicate key replicationFactor, first defined on line 3"},
+		{"topics:\n  a:\n  b:\n  a:\n", "f:4: duplicate key a, first defined on line 2"},
+		{"topics: [a]\n---\ntopics: [a]\n", "f:3: topic a is declared twice, first at line 1"},
+		{"topics:\n  a:\n\t  partitions: 3\n", "f:3: this line is indented with a tab, which YAML does not allow: use spaces"},
+		{"topics:\n  a: {partitions: 0}\n", `f:2: invalid partitions "0": must be an integer of at least 1`},
+		{"topics:\n  a: {partitions: many, replicas: 2.5}\n", `f:2: invalid partitions "many": must be an integer of at least 1` + "\n" +
+			`f:2: invalid replicas "2.5": must be an integer of at least 1`},
+		{"topics:\n  a: 3\n", "f:2: topic a must be a mapping: put its fields below it, each as NAME: VALUE"},
+		{"topics:\n- partitions: 3\n", "f:2: this topic has no name: set name: NAME"},
+		{"topics: ['']\n", "f:1: this topic has no name: set name: NAME"},
+		{"users: ''\n", "f:1: this user has no name: set name: NAME"},
 		{"kind: KafkaTopic\napiVersion: v1\nmetadata: {name: ~}\n", "f:1: this KafkaTopic has no metadata.name"},
 		{
 			"kind: KafkaTopic\napiVersion: v1\nmetadata: {name: a}\nspec: {topicName: ''}\n",
-			"f:4: topicName is empty: leave it out where metadata.name is the topic's name",
+			"f:4: topicName is empty: omit it if metadata.name is the topic name",
 		},
-		{"topics:\n  a: {delete: maybe}\n", `f:2: delete is "maybe": write true or false`},
-		{"topics:\n  a: {configs: {retention.ms: {days: 7}}}\n", "f:2: retention.ms has no value of its own: write it behind the colon"},
-		{"topics:\n  a: *gone\n", "f:2: this is no YAML: unknown anchor 'gone' referenced"},
-		{"topics:\n  a:\u00a0{}\n  b: {}\n", "f:2: this line has a no-break space, which YAML takes for a letter: write a space in its place"},
-		{"topics:\n  a: [\n", "f:2: this is no YAML: did not find expected node content"},
-		{"- a\n- b\n", "f:1: the file is no mapping: write its fields below it, each as NAME: VALUE"},
-		{"topics:\n  ? [a, b]\n  : {}\n", "f:2: a name is wanted here, not a list or a mapping"},
-		{"users: {a: {password: secret}}", "f:1: the password of user a stands in the file, where many can read it: put it into a variable or a file of its own, " +
-			"and write password: env:A_PASSWORD, or file:PATH"},
-		{"users: {a: {mechanism: plain}}", `f:1: "plain" is no mechanism of SCRAM: write SCRAM-SHA-256 or SCRAM-SHA-512`},
-		{"acls:\n- allow: billing\n  consume: topic:a\n", `f:2: "billing" is no principal: write User:billing`},
-		{"acls:\n- consume: topic:a\n", "f:2: the entry does not say who: write allow: User:NAME, or deny"},
-		{"acls:\n- {allow: User:a, resources: topic:a}\n", "f:2: the entry does not say what may be done: write operations: [read]"},
-		{"acls:\n- {allow: User:a, operations: [raed], resources: topic:a}\n", `f:2: "raed" is no operation: did you mean read?` +
-			"\nf:2: the entry does not say what may be done: write operations: [read]"},
-		{"acls:\n- {allow: User:a, operations: write, resources: group:a}\n", "f:2: write is nothing that is done with a group"},
+		{"topics:\n  a: {delete: maybe}\n", `f:2: invalid delete "maybe": must be true or false`},
+		{"topics:\n  a: {configs: {retention.ms: {days: 7}}}\n", "f:2: retention.ms requires a single value after the colon"},
+		{"topics:\n  a: *gone\n", "f:2: invalid YAML: unknown anchor 'gone' referenced"},
+		{"topics:\n  a:\u00a0{}\n  b: {}\n", "f:2: this line has a no-break space, which YAML does not treat as whitespace: replace it with a space"},
+		{"topics:\n  a: [\n", "f:2: invalid YAML: did not find expected node content"},
+		{"- a\n- b\n", "f:1: the file must be a mapping: put its fields below it, each as NAME: VALUE"},
+		{"topics:\n  ? [a, b]\n  : {}\n", "f:2: a key must be a name, not a list or a mapping"},
+		{"users: {a: {password: secret}}", "f:1: the password of user a is in plain text, which exposes it to all readers of the file: move it to an environment " +
+			"variable or a separate file, and set password: env:A_PASSWORD or file:PATH"},
+		{"users: {a: {mechanism: plain}}", `f:1: unknown SCRAM mechanism "plain": use SCRAM-SHA-256 or SCRAM-SHA-512`},
+		{"acls:\n- allow: billing\n  consume: topic:a\n", `f:2: invalid principal "billing": use User:billing`},
+		{"acls:\n- consume: topic:a\n", "f:2: the ACL has no principal: set allow: User:NAME or deny: User:NAME"},
+		{"acls:\n- {allow: User:a, resources: topic:a}\n", "f:2: the ACL has no operations: set, for example, operations: [read]"},
+		{"acls:\n- {allow: User:a, operations: [raed], resources: topic:a}\n", `f:2: unknown operation "raed": did you mean read?` +
+			"\nf:2: the ACL has no operations: set, for example, operations: [read]"},
+		{"acls:\n- {allow: User:a, operations: write, resources: group:a}\n", "f:2: operation write does not apply to a group"},
 		{"acls:\n- {allow: User:a, operations: write, resources: a}\n",
-			`f:2: "a" is no resource: write topic:NAME, group:NAME, transactional-id:NAME, cluster, delegation-token:ID or user:User:NAME` +
-				"\nf:2: the entry does not say what it is about: write resources: [topic:NAME], or produce or consume in its place"},
-		{"quotas: [{producer_byte_rate: 5}]", "f:1: the quota does not say whom it is for: write user: NAME, client: NAME or ip: ADDRESS"},
-		{"quotas:\n- {user: a, producer_byte_rate: 5 apples}\n", `f:2: producer_byte_rate is "5 apples": write a number above 0, as 50000000, 50MB or 50MiB`},
+			`f:2: invalid resource "a": use topic:NAME, group:NAME, transactional-id:NAME, cluster, delegation-token:ID or user:User:NAME` +
+				"\nf:2: the ACL has no resources: set resources: [topic:NAME], or use produce or consume"},
+		{"quotas: [{producer_byte_rate: 5}]", "f:1: the quota has no entity: set user: NAME, client: NAME or ip: ADDRESS"},
+		{"quotas:\n- {user: a, producer_byte_rate: 5 apples}\n",
+			`f:2: invalid producer_byte_rate "5 apples": must be a positive number, such as 50000000, 50MB or 50MiB`},
 		{"quotas:\n- {user: a, request_percentage: 5}\n- {user: a, request_percentage: 6}\n",
-			"f:3: request_percentage of this quota is declared twice, first in line 2: which one counts?"},
-		{"owns: {topics: 'a*b'}", `f:1: "a*b": a * stands for the rest of a name, and only at its end`},
+			"f:3: request_percentage of this quota is declared twice, first at line 2"},
+		{"owns: {topics: 'a*b'}", `f:1: invalid pattern "a*b": * is allowed only at the end`},
 		{"apiVersion: v1\nkind: KafkaTopic\nmetadata: {name: a}\nspec: {partition: 3}\n", "f:4: the spec of a has no field partition: did you mean partitions?"},
-		{"meta: {name: a}\nspec:\n  partitions: $N\n  placement: {strategy: in-rack}\n", "f:3: there is no variable N\n" +
-			"f:4: placement in-rack is not known here: write any, which leaves it to the cluster, or static with staticAssignments"},
-		{"x-a: &a\n  <<: *a\ntopics: {t: *a}\n", "f:1: this merges more than 20 mappings into each other"},
+		{"meta: {name: a}\nspec:\n  partitions: $N\n  placement: {strategy: in-rack}\n", "f:3: the variable N is not set\n" +
+			"f:4: unsupported placement strategy in-rack: use any to let the cluster assign replicas, or static with staticAssignments"},
+		{"x-a: &a\n  <<: *a\ntopics: {t: *a}\n", "f:1: merges are nested more than 20 levels deep"},
 	} {
 		_, err := Read([]Source{{"f", c.text}}, func(string) (string, bool) { return "", false })
 		if err == nil || err.Error() != c.want {
@@ -113,8 +114,8 @@ func TestMistakesNameTheirLine(t *testing.T) {
 	}
 }
 
-// TestAliasesThatExplode cost no more than the largest file.
-func TestAliasesThatExplode(t *testing.T) {
+// TestAliasExpansionIsBounded checks that exponentially expanding aliases cost no more than the largest allowed file.
+func TestAliasExpansionIsBounded(t *testing.T) {
 	var text strings.Builder
 	text.WriteString("x-0: &m0 {retention.ms: 1}\n")
 	for i := 1; i <= 15; i++ {
@@ -122,7 +123,7 @@ func TestAliasesThatExplode(t *testing.T) {
 	}
 	text.WriteString("topics: {a: {configs: *m15}}\n")
 	_, err := Read([]Source{{"f", text.String()}}, nil)
-	if err == nil || !strings.Contains(err.Error(), "too much for one file") {
+	if err == nil || !strings.Contains(err.Error(), "too large after expanding aliases") {
 		t.Errorf("%v", err)
 	}
 }

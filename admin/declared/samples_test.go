@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write testdata/*.plan anew")
+var rewrite = flag.Bool("rewrite", false, "regenerate testdata/*.plan")
 
-// TestSamples: files of each form become the plan that stands beside them.
+// TestSamples checks that the sample file of each format produces the plan in the matching .plan file.
 func TestSamples(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.yaml")
 	if err != nil || len(files) == 0 {
@@ -45,11 +45,11 @@ func TestSamples(t *testing.T) {
 	}
 }
 
-// lines are things as JSON, one a line.
-func lines[T any](t *testing.T, things []T) string {
+// lines returns the values as JSON, one per line.
+func lines[T any](t *testing.T, values []T) string {
 	var text strings.Builder
-	for _, one := range things {
-		line, err := json.Marshal(one)
+	for _, v := range values {
+		line, err := json.Marshal(v)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,43 +1,43 @@
 package declared
 
-// State is what a cluster has, as far as a plan asks for it (Desired.Needs).
+// State is the part of a cluster's current state that a plan needs (see Desired.Needs).
 type State struct {
 	Topics map[string]TopicState
 	// TopicDefaults are the values of RetentionConfigs for a topic that does not override them. A missing key is unknown.
 	TopicDefaults map[string]string
 	Users         map[string][]Credential
 	ACLs          []ACL
-	// NoAuthorizer: the cluster has no access control list.
+	// NoAuthorizer is set if the cluster has no authorizer, and therefore no ACLs.
 	NoAuthorizer bool
 	Quotas       map[QuotaEntity]map[string]float64
-	// Asker are the names by which the cluster may know who asks. A plan does not prune that user, who could not log in any
-	// more to mend it.
+	// Asker lists the names under which the cluster may know the calling user. A plan does not prune that user, because it could then no longer
+	// authenticate to undo the change.
 	Asker []string
 }
 
-// TopicState is a topic as it is.
+// TopicState is the current state of a topic.
 type TopicState struct {
 	Internal bool
-	// Replicas are the brokers of each partition, the preferred leader first.
+	// Replicas lists the brokers of each partition, preferred leader first.
 	Replicas [][]int32
-	// Configs are those that were set for the topic.
+	// Configs are the topic's config overrides.
 	Configs map[string]string
 }
 
-// Credential is how a user can log in.
+// Credential describes a SCRAM credential of a user.
 type Credential struct {
 	Mechanism  string
 	Iterations int
 }
 
-// Needs are the parts of a cluster's state that a plan asks for.
+// Needs specifies which parts of a cluster's state a plan requires.
 type Needs struct {
 	Topics, Users, ACLs, Quotas bool
-	// Topic reports whether one is needed; nil needs all. Of the others who asks may see less.
+	// Topic reports whether a topic is needed. If it is nil, all topics are needed. The caller may have fewer permissions on the other topics.
 	Topic func(name string) bool
 }
 
-// Needs says which parts there have to be.
+// Needs returns the parts of the cluster's state that Compare requires for d.
 func (d *Desired) Needs() Needs {
 	owns := len(d.Owns.Users) > 0
 	named := map[string]bool{}

@@ -8,8 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// topicctl reads a file of topicctl's: a topic, entries of the access control list, or a user. That
-// of the cluster is passed over.
+// topicctl reads a topicctl document that declares a topic, ACLs or a user. It skips a cluster config.
 func (r *reader) topicctl(document mapping) {
 	n, meta, spec := document.node, r.mapping(document.get("meta"), "meta"), r.mapping(document.get("spec"), "the spec")
 	r.extraFields(document, "meta", "spec")
@@ -18,7 +17,7 @@ func (r *reader) topicctl(document mapping) {
 	}
 	name := r.textOrNone(meta.get("name"), "meta.name")
 	if name == "" {
-		r.wrong(n, "this file has no meta.name")
+		r.errorf(n, "this file has no meta.name")
 		return
 	}
 	switch at := r.at(n); {
@@ -28,7 +27,7 @@ func (r *reader) topicctl(document mapping) {
 		if isEmpty(spec.get("acls")) {
 			r.gap(n, ScopeUsers, "acls is empty: restore its content, or remove the document")
 		}
-		r.object(spec.node, "the spec", one("acls", func(n *yaml.Node) { r.acls(n) }))
+		r.object(spec.node, "the spec", newField("acls", func(n *yaml.Node) { r.acls(n) }))
 	case has("authentication", "mechanism", "password"):
 		r.topicctlUser(spec.node, User{Name: name, At: at})
 	default:
@@ -40,12 +39,12 @@ func (r *reader) topicctlTopic(spec *yaml.Node, t Topic) {
 	minutes, minutesAt := 0, spec
 	t.Configs = map[string]*string{}
 	r.object(spec, "the spec of "+t.Name,
-		one("partitions", func(n *yaml.Node) { t.Partitions = r.number(n, "partitions", 1) }),
-		one("replicationFactor", func(n *yaml.Node) { t.Replicas = r.number(n, "replicationFactor", 1) }),
-		one("settings", func(n *yaml.Node) { t.Configs = r.configs(n) }).holding(ScopeTopics),
-		one("placement", func(n *yaml.Node) { r.placement(n, &t) }),
-		one("migration", r.migration),
-		one("retentionMinutes", func(n *yaml.Node) { minutes, minutesAt = r.number(n, "retentionMinutes", 0), n }).holding(ScopeTopics))
+		newField("partitions", func(n *yaml.Node) { t.Partitions = r.number(n, "partitions", 1) }),
+		newField("replicationFactor", func(n *yaml.Node) { t.Replicas = r.number(n, "replicationFactor", 1) }),
+		newField("settings", func(n *yaml.Node) { t.Configs = r.configs(n) }).holding(ScopeTopics),
+		newField("placement", func(n *yaml.Node) { r.placement(n, &t) }),
+		newField("migration", r.migration),
+		newField("retentionMinutes", func(n *yaml.Node) { minutes, minutesAt = r.number(n, "retentionMinutes", 0), n }).holding(ScopeTopics))
 	if t.Partitions == 0 { // topicctl requires the field, so the file is probably truncated.
 		r.gap(spec, ScopeAll, "topic %s has no partitions field, which topicctl requires: add the field", t.Name)
 	}
@@ -56,76 +55,78 @@ func (r *reader) topicctlTopic(spec *yaml.Node, t Topic) {
 	}
 	if minutes > 0 { // For topicctl, 0 means that the field is not set.
 		if t.Configs["retention.ms"] != nil {
-			r.wrong(minutesAt, "retentionMinutes and retention.ms of the settings say the same: which one counts?")
+			r.errorf(minutesAt, "retentionMinutes conflicts with retention.ms in settings: set only one of them")
 		}
 		t.Configs["retention.ms"] = new(strconv.FormatInt(int64(minutes)*60_000, 10))
 	}
 	if n := len(t.Placement); n > 0 && t.Partitions > 0 && n != t.Partitions {
-		r.wrong(spec, "staticAssignments are for %s, and the topic shall have %d", count(n, "partition"), t.Partitions)
+		r.errorf(spec, "staticAssignments lists %s, but the topic declares %d", count(n, "partition"), t.Partitions)
 	}
 	r.out.Topics = append(r.out.Topics, t)
 }
 
-// migration says how replicas move.
+// migration reads the limits for reassignments.
 func (r *reader) migration(n *yaml.Node) {
 	r.object(n, "migration",
-		one("throttleMB", func(n *yaml.Node) {
-			r.out.Throttle = leastOf(r.out.Throttle, int64(r.number(n, "throttleMB", 0))*1_000_000)
+		newField("throttleMB", func(n *yaml.Node) {
+			r.out.Throttle = minNonZero(r.out.Throttle, int64(r.number(n, "throttleMB", 0))*1_000_000)
 		}),
-		one("partitionBatchSize", func(n *yaml.Node) {
-			r.out.AtOnce = leastOf(r.out.AtOnce, r.number(n, "partitionBatchSize", 0))
+		newField("partitionBatchSize", func(n *yaml.Node) {
+			r.out.AtOnce = minNonZero(r.out.AtOnce, r.number(n, "partitionBatchSize", 0))
 		}))
 }
 
-// leastOf is the lesser one of two, of which 0 is none.
-func leastOf[N int | int64](a, b N) N {
+// minNonZero returns the smaller of a and b, treating 0 as unset.
+func minNonZero[N int | int64](a, b N) N {
 	if a == 0 || b == 0 {
 		return a + b
 	}
 	return min(a, b)
 }
 
-// placement reads where replicas are to be.
+// placement reads the replica placement strategy.
 func (r *reader) placement(n *yaml.Node, t *Topic) {
 	strategy := &yaml.Node{}
 	r.object(n, "placement", ignored("picker", "staticRackAssignments"),
-		one("strategy", func(n *yaml.Node) { strategy = n }),
-		one("staticAssignments", func(n *yaml.Node) { t.Placement = r.brokers(n) }))
+		newField("strategy", func(n *yaml.Node) { strategy = n }),
+		newField("staticAssignments", func(n *yaml.Node) { t.Placement = r.brokers(n) }))
 	switch strategy.Value {
 	case "", "any":
 	case "static":
 		if len(t.Placement) == 0 || slices.ContainsFunc(t.Placement, func(replicas []int32) bool { return len(replicas) == 0 }) {
-			r.wrong(strategy, "placement static needs staticAssignments with at least one broker for each partition")
+			r.errorf(strategy, "placement static needs staticAssignments with at least one broker for each partition")
 		}
 		return
 	default:
-		r.wrong(strategy, "placement %s is not known here: write any, which leaves it to the cluster, or static with staticAssignments", strategy.Value)
+		r.errorf(strategy, "unsupported placement strategy %s: use any to let the cluster assign replicas, or static with staticAssignments", strategy.Value)
 	}
 	t.Placement = nil
 }
 
-// brokers reads the brokers of each partition.
+// brokers reads the replica list of each partition.
 func (r *reader) brokers(n *yaml.Node) [][]int32 {
 	var all [][]int32
 	for _, partition := range r.items(n) {
 		var replicas []int32
 		for _, broker := range r.items(partition) {
-			replicas = append(replicas, int32(r.number(broker, "the id of a broker", 0)))
+			replicas = append(replicas, int32(r.number(broker, "broker ID", 0)))
 		}
 		all = append(all, replicas)
 	}
 	return all
 }
 
-// topicctlUser reads both forms that users have had.
+// topicctlUser reads a user in either of topicctl's two formats.
 func (r *reader) topicctlUser(spec *yaml.Node, u User) {
 	mechanism := func(n *yaml.Node) { u.Mechanisms = r.scram(n) }
 	password := func(n *yaml.Node) { u.Password = r.password(n, u.Name) }
 	r.object(spec, "the spec of "+u.Name,
-		one("name", func(n *yaml.Node) { u.Name = r.text(n, "name") }).holding(ScopeUsers),
-		one("mechanism", mechanism), one("password", password),
-		one("iterations", func(n *yaml.Node) { u.Iterations = r.number(n, "iterations", 4096) }),
-		one("authentication", func(n *yaml.Node) { r.object(n, "authentication", one("type", mechanism), one("password", password)) }),
-		one("authorization", func(n *yaml.Node) { r.authorization(n, strings.TrimSpace(u.Name)) }).holding(ScopeUsers))
+		newField("name", func(n *yaml.Node) { u.Name = r.text(n, "name") }).holding(ScopeUsers),
+		newField("mechanism", mechanism), newField("password", password),
+		newField("iterations", func(n *yaml.Node) { u.Iterations = r.number(n, "iterations", 4096) }),
+		newField("authentication", func(n *yaml.Node) {
+			r.object(n, "authentication", newField("type", mechanism), newField("password", password))
+		}),
+		newField("authorization", func(n *yaml.Node) { r.authorization(n, strings.TrimSpace(u.Name)) }).holding(ScopeUsers))
 	r.addUser(u)
 }

@@ -9,21 +9,21 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// text is a scalar to the letter: a topic 2024_01 is no number.
+// text returns a scalar verbatim, so that a topic named 2024_01 is not read as a number.
 func (r *reader) text(n *yaml.Node, what string) string {
-	for _, name := range r.emptyVariables(followed(n).Value) {
+	for _, name := range r.emptyVariables(resolveAlias(n).Value) {
 		r.gap(n, ScopeAll, "the variable %s in %s is empty: set the variable, or remove it from the file", name, what)
 	}
 	return r.scalar(n, what, func(n *yaml.Node) string { return n.Value })
 }
 
-// value is a scalar as Kafka reads it (written).
+// value returns a scalar in the form that Kafka expects (see kafkaValue).
 func (r *reader) value(n *yaml.Node, what string) string {
 	// An empty variable would turn retention.ms: ${SECONDS}000 into 0.
-	for _, name := range r.emptyVariables(followed(n).Value) {
-		r.wrong(n, "the variable %s in %s is empty: set the variable", name, what)
+	for _, name := range r.emptyVariables(resolveAlias(n).Value) {
+		r.errorf(n, "the variable %s in %s is empty: set the variable", name, what)
 	}
-	return r.scalar(n, what, written)
+	return r.scalar(n, what, kafkaValue)
 }
 
 // emptyVariables returns the variables in a text that are set to the empty string.
@@ -41,26 +41,26 @@ func (r *reader) emptyVariables(text string) (names []string) {
 }
 
 func (r *reader) scalar(n *yaml.Node, what string, read func(*yaml.Node) string) string {
-	if n = followed(n); n.Kind != yaml.ScalarNode || isNull(n) {
-		r.wrong(n, "%s has no value of its own: write it behind the colon", what)
+	if n = resolveAlias(n); n.Kind != yaml.ScalarNode || isNull(n) {
+		r.errorf(n, "%s requires a single value after the colon", what)
 		return ""
 	}
 	if r.lookup != nil {
-		return r.expanded(n, read(n))
+		return r.expandVariables(n, read(n))
 	}
 	return read(n)
 }
 
 // required is like text, for a field where an empty value would silently select something else.
 func (r *reader) required(n *yaml.Node, what string) string {
-	if n = followed(n); isNull(n) || n.Kind == yaml.ScalarNode && n.Value == "" {
-		r.wrong(n, "%s is empty: set a value, or remove the field", what)
+	if n = resolveAlias(n); isNull(n) || n.Kind == yaml.ScalarNode && n.Value == "" {
+		r.errorf(n, "%s is empty: set a value, or remove the field", what)
 		return ""
 	}
 	return r.text(n, what)
 }
 
-// textOrNone is like text, and "" where there is no value.
+// textOrNone is like text, but returns "" for a null value.
 func (r *reader) textOrNone(n *yaml.Node, what string) string {
 	if isNull(n) {
 		return ""
@@ -70,20 +70,20 @@ func (r *reader) textOrNone(n *yaml.Node, what string) string {
 
 var variables = regexp.MustCompile(`\$(?:\{\w+\}|\w+)`)
 
-// expanded is a text of a node with the values of the variables that it names.
-func (r *reader) expanded(n *yaml.Node, text string) string {
+// expandVariables replaces the variable references in text, which comes from node n, with their values.
+func (r *reader) expandVariables(n *yaml.Node, text string) string {
 	return variables.ReplaceAllStringFunc(text, func(name string) string {
 		value, set := r.lookup(strings.Trim(name, "${}"))
 		if !set {
-			r.wrong(n, "there is no variable %s", strings.Trim(name, "${}"))
+			r.errorf(n, "the variable %s is not set", strings.Trim(name, "${}"))
 		}
 		return value
 	})
 }
 
-// written is a scalar as Kafka reads it. Programs that write YAML make 1.073741824e+09 of large
-// numbers, and people 1_000_000 and True.
-func written(n *yaml.Node) string {
+// kafkaValue converts a scalar to the form that Kafka expects. YAML generators write large numbers as 1.073741824e+09, and users write 1_000_000 and
+// True.
+func kafkaValue(n *yaml.Node) string {
 	text := strings.TrimSpace(n.Value)
 	switch n.ShortTag() {
 	case "!!int":
@@ -106,28 +106,28 @@ func written(n *yaml.Node) string {
 	return n.Value
 }
 
-// number reads a whole one from least on.
-func (r *reader) number(n *yaml.Node, what string, least int) int {
+// number reads an integer that is at least minimum.
+func (r *reader) number(n *yaml.Node, what string, minimum int) int {
 	text := r.value(n, what)
 	if text == "" {
 		return 0
 	}
 	number, err := strconv.ParseInt(strings.TrimSpace(text), 10, 32)
-	if err != nil || int(number) < least {
-		r.wrong(n, "%s is %q: write a whole number from %d on", what, text, least)
+	if err != nil || int(number) < minimum {
+		r.errorf(n, "invalid %s %q: must be an integer of at least %d", what, text, minimum)
 		return 0
 	}
 	return int(number)
 }
 
-// yes reads true or false.
-func (r *reader) yes(n *yaml.Node, what string) bool {
+// boolean reads a boolean.
+func (r *reader) boolean(n *yaml.Node, what string) bool {
 	switch text := strings.ToLower(r.text(n, what)); text {
 	case "true", "yes", "on":
 		return true
 	case "false", "no", "off", "":
 	default:
-		r.wrong(n, "%s is %q: write true or false", what, text)
+		r.errorf(n, "invalid %s %q: must be true or false", what, text)
 	}
 	return false
 }

@@ -1,4 +1,4 @@
-# What the shop's cluster has.
+# The desired state of the shop's cluster.
 owns:
   topics: ['shop-*']
   users: [shop, 'shop-*']

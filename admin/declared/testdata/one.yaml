@@ -1,4 +1,4 @@
-# For a cluster of one broker.
+# For a single-broker cluster.
 topics:
   orders: {partitions: 3, replicas: 1, configs: {cleanup.policy: compact, retention.ms: 5000, min.cleanable.dirty.ratio: 0.3}}
   "010":

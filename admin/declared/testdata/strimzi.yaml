@@ -37,7 +37,7 @@ spec:
   authorization:
     type: simple
     acls:
-      # reads invoices with any group of the clerks
+      # consumes invoices with any clerk- group
       - resource:
           type: topic
           name: invoices
@@ -78,7 +78,7 @@ kind: Secret
 metadata:
   name: clerk-login
 ---
-# made by an older operator for the brokers' own topic
+# created by an older operator for an internal topic
 apiVersion: kafka.strimzi.io/v1beta2
 kind: KafkaTopic
 metadata:
