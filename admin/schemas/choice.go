@@ -13,37 +13,37 @@ import (
 	"kvorum/admin/schemas/jsonvalue"
 )
 
-// ofTopic is the choice of the subject that serializers use by default: TOPIC-value or TOPIC-key.
-const ofTopic = "topic"
+// topicSubject selects the subject that serializers use by default: TOPIC-value or TOPIC-key.
+const topicSubject = "topic"
 
-// Choice says which schema keys or values are written by.
+// Choice selects the schema used to encode keys or values.
 type Choice struct {
-	// ID is that of the registry; 0 for none.
+	// ID is the schema ID in the registry, or 0.
 	ID int
-	// Subject has the schema if there is no ID; empty for that of the topic.
+	// Subject is the subject to look up if ID is 0. If it is empty, the topic's default subject is used.
 	Subject string
-	// Version is the subject's, -1 for the latest.
+	// Version is the subject version, or -1 for the latest.
 	Version int
-	// File is where a schema is, and Text what stands there. Subject has to know it, unless Register lets it be registered.
+	// File is the path of a schema file, and Text is its content. The schema must already be registered under Subject, unless Register is set.
 	File, Text string
 	Register   bool
-	// Message is the name of a Protobuf message; empty for the first one of its file.
+	// Message is the name of a Protobuf message. If it is empty, the first message in the file is used.
 	Message string
 }
 
-// ParseChoice reads topic, ID, SUBJECT, SUBJECT:VERSION or @FILE. Nothing is read of the file.
+// ParseChoice parses "topic", ID, SUBJECT, SUBJECT:VERSION or @FILE. It does not read the file.
 func ParseChoice(text string) (c Choice, err error) {
 	c.Version = -1
 	file, isFile := strings.CutPrefix(text, "@")
 	id, notID := strconv.Atoi(text)
 	switch i := strings.LastIndexByte(text, ':'); {
 	case text == "" || isFile && file == "":
-		return c, errors.New("it names no schema")
+		return c, errors.New("no schema specified")
 	case isFile:
 		c.File = file
-	case text == ofTopic:
+	case text == topicSubject:
 	case notID == nil && (id < 1 || id > math.MaxInt32):
-		return c, fmt.Errorf("%s is no id that a schema can have", text)
+		return c, fmt.Errorf("invalid schema ID %s", text)
 	case notID == nil:
 		c.ID = id
 	default:
@@ -59,7 +59,7 @@ func ParseChoice(text string) (c Choice, err error) {
 	return c, nil
 }
 
-// subject is where the schema of a topic's keys or values is.
+// subject returns the subject for a topic's keys or values.
 func (c *Choice) subject(topic string, key bool) string {
 	switch {
 	case c.Subject != "":
@@ -70,8 +70,8 @@ func (c *Choice) subject(topic string, key bool) string {
 	return topic + "-value"
 }
 
-// kindOf is which kind of schema a file has: by the end of its name, but in a .json file there are some of Avro, too.
-func kindOf(file, text string) (sr.SchemaType, error) {
+// schemaType determines the type of a schema from its file extension. A .json file can contain JSON Schema or Avro.
+func schemaType(file, text string) (sr.SchemaType, error) {
 	switch ending := filepath.Ext(file); ending {
 	case ".avsc", ".avro":
 		return sr.TypeAvro, nil
@@ -85,5 +85,5 @@ func kindOf(file, text string) (sr.SchemaType, error) {
 		}
 		return sr.TypeJSON, err
 	}
-	return 0, errors.New("its name ends neither in .avsc (Avro), .proto (Protobuf) nor .json (JSON Schema)")
+	return 0, errors.New("unknown file extension: use .avsc (Avro), .proto (Protobuf) or .json (JSON Schema)")
 }

@@ -13,9 +13,9 @@ import (
 	"kvorum/security/login"
 )
 
-// The properties of Confluent's clients that are read here, besides schema.registry.ssl.*.
+// The Confluent client properties that this package reads, in addition to schema.registry.ssl.*.
 const (
-	// URLKey has the registry's address, or several of one registry, separated by commas.
+	// URLKey is the property that holds the registry's URL, or a comma-separated list of URLs of the same registry.
 	URLKey         = prefix + "url"
 	prefix         = "schema.registry."
 	basicSource    = "basic.auth.credentials.source"
@@ -24,14 +24,14 @@ const (
 	bearerTokenKey = "bearer.auth.token"
 )
 
-// Open makes the way to a registry from the properties of a client; nil where they name none. Nothing is asked yet.
+// Open returns a registry client configured from client properties, or nil if they specify no registry. It sends no request.
 func Open(properties map[string]string) (*Registry, error) {
 	if strings.Trim(properties[URLKey], " ,") == "" {
 		return nil, nil
 	}
 	var urls []string
 	hosts := transport{}
-	secured, err := login.FromProperties(ofRegistry(properties))
+	secured, err := login.FromProperties(tlsProperties(properties))
 	if err != nil {
 		return nil, fmt.Errorf("%sssl: %w", prefix, err)
 	}
@@ -43,19 +43,19 @@ func Open(properties map[string]string) (*Registry, error) {
 			address = "http://" + address
 		}
 		at, err := url.Parse(address)
-		if err != nil { // it has all of the address in it, which may have a password
-			return nil, fmt.Errorf("%s: an address cannot be read", URLKey)
+		if err != nil { // The error quotes the whole URL, which may contain a password.
+			return nil, fmt.Errorf("%s: invalid URL", URLKey)
 		}
 		if at.Host == "" || at.Scheme != "https" && at.Scheme != "http" {
-			return nil, fmt.Errorf("%s: %s is no http: or https: address", URLKey, at.Redacted())
+			return nil, fmt.Errorf("%s: %s is not an http or https URL", URLKey, at.Redacted())
 		}
 		urls = append(urls, address)
-		hosts[at.Host] = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secured.TLS(at.Hostname()), IdleConnTimeout: answerTime}
+		hosts[at.Host] = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secured.TLS(at.Hostname()), IdleConnTimeout: requestTimeout}
 	}
 	options := []sr.ClientOpt{sr.URLs(urls...), sr.UserAgent("kvorum"), sr.HTTPClient(&http.Client{
 		Transport: hosts,
 		CheckRedirect: func(to *http.Request, _ []*http.Request) error {
-			return fmt.Errorf("the registry is at %s now: write that into %s", to.URL.Redacted(), URLKey)
+			return fmt.Errorf("the schema registry redirects to %s: set %s to that URL", to.URL.Redacted(), URLKey)
 		},
 	})}
 	authorization, err := credentials(properties)
@@ -63,11 +63,11 @@ func Open(properties map[string]string) (*Registry, error) {
 		return nil, err
 	}
 	client, err := sr.NewClient(append(options, authorization...)...)
-	return &Registry{client: client, timeout: answerTime, schemas: map[string]*schema{}, failed: map[string]error{}}, err
+	return &Registry{client: client, timeout: requestTimeout, schemas: map[string]*schema{}, failed: map[string]error{}}, err
 }
 
-// ofRegistry are the schema.registry.ssl.* properties by the names that they have for brokers.
-func ofRegistry(properties map[string]string) map[string]string {
+// tlsProperties returns the schema.registry.ssl.* properties under the names used for broker connections.
+func tlsProperties(properties map[string]string) map[string]string {
 	own := map[string]string{"security.protocol": "SSL"}
 	for key, value := range properties {
 		if name, ok := strings.CutPrefix(key, prefix); ok && strings.HasPrefix(name, "ssl.") {
@@ -77,7 +77,7 @@ func ofRegistry(properties map[string]string) map[string]string {
 	return own
 }
 
-// credentials reads who asks the registry. A name and a password in its address need nothing here.
+// credentials returns the options for authenticating to the registry. A user name and password in the URL need no option.
 func credentials(properties map[string]string) ([]sr.ClientOpt, error) {
 	value := func(key string) string {
 		if own := properties[prefix+key]; own != "" {
@@ -87,7 +87,7 @@ func credentials(properties map[string]string) ([]sr.ClientOpt, error) {
 	}
 	for key, known := range map[string]string{basicSource: "URL USER_INFO", bearerSource: "STATIC_TOKEN"} {
 		if source := strings.ToUpper(value(key)); source != "" && !strings.Contains(known, source) {
-			return nil, fmt.Errorf("%s=%s is none of %s", key, source, strings.ReplaceAll(known, " ", ", "))
+			return nil, fmt.Errorf("unsupported %s=%s: must be one of %s", key, source, strings.ReplaceAll(known, " ", ", "))
 		}
 	}
 	if token := value(bearerTokenKey); token != "" {
@@ -96,35 +96,35 @@ func credentials(properties map[string]string) ([]sr.ClientOpt, error) {
 	if info := value(basicUserInfo); info != "" {
 		user, password, ok := strings.Cut(info, ":")
 		if !ok {
-			return nil, errors.New(basicUserInfo + " is not USER:PASSWORD")
+			return nil, errors.New(basicUserInfo + " must have the form USER:PASSWORD")
 		}
 		return []sr.ClientOpt{sr.BasicAuth(user, password)}, nil
 	}
 	return nil, nil
 }
 
-// transport has a way to each host, by its name and port, and bounds what the hosts answer.
+// transport holds one HTTP transport per host and port, and limits the size of responses.
 type transport map[string]*http.Transport
 
 // RoundTrip implements http.RoundTripper.
 func (t transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	resp, err := t[req.URL.Host].RoundTrip(req)
 	if err == nil {
-		resp.Body = &bounded{resp.Body, maxAnswer}
+		resp.Body = &limitedBody{resp.Body, maxResponseBytes}
 	}
 	return resp, err
 }
 
-// bounded is a body of which so many bytes are left to be read.
-type bounded struct {
+// limitedBody is a response body that fails after a limited number of bytes.
+type limitedBody struct {
 	io.ReadCloser
 	left int
 }
 
 // Read implements io.Reader.
-func (b *bounded) Read(to []byte) (int, error) {
+func (b *limitedBody) Read(to []byte) (int, error) {
 	if b.left <= 0 {
-		return 0, fmt.Errorf("the registry answers with more than %d MiB", maxAnswer>>20)
+		return 0, fmt.Errorf("the schema registry response exceeds the limit of %d MiB", maxResponseBytes>>20)
 	}
 	n, err := b.ReadCloser.Read(to[:min(len(to), b.left)])
 	b.left -= n

@@ -17,26 +17,26 @@ import (
 	"kvorum/admin/schemas/protobuf"
 )
 
-// Encoder makes keys or values of JSON by one schema, as the serializers of Confluent do by default: behind a zero byte and
-// the schema's id. It may be used by several goroutines.
+// Encoder serializes JSON to keys or values with one schema. It uses the default wire format of Confluent's serializers: a zero byte, the schema ID,
+// and the payload. It is safe for concurrent use.
 type Encoder struct {
-	// ID is the schema's; 0 if it would have to be registered first.
+	// ID is the schema ID, or 0 if the schema is not registered yet.
 	ID int
-	// Subject and Version are where it was found, if not by its id.
+	// Subject and Version identify the schema, unless it was selected by ID.
 	Subject string
 	Version int
 
 	schema  *schema
-	check   *jsonschema.Schema // of JSON
-	indexes []int              // of Protobuf: which message it is
-	source  sr.Schema          // what Register registers
+	check   *jsonschema.Schema // validator, for JSON Schema
+	indexes []int              // message indexes, for Protobuf
+	source  sr.Schema          // the schema that Register registers
 }
 
-// ErrUnregistered is that of a schema in a file which its subject does not know, and which is not to be registered.
+// ErrUnregistered indicates that the schema in a file is not registered under its subject, and that registration was not requested.
 var ErrUnregistered = errors.New("is not registered under")
 
-// Encoder finds the schema that is chosen for a topic's keys or values. It registers none: Register does, when it is known that
-// something can be written by it.
+// Encoder returns an encoder for the schema that c selects for a topic's keys or values. It does not register the schema. The caller calls Register
+// once it knows that a record can be encoded.
 func (r *Registry) Encoder(ctx context.Context, c *Choice, topic string, key bool) (*Encoder, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
@@ -51,11 +51,11 @@ func (r *Registry) Encoder(ctx context.Context, c *Choice, topic string, key boo
 	return e, nil
 }
 
-// read makes e ready for a schema, and for a message of it if it is Protobuf's.
+// read parses the schema and, for Protobuf, selects the message.
 func (e *Encoder) read(ctx context.Context, r *Registry, found sr.Schema, message string) error {
-	var refers *references
+	var refs *references
 	var err error
-	if e.schema, refers, err = r.parse(ctx, found); err != nil {
+	if e.schema, refs, err = r.parse(ctx, found); err != nil {
 		return err
 	}
 	switch found.Type {
@@ -63,31 +63,31 @@ func (e *Encoder) read(ctx context.Context, r *Registry, found sr.Schema, messag
 		e.indexes, err = e.schema.protobuf.Message(message)
 		return err
 	case sr.TypeJSON:
-		e.check, err = jsonschema.Parse(found.Schema, refers.named)
+		e.check, err = jsonschema.Parse(found.Schema, refs.named)
 	}
 	if err == nil && message != "" {
-		err = fmt.Errorf("it is for %v, and only Protobuf's have messages such as %s", found.Type, message)
+		err = fmt.Errorf("the schema type is %v, but a message name (%s) applies only to Protobuf", found.Type, message)
 	}
 	return err
 }
 
-// String says which schema it is.
+// String describes the schema.
 func (e *Encoder) String() string {
 	switch {
 	case e.Subject == "":
 		return fmt.Sprintf("schema %d", e.ID)
 	case e.ID == 0:
-		return "a schema to be registered under " + e.Subject
+		return "new schema for subject " + e.Subject
 	}
 	return fmt.Sprintf("schema %d (%s, version %d)", e.ID, e.Subject, e.Version)
 }
 
-// choose finds the text of the schema, and completes what e says of it.
+// choose fetches the selected schema and fills in the ID, subject and version of e.
 func (r *Registry) choose(ctx context.Context, c *Choice, e *Encoder, subject string) (sr.Schema, error) {
 	if c.ID > 0 {
 		found, err := r.client.SchemaByID(ctx, c.ID)
 		if err != nil {
-			return found, fmt.Errorf("schema %d: %w", c.ID, short(err))
+			return found, fmt.Errorf("schema %d: %w", c.ID, conciseError(err))
 		}
 		return found, nil
 	}
@@ -96,49 +96,49 @@ func (r *Registry) choose(ctx context.Context, c *Choice, e *Encoder, subject st
 	}
 	found, err := r.client.SchemaByVersion(ctx, subject, c.Version)
 	if err != nil {
-		return found.Schema, fmt.Errorf("the schema of %s: %w", subject, short(err))
+		return found.Schema, fmt.Errorf("subject %s: %w", subject, conciseError(err))
 	}
 	e.ID, e.Subject, e.Version = found.ID, subject, found.Version
 	return found.Schema, nil
 }
 
-// short is an error of the client's without the request, which it has twice, if nobody has answered that. Of what a proxy
-// answers, a page or nothing, the status is enough.
-func short(err error) error {
-	if unreached, ok := errors.AsType[*url.Error](err); ok {
-		return fmt.Errorf("the registry does not answer: %w", unreached.Err)
+// conciseError shortens an error of the registry client. If the registry is unreachable, it removes the request, which the error quotes twice. For a
+// proxy's response, which is an HTML page or empty, it reports only the status.
+func conciseError(err error) error {
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
+		return fmt.Errorf("the schema registry is unreachable: %w", urlErr.Err)
 	}
-	answered, ok := errors.AsType[*sr.ResponseError](err)
+	response, ok := errors.AsType[*sr.ResponseError](err)
 	switch {
 	case !ok:
-	case answered.StatusCode == http.StatusUnauthorized || answered.StatusCode == http.StatusForbidden:
-		said := cmp.Or(answered.Message, http.StatusText(answered.StatusCode))
-		return fmt.Errorf("the registry refuses it: %s; the login is in %s", said, basicUserInfo)
-	case answered.Message == "":
-		return fmt.Errorf("the registry answers with status %d", answered.StatusCode)
+	case response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden:
+		msg := cmp.Or(response.Message, http.StatusText(response.StatusCode))
+		return fmt.Errorf("the schema registry denied access: %s; check the credentials in %s", msg, basicUserInfo)
+	case response.Message == "":
+		return fmt.Errorf("the schema registry returned status %d", response.StatusCode)
 	}
 	return err
 }
 
-// fromFile looks whether the subject knows the schema of a file, which Register registers if it does not and that is wanted.
+// fromFile looks up the schema of a file under the subject. If the schema is not found and c.Register is set, it prepares e for Register.
 func (r *Registry) fromFile(ctx context.Context, c *Choice, e *Encoder, subject string) (own sr.Schema, err error) {
 	own.Schema = c.Text
-	if own.Type, err = kindOf(c.File, c.Text); err == nil {
-		err = e.read(ctx, r, own, c.Message) // what nothing can be written by is not registered
+	if own.Type, err = schemaType(c.File, c.Text); err == nil {
+		err = e.read(ctx, r, own, c.Message) // An unusable schema must not be registered.
 	}
 	if err != nil {
 		return own, fmt.Errorf("%s: %w", c.File, err)
 	}
 	found, err := r.client.LookupSchema(ctx, subject, own)
-	answered, _ := errors.AsType[*sr.ResponseError](err)
-	switch unknown := answered != nil && answered.StatusCode == http.StatusNotFound; {
+	response, _ := errors.AsType[*sr.ResponseError](err)
+	switch unknown := response != nil && response.StatusCode == http.StatusNotFound; {
 	case unknown && !c.Register:
 		return own, fmt.Errorf("%s %w %s", c.File, ErrUnregistered, subject)
 	case unknown:
 		e.Subject, e.source = subject, own
 		return own, nil
 	case err != nil:
-		return own, fmt.Errorf("%s under %s: %w", c.File, subject, short(err))
+		return own, fmt.Errorf("%s under %s: %w", c.File, subject, conciseError(err))
 	}
 	e.ID, e.Subject, e.Version = found.ID, subject, found.Version
 	return own, nil
@@ -151,15 +151,15 @@ func (r *Registry) Register(ctx context.Context, e *Encoder) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	made, err := r.client.CreateSchema(ctx, e.Subject, e.source)
+	created, err := r.client.CreateSchema(ctx, e.Subject, e.source)
 	if err != nil {
-		return fmt.Errorf("%s: %w", e, short(err))
+		return fmt.Errorf("%s: %w", e, conciseError(err))
 	}
-	e.ID, e.Version = made.ID, made.Version
+	e.ID, e.Version = created.ID, created.Version
 	return nil
 }
 
-// Encode makes a key or value of JSON. An error names the place in it that does not fit.
+// Encode serializes JSON to a key or value. An error includes the path of the value that does not match the schema.
 func (e *Encoder) Encode(text []byte) (data []byte, err error) {
 	head := binary.BigEndian.AppendUint32([]byte{0}, uint32(e.ID))
 	switch {
@@ -169,11 +169,11 @@ func (e *Encoder) Encode(text []byte) (data []byte, err error) {
 		head = protobuf.AppendIndexes(head, e.indexes)
 		data, err = e.schema.protobuf.Encode(e.indexes, text)
 	default:
-		var short bytes.Buffer // two keys that differ in blanks are the same
+		var compact bytes.Buffer // Keys that differ only in whitespace must be equal.
 		if err = e.check.Check(text); err == nil {
-			err = json.Compact(&short, text)
+			err = json.Compact(&compact, text)
 		}
-		data = short.Bytes()
+		data = compact.Bytes()
 	}
 	if err != nil {
 		return nil, err
@@ -181,5 +181,5 @@ func (e *Encoder) Encode(text []byte) (data []byte, err error) {
 	return append(head, data...), nil
 }
 
-// Decode is what those will see who read what Encode has made.
+// Decode converts the output of Encode back to JSON, as a consumer would see it.
 func (e *Encoder) Decode(data []byte) ([]byte, error) { return e.schema.json(nil, data[5:]) }

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sr/srfake"
 )
 
-// registered is a registry with the schemas of orders.
-func registered(t *testing.T) (*Registry, *sr.Client) {
+// newOrdersRegistry returns a fake registry that holds the order schemas.
+func newOrdersRegistry(t *testing.T) (*Registry, *sr.Client) {
 	t.Helper()
 	fake := srfake.New()
 	t.Cleanup(fake.Close)
@@ -40,8 +40,8 @@ func registered(t *testing.T) (*Registry, *sr.Client) {
 	return r, r.client
 }
 
-// TestConfluent: keys and values are, apart from the id, the same bytes as Confluent's serializers make of them.
-func TestConfluent(t *testing.T) {
+// TestEncodingMatchesConfluent checks that, apart from the schema ID, keys and values are byte-identical to the output of Confluent's serializers.
+func TestEncodingMatchesConfluent(t *testing.T) {
 	text, err := os.ReadFile("testdata/confluent.json")
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func TestConfluent(t *testing.T) {
 	if err := json.Unmarshal(text, &cases); err != nil || len(cases) == 0 {
 		t.Fatal(err)
 	}
-	r, _ := registered(t)
+	r, _ := newOrdersRegistry(t)
 	for _, c := range cases {
 		file := map[string]string{"AVRO": "a.avsc", "PROTOBUF": "a.proto", "JSON": "a.json"}[c.Type]
 		e, err := r.Encoder(t.Context(), &Choice{Subject: c.Type + c.Schema[:8], File: file, Text: c.Schema, Register: true, Message: c.Message}, "", false)
@@ -69,19 +69,19 @@ func TestConfluent(t *testing.T) {
 		}
 		seen, note := r.Decode(t.Context(), got, nil)
 		if note.Problem != "" || !json.Valid(seen) {
-			t.Errorf("%s is read as %s, %+v", c.Value, seen, note)
+			t.Errorf("%s decodes to %s, %+v", c.Value, seen, note)
 		}
 	}
 }
 
 func TestEncoder(t *testing.T) {
-	r, client := registered(t)
+	r, client := newOrdersRegistry(t)
 	const file = `{"type":"record","name":"New","fields":[{"name":"id","type":"int"}]}`
 	for _, c := range []struct {
 		choice, message string
 		topic           string
 		key             bool
-		value, want     string // as it is read; or the error
+		value, want     string // want is the decoded value or the error.
 	}{
 		{"topic", "", "orders", false, `{"id":7,"by":{"name":"Al"}}`, `{"id":7,"by":{"name":"Al"}}`},
 		{"topic", "", "orders", true, `customer-7`, `"customer-7"`},
@@ -89,13 +89,13 @@ func TestEncoder(t *testing.T) {
 		{"orders-value:latest", "", "x", false, `{"id":7}`, `{"id":7,"by":null}`},
 		{"3", "", "x", false, `{"id":7}`, `{"id":7}`},
 		{"json-value", "", "x", false, ` {"name": "x"}`, `{"name":"x"}`},
-		{"json-value", "", "x", false, `{"name": 7}`, `name: wanted the type string, not 7`},
-		{"topic", "", "carts", false, `{}`, "the schema of carts-value: Subject 'carts-value' not found."},
-		{"orders-value:9", "", "x", false, `{}`, "the schema of orders-value: Version 9 not found."},
+		{"json-value", "", "x", false, `{"name": 7}`, `name: expected type string, got 7`},
+		{"topic", "", "carts", false, `{}`, "subject carts-value: Subject 'carts-value' not found."},
+		{"orders-value:9", "", "x", false, `{}`, "subject orders-value: Version 9 not found."},
 		{"99", "", "x", false, `{}`, "schema 99: Schema 99 not found"},
-		{"orders-value", "Order", "x", false, `{}`, "only Protobuf's have messages"},
+		{"orders-value", "Order", "x", false, `{}`, "applies only to Protobuf"},
 		{"@new.avsc", "", "new", false, `{}`, "new.avsc is not registered under new-value"},
-		{"@new.txt", "", "new", false, `{}`, "ends neither in .avsc"},
+		{"@new.txt", "", "new", false, `{}`, "unknown file extension: use .avsc"},
 	} {
 		choice, err := ParseChoice(c.choice)
 		if err != nil {
@@ -116,7 +116,7 @@ func TestEncoder(t *testing.T) {
 			t.Errorf("%s for %s: %s, want %s", c.choice, c.topic, got, c.want)
 		}
 	}
-	// A file is registered by Register, and not before.
+	// A schema file is registered only when Register is called.
 	choice := Choice{Version: -1, File: "new.avsc", Text: file, Register: true}
 	for _, dryRun := range []bool{true, false} {
 		e, err := r.Encoder(t.Context(), &choice, "new", false)
@@ -139,30 +139,30 @@ func TestEncoder(t *testing.T) {
 	}
 	gone := open(t, map[string]string{URLKey: "http://127.0.0.1:1"})
 	if _, err := gone.Encoder(t.Context(), &Choice{Version: -1}, "orders", false); err == nil || !strings.HasPrefix(err.Error(),
-		"the schema of orders-value: the registry does not answer: dial tcp 127.0.0.1:1") {
-		t.Errorf("nobody is there: %v", err)
+		"subject orders-value: the schema registry is unreachable: dial tcp 127.0.0.1:1") {
+		t.Errorf("unreachable registry: got %v", err)
 	}
 	for status, want := range map[int]string{
-		http.StatusUnauthorized: "the schema of orders-value: the registry refuses it: Unauthorized; the login is in basic.auth.user.info",
-		http.StatusBadGateway:   "the schema of orders-value: the registry answers with status 502",
+		http.StatusUnauthorized: "subject orders-value: the schema registry denied access: Unauthorized; check the credentials in basic.auth.user.info",
+		http.StatusBadGateway:   "subject orders-value: the schema registry returned status 502",
 	} {
 		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>", status) }))
 		t.Cleanup(proxy.Close)
 		if _, err := open(t, map[string]string{URLKey: proxy.URL}).Encoder(t.Context(), &Choice{Version: -1}, "orders", false); err == nil ||
 			err.Error() != want {
-			t.Errorf("a proxy answers with %d: %v, want %s", status, err, want)
+			t.Errorf("proxy status %d: got %v, want %s", status, err, want)
 		}
 	}
 	choice.Message = "Order"
-	if _, err := r.Encoder(t.Context(), &choice, "wrong", false); err == nil || !strings.Contains(err.Error(), "new.avsc: it is for AVRO") {
-		t.Errorf("a message of Avro's: %v", err)
+	if _, err := r.Encoder(t.Context(), &choice, "wrong", false); err == nil || !strings.Contains(err.Error(), "new.avsc: the schema type is AVRO") {
+		t.Errorf("message name with an Avro schema: got %v", err)
 	}
 	if _, err := client.SchemaByVersion(t.Context(), "wrong-value", -1); err == nil {
-		t.Error("a schema was registered by which nothing can be written")
+		t.Error("an unusable schema was registered")
 	}
 	choice.Text, choice.Message = `{"type":"recodr"}`, ""
 	if _, err := r.Encoder(t.Context(), &choice, "bad", false); err == nil || !strings.Contains(err.Error(), "new.avsc: ") {
-		t.Errorf("a file that is no schema: %v", err)
+		t.Errorf("invalid schema file: got %v", err)
 	}
 }
 

@@ -11,22 +11,22 @@ import (
 	"kvorum/admin/schemas/protobuf"
 )
 
-// The headers of a record in which newer serializers write the id, and then nothing before the key or value itself.
+// The record headers in which newer serializers put the schema ID, instead of prefixing the key or value with it.
 const (
 	KeyHeader   = "__key_schema_id"
 	ValueHeader = "__value_schema_id"
 )
 
-// Note says what became of a key or value. The zero value is for one that carries no id.
+// Note describes the result of decoding a key or value. The zero value means that the data has no schema ID.
 type Note struct {
-	// Schema is the id, or the GUID.
+	// Schema is the schema ID or GUID.
 	Schema string
-	// Problem says why the bytes are as they were; empty where they are JSON now.
+	// Problem is the reason that decoding failed. It is empty if the data was converted to JSON.
 	Problem string
 }
 
-// Decode makes JSON of a key or value if it carries the id of a schema, before it or in its header, which is nil for none.
-// What cannot be decoded is returned as it is.
+// Decode converts a key or value to JSON if it has a schema ID, either as a prefix or in header. header is nil if the record has no such header. Data
+// that cannot be decoded is returned unchanged.
 func (r *Registry) Decode(ctx context.Context, data, header []byte) ([]byte, Note) {
 	id, indexes, payload, ok := split(data, header)
 	if !ok {
@@ -44,13 +44,13 @@ func (r *Registry) Decode(ctx context.Context, data, header []byte) ([]byte, Not
 	return data, note
 }
 
-// schemaID is a number, or in a header also a GUID.
+// schemaID is a numeric schema ID or, in a header only, a GUID.
 type schemaID struct {
 	number uint32
 	guid   string
 }
 
-// String is the id as the registry has it.
+// String returns the ID in the registry's format.
 func (id schemaID) String() string {
 	if id.guid != "" {
 		return id.guid
@@ -58,8 +58,8 @@ func (id schemaID) String() string {
 	return strconv.FormatUint(uint64(id.number), 10)
 }
 
-// split finds the id in the header, or before the data behind a zero. indexes says which message of a .proto file it is,
-// if it is one, and is nil where that stands in the payload.
+// split extracts the schema ID from the header, or from the start of the data after a zero byte. For Protobuf, indexes holds the message indexes from
+// the header. It is nil if they are in the payload.
 func split(data, header []byte) (id schemaID, indexes, payload []byte, ok bool) {
 	if data == nil {
 		return id, nil, nil, false
@@ -72,7 +72,7 @@ func split(data, header []byte) (id schemaID, indexes, payload []byte, ok bool) 
 		guid := text[:8] + "-" + text[8:12] + "-" + text[12:16] + "-" + text[16:20] + "-" + text[20:]
 		return schemaID{guid: guid}, header[17:], data, true
 	case len(data) >= 5 && data[0] == 0:
-		// No schema has the id 0, but small numbers of 8 bytes begin so.
+		// No schema has ID 0, but small 8-byte integers start with five zero bytes.
 		number := binary.BigEndian.Uint32(data[1:])
 		return schemaID{number: number}, nil, data[5:], number != 0
 	}
@@ -97,7 +97,7 @@ func (s *schema) json(indexes, payload []byte) ([]byte, error) {
 		}
 		return s.protobuf.JSON(which, payload)
 	case !json.Valid(payload):
-		return nil, errors.New("it is no JSON, though its schema is for JSON")
+		return nil, errors.New("the schema is a JSON Schema, but the data is not valid JSON")
 	}
 	return payload, nil
 }

@@ -1,5 +1,5 @@
-// Package schemas makes JSON of keys and values that carry the id of a schema, as the serializers of Confluent and others
-// write them, and such keys and values of JSON. The schemas come from a schema registry.
+// Package schemas converts between JSON and record keys or values that carry a schema ID, in the format of Confluent's and compatible serializers. It
+// fetches the schemas from a schema registry.
 package schemas
 
 import (
@@ -18,49 +18,49 @@ import (
 )
 
 const (
-	// maxAnswer bounds an answer of the registry, in bytes, and answerTime how long it may take.
-	maxAnswer, answerTime = 4 << 20, 5 * time.Second
-	// maxReferences bounds how many schemas one may refer to, also by others.
+	// maxResponseBytes limits the size of a registry response, and requestTimeout limits the time to wait for it.
+	maxResponseBytes, requestTimeout = 4 << 20, 5 * time.Second
+	// maxReferences limits the direct and transitive references of a schema.
 	maxReferences = 200
-	// maxSchemas is how many are kept.
+	// maxSchemas is the size of the schema cache.
 	maxSchemas = 1000
-	// maxFailures is how many ids may be unknown before no further one is asked for, and patience how long that holds:
-	// what begins with a zero byte may be anything.
-	maxFailures, patience = 100, 10 * time.Second
+	// After maxFailures failed lookups, no further IDs are looked up until failureTTL has passed since the first failure. Arbitrary data that starts
+	// with a zero byte looks like a schema ID.
+	maxFailures, failureTTL = 100, 10 * time.Second
 )
 
-// Registry is the way to a schema registry, and what it has said. It may be used by several goroutines.
+// Registry is a caching schema registry client. It is safe for concurrent use.
 type Registry struct {
 	client  *sr.Client
-	timeout time.Duration // of one schema, with those that it refers to
+	timeout time.Duration // for fetching one schema and its references
 
 	mu      sync.Mutex
-	schemas map[string]*schema // by id
+	schemas map[string]*schema // by ID
 	failed  map[string]error
-	since   time.Time // of the first failure
-	down    error     // the registry has not answered
+	since   time.Time // time of the first failure
+	down    error     // set if the registry is unavailable
 }
 
-// schema is how records are read that carry its id.
+// schema decodes the records that carry its ID.
 type schema struct {
 	avro     *avro.Schema
-	protobuf *protobuf.Schema // both nil: they are JSON
+	protobuf *protobuf.Schema // If both are nil, the records are JSON.
 }
 
-// find returns the schema of an id, which is a number or a GUID. It asks the registry once.
+// find returns the schema with the given numeric ID or GUID. It caches the result.
 func (r *Registry) find(ctx context.Context, id schemaID) (*schema, error) {
 	name := id.String()
-	if s, err := r.remembered(name); s != nil || err != nil {
+	if s, err := r.cached(name); s != nil || err != nil {
 		return s, err
 	}
-	asking, cancel := context.WithTimeout(ctx, r.timeout)
+	fetchCtx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	s, err := r.fetch(asking, id)
+	s, err := r.fetch(fetchCtx, id)
 	if err != nil {
 		err = fmt.Errorf("schema %s: %w", name, err)
 	}
 	if ctx.Err() != nil {
-		return nil, err // that says nothing about the registry
+		return nil, err // Cancellation by the caller is not a registry failure.
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -71,7 +71,7 @@ func (r *Registry) find(ctx context.Context, id schemaID) (*schema, error) {
 		r.schemas[name] = s
 		return s, nil
 	}
-	if r.failed[name] = err; ofAll(err) {
+	if r.failed[name] = err; affectsAllSchemas(err) {
 		r.down = err
 	}
 	if r.since.IsZero() {
@@ -80,23 +80,23 @@ func (r *Registry) find(ctx context.Context, id schemaID) (*schema, error) {
 	return nil, err
 }
 
-// ofAll reports whether the next schema would meet the same error: nobody answers, or who does refuses.
-func ofAll(err error) bool {
-	if answered, ok := errors.AsType[*sr.ResponseError](err); ok {
-		return answered.StatusCode != http.StatusNotFound
+// affectsAllSchemas reports whether a lookup of any other schema would fail too, because the registry is unreachable or rejects requests.
+func affectsAllSchemas(err error) bool {
+	if response, ok := errors.AsType[*sr.ResponseError](err); ok {
+		return response.StatusCode != http.StatusNotFound
 	}
-	_, unreached := errors.AsType[*url.Error](err)
-	return unreached || errors.Is(err, context.DeadlineExceeded)
+	_, urlErr := errors.AsType[*url.Error](err)
+	return urlErr || errors.Is(err, context.DeadlineExceeded)
 }
 
-// remembered is what is known without a question; both nil: nothing.
-func (r *Registry) remembered(name string) (*schema, error) {
+// cached returns the cached schema or error for an ID. Both results are nil on a cache miss.
+func (r *Registry) cached(name string) (*schema, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s := r.schemas[name]; s != nil {
 		return s, nil
 	}
-	if time.Since(r.since) > patience {
+	if time.Since(r.since) > failureTTL {
 		clear(r.failed)
 		r.down, r.since = nil, time.Time{}
 	}
@@ -106,7 +106,7 @@ func (r *Registry) remembered(name string) (*schema, error) {
 	case r.down != nil:
 		return nil, r.down
 	case len(r.failed) >= maxFailures:
-		return nil, fmt.Errorf("schema %s is not asked for: the registry did not know %d others", name, maxFailures)
+		return nil, fmt.Errorf("skipped the lookup of schema %s: %d other schema IDs were not found in the registry", name, maxFailures)
 	}
 	return nil, nil
 }
@@ -128,31 +128,31 @@ func (r *Registry) fetch(ctx context.Context, id schemaID) (*schema, error) {
 	return s, err
 }
 
-// parse reads a schema with those that it refers to.
-func (r *Registry) parse(ctx context.Context, found sr.Schema) (s *schema, refers *references, err error) {
-	refers = &references{client: r.client, seen: map[sr.SchemaReference]string{}, named: map[string]string{}}
-	if err := refers.follow(ctx, found.References); err != nil {
+// parse fetches the references of a schema and parses it.
+func (r *Registry) parse(ctx context.Context, found sr.Schema) (s *schema, refs *references, err error) {
+	refs = &references{client: r.client, seen: map[sr.SchemaReference]string{}, named: map[string]string{}}
+	if err := refs.follow(ctx, found.References); err != nil {
 		return nil, nil, err
 	}
 	s = &schema{}
 	switch found.Type {
 	case sr.TypeAvro:
-		s.avro, err = avro.Parse(found.Schema, refers.texts...)
+		s.avro, err = avro.Parse(found.Schema, refs.texts...)
 	case sr.TypeProtobuf:
-		s.protobuf, err = protobuf.Parse(found.Schema, refers.texts...)
+		s.protobuf, err = protobuf.Parse(found.Schema, refs.texts...)
 	case sr.TypeJSON:
 	default:
-		err = fmt.Errorf("its type is %v, and neither Avro, Protobuf nor JSON Schema", found.Type)
+		err = fmt.Errorf("unsupported schema type %v: must be Avro, Protobuf or JSON Schema", found.Type)
 	}
-	return s, refers, err
+	return s, refs, err
 }
 
-// references are the texts of the schemas that one refers to, each after those that it refers to itself.
+// references collects the texts of the schemas that a schema refers to, with dependencies first.
 type references struct {
 	client *sr.Client
-	seen   map[sr.SchemaReference]string // their texts, without a name
+	seen   map[sr.SchemaReference]string // texts by reference, with the name cleared
 	texts  []string
-	named  map[string]string // the same by the names that refer to them
+	named  map[string]string // texts by reference name
 }
 
 func (r *references) follow(ctx context.Context, all []sr.SchemaReference) error {
@@ -164,11 +164,11 @@ func (r *references) follow(ctx context.Context, all []sr.SchemaReference) error
 			continue
 		}
 		if r.seen[to] = ""; len(r.seen) > maxReferences {
-			return fmt.Errorf("it refers to more than %d others", maxReferences)
+			return fmt.Errorf("the schema has more than %d references", maxReferences)
 		}
 		found, err := r.client.SchemaByVersion(ctx, to.Subject, to.Version)
 		if err != nil {
-			return fmt.Errorf("version %d of %s, to which it refers: %w", to.Version, to.Subject, err)
+			return fmt.Errorf("referenced version %d of subject %s: %w", to.Version, to.Subject, err)
 		}
 		if err := r.follow(ctx, found.References); err != nil {
 			return err

@@ -14,8 +14,8 @@ import (
 
 const guid = "89791762-2336-4186-9674-299b90a802e2"
 
-// answers are what the registry says, in the form that Confluent documents.
-var answers = map[string]map[string]any{
+// responses holds the registry's responses by path, in the format that Confluent documents.
+var responses = map[string]map[string]any{
 	"/schemas/ids/1": {"schema": `{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},{"name":"by","type":"shop.Customer"}]}`,
 		"references": []any{map[string]any{"name": "shop.Customer", "subject": "customer", "version": 3}}},
 	"/subjects/customer/versions/3": {"subject": "customer", "version": 3, "id": 11,
@@ -27,16 +27,16 @@ var answers = map[string]map[string]any{
 	"/schemas/guids/" + guid: {"guid": guid, "schemaType": "PROTOBUF", "schema": `syntax = "proto3"; message A { string a = 1; }`},
 }
 
-// mock is a registry that wants a login. Schema 66 has no end, and 67 no beginning.
-func mock(t *testing.T, asked *atomic.Int32) string {
+// mock starts a registry that requires basic authentication. The response for schema 66 never ends, and the response for schema 67 never starts.
+func mock(t *testing.T, requests *atomic.Int32) string {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		asked.Add(1)
+		requests.Add(1)
 		if user, password, _ := r.BasicAuth(); user != "reader" || password != "of:schemas" {
 			w.WriteHeader(http.StatusUnauthorized)
 			fmt.Fprint(w, `{"error_code":401,"message":"Unauthorized"}`)
 			return
 		}
-		switch answer := answers[r.URL.Path]; {
+		switch response := responses[r.URL.Path]; {
 		case r.URL.Path == "/schemas/ids/66":
 			for r.Context().Err() == nil {
 				if _, err := w.Write(make([]byte, 64<<10)); err != nil {
@@ -45,11 +45,11 @@ func mock(t *testing.T, asked *atomic.Int32) string {
 			}
 		case r.URL.Path == "/schemas/ids/67":
 			<-r.Context().Done()
-		case answer == nil:
+		case response == nil:
 			w.WriteHeader(http.StatusNotFound)
 			fmt.Fprint(w, `{"error_code":40403,"message":"Schema not found"}`)
 		default:
-			if err := json.NewEncoder(w).Encode(answer); err != nil {
+			if err := json.NewEncoder(w).Encode(response); err != nil {
 				t.Error(err)
 			}
 		}
@@ -72,15 +72,15 @@ func asReader(url string) map[string]string {
 }
 
 func TestDecode(t *testing.T) {
-	var asked atomic.Int32
-	r := open(t, asReader(mock(t, &asked)))
+	var requests atomic.Int32
+	r := open(t, asReader(mock(t, &requests)))
 	bytes := "\x89\x79\x17\x62\x23\x36\x41\x86\x96\x74\x29\x9b\x90\xa8\x02\xe2"
 	for _, c := range []struct {
 		value   string
-		header  string // empty for none
+		header  string // empty if there is no header
 		want    string
 		schema  string
-		problem string // a part of it; the value is as it was
+		problem string // substring of the error; the value must be unchanged
 	}{
 		{value: "\x00\x00\x00\x00\x01\x0e\x04Al", want: `{"id":7,"by":{"name":"Al"}}`, schema: "1"},
 		{value: "\x00\x00\x00\x00\x02\x00\x0a\x02hi", want: `{"a":"hi"}`, schema: "2"},
@@ -89,9 +89,9 @@ func TestDecode(t *testing.T) {
 		{value: "\x0e\x04Al", header: "\x00\x00\x00\x00\x01", want: `{"id":7,"by":{"name":"Al"}}`, schema: "1"},
 		{value: "\x0a\x02hi", header: "\x01" + bytes + "\x00", want: `{"a":"hi"}`, schema: guid},
 		{value: "text"},
-		{value: "\x00\x00\x00\x00\x00\x00\x00\x07"}, // a number of 8 bytes
-		{value: "\x00\x00\x00\x00\x01\x0e", schema: "1", problem: "ends in the middle"},
-		{value: "\x00\x00\x00\x00\x03{", schema: "3", problem: "no JSON"},
+		{value: "\x00\x00\x00\x00\x00\x00\x00\x07"}, // an 8-byte integer
+		{value: "\x00\x00\x00\x00\x01\x0e", schema: "1", problem: "unexpected end of data"},
+		{value: "\x00\x00\x00\x00\x03{", schema: "3", problem: "not valid JSON"},
 		{value: "\x00\x00\x00\x00\x04x", schema: "4", problem: "XML"},
 		{value: "\x00\x00\x00\x00\x05x", schema: "5", problem: "recodr"},
 		{value: "\x00\x00\x00\x00\x09x", schema: "9", problem: "Schema not found"},
@@ -107,18 +107,18 @@ func TestDecode(t *testing.T) {
 			}
 		}
 	}
-	if n := asked.Load(); n != 8 {
-		t.Errorf("the registry was asked %d times for 7 schemas and a reference", n)
+	if n := requests.Load(); n != 8 {
+		t.Errorf("got %d registry requests, want 8 (7 schemas and a reference)", n)
 	}
 	if got, note := r.Decode(t.Context(), nil, []byte("\x00\x00\x00\x00\x01")); got != nil || note != (Note{}) {
-		t.Errorf("null became %q, %+v", got, note)
+		t.Errorf("null decodes to %q, %+v", got, note)
 	}
 }
 
-// TestTrouble: what a registry does costs bounded time and memory, and is asked for once.
-func TestTrouble(t *testing.T) {
-	var asked atomic.Int32
-	url := mock(t, &asked)
+// TestRegistryFailures checks that a misbehaving registry costs bounded time and memory, and receives only one request.
+func TestRegistryFailures(t *testing.T) {
+	var requests atomic.Int32
+	url := mock(t, &requests)
 	problem := func(r *Registry, id byte) string {
 		_, note := r.Decode(t.Context(), []byte{0, 0, 0, 0, id, 'x'}, nil)
 		return note.Problem
@@ -128,7 +128,7 @@ func TestTrouble(t *testing.T) {
 		properties map[string]string
 		want       string
 	}{
-		{[]byte{66, 66}, asReader(url), "more than 4 MiB"},
+		{[]byte{66, 66}, asReader(url), "exceeds the limit of 4 MiB"},
 		{[]byte{67, 67, 2}, asReader(url), context.DeadlineExceeded.Error()},
 		{[]byte{1, 1, 2}, map[string]string{"schema.registry.url": url}, "Unauthorized"},
 	} {
@@ -136,34 +136,34 @@ func TestTrouble(t *testing.T) {
 		if c.ids[0] == 67 {
 			r.timeout = 50 * time.Millisecond
 		}
-		before := asked.Load()
+		before := requests.Load()
 		for _, id := range c.ids {
-			if said := problem(r, id); !strings.Contains(said, c.want) {
-				t.Errorf("schema %d: %q, want %q", id, said, c.want)
+			if msg := problem(r, id); !strings.Contains(msg, c.want) {
+				t.Errorf("schema %d: %q, want %q", id, msg, c.want)
 			}
 		}
-		if n := asked.Load() - before; n != 1 {
-			t.Errorf("schema %d: asked %d times", c.ids[0], n)
+		if n := requests.Load() - before; n != 1 {
+			t.Errorf("schema %d: got %d requests, want 1", c.ids[0], n)
 		}
 	}
 	r := open(t, asReader(url))
 	for id := range byte(maxFailures) {
 		problem(r, 100+id)
 	}
-	if said := problem(r, 1); !strings.Contains(said, "did not know 100 others") {
-		t.Errorf("after many unknown ids: %q", said)
+	if msg := problem(r, 1); !strings.Contains(msg, "100 other schema IDs were not found") {
+		t.Errorf("after many unknown IDs: got %q", msg)
 	}
 }
 
 func TestOpen(t *testing.T) {
 	if r, err := Open(map[string]string{"basic.auth.user.info": "a:b"}); r != nil || err != nil {
-		t.Errorf("no address: %v, %v", r, err)
+		t.Errorf("without a URL: got %v, %v", r, err)
 	}
 	for _, c := range []struct{ key, value, want string }{
 		{"schema.registry.url", "ftp://me:secret@registry", "ftp://me:xxxxx@registry"},
-		{"schema.registry.url", "http://me:secret@ registry", "cannot be read"},
+		{"schema.registry.url", "http://me:secret@ registry", "invalid URL"},
 		{"basic.auth.user.info", "reader", "USER:PASSWORD"},
-		{"basic.auth.credentials.source", "SASL_INHERIT", "none of URL, USER_INFO"},
+		{"basic.auth.credentials.source", "SASL_INHERIT", "must be one of URL, USER_INFO"},
 		{"schema.registry.ssl.truststore.location", "/none/there", "/none/there"},
 	} {
 		properties := map[string]string{"schema.registry.url": "registry:8081,https://other:8081"}

@@ -30,7 +30,7 @@ func unhex(t testing.TB, text string) []byte {
 	return data
 }
 
-// TestRecord reads a record that fastavro 1.14 has written, with a value of each type.
+// TestRecord decodes a record written by fastavro 1.14 that has a value of each type.
 func TestRecord(t *testing.T) {
 	s, err := Parse(file(t, "order.avsc"))
 	if err != nil {
@@ -49,8 +49,8 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// TestNames: a name without a dot is of the namespace that it stands in, and references are known before.
-func TestNames(t *testing.T) {
+// TestNameResolution checks that a name without a dot resolves in the enclosing namespace, and that referenced schemas are available.
+func TestNameResolution(t *testing.T) {
 	s, err := Parse(`{"type":"record","name":"a.b.Order","fields":[{"name":"by","type":"Customer"},{"name":"to","type":["null","a.b.Customer"]},`+
 		`{"name":"in","type":"other.City"}]}`,
 		`{"type":"enum","name":"City","namespace":"other","symbols":["ROME","OSLO"]}`,
@@ -60,21 +60,21 @@ func TestNames(t *testing.T) {
 	}
 	got, err := s.JSON([]byte{2, 0, 0, 2})
 	if want := `{"by":{"id":1,"at":"ROME"},"to":null,"in":"OSLO"}`; err != nil || string(got) != want {
-		t.Errorf("%s, %v; want %s", got, err, want)
+		t.Errorf("got %s, %v; want %s", got, err, want)
 	}
 }
 
 func TestBadSchemas(t *testing.T) {
 	for schema, want := range map[string]string{
-		`{`:                                "read the Avro schema",
-		`7`:                                "no Avro schema",
+		`{`:                                "parse the Avro schema",
+		`7`:                                "not an Avro schema",
 		`"Order"`:                          `"Order"`,
 		`{"type":"record","name":"Order"}`: "Order has no fields",
 		`{"type":"record","fields":[]}`:    "without a name",
 		`{"type":"record","name":"Order","fields":[{"name":"x","type":"Line"}]}`: "Order.x",
-		`{"type":"fixed","name":"F","size":-1}`:                                  "no size",
-		`{"type":"array"}`:                                                       "no Avro schema",
-		strings.Repeat(`{"type":`, 20_000):                                       "read the Avro schema",
+		`{"type":"fixed","name":"F","size":-1}`:                                  "invalid size",
+		`{"type":"array"}`:                                                       "not an Avro schema",
+		strings.Repeat(`{"type":`, 20_000):                                       "parse the Avro schema",
 	} {
 		if _, err := Parse(schema); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.80s: %v, want %q", schema, err, want)
@@ -82,13 +82,13 @@ func TestBadSchemas(t *testing.T) {
 	}
 }
 
-// TestBadRecords: whatever stands in a record, it costs no more than a bounded text.
+// TestBadRecords checks that malformed records fail, and that the output size stays bounded.
 func TestBadRecords(t *testing.T) {
 	many := []byte{0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01}
 	for _, c := range []struct {
 		schema string
 		data   []byte
-		want   error // nil: any
+		want   error // nil accepts any error
 	}{
 		{`"string"`, []byte{4, 'a'}, errShort},
 		{`"string"`, []byte{3, 'a'}, errShort},
@@ -110,7 +110,7 @@ func TestBadRecords(t *testing.T) {
 	}
 }
 
-// FuzzJSON: what is decoded is JSON, and nothing panics.
+// FuzzJSON checks that decoding never panics and produces valid JSON.
 func FuzzJSON(f *testing.F) {
 	f.Add(file(f, "order.avsc"), unhex(f, file(f, "order.hex")))
 	f.Add(`{"type":"map","values":["null","double",{"type":"fixed","name":"F","size":1,"logicalType":"decimal","scale":3}]}`, []byte{2, 2, 'a', 4, 7, 0})
@@ -120,7 +120,7 @@ func FuzzJSON(f *testing.F) {
 			return
 		}
 		if text, err := s.JSON(data); err == nil && !json.Valid(text) {
-			t.Errorf("%s of %x is no JSON: %s", schema, data, text)
+			t.Errorf("schema %s, data %x: got invalid JSON: %s", schema, data, text)
 		}
 	})
 }

@@ -13,23 +13,23 @@ import (
 )
 
 const (
-	// maxDepth is how deep values may lie in each other. A record that has itself as a field has no end, and no bytes.
+	// maxDepth limits the nesting of values. A record that contains itself as a field would otherwise recurse forever without consuming any bytes.
 	maxDepth = 500
-	// maxScale and maxFixed are far beyond what people write into schemas.
+	// maxScale and maxFixed are far above the values in real schemas.
 	maxScale = 10_000
 	maxFixed = 1 << 30
 )
 
 var (
-	errShort = errors.New("it ends in the middle of a value")
-	errDeep  = fmt.Errorf("its values lie more than %d deep in each other", maxDepth)
+	errShort = errors.New("unexpected end of data")
+	errDeep  = fmt.Errorf("values are nested more than %d levels deep", maxDepth)
 )
 
-// JSON is a record's value or key as JSON. Values of a union stand there without the name of their type, decimals are
-// numbers, dates and times as ISO 8601 has them, and bytes are a string with a character from U+0000 to U+00FF for each.
+// JSON decodes a record key or value to JSON. Union values have no type name, decimals are numbers, and dates and times use ISO 8601. Bytes become a
+// string with one character from U+0000 to U+00FF per byte.
 func (s *Schema) JSON(data []byte) ([]byte, error) {
 	d := &decoder{data: data}
-	if s.kind == kindBytes { // see Encode
+	if s.kind == kindBytes { // See Encode.
 		d.bytes(data, s)
 		return d.Text, nil
 	}
@@ -37,14 +37,14 @@ func (s *Schema) JSON(data []byte) ([]byte, error) {
 		return nil, err
 	}
 	if len(d.data) > 0 {
-		return nil, fmt.Errorf("%d bytes are left over", len(d.data))
+		return nil, fmt.Errorf("%d trailing bytes after the value", len(d.data))
 	}
 	return d.Text, nil
 }
 
 type decoder struct {
 	jsontext.Text
-	data []byte // that are left
+	data []byte // remaining input
 }
 
 func (d *decoder) value(s *Schema, depth int) error {
@@ -76,7 +76,7 @@ func (d *decoder) value(s *Schema, depth int) error {
 	case kindMap:
 		d.Raw("{")
 		err := d.blocks(func() error {
-			key, err := d.counted()
+			key, err := d.lengthPrefixed()
 			if err != nil {
 				return err
 			}
@@ -86,7 +86,7 @@ func (d *decoder) value(s *Schema, depth int) error {
 		d.Raw("}")
 		return err
 	case kindUnion:
-		n, err := d.index(len(s.of), "branch of the union")
+		n, err := d.index(len(s.of), "union branch")
 		if err != nil {
 			return err
 		}
@@ -95,7 +95,7 @@ func (d *decoder) value(s *Schema, depth int) error {
 	return d.simple(s)
 }
 
-// simple reads a value that has no others in it.
+// simple reads a non-composite value.
 func (d *decoder) simple(s *Schema) error {
 	switch s.kind {
 	case kindBoolean:
@@ -121,11 +121,11 @@ func (d *decoder) simple(s *Schema) error {
 		}
 		return err
 	case kindString:
-		b, err := d.counted()
+		b, err := d.lengthPrefixed()
 		d.String(string(b))
 		return err
 	case kindEnum:
-		n, err := d.index(len(s.symbols), "symbol of the enum")
+		n, err := d.index(len(s.symbols), "enum symbol")
 		if err == nil {
 			d.String(s.symbols[n])
 		}
@@ -135,13 +135,12 @@ func (d *decoder) simple(s *Schema) error {
 		d.bytes(b, s)
 		return err
 	}
-	b, err := d.counted()
+	b, err := d.lengthPrefixed()
 	d.bytes(b, s)
 	return err
 }
 
-// blocks reads the items of an array or a map, which come in blocks of a count each; after a negative one stands how many
-// bytes the block has.
+// blocks reads the items of an array or map. Each block of items starts with a count. A negative count is followed by the size of the block in bytes.
 func (d *decoder) blocks(item func() error) error {
 	for {
 		n, err := d.long()
@@ -186,8 +185,8 @@ func (d *decoder) long() (int64, error) {
 	return n, nil
 }
 
-// counted reads bytes behind their number.
-func (d *decoder) counted() ([]byte, error) {
+// lengthPrefixed reads length-prefixed bytes.
+func (d *decoder) lengthPrefixed() ([]byte, error) {
 	n, err := d.long()
 	if err != nil {
 		return nil, err
@@ -195,11 +194,11 @@ func (d *decoder) counted() ([]byte, error) {
 	return d.take(n)
 }
 
-// index reads which of so many is meant.
+// index reads an index and checks that it is in the range [0, of).
 func (d *decoder) index(of int, what string) (int, error) {
 	n, err := d.long()
 	if err == nil && (n < 0 || n >= int64(of)) {
-		err = fmt.Errorf("there is no %s %d", what, n)
+		err = fmt.Errorf("%s %d is out of range", what, n)
 	}
 	return int(n), err
 }
@@ -216,7 +215,7 @@ func (d *decoder) number(n int64, logical string) {
 	} else {
 		at = time.Unix(0, 0).UTC().AddDate(0, 0, int(n))
 	}
-	if at.Year() < 0 || at.Year() > 9999 { // ISO 8601 has no such year
+	if at.Year() < 0 || at.Year() > 9999 { // ISO 8601 cannot represent this year.
 		d.Int(n)
 		return
 	}

@@ -15,29 +15,28 @@ import (
 )
 
 const (
-	// maxTries and triesOfByte, for each byte of JSON, bound how many values are looked at for one record: a value of a union
-	// is tried as each of its branches, and so is every union in it.
-	maxTries, triesOfByte = 1 << 20, 20
-	// maxBytes is how long a record may become: Kafka takes none that is longer.
+	// Encoding a record visits at most maxTries values, plus triesPerByte for each byte of JSON. A union value is tried against each branch, and so is
+	// every union nested in it.
+	maxTries, triesPerByte = 1 << 20, 20
+	// maxBytes limits the size of an encoded record. Kafka accepts nothing larger.
 	maxBytes = 1 << 30
 )
 
-var errTries = errors.New("its unions leave too many ways to read it: name the types of their values, as {\"TYPE\": value}")
+var errTries = errors.New("too many possible interpretations of nested unions: specify the type of each union value as {\"TYPE\": value}")
 
-// Encode makes a record's value or key of JSON, in the forms that JSON writes and in Avro's own: values of a union stand
-// there with the name of their type or without it, and dates, times and decimals are numbers or texts. Fields that are not
-// there have their default. Where the schema is bytes and nothing else, they stand there without their number, as Confluent's
-// serializers write them.
+// Encode encodes JSON as a record key or value. It accepts both the output of the JSON method and Avro's own JSON encoding: union values may include
+// their type name, and dates, times and decimals may be numbers or strings. Missing fields get their defaults. If the top-level schema is bytes, the
+// result has no length prefix, as with Confluent's serializers.
 func (s *Schema) Encode(text []byte) ([]byte, error) {
 	v, err := jsonvalue.Parse(text)
 	bare := s.kind == kindString && !strings.HasPrefix(strings.TrimSpace(string(text)), `"`)
 	if bare && !errors.Is(err, jsonvalue.ErrEncoding) {
-		v, err = string(text), nil // a key is seldom given with quotes
+		v, err = string(text), nil // Users rarely quote a string key.
 	}
 	if err != nil {
 		return nil, err
 	}
-	e := &encoder{left: maxTries + triesOfByte*len(text)}
+	e := &encoder{left: maxTries + triesPerByte*len(text)}
 	if err = e.value(s, v, maxDepth); err != nil {
 		return nil, err
 	}
@@ -50,15 +49,15 @@ func (s *Schema) Encode(text []byte) ([]byte, error) {
 
 type encoder struct {
 	data []byte
-	left int // values that may still be looked at
-	// ofSchema is for defaults, which have one form: bytes are texts, and the first branch of a union comes first.
-	ofSchema bool
+	left int // remaining budget of values to visit
+	// inDefault is set while encoding a field default. Defaults have only one form: bytes are strings, and union branches are tried in order.
+	inDefault bool
 }
 
 func (e *encoder) long(n int64) { e.data = binary.AppendVarint(e.data, n) }
 
-// counted writes bytes behind their number.
-func (e *encoder) counted(b []byte) {
+// lengthPrefixed writes length-prefixed bytes.
+func (e *encoder) lengthPrefixed(b []byte) {
 	e.long(int64(len(b)))
 	e.data = append(e.data, b...)
 }
@@ -94,30 +93,30 @@ func (e *encoder) value(s *Schema, v any, depth int) error {
 }
 
 func (e *encoder) record(s *Schema, v map[string]any, depth int) error {
-	if err := s.knows(v); err != nil {
+	if err := s.checkUnknownFields(v); err != nil {
 		return err
 	}
 	for _, f := range s.fields {
-		value, there := v[f.name]
-		ofSchema := e.ofSchema
-		if !there && f.hasFallback {
-			value, e.ofSchema = f.fallback, true
-		} else if !there {
-			return jsonvalue.In(f.name, jsonvalue.Errorf("wanted %s, but it is missing, and the schema has no default for it", f.of.wanted()))
+		value, exists := v[f.name]
+		inDefault := e.inDefault
+		if !exists && f.hasFallback {
+			value, e.inDefault = f.fallback, true
+		} else if !exists {
+			return jsonvalue.In(f.name, jsonvalue.Errorf("missing field without a default: expected %s", f.of.expected()))
 		}
 		err := e.value(f.of, value, depth-1)
-		if e.ofSchema = ofSchema; err != nil {
+		if e.inDefault = inDefault; err != nil {
 			return jsonvalue.In(f.name, err)
 		}
 	}
 	return nil
 }
 
-// knows refuses what is no field of a record: most likely the name is written wrong.
-func (s *Schema) knows(v map[string]any) error {
+// checkUnknownFields rejects keys that are not fields of the record, because they are most likely misspelled.
+func (s *Schema) checkUnknownFields(v map[string]any) error {
 	known := 0
 	for _, f := range s.fields {
-		if _, there := v[f.name]; there {
+		if _, exists := v[f.name]; exists {
 			known++
 		}
 	}
@@ -145,13 +144,13 @@ func (e *encoder) items(of *Schema, v []any, depth int) error {
 	return nil
 }
 
-// entries writes a map in the order of its keys, so that the same key of a record has the same bytes each time.
+// entries writes a map sorted by key, so that equal record keys always encode to the same bytes.
 func (e *encoder) entries(of *Schema, v map[string]any, depth int) error {
 	if len(v) > 0 {
 		e.long(int64(len(v)))
 	}
 	for _, key := range slices.Sorted(maps.Keys(v)) {
-		e.counted([]byte(key))
+		e.lengthPrefixed([]byte(key))
 		if err := e.value(of, v[key], depth-1); err != nil {
 			return jsonvalue.In(key, err)
 		}
@@ -160,12 +159,12 @@ func (e *encoder) entries(of *Schema, v map[string]any, depth int) error {
 	return nil
 }
 
-// simple writes a value that has no others in it.
+// simple writes a non-composite value.
 func (e *encoder) simple(s *Schema, v any) error {
 	switch s.kind {
 	case kindBoolean:
-		if truth, ok := v.(bool); ok {
-			e.data = append(e.data, map[bool]byte{true: 1}[truth])
+		if b, ok := v.(bool); ok {
+			e.data = append(e.data, map[bool]byte{true: 1}[b])
 			return nil
 		}
 	case kindInt, kindLong:
@@ -182,7 +181,7 @@ func (e *encoder) simple(s *Schema, v any) error {
 		}
 	case kindString:
 		if text, ok := v.(string); ok {
-			e.counted([]byte(text))
+			e.lengthPrefixed([]byte(text))
 			return nil
 		}
 	case kindEnum:
@@ -194,7 +193,7 @@ func (e *encoder) simple(s *Schema, v any) error {
 	case kindBytes, kindFixed:
 		return e.bytes(s, v)
 	}
-	return jsonvalue.Unfit(v, s.wanted())
+	return jsonvalue.Unfit(v, s.expected())
 }
 
 func (e *encoder) number(s *Schema, v any) error {
@@ -212,16 +211,16 @@ func (e *encoder) number(s *Schema, v any) error {
 		if u, timed := units[s.logical]; timed {
 			n, err := u.count(v)
 			if err == nil && n>>(bits-1) != 0 && n>>(bits-1) != -1 {
-				err = errors.New("it is too far from 1970")
+				err = errors.New("out of range")
 			}
 			if err != nil {
-				return jsonvalue.Errorf("wanted %s, not %s: %v", s.wanted(), jsonvalue.Brief(v), err)
+				return jsonvalue.Errorf("expected %s, got %s: %v", s.expected(), jsonvalue.Brief(v), err)
 			}
 			e.long(n)
 			return nil
 		}
 	}
-	return jsonvalue.Unfit(v, s.wanted())
+	return jsonvalue.Unfit(v, s.expected())
 }
 
 func (e *encoder) bytes(s *Schema, v any) (err error) {
@@ -229,31 +228,31 @@ func (e *encoder) bytes(s *Schema, v any) (err error) {
 	switch v := v.(type) {
 	case json.Number:
 		if s.logical != "decimal" {
-			return jsonvalue.Unfit(v, s.wanted())
+			return jsonvalue.Unfit(v, s.expected())
 		}
 		b, err = unscaled(string(v), s)
 	case string:
-		if s.logical == "decimal" && !e.ofSchema && looksDecimal(v) {
-			return jsonvalue.Errorf("wanted a number without quotes, not %q: with them it is the bytes of one", v)
+		if s.logical == "decimal" && !e.inDefault && looksDecimal(v) {
+			return jsonvalue.Errorf("expected a number without quotes, got %q: a string is interpreted as the raw bytes of the decimal", v)
 		}
 		b, err = s.octets(v)
 	default:
-		return jsonvalue.Unfit(v, s.wanted())
+		return jsonvalue.Unfit(v, s.expected())
 	}
 	switch {
 	case err != nil:
-		return jsonvalue.Errorf("wanted %s, not %s: %v", s.wanted(), jsonvalue.Brief(v), err)
+		return jsonvalue.Errorf("expected %s, got %s: %v", s.expected(), jsonvalue.Brief(v), err)
 	case s.kind == kindBytes:
-		e.counted(b)
+		e.lengthPrefixed(b)
 	case len(b) != s.size:
-		return jsonvalue.Errorf("wanted %s, not %d bytes", s.wanted(), len(b))
+		return jsonvalue.Errorf("expected %s, got %d bytes", s.expected(), len(b))
 	default:
 		e.data = append(e.data, b...)
 	}
 	return nil
 }
 
-// octets are the characters from U+0000 to U+00FF as a byte each, or those of a UUID.
+// octets converts each character from U+0000 to U+00FF to one byte, or a UUID string to its 16 bytes.
 func (s *Schema) octets(text string) ([]byte, error) {
 	if s.logical == uuid && len(text) == len(uuidExample) {
 		return hex.DecodeString(strings.ReplaceAll(text, "-", ""))
@@ -261,7 +260,7 @@ func (s *Schema) octets(text string) ([]byte, error) {
 	b := make([]byte, 0, len(text))
 	for _, r := range text {
 		if r > 0xff {
-			return nil, fmt.Errorf("%q is no byte", r)
+			return nil, fmt.Errorf("character %q is not in the range U+0000 to U+00FF", r)
 		}
 		b = append(b, byte(r))
 	}

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestEncodeOrder: what was read of fastavro's record becomes the same bytes again.
+// TestEncodeOrder checks that the JSON form of fastavro's record encodes to the original bytes.
 func TestEncodeOrder(t *testing.T) {
 	s, err := Parse(file(t, "order.avsc"))
 	if err != nil {
@@ -37,7 +37,7 @@ func TestEncode(t *testing.T) {
 		{`{"type":"fixed","name":"F","size":2}`, `"ab"`, "6162"},
 		{`{"type":"array","items":"int"}`, `[]`, "00"},
 		{`{"type":"map","values":"int"}`, `{"b":1,"a":2}`, "0402610402620200"},
-		// unions, with the name of the type and without
+		// unions, with and without the type name
 		{`["null","string"]`, `null`, "00"},
 		{`["null","string"]`, `"x"`, "020278"},
 		{`["null","string"]`, `{"string":"x"}`, "020278"},
@@ -76,13 +76,13 @@ func TestEncode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := s.Encode([]byte(c.value)); err != nil || hex.EncodeToString(got) != c.want {
-			t.Errorf("%s of %s: %x, %v; want %s", c.value, c.schema, got, err, c.want)
+			t.Errorf("value %s, schema %s: got %x, %v; want %s", c.value, c.schema, got, err, c.want)
 		}
 	}
 }
 
-// TestSeenAsGiven: what has a form of its own in JSON or in the record is read as it was given.
-func TestSeenAsGiven(t *testing.T) {
+// TestSpecialFormsRoundTrip checks that values with a special JSON or binary form decode to the original input.
+func TestSpecialFormsRoundTrip(t *testing.T) {
 	for schema, value := range map[string]string{
 		`"bytes"`: `"ab"`, `"float"`: `"Infinity"`, `"double"`: `"-Infinity"`,
 		`{"type":"fixed","name":"U","size":16,"logicalType":"uuid"}`: `"89791762-2336-4186-9674-299b90a802e2"`,
@@ -101,52 +101,52 @@ func TestSeenAsGiven(t *testing.T) {
 	}
 }
 
-// TestUnfit: an error names the place and what was wanted there.
-func TestUnfit(t *testing.T) {
+// TestEncodeErrors checks that an error includes the path of the value and what was expected.
+func TestEncodeErrors(t *testing.T) {
 	order := `{"type":"record","name":"Order","fields":[{"name":"id","type":"int"},{"name":"by","type":["null",` + person + `],"default":null},` +
 		`{"name":"lines","type":{"type":"array","items":{"type":"map","values":"long"}},"default":[]}]}`
 	price := `{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}`
 	for _, c := range []struct{ schema, value, want string }{
-		{order, `{`, "ends in the middle"},
-		{order, ``, "it is empty"},
-		{order, `{"id":1} {"id":2}`, `"{\"id\":2}" behind`},
-		{order, `[]`, "wanted an object for Order, not a list"},
-		{order, `{}`, "id: wanted an int, but it is missing"},
-		{order, `{"id":"1"}`, `id: wanted an int, not "1"`},
-		{order, `{"id":2147483648}`, "id: wanted an int, not 2147483648"},
-		{order, `{"id":1,"by":{"name":7}}`, `by.name: wanted a string, not 7`},
-		{order, `{"id":1,"by":{"shop.Person":{"name":7}}}`, `by.name: wanted a string, not 7`},
+		{order, `{`, "unexpected end of input"},
+		{order, ``, "the input is empty"},
+		{order, `{"id":1} {"id":2}`, `"{\"id\":2}" after`},
+		{order, `[]`, "expected an object for Order, got a list"},
+		{order, `{}`, "id: missing field without a default: expected an int"},
+		{order, `{"id":"1"}`, `id: expected an int, got "1"`},
+		{order, `{"id":2147483648}`, "id: expected an int, got 2147483648"},
+		{order, `{"id":1,"by":{"name":7}}`, `by.name: expected a string, got 7`},
+		{order, `{"id":1,"by":{"shop.Person":{"name":7}}}`, `by.name: expected a string, got 7`},
 		{order, `{"id":1,"by":{"name":"Al","agee":7}}`, `by.agee: shop.Person has no such field`},
-		{order, `{"id":1,"by":7}`, `by: wanted an object for shop.Person, not 7`},
-		{order, `{"id":1,"lines":[{},{"a.b":null}]}`, `lines[1]["a.b"]: wanted a long, not null`},
-		{`["null","int","string"]`, `true`, "wanted one of null, int, string, not true"},
-		{`{"type":"enum","name":"E","symbols":["A","B"]}`, `"C"`, `wanted one of A, B, not "C"`},
-		{`{"type":"fixed","name":"F","size":2}`, `"abc"`, "wanted 2 bytes, not 3"},
-		{`"bytes"`, `"€"`, "no byte"},
-		{`"string"`, "K\xf6ln", "it is no UTF-8"},
-		{order, "{\"id\":1,\"K\xf6ln\":1}", "it is no UTF-8"},
+		{order, `{"id":1,"by":7}`, `by: expected an object for shop.Person, got 7`},
+		{order, `{"id":1,"lines":[{},{"a.b":null}]}`, `lines[1]["a.b"]: expected a long, got null`},
+		{`["null","int","string"]`, `true`, "expected one of null, int, string, got true"},
+		{`{"type":"enum","name":"E","symbols":["A","B"]}`, `"C"`, `expected one of A, B, got "C"`},
+		{`{"type":"fixed","name":"F","size":2}`, `"abc"`, "expected 2 bytes, got 3"},
+		{`"bytes"`, `"€"`, "not in the range U+0000 to U+00FF"},
+		{`"string"`, "K\xf6ln", "invalid UTF-8"},
+		{order, "{\"id\":1,\"K\xf6ln\":1}", "invalid UTF-8"},
 		{`{"type":"fixed","name":"U","size":16,"logicalType":"uuid"}`, `"x"`, "a UUID such as"},
-		{`{"type":"long","logicalType":"date"}`, `"2026-01-31"`, "wanted a long, not"},
+		{`{"type":"long","logicalType":"date"}`, `"2026-01-31"`, "expected a long, got"},
 		{price, `"1.25"`, "without quotes"},
-		{price, `1.255`, "2 behind the point, not 1.255: it has more digits behind the point"},
-		{price, `123.25`, "it has more digits"},
-		{price, `1e999999999`, "too long"},
-		{`{"type":"fixed","name":"D","size":1,"logicalType":"decimal"}`, `128`, "does not fit into 1 bytes"},
+		{price, `1.255`, "scale 2, got 1.255: too many digits after the decimal point"},
+		{price, `123.25`, "too many digits"},
+		{price, `1e999999999`, "the exponent is out of range"},
+		{`{"type":"fixed","name":"D","size":1,"logicalType":"decimal"}`, `128`, "does not fit in 1 bytes"},
 		{`{"type":"int","logicalType":"date"}`, `"31.1.2026"`, "a date such as 2026-01-31"},
-		{`{"type":"long","logicalType":"timestamp-millis"}`, `"2026-01-31T12:00:00.0001Z"`, "below 1ms"},
-		{`{"type":"long","logicalType":"timestamp-nanos"}`, `"2600-01-31T12:00:00Z"`, "too far from 1970"},
+		{`{"type":"long","logicalType":"timestamp-millis"}`, `"2026-01-31T12:00:00.0001Z"`, "finer than 1ms"},
+		{`{"type":"long","logicalType":"timestamp-nanos"}`, `"2600-01-31T12:00:00Z"`, ": out of range"},
 	} {
 		s, err := Parse(c.schema)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got, err := s.Encode([]byte(c.value)); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s of %s: %x, %v; want %q", c.value, c.schema, got, err, c.want)
+			t.Errorf("value %s, schema %s: got %x, %v; want %q", c.value, c.schema, got, err, c.want)
 		}
 	}
 }
 
-// TestEncodeBounds: whatever a schema and a value ask for, there is an end.
+// TestEncodeBounds checks that encoding terminates for recursive schemas and ambiguous values.
 func TestEncodeBounds(t *testing.T) {
 	for _, c := range []struct {
 		schema, value string
@@ -166,13 +166,13 @@ func TestEncodeBounds(t *testing.T) {
 	}
 }
 
-// drawn is a schema and a value of it in JSON, as JSON writes one.
-func drawn(t *rapid.T, depth int) (schema, value any) {
-	most := 8
+// drawSchema generates a random schema and a matching value, in the form that the JSON method produces.
+func drawSchema(t *rapid.T, depth int) (schema, value any) {
+	maxKind := 8
 	if depth > 0 {
-		most = 12
+		maxKind = 12
 	}
-	switch rapid.IntRange(0, most).Draw(t, "kind") {
+	switch rapid.IntRange(0, maxKind).Draw(t, "kind") {
 	case 0:
 		return "boolean", rapid.Bool().Draw(t, "truth")
 	case 1:
@@ -194,26 +194,26 @@ func drawn(t *rapid.T, depth int) (schema, value any) {
 		logical := rapid.SampledFrom([]string{"timestamp-millis", "timestamp-micros", "local-timestamp-millis"}).Draw(t, "logical")
 		return map[string]any{"type": "long", "logicalType": logical}, rapid.Int64Range(-1<<50, 1<<50).Draw(t, "time")
 	case 9:
-		of, value := drawn(t, depth-1)
+		of, value := drawSchema(t, depth-1)
 		return map[string]any{"type": "array", "items": of}, []any{value, value}
 	case 10:
-		of, value := drawn(t, depth-1)
+		of, value := drawSchema(t, depth-1)
 		return map[string]any{"type": "map", "values": of}, map[string]any{rapid.String().Draw(t, "key"): value}
 	case 11:
-		of, value := drawn(t, depth-1)
+		of, value := drawSchema(t, depth-1)
 		return []any{"null", of}, value
 	}
-	a, valueA := drawn(t, depth-1)
-	b, valueB := drawn(t, depth-1)
+	a, valueA := drawSchema(t, depth-1)
+	b, valueB := drawSchema(t, depth-1)
 	name := "R" + rapid.StringMatching("[a-z]{12}").Draw(t, "name")
 	return map[string]any{"type": "record", "name": name, "fields": []any{map[string]any{"name": "a", "type": a}, map[string]any{"name": "b", "type": b}}},
 		map[string]any{"a": valueA, "b": valueB}
 }
 
-// TestThereAndBack: a value of any schema is written, and what is read of that is written the same.
-func TestThereAndBack(t *testing.T) {
+// TestRoundTrip checks that a value of any schema can be encoded, and that decoding and encoding it again gives the same bytes.
+func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		schema, value := drawn(t, 3)
+		schema, value := drawSchema(t, 3)
 		schemaText, err := json.Marshal(schema)
 		if err != nil {
 			t.Fatal(err)
@@ -228,19 +228,19 @@ func TestThereAndBack(t *testing.T) {
 		}
 		first, err := s.Encode(valueText)
 		if err != nil {
-			t.Fatalf("%s of %s: %v", valueText, schemaText, err)
+			t.Fatalf("value %s, schema %s: %v", valueText, schemaText, err)
 		}
 		text, err := s.JSON(first)
 		if err != nil {
-			t.Fatalf("%s of %s became %x: %v", valueText, schemaText, first, err)
+			t.Fatalf("value %s, schema %s: cannot decode %x: %v", valueText, schemaText, first, err)
 		}
 		if again, err := s.Encode(text); err != nil || !reflect.DeepEqual(again, first) {
-			t.Fatalf("%s of %s: %x, %v; before %x", text, schemaText, again, err, first)
+			t.Fatalf("value %s, schema %s: got %x, %v; want %x", text, schemaText, again, err, first)
 		}
 	})
 }
 
-// FuzzEncode: nothing panics, and what is written can be read.
+// FuzzEncode checks that encoding never panics and that its output can be decoded.
 func FuzzEncode(f *testing.F) {
 	f.Add(file(f, "order.avsc"), file(f, "order.json"))
 	f.Add(`["null","int",`+person+`]`, `{"shop.Person":{"name":"x","age":{"int":1}}}`)
@@ -254,7 +254,7 @@ func FuzzEncode(f *testing.F) {
 			return
 		}
 		if _, err := s.JSON(data); err != nil {
-			t.Errorf("%s of %s became %x: %v", value, schema, data, err)
+			t.Errorf("value %s, schema %s: cannot decode %x: %v", value, schema, data, err)
 		}
 	})
 }

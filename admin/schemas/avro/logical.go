@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// unit is how a logical type counts time, since 1970 or since midnight, and how ISO 8601 writes it.
+// unit describes how a logical type counts time, since 1970 or since midnight, and its ISO 8601 layout.
 type unit struct {
-	of     kind // of the number
+	of     kind // underlying numeric type
 	unit   time.Duration
 	layout string
 }
@@ -29,7 +29,7 @@ var units = map[string]unit{
 	"local-timestamp-nanos":  {kindLong, time.Nanosecond, "2006-01-02T15:04:05.000000000"},
 }
 
-// uuid is the logical type of 16 bytes that are written as texts like the example. Strings have it, too, and are those texts.
+// uuid is the logical type for 16 bytes that are formatted like uuidExample. A string with this logical type is already in that format.
 const uuid, uuidExample = "uuid", "89791762-2336-4186-9674-299b90a802e2"
 
 func uuidText(b []byte) string {
@@ -37,8 +37,8 @@ func uuidText(b []byte) string {
 	return text[:8] + "-" + text[8:12] + "-" + text[12:16] + "-" + text[16:20] + "-" + text[20:]
 }
 
-// takes reports whether a logical type means something for what the schema describes. Others count for nothing.
-func (s *Schema) takes(logical string) bool {
+// supportsLogical reports whether a logical type applies to the schema's type. Logical types that do not apply are ignored.
+func (s *Schema) supportsLogical(logical string) bool {
 	switch logical {
 	case "decimal":
 		return s.kind == kindBytes || s.kind == kindFixed
@@ -49,12 +49,12 @@ func (s *Schema) takes(logical string) bool {
 	return timed && u.of == s.kind
 }
 
-// example is a moment in the form of the unit.
+// example returns a sample time in the unit's layout.
 func (u unit) example() string {
 	return time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC).Format(u.layout)
 }
 
-// count is the number that a text stands for. Parts of a second may be left out.
+// count parses a date or time and returns it as a number of units. Fractional seconds are optional.
 func (u unit) count(text string) (int64, error) {
 	layout, _, _ := strings.Cut(u.layout, ".0")
 	if strings.HasSuffix(u.layout, "Z") {
@@ -62,28 +62,28 @@ func (u unit) count(text string) (int64, error) {
 	}
 	at, err := time.Parse(layout, text)
 	if err != nil {
-		return 0, errors.New("it has another form")
+		return 0, errors.New("invalid format")
 	}
 	if !strings.HasPrefix(u.layout, "2006") {
-		at = at.AddDate(1970, 0, 0) // from the year 0
+		at = at.AddDate(1970, 0, 0) // A time of day parses as year 0.
 	}
 	if at.Nanosecond()%int(min(u.unit, time.Second)) != 0 {
-		return 0, fmt.Errorf("it has parts of a second below %v", u.unit)
+		return 0, fmt.Errorf("the precision is finer than %v", u.unit)
 	}
 	seconds := at.Unix()
 	if u.unit > time.Second {
 		return seconds / int64(u.unit/time.Second), nil
 	}
 	if u.unit == time.Nanosecond && !time.Unix(0, at.UnixNano()).Equal(at) {
-		return 0, errors.New("it is too far from 1970")
+		return 0, errors.New("out of range")
 	}
 	return seconds*int64(time.Second/u.unit) + int64(at.Nanosecond())/int64(u.unit), nil
 }
 
-// maxDecimal is the longest number that is written as one, in bytes: its digits take more than twice the time for twice as many.
+// maxDecimal is the size in bytes of the largest decimal that is formatted as a number. Formatting time grows faster than linearly with the size.
 const maxDecimal = 1024
 
-// decimal is a whole number, the highest byte first, with a point before the last digits.
+// decimal formats a big-endian two's complement integer with scale digits after the decimal point.
 func decimal(b []byte, scale int) string {
 	n := new(big.Int).SetBytes(b)
 	if len(b) > 0 && b[0] >= 0x80 {
@@ -103,20 +103,20 @@ func decimal(b []byte, scale int) string {
 	return minus + digits[:len(digits)-scale] + "." + digits[len(digits)-scale:]
 }
 
-// looksDecimal reports whether a text is a number as people write it. As bytes it would be another.
+// looksDecimal reports whether text looks like a number. Interpreted as bytes, it would encode a different number.
 func looksDecimal(text string) bool {
 	_, err := strconv.ParseFloat(text, 64)
 	return text != "" && (err == nil || errors.Is(err, strconv.ErrRange))
 }
 
-// unscaled is the whole number of a decimal without its point, the highest byte first, in the size of a fixed or as short
-// as it can be.
+// unscaled returns the unscaled value of a decimal as a big-endian integer. The result has the size of the fixed type or, for bytes, the minimum
+// size.
 func unscaled(number string, s *Schema) ([]byte, error) {
 	digits, exponent := number, 0
 	if i := strings.IndexAny(number, "eE"); i >= 0 {
 		var err error
 		if exponent, err = strconv.Atoi(number[i+1:]); err != nil || exponent > maxScale || exponent < -maxScale {
-			return nil, errors.New("it is too long")
+			return nil, errors.New("the exponent is out of range")
 		}
 		digits = number[:i]
 	}
@@ -130,10 +130,10 @@ func unscaled(number string, s *Schema) ([]byte, error) {
 	} else if cut := max(len(digits)+missing, 0); strings.Trim(digits[cut:], "0") == "" {
 		digits = digits[:cut]
 	} else {
-		return nil, errors.New("it has more digits behind the point")
+		return nil, errors.New("too many digits after the decimal point")
 	}
 	if len(digits) > 2*maxDecimal || s.precision > 0 && len(digits) > s.precision {
-		return nil, errors.New("it has more digits")
+		return nil, errors.New("too many digits")
 	}
 	n, _ := new(big.Int).SetString("0"+digits, 10)
 	if minus {
@@ -142,7 +142,7 @@ func unscaled(number string, s *Schema) ([]byte, error) {
 	return complement(n, s)
 }
 
-// complement is a number as two's complement.
+// complement encodes n in two's complement.
 func complement(n *big.Int, s *Schema) ([]byte, error) {
 	bits := n.BitLen()
 	if n.Sign() < 0 {
@@ -151,7 +151,7 @@ func complement(n *big.Int, s *Schema) ([]byte, error) {
 	size := bits/8 + 1
 	if s.kind == kindFixed {
 		if size > s.size {
-			return nil, fmt.Errorf("it does not fit into %d bytes", s.size)
+			return nil, fmt.Errorf("the value does not fit in %d bytes", s.size)
 		}
 		size = s.size
 	}

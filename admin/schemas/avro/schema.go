@@ -1,6 +1,5 @@
-// Package avro reads Avro's schemas, and makes JSON of records that were written by them (Avro 1.12's binary encoding), and
-// records of JSON. It trusts none of these: what they ask for in time and memory is bounded by their size. Libraries for it
-// add 0.5 MB (linkedin/goavro) to 2.7 MB (hamba/avro) to the binary.
+// Package avro parses Avro schemas and converts between JSON and the Avro 1.12 binary encoding. It treats schemas and data as untrusted: time and
+// memory use are bounded by the size of the input. An existing library would add 0.5 MB (linkedin/goavro) to 2.7 MB (hamba/avro) to the binary.
 package avro
 
 import (
@@ -12,7 +11,7 @@ import (
 	"kvorum/admin/schemas/jsonvalue"
 )
 
-// kind is what a schema describes.
+// kind is an Avro type.
 type kind int
 
 const (
@@ -37,50 +36,50 @@ var primitives = map[string]kind{
 	"bytes": kindBytes, "string": kindString,
 }
 
-// Schema is one that records can be read by.
+// Schema is a parsed Avro schema.
 type Schema struct {
 	kind      kind
-	name      string // the full one of a record, an enum or a fixed
-	logical   string // of a decimal, a date, a time or a UUID; empty for all others
-	precision int    // digits of a decimal, 0 if it does not say
-	scale     int    // those behind the point
-	size      int    // of a fixed, in bytes
+	name      string // full name of a record, enum or fixed
+	logical   string // logical type of a decimal, date, time or UUID; otherwise empty
+	precision int    // total digits of a decimal; 0 if unspecified
+	scale     int    // digits after the decimal point
+	size      int    // size of a fixed, in bytes
 	symbols   []string
-	fields    []field   // of a record
-	of        []*Schema // the items of an array, the values of a map, the branches of a union
+	fields    []field   // fields of a record
+	of        []*Schema // array item type, map value type, or union branches
 }
 
 type field struct {
 	name string
 	of   *Schema
-	// fallback is the default, if there is one: what records have that do not name the field.
+	// fallback is the field's default value, if any. It is used when the input omits the field.
 	fallback    any
 	hasFallback bool
 }
 
-// Parse reads a schema. references are the schemas whose names it uses, each after those that it uses itself.
+// Parse parses a schema. references are the schemas that define the names it uses, with dependencies first.
 func Parse(text string, references ...string) (*Schema, error) {
 	p := parser{named: map[string]*Schema{}}
 	for _, reference := range references {
 		if _, err := p.parse(reference); err != nil {
-			return nil, fmt.Errorf("a schema that it refers to: %w", err)
+			return nil, fmt.Errorf("referenced schema: %w", err)
 		}
 	}
 	return p.parse(text)
 }
 
-// parser knows the schemas that have names, by their full ones.
+// parser tracks the named schemas by full name.
 type parser struct{ named map[string]*Schema }
 
 func (p *parser) parse(text string) (*Schema, error) {
 	tree, err := jsonvalue.Parse([]byte(text))
 	if err != nil {
-		return nil, fmt.Errorf("read the Avro schema: %w", err)
+		return nil, fmt.Errorf("parse the Avro schema: %w", err)
 	}
 	return p.schema(tree, "")
 }
 
-// schema reads what stands where a schema may. Names without dots are of the namespace.
+// schema parses a type name, union or object. Names without a dot are relative to namespace.
 func (p *parser) schema(tree any, namespace string) (*Schema, error) {
 	switch v := tree.(type) {
 	case string:
@@ -98,7 +97,7 @@ func (p *parser) schema(tree any, namespace string) (*Schema, error) {
 	case map[string]any:
 		return p.object(v, namespace)
 	}
-	return nil, fmt.Errorf("%v is no Avro schema", tree)
+	return nil, fmt.Errorf("%v is not an Avro schema", tree)
 }
 
 func (p *parser) byName(name, namespace string) (*Schema, error) {
@@ -110,7 +109,7 @@ func (p *parser) byName(name, namespace string) (*Schema, error) {
 			return s, nil
 		}
 	}
-	return nil, fmt.Errorf("the Avro schema uses %q, which it does not define", name)
+	return nil, fmt.Errorf("the Avro schema uses the undefined type %q", name)
 }
 
 func fullName(name, namespace string) string {
@@ -127,9 +126,9 @@ func (p *parser) object(v map[string]any, namespace string) (*Schema, error) {
 	}
 	switch name {
 	case "array":
-		return p.holder(kindArray, v["items"], namespace)
+		return p.container(kindArray, v["items"], namespace)
 	case "map":
-		return p.holder(kindMap, v["values"], namespace)
+		return p.container(kindMap, v["values"], namespace)
 	case "record", "error", "enum", "fixed":
 		return p.define(name, v, namespace)
 	}
@@ -140,14 +139,14 @@ func (p *parser) object(v map[string]any, namespace string) (*Schema, error) {
 	return s, err
 }
 
-func (p *parser) holder(k kind, of any, namespace string) (*Schema, error) {
+func (p *parser) container(k kind, of any, namespace string) (*Schema, error) {
 	inner, err := p.schema(of, namespace)
 	return &Schema{kind: k, of: []*Schema{inner}}, err
 }
 
-// describe reads what the schema's bytes or number mean.
+// describe reads the logical type, precision and scale.
 func (s *Schema) describe(v map[string]any) {
-	if logical, _ := v["logicalType"].(string); s.takes(logical) {
+	if logical, _ := v["logicalType"].(string); s.supportsLogical(logical) {
 		s.logical = logical
 	}
 	s.precision, _ = size(v["precision"], maxScale)
@@ -157,17 +156,17 @@ func (s *Schema) describe(v map[string]any) {
 	}
 }
 
-// size is a whole number from 0 to most.
-func size(v any, most int64) (int, bool) {
+// size returns v as an integer from 0 to limit.
+func size(v any, limit int64) (int, bool) {
 	number, _ := v.(json.Number)
 	n, ok := jsonvalue.Int(number, 64)
-	if ok = ok && n >= 0 && n <= most; !ok {
+	if ok = ok && n >= 0 && n <= limit; !ok {
 		return 0, false
 	}
 	return int(n), true
 }
 
-// define reads a schema that has a name. It is known before its fields are read, which may name it.
+// define parses a named schema. It registers the name before parsing the fields, which may refer to it.
 func (p *parser) define(what string, v map[string]any, namespace string) (*Schema, error) {
 	name, _ := v["name"].(string)
 	if name == "" {
@@ -195,7 +194,7 @@ func (p *parser) define(what string, v map[string]any, namespace string) (*Schem
 		s.kind = kindFixed
 		var ok bool
 		if s.size, ok = size(v["size"], maxFixed); !ok {
-			return nil, fmt.Errorf("%s has no size that a fixed can have", name)
+			return nil, fmt.Errorf("fixed type %s has an invalid size", name)
 		}
 		s.describe(v)
 		return s, nil

@@ -7,7 +7,7 @@ import (
 	"kvorum/admin/schemas/jsonvalue"
 )
 
-// typeName is by which Avro's JSON names a branch of a union.
+// typeName returns the name that identifies a union branch in Avro's JSON encoding.
 func (s *Schema) typeName() string {
 	if s.name != "" {
 		return s.name
@@ -26,8 +26,8 @@ func (s *Schema) typeName() string {
 	return "union"
 }
 
-// wanted says for messages what a value of the schema looks like.
-func (s *Schema) wanted() string {
+// expected describes a valid value of the schema, for error messages.
+func (s *Schema) expected() string {
 	switch {
 	case s.kind == kindUnion:
 		var names []string
@@ -44,9 +44,9 @@ func (s *Schema) wanted() string {
 	case s.kind == kindMap:
 		return "an object"
 	case s.logical == "decimal" && s.precision > 0:
-		return fmt.Sprintf("a decimal of %d digits, %d behind the point", s.precision, s.scale)
+		return fmt.Sprintf("a decimal with precision %d and scale %d", s.precision, s.scale)
 	case s.logical == "decimal":
-		return fmt.Sprintf("a decimal with %d digits behind the point", s.scale)
+		return fmt.Sprintf("a decimal with scale %d", s.scale)
 	case s.logical == uuid:
 		return "a UUID such as " + uuidExample
 	case s.kind == kindFixed:
@@ -58,7 +58,7 @@ func (s *Schema) wanted() string {
 	return strings.Replace("a "+s.typeName(), "a int", "an int", 1)
 }
 
-// union writes a value by the branch that it names, or by the first one that it fits.
+// union encodes a value with the branch that the value names, or else with the first branch that matches.
 func (e *encoder) union(s *Schema, v any, depth int) error {
 	var best error
 	try := func(i int, v any) bool {
@@ -74,23 +74,23 @@ func (e *encoder) union(s *Schema, v any, depth int) error {
 		}
 		return false
 	}
-	if i, inner := s.named(v); i >= 0 && !e.ofSchema && try(i, inner) {
+	if i, inner := s.named(v); i >= 0 && !e.inDefault && try(i, inner) {
 		return nil
 	}
 	for rank := range ranks {
 		for i, branch := range s.of {
-			if (e.ofSchema && rank == 0 || !e.ofSchema && branch.rank(v) == rank) && try(i, v) {
+			if (e.inDefault && rank == 0 || !e.inDefault && branch.rank(v) == rank) && try(i, v) {
 				return nil
 			}
 		}
 	}
-	if fit, ok := best.(*jsonvalue.Error); best == nil || ok && fit.Depth() == 0 && len(s.of) != 2 { // it is of none of the types
-		return jsonvalue.Unfit(v, s.wanted())
+	if fit, ok := best.(*jsonvalue.Error); best == nil || ok && fit.Depth() == 0 && len(s.of) != 2 { // No branch has the value's type.
+		return jsonvalue.Unfit(v, s.expected())
 	}
 	return best
 }
 
-// named is the branch that {"TYPE": value} names, by its full name or the last part of it; -1 for none.
+// named returns the branch that {"TYPE": value} selects by full name or by suffix, or -1 if there is none.
 func (s *Schema) named(v any) (found int, inner any) {
 	object, _ := v.(map[string]any)
 	if found = -1; len(object) != 1 {
@@ -111,11 +111,11 @@ func (s *Schema) named(v any) (found int, inner any) {
 	return found, inner
 }
 
-// ranks is how many ranks there are.
+// ranks is the number of distinct values that rank returns.
 const ranks = 3
 
-// rank puts the branches last that would take a value and lose something of it: a text is rather a string than bytes, and
-// a number is rather whole, and rather a double than a float. The text NaN is rather a string than a number.
+// rank orders branches so that those which would accept a value but lose information are tried last. A JSON string prefers string to bytes. A JSON
+// number prefers an integer type, then double, then float. The string "NaN" prefers string to a numeric type.
 func (s *Schema) rank(v any) int {
 	_, isText := v.(string)
 	switch {

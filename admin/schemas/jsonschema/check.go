@@ -11,34 +11,34 @@ import (
 )
 
 const (
-	// maxDepth is how deep schemas may lie in each other while a value is checked.
+	// maxDepth limits the nesting of subschemas during validation.
 	maxDepth = 2000
-	// maxTries and triesOfByte, for each byte of JSON, bound how many schemas are looked at for one value.
-	maxTries, triesOfByte = 1 << 20, 20
+	// Validating a value evaluates at most maxTries subschemas, plus triesPerByte for each byte of JSON.
+	maxTries, triesPerByte = 1 << 20, 20
 )
 
 var (
-	errDeep  = errors.New("the schema and it lie too deep in each other")
-	errTries = errors.New("the schema leaves too many ways to read it")
+	errDeep  = errors.New("the schema or the value is nested too deeply")
+	errTries = errors.New("the schema has too many alternatives to evaluate")
 )
 
-// Check says whether a text is JSON that the schema allows, and if not, what is wrong where.
+// Check validates JSON text against the schema. An error includes the path of the invalid value and the reason.
 func (s *Schema) Check(text []byte) error {
 	v, err := jsonvalue.Parse(text)
 	if err != nil {
 		return err
 	}
-	c := &checker{Schema: s, left: maxTries + triesOfByte*len(text)}
+	c := &checker{Schema: s, left: maxTries + triesPerByte*len(text)}
 	return c.check(s.root, v, nil, maxDepth)
 }
 
 type checker struct {
 	*Schema
-	left int // schemas that may still be looked at
+	left int // remaining budget of subschemas to evaluate
 }
 
-// seen are the members and items of a value that some schema has looked at; unevaluatedProperties and -Items are for the
-// others. A nil one is where nobody asks.
+// seen records the properties and items of a value that a subschema has evaluated. unevaluatedProperties and unevaluatedItems apply to the rest. It
+// is nil if neither keyword needs it.
 type seen struct {
 	names map[string]bool
 	items map[int]bool
@@ -77,16 +77,16 @@ func (s *seen) add(other *seen) {
 	}
 }
 
-// node is a schema that is an object, while a value is checked against it.
+// node is the state for validating a value against one schema object.
 type node struct {
 	*checker
-	is    map[string]any
-	base  string
-	depth int
-	seen  *seen
+	keywords map[string]any
+	base     string
+	depth    int
+	seen     *seen
 }
 
-func (c *checker) check(at place, v any, all *seen, depth int) error {
+func (c *checker) check(at location, v any, all *seen, depth int) error {
 	if c.left--; c.left < 0 {
 		return errTries
 	}
@@ -94,17 +94,17 @@ func (c *checker) check(at place, v any, all *seen, depth int) error {
 		return errDeep
 	}
 	if allowed, ok := at.node.(bool); ok && !allowed {
-		return jsonvalue.Errorf("the schema allows nothing here")
+		return jsonvalue.Errorf("the schema allows no value here")
 	}
-	is, ok := at.node.(map[string]any)
+	keywords, ok := at.node.(map[string]any)
 	if !ok {
 		return nil
 	}
-	n := &node{checker: c, is: is, base: c.within(is, at.base), depth: depth, seen: all.fresh()}
-	if is["unevaluatedProperties"] != nil || is["unevaluatedItems"] != nil {
+	n := &node{checker: c, keywords: keywords, base: c.within(keywords, at.base), depth: depth, seen: all.fresh()}
+	if keywords["unevaluatedProperties"] != nil || keywords["unevaluatedItems"] != nil {
 		n.seen = newSeen()
 	}
-	if ref, ok := is["$ref"].(string); ok && c.alone {
+	if ref, ok := keywords["$ref"].(string); ok && c.refIgnoresSiblings {
 		return n.ref(ref, v)
 	}
 	if err := n.all(v); err != nil {
@@ -134,12 +134,12 @@ func (n *node) all(v any) (err error) {
 	return nil
 }
 
-// sub checks a value, or a part of it, against a schema that stands in this one.
+// sub validates a value, or a part of it, against a subschema.
 func (n *node) sub(schema, v any, of *seen) error {
-	return n.check(place{schema, n.base}, v, of, n.depth-1)
+	return n.check(location{schema, n.base}, v, of, n.depth-1)
 }
 
-func isOf(v any, kind string) bool {
+func hasType(v any, kind string) bool {
 	switch v := v.(type) {
 	case nil:
 		return kind == "null"
@@ -152,20 +152,20 @@ func isOf(v any, kind string) bool {
 	case map[string]any:
 		return kind == "object"
 	case json.Number:
-		return kind == "number" || kind == "integer" && exactly(v).whole()
+		return kind == "number" || kind == "integer" && parseDecimal(v).isInteger()
 	}
 	return false
 }
 
 func (n *node) kind(v any) error {
-	kinds, _ := n.is["type"].([]any)
-	if one, ok := n.is["type"].(string); ok {
+	kinds, _ := n.keywords["type"].([]any)
+	if one, ok := n.keywords["type"].(string); ok {
 		kinds = []any{one}
 	}
 	var names []string
 	for _, kind := range kinds {
 		name, _ := kind.(string)
-		if isOf(v, name) {
+		if hasType(v, name) {
 			return nil
 		}
 		names = append(names, name)
@@ -173,21 +173,21 @@ func (n *node) kind(v any) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return jsonvalue.Unfit(v, "the type "+strings.Join(names, " or "))
+	return jsonvalue.Unfit(v, "type "+strings.Join(names, " or "))
 }
 
 func (n *node) value(v any) error {
-	if want, ok := n.is["const"]; ok && plain(want) != plain(v) {
+	if want, ok := n.keywords["const"]; ok && canonical(want) != canonical(v) {
 		return jsonvalue.Unfit(v, jsonvalue.Brief(want))
 	}
-	allowed, ok := n.is["enum"].([]any)
+	allowed, ok := n.keywords["enum"].([]any)
 	if !ok {
 		return nil
 	}
 	var names []string
-	text := plain(v)
+	text := canonical(v)
 	for _, want := range allowed {
-		if plain(want) == text {
+		if canonical(want) == text {
 			return nil
 		}
 		names = append(names, jsonvalue.Brief(want))
@@ -195,11 +195,10 @@ func (n *node) value(v any) error {
 	return jsonvalue.Unfit(v, jsonvalue.OneOf(names))
 }
 
-// refs follows references. Dynamic ones lead to the first schema of their name: none is put in its place by those that refer
-// to it.
+// refs follows references. A dynamic reference is resolved statically, to the first schema with that anchor. Referring schemas cannot override it.
 func (n *node) refs(v any) error {
 	for _, key := range []string{"$ref", "$dynamicRef", "$recursiveRef"} {
-		if ref, ok := n.is[key].(string); ok {
+		if ref, ok := n.keywords[key].(string); ok {
 			if err := n.ref(ref, v); err != nil {
 				return err
 			}
@@ -218,40 +217,40 @@ func (n *node) ref(to string, v any) error {
 
 func (n *node) text(v string) error {
 	length := utf8.RuneCountInString(v)
-	if least := count(n.is["minLength"]); length < least {
+	if least := count(n.keywords["minLength"]); length < least {
 		return jsonvalue.Unfit(v, fmt.Sprintf("at least %d characters", least))
 	}
-	if most := count(n.is["maxLength"]); most >= 0 && length > most {
+	if most := count(n.keywords["maxLength"]); most >= 0 && length > most {
 		return jsonvalue.Unfit(v, fmt.Sprintf("at most %d characters", most))
 	}
-	pattern, ok := n.is["pattern"].(string)
+	pattern, ok := n.keywords["pattern"].(string)
 	if !ok {
 		return nil
 	}
 	if found, err := n.matches(pattern, v); err != nil || found {
 		return err
 	}
-	return jsonvalue.Unfit(v, "a text like "+pattern)
+	return jsonvalue.Unfit(v, "a string matching "+pattern)
 }
 
 func (n *node) number(v json.Number) error {
-	value := exactly(v)
+	value := parseDecimal(v)
 	for _, limit := range []struct {
 		key, exclusive, wanted string
 		sign                   int
 	}{{"minimum", "exclusiveMinimum", "at least", -1}, {"maximum", "exclusiveMaximum", "at most", 1}} {
-		without, _ := n.is[limit.exclusive].(bool) // draft 4
-		if at, ok := n.is[limit.key].(json.Number); ok {
-			if c := value.compare(exactly(at)); c == limit.sign || c == 0 && without {
+		isExclusive, _ := n.keywords[limit.exclusive].(bool) // draft 4
+		if at, ok := n.keywords[limit.key].(json.Number); ok {
+			if c := value.compare(parseDecimal(at)); c == limit.sign || c == 0 && isExclusive {
 				return jsonvalue.Unfit(v, limit.wanted+" "+string(at))
 			}
 		}
-		if at, ok := n.is[limit.exclusive].(json.Number); ok && value.compare(exactly(at)) != -limit.sign {
-			return jsonvalue.Unfit(v, limit.wanted+" "+string(at)+" and not that itself")
+		if at, ok := n.keywords[limit.exclusive].(json.Number); ok && value.compare(parseDecimal(at)) != -limit.sign {
+			return jsonvalue.Unfit(v, limit.wanted+" "+string(at)+" (exclusive)")
 		}
 	}
-	of, ok := n.is["multipleOf"].(json.Number)
-	if ok && !value.multipleOf(exactly(of)) {
+	of, ok := n.keywords["multipleOf"].(json.Number)
+	if ok && !value.multipleOf(parseDecimal(of)) {
 		return jsonvalue.Unfit(v, "a multiple of "+string(of))
 	}
 	return nil

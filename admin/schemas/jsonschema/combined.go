@@ -8,14 +8,14 @@ import (
 
 // combined applies allOf, anyOf, oneOf and not.
 func (n *node) combined(v any) error {
-	every, _ := n.is["allOf"].([]any)
+	every, _ := n.keywords["allOf"].([]any)
 	for _, schema := range every {
 		if err := n.sub(schema, v, n.seen); err != nil {
 			return err
 		}
 	}
 	for _, key := range []string{"anyOf", "oneOf"} {
-		some, ok := n.is[key].([]any)
+		some, ok := n.keywords[key].([]any)
 		if !ok {
 			continue
 		}
@@ -33,10 +33,10 @@ func (n *node) combined(v any) error {
 			return best
 		}
 		if fit > 1 && key == "oneOf" {
-			return jsonvalue.Errorf("it fits %d schemas of oneOf, and only one is allowed", fit)
+			return jsonvalue.Errorf("the value matches %d schemas of oneOf, but must match exactly one", fit)
 		}
 	}
-	if not, ok := n.is["not"]; ok {
+	if not, ok := n.keywords["not"]; ok {
 		return n.not(not, v)
 	}
 	return nil
@@ -45,7 +45,7 @@ func (n *node) combined(v any) error {
 func (n *node) not(schema, v any) error {
 	switch err := n.sub(schema, v, n.seen.fresh()); {
 	case err == nil:
-		return jsonvalue.Errorf("%s is what the schema forbids", jsonvalue.Brief(v))
+		return jsonvalue.Errorf("the schema forbids the value %s", jsonvalue.Brief(v))
 	case !jsonvalue.IsUnfit(err):
 		return err
 	}
@@ -53,7 +53,7 @@ func (n *node) not(schema, v any) error {
 }
 
 func (n *node) conditional(v any) error {
-	condition, ok := n.is["if"]
+	condition, ok := n.keywords["if"]
 	if !ok {
 		return nil
 	}
@@ -64,36 +64,36 @@ func (n *node) conditional(v any) error {
 		}
 		then = "else"
 	}
-	if schema, ok := n.is[then]; ok {
+	if schema, ok := n.keywords[then]; ok {
 		return n.sub(schema, v, n.seen)
 	}
 	return nil
 }
 
-// plain is JSON in which equal values are the same text.
-func plain(v any) string {
-	b, err := json.Marshal(numbers(v))
+// canonical returns a JSON encoding in which equal values have equal text.
+func canonical(v any) string {
+	b, err := json.Marshal(normalizeNumbers(v))
 	if err != nil {
-		return "" // there is no such value
+		return "" // Parsed JSON always marshals.
 	}
 	return string(b)
 }
 
-// numbers has each number in one form.
-func numbers(v any) any {
+// normalizeNumbers returns v with every number in canonical form.
+func normalizeNumbers(v any) any {
 	switch v := v.(type) {
 	case json.Number:
-		return []string{exactly(v).String(), "number"}
+		return []string{parseDecimal(v).String(), "number"}
 	case []any:
 		all := make([]any, 0, len(v)+1)
 		for _, item := range v {
-			all = append(all, numbers(item))
+			all = append(all, normalizeNumbers(item))
 		}
 		return append(all, "list")
 	case map[string]any:
 		all := map[string]any{}
 		for name, member := range v {
-			all[name] = numbers(member)
+			all[name] = normalizeNumbers(member)
 		}
 		return all
 	}

@@ -7,30 +7,30 @@ import (
 	"strings"
 )
 
-// decimal is a number of JSON's exactly, digits times ten to the exponent. The last digit is not 0, unless it is the only one.
+// decimal represents a JSON number exactly, as digits × 10^exponent. digits has no trailing zeros, unless it is 0.
 type decimal struct {
 	digits   *big.Int
 	exponent int
 }
 
-// most is how many digits count, and how large an exponent may be: far beyond what others make of JSON's numbers.
-const most = 1000
+// maxDigits limits the number of significant digits and the exponent. It is far above the precision of other JSON implementations.
+const maxDigits = 1000
 
-func exactly(n json.Number) decimal {
+func parseDecimal(n json.Number) decimal {
 	digits, exponent := string(n), 0
 	if i := strings.IndexAny(digits, "eE"); i >= 0 {
-		exponent, _ = strconv.Atoi(digits[i+1:]) // the largest or the smallest int, if it is beyond
-		exponent, digits = max(-most, min(exponent, most)), digits[:i]
+		exponent, _ = strconv.Atoi(digits[i+1:]) // On overflow, Atoi returns the largest or smallest int.
+		exponent, digits = max(-maxDigits, min(exponent, maxDigits)), digits[:i]
 	}
 	digits, minus := strings.CutPrefix(digits, "-")
 	whole, fraction, _ := strings.Cut(digits, ".")
 	digits, exponent = strings.TrimLeft(whole+fraction, "0"), exponent-len(fraction)
-	if len(digits) > most {
-		digits, exponent = digits[:most], exponent+len(digits)-most
+	if len(digits) > maxDigits {
+		digits, exponent = digits[:maxDigits], exponent+len(digits)-maxDigits
 	}
 	short := strings.TrimRight(digits, "0")
 	d := decimal{new(big.Int), exponent + len(digits) - len(short)}
-	if _, ok := d.digits.SetString(short, 10); !ok || d.exponent < -2*most {
+	if _, ok := d.digits.SetString(short, 10); !ok || d.exponent < -2*maxDigits {
 		return decimal{new(big.Int), 0}
 	}
 	if minus {
@@ -39,19 +39,19 @@ func exactly(n json.Number) decimal {
 	return d
 }
 
-// String is the same for equal numbers.
+// String returns a canonical form, which is the same for equal numbers.
 func (d decimal) String() string { return d.digits.String() + "e" + strconv.Itoa(d.exponent) }
 
-func (d decimal) whole() bool { return d.exponent >= 0 }
+func (d decimal) isInteger() bool { return d.exponent >= 0 }
 
-// aligned are the digits of two numbers with the same exponent.
+// aligned returns the digits of both numbers, scaled to a common exponent.
 func (d decimal) aligned(other decimal) (a, b *big.Int) {
 	shifted := func(d decimal, to int) *big.Int {
-		by := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(min(d.exponent-to, 4*most))), nil)
+		by := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(min(d.exponent-to, 4*maxDigits))), nil)
 		return by.Mul(by, d.digits)
 	}
-	least := min(d.exponent, other.exponent)
-	return shifted(d, least), shifted(other, least)
+	minExponent := min(d.exponent, other.exponent)
+	return shifted(d, minExponent), shifted(other, minExponent)
 }
 
 func (d decimal) compare(other decimal) int {

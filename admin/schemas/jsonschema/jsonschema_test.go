@@ -12,59 +12,60 @@ func TestCheck(t *testing.T) {
 			`"definitions":{"name":{"type":"string"},"named":{"$id":"#short","maxLength":2}}}`,
 	}
 	const draft2020 = `"$schema":"https://json-schema.org/draft/2020-12/schema",`
-	for _, c := range []struct{ schema, value, want string }{ // an empty want is for what is allowed
+	for _, c := range []struct{ schema, value, want string }{ // want is empty for valid values.
 		{`true`, `7`, ""},
-		{`false`, `7`, "allows nothing"},
+		{`false`, `7`, "allows no value"},
 		{`{"type":"integer"}`, `1.0`, ""},
-		{`{"type":"integer"}`, `1.5`, "wanted the type integer, not 1.5"},
-		{`{"type":["string","null"]}`, `7`, "wanted the type string or null, not 7"},
+		{`{"type":"integer"}`, `1.5`, "expected type integer, got 1.5"},
+		{`{"type":["string","null"]}`, `7`, "expected type string or null, got 7"},
 		{`{"enum":["a",1,{"b":[1.0]}]}`, `{"b":[1]}`, ""},
-		{`{"enum":["a",1]}`, `"b"`, `wanted one of "a", 1, not "b"`},
-		{`{"const":9007199254740993}`, `9007199254740992`, "wanted 9007199254740993"},
-		{`{"minimum":1,"exclusiveMaximum":3}`, `3`, "at most 3 and not that itself"},
+		{`{"enum":["a",1]}`, `"b"`, `expected one of "a", 1, got "b"`},
+		{`{"const":9007199254740993}`, `9007199254740992`, "expected 9007199254740993"},
+		{`{"minimum":1,"exclusiveMaximum":3}`, `3`, "at most 3 (exclusive)"},
 		{`{"minimum":1,"exclusiveMinimum":true}`, `1`, "at least 1"},
 		{`{"multipleOf":0.01}`, `19.99`, ""},
 		{`{"multipleOf":0.01}`, `1e999999999`, ""},
 		{`{"multipleOf":0.01}`, `19.999`, "a multiple of 0.01"},
 		{`{"minLength":2,"pattern":"^\\u0061"}`, `"ä"`, "at least 2 characters"},
-		{`{"pattern":"^\\u0061"}`, `"ba"`, "a text like"},
-		{`{"pattern":"(?=a)"}`, `"a"`, "cannot be checked"},
-		{`{"properties":{"a":{"items":{"type":"string"}}}}`, `{"a":["b",7]}`, "a[1]: wanted the type string, not 7"},
-		{`{"required":["a"]}`, `{}`, "a: it is missing"},
-		{`{"properties":{"a":true},"patternProperties":{"^b":true},"additionalProperties":false}`, `{"a":1,"b1":2,"c":3}`, "c: the schema has no such member"},
-		{`{"propertyNames":{"maxLength":1}}`, `{"ab":1}`, "ab: wanted at most 1 characters"},
-		{`{"dependencies":{"a":["b"]}}`, `{"a":1}`, "b: it is missing"},
-		{`{"items":[{"type":"string"}],"additionalItems":false}`, `["a",7]`, "[1]: the schema allows nothing"},
-		{`{"uniqueItems":true}`, `[1,2,1.0]`, "[2]: it is the same as item 0"},
-		{`{"contains":{"const":1}}`, `[2]`, "0 of its items"},
-		{`{"anyOf":[{"type":"null"},{"properties":{"a":{"type":"string"}}}]}`, `{"a":7}`, "a: wanted the type string, not 7"},
-		{`{"oneOf":[{"type":"number"},{"minimum":3}]}`, `5`, "it fits 2 schemas of oneOf"},
+		{`{"pattern":"^\\u0061"}`, `"ba"`, "a string matching"},
+		{`{"pattern":"(?=a)"}`, `"a"`, "unsupported pattern"},
+		{`{"properties":{"a":{"items":{"type":"string"}}}}`, `{"a":["b",7]}`, "a[1]: expected type string, got 7"},
+		{`{"required":["a"]}`, `{}`, "a: missing required property"},
+		{`{"properties":{"a":true},"patternProperties":{"^b":true},"additionalProperties":false}`, `{"a":1,"b1":2,"c":3}`,
+			"c: the schema does not allow this property"},
+		{`{"propertyNames":{"maxLength":1}}`, `{"ab":1}`, "ab: expected at most 1 characters"},
+		{`{"dependencies":{"a":["b"]}}`, `{"a":1}`, "b: missing required property"},
+		{`{"items":[{"type":"string"}],"additionalItems":false}`, `["a",7]`, "[1]: the schema allows no value"},
+		{`{"uniqueItems":true}`, `[1,2,1.0]`, "[2]: duplicate of item 0"},
+		{`{"contains":{"const":1}}`, `[2]`, "0 items match the contains schema"},
+		{`{"anyOf":[{"type":"null"},{"properties":{"a":{"type":"string"}}}]}`, `{"a":7}`, "a: expected type string, got 7"},
+		{`{"oneOf":[{"type":"number"},{"minimum":3}]}`, `5`, "matches 2 schemas of oneOf"},
 		{`{"not":{"type":"null"}}`, `null`, "forbids"},
 		{`{"if":{"type":"string"},"then":{"maxLength":1},"else":{"minimum":3}}`, `2`, "at least 3"},
-		{`{"$ref":"customer.json"}`, `{"name":7}`, "name: wanted the type string, not 7"},
+		{`{"$ref":"customer.json"}`, `{"name":7}`, "name: expected type string, got 7"},
 		{`{"$ref":"http://shop/customer#short"}`, `"abc"`, "at most 2"},
 		{`{"$ref":"#/definitions/a~1b","type":"null","definitions":{"a/b":{"type":"string"}}}`, `"a"`, ""},
 		{`{` + draft2020 + `"$ref":"#/$defs/a","maxLength":1,"$defs":{"a":{"type":"string"}}}`, `"ab"`, "at most 1"},
-		{`{` + draft2020 + `"allOf":[{"properties":{"a":true}}],"unevaluatedProperties":false}`, `{"a":1,"b":2}`, "b: the schema has no such member"},
-		{`{` + draft2020 + `"prefixItems":[true],"unevaluatedItems":false}`, `[1,2]`, "[1]: the schema allows nothing"},
-		{`{"$ref":"other.json"}`, `1`, "other.json leads nowhere"},
-		{`{"type":"object"}`, `{"a":`, "ends in the middle"},
+		{`{` + draft2020 + `"allOf":[{"properties":{"a":true}}],"unevaluatedProperties":false}`, `{"a":1,"b":2}`, "b: the schema does not allow this property"},
+		{`{` + draft2020 + `"prefixItems":[true],"unevaluatedItems":false}`, `[1,2]`, "[1]: the schema allows no value"},
+		{`{"$ref":"other.json"}`, `1`, "other.json cannot be resolved"},
+		{`{"type":"object"}`, `{"a":`, "unexpected end of input"},
 	} {
 		s, err := Parse(c.schema, others)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := s.Check([]byte(c.value)); c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
-			t.Errorf("%s by %s: %v, want %q", c.value, c.schema, err, c.want)
+			t.Errorf("value %s, schema %s: got %v, want %q", c.value, c.schema, err, c.want)
 		}
 	}
 	if _, err := Parse(`[]`, nil); err == nil {
-		t.Error("a list is no schema")
+		t.Error("Parse accepted a list as a schema")
 	}
 }
 
-// TestBounds: a schema that refers to itself comes to an end.
-func TestBounds(t *testing.T) {
+// TestRecursiveSchemaTerminates checks that validation against a self-referential schema stops at a limit.
+func TestRecursiveSchemaTerminates(t *testing.T) {
 	for schema, want := range map[string]error{
 		`{"$ref":"#"}`: errDeep,
 		`{"anyOf":[{"properties":{"a":{"$ref":"#"}}},{"properties":{"a":{"$ref":"#"}}}],"type":"object"}`: errTries,
@@ -79,7 +80,7 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// FuzzCheck: nothing panics or goes on for ever.
+// FuzzCheck checks that validation never panics or hangs.
 func FuzzCheck(f *testing.F) {
 	f.Add(`{"properties":{"a":{"$ref":"#/definitions/b"}},"definitions":{"b":{"type":"string","pattern":"a+"}}}`, `{"a":"b"}`)
 	f.Add(`{"$schema":"2020-12","anyOf":[{"items":{"$dynamicRef":"#x"}},{"minimum":1e3}],"unevaluatedItems":false,"$dynamicAnchor":"x"}`, `[1,[2]]`)

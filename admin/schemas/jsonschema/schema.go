@@ -1,7 +1,8 @@
-// Package jsonschema checks values against JSON Schema, in its drafts from 4 to 2020-12. It trusts neither: what they ask for
-// in time is bounded by their size. Formats such as email are not checked, as later drafts have it, and neither are the
-// contents of texts. The library for it (santhosh-tekuri/jsonschema) tries all ways to read a value, however long that takes, and
-// nothing can stop it: a console must not hang on what one of its users has written.
+// Package jsonschema validates values against JSON Schema, drafts 4 to 2020-12. It treats schemas and values as untrusted: validation time is bounded
+// by their size. As in the later drafts, it does not validate formats such as email, or the encoded content of strings.
+//
+// The existing library (santhosh-tekuri/jsonschema) evaluates every alternative without a limit and cannot be canceled. The console must not hang on
+// input from one of its users.
 package jsonschema
 
 import (
@@ -18,20 +19,20 @@ import (
 	"kvorum/admin/schemas/jsonvalue"
 )
 
-// Schema is one that values can be checked against.
+// Schema is a parsed JSON Schema.
 type Schema struct {
-	root place
-	// places are those that have a URI of their own, or behind a # a name in another.
-	places   map[string]place
-	patterns map[string]pattern
-	// alone has the keywords beside a $ref count for nothing, as in drafts before 2019-09.
-	alone bool
-	// idKey is what names a schema.
+	root location
+	// locations holds the subschemas that have their own URI or an anchor (URI#name).
+	locations map[string]location
+	patterns  map[string]pattern
+	// refIgnoresSiblings is set if the other keywords next to a $ref are ignored, as in drafts before 2019-09.
+	refIgnoresSiblings bool
+	// idKey is the keyword that holds a schema's ID.
 	idKey string
 }
 
-// place is a part of a schema, with the URI that its own is relative to.
-type place struct {
+// location is a subschema and the base URI that its ID is relative to.
+type location struct {
 	node any
 	base string
 }
@@ -41,56 +42,56 @@ type pattern struct {
 	err error
 }
 
-// start is the URI of a schema that has none.
-const start = "schema:///"
+// defaultBase is the URI of a schema that has no ID.
+const defaultBase = "schema:///"
 
-// Parse reads a schema. references are those that it refers to, by the names that it uses for them.
+// Parse parses a schema. references holds the schemas that it refers to, by reference name.
 func Parse(text string, references map[string]string) (*Schema, error) {
-	s := &Schema{places: map[string]place{}, patterns: map[string]pattern{}}
+	s := &Schema{locations: map[string]location{}, patterns: map[string]pattern{}}
 	node, err := jsonvalue.Parse([]byte(text))
 	if err != nil {
-		return nil, fmt.Errorf("read the JSON schema: %w", err)
+		return nil, fmt.Errorf("parse the JSON schema: %w", err)
 	}
 	switch node.(type) {
 	case map[string]any, bool:
 	default:
-		return nil, fmt.Errorf("%s is no JSON schema", jsonvalue.Brief(node))
+		return nil, fmt.Errorf("%s is not a JSON schema", jsonvalue.Brief(node))
 	}
 	s.draft(node)
 	for _, name := range slices.Sorted(maps.Keys(references)) {
 		other, err := jsonvalue.Parse([]byte(references[name]))
 		if err != nil {
-			return nil, fmt.Errorf("read the JSON schema %s: %w", name, err)
+			return nil, fmt.Errorf("parse the JSON schema %s: %w", name, err)
 		}
-		s.add(other, resolved(start, name), 0)
+		s.add(other, resolved(defaultBase, name), 0)
 	}
-	s.add(node, start, 0)
-	s.root = s.places[start]
+	s.add(node, defaultBase, 0)
+	s.root = s.locations[defaultBase]
 	return s, nil
 }
 
-// draft reads which one a schema is written in; without a word of it 7, as with Confluent's serializers.
+// draft detects the schema's draft. The default is draft 7, as with Confluent's serializers.
 func (s *Schema) draft(node any) {
 	object, _ := node.(map[string]any)
-	says, _ := object["$schema"].(string)
-	s.alone = !strings.Contains(says, "2019-09") && !strings.Contains(says, "2020-12")
+	uri, _ := object["$schema"].(string)
+	s.refIgnoresSiblings = !strings.Contains(uri, "2019-09") && !strings.Contains(uri, "2020-12")
 	s.idKey = "$id"
-	if strings.Contains(says, "draft-04") {
+	if strings.Contains(uri, "draft-04") {
 		s.idKey = "id"
 	}
 }
 
-// named are the keywords whose members have names that people choose; values have no schemas in them.
+// named lists the keywords whose keys are user-defined names. values lists the keywords that contain data rather than schemas.
 var (
 	named = map[string]bool{"properties": true, "patternProperties": true, "$defs": true, "definitions": true, "dependentSchemas": true,
 		"dependencies": true}
 	values = map[string]bool{"enum": true, "const": true, "default": true, "examples": true}
 )
 
-// add notes a schema's place and those of all in it. Go's own JSON bounds how deep they lie.
+// add indexes a schema and all its subschemas. Go's JSON decoder has already limited the nesting depth.
 func (s *Schema) add(node any, base string, depth int) {
 	if depth == 0 {
-		s.places[base] = place{node, base}
+		s.locations[base] = location{node, base}
 	}
 	switch v := node.(type) {
 	case []any:
@@ -98,7 +99,7 @@ func (s *Schema) add(node any, base string, depth int) {
 			s.add(item, base, depth+1)
 		}
 	case map[string]any:
-		at := place{v, base}
+		at := location{v, base}
 		base = s.within(v, base)
 		s.note(v, at, base)
 		for key, inner := range v {
@@ -118,18 +119,18 @@ func (s *Schema) add(node any, base string, depth int) {
 	}
 }
 
-// note keeps what a schema is called, and its pattern. base is its own URI.
-func (s *Schema) note(v map[string]any, at place, base string) {
+// note records a schema's ID and anchors, and compiles its pattern. base is the schema's own URI.
+func (s *Schema) note(v map[string]any, at location, base string) {
 	if id, ok := v[s.idKey].(string); ok {
 		if name, isAnchor := strings.CutPrefix(id, "#"); isAnchor {
-			s.places[base+"#"+name] = at
-		} else if !s.alone || v["$ref"] == nil {
-			s.places[base] = at
+			s.locations[base+"#"+name] = at
+		} else if !s.refIgnoresSiblings || v["$ref"] == nil {
+			s.locations[base] = at
 		}
 	}
 	for _, key := range []string{"$anchor", "$dynamicAnchor"} {
 		if name, ok := v[key].(string); ok {
-			s.places[base+"#"+name] = at
+			s.locations[base+"#"+name] = at
 		}
 	}
 	if text, ok := v["pattern"].(string); ok {
@@ -137,10 +138,10 @@ func (s *Schema) note(v map[string]any, at place, base string) {
 	}
 }
 
-// within is what URIs in a schema are relative to.
+// within returns the base URI for references inside a schema.
 func (s *Schema) within(v map[string]any, base string) string {
 	id, _ := v[s.idKey].(string)
-	if id == "" || id[0] == '#' || s.alone && v["$ref"] != nil {
+	if id == "" || id[0] == '#' || s.refIgnoresSiblings && v["$ref"] != nil {
 		return base
 	}
 	return strings.TrimSuffix(resolved(base, id), "#")
@@ -158,7 +159,7 @@ func resolved(base, to string) string {
 	return uri.String()
 }
 
-// unicode are characters as JavaScript's patterns have them.
+// unicode matches the \uXXXX escapes of JavaScript regular expressions.
 var unicode = regexp.MustCompile(`\\u([0-9a-fA-F]{4})`)
 
 func (s *Schema) compile(text string) {
@@ -166,29 +167,29 @@ func (s *Schema) compile(text string) {
 	s.patterns[text] = pattern{re, err}
 }
 
-// matches looks for a pattern of the schema's in a text.
+// matches reports whether one of the schema's patterns matches text.
 func (s *Schema) matches(pattern, text string) (bool, error) {
 	p, ok := s.patterns[pattern]
 	if !ok || p.err != nil {
-		return false, fmt.Errorf("the schema's pattern %q cannot be checked: %w", pattern, p.err)
+		return false, fmt.Errorf("unsupported pattern %q in the schema: %w", pattern, p.err)
 	}
 	return p.MatchString(text), nil
 }
 
-var errNowhere = errors.New("leads nowhere")
+var errUnresolved = errors.New("cannot be resolved")
 
-// follow finds the schema to which a $ref leads.
-func (s *Schema) follow(ref, base string) (place, error) {
+// follow resolves a $ref to a schema.
+func (s *Schema) follow(ref, base string) (location, error) {
 	uri, fragment, _ := strings.Cut(resolved(base, ref), "#")
-	at, ok := s.places[uri]
-	if name, _, _ := strings.Cut(ref, "#"); !ok && name != "" { // a reference is found by its name, wherever the schema says that it is
-		at, ok = s.places[resolved(start, name)]
+	at, ok := s.locations[uri]
+	if name, _, _ := strings.Cut(ref, "#"); !ok && name != "" { // Fall back to the reference name, regardless of the base URI.
+		at, ok = s.locations[resolved(defaultBase, name)]
 	}
-	if named, there := s.places[uri+"#"+fragment]; there && fragment != "" {
+	if named, exists := s.locations[uri+"#"+fragment]; exists && fragment != "" {
 		return named, nil
 	}
 	if !ok || fragment != "" && fragment[0] != '/' {
-		return at, fmt.Errorf("the schema's reference %s %w", ref, errNowhere)
+		return at, fmt.Errorf("schema reference %s %w", ref, errUnresolved)
 	}
 	pointer, err := url.PathUnescape(fragment)
 	if err != nil {
@@ -200,13 +201,13 @@ func (s *Schema) follow(ref, base string) (place, error) {
 		}
 		step = strings.NewReplacer("~1", "/", "~0", "~").Replace(step)
 		if at, ok = s.step(at, step); !ok {
-			return at, fmt.Errorf("the schema's reference %s %w", ref, errNowhere)
+			return at, fmt.Errorf("schema reference %s %w", ref, errUnresolved)
 		}
 	}
 	return at, nil
 }
 
-func (s *Schema) step(at place, to string) (place, bool) {
+func (s *Schema) step(at location, to string) (location, bool) {
 	var inner any
 	switch v := at.node.(type) {
 	case map[string]any:
@@ -220,7 +221,7 @@ func (s *Schema) step(at place, to string) (place, bool) {
 	return at, inner != nil
 }
 
-// count is a whole number of the schema's, -1 if it is not there.
+// count returns a keyword's non-negative integer value, or -1 if it is absent or invalid.
 func count(v any) int {
 	number, _ := v.(json.Number)
 	n, ok := jsonvalue.Int(number, 32)

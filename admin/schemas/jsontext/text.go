@@ -1,5 +1,5 @@
-// Package jsontext writes JSON of a bounded length, for the decoders of records. A record of few bytes may stand for
-// any length of text: an array of a million nulls takes four.
+// Package jsontext builds JSON text of bounded size for the record decoders. A tiny record can expand to arbitrarily long text: an Avro array of a
+// million nulls takes four bytes.
 package jsontext
 
 import (
@@ -9,16 +9,16 @@ import (
 	"unicode/utf8"
 )
 
-// Most is how long a text may become, in bytes; a single value may go beyond it by what a schema and a record hold.
+// Most is the maximum size of the text in bytes. The last value can exceed it by an amount bounded by the sizes of the schema and the record.
 const Most = 16 << 20
 
-// ErrLong is the error of a text that is longer.
-var ErrLong = errors.New("it has more than 16 MiB as JSON")
+// ErrLong indicates that the text exceeds the maximum size.
+var ErrLong = errors.New("the decoded JSON exceeds the limit of 16 MiB")
 
-// Text is JSON that grows.
+// Text is an append-only JSON buffer.
 type Text []byte
 
-// Check is ErrLong for a text that is too long. Decoders ask before every value, so that none goes on for nothing.
+// Check returns ErrLong if the text is too long. Decoders call it before every value, so that they stop early.
 func (t *Text) Check() error {
 	if len(*t) > Most {
 		return ErrLong
@@ -26,27 +26,27 @@ func (t *Text) Check() error {
 	return nil
 }
 
-// Raw appends JSON, or a part of it.
+// Raw appends a JSON fragment verbatim.
 func (t *Text) Raw(json string) { *t = append(*t, json...) }
 
-// Next appends a comma unless it would be the first thing behind a bracket.
+// Next appends a comma, except at the start of the text, an array or an object.
 func (t *Text) Next() {
 	if n := len(*t); n > 0 && (*t)[n-1] != '[' && (*t)[n-1] != '{' {
 		*t = append(*t, ',')
 	}
 }
 
-// Name begins a member of an object.
+// Name starts an object member.
 func (t *Text) Name(name string) {
 	t.Next()
 	t.String(name)
 	*t = append(*t, ':')
 }
 
-// Int appends a whole number.
+// Int appends an integer.
 func (t *Text) Int(n int64) { *t = strconv.AppendInt(*t, n, 10) }
 
-// Float appends a number of 32 or 64 bits; NaN, Infinity and -Infinity, which JSON has not, are strings.
+// Float appends a 32-bit or 64-bit float. NaN, Infinity and -Infinity, which JSON cannot represent, become strings.
 func (t *Text) Float(f float64, bits int) {
 	switch {
 	case math.IsNaN(f):
@@ -68,7 +68,7 @@ func (t *Text) Float(f float64, bits int) {
 
 const hex = "0123456789abcdef"
 
-// String appends a string. What is no UTF-8 in it becomes U+FFFD.
+// String appends a quoted string. It replaces invalid UTF-8 with U+FFFD.
 func (t *Text) String(s string) {
 	b := append(*t, '"')
 	for _, r := range s {

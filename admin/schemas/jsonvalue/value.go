@@ -1,4 +1,4 @@
-// Package jsonvalue reads the JSON that people give for records, and says where in it something does not fit a schema.
+// Package jsonvalue parses the JSON that users supply for records, and builds errors that locate the part of a value that does not match a schema.
 package jsonvalue
 
 import (
@@ -14,15 +14,15 @@ import (
 	"unicode/utf8"
 )
 
-// Most is how long a text may be, in bytes: as long as one that is read from a record.
+// Most is the maximum size of the input in bytes. It equals the limit for JSON decoded from a record.
 const Most = 16 << 20
 
-var errLong = errors.New("it has more than 16 MiB of JSON")
+var errLong = errors.New("the JSON exceeds the limit of 16 MiB")
 
-// ErrEncoding is that of a text in another encoding, whose letters would be lost.
-var ErrEncoding = errors.New("it is no UTF-8")
+// ErrEncoding indicates that the input is not UTF-8. Parsing it would lose characters.
+var ErrEncoding = errors.New("invalid UTF-8")
 
-// Parse reads one value: nil, bool, string, json.Number, []any or map[string]any.
+// Parse parses one JSON value. The result is nil, bool, string, json.Number, []any or map[string]any.
 func Parse(text []byte) (v any, err error) {
 	if len(text) > Most {
 		return nil, errLong
@@ -31,32 +31,32 @@ func Parse(text []byte) (v any, err error) {
 		return nil, ErrEncoding
 	}
 	if len(bytes.TrimSpace(text)) == 0 {
-		return nil, errors.New("it is empty, and no JSON")
+		return nil, errors.New("invalid JSON: the input is empty")
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	if err := d.Decode(&v); err != nil {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
-			return nil, errors.New("it is no JSON: it ends in the middle")
+			return nil, errors.New("invalid JSON: unexpected end of input")
 		}
-		return nil, fmt.Errorf("it is no JSON: %w", err)
+		return nil, fmt.Errorf("invalid JSON: %w", err)
 	}
 	if rest := bytes.TrimSpace(text[d.InputOffset():]); len(rest) > 0 {
-		return nil, fmt.Errorf("it has %.40q behind its JSON", rest)
+		return nil, fmt.Errorf("unexpected %.40q after the JSON value", rest)
 	}
 	return v, nil
 }
 
-// Error is about a value that does not fit.
+// Error describes a value that does not match a schema.
 type Error struct {
-	steps []string // from the value up to the whole
+	steps []string // path from the value up to the root
 	why   string
 }
 
-// Depth is how far in the value lies; 0 is the whole.
+// Depth returns the nesting depth of the value. The root has depth 0.
 func (e *Error) Depth() int { return len(e.steps) }
 
-// Error implements error. The path before the reason, lines[2].sku, leads to the value.
+// Error returns the path of the value, such as lines[2].sku, followed by the reason.
 func (e *Error) Error() string {
 	var path strings.Builder
 	for _, step := range slices.Backward(e.steps) {
@@ -71,13 +71,15 @@ func (e *Error) Error() string {
 	return path.String() + e.why
 }
 
-// Errorf is about the value that is being read; who reads what it stands in puts the way there before it by In or At.
+// Errorf returns an error about the current value. Callers that process the enclosing values add the path with In or At.
 func Errorf(format string, args ...any) error { return &Error{why: fmt.Sprintf(format, args...)} }
 
-// Unfit is the error of a value that is no such thing.
-func Unfit(v any, wanted string) error { return &Error{why: "wanted " + wanted + ", not " + Brief(v)} }
+// Unfit returns an error which states that v is not the expected kind of value.
+func Unfit(v any, expected string) error {
+	return &Error{why: "expected " + expected + ", got " + Brief(v)}
+}
 
-// In makes err one about the member of an object.
+// In prepends an object member to the path of err.
 func In(name string, err error) error {
 	if name == "" || strings.ContainsAny(name, ".[] \"") {
 		name = "[" + strconv.Quote(name) + "]"
@@ -85,14 +87,14 @@ func In(name string, err error) error {
 	return within(name, err)
 }
 
-// At makes err one about an item of a list.
+// At prepends a list index to the path of err.
 func At(i int, err error) error { return within("["+strconv.Itoa(i)+"]", err) }
 
-// IsUnfit reports whether an error is about a value that does not fit, and not about more.
+// IsUnfit reports whether err is a schema mismatch, as opposed to a fatal error such as an exceeded limit.
 func IsUnfit(err error) bool { _, ok := err.(*Error); return ok }
 
-// Deeper is of two errors, which come of two ways to read a value, the one that says more: that of the way on which most did
-// fit, or one that ends all. A nil one counts for nothing.
+// Deeper returns the more informative of two errors from alternative interpretations of a value. It prefers a fatal error, and otherwise the mismatch
+// with the longer path. If a is nil, it returns b.
 func Deeper(a, b error) error {
 	x, fitA := a.(*Error)
 	y, fitB := b.(*Error)
@@ -109,15 +111,15 @@ func within(step string, err error) error {
 	return err
 }
 
-// OneOf has names for messages, and of many the first ones.
+// OneOf formats a list of alternatives for an error message, and truncates a long list.
 func OneOf(names []string) string {
-	if most := 20; len(names) > most {
-		return fmt.Sprintf("one of %s and %d others", strings.Join(names[:most], ", "), len(names)-most)
+	if limit := 20; len(names) > limit {
+		return fmt.Sprintf("one of %s and %d others", strings.Join(names[:limit], ", "), len(names)-limit)
 	}
 	return "one of " + strings.Join(names, ", ")
 }
 
-// Brief is a value for messages.
+// Brief formats a value for an error message.
 func Brief(v any) string {
 	switch v := v.(type) {
 	case nil:
@@ -135,24 +137,24 @@ func Brief(v any) string {
 	return fmt.Sprintf("%.40v", v)
 }
 
-// exact is the highest number up to which a float64 has every whole one.
-const exact = 1 << 53
+// maxExactInt is the limit up to which a float64 represents every integer exactly.
+const maxExactInt = 1 << 53
 
-// Int is a whole number of so many bits; 1.0 and 1e3 are such, too.
+// Int converts n to a signed integer of the given bit size. It also accepts forms such as 1.0 and 1e3.
 func Int(n json.Number, bits int) (int64, bool) {
 	i, err := strconv.ParseInt(string(n), 10, bits)
 	if err == nil || !strings.ContainsAny(string(n), ".eE") {
 		return i, err == nil
 	}
 	f, err := n.Float64()
-	if err != nil || f != math.Trunc(f) || math.Abs(f) > exact {
+	if err != nil || f != math.Trunc(f) || math.Abs(f) > maxExactInt {
 		return 0, false
 	}
 	i = int64(f)
 	return i, i>>(bits-1) == 0 || i>>(bits-1) == -1
 }
 
-// Uint is Int for numbers from 0 on.
+// Uint is like Int, for unsigned integers.
 func Uint(n json.Number, bits int) (uint64, bool) {
 	if u, err := strconv.ParseUint(string(n), 10, bits); err == nil {
 		return u, true
@@ -161,7 +163,7 @@ func Uint(n json.Number, bits int) (uint64, bool) {
 	return uint64(i), ok && i >= 0 && uint64(i)>>(bits-1)>>1 == 0
 }
 
-// Float is a number of 32 or 64 bits, also as a text for what JSON has no number for: NaN, Infinity, -Infinity.
+// Float converts v to a 32-bit or 64-bit float. It also accepts the strings NaN, Infinity and -Infinity, which JSON has no numbers for.
 func Float(v any, bits int) (float64, bool) {
 	switch v := v.(type) {
 	case json.Number:

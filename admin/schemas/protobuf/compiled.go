@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The numbers of fields in google/protobuf/descriptor.proto, by message.
+// The field numbers in google/protobuf/descriptor.proto, grouped by message.
 const (
 	filePackage, fileMessage, fileEnum, fileSyntax                                     = 2, 4, 5, 12
 	messageName, messageField, messageInner, messageEnum, messageOptions, optionsEntry = 1, 2, 3, 4, 7, 7
@@ -18,16 +18,16 @@ const (
 	labelRequired, labelRepeated, typeGroup                                            = 2, 3, 10
 )
 
-// typeNames are the types of fields by their numbers there; those that have a name of their own are empty.
+// typeNames maps the type numbers in descriptor.proto to scalar type names. The entries for groups, messages and enums are empty.
 var typeNames = []string{
 	"", "double", "float", "int64", "uint64", "int32", "fixed64", "fixed32", "bool", "string", "", "", "bytes", "uint32", "",
 	"sfixed32", "sfixed64", "sint32", "sint64",
 }
 
-var errNested = errors.New("its messages are defined too deep in each other")
+var errNested = errors.New("message definitions are nested too deeply")
 
-// compiledForm is the FileDescriptorProto that a text stands for, if it is no .proto file: there is none without a blank, a
-// brace or a semicolon, which base64 has not.
+// compiledForm decodes text if it is a base64 FileDescriptorProto rather than .proto source. Source always contains a space, a brace or a semicolon,
+// and base64 never does.
 func compiledForm(text string) ([]byte, bool) {
 	text = strings.TrimSpace(text)
 	if text == "" || strings.ContainsAny(text, " {;") {
@@ -37,7 +37,7 @@ func compiledForm(text string) ([]byte, bool) {
 	return data, err == nil
 }
 
-// parts are all fields of a message, by their numbers.
+// parts returns all fields of an encoded message, by field number.
 func parts(data []byte) (map[int32][]occurrence, error) {
 	return scan(data, func(int32, protowire.Type) bool { return true })
 }
@@ -102,8 +102,8 @@ func (p *parser) compiledField(m *message, data []byte) error {
 		return err
 	}
 	f.packed = p.proto3
-	if says := options[optionsPacked]; len(says) > 0 {
-		f.packed = last(says).number != 0
+	if option := options[optionsPacked]; len(option) > 0 {
+		f.packed = last(option).number != 0
 	}
 	label := last(described[fieldLabel]).number
 	f.repeated, f.required = label == labelRepeated, label == labelRequired
@@ -116,7 +116,7 @@ func (p *parser) compiledField(m *message, data []byte) error {
 	} else if number < uint64(len(typeNames)) && typeNames[number] != "" {
 		f.typeName = typeNames[number]
 	}
-	p.open = append(p.open, f)
+	p.unresolved = append(p.unresolved, f)
 	return m.add(f)
 }
 

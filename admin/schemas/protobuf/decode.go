@@ -15,15 +15,15 @@ import (
 	"kvorum/admin/schemas/jsontext"
 )
 
-// maxDepth is how deep messages may lie in each other, as in Google's own libraries.
+// maxDepth limits the nesting of messages, as in Google's libraries.
 const maxDepth = 100
 
-var errDeep = fmt.Errorf("its messages lie more than %d deep in each other", maxDepth)
+var errDeep = fmt.Errorf("messages are nested more than %d levels deep", maxDepth)
 
-var errIndexes = errors.New("it does not say which message of the .proto file it is")
+var errIndexes = errors.New("missing or invalid Protobuf message indexes")
 
-// Indexes reads which message of its file a record is, as Confluent's serializers write it: where the message stands in
-// the file, and so on in the one that it is defined in. rest is what follows.
+// Indexes reads the message indexes that Confluent's serializers write to identify a record's message type. The first index is the position of a
+// message in the file, and each further index is the position of a nested message. rest is the remaining data.
 func Indexes(data []byte) (indexes []int, rest []byte, err error) {
 	count, n := binary.Varint(data)
 	if n <= 0 || count < 0 || count > maxNested {
@@ -37,14 +37,14 @@ func Indexes(data []byte) (indexes []int, rest []byte, err error) {
 		}
 		indexes, data = append(indexes, int(index)), data[n:]
 	}
-	if count == 0 { // the first one is most frequent, and shorter so
+	if count == 0 { // A count of 0 is shorthand for the first message, the most common case.
 		indexes = []int{0}
 	}
 	return indexes, data, nil
 }
 
-// JSON is a record's value or key as JSON, in the mapping that Protobuf defines: numbers of 64 bits are strings, bytes are
-// base64. Fields have their names of the .proto file, and defaults are written.
+// JSON decodes a record key or value using the Protobuf JSON mapping: 64-bit integers are strings, and bytes are base64. It uses the field names from
+// the .proto file and includes default values.
 func (s *Schema) JSON(indexes []int, data []byte) ([]byte, error) {
 	m, err := s.at(indexes)
 	if err != nil {
@@ -57,7 +57,7 @@ func (s *Schema) JSON(indexes []int, data []byte) ([]byte, error) {
 	return d.Text, nil
 }
 
-// at is the message to which the indexes lead.
+// at returns the message that the indexes identify.
 func (s *Schema) at(indexes []int) (*message, error) {
 	messages, m := s.messages, (*message)(nil)
 	for _, i := range indexes {
@@ -75,15 +75,16 @@ func (s *Schema) at(indexes []int) (*message, error) {
 
 type decoder struct{ jsontext.Text }
 
-// occurrence is a field as it stands in a message: a number, or bytes.
+// occurrence is one field value in wire format, either a number or bytes.
 type occurrence struct {
 	kind   protowire.Type
 	number uint64
 	bytes  []byte
 }
 
-// fits reports whether the field is written so. What does not fit is another field's, which had the number once.
-func (f *field) fits(as protowire.Type) bool {
+// acceptsWireType reports whether the field can have the given wire type. A value with another wire type belongs to an earlier field that used the
+// same number.
+func (f *field) acceptsWireType(as protowire.Type) bool {
 	switch f.kind {
 	case kindMessage, kindString, kindBytes:
 		return as == protowire.BytesType
@@ -97,16 +98,16 @@ func (f *field) fits(as protowire.Type) bool {
 	return as == protowire.VarintType || f.repeated && as == protowire.BytesType
 }
 
-// scan finds the fields of a message. Those that the schema has not are left out.
+// scan returns the fields of an encoded message. It omits fields that are not in the schema.
 func (m *message) scan(data []byte) (map[int32][]occurrence, error) {
 	return scan(data, func(id int32, as protowire.Type) bool {
 		f := m.byID[id]
-		return f != nil && f.fits(as)
+		return f != nil && f.acceptsWireType(as)
 	})
 }
 
-// scan finds the fields of a message that are wanted.
-func scan(data []byte, wanted func(id int32, as protowire.Type) bool) (map[int32][]occurrence, error) {
+// scan returns the fields of an encoded message for which keep returns true.
+func scan(data []byte, keep func(id int32, as protowire.Type) bool) (map[int32][]occurrence, error) {
 	found := map[int32][]occurrence{}
 	for len(data) > 0 {
 		id, kind, n := protowire.ConsumeTag(data)
@@ -133,7 +134,7 @@ func scan(data []byte, wanted func(id int32, as protowire.Type) bool) (map[int32
 			return nil, protowire.ParseError(n)
 		}
 		data = data[n:]
-		if wanted(int32(id), kind) {
+		if keep(int32(id), kind) {
 			found[int32(id)] = append(found[int32(id)], o)
 		}
 	}
@@ -150,7 +151,7 @@ func (d *decoder) message(m *message, data []byte, depth int) error {
 	}
 	switch {
 	case m.name == timestampName || m.name == durationName:
-		d.moment(m.name, int64(last(found[1]).number), int32(last(found[2]).number))
+		d.timeValue(m.name, int64(last(found[1]).number), int32(last(found[2]).number))
 		return nil
 	case m.name == valueName:
 		for _, f := range m.fields {
@@ -160,7 +161,7 @@ func (d *decoder) message(m *message, data []byte, depth int) error {
 		}
 		d.Raw("null")
 		return nil
-	case alone[m.name] && len(m.fields) == 1:
+	case wrapperTypes[m.name] && len(m.fields) == 1:
 		return d.field(m.fields[0], found[m.fields[0].id], depth)
 	}
 	d.Raw("{")
@@ -183,7 +184,7 @@ func last(all []occurrence) (o occurrence) {
 	return o
 }
 
-func (d *decoder) moment(name string, seconds int64, nanos int32) {
+func (d *decoder) timeValue(name string, seconds int64, nanos int32) {
 	if at := time.Unix(seconds, int64(nanos)).UTC(); name == timestampName && at.Year() >= 0 && at.Year() <= 9999 {
 		d.String(at.Format("2006-01-02T15:04:05") + fraction(int64(at.Nanosecond())) + "Z")
 		return
@@ -195,7 +196,7 @@ func (d *decoder) moment(name string, seconds int64, nanos int32) {
 	d.String(minus + strconv.FormatInt(seconds, 10) + fraction(int64(nanos)) + "s")
 }
 
-// fraction is a part of a second with 0, 3, 6 or 9 digits.
+// fraction formats fractional seconds with 0, 3, 6 or 9 digits.
 func fraction(nanos int64) string {
 	if nanos == 0 {
 		return ""
@@ -207,7 +208,7 @@ func fraction(nanos int64) string {
 	return "." + digits
 }
 
-// field writes what stands of a field; nothing at all is its default.
+// field writes the value of a field. If the field has no occurrences, it writes the default.
 func (d *decoder) field(f *field, all []occurrence, depth int) error {
 	if err := d.Check(); err != nil {
 		return err
@@ -226,7 +227,7 @@ func (d *decoder) field(f *field, all []occurrence, depth int) error {
 		return nil
 	}
 	o := last(all)
-	if f.kind <= kindGroup && len(all) > 1 { // they are parts of one message
+	if f.kind <= kindGroup && len(all) > 1 { // Multiple occurrences of a message field are merged.
 		o.bytes = nil
 		for _, part := range all {
 			o.bytes = append(o.bytes, part.bytes...)
@@ -235,7 +236,7 @@ func (d *decoder) field(f *field, all []occurrence, depth int) error {
 	return d.value(f, o, depth)
 }
 
-// repeated writes one value, or those that stand packed in one place.
+// repeated writes one value of a repeated field, or all values of a packed occurrence.
 func (d *decoder) repeated(f *field, o occurrence, depth int) error {
 	if o.kind != protowire.BytesType || f.kind <= kindGroup || f.kind >= kindString {
 		d.Next()
@@ -277,7 +278,7 @@ func (d *decoder) entries(f *field, all []occurrence, depth int) error {
 			return err
 		}
 		d.Next()
-		if key.Text[0] != '"' { // numbers and truths are names as texts
+		if key.Text[0] != '"' { // JSON keys must be strings, so quote numbers and booleans.
 			key.Text = append(append(jsontext.Text{'"'}, key.Text...), '"')
 		}
 		d.Raw(string(key.Text) + ":")

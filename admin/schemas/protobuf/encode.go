@@ -13,12 +13,11 @@ import (
 	"kvorum/admin/schemas/jsonvalue"
 )
 
-// errEdition is for files whose features say how fields are written.
-var errEdition = errors.New("the .proto file has an edition: records are written by syntax = \"proto2\" and \"proto3\" only")
+// errEdition rejects files that use editions, whose features can change the wire encoding of fields.
+var errEdition = errors.New("Protobuf editions are not supported for encoding: use syntax = \"proto2\" or \"proto3\"")
 
-// Message finds a message of the file, to write records of it, by its name, with the package or without it, and with the
-// messages that it is defined in: shop.Order, Order, Order.Line. Of several the outermost counts. An empty name is the first
-// message.
+// Message returns the indexes of the named message, for encoding. The name can include the package and the enclosing messages: shop.Order, Order or
+// Order.Line. If several messages match, the outermost is used. An empty name selects the first message.
 func (s *Schema) Message(name string) (indexes []int, err error) {
 	if s.edition {
 		return nil, errEdition
@@ -31,8 +30,8 @@ func (s *Schema) Message(name string) (indexes []int, err error) {
 	}
 	var names []string
 	var found [][]int
-	var look func(all []*message, in []int)
-	look = func(all []*message, in []int) {
+	var walk func(all []*message, in []int)
+	walk = func(all []*message, in []int) {
 		for i, m := range all {
 			at := append(slices.Clip(in), i)
 			if m.entry {
@@ -42,17 +41,17 @@ func (s *Schema) Message(name string) (indexes []int, err error) {
 				found = append(found, at)
 			}
 			names = append(names, m.name)
-			look(m.inner, at)
+			walk(m.inner, at)
 		}
 	}
-	look(s.messages, nil)
+	walk(s.messages, nil)
 	if len(found) == 0 {
-		return nil, fmt.Errorf("the .proto file has no message %s, but %s", name, jsonvalue.OneOf(names))
+		return nil, fmt.Errorf("message %s not found in the .proto file: use %s", name, jsonvalue.OneOf(names))
 	}
 	return slices.MinFunc(found, func(a, b []int) int { return len(a) - len(b) }), nil
 }
 
-// AppendIndexes writes which message of its file a record is, for Indexes.
+// AppendIndexes appends the message indexes in the format that Indexes reads.
 func AppendIndexes(to []byte, indexes []int) []byte {
 	if len(indexes) == 1 && indexes[0] == 0 {
 		return append(to, 0)
@@ -64,8 +63,7 @@ func AppendIndexes(to []byte, indexes []int) []byte {
 	return to
 }
 
-// Encode makes a record's value or key of JSON, in the mapping that Protobuf defines. Fields may have their names of the
-// .proto file, too.
+// Encode encodes JSON as a record key or value using the Protobuf JSON mapping. It also accepts the field names from the .proto file.
 func (s *Schema) Encode(indexes []int, text []byte) ([]byte, error) {
 	m, err := s.at(indexes)
 	if err != nil {
@@ -78,7 +76,7 @@ func (s *Schema) Encode(indexes []int, text []byte) ([]byte, error) {
 	return m.encode(nil, v, maxDepth)
 }
 
-// encode appends the fields of a message, in the order of their numbers.
+// encode appends the fields of a message in field number order.
 func (m *message) encode(to []byte, v any, depth int) ([]byte, error) {
 	if depth == 0 {
 		return nil, errDeep
@@ -92,7 +90,7 @@ func (m *message) encode(to []byte, v any, depth int) ([]byte, error) {
 			return m.members(to, inner, depth)
 		}
 	}
-	if alone[m.name] && len(m.fields) == 1 {
+	if wrapperTypes[m.name] && len(m.fields) == 1 {
 		return m.fields[0].encode(to, v, depth)
 	}
 	object, ok := v.(map[string]any)
@@ -111,12 +109,12 @@ func (m *message) members(to []byte, v map[string]any, depth int) (_ []byte, err
 		}
 		if value == nil && (name == "" || !f.takesNull()) {
 			if f.required {
-				return nil, jsonvalue.In(f.name, jsonvalue.Errorf("wanted %s, but it is missing", f.wanted()))
+				return nil, jsonvalue.In(f.name, jsonvalue.Errorf("missing required field: expected %s", f.expected()))
 			}
 			continue
 		}
 		if other := chosen[f.oneof]; f.oneof > 0 && other != "" {
-			return nil, jsonvalue.In(name, jsonvalue.Errorf("only one of it and %s can be there", other))
+			return nil, jsonvalue.In(name, jsonvalue.Errorf("conflicts with %s in the same oneof", other))
 		}
 		chosen[f.oneof] = name
 		if to, err = f.encode(to, value, depth); err != nil {
@@ -126,14 +124,14 @@ func (m *message) members(to []byte, v map[string]any, depth int) (_ []byte, err
 	if known < len(v) {
 		for _, name := range slices.Sorted(maps.Keys(v)) {
 			if !slices.ContainsFunc(m.fields, func(f *field) bool { _, found := f.in(v); return found == name }) {
-				return nil, jsonvalue.In(name, jsonvalue.Errorf("%s has no such field, or it is there twice", m.name))
+				return nil, jsonvalue.In(name, jsonvalue.Errorf("%s has no such field, or the field is set twice", m.name))
 			}
 		}
 	}
 	return to, nil
 }
 
-// in finds a field in an object; name is empty if it is not there.
+// in looks up the field in a JSON object. name is empty if the field is absent.
 func (f *field) in(v map[string]any) (value any, name string) {
 	for _, name := range []string{f.jsonName, camel(f.name), f.name} {
 		if value, ok := v[name]; ok && name != "" {
@@ -143,7 +141,7 @@ func (f *field) in(v map[string]any) (value any, name string) {
 	return nil, ""
 }
 
-// camel is a name as Protobuf's JSON has it: without underscores, and a capital letter behind each.
+// camel returns the JSON name of a field. It removes each underscore and capitalizes the letter that follows.
 func camel(name string) string {
 	var b strings.Builder
 	for i := 0; i < len(name); i++ {
@@ -157,7 +155,7 @@ func camel(name string) string {
 	return b.String()
 }
 
-// takesNull reports whether null is a value of the field, and not the same as nothing.
+// takesNull reports whether null is a value of the field, rather than meaning that the field is unset.
 func (f *field) takesNull() bool {
 	return !f.repeated && (f.kind == kindMessage && f.message.name == valueName || f.kind == kindEnum && f.enum.null)
 }
@@ -200,7 +198,7 @@ func (f *field) encodeList(to []byte, v any, depth int) ([]byte, error) {
 	return to, nil
 }
 
-// encodeMap writes entries in the order of their keys, so that the same key of a record has the same bytes each time.
+// encodeMap writes entries sorted by key, so that equal record keys always encode to the same bytes.
 func (f *field) encodeMap(to []byte, v any, depth int) ([]byte, error) {
 	object, ok := v.(map[string]any)
 	if !ok {
@@ -226,7 +224,7 @@ func (f *field) encodeMap(to []byte, v any, depth int) ([]byte, error) {
 	return to, nil
 }
 
-// append writes a value behind its field's number.
+// append appends the field's tag and the value.
 func (o occurrence) append(to []byte, f *field) []byte {
 	to = o.appendBare(protowire.AppendTag(to, protowire.Number(f.id), o.kind))
 	if o.kind == protowire.StartGroupType {

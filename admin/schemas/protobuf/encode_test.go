@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestEncodeOrder: what was read of the record that Google's library has written becomes one that is read the same.
+// TestEncodeOrder checks that the JSON form of a record written by Google's library encodes to the original bytes and decodes to the same JSON.
 func TestEncodeOrder(t *testing.T) {
 	for _, form := range forms {
 		s, err := Parse(file(t, "order"+form), file(t, "customer"+form))
@@ -35,7 +35,7 @@ func TestEncodeOrder(t *testing.T) {
 	}
 }
 
-const things = `syntax = "proto3"; package a.b; import "google/protobuf/struct.proto";
+const thingProto = `syntax = "proto3"; package a.b; import "google/protobuf/struct.proto";
 message Thing {
   int32 line_count = 1; string short = 2 [json_name = "s", deprecated = true]; repeated int32 loose = 3 [packed = false];
   oneof which { bool yes = 4; string text = 5; } optional int32 maybe = 6; Kind kind = 7; enum Kind { NONE = 0; SOME = 1; MANY = 1; FEW = -1; }
@@ -45,7 +45,7 @@ message Thing {
 }`
 
 func TestEncode(t *testing.T) {
-	s, err := Parse(things)
+	s, err := Parse(thingProto)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,28 +82,28 @@ func TestEncode(t *testing.T) {
 	}
 }
 
-// TestUnfit: an error names the place and what was wanted there.
-func TestUnfit(t *testing.T) {
-	s, err := Parse(things, "syntax = 'proto2'; message Old { required int32 id = 1; }")
+// TestEncodeErrors checks that an error includes the path of the value and what was expected.
+func TestEncodeErrors(t *testing.T) {
+	s, err := Parse(thingProto, "syntax = 'proto2'; message Old { required int32 id = 1; }")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for value, want := range map[string]string{
-		`7`:                            "wanted an object for a.b.Thing, not 7",
-		`{"lineCount":2147483648}`:     "lineCount: wanted an int32, not 2147483648",
-		`{"line_count":true}`:          "line_count: wanted an int32, not true",
+		`7`:                            "expected an object for a.b.Thing, got 7",
+		`{"lineCount":2147483648}`:     "lineCount: expected an int32, got 2147483648",
+		`{"line_count":true}`:          "line_count: expected an int32, got true",
 		`{"lines":7}`:                  "lines: a.b.Thing has no such field",
-		`{"s":"a","short":"b"}`:        "short: a.b.Thing has no such field, or it is there twice",
-		`{"yes":true,"text":"a"}`:      "text: only one of it and yes can be there",
-		`{"kind":"LOTS"}`:              `kind: wanted one of NONE, SOME, MANY, FEW, not "LOTS"`,
-		`{"loose":7}`:                  "loose: wanted a list, not 7",
-		`{"inners":[{},{"ratio":[]}]}`: "inners[1].ratio: wanted a float, not a list",
-		`{"raw":"€"}`:                  "raw: wanted bytes in base64",
+		`{"s":"a","short":"b"}`:        "short: a.b.Thing has no such field, or the field is set twice",
+		`{"yes":true,"text":"a"}`:      "text: conflicts with yes in the same oneof",
+		`{"kind":"LOTS"}`:              `kind: expected one of NONE, SOME, MANY, FEW, got "LOTS"`,
+		`{"loose":7}`:                  "loose: expected a list, got 7",
+		`{"inners":[{},{"ratio":[]}]}`: "inners[1].ratio: expected a float, got a list",
+		`{"raw":"€"}`:                  "raw: expected bytes in base64",
 		`{"took":"1.5"}`:               "such as 1.5s",
 		`{"at":"yesterday"}`:           "such as 2026-01-31T12:00:00Z",
-		`{"by":{"yes":1}}`:             "by.yes: wanted a bool",
-		`{"big":-1}`:                   "big: wanted a fixed64, not -1",
-		`{"exact":1e999}`:              "exact: wanted a double, not 1e999",
+		`{"by":{"yes":1}}`:             "by.yes: expected a bool",
+		`{"big":-1}`:                   "big: expected a fixed64, got -1",
+		`{"exact":1e999}`:              "exact: expected a double, got 1e999",
 		`{"any":` + strings.Repeat("[", 150) + strings.Repeat("]", 150) + `}`: "deep",
 	} {
 		if got, err := s.Encode([]int{0}, []byte(value)); err == nil || !strings.Contains(err.Error(), want) {
@@ -113,13 +113,13 @@ func TestUnfit(t *testing.T) {
 	if s, err = Parse("syntax = 'proto2'; message Old { required int32 id = 1; }"); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := s.Encode([]int{0}, []byte(`{}`)); err == nil || !strings.Contains(err.Error(), "id: wanted an int32, but it is missing") {
+	if got, err := s.Encode([]int{0}, []byte(`{}`)); err == nil || !strings.Contains(err.Error(), "id: missing required field: expected an int32") {
 		t.Errorf("a required field is missing: %x, %v", got, err)
 	}
 }
 
-// TestMapsWrittenOut: registries keep maps as the messages that they stand for. Karapace has no option there.
-func TestMapsWrittenOut(t *testing.T) {
+// TestExpandedMapEntries covers maps that a registry stores as explicit entry messages. Karapace omits the map_entry option.
+func TestExpandedMapEntries(t *testing.T) {
 	for _, c := range []struct{ fields, written string }{
 		{"repeated .A.ByEntry by = 1; message ByEntry { option map_entry = true; string key = 1; int32 value = 2; }", `{"by":{"a":7}}`},
 		{"repeated .A.OfShopEntry of_shop = 1; message OfShopEntry { string key = 1; int32 value = 2; }", `{"of_shop":{"a":7}}`},
@@ -134,12 +134,12 @@ func TestMapsWrittenOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		if text, err := s.JSON([]int{0}, data); err != nil || string(text) != c.written {
-			t.Errorf("%x is read as %s, %v; want %s", data, text, err, c.written)
+			t.Errorf("%x decodes to %s, %v; want %s", data, text, err, c.written)
 		}
 	}
 }
 
-// TestMessageNames: a message is found by its name, and what says so in a record is read again.
+// TestMessageNames checks that messages are found by name and that their indexes round-trip.
 func TestMessageNames(t *testing.T) {
 	s, err := Parse("package a.b; message One { message In { message Deep {} } } message Two { message In {} } message In {} message Deep {}")
 	if err != nil {
@@ -154,7 +154,7 @@ func TestMessageNames(t *testing.T) {
 		}
 		again, rest, err := Indexes(AppendIndexes(nil, want))
 		if err != nil || !reflect.DeepEqual(again, want) || len(rest) > 0 {
-			t.Errorf("%v is read as %v, %x, %v", want, again, rest, err)
+			t.Errorf("%v decodes to %v, %x, %v", want, again, rest, err)
 		}
 	}
 	if _, err := s.Message("Three"); err == nil || !strings.Contains(err.Error(), "one of a.b.One, a.b.One.In, a.b.One.In.Deep, a.b.Two") {
@@ -162,8 +162,8 @@ func TestMessageNames(t *testing.T) {
 	}
 }
 
-// TestEditions: their features may have fields written in other ways, which readers would take for nothing.
-func TestEditions(t *testing.T) {
+// TestEditionsAreNotEncoded checks that encoding rejects editions. Their features can change the wire encoding, so consumers would ignore the fields.
+func TestEditionsAreNotEncoded(t *testing.T) {
 	compiled := base64.StdEncoding.EncodeToString([]byte("\x22\x03\x0a\x01A\x62\x08editions\x70\xe8\x07"))
 	for _, text := range []string{`edition = "2023"; message A { A a = 1 [features.message_encoding = DELIMITED]; }`, compiled} {
 		s, err := Parse(text)
@@ -176,10 +176,10 @@ func TestEditions(t *testing.T) {
 	}
 }
 
-// FuzzEncode: nothing panics, and what is written is read as JSON that is written the same.
+// FuzzEncode checks that encoding never panics and that its output can be decoded.
 func FuzzEncode(f *testing.F) {
 	f.Add(file(f, "order.proto")+file(f, "customer.proto"), file(f, "order.json"))
-	f.Add(things, `{"any":{"a":[1,null,"b"]},"by":{"true":-1},"mask":"aB","loose":[1],"kind":"FEW","took":"-0.5s"}`)
+	f.Add(thingProto, `{"any":{"a":[1,null,"b"]},"by":{"true":-1},"mask":"aB","loose":[1],"kind":"FEW","took":"-0.5s"}`)
 	f.Fuzz(func(t *testing.T, schema, value string) {
 		s, err := Parse(schema)
 		if err != nil {
@@ -191,7 +191,7 @@ func FuzzEncode(f *testing.F) {
 				continue
 			}
 			if _, err := s.JSON([]int{i}, data); err != nil {
-				t.Errorf("message %d, %s: %x cannot be read: %v", i, value, data, err)
+				t.Errorf("message %d, %s: cannot decode %x: %v", i, value, data, err)
 			}
 		}
 	})

@@ -39,10 +39,10 @@ func same(t *testing.T, got []byte, want string) {
 	}
 }
 
-// forms are those in which registries have files: text, and compiled by protoc.
+// forms lists the forms in which registries store files: source, and compiled by protoc.
 var forms = []string{".proto", ".base64"}
 
-// TestMessage reads what Google's library for Python has written, and compares it with the JSON of that library.
+// TestMessage decodes a record written by Google's Python library and compares the result with that library's JSON.
 func TestMessage(t *testing.T) {
 	for _, form := range forms {
 		s, err := Parse(file(t, "order"+form), file(t, "customer"+form))
@@ -65,11 +65,11 @@ func readOrder(t *testing.T, s *Schema) {
 	}
 	same(t, got, `{"text":"hi"}`)
 	if _, err := s.JSON([]int{2}, nil); err == nil {
-		t.Error("there is a third message")
+		t.Error("decoding a nonexistent third message succeeded")
 	}
 }
 
-// TestProto2: groups, numbers that are not packed, and a field of an extension, which is passed over.
+// TestProto2 covers groups, unpacked repeated numbers, and an extension field, which is skipped.
 func TestProto2(t *testing.T) {
 	for _, form := range forms {
 		s, err := Parse(file(t, "old"+form))
@@ -102,16 +102,16 @@ func TestIndexes(t *testing.T) {
 
 func TestBadFiles(t *testing.T) {
 	for text, want := range map[string]string{
-		"message A { B b = 1; }":                       "uses B in A",
+		"message A { B b = 1; }":                       "type B, used in A, is not defined",
 		"message A { string s = 0; }":                  "number",
 		"message A { string s = 1 }":                   "line 1",
 		"message A { string s = 1; int32 i = 1; }":     "fields s and i of A both have the number 1",
 		"message A {\n string s = 1;":                  "line 2",
-		"message A { map<float, string> m = 1; }":      "keys of maps",
-		"/* message A {}":                              "does not end",
-		`syntax = "proto3`:                             "does not end",
+		"message A { map<float, string> m = 1; }":      "map key type",
+		"/* message A {}":                              "unterminated",
+		`syntax = "proto3`:                             "unterminated",
 		"hello!":                                       `"hello"`,
-		"aGVsbG8=":                                     "read the .proto file",
+		"aGVsbG8=":                                     "parse the .proto file",
 		"option a }; message A {}":                     `"}"`,
 		strings.Repeat("message A {", 100_000):         "deep",
 		"message A " + strings.Repeat("{ oneof a ", 9): "line 1",
@@ -122,7 +122,7 @@ func TestBadFiles(t *testing.T) {
 	}
 }
 
-// TestBadMessages: whatever stands in a record, it costs no more than a bounded text.
+// TestBadMessages checks that malformed records fail, and that the output size stays bounded.
 func TestBadMessages(t *testing.T) {
 	many := "syntax = 'proto3'; message A { A a = 1; repeated B b = 2; string s = 3; } message B { "
 	for i := range 1000 {
@@ -138,7 +138,7 @@ func TestBadMessages(t *testing.T) {
 	}
 	for _, c := range []struct {
 		data []byte
-		want error // nil: any
+		want error // nil accepts any error
 	}{
 		{[]byte{0x1a, 5, 'a'}, nil},
 		{[]byte{0x1a}, nil},
@@ -151,7 +151,7 @@ func TestBadMessages(t *testing.T) {
 	}
 }
 
-// FuzzJSON: what is decoded is JSON, and nothing panics.
+// FuzzJSON checks that decoding never panics and produces valid JSON.
 func FuzzJSON(f *testing.F) {
 	f.Add(file(f, "order.proto")+file(f, "customer.proto"), unhex(f, file(f, "order.hex")))
 	f.Add(file(f, "old.base64"), unhex(f, "08051b08031c1b1c20012002a00607"))
@@ -163,7 +163,7 @@ func FuzzJSON(f *testing.F) {
 		}
 		for i := range s.messages {
 			if text, err := s.JSON([]int{i}, data); err == nil && !json.Valid(text) {
-				t.Errorf("message %d of %x is no JSON: %s", i, data, text)
+				t.Errorf("message %d, data %x: got invalid JSON: %s", i, data, text)
 			}
 		}
 	})

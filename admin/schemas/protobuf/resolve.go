@@ -5,21 +5,21 @@ import (
 	"strings"
 )
 
-// isEntry reports whether a message is one of the map f, with a key and a value. Karapace leaves the option out that says so; then it
-// is the message inside of f's own that compilers make for a map, by its name.
+// isEntry reports whether m is the entry message of the map field f, with a key and a value. Karapace omits the map_entry option, so isEntry also
+// recognizes the name of the nested message that compilers generate for a map.
 func (m *message) isEntry(f *field) bool {
-	made := "Entry"
+	generated := "Entry"
 	if name := camel(f.name); name != "" {
-		made = strings.ToUpper(name[:1]) + name[1:] + made
+		generated = strings.ToUpper(name[:1]) + name[1:] + generated
 	}
-	if !m.entry && m.name != within(f.scope, made) || len(m.fields) != 2 || m.fields[0].name != "key" || m.fields[1].name != "value" {
+	if !m.entry && m.name != within(f.scope, generated) || len(m.fields) != 2 || m.fields[0].name != "key" || m.fields[1].name != "value" {
 		return false
 	}
 	key, simple := kinds[m.fields[0].typeName]
 	return simple && (key < kindFloat || key == kindString) && m.fields[0].id == 1 && m.fields[1].id == 2 && !m.fields[0].repeated && !m.fields[1].repeated
 }
 
-// resolve finds a field's type: in its message, or in what that is in, the innermost first.
+// resolve resolves a field's type name, searching from the field's message outward through the enclosing scopes.
 func (p *parser) resolve(f *field) error {
 	if k, ok := kinds[f.typeName]; ok {
 		f.kind = k
@@ -40,7 +40,7 @@ func (p *parser) resolve(f *field) error {
 			return nil
 		}
 		if scope == "" {
-			return fmt.Errorf("the .proto file uses %s in %s, which neither it nor what it imports defines", f.typeName, f.scope)
+			return fmt.Errorf("type %s, used in %s, is not defined in the .proto file or its imports", f.typeName, f.scope)
 		}
 		scope = scope[:max(strings.LastIndexByte(scope, '.'), 0)]
 	}

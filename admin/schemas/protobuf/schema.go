@@ -1,7 +1,6 @@
-// Package protobuf reads .proto files, and makes JSON of records that were written by them, and records of JSON. It knows of
-// the language what says which fields there are and how they are written; other options, services and extensions are passed
-// over. It trusts neither files nor records: what they ask for in time and memory is bounded by their size. A compiler of the
-// whole language (bufbuild/protocompile) and Protobuf's own JSON add 2.3 MB to the binary.
+// Package protobuf parses .proto files and converts between JSON and Protobuf records. It understands the parts of the language that define fields
+// and their encoding, and skips other options, services and extensions. It treats files and records as untrusted: time and memory use are bounded by
+// the size of the input. A full compiler (bufbuild/protocompile) and Protobuf's own JSON package would add 2.3 MB to the binary.
 package protobuf
 
 import (
@@ -10,44 +9,44 @@ import (
 	"strings"
 )
 
-// Schema are the messages of a file.
+// Schema holds the messages of a .proto file.
 type Schema struct {
 	messages []*message
-	edition  bool // it has one, or a file that it imports: records are read as well as they can be
+	edition  bool // The file or an import uses editions, so decoding is best effort.
 }
 
 type message struct {
-	name   string // with its package
+	name   string // fully qualified
 	fields []*field
 	byID   map[int32]*field
 	inner  []*message
-	entry  bool // of a map: its fields are key and value
-	oneofs int  // how many it has
+	entry  bool // whether it is a map entry, with the fields key and value
+	oneofs int  // number of oneofs
 }
 
 type field struct {
 	name     string
-	jsonName string // by which Protobuf's own JSON names it, if that is not name in camel case
+	jsonName string // JSON name, if it differs from name in camel case
 	id       int32
 	typeName string
-	scope    string // in which typeName is looked for
+	scope    string // scope in which typeName is resolved
 	kind     kind
-	message  *message // of kindMessage and kindGroup
-	enum     *enum    // of kindEnum
+	message  *message // for kindMessage and kindGroup
+	enum     *enum    // for kindEnum
 	repeated bool
-	packed   bool // repeated numbers stand in one place
+	packed   bool // whether repeated numbers use the packed encoding
 	required bool
-	isMap    bool // its message is an entry of one: key and value
-	implicit bool // what is not there has the default
-	oneof    int  // counted from 1 in its message; 0 for none
+	isMap    bool // whether message is a map entry
+	implicit bool // implicit presence: an absent field has its default value
+	oneof    int  // 1-based index of the field's oneof, or 0
 }
 
-// enum has the first name of each number, and the numbers of all names.
+// enum maps each number to its first name, and each name to its number.
 type enum struct {
 	names   map[int32]string
 	numbers map[string]int32
-	symbols []string // as they stand there
-	null    bool     // it is google.protobuf.NullValue
+	symbols []string // in declaration order
+	null    bool     // whether it is google.protobuf.NullValue
 }
 
 func (e *enum) add(name string, number int32) {
@@ -57,7 +56,7 @@ func (e *enum) add(name string, number int32) {
 	e.numbers[name], e.symbols = number, append(e.symbols, name)
 }
 
-// kind is how a value is written, which kinds has by the names of types.
+// kind is the type of a field, which determines its encoding. kinds maps scalar type names to kinds.
 type kind int
 
 const (
@@ -87,24 +86,23 @@ var kinds = map[string]kind{
 	"float": kindFloat, "double": kindDouble, "string": kindString, "bytes": kindBytes,
 }
 
-// maxNested is how deep messages may be defined in each other.
+// maxNested limits the nesting of message definitions.
 const maxNested = 50
 
-// Parse reads a file, as text or in its compiled form in base64, which some registries keep. references are those that it
-// imports, and that these import, in any order; what comes with every compiler (google/protobuf, google/type) need not be
-// there.
+// Parse parses a .proto file, given as source or in the base64 compiled form that some registries store. references are its direct and transitive
+// imports, in any order. They need not include the well-known types (google/protobuf, google/type).
 func Parse(text string, references ...string) (*Schema, error) {
 	p := parser{messages: map[string]*message{}, enums: map[string]*enum{}}
-	for _, reference := range append([]string{known}, references...) {
+	for _, reference := range append([]string{wellKnownTypes}, references...) {
 		if _, err := p.file(reference); err != nil {
-			return nil, fmt.Errorf("read a .proto file that is imported: %w", err)
+			return nil, fmt.Errorf("parse an imported .proto file: %w", err)
 		}
 	}
 	top, err := p.file(text)
 	if err != nil {
-		return nil, fmt.Errorf("read the .proto file: %w", err)
+		return nil, fmt.Errorf("parse the .proto file: %w", err)
 	}
-	for _, f := range p.open {
+	for _, f := range p.unresolved {
 		if err := p.resolve(f); err != nil {
 			return nil, err
 		}
@@ -112,14 +110,14 @@ func Parse(text string, references ...string) (*Schema, error) {
 	return &Schema{top, p.edition}, nil
 }
 
-// parser knows messages and enums by their full names.
+// parser tracks messages and enums by full name.
 type parser struct {
 	*tokens
-	messages map[string]*message
-	enums    map[string]*enum
-	open     []*field // whose types are still names
-	proto3   bool
-	edition  bool
+	messages   map[string]*message
+	enums      map[string]*enum
+	unresolved []*field // fields whose type names are not resolved yet
+	proto3     bool
+	edition    bool
 }
 
 func (p *parser) file(text string) (top []*message, err error) {
@@ -155,7 +153,7 @@ func (p *parser) file(text string) (top []*message, err error) {
 		case "import", "option":
 			err = p.statement(false)
 		default:
-			return nil, fmt.Errorf("line %d: %.40q begins no statement of a .proto file", p.line, word)
+			return nil, fmt.Errorf("line %d: unexpected %.40q at the start of a statement", p.line, word)
 		}
 		if err != nil {
 			return nil, err
@@ -174,11 +172,11 @@ func within(scope, name string) string {
 	return scope + "." + name
 }
 
-// message reads what stands behind the word message.
+// message parses a message definition, after the keyword.
 func (p *parser) message(scope string, depth int) (*message, error) {
 	m := &message{name: within(scope, p.take()), byID: map[int32]*field{}}
 	if depth == 0 {
-		return nil, fmt.Errorf("line %d: messages are defined more than %d deep in each other", p.line, maxNested)
+		return nil, fmt.Errorf("line %d: message definitions are nested more than %d levels deep", p.line, maxNested)
 	}
 	p.messages[m.name] = m
 	if err := p.want("{"); err != nil {
@@ -187,7 +185,7 @@ func (p *parser) message(scope string, depth int) (*message, error) {
 	return m, p.body(m, 0, depth)
 }
 
-// body reads the members of a message, or those of a oneof if it is not 0, up to the closing brace.
+// body parses the members of a message up to the closing brace. If oneof is not 0, it parses the members of that oneof.
 func (p *parser) body(m *message, oneof, depth int) error {
 	for !p.skip("}") {
 		var err error
@@ -203,13 +201,13 @@ func (p *parser) body(m *message, oneof, depth int) error {
 		case "enum":
 			err = p.enum(m.name)
 		case "oneof":
-			p.take() // its name
+			p.take() // the name of the oneof
 			m.oneofs++
 			if err = p.want("{"); err == nil {
 				err = p.body(m, m.oneofs, depth)
 			}
 		case "option", "reserved", "extensions":
-			m.entry = m.entry || p.next == "map_entry" // as registries write maps out
+			m.entry = m.entry || p.next == "map_entry" // Registries store maps in expanded form.
 			err = p.statement(false)
 		case "extend":
 			err = p.statement(true)
@@ -223,7 +221,7 @@ func (p *parser) body(m *message, oneof, depth int) error {
 	return nil
 }
 
-// add gives the message a field. Two with one number could not be told apart in its bytes.
+// add adds a field to the message. It rejects a duplicate field number, which would be ambiguous on the wire.
 func (m *message) add(f *field) error {
 	if same := m.byID[f.id]; same != nil {
 		return fmt.Errorf("fields %s and %s of %s both have the number %d", same.name, f.name, m.name, f.id)
@@ -232,7 +230,7 @@ func (m *message) add(f *field) error {
 	return nil
 }
 
-// field reads a field whose first word was taken.
+// field parses a field whose first token has already been consumed.
 func (p *parser) field(m *message, word string, oneof, depth int) error {
 	f := &field{scope: m.name, repeated: word == "repeated", required: word == "required", packed: p.proto3, oneof: oneof}
 	f.implicit = p.proto3 && oneof == 0
@@ -251,7 +249,7 @@ func (p *parser) field(m *message, word string, oneof, depth int) error {
 	}
 	id, err := strconv.ParseInt(p.take(), 0, 32)
 	if err != nil || id <= 0 {
-		return fmt.Errorf("line %d: field %s of %s has no number that a field can have", p.line, f.name, m.name)
+		return fmt.Errorf("line %d: field %s of %s has an invalid field number", p.line, f.name, m.name)
 	}
 	f.id = int32(id)
 	if err := m.add(f); err != nil {
@@ -261,7 +259,7 @@ func (p *parser) field(m *message, word string, oneof, depth int) error {
 		return p.group(m, f, depth)
 	}
 	if f.message == nil {
-		p.open = append(p.open, f)
+		p.unresolved = append(p.unresolved, f)
 	}
 	if err := p.options(f); err != nil {
 		return err
@@ -269,7 +267,7 @@ func (p *parser) field(m *message, word string, oneof, depth int) error {
 	return p.statement(false)
 }
 
-// group reads a group's fields; the group's name is that of a message, and in small letters that of the field.
+// group parses the fields of a group. The group's name is the message name and, in lower case, the field name.
 func (p *parser) group(m *message, f *field, depth int) error {
 	inner := &message{name: within(m.name, f.name), byID: map[int32]*field{}}
 	f.kind, f.message, f.name = kindGroup, inner, strings.ToLower(f.name)
@@ -282,12 +280,12 @@ func (p *parser) group(m *message, f *field, depth int) error {
 		return err
 	}
 	if depth == 0 {
-		return fmt.Errorf("line %d: groups are defined more than %d deep in each other", p.line, maxNested)
+		return fmt.Errorf("line %d: groups are nested more than %d levels deep", p.line, maxNested)
 	}
 	return p.body(inner, 0, depth-1)
 }
 
-// options reads what may stand in brackets behind a field. Two things of it say how the field is written.
+// options parses the bracketed options of a field. Only json_name and packed affect encoding.
 func (p *parser) options(f *field) error {
 	if p.next != "[" {
 		return nil
@@ -315,11 +313,11 @@ func (p *parser) options(f *field) error {
 	}
 }
 
-// entry reads <KEY, VALUE> of a map, which is repeated messages of the two.
+// entry parses the <KEY, VALUE> of a map, which is encoded as repeated key-value messages.
 func (p *parser) entry(m *message, f *field) error {
 	p.take()
 	if k, simple := kinds[p.next]; !simple || k >= kindFloat && k != kindString {
-		return p.unexpected("a type that keys of maps can have")
+		return p.unexpected("a valid map key type")
 	}
 	key := &field{name: "key", id: 1, typeName: p.take(), scope: m.name, implicit: true}
 	if err := p.want(","); err != nil {
@@ -328,7 +326,7 @@ func (p *parser) entry(m *message, f *field) error {
 	value := &field{name: "value", id: 2, typeName: p.take(), scope: m.name, implicit: true}
 	f.repeated, f.isMap, f.implicit = true, true, true
 	f.message = &message{fields: []*field{key, value}, byID: map[int32]*field{1: key, 2: value}}
-	p.open = append(p.open, key, value)
+	p.unresolved = append(p.unresolved, key, value)
 	return p.want(">")
 }
 
@@ -338,7 +336,7 @@ func (p *parser) newEnum(name string) *enum {
 	return e
 }
 
-// enum reads what stands behind the word enum. Of several names of a number the first counts.
+// enum parses an enum definition, after the keyword. If a number has several names, the first is used.
 func (p *parser) enum(scope string) error {
 	e := p.newEnum(within(scope, p.take()))
 	if err := p.want("{"); err != nil {

@@ -7,15 +7,15 @@ import (
 	"unicode/utf8"
 )
 
-// tokens cuts the text of a .proto file into names, numbers, strings (with their quotes) and single signs.
+// tokens splits the text of a .proto file into names, numbers, quoted strings and punctuation.
 type tokens struct {
-	text string // that is left
+	text string // remaining input
 	line int
-	next string // the token that comes next, empty at the end
+	next string // next token; empty at the end of the input
 	err  error
 }
 
-var errUnclosed = errors.New("a comment or a string does not end")
+var errUnclosed = errors.New("unterminated comment or string")
 
 func read(text string) *tokens {
 	t := &tokens{text: text, line: 1}
@@ -23,14 +23,14 @@ func read(text string) *tokens {
 	return t
 }
 
-// take is the next token, which is passed.
+// take consumes and returns the next token.
 func (t *tokens) take() string {
 	token := t.next
 	t.step()
 	return token
 }
 
-// skip passes the next token if it is that one.
+// skip consumes the next token if it equals token, and reports whether it did.
 func (t *tokens) skip(token string) bool {
 	if t.next != token {
 		return false
@@ -39,7 +39,7 @@ func (t *tokens) skip(token string) bool {
 	return true
 }
 
-// want passes the next token, which has to be that one.
+// want consumes the next token, and returns an error if it does not equal token.
 func (t *tokens) want(token string) error {
 	if !t.skip(token) {
 		return t.unexpected(fmt.Sprintf("%q", token))
@@ -47,15 +47,15 @@ func (t *tokens) want(token string) error {
 	return nil
 }
 
-func (t *tokens) unexpected(wanted string) error {
+func (t *tokens) unexpected(expected string) error {
 	if t.err != nil {
 		return fmt.Errorf("line %d: %w", t.line, t.err)
 	}
-	return fmt.Errorf("line %d: %.40q stands where %s should", t.line, t.next, wanted)
+	return fmt.Errorf("line %d: unexpected %.40q, expected %s", t.line, t.next, expected)
 }
 
 func (t *tokens) step() {
-	t.blanks()
+	t.skipSpace()
 	n := 0
 	switch {
 	case t.text == "":
@@ -74,12 +74,12 @@ func (t *tokens) step() {
 	t.next, t.text = t.text[:n], t.text[n:]
 }
 
-// inWord is for names, with the dots between their parts, and for numbers.
+// inWord reports whether c can be part of a number or a dotted name.
 func inWord(c byte) bool {
 	return c == '_' || c == '.' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 }
 
-// quoted is the length of a string with its quotes, -1 if it does not end.
+// quoted returns the length of a string literal including its quotes, or -1 if it is unterminated.
 func quoted(text string) int {
 	for i := 1; i < len(text); i++ {
 		switch text[i] {
@@ -92,8 +92,8 @@ func quoted(text string) int {
 	return -1
 }
 
-// blanks passes blanks and comments.
-func (t *tokens) blanks() {
+// skipSpace skips whitespace and comments.
+func (t *tokens) skipSpace() {
 	for t.text != "" {
 		n := 1
 		switch {
@@ -118,8 +118,7 @@ func (t *tokens) blanks() {
 	}
 }
 
-// statement passes everything up to a semicolon, or with block up to the end of a block in braces. What is in brackets of
-// any kind belongs to it.
+// statement skips to the next semicolon or, if block is set, to the end of a block in braces. It skips bracketed content of any kind as a unit.
 func (t *tokens) statement(block bool) error {
 	for depth := 0; ; {
 		switch token := t.take(); token {
@@ -132,7 +131,7 @@ func (t *tokens) statement(block bool) error {
 				return nil
 			}
 			if depth < 0 {
-				return fmt.Errorf("line %d: %q stands before the end of a statement", t.line, token)
+				return fmt.Errorf("line %d: unexpected %q before the end of the statement", t.line, token)
 			}
 		case ";":
 			if depth == 0 {

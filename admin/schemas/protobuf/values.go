@@ -14,8 +14,8 @@ import (
 	"kvorum/admin/schemas/jsonvalue"
 )
 
-// wanted says for messages what a value of the field looks like.
-func (f *field) wanted() string {
+// expected describes a valid value of the field, for error messages.
+func (f *field) expected() string {
 	switch f.kind {
 	case kindMessage, kindGroup:
 		return "an object for " + f.message.name
@@ -32,7 +32,7 @@ func (f *field) wanted() string {
 	return f.typeName
 }
 
-// occurrence is one value of the field as it stands in a message.
+// occurrence converts one JSON value of the field to wire format.
 func (f *field) occurrence(v any, depth int) (o occurrence, err error) {
 	switch o.kind = protowire.VarintType; f.kind {
 	case kindMessage, kindGroup:
@@ -49,33 +49,33 @@ func (f *field) occurrence(v any, depth int) (o occurrence, err error) {
 		o.kind = protowire.BytesType
 		text, ok := v.(string)
 		if o.bytes = []byte(text); ok && f.kind == kindBytes {
-			// It may be in the alphabet for URLs, and without padding.
+			// Also accept the URL-safe alphabet and missing padding.
 			text = strings.TrimRight(strings.NewReplacer("-", "+", "_", "/").Replace(text), "=")
 			o.bytes, err = base64.RawStdEncoding.DecodeString(text)
 		}
 		if !ok || err != nil {
-			return o, jsonvalue.Unfit(v, f.wanted())
+			return o, jsonvalue.Unfit(v, f.expected())
 		}
 		return o, nil
 	}
 	var ok bool
 	if o.number, ok = f.number(v); !ok {
-		return o, jsonvalue.Unfit(v, f.wanted())
+		return o, jsonvalue.Unfit(v, f.expected())
 	}
 	return o, nil
 }
 
-// number is a value that is written as one.
+// number converts a JSON value to the numeric wire value of the field.
 func (f *field) number(v any) (uint64, bool) {
 	text, isText := v.(string)
 	number, _ := v.(json.Number)
 	if isText {
-		number = json.Number(text) // 64 bits are more than JavaScript's numbers have
+		number = json.Number(text) // 64-bit integers exceed the precision of JavaScript numbers.
 	}
 	switch f.kind {
 	case kindBool:
-		truth, ok := v.(bool)
-		if truth {
+		b, ok := v.(bool)
+		if b {
 			return 1, ok
 		}
 		return 0, ok
@@ -109,8 +109,8 @@ func (f *field) number(v any) (uint64, bool) {
 	return math.Float64bits(n), err == nil
 }
 
-// specials are the messages that JSON has in forms of their own, by their names. What they return are the members of the
-// message; nil if the value is in no such form.
+// specials holds converters for the messages that have a special JSON form, by message name. A converter returns the fields of the message, or nil if
+// the value is not in the special form.
 var specials = map[string]func(v any) (map[string]any, error){
 	timestampName: timestamp, durationName: duration, valueName: structured, fieldMaskName: fieldMask,
 }
@@ -128,8 +128,8 @@ func timestamp(v any) (map[string]any, error) {
 	return pair(at.Unix(), int64(at.Nanosecond())), nil
 }
 
-// longest is the most that a Duration may have, in seconds: ten thousand years.
-const longest = 315_576_000_000
+// maxDurationSeconds is the largest valid Duration, 10,000 years.
+const maxDurationSeconds = 315_576_000_000
 
 func duration(v any) (map[string]any, error) {
 	text, _ := v.(string)
@@ -138,8 +138,8 @@ func duration(v any) (map[string]any, error) {
 	whole, fraction, _ := strings.Cut(number, ".")
 	seconds, err := strconv.ParseUint(whole, 10, 63)
 	nanos, errNanos := strconv.ParseUint((fraction + "000000000")[:max(9, len(fraction))], 10, 31)
-	if !ok || err != nil || errNanos != nil || len(fraction) > 9 || seconds > longest {
-		return nil, jsonvalue.Unfit(v, "a length of time in seconds, such as 1.5s")
+	if !ok || err != nil || errNanos != nil || len(fraction) > 9 || seconds > maxDurationSeconds {
+		return nil, jsonvalue.Unfit(v, "a duration in seconds, such as 1.5s")
 	}
 	if minus {
 		return pair(-int64(seconds), -int64(nanos)), nil
@@ -147,7 +147,7 @@ func duration(v any) (map[string]any, error) {
 	return pair(int64(seconds), int64(nanos)), nil
 }
 
-// structured is a Value: any JSON.
+// structured converts any JSON value to a google.protobuf.Value.
 func structured(v any) (map[string]any, error) {
 	switch v.(type) {
 	case json.Number:
@@ -164,7 +164,7 @@ func structured(v any) (map[string]any, error) {
 	return map[string]any{"null_value": json.Number("0")}, nil
 }
 
-// fieldMask has paths separated by commas, in camel case.
+// fieldMask converts comma-separated camel-case paths to a FieldMask.
 func fieldMask(v any) (map[string]any, error) {
 	text, ok := v.(string)
 	if !ok {

@@ -1,4 +1,4 @@
-# Writes confluent.json: what Confluent's own serializers make of these values.
+# Writes confluent.json: the output of Confluent's serializers for these values.
 #   pip install 'confluent-kafka[avro,protobuf,json,schemaregistry]' grpcio-tools
 #   python -m grpc_tools.protoc -I. --python_out=/tmp golden.proto && PYTHONPATH=/tmp python confluent.py > confluent.json
 import datetime

@@ -1,7 +1,7 @@
 package protobuf
 
-// known are the files that registries take for granted: those that come with every compiler, and Confluent's decimal.
-const known = `
+// wellKnownTypes defines the types that registries treat as built in: those that ship with every compiler, and Confluent's Decimal.
+const wellKnownTypes = `
 syntax = "proto3";
 message google { message protobuf {
 	message Any { string type_url = 1; bytes value = 2; }
@@ -46,8 +46,8 @@ const (
 	fieldMaskName = "google.protobuf.FieldMask"
 )
 
-// alone are the messages that are written as their one field.
-var alone = map[string]bool{
+// wrapperTypes lists the messages whose JSON form is the value of their only field.
+var wrapperTypes = map[string]bool{
 	"google.protobuf.DoubleValue": true, "google.protobuf.FloatValue": true, "google.protobuf.Int64Value": true,
 	"google.protobuf.UInt64Value": true, "google.protobuf.Int32Value": true, "google.protobuf.UInt32Value": true,
 	"google.protobuf.BoolValue": true, "google.protobuf.StringValue": true, "google.protobuf.BytesValue": true,

@@ -8,11 +8,11 @@ import (
 )
 
 func (n *node) sized(length int, least, most, what string) error {
-	if limit := count(n.is[least]); length < limit {
-		return jsonvalue.Errorf("wanted at least %d %s, not %d", limit, what, length)
+	if limit := count(n.keywords[least]); length < limit {
+		return jsonvalue.Errorf("expected at least %d %s, got %d", limit, what, length)
 	}
-	if limit := count(n.is[most]); limit >= 0 && length > limit {
-		return jsonvalue.Errorf("wanted at most %d %s, not %d", limit, what, length)
+	if limit := count(n.keywords[most]); limit >= 0 && length > limit {
+		return jsonvalue.Errorf("expected at most %d %s, got %d", limit, what, length)
 	}
 	return nil
 }
@@ -21,19 +21,19 @@ func (n *node) list(v []any) error {
 	if err := n.sized(len(v), "minItems", "maxItems", "items"); err != nil {
 		return err
 	}
-	if n.is["uniqueItems"] == true {
-		places := map[string]int{}
+	if n.keywords["uniqueItems"] == true {
+		locations := map[string]int{}
 		for i, item := range v {
-			text := plain(item)
-			if before, twice := places[text]; twice {
-				return jsonvalue.At(i, jsonvalue.Errorf("it is the same as item %d, and each may be there once", before))
+			text := canonical(item)
+			if before, duplicate := locations[text]; duplicate {
+				return jsonvalue.At(i, jsonvalue.Errorf("duplicate of item %d: items must be unique", before))
 			}
-			places[text] = i
+			locations[text] = i
 		}
 	}
-	first, rest := n.is["prefixItems"], n.is["items"]
+	first, rest := n.keywords["prefixItems"], n.keywords["items"]
 	if tuple, ok := rest.([]any); ok { // drafts before 2020-12
-		first, rest = tuple, n.is["additionalItems"]
+		first, rest = tuple, n.keywords["additionalItems"]
 	}
 	heads, _ := first.([]any)
 	for i, item := range v {
@@ -53,7 +53,7 @@ func (n *node) list(v []any) error {
 		return err
 	}
 	for i, item := range v {
-		if schema := n.is["unevaluatedItems"]; schema != nil && !n.seen.items[i] {
+		if schema := n.keywords["unevaluatedItems"]; schema != nil && !n.seen.items[i] {
 			if err := n.sub(schema, item, nil); err != nil {
 				return jsonvalue.At(i, err)
 			}
@@ -64,7 +64,7 @@ func (n *node) list(v []any) error {
 }
 
 func (n *node) contains(v []any) error {
-	schema, ok := n.is["contains"]
+	schema, ok := n.keywords["contains"]
 	if !ok {
 		return nil
 	}
@@ -78,26 +78,26 @@ func (n *node) contains(v []any) error {
 			return err
 		}
 	}
-	least := count(n.is["minContains"])
+	least := count(n.keywords["minContains"])
 	if least < 0 {
 		least = 1
 	}
-	if most := count(n.is["maxContains"]); found < least || most >= 0 && found > most {
-		return jsonvalue.Errorf("%d of its items are as the schema's contains wants some", found)
+	if most := count(n.keywords["maxContains"]); found < least || most >= 0 && found > most {
+		return jsonvalue.Errorf("%d items match the contains schema, which is outside the allowed range", found)
 	}
 	return nil
 }
 
 func (n *node) object(v map[string]any) error {
-	if err := n.sized(len(v), "minProperties", "maxProperties", "members"); err != nil {
+	if err := n.sized(len(v), "minProperties", "maxProperties", "properties"); err != nil {
 		return err
 	}
-	required, _ := n.is["required"].([]any)
-	if err := n.there(required, v); err != nil {
+	required, _ := n.keywords["required"].([]any)
+	if err := n.requireProperties(required, v); err != nil {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(v)) {
-		if schema, ok := n.is["propertyNames"]; ok {
+		if schema, ok := n.keywords["propertyNames"]; ok {
 			if err := n.sub(schema, name, nil); err != nil {
 				return jsonvalue.In(name, err)
 			}
@@ -110,8 +110,8 @@ func (n *node) object(v map[string]any) error {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(v)) {
-		if schema := n.is["unevaluatedProperties"]; schema != nil && !n.seen.names[name] {
-			if err := n.others(schema, v[name]); err != nil {
+		if schema := n.keywords["unevaluatedProperties"]; schema != nil && !n.seen.names[name] {
+			if err := n.additional(schema, v[name]); err != nil {
 				return jsonvalue.In(name, err)
 			}
 			n.seen.name(name)
@@ -120,21 +120,21 @@ func (n *node) object(v map[string]any) error {
 	return nil
 }
 
-// there wants members.
-func (n *node) there(names []any, v map[string]any) error {
+// requireProperties checks that v has each of the named properties.
+func (n *node) requireProperties(names []any, v map[string]any) error {
 	for _, name := range names {
 		text, _ := name.(string)
 		if _, ok := v[text]; !ok {
-			return jsonvalue.In(text, jsonvalue.Errorf("it is missing"))
+			return jsonvalue.In(text, jsonvalue.Errorf("missing required property"))
 		}
 	}
 	return nil
 }
 
-// member checks one by the schemas that name it, or by that for all others.
+// member validates a property against the schemas that match its name, or else against additionalProperties.
 func (n *node) member(name string, v any) error {
 	known := false
-	if properties, _ := n.is["properties"].(map[string]any); properties != nil {
+	if properties, _ := n.keywords["properties"].(map[string]any); properties != nil {
 		if schema, ok := properties[name]; ok {
 			if err := n.sub(schema, v, nil); err != nil {
 				return err
@@ -142,7 +142,7 @@ func (n *node) member(name string, v any) error {
 			known = true
 		}
 	}
-	patterns, _ := n.is["patternProperties"].(map[string]any)
+	patterns, _ := n.keywords["patternProperties"].(map[string]any)
 	for pattern, schema := range patterns {
 		found, err := n.matches(pattern, name)
 		if err == nil && found {
@@ -152,8 +152,8 @@ func (n *node) member(name string, v any) error {
 			return err
 		}
 	}
-	if schema, ok := n.is["additionalProperties"]; ok && !known {
-		if err := n.others(schema, v); err != nil {
+	if schema, ok := n.keywords["additionalProperties"]; ok && !known {
+		if err := n.additional(schema, v); err != nil {
 			return err
 		}
 		known = true
@@ -164,24 +164,24 @@ func (n *node) member(name string, v any) error {
 	return nil
 }
 
-// others checks a member that the schema does not name.
-func (n *node) others(schema, v any) error {
+// additional validates a property that the schema does not list.
+func (n *node) additional(schema, v any) error {
 	if schema == false {
-		return jsonvalue.Errorf("the schema has no such member")
+		return jsonvalue.Errorf("the schema does not allow this property")
 	}
 	return n.sub(schema, v, nil)
 }
 
-// dependent checks what is wanted of an object because of the members that it has.
+// dependent checks the constraints that apply because a property is present.
 func (n *node) dependent(v map[string]any) error {
 	for _, key := range []string{"dependencies", "dependentRequired", "dependentSchemas"} {
-		all, _ := n.is[key].(map[string]any)
+		all, _ := n.keywords[key].(map[string]any)
 		for _, name := range slices.Sorted(maps.Keys(all)) {
-			if _, there := v[name]; !there {
+			if _, exists := v[name]; !exists {
 				continue
 			}
 			names, isList := all[name].([]any)
-			err := n.there(names, v)
+			err := n.requireProperties(names, v)
 			if !isList {
 				err = n.sub(all[name], v, n.seen)
 			}
