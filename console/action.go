@@ -17,42 +17,43 @@ import (
 )
 
 const (
-	// formBytes bounds what is sent to an action: a record of Kafka's default size, of which a form writes a byte as three.
+	// formBytes limits the request body of an action. It fits a record of Kafka's default maximum size, because form encoding can expand each byte to
+	// three.
 	formBytes = 4 << 20
-	// shownSteps is how many steps a page has; the data has all.
+	// shownSteps is the maximum number of steps on a page. The JSON response has all steps.
 	shownSteps = 1000
 )
 
-// action changes something by POST to its path. Without a plan it says what it would do; with the id of that plan, as
-// "plan", it does so, unless it would do something else by now.
+// action is a change that is requested by a POST to its path. Without a "plan" field, the response is a preview. If "plan" is the ID of that preview,
+// the action is applied, unless the plan has changed in the meantime.
 type action struct {
 	path, under string
-	plan        func(*visit) (*plan, error)
+	plan        func(*pageRequest) (*plan, error)
 }
 
-// plan is what an action does.
+// plan describes what an action will do.
 type plan struct {
 	ID    string `json:"plan"`
 	Done  bool   `json:"done"`
 	Steps []step `json:"steps"`
-	// Note is what the steps do not show.
+	// Note describes effects that the steps do not show.
 	Note string `json:"note,omitempty"`
-	// Fields are those of the request that does it, where they are others than those it was asked with.
+	// Fields are form fields that the confirming request must send in addition to, or instead of, the original ones.
 	Fields map[string]string `json:"fields,omitempty"`
 
 	title, button string
 	do            func(context.Context) error
-	then          string // the page that shows what has come of it, as it is when it is done
+	then          string // page to redirect to; read after do returns
 }
 
-// step is a value that changes; nil where it is not there.
+// step is a change to one value. Before or After is nil if the value is absent.
 type step struct {
 	What   string  `json:"what"`
 	Before *string `json:"before"`
 	After  *string `json:"after"`
 }
 
-// identify gives a plan its id: two that do the same at the same address have the same.
+// identify sets the plan's ID. Plans with the same path, steps and fields get the same ID.
 func (p *plan) identify(r *http.Request) error {
 	text, err := json.Marshal([]any{r.URL.EscapedPath(), p.Steps, p.Fields})
 	sum := sha256.Sum256(text)
@@ -66,19 +67,20 @@ func (c *Console) act(a *action) http.HandlerFunc {
 		r.Body = http.MaxBytesReader(w, r.Body, formBytes)
 		switch err := errors.Join(r.ParseForm(), origin.Check(r)); {
 		case !c.options.Changes:
-			c.fail(w, r, http.StatusForbidden, "This console changes nothing: --read-only=false starts one that does, and on a node kvorum.console.changes.enable=true.")
+			c.fail(w, r, http.StatusForbidden,
+				"This console is read-only. To allow changes, start it with --read-only=false or, on a node, set kvorum.console.changes.enable=true.")
 			return
 		case err != nil:
 			c.fail(w, r, http.StatusBadRequest, err.Error())
 			return
-		case !forProgram(r) && !sessionOf(r.Context()).sent(r.PostForm.Get("form")):
-			c.fail(w, r, http.StatusForbidden, "This form is not from this console, or older than your login: open the page anew.")
+		case !isAPIRequest(r) && !sessionOf(r.Context()).validFormToken(r.PostForm.Get("form")):
+			c.fail(w, r, http.StatusForbidden, "This form is not from this console, or is from an earlier session. Reload the page.")
 			return
 		}
-		// Who goes away while something is done does not leave half of it.
+		// A client disconnect must not leave the change half applied.
 		r = r.WithContext(context.WithoutCancel(r.Context()))
 		var p *plan
-		v, err := c.visit(r, func(v *visit) (err error) {
+		v, err := c.withCluster(r, func(v *pageRequest) (err error) {
 			if p, err = a.plan(v); err != nil {
 				return err
 			}
@@ -93,8 +95,8 @@ func (c *Console) act(a *action) http.HandlerFunc {
 	}
 }
 
-// report answers with what is to be done, or was.
-func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *visit, p *plan, err error) {
+// report responds with the preview or the result of an action.
+func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *pageRequest, p *plan, err error) {
 	status, asked := http.StatusOK, r.PostForm.Get("plan")
 	switch {
 	case err != nil:
@@ -104,8 +106,8 @@ func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *v
 		status = http.StatusConflict
 	}
 	switch {
-	case forProgram(r):
-		answerJSON(w, status, p)
+	case isAPIRequest(r):
+		writeJSON(w, status, p)
 	case p.Done:
 		http.Redirect(w, r, p.then, http.StatusSeeOther)
 	default:
@@ -113,19 +115,19 @@ func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *v
 	}
 }
 
-func showPlan(v *visit, p *plan, changed bool) markup.Part {
+func showPlan(v *pageRequest, p *plan, changed bool) markup.Part {
 	var parts markup.Parts
 	if changed {
-		parts = append(parts, problem("Nothing was done: it would do something else now than what was shown."))
+		parts = append(parts, problem("No changes were applied, because the plan changed since the preview. Review the new plan."))
 	}
 	var lines [][]markup.Part
 	for _, s := range p.Steps[:min(len(p.Steps), shownSteps)] {
 		lines = append(lines, []markup.Part{markup.Text(s.What), changedValue("bad", s.Before), changedValue("good", s.After)})
 	}
 	if len(p.Steps) == 0 {
-		return append(parts, markup.El("p", markup.Text("There is nothing to do: it is so already.")))
+		return append(parts, markup.El("p", markup.Text("No changes are needed.")))
 	}
-	parts = append(parts, table("What will change", "", words("", "Before", "After"), lines))
+	parts = append(parts, table("Planned changes", "", textColumns("", "Before", "After"), lines))
 	if more := len(p.Steps) - shownSteps; more > 0 {
 		parts = append(parts, markup.El("p", markup.Text(fmt.Sprintf("and %d more", more))))
 	}
@@ -153,8 +155,8 @@ func changedValue(kind string, text *string) markup.Part {
 	return markup.El("pre", markup.Class(kind), markup.Text(*text))
 }
 
-// form changes something, after showing what; where nothing can be changed there is none.
-func (v *visit) form(path, button string, fields ...markup.Part) markup.Part {
+// form returns a form that previews and applies an action. In a read-only console it returns nothing.
+func (v *pageRequest) form(path, button string, fields ...markup.Part) markup.Part {
 	if !v.options.Changes {
 		return markup.Parts{}
 	}
@@ -163,9 +165,9 @@ func (v *visit) form(path, button string, fields ...markup.Part) markup.Part {
 		markup.El("button", markup.Text(button)))
 }
 
-// posted is a field of a form. Browsers send the ends of lines as \r\n, however they were written.
-func (v *visit) posted(name string) string {
-	if forProgram(v.Request) {
+// posted returns a form field. For browsers, which always submit line endings as \r\n, it converts them to \n.
+func (v *pageRequest) posted(name string) string {
+	if isAPIRequest(v.Request) {
 		return v.PostForm.Get(name)
 	}
 	return strings.ReplaceAll(v.PostForm.Get(name), "\r\n", "\n")

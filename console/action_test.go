@@ -37,14 +37,14 @@ func post(t *testing.T, s *httptest.Server, path string, form url.Values, with f
 	return resp.StatusCode, string(body) + resp.Header.Get("Location")
 }
 
-// program sends forms as programs do.
-type program struct {
+// apiClient posts forms to the JSON API.
+type apiClient struct {
 	*testing.T
 	c *Console
 	s *httptest.Server
 }
 
-func (p *program) post(path string, form url.Values) (int, plan, string) {
+func (p *apiClient) post(path string, form url.Values) (int, plan, string) {
 	p.Helper()
 	status, text := post(p.T, p.s, "/api/v1"+path, form, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+p.c.Token()) })
 	var answer plan
@@ -54,8 +54,8 @@ func (p *program) post(path string, form url.Values) (int, plan, string) {
 	return status, answer, text
 }
 
-// do carries out a plan after it was shown, and then the same plan must not hold any more.
-func (p *program) do(path string, form url.Values) plan {
+// do previews an action, then confirms it with the plan's ID.
+func (p *apiClient) do(path string, form url.Values) plan {
 	p.Helper()
 	status, shown, text := p.post(path, form)
 	if status != http.StatusOK || shown.Done || len(shown.Steps) == 0 {
@@ -75,8 +75,8 @@ func (p *program) do(path string, form url.Values) plan {
 
 func TestActions(t *testing.T) {
 	c, s := open(t)
-	p := &program{t, c, s}
-	// A broker may have what was changed a moment after the controllers.
+	p := &apiClient{t, c, s}
+	// A broker may apply a change slightly later than the controllers.
 	shows := func(path string, want int, holds string) (text string) {
 		t.Helper()
 		for ctx, end := context.WithTimeout(t.Context(), time.Minute); ; {
@@ -87,7 +87,7 @@ func TestActions(t *testing.T) {
 			}
 			if ctx.Err() != nil {
 				end()
-				t.Fatalf("%s: %d, without %s: %s", path, status, holds, text)
+				t.Fatalf("%s: got status %d, want a response containing %s: %s", path, status, holds, text)
 			}
 		}
 	}
@@ -103,15 +103,15 @@ func TestActions(t *testing.T) {
 	holds("/topics/fruit", `"configs":{"retention.ms":"6000"}`)
 	holds("/topics/fruit", `"partition":2`)
 	if more := p.do("/topics/fruit/configure", url.Values{"partitions": {"4"}}); len(more.Steps) != 1 {
-		t.Errorf("who adds a partition changes configs, too: %+v", more.Steps)
+		t.Errorf("adding a partition also changed configs: %+v", more.Steps)
 	}
-	p.do("/topics/fruit/produce", url.Values{"key": {"k"}, "value": {tag}, "headers": {"h=1"}, "partition": {"1"}})
+	p.do("/topics/fruit/produce", url.Values{"key": {"k"}, "value": {xssPayload}, "headers": {"h=1"}, "partition": {"1"}})
 	holds("/topics/fruit/records", `"partition":1,"offset":0`)
 	p.do("/groups/eaters/seek", url.Values{"to": {"end"}, "topics": {"fruit"}})
 	holds("/groups/eaters", `"committed":1`)
 
 	if deletion := p.do("/topics/fruit/delete", url.Values{}); !strings.HasPrefix(deletion.Note, "This topic can be restored for ") {
-		t.Errorf("the plan of a deletion has the note %q", deletion.Note)
+		t.Errorf("got deletion note %q", deletion.Note)
 	}
 	shows("/topics/fruit", http.StatusNotFound, "")
 	text := shows("/deleted", http.StatusOK, `"fruit"`)
@@ -123,14 +123,14 @@ func TestActions(t *testing.T) {
 	holds("/topics/berries/records", `"partition":1,"offset":0`)
 }
 
-func TestAPlanHoldsForWhatWasShown(t *testing.T) {
+func TestStaleAndInvalidPlansAreRejected(t *testing.T) {
 	c, s := open(t)
-	p := &program{t, c, s}
+	p := &apiClient{t, c, s}
 	_, shown, _ := p.post("/topics/orders/configure", url.Values{"configs": {"retention.ms=7"}})
 	p.do("/topics/orders/configure", url.Values{"configs": {"retention.ms=6"}})
 	status, answer, text := p.post("/topics/orders/configure", url.Values{"configs": {"retention.ms=7"}, "plan": {shown.ID}})
 	if status != http.StatusConflict || answer.Done {
-		t.Errorf("a config that was changed by another: %d %s", status, text)
+		t.Errorf("confirming a stale plan: %d %s", status, text)
 	}
 	for path, form := range map[string]url.Values{
 		"/topics":                  {"name": {"orders"}},
@@ -144,24 +144,24 @@ func TestAPlanHoldsForWhatWasShown(t *testing.T) {
 	}
 }
 
-// A browser sends its cookie along with what other sites make it send, too.
-func TestFormsOfOthersChangeNothing(t *testing.T) {
+// TestCrossSiteFormsAreRejected covers CSRF: a browser also sends its cookie with requests that other sites trigger.
+func TestCrossSiteFormsAreRejected(t *testing.T) {
 	c, s := open(t)
 	cookie := func(r *http.Request) { r.AddCookie(&http.Cookie{Name: c.cookie, Value: c.Token()}) }
-	own := c.owner().formToken()
+	own := c.tokenSession().formToken()
 	form := url.Values{"name": {"made"}, "form": {own}}
 	if status, text := post(t, s, "/topics", form, func(*http.Request) {}); status != http.StatusForbidden {
 		t.Errorf("without a login: %d %s", status, text)
 	}
 	if status, text := post(t, s, "/topics", url.Values{"name": {"made"}}, cookie); status != http.StatusForbidden || !strings.Contains(text, "form") {
-		t.Errorf("without the form's token: %d %s", status, text)
+		t.Errorf("without the form token: %d %s", status, text)
 	}
 	other := func(r *http.Request) { cookie(r); r.Header.Set("Sec-Fetch-Site", "cross-site") }
 	if status, text := post(t, s, "/topics", form, other); status != http.StatusBadRequest {
 		t.Errorf("from another site: %d %s", status, text)
 	}
 	status, text := post(t, s, "/topics", form, cookie)
-	if status != http.StatusOK || !strings.Contains(text, "Create it") || scripts(t, text) != ownScripts {
+	if status != http.StatusOK || !strings.Contains(text, "Create topic") || scripts(t, text) != baseScripts {
 		t.Fatalf("%d %s", status, text)
 	}
 	_, id, _ := strings.Cut(text, `name="plan" value="`)
@@ -172,13 +172,13 @@ func TestFormsOfOthersChangeNothing(t *testing.T) {
 	}
 }
 
-func TestAConsoleThatOnlyReadsHasNoForms(t *testing.T) {
+func TestReadOnlyConsoleRejectsActions(t *testing.T) {
 	c := New(Options{Access: admin.Access{Brokers: []string{"127.0.0.1:1"}, Timeout: time.Second}})
 	s := httptest.NewServer(c)
 	defer s.Close()
 	for _, a := range actions {
 		path := strings.NewReplacer("{topic}", "t", "{group}", "g", "{id}", "i").Replace(a.path)
-		if status, text := post(t, s, path, url.Values{"form": {c.owner().formToken()}}, func(r *http.Request) {
+		if status, text := post(t, s, path, url.Values{"form": {c.tokenSession().formToken()}}, func(r *http.Request) {
 			r.Header.Set("Authorization", "Bearer "+c.Token())
 		}); status != http.StatusForbidden || !strings.Contains(text, "--read-only") {
 			t.Errorf("%s: %d %s", path, status, text)

@@ -18,99 +18,100 @@ import (
 	"kvorum/console/markup"
 )
 
-// certificatePath is where a browser logs in by the certificate that it shows.
+// certificatePath is the route for logging in with a client certificate.
 const certificatePath = "/login/certificate"
 
-// delegatedLife is how long a token holds that the cluster has given in the name of a certificate's owner. A login goes on with
-// the next one; what is left of a login that nobody has ended is good for no longer.
+// delegatedLife is the lifetime of a delegation token issued for the owner of a client certificate. A session continues with a new token. The token
+// of an abandoned session is valid for at most this long.
 const delegatedLife = time.Hour
 
-// certified is the principal of who shows a certificate, "" for who shows none, or where none lets anybody in: the console has
-// nobody's key, and comes to the brokers by a delegation token (KIP-48), which only a super user gets for others (KIP-373).
-func (c *Console) certified(r *http.Request) (string, error) {
-	if c.options.Certified == nil || c.options.Watcher == nil || !c.takes(config.ScramSHA512) {
+// certPrincipal returns the principal of the request's client certificate, or "" if there is none or certificate login is unavailable. The console
+// does not have the user's private key, so it authenticates to the brokers with a delegation token (KIP-48). Only a super user can create a token for
+// another principal (KIP-373).
+func (c *Console) certPrincipal(r *http.Request) (string, error) {
+	if c.options.Certified == nil || c.options.Watcher == nil || !c.acceptsMechanism(config.ScramSHA512) {
 		return "", nil
 	}
-	if ends := shownUntil(r); !ends.IsZero() && time.Now().After(ends) { // it held when the connection began
-		return "", errEnded(ends)
+	if ends := certExpiry(r); !ends.IsZero() && time.Now().After(ends) { // The certificate expired after the TLS handshake.
+		return "", errCertExpired(ends)
 	}
 	return c.options.Certified(r)
 }
 
-// shownUntil is when the certificate ends that somebody shows, the zero time for none.
-func shownUntil(r *http.Request) (ends time.Time) {
+// certExpiry returns the expiry time of the request's client certificate, or the zero time if there is none.
+func certExpiry(r *http.Request) (ends time.Time) {
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		ends = r.TLS.PeerCertificates[0].NotAfter
 	}
 	return ends
 }
 
-func errEnded(at time.Time) error {
-	return fmt.Errorf("your certificate has ended on %s", at.UTC().Format(time.DateTime))
+func errCertExpired(at time.Time) error {
+	return fmt.Errorf("your certificate expired on %s", at.UTC().Format(time.DateTime))
 }
 
-// certificateForm is for who shows a certificate.
+// certificateForm returns the login button for a browser that presents a client certificate.
 func (c *Console) certificateForm(r *http.Request) markup.Part {
-	who, err := c.certified(r)
+	principal, err := c.certPrincipal(r)
 	switch {
 	case err != nil:
-		return problem("Nobody gets in by the certificate that you show: " + err.Error())
-	case who == "":
+		return problem("Cannot log in with your client certificate: " + err.Error())
+	case principal == "":
 		return markup.Parts{}
 	}
 	return markup.El("form", markup.A("method", "post"), markup.Local("action", certificatePath),
-		markup.El("button", markup.Text("Log in as "+who+", by your certificate")))
+		markup.El("button", markup.Text("Log in as "+principal+" with your certificate")))
 }
 
-// byCertificate is the way to the cluster of who shows a certificate.
+// byCertificate returns a session for the owner of the request's client certificate.
 func (c *Console) byCertificate(r *http.Request) (session, error) {
-	who, err := c.certified(r)
+	principal, err := c.certPrincipal(r)
 	if err != nil {
 		return session{}, err
 	}
-	if who == "" {
-		return session{}, errors.New("there is no certificate that lets you in here")
+	if principal == "" {
+		return session{}, errors.New("no client certificate that can be used to log in")
 	}
-	s := c.delegated(who, shownUntil(r))
+	s := c.delegated(principal, certExpiry(r))
 	if err := s.renew(r.Context()); err != nil {
 		return session{}, err
 	}
-	if err := c.try(r, s.access); err != nil {
-		s.ticket.end(r.Context())
+	if err := c.verifyAccess(r, s.access); err != nil {
+		s.credential.end(r.Context())
 		return session{}, err
 	}
 	return s, nil
 }
 
-// programByCertificate is a program that shows a certificate and nothing else. All of one principal share a login, as they show
-// no cookie.
-func (c *Console) programByCertificate(r *http.Request) *session {
-	if !forProgram(r) || r.Header.Get("Authorization") != "" {
+// apiSessionByCertificate returns the session of an API client that presents only a client certificate. API clients send no cookie, so all clients
+// with the same principal share a session.
+func (c *Console) apiSessionByCertificate(r *http.Request) *session {
+	if !isAPIRequest(r) || r.Header.Get("Authorization") != "" {
 		return nil
 	}
-	who, err := c.certified(r)
-	if err != nil || who == "" {
+	principal, err := c.certPrincipal(r)
+	if err != nil || principal == "" {
 		return nil
 	}
 	mac := hmac.New(sha256.New, []byte(c.token))
-	mac.Write([]byte("certificate " + who))
-	return c.sessions.join(hex.EncodeToString(mac.Sum(nil)), c.delegated(who, time.Time{}), time.Now())
+	mac.Write([]byte("certificate " + principal))
+	return c.sessions.join(hex.EncodeToString(mac.Sum(nil)), c.delegated(principal, time.Time{}), time.Now())
 }
 
-// delegated is the way to the cluster of a certificate's owner. It ends with the certificate; the zero time is for who shows that
-// with each request.
-func (c *Console) delegated(who string, ends time.Time) session {
-	d := &delegated{as: *c.options.Watcher, by: c.options.WatcherName, owner: who, ends: ends}
-	s := session{user: strings.TrimPrefix(who, "User:"), ticket: d, access: c.options.Access}
+// delegated returns a session for the owner of a certificate. The session expires at ends, together with the certificate. Pass the zero time for
+// clients whose certificate is checked on every request.
+func (c *Console) delegated(principal string, ends time.Time) session {
+	d := &delegated{as: *c.options.Watcher, by: c.options.WatcherName, owner: principal, ends: ends}
+	s := session{user: strings.TrimPrefix(principal, "User:"), credential: d, access: c.options.Access}
 	s.access.Security = s.access.Security.Delegated(d.login)
 	return s
 }
 
-// delegated is a token that the cluster gives in somebody's name.
+// delegated is a delegation token that the cluster issues for another principal.
 type delegated struct {
-	as        admin.Access // of a super user
-	by, owner string       // principals: that one, and in whose name
-	ends      time.Time    // zero: never
+	as        admin.Access // access of a super user
+	by, owner string       // principals of the super user and of the token's owner
+	ends      time.Time    // zero if it never expires
 
 	mu    sync.Mutex
 	token admin.Token
@@ -123,50 +124,50 @@ func (d *delegated) login() (id, password string) {
 	return d.token.ID, base64.StdEncoding.EncodeToString(d.token.HMAC)
 }
 
-// renew implements ticket.
+// renew implements credential.
 func (d *delegated) renew(ctx context.Context, now time.Time) error {
 	if !d.ends.IsZero() && now.After(d.ends) {
-		return fmt.Errorf("%w: %w", errLoginOver, errEnded(d.ends))
+		return fmt.Errorf("%w: %w", errSessionExpired, errCertExpired(d.ends))
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.lease.renew(ctx, now, d.next)
 }
 
-// refused implements ticket.
-func (d *delegated) refused(now time.Time) {
+// rejected implements credential.
+func (d *delegated) rejected(now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.lease.refused(now)
+	d.lease.rejected(now)
 }
 
 func (d *delegated) next(ctx context.Context) (life time.Duration, err error) {
 	cluster, err := admin.Connect(ctx, d.as)
 	if err != nil {
-		return 0, fmt.Errorf("no login by a certificate: %w", err)
+		return 0, fmt.Errorf("certificate login failed: %w", err)
 	}
 	defer cluster.Close()
 	wanted := admin.NewToken{Owner: d.owner, Life: delegatedLife}
 	if d.by != "" {
-		wanted.Renewers = []string{d.by} // who may end it
+		wanted.Renewers = []string{d.by} // A renewer is allowed to expire the token.
 	}
 	token, err := cluster.CreateToken(ctx, wanted)
 	if err != nil {
-		return 0, fmt.Errorf("no login by a certificate: %w", err)
+		return 0, fmt.Errorf("certificate login failed: %w", err)
 	}
 	d.token = token
-	_, _ = cluster.AwaitApplied(ctx)            // brokers that do not know it yet refuse it; where that cannot be found out it may do
-	return token.Expires.Sub(token.Issued), nil // both are by the controllers' clock
+	_, _ = cluster.AwaitApplied(ctx)            // Brokers reject the token until they have it. If waiting fails, try the token anyway.
+	return token.Expires.Sub(token.Issued), nil // Both times are from the controller's clock.
 }
 
-// end has nobody come in by the token any more. Where the cluster does not hear of that, it ends by itself.
+// end expires the token. If that request fails, the token still expires at the end of its lifetime.
 func (d *delegated) end(ctx context.Context) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.token.ID == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pageTimeout)
 	defer cancel()
 	if cluster, err := admin.Connect(ctx, d.as); err == nil {
 		defer cluster.Close()

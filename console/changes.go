@@ -14,36 +14,36 @@ import (
 )
 
 const (
-	// shownEvents is how many events a page of the timeline has, and shownChanges how many records one of them:
-	// a topic of a thousand partitions comes with as many.
+	// shownEvents is the number of events per timeline page, and shownChanges is the number of records shown per event. Creating a topic with 1,000
+	// partitions writes 1,000 records.
 	shownEvents, shownChanges = 100, 20
-	// readers is how many visits read the log of the controllers at a time: each copies it, and has its state in memory.
-	readers = 2
+	// maxLogReaders limits concurrent reads of the metadata log. Each read copies the log and holds the metadata state in memory.
+	maxLogReaders = 2
 )
 
-// event is what one request has changed in the metadata, or the controllers by themselves at one time.
+// event is the set of metadata changes made by one request, or by the controllers themselves at one time.
 type event struct {
 	First  kafka.Offset  `json:"first"`
 	Last   kafka.Offset  `json:"last"`
 	TimeMs int64         `json:"time_ms"`
 	Author *admin.Author `json:"author,omitempty"`
-	// Records is how many there are, Changes are the first ones.
+	// Records is the total number of records. Changes holds the first shownChanges of them.
 	Records int            `json:"records"`
 	Changes []admin.Change `json:"changes"`
 }
 
-// timeline is a part of the metadata log, the newest event first.
+// timeline is a range of the metadata log, latest event first.
 type timeline struct {
 	Events []event `json:"events"`
-	// Older is where the events before these begin to be found: ?until= it.
+	// Older is the value of ?until= that selects the page of older events.
 	Older *kafka.Offset `json:"older,omitempty"`
 }
 
-// history gives the metadata log, as far back as the controllers have it, to a function. Brokers name the controllers.
-func (v *visit) history(do func(*admin.Metadata) error) error {
+// history calls do with the metadata log, as far back as the controllers retain it. The brokers supply the controllers' addresses.
+func (v *pageRequest) history(do func(*admin.Metadata) error) error {
 	select {
-	case v.reading <- struct{}{}:
-		defer func() { <-v.reading }()
+	case v.logReadSlots <- struct{}{}:
+		defer func() { <-v.logReadSlots }()
 	case <-v.ctx.Done():
 		return v.ctx.Err()
 	}
@@ -54,17 +54,18 @@ func (v *visit) history(do func(*admin.Metadata) error) error {
 	return controllers.History(v.ctx, do)
 }
 
-// loadTimeline reads who changed what at or below ?node=, until the place ?until=, by ?who= and with the text ?q=.
-func loadTimeline(v *visit) (t timeline, err error) {
+// loadTimeline loads the metadata changes at or below the path ?node=, up to the position ?until=. It filters by the author ?who= and the text ?q=.
+func loadTimeline(v *pageRequest) (t timeline, err error) {
 	query := v.URL.Query()
 	t.Events = []event{}
 	err = v.history(func(m *admin.Metadata) error {
-		until, err := placeOf(m, cmp.Or(query.Get("until"), "now"))
+		until, err := resolveOffset(m, cmp.Or(query.Get("until"), "now"))
 		if err != nil {
 			return err
 		}
 		return m.Changes(cmp.Or(query.Get("node"), "/"), query.Get("all") != "", func(c admin.Change) error {
-			if c.Offset <= until && by(c.Author, query.Get("who")) && (strings.Contains(c.Path, query.Get("q")) || strings.Contains(c.Record, query.Get("q"))) {
+			if c.Offset <= until && matchesAuthor(c.Author, query.Get("who")) &&
+				(strings.Contains(c.Path, query.Get("q")) || strings.Contains(c.Record, query.Get("q"))) {
 				t.add(c)
 			}
 			return nil
@@ -74,18 +75,18 @@ func loadTimeline(v *visit) (t timeline, err error) {
 	return t, err
 }
 
-// placeOf is an offset, also where controllers' clocks differ and the log was there more than once: the last one.
-func placeOf(m *admin.Metadata, text string) (kafka.Offset, error) {
-	places, err := m.When(text, time.Now())
+// resolveOffset converts a position to a log offset. If clock skew between controllers makes a time match several offsets, it returns the last one.
+func resolveOffset(m *admin.Metadata, text string) (kafka.Offset, error) {
+	offsets, err := m.When(text, time.Now())
 	if err != nil {
-		return 0, badError{err}
+		return 0, badRequestError{err}
 	}
-	return places[len(places)-1], nil
+	return offsets[len(offsets)-1], nil
 }
 
-// by reports whether an author is meant: by name or address.
-func by(a *admin.Author, who string) bool {
-	return who == "" || a != nil && (strings.Contains(a.Principal, who) || strings.Contains(a.Client, who))
+// matchesAuthor reports whether the principal or client address of a contains filter. An empty filter matches every change.
+func matchesAuthor(a *admin.Author, filter string) bool {
+	return filter == "" || a != nil && (strings.Contains(a.Principal, filter) || strings.Contains(a.Client, filter))
 }
 
 func (t *timeline) add(c admin.Change) {
@@ -105,23 +106,25 @@ func (t *timeline) add(c admin.Change) {
 	t.Events = append(t.Events, event{First: c.Offset, Last: c.Offset, TimeMs: c.TimeMs, Author: c.Author, Records: 1, Changes: []admin.Change{c}})
 }
 
-func showTimeline(v *visit, t timeline) markup.Part {
+func showTimeline(v *pageRequest, t timeline) markup.Part {
 	var lines [][]markup.Part
 	for _, e := range t.Events {
-		who, request := markup.Part(markup.El("span", markup.Class("quiet"), markup.Text("the controllers"))), ""
+		author, request := markup.Part(markup.El("span", markup.Class("quiet"), markup.Text("controller"))), ""
 		if e.Author != nil {
-			who, request = markup.Text(e.Author.Principal+" from "+e.Author.Client), e.Author.Request
+			author, request = markup.Text(e.Author.Principal+" from "+e.Author.Client), e.Author.Request
 		}
-		lines = append(lines, []markup.Part{markup.Text(timeText(e.TimeMs)), who, orDash(request), changesOf(&e),
+		lines = append(lines, []markup.Part{markup.Text(timeText(e.TimeMs)), author, orDash(request), changesOf(&e),
 			markup.El("a", markup.Local("href", "/quorum/diff?"+url.Values{"before": {offsetText(e.First - 1)}, "after": {offsetText(e.Last)}}.Encode()),
-				markup.Text("Before and after"))})
+				markup.Text("Diff"))})
 	}
 	parts := markup.Parts{
 		quorumViews(v),
-		markup.El("form", field(v, "At or below", "node", "/topics/orders"), field(v, "By", "who", "name or address"), field(v, "Contains", "q", "any text"),
-			field(v, "Until", "until", "now, @-1h, 1000"), tick(v, "With elections and ISRs", "all"),
-			markup.El("button", markup.Text("Show"))),
-		table("Changes, the newest first", "There are none: look for less, or until later.", words("Time (UTC)", "Who", "Request", "Records", "Difference"), lines),
+		markup.El("form", field(v, "Path", "node", "/topics/orders"), field(v, "Principal", "who", "principal or address"), field(v, "Contains", "q", "any text"),
+			field(v, "Until", "until", "now, @-1h, 1000"), checkbox(v, "Include elections and ISR changes", "all"),
+			markup.El("button", markup.Text("Search"))),
+		table("Changes (latest first)", "No changes found. Try a broader filter or a later end time.",
+			textColumns("Time (UTC)", "Principal", "Request", "Records", "Diff"),
+			lines),
 	}
 	if t.Older != nil {
 		query := v.URL.Query()
@@ -131,7 +134,7 @@ func showTimeline(v *visit, t timeline) markup.Part {
 	return parts
 }
 
-// changesOf are the records of an event: what the first is about, and all of them on demand.
+// changesOf renders the records of an event as an expandable list, summarized by the path of the first record.
 func changesOf(e *event) markup.Part {
 	var records markup.Parts
 	for _, c := range e.Changes {
@@ -149,5 +152,5 @@ func changesOf(e *event) markup.Part {
 
 func offsetText(o kafka.Offset) string { return strconv.FormatInt(int64(o), 10) }
 
-// timeText is a time in milliseconds since 1970 for people.
+// timeText formats a Unix time in milliseconds for display.
 func timeText(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05.000") }

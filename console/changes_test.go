@@ -11,27 +11,27 @@ import (
 	"kvorum/internal/kafka"
 )
 
-func TestTheTimelineIsBounded(t *testing.T) {
+func TestTimelineIsBounded(t *testing.T) {
 	var tl timeline
 	anna, bert := &admin.Author{Principal: "User:anna"}, &admin.Author{Principal: "User:bert"}
 	for i := range kafka.Offset(3 * shownEvents * 30) {
 		author := anna
 		if i/30%2 == 1 {
-			author = bert // requests of 30 records
+			author = bert // Each request writes 30 records.
 		}
 		tl.add(admin.Change{Offset: i, TimeMs: 7, Author: author})
 	}
 	if len(tl.Events) != shownEvents || *tl.Older != 2*shownEvents*30-1 {
-		t.Fatalf("%d events, older than %d", len(tl.Events), *tl.Older)
+		t.Fatalf("got %d events, older offset %d", len(tl.Events), *tl.Older)
 	}
 	for _, e := range tl.Events {
 		if e.Records != 30 || e.Last-e.First != 29 || len(e.Changes) != shownChanges {
-			t.Fatalf("an event of %d records from %d to %d shows %d", e.Records, e.First, e.Last, len(e.Changes))
+			t.Fatalf("got an event with %d records, offsets %d to %d, and %d changes", e.Records, e.First, e.Last, len(e.Changes))
 		}
 	}
 }
 
-func TestTheTimelineIsSearched(t *testing.T) {
+func TestTimelineFilters(t *testing.T) {
 	c, s := open(t)
 	count := func(query string) (events int, older kafka.Offset) {
 		status, text := get(t, s, "/api/v1/quorum/changes?"+query, c.Token())
@@ -46,14 +46,14 @@ func TestTheTimelineIsSearched(t *testing.T) {
 	}
 	made, at := count("node=/topics/orders")
 	if made != 1 {
-		t.Fatalf("topic orders came to be %d times", made)
+		t.Fatalf("got %d events for topic orders, want 1", made)
 	}
 	for query, want := range map[string]int{
 		"node=/topics/orders&who=127.0.0.1": 1, "node=/topics/orders&who=nobody": 0, "q=orders": 1, "q=nothing-has-this": 0,
 		fmt.Sprint("node=/topics/orders&until=", at-1): 0, "node=/topics/nope": 0,
 	} {
 		if n, _ := count(query); n != want {
-			t.Errorf("%s: %d events, not %d", query, n, want)
+			t.Errorf("%s: got %d events, want %d", query, n, want)
 		}
 	}
 	if status, text := get(t, s, "/api/v1/quorum/changes?until=yesterday", c.Token()); status != http.StatusBadRequest || !strings.Contains(text, "yesterday") {

@@ -8,62 +8,62 @@ import (
 	"kvorum/console/markup"
 )
 
-// graph is a chart that there is. Its field is where the value is in a moment as JSON, from which chart.js draws.
+// graph defines a chart. field is the path of the value in a sample's JSON, which chart.js plots.
 type graph struct {
 	name, unit, field string
-	value             func(*moment) float64
+	value             func(*sample) float64
 }
 
 var (
 	graphs = []graph{
-		{"Records written", "a second", "written_per_second", func(m *moment) float64 { return m.Written }},
-		{"Lag of all groups", "records", "lag", func(m *moment) float64 { return m.Lag }},
-		{"Answer of a broker", "ms", "answer_ms", func(m *moment) float64 { return m.AnswerMs }},
+		{"Produce rate", "records/s", "written_per_second", func(m *sample) float64 { return m.Written }},
+		{"Total consumer lag", "records", "lag", func(m *sample) float64 { return m.Lag }},
+		{"Request latency", "ms", "answer_ms", func(m *sample) float64 { return m.AnswerMs }},
 	}
 	nodeGraphs = []graph{
-		{"Requests to this node", "a second", "node.requests_per_second", func(m *moment) float64 { return m.Node.Requests }},
-		{"99 of 100 writes to this node, at most", "ms", "node.write_p99_ms", func(m *moment) float64 { return m.Node.WriteMs }},
+		{"Request rate (this node)", "requests/s", "node.requests_per_second", func(m *sample) float64 { return m.Node.Requests }},
+		{"Produce latency p99 (this node)", "ms", "node.write_p99_ms", func(m *sample) float64 { return m.Node.WriteMs }},
 	}
 )
 
-// charts show the last hours, and lead to the numbers. What chart.js adds stays when the page is brought up to date.
-func charts(all []moment) markup.Part {
+// charts renders the charts of recent activity and a link to the same data as a table. The elements that chart.js adds survive a page refresh.
+func charts(all []sample) markup.Part {
 	if len(all) < 2 {
 		return markup.Parts{}
 	}
-	stays, hours := markup.A("hx-morph-skip", ""), markup.Parts{}
+	skipMorph, hours := markup.A("hx-morph-skip", ""), markup.Parts{}
 	for _, h := range []string{"1", "3", "6"} {
 		hours = append(hours, markup.El("label", markup.El("input", markup.A("type", "radio"), markup.A("name", "hours"), markup.A("value", h)), markup.Text(h+" h")))
 	}
 	var figures markup.Parts
 	for _, g := range graphsOf(all) {
-		figures = append(figures, g.figure(all, stays))
+		figures = append(figures, g.figure(all, skipMorph))
 	}
 	return markup.Parts{
-		markup.El("section", markup.Class("charts"), markup.A("aria-label", "The last hours"),
+		markup.El("section", markup.Class("charts"), markup.A("aria-label", "Recent activity"),
 			markup.A("data-newest", strconv.FormatInt(all[len(all)-1].TimeMs, 10)),
-			markup.El("fieldset", stays, markup.A("hidden", ""), markup.El("legend", markup.Text("The last")), hours,
+			markup.El("fieldset", skipMorph, markup.A("hidden", ""), markup.El("legend", markup.Text("Time range")), hours,
 				markup.El("button", markup.A("type", "button"), markup.A("hidden", ""), markup.Text("Zoom out")),
 				markup.El("span", markup.Class("hint"), markup.Text("Drag across a chart to zoom in."))), figures),
-		markup.El("p", link("These numbers as a table", "load")),
+		markup.El("p", link("View as table", "load")),
 	}
 }
 
-// figure says what a chart is of, and has room for it.
-func (g *graph) figure(all []moment, stays markup.Part) markup.Part {
+// figure renders a chart's caption and the container that chart.js draws in.
+func (g *graph) figure(all []sample, skipMorph markup.Part) markup.Part {
 	top := 0.0
 	for i := range all {
 		top = max(top, g.value(&all[i]))
 	}
 	first, last := all[0].TimeMs, &all[len(all)-1]
 	return markup.El("figure", markup.A("data-field", g.field), markup.A("data-unit", g.unit),
-		markup.El("figcaption", markup.Text(g.name+" "), markup.El("strong", markup.Text(short(g.value(last))+" "+g.unit))),
-		markup.El("div", markup.Class("plot"), stays),
-		markup.El("small", markup.Text("at most "+short(top)+" from "+clockTime(first)+" to "+clockTime(last.TimeMs)+" UTC")))
+		markup.El("figcaption", markup.Text(g.name+" "), markup.El("strong", markup.Text(formatValue(g.value(last))+" "+g.unit))),
+		markup.El("div", markup.Class("plot"), skipMorph),
+		markup.El("small", markup.Text("max "+formatValue(top)+" from "+clockTime(first)+" to "+clockTime(last.TimeMs)+" UTC")))
 }
 
-// short is a number for people, with three digits or all before the point.
-func short(f float64) string {
+// formatValue formats a number for display, with about three significant digits or its whole integer part.
+func formatValue(f float64) string {
 	switch {
 	case f >= 1000:
 		return string(grouped(int64(math.Round(f))))

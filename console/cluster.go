@@ -11,19 +11,19 @@ import (
 	"kvorum/console/markup"
 )
 
-// overview is the state of a cluster.
+// overview is the data of the cluster page.
 type overview struct {
 	Health *admin.Health      `json:"health"`
 	Info   *admin.ClusterInfo `json:"info"`
 	Disks  []admin.LogDir     `json:"log_dirs"`
 
-	past []moment // /load has it
+	samples []sample // served as JSON at /load
 }
 
-func loadOverview(v *visit) (o overview, err error) {
+func loadOverview(v *pageRequest) (o overview, err error) {
 	o.Health, err = v.cluster.Health(v.ctx)
-	if errors.Is(err, kerr.ClusterAuthorizationFailed) { // whoever logs in comes here first
-		err = fmt.Errorf("the state of the cluster is for those who may DESCRIBE it; topics and groups have what you may see (%w)", err)
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) { // Every user lands on this page after login.
+		err = fmt.Errorf("the cluster overview requires the DESCRIBE permission on the cluster; the Topics and Groups pages list what you can access (%w)", err)
 	}
 	if err != nil {
 		return o, err
@@ -35,15 +35,15 @@ func loadOverview(v *visit) (o overview, err error) {
 	if o.Info, err = v.cluster.Info(v.ctx); err != nil {
 		return o, err
 	}
-	o.past = v.watched()
+	o.samples = v.visibleSamples()
 	o.Disks, err = v.cluster.LogDirs(v.ctx, nil)
 	for i := range o.Disks {
-		o.Disks[i].Topics = nil // /topics has them
+		o.Disks[i].Topics = nil // Per-topic sizes are served at /topics.
 	}
 	return o, err
 }
 
-func showOverview(v *visit, o overview) markup.Part {
+func showOverview(v *pageRequest, o overview) markup.Part {
 	var findings markup.Parts
 	for _, f := range o.Health.Findings {
 		findings = append(findings, finding("bad", f))
@@ -51,11 +51,15 @@ func showOverview(v *visit, o overview) markup.Part {
 	for _, f := range o.Health.Warnings {
 		findings = append(findings, finding("warn", f))
 	}
-	how := markup.Parts{mark("good", "healthy"), markup.Text("Every broker works, and every partition has its replicas.")}
+	how := markup.Parts{badge("good", "healthy"), markup.Text("All brokers are up and all partitions are fully replicated.")}
 	if !o.Health.Healthy {
-		how = markup.Parts{mark("bad", "not healthy"), markup.Number(len(o.Health.Findings)), markup.Text(" to mend, the worst first.")}
+		problems := markup.Text(" problems, most severe first.")
+		if len(o.Health.Findings) == 1 {
+			problems = " problem."
+		}
+		how = markup.Parts{badge("bad", "unhealthy"), markup.Number(len(o.Health.Findings)), problems}
 	}
-	up, used, room := 0, int64(0), int64(0)
+	up, used, capacity := 0, int64(0), int64(0)
 	for i := range o.Info.Brokers {
 		if o.Info.Brokers[i].State == admin.BrokerUp {
 			up++
@@ -63,23 +67,23 @@ func showOverview(v *visit, o overview) markup.Part {
 	}
 	for i := range o.Disks {
 		if d := &o.Disks[i]; d.TotalBytes > 0 && d.UsableBytes >= 0 {
-			used, room = used+d.TotalBytes-d.UsableBytes, room+d.TotalBytes
+			used, capacity = used+d.TotalBytes-d.UsableBytes, capacity+d.TotalBytes
 		}
 	}
 	disks := markup.Part(markup.Text("-"))
-	if room > 0 {
-		disks = markup.Text(strconv.FormatInt((100*used+room/2)/room, 10) + " % full")
+	if capacity > 0 {
+		disks = markup.Text(strconv.FormatInt((100*used+capacity/2)/capacity, 10) + "% used")
 	}
-	past := charts(o.past)
-	if len(o.past) < 2 && len(v.options.Login) == 0 {
-		past = markup.El("p", markup.Class("quiet"), markup.Text("Charts begin with the first visit: they come here in a minute."))
+	samples := charts(o.samples)
+	if len(o.samples) < 2 && len(v.options.Login) == 0 {
+		samples = markup.El("p", markup.Class("quiet"), markup.Text("Sampling starts with the first page view. Charts appear in about a minute."))
 	}
 	return markup.Parts{
 		state(how),
-		facts(fact{"Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(o.Info.Brokers)))}, fact{"Topics", grouped(o.Info.Topics)},
-			fact{"Partitions", grouped(o.Info.Partitions)}, fact{"Disks", disks}),
-		findings, past, brokersTable(o.Info.Brokers), disksTable(o.Disks),
-		markup.El("p", markup.Class("quiet"), markup.Text("Cluster id "+o.Info.ClusterID)),
+		stats(stat{"Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(o.Info.Brokers)))}, stat{"Topics", grouped(o.Info.Topics)},
+			stat{"Partitions", grouped(o.Info.Partitions)}, stat{"Disk usage", disks}),
+		findings, samples, brokersTable(o.Info.Brokers), disksTable(o.Disks),
+		markup.El("p", markup.Class("quiet"), markup.Text("Cluster ID "+o.Info.ClusterID)),
 	}
 }
 
@@ -91,10 +95,11 @@ func brokersTable(brokers []admin.BrokerInfo) markup.Part {
 		if b.State != admin.BrokerUp {
 			kind = "bad"
 		}
-		lines = append(lines, []markup.Part{markup.Number(b.ID), mark(kind, string(b.State)), markup.Text(b.Host+":") + markup.Number(b.Port), orDash(b.Rack),
+		lines = append(lines, []markup.Part{markup.Number(b.ID), badge(kind, string(b.State)), markup.Text(b.Host+":") + markup.Number(b.Port), orDash(b.Rack),
 			grouped(b.Leaders), grouped(b.Replicas)})
 	}
-	return table("Brokers", "None is registered.", append(words("Broker", "State", "Address", "Rack"), numbers("Leads", "Replicas")...), lines)
+	return table("Brokers", "No brokers are registered.", append(textColumns("Broker", "State", "Address", "Rack"), numberColumns("Leaders", "Replicas")...),
+		lines)
 }
 
 func disksTable(disks []admin.LogDir) markup.Part {
@@ -103,7 +108,7 @@ func disksTable(disks []admin.LogDir) markup.Part {
 		d := &disks[i]
 		place, full := markup.Part(markup.Text(d.Dir)), markup.Part(markup.Text("-"))
 		if d.Error != "" {
-			place = markup.Parts{markup.Text(d.Dir + " "), mark("bad", d.Error)}
+			place = markup.Parts{markup.Text(d.Dir + " "), badge("bad", d.Error)}
 		}
 		if used := d.TotalBytes - d.UsableBytes; d.TotalBytes > 0 && d.UsableBytes >= 0 {
 			kind := "good"
@@ -114,13 +119,15 @@ func disksTable(disks []admin.LogDir) markup.Part {
 		}
 		lines = append(lines, []markup.Part{markup.Number(d.Broker), place, full, size(d.Bytes), grouped(d.Partitions)})
 	}
-	return table("Disks", "No broker tells of its disks.", append(words("Broker", "Directory", "Disk used"), numbers("Records", "Replicas")...), lines)
+	return table("Log directories", "No broker reported its log directories.",
+		append(textColumns("Broker", "Directory", "Disk usage"), numberColumns("Size", "Replicas")...),
+		lines)
 }
 
-// finding is what is wrong, what it means and what to do.
+// finding renders a health finding with its problem, impact and remedy.
 func finding(kind string, f admin.Finding) markup.Part {
-	parts := markup.Parts{markup.El("h2", mark(kind, f.Of), markup.Text(f.Problem)), markup.El("p", prose(f.Meaning)),
-		markup.El("p", markup.El("strong", markup.Text("What to do: ")), prose(f.Remedy))}
+	parts := markup.Parts{markup.El("h2", badge(kind, f.Of), markup.Text(f.Problem)), markup.El("p", prose(f.Meaning)),
+		markup.El("p", markup.El("strong", markup.Text("Remedy: ")), prose(f.Remedy))}
 	if len(f.Partitions) > 0 {
 		var names markup.Parts
 		for _, p := range f.Partitions[:min(len(f.Partitions), shownRows)] {

@@ -20,71 +20,73 @@ import (
 )
 
 const (
-	// atOnce is how many pages are made at a time: each holds connections to brokers, and a browser that
-	// is left open asks for one every few seconds.
-	atOnce = 16
-	// patience bounds one page; brokers that hang cost it less (admin.Access.Timeout).
-	patience = 20 * time.Second
-	// cookieSeconds is for how long a browser keeps the token: a working day.
+	// maxConcurrentLoads limits how many pages load concurrently. Each load holds broker connections, and an open browser tab triggers one every few
+	// seconds.
+	maxConcurrentLoads = 16
+	// pageTimeout limits the time to load one page. Requests to a hung broker time out sooner (admin.Access.Timeout).
+	pageTimeout = 20 * time.Second
+	// cookieSeconds is the lifetime of the session cookie, about a working day.
 	cookieSeconds = 12 * 60 * 60
 )
 
-// Options are what a Console is made of.
+// Options configures a Console.
 type Options struct {
 	Access admin.Access
-	// Brokers has the addresses for each visit where they change; nil: those of Access stay.
+	// Brokers returns the current broker addresses for each request. If it is nil, the addresses in Access are used.
 	Brokers func() []string
-	// ControllerSecurity is how controllers are reached, which brokers name: for the history of the metadata.
+	// ControllerSecurity holds the security settings for connecting to the controllers, which serve the metadata history. The brokers supply the
+	// controllers' addresses.
 	ControllerSecurity *login.Settings
-	// Controllers are addresses of controllers. They are needed while brokers are in ZooKeeper mode, which know none.
+	// Controllers lists controller addresses. It is required while the brokers are in ZooKeeper mode, because they cannot supply the addresses then.
 	Controllers []string
-	// AsNode says that ControllerSecurity is a node's: it is for those who have logged in and may do CLUSTER_ACTION.
+	// AsNode specifies that ControllerSecurity holds a node's credentials. They are used only for logged-in users with the CLUSTER_ACTION permission.
 	AsNode bool
-	// Login has people log in to the cluster, by one of these mechanisms: login.Passwords, and OAUTHBEARER. Where it is
-	// empty, who has the token sees and does what Access may.
+	// Login lists the SASL mechanisms that users can log in with: those in login.Passwords, and OAUTHBEARER. If it is empty, any holder of the console's
+	// token has the permissions of Access.
 	Login []string
-	// OAuth is the provider by which people log in for OAUTHBEARER; nil: only programs do, which have their tokens.
+	// OAuth is the provider for browser logins with OAUTHBEARER. If it is nil, only API clients that already have a token can use that mechanism.
 	OAuth *oidc.Provider
-	// Everybody lets in who has neither, for a cluster where everybody may do everything; Names are those by which
-	// browsers come then.
+	// Everybody allows access without a login or token, for a cluster that allows all operations to all clients. Names lists the host names that
+	// browsers may use in that case.
 	Everybody bool
 	Names     []string
-	// Watcher is as whom Watch asks where people log in; nil: nobody watches there.
+	// Watcher is the access that Watch uses if Login is set. If it is nil, such a console collects no samples.
 	Watcher *admin.Access
 	// WatcherName is the principal of Watcher.
 	WatcherName string
-	// Certified is the principal of who shows a certificate, "" for who shows none. He logs in by that, if Watcher is a super
-	// user: it gets tokens in his name. nil: nobody does.
+	// Certified returns the principal of the request's client certificate, or "" if there is none. Certificate login requires Watcher to be a super
+	// user, because it creates delegation tokens for that principal. If Certified is nil, certificate login is disabled.
 	Certified func(*http.Request) (string, error)
-	// Served is asked for what the node of this console has served; nil: it is no node's.
+	// Served returns the request statistics of the node that hosts the console. It is nil for a standalone console.
 	Served func() Served
-	// Changes lets people change what they see, as far as the cluster lets them.
+	// Changes allows users to make changes, subject to the cluster's authorization.
 	Changes bool
-	// Remedies completes findings by how their remedies are taken, nil leaves them as they are.
+	// Remedies adds instructions for applying the remedies to the findings. If it is nil, findings are shown unchanged.
 	Remedies func([]admin.Finding)
 }
 
-// Console answers browsers.
+// Console is the HTTP handler of the web UI and its API.
 type Console struct {
-	options  Options
-	token    string
-	cookie   string // its name: cookies know no ports, and there may be two consoles on a machine
-	sessions sessions
-	showings *showings
-	turns    chan struct{}
-	past     past
-	looked   chan struct{} // of 1: somebody has looked at the cluster
-	reading  chan struct{} // as many as read the controllers' log
-	mux      *http.ServeMux
+	options      Options
+	token        string
+	cookie       string // cookie name; unique per console, because cookies are not scoped by port
+	sessions     sessions
+	livePages    *livePages
+	loadSlots    chan struct{}
+	chartHistory chartHistory
+	viewed       chan struct{} // capacity 1; signals a page view to Watch
+	logReadSlots chan struct{} // semaphore for reads of the metadata log
+	mux          *http.ServeMux
 }
 
 //go:embed assets
 var assets embed.FS
 
-// New returns a console with a token of its own.
+// New returns a console with a new random access token.
 func New(o Options) *Console {
-	c := &Console{options: o, token: rand.Text(), turns: make(chan struct{}, atOnce), reading: make(chan struct{}, readers), mux: http.NewServeMux(),
-		looked: make(chan struct{}, 1), sessions: sessions{byName: map[string]*session{}}, showings: newShowings()}
+	c := &Console{options: o, token: rand.Text(), loadSlots: make(chan struct{}, maxConcurrentLoads), logReadSlots: make(chan struct{}, maxLogReaders),
+		mux:    http.NewServeMux(),
+		viewed: make(chan struct{}, 1), sessions: sessions{byName: map[string]*session{}}, livePages: newLivePages()}
 	sum := sha256.Sum256([]byte(c.token))
 	c.cookie = "kvorum-" + hex.EncodeToString(sum[:4])
 	files := http.FileServerFS(assets)
@@ -102,21 +104,21 @@ func New(o Options) *Console {
 		c.mux.HandleFunc("POST "+a.path, c.act(a))
 		c.mux.HandleFunc("POST /api/v1"+a.path, c.act(a))
 	}
-	c.mux.HandleFunc("POST "+logoutPath, c.leave)
-	for _, path := range []string{loginPath, certificatePath} { // whose form was sent again in another tab
+	c.mux.HandleFunc("POST "+logoutPath, c.logout)
+	for _, path := range []string{loginPath, certificatePath} { // Reached by a tab that reloads after submitting a login form.
 		c.mux.Handle("GET "+path, http.RedirectHandler("/", http.StatusSeeOther))
 	}
 	c.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		c.fail(w, r, http.StatusNotFound, "There is no such page.")
+		c.fail(w, r, http.StatusNotFound, "Page not found.")
 	})
 	return c
 }
 
-// Token is what whoever opens the console has to show, once in a browser (?token=), or as a bearer.
+// Token returns the console's access token. A browser passes it once as ?token=, and an API client sends it as a bearer token.
 func (c *Console) Token() string { return c.token }
 
-// ServeHTTP implements http.Handler. What comes without the token gets nothing: any program of any user of the
-// machine, and any page that a browser has open, can reach a port on loopback.
+// ServeHTTP implements http.Handler. In token mode it rejects requests without the token, because every local process and every page open in a
+// browser can reach a loopback port.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; "+
@@ -129,102 +131,103 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.serveUsers(w, r)
 		return
 	case c.options.Everybody:
-		c.serveEverybody(w, r)
+		c.serveAnonymous(w, r)
 		return
 	}
-	if given := r.URL.Query().Get("token"); given != "" && r.Method == http.MethodGet && c.knows(given) {
+	if given := r.URL.Query().Get("token"); given != "" && r.Method == http.MethodGet && c.validToken(given) {
 		c.setCookie(w, r, given, cookieSeconds)
-		http.Redirect(w, r, "/", http.StatusSeeOther) // the token leaves the address, and the history
+		http.Redirect(w, r, "/", http.StatusSeeOther) // Remove the token from the URL and the browser history.
 		return
 	}
-	who := c.admitted(r)
-	if who == nil && !strings.HasPrefix(r.URL.Path, "/assets/") {
-		c.fail(w, r, http.StatusForbidden, "Open the address that `kvorum console` has printed: it holds a token, which this browser has not shown.")
+	sess := c.authenticateToken(r)
+	if sess == nil && !strings.HasPrefix(r.URL.Path, "/assets/") {
+		c.fail(w, r, http.StatusForbidden, "This browser has no valid access token. Open the URL that `kvorum console` printed at startup.")
 		return
 	}
-	c.serve(w, r, who)
+	c.serve(w, r, sess)
 }
 
-// serve answers somebody; nil has assets only.
-func (c *Console) serve(w http.ResponseWriter, r *http.Request, who *session) {
-	if who != nil {
-		c.noticed()
+// serve handles a request for a session. sess is nil only for requests for assets.
+func (c *Console) serve(w http.ResponseWriter, r *http.Request, sess *session) {
+	if sess != nil {
+		c.markViewed()
 	}
-	c.mux.ServeHTTP(w, r.WithContext(who.in(r.Context())))
+	c.mux.ServeHTTP(w, r.WithContext(sess.in(r.Context())))
 }
 
-// noticed lets Watch know that somebody looks.
-func (c *Console) noticed() {
+// markViewed notifies Watch that the console is in use.
+func (c *Console) markViewed() {
 	select {
-	case c.looked <- struct{}{}:
+	case c.viewed <- struct{}{}:
 	default:
 	}
 }
 
-// setCookie gives a browser what it shows from now on.
+// setCookie sets the session cookie.
 func (c *Console) setCookie(w http.ResponseWriter, r *http.Request, value string, seconds int) {
 	http.SetCookie(w, &http.Cookie{
 		Name: c.cookie, Value: value, Path: "/", MaxAge: seconds, HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteStrictMode,
 	})
 }
 
-// admitted is who a request comes from, nil for who may not see anything.
-func (c *Console) admitted(r *http.Request) *session {
+// authenticateToken returns the session for a request that has the console's token, or nil.
+func (c *Console) authenticateToken(r *http.Request) *session {
 	given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if !ok {
 		if cookie, err := r.Cookie(c.cookie); err == nil {
 			given = cookie.Value
 		}
 	}
-	if !c.knows(given) {
+	if !c.validToken(given) {
 		return nil
 	}
-	return c.owner()
+	return c.tokenSession()
 }
 
-// owner is whoever has the token.
-func (c *Console) owner() *session {
+// tokenSession returns the session shared by all holders of the console's token.
+func (c *Console) tokenSession() *session {
 	return &session{secret: c.token, access: c.options.Access, controllers: c.options.ControllerSecurity}
 }
 
-func (c *Console) knows(token string) bool {
+func (c *Console) validToken(token string) bool {
 	return subtle.ConstantTimeCompare([]byte(token), []byte(c.token)) == 1
 }
 
-// visit is one request for a page.
-type visit struct {
+// pageRequest is one HTTP request together with its cluster connection.
+type pageRequest struct {
 	*http.Request
-	ctx     context.Context
-	access  admin.Access
-	cluster *admin.Cluster
-	options *Options
-	reading chan struct{}
-	past    *past
+	ctx          context.Context
+	access       admin.Access
+	cluster      *admin.Cluster
+	options      *Options
+	logReadSlots chan struct{}
+	chartHistory *chartHistory
 }
 
-// reached is a way to the cluster by the brokers that it has now.
-func (c *Console) reached(a admin.Access) admin.Access {
+// withCurrentBrokers returns a with the cluster's current broker addresses.
+func (c *Console) withCurrentBrokers(a admin.Access) admin.Access {
 	if c.options.Brokers != nil {
 		a.Brokers = c.options.Brokers()
 	}
 	return a
 }
 
-// visit lets do ask the cluster for what a request wants, or change it.
-func (c *Console) visit(r *http.Request, do func(*visit) error) (*visit, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
+// withCluster connects to the cluster with the credentials of the request's session and calls do.
+func (c *Console) withCluster(r *http.Request, do func(*pageRequest) error) (*pageRequest, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
 	select {
-	case c.turns <- struct{}{}:
-		defer func() { <-c.turns }()
+	case c.loadSlots <- struct{}{}:
+		defer func() { <-c.loadSlots }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	v := &visit{Request: r, ctx: ctx, access: c.reached(sessionOf(ctx).access), options: &c.options, reading: c.reading, past: &c.past}
+	v := &pageRequest{Request: r, ctx: ctx, access: c.withCurrentBrokers(sessionOf(ctx).access), options: &c.options, logReadSlots: c.logReadSlots,
+		chartHistory: &c.chartHistory}
 	var err error
 	if v.cluster, err = admin.Connect(ctx, v.access); err != nil {
-		if t := sessionOf(ctx).ticket; t != nil && errors.Is(err, kerr.SaslAuthenticationFailed) {
-			t.refused(time.Now())
+		if t := sessionOf(ctx).credential; t != nil && errors.Is(err, kerr.SaslAuthenticationFailed) {
+			t.rejected(time.Now())
 		}
 		return v, err
 	}
@@ -232,9 +235,9 @@ func (c *Console) visit(r *http.Request, do func(*visit) error) (*visit, error) 
 	return v, v.cluster.Explain(ctx, do(v))
 }
 
-// load asks the cluster for what a page shows.
-func (c *Console) load(r *http.Request, p *page) (v *visit, data any, err error) {
-	v, err = c.visit(r, func(v *visit) error {
+// load fetches the data of a page from the cluster.
+func (c *Console) load(r *http.Request, p *page) (v *pageRequest, data any, err error) {
+	v, err = c.withCluster(r, func(v *pageRequest) error {
 		data, err = p.load(v)
 		return err
 	})

@@ -18,8 +18,8 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// tag is what an attacker would write wherever it is shown.
-const tag = `"><script>alert(1)</script>`
+// xssPayload is hostile input that must be escaped wherever it is shown.
+const xssPayload = `"><script>alert(1)</script>`
 
 // open starts a cluster with a topic, a record and a group, and a console.
 func open(t *testing.T) (*Console, *httptest.Server) {
@@ -31,14 +31,14 @@ func open(t *testing.T) (*Console, *httptest.Server) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	record := kgo.Record{Topic: "orders", Partition: 2, Key: []byte{0xff, 1}, Value: []byte("paid " + tag),
-		Headers: []kgo.RecordHeader{{Key: tag, Value: []byte(tag)}}}
+	record := kgo.Record{Topic: "orders", Partition: 2, Key: []byte{0xff, 1}, Value: []byte("paid " + xssPayload),
+		Headers: []kgo.RecordHeader{{Key: xssPayload, Value: []byte(xssPayload)}}}
 	if err := client.ProduceSync(t.Context(), &record, &kgo.Record{Topic: "orders", Value: []byte("open")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	var offsets kadm.Offsets
 	offsets.AddOffset("orders", 2, 0, -1)
-	if err := kadm.NewClient(client).CommitAllOffsets(t.Context(), "a/b?"+tag, offsets); err != nil {
+	if err := kadm.NewClient(client).CommitAllOffsets(t.Context(), "a/b?"+xssPayload, offsets); err != nil {
 		t.Fatal(err)
 	}
 	c := New(Options{Access: admin.Access{Brokers: []string{brokers}, Timeout: 10 * time.Second}, Changes: true})
@@ -49,14 +49,14 @@ func open(t *testing.T) (*Console, *httptest.Server) {
 
 func get(t *testing.T, s *httptest.Server, path, bearer string) (int, string) {
 	t.Helper()
-	return asks(t, s, path, func(r *http.Request) {
+	return request(t, s, path, func(r *http.Request) {
 		if bearer != "" {
 			r.Header.Set("Authorization", "Bearer "+bearer)
 		}
 	})
 }
 
-func asks(t *testing.T, s *httptest.Server, path string, with func(*http.Request)) (int, string) {
+func request(t *testing.T, s *httptest.Server, path string, with func(*http.Request)) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL+path, nil)
 	if err != nil {
@@ -75,10 +75,10 @@ func asks(t *testing.T, s *httptest.Server, path string, with func(*http.Request
 	return resp.StatusCode, string(body)
 }
 
-// ownScripts is how many each page has, and chartScripts how many that with charts has beside them.
-const ownScripts, chartScripts = 2, 2
+// baseScripts is the number of scripts on every page, and chartScripts is the additional number on the page with charts.
+const baseScripts, chartScripts = 2, 2
 
-// scripts counts the script elements of a page, and its handlers.
+// scripts counts the script elements and event handler attributes of a page.
 func scripts(t *testing.T, page string) (n int) {
 	t.Helper()
 	doc, err := html.Parse(strings.NewReader(page))
@@ -98,7 +98,7 @@ func scripts(t *testing.T, page string) (n int) {
 	return n
 }
 
-func TestPagesAndTheirData(t *testing.T) {
+func TestPagesAndAPI(t *testing.T) {
 	c, s := open(t)
 	group := "/groups/a%2Fb%3F%22%3E%3Cscript%3Ealert%281%29%3C%2Fscript%3E"
 	for _, p := range []struct {
@@ -115,14 +115,14 @@ func TestPagesAndTheirData(t *testing.T) {
 		{"/quorum", "/quorum", "epoch"},
 		{"/quorum/changes?node=/topics/orders", "/quorum/changes?node=/topics/orders", "createtopics"},
 		{"/quorum/diff?before=1&node=/topics", "/quorum/diff?before=1&node=/topics", "/topics/orders/2"},
-		{"/quorum/diff?node=/topics", "/quorum/diff?node=/topics", "/topics/orders/2"}, // of a cluster that is younger than an hour
+		{"/quorum/diff?node=/topics", "/quorum/diff?node=/topics", "/topics/orders/2"}, // The cluster is less than an hour old.
 		{"/security", "/security", "authorizer"},
 	} {
 		status, page := get(t, s, p.path, c.Token())
 		if status != http.StatusOK || !strings.Contains(strings.ToLower(page), p.holds) {
-			t.Errorf("%s: %d, without %q: %s", p.path, status, p.holds, page)
+			t.Errorf("%s: got status %d, want a page containing %q: %s", p.path, status, p.holds, page)
 		}
-		want := ownScripts
+		want := baseScripts
 		if p.path == "/" {
 			want += chartScripts
 		}
@@ -131,36 +131,36 @@ func TestPagesAndTheirData(t *testing.T) {
 		}
 		status, data := get(t, s, "/api/v1"+p.api, c.Token())
 		if status != http.StatusOK || !json.Valid([]byte(data)) || !strings.Contains(strings.ToLower(data), p.holds) {
-			t.Errorf("/api/v1%s: %d, without %q: %s", p.api, status, p.holds, data)
+			t.Errorf("/api/v1%s: got status %d, want JSON containing %q: %s", p.api, status, p.holds, data)
 		}
 	}
 }
 
-func TestAnOpenClusterIsSaidToBeOpen(t *testing.T) {
+func TestUnsecuredClusterIsLabeled(t *testing.T) {
 	c, s := open(t)
-	if status, page := get(t, s, "/security", c.Token()); !strings.Contains(page, ">open<") || strings.Contains(page, "has no entries") {
+	if status, page := get(t, s, "/security", c.Token()); !strings.Contains(page, ">unsecured<") || strings.Contains(page, "No ACLs are defined") {
 		t.Errorf("%d %s", status, page)
 	}
-	if _, page := get(t, s, "/topics?q=nope", c.Token()); !strings.Contains(page, "None has this in its name") {
-		t.Errorf("a search without a result: %s", page)
+	if _, page := get(t, s, "/topics?q=nope", c.Token()); !strings.Contains(page, "No names match the filter") {
+		t.Errorf("search without results: %s", page)
 	}
 }
 
-func TestWhatIsNotThere(t *testing.T) {
+func TestNotFoundAndBadRequest(t *testing.T) {
 	c, s := open(t)
 	for path, want := range map[string]int{
 		"/topics/nope": http.StatusNotFound, "/topics/nope/records": http.StatusNotFound, "/groups/nope": http.StatusNotFound,
 		"/topics?from=x": http.StatusBadRequest, "/topics/orders/records?from=x": http.StatusBadRequest,
 		"/topics/orders/records?partition=-1": http.StatusBadRequest, "/nope": http.StatusNotFound,
 	} {
-		// A page that takes its time has sent its status before the cluster answers.
+		// Use the API, because a slow HTML page sends its status before the cluster responds.
 		if status, text := get(t, s, "/api/v1"+path, c.Token()); status != want {
-			t.Errorf("%s: %d, not %d: %s", path, status, want, text)
+			t.Errorf("%s: got status %d, want %d: %s", path, status, want, text)
 		}
 	}
 }
 
-func TestNobodyEntersWithoutTheToken(t *testing.T) {
+func TestTokenIsRequired(t *testing.T) {
 	c := New(Options{Access: admin.Access{Brokers: []string{"127.0.0.1:1"}, Timeout: time.Second}})
 	s := httptest.NewServer(c)
 	defer s.Close()
@@ -169,7 +169,7 @@ func TestNobodyEntersWithoutTheToken(t *testing.T) {
 			t.Errorf("%s: %d", path, status)
 		}
 	}
-	// A browser shows it once, and has it as a cookie then.
+	// A browser presents the token once and then uses a cookie.
 	client := s.Client()
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, s.URL+"/?token="+c.Token(), nil)
@@ -183,7 +183,7 @@ func TestNobodyEntersWithoutTheToken(t *testing.T) {
 	resp.Body.Close()
 	cookies := resp.Cookies()
 	if resp.StatusCode != http.StatusSeeOther || resp.Header.Get("Location") != "/" || len(cookies) != 1 || !cookies[0].HttpOnly {
-		t.Fatalf("%d to %s with %v", resp.StatusCode, resp.Header.Get("Location"), cookies)
+		t.Fatalf("got status %d, location %s, cookies %v", resp.StatusCode, resp.Header.Get("Location"), cookies)
 	}
 	req, err = http.NewRequestWithContext(context.Background(), http.MethodGet, s.URL+"/topics?from=x", nil)
 	if err != nil {

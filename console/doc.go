@@ -1,6 +1,6 @@
-// Package console shows a cluster to people in a browser, and the same to programs as JSON: whatever page has
-// the path /x has its data at /api/v1/x, as the values of package admin.
+// Package console implements the web UI for a cluster, and a JSON API with the same data. The page at /x has its data at /api/v1/x, encoded from the
+// types of package admin.
 //
-// It asks the cluster anew for each page, as the command line does, and keeps nothing. What changes something is a
-// POST that says first what it would do, and does it when it is sent again with the id of that plan.
+// Like the command line, the console queries the cluster for every page and stores no cluster state. A change takes two POST requests: the first
+// returns a plan, and the second, which includes the plan's ID, applies it.
 package console

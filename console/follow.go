@@ -14,70 +14,70 @@ import (
 )
 
 const (
-	// eventStream is what an open page asks its own address for.
+	// eventStream is the media type that an open page requests from its own URL to receive updates.
 	eventStream = "text/event-stream"
-	// streamPulse is how often a browser hears that it still is connected; live.js waits for longer than this and patience.
-	streamPulse = 15 * time.Second
-	// streamLife is after how long a browser has to connect anew: who may come in is found out there, and a node's cluster may
-	// have been closed meanwhile.
-	streamLife = time.Minute
-	// streamWrite is for how long a browser may take nothing of an event.
-	streamWrite = 10 * time.Second
+	// heartbeatInterval is the interval between keep-alive messages. The timeout in live.js exceeds heartbeatInterval plus pageTimeout.
+	heartbeatInterval = 15 * time.Second
+	// streamLifetime is the time after which a browser must reconnect. Access is checked on connect, and authentication may have been enabled on the
+	// node's cluster since then.
+	streamLifetime = time.Minute
+	// streamWriteTimeout limits the time to write one event to a browser.
+	streamWriteTimeout = 10 * time.Second
 )
 
-// follower is one open page, which is told when there is something new to see.
+// follower streams updates to one open browser tab.
 type follower struct {
-	c    *Console
-	p    *page
-	r    *http.Request
-	w    http.ResponseWriter
-	it   *showing
-	last int    // the look that it was told of
-	has  string // the id of what it shows, "" where it did not say
+	c           *Console
+	p           *page
+	r           *http.Request
+	w           http.ResponseWriter
+	shared      *livePage
+	last        int    // latest version that was handled
+	lastEventID string // ID of the content that the browser shows; "" if unknown
 }
 
-// follow answers with what a page shows, each time that this has changed. A browser that comes back says what it has; one
-// that has just loaded the page has what is newest.
+// follow streams the content of a page each time it changes. A reconnecting browser sends the ID of its content. A browser that just loaded the page
+// is assumed to be up to date.
 func (c *Console) follow(w http.ResponseWriter, r *http.Request, p *page) {
-	has, returning := r.Header["Last-Event-Id"]
-	it, last := c.showings.join(sessionOf(r.Context()).secret+" "+r.URL.RequestURI(), returning, time.Now(), p.pause())
-	if it == nil {
+	lastEventID, returning := r.Header["Last-Event-Id"]
+	shared, last := c.livePages.join(sessionOf(r.Context()).secret+" "+r.URL.RequestURI(), returning, time.Now(), p.refreshDelay())
+	if shared == nil {
 		http.Error(w, "too many pages are open", http.StatusServiceUnavailable)
 		return
 	}
-	defer c.showings.leave(it)
-	f := &follower{c: c, p: p, r: r, w: w, it: it, last: last}
+	defer c.livePages.leave(shared)
+	f := &follower{c: c, p: p, r: r, w: w, shared: shared, last: last}
 	if returning {
-		f.has = has[0]
+		f.lastEventID = lastEventID[0]
 	}
 	connection := http.NewResponseController(w)
-	_ = connection.SetReadDeadline(time.Time{}) // a server without deadlines needs none lifted
+	_ = connection.SetReadDeadline(time.Time{}) // An error means that the server has no deadline to clear.
 	defer func() { _ = connection.SetWriteDeadline(time.Time{}) }()
 	w.Header().Set("Content-Type", eventStream)
-	w.Header().Set("X-Accel-Buffering", "no") // nginx would collect events
+	w.Header().Set("X-Accel-Buffering", "no") // Otherwise nginx buffers the events.
 	f.run(r.Context())
 }
 
 func (f *follower) run(ctx context.Context) {
-	pulse, life := time.NewTicker(streamPulse), time.NewTimer(streamLife)
-	defer pulse.Stop()
+	heartbeat, life := time.NewTicker(heartbeatInterval), time.NewTimer(streamLifetime)
+	defer heartbeat.Stop()
 	defer life.Stop()
-	for connected := f.write([]byte(":\n\n")); connected && f.c.stillIn(sessionOf(ctx)); {
-		now := f.c.showings.now(f.it)
-		if now.look > f.last {
-			connected, f.last = f.tell(now.sight), now.look
+	for connected := f.write([]byte(":\n\n")); connected && f.c.sessionActive(sessionOf(ctx)); {
+		now := f.c.livePages.now(f.shared)
+		if now.version > f.last {
+			connected, f.last = f.send(now.snapshot), now.version
 			continue
 		}
 		due := time.NewTimer(time.Until(now.due))
 		select {
-		case <-now.newer:
+		case <-now.updated:
 		case <-due.C:
-			f.look(ctx, now)
-		case <-pulse.C:
+			f.refresh(ctx, now)
+		case <-heartbeat.C:
 			connected = f.write([]byte(":\n\n"))
 		case <-life.C:
 			connected = false
-		case <-f.c.showings.over:
+		case <-f.c.livePages.over:
 			connected = false
 		case <-ctx.Done():
 			connected = false
@@ -86,70 +86,70 @@ func (f *follower) run(ctx context.Context) {
 	}
 }
 
-// tell sends what is to be seen, or that it is what the browser has.
-func (f *follower) tell(s sight) bool {
+// send sends a snapshot, or a "current" event if a reconnecting browser already has it. It reports whether the browser is still connected.
+func (f *follower) send(s snapshot) bool {
 	event := s.event
-	if s.id == f.has {
+	if s.id == f.lastEventID {
 		if f.last > 0 {
 			return true
 		}
 		event = []byte("event: current\ndata:\n\n")
 	}
-	f.has = s.id
+	f.lastEventID = s.id
 	return f.write(event)
 }
 
 func (f *follower) write(event []byte) bool {
 	connection := http.NewResponseController(f.w)
-	_ = connection.SetWriteDeadline(time.Now().Add(streamWrite)) // as above
+	_ = connection.SetWriteDeadline(time.Now().Add(streamWriteTimeout)) // An error means that deadlines are unsupported.
 	_, err := f.w.Write(event)
 	return err == nil && connection.Flush() == nil
 }
 
-// look asks the cluster for all that follow the same page, unless another of them does.
-func (f *follower) look(ctx context.Context, before moving) {
+// refresh reloads the page for all its followers, unless another follower is already doing so.
+func (f *follower) refresh(ctx context.Context, before pageState) {
 	select {
-	case f.it.turn <- struct{}{}:
-		defer func() { <-f.it.turn }()
-	case <-before.newer:
+	case f.shared.refreshSlot <- struct{}{}:
+		defer func() { <-f.shared.refreshSlot }()
+	case <-before.updated:
 		return
 	case <-ctx.Done():
 		return
 	}
-	if f.c.showings.now(f.it).look != before.look {
+	if f.c.livePages.now(f.shared).version != before.version {
 		return
 	}
-	f.c.noticed()
-	s := f.c.see(f.r, f.p)
-	if ctx.Err() == nil { // else another one looks
-		f.c.showings.put(f.it, s, time.Now().Add(f.p.pause()))
+	f.c.markViewed()
+	s := f.c.render(f.r, f.p)
+	if ctx.Err() == nil { // If this follower disconnected, another one refreshes.
+		f.c.livePages.put(f.shared, s, time.Now().Add(f.p.refreshDelay()))
 	}
 }
 
-// see is what a page shows now.
-func (c *Console) see(r *http.Request, p *page) sight {
-	if err := sessionOf(r.Context()).renew(r.Context()); err != nil { // a short token ends while a page is followed
-		return sightOf("failure", err.Error())
+// render loads a page and returns its current content.
+func (c *Console) render(r *http.Request, p *page) snapshot {
+	if err := sessionOf(r.Context()).renew(r.Context()); err != nil { // A short-lived token can expire during the stream.
+		return newSnapshot("failure", err.Error())
 	}
 	v, data, err := c.load(r, p)
 	if err != nil {
-		return sightOf("failure", err.Error())
+		return newSnapshot("failure", err.Error())
 	}
-	return sightOf("page", string(markup.Inner(heading(p.title(v)), p.content(p.show(v, data)))))
+	return newSnapshot("page", string(markup.Inner(heading(p.title(v)), p.content(p.show(v, data)))))
 }
 
-// stillIn reports whether a login has not ended yet. To follow a page does not keep it: somebody may have left it open.
-func (c *Console) stillIn(s *session) bool {
+// sessionActive reports whether a session is still valid. Streaming does not extend the session, because the tab may be unattended.
+func (c *Console) sessionActive(s *session) bool {
 	return len(c.options.Login) == 0 || c.sessions.find(s.secret, true, time.Now()) != nil
 }
 
-// sightOf is an event with a text. Its id is of the content: what has it does not need it again.
-func sightOf(event, text string) sight {
+// newSnapshot returns an event that carries text. The event ID is a hash of the content, so unchanged content is not sent again.
+func newSnapshot(event, text string) snapshot {
 	var data bytes.Buffer
-	as := json.NewEncoder(&data) // without the ends of lines that texts may have, which would end the event
+	as := json.NewEncoder(&data) // JSON escapes newlines, which would otherwise end the event.
 	as.SetEscapeHTML(false)
-	_ = as.Encode(text) // texts always can be
+	_ = as.Encode(text) // Encoding a string cannot fail.
 	sum := sha256.Sum256(data.Bytes())
 	id := hex.EncodeToString(sum[:12])
-	return sight{id, fmt.Appendf(nil, "event: %s\nid: %s\ndata: %s\n", event, id, data.Bytes())}
+	return snapshot{id, fmt.Appendf(nil, "event: %s\nid: %s\ndata: %s\n", event, id, data.Bytes())}
 }

@@ -11,17 +11,17 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// grant is what a principal may do with a resource, by all entries together.
+// grant is the effective permissions of a principal on a resource, considering all ACLs.
 type grant struct {
 	Principal string `json:"principal"`
 	Host      string `json:"host"`
 	admin.ACLResource
-	// Allowed are the operations that it may do, Denied those that an entry forbids.
+	// Allowed lists the permitted operations, and Denied lists the operations that an ACL explicitly denies.
 	Allowed []kmsg.ACLOperation `json:"allowed"`
 	Denied  []kmsg.ACLOperation `json:"denied"`
 }
 
-// grantsOf has one for each principal, host and resource that entries name, by the kind of resource.
+// grantsOf returns one grant for each principal, host and resource in the ACLs, sorted by resource type.
 func grantsOf(entries []admin.ACL) (all []grant) {
 	for _, e := range entries {
 		all = append(all, grant{Principal: e.Principal, Host: e.Host, ACLResource: e.ACLResource})
@@ -33,18 +33,18 @@ func grantsOf(entries []admin.ACL) (all []grant) {
 	return slices.CompactFunc(all, func(a, b grant) bool { return key(a) == key(b) })
 }
 
-// rule decides as brokers do. What holds for every address is asked for one that no entry names.
-func (g *grant) rule(by *admin.Authorizer, entries []admin.ACL) {
-	var things []admin.ACL
+// evaluate fills in Allowed and Denied with the brokers' authorization logic. A wildcard host is evaluated as a host that no ACL names.
+func (g *grant) evaluate(by *admin.Authorizer, entries []admin.ACL) {
+	var requests []admin.ACL
 	for _, operation := range operationsOn(g.Type) {
-		things = append(things, admin.ACL{ACLResource: g.ACLResource, Operation: operation})
+		requests = append(requests, admin.ACL{ACLResource: g.ACLResource, Operation: operation})
 	}
 	host := g.Host
 	if host == "*" {
 		host = ""
 	}
 	g.Allowed, g.Denied = []kmsg.ACLOperation{}, []kmsg.ACLOperation{}
-	for _, r := range by.Rule(entries, g.Principal, host, things) {
+	for _, r := range by.Rule(entries, g.Principal, host, requests) {
 		switch {
 		case r.Allowed:
 			g.Allowed = append(g.Allowed, r.Operation)
@@ -54,15 +54,15 @@ func (g *grant) rule(by *admin.Authorizer, entries []admin.ACL) {
 	}
 }
 
-// operationsOn are those that there are, without the word for all of them.
+// operationsOn returns the operations that apply to a resource type, excluding ALL.
 func operationsOn(kind kmsg.ACLResourceType) []kmsg.ACLOperation {
 	return slices.DeleteFunc(admin.ACLOperations(kind), func(o kmsg.ACLOperation) bool { return o == kmsg.ACLOperationAll })
 }
 
-// grantsTables are a matrix for each kind of resource.
+// grantsTables renders one permission matrix per resource type.
 func grantsTables(all []grant) markup.Part {
 	if len(all) == 0 {
-		return table("Who may do what", "The access control list has no entries.", nil, nil)
+		return table("Permissions", "No ACLs are defined.", nil, nil)
 	}
 	var tables markup.Parts
 	for len(all) > 0 {
@@ -78,9 +78,9 @@ func grantsTables(all []grant) markup.Part {
 }
 
 func grantsTable(kind kmsg.ACLResourceType, all []grant) markup.Part {
-	columns := words("Principal", "On")
+	columns := textColumns("Principal", "Resource")
 	for _, operation := range operationsOn(kind) {
-		columns = append(columns, column{name: worded(operation.String())})
+		columns = append(columns, column{name: displayName(operation.String())})
 	}
 	var lines [][]markup.Part
 	for i := range all {
@@ -93,20 +93,20 @@ func grantsTable(kind kmsg.ACLResourceType, all []grant) markup.Part {
 		for _, operation := range operationsOn(kind) {
 			switch {
 			case slices.Contains(g.Allowed, operation):
-				line = append(line, mark("good", "yes"))
+				line = append(line, badge("good", "yes"))
 			case slices.Contains(g.Denied, operation):
-				line = append(line, mark("bad", "denied"))
+				line = append(line, badge("bad", "denied"))
 			default:
 				line = append(line, markup.El("span", markup.Class("quiet"), markup.Text("no")))
 			}
 		}
 		lines = append(lines, line)
 	}
-	return table("Who may do what: "+strings.ToLower(worded(kind.String())), "", columns, lines)
+	return table("Permissions: "+strings.ToLower(displayName(kind.String())), "", columns, lines)
 }
 
-// worded is one of Kafka's constants as a word.
-func worded(constant string) string {
+// displayName converts a Kafka constant such as DESCRIBE_CONFIGS to "Describe configs".
+func displayName(constant string) string {
 	text := strings.ToLower(strings.ReplaceAll(constant, "_", " "))
 	return strings.ToUpper(text[:1]) + text[1:]
 }

@@ -9,23 +9,23 @@ import (
 	"kvorum/console/markup"
 )
 
-func loadGroups(v *visit) (rows[admin.ListedGroup], error) {
+func loadGroups(v *pageRequest) (rows[admin.ListedGroup], error) {
 	all, err := v.cluster.ListGroups(v.ctx)
 	if err != nil {
 		return rows[admin.ListedGroup]{}, err
 	}
-	return part(v, all, func(g admin.ListedGroup) string { return g.Name })
+	return paginate(v, all, func(g admin.ListedGroup) string { return g.Name })
 }
 
-func showGroups(v *visit, r rows[admin.ListedGroup]) markup.Part {
+func showGroups(v *pageRequest, r rows[admin.ListedGroup]) markup.Part {
 	var lines [][]markup.Part
 	for _, g := range r.Items {
 		lines = append(lines, []markup.Part{link(g.Name, "groups", g.Name), groupState(g.State), orDash(g.Type), markup.Number(g.Coordinator)})
 	}
-	return markup.Parts{turning(v, r, "/groups"), table("Groups", none(v), words("Group", "State", "Type", "Coordinator"), lines)}
+	return markup.Parts{pagination(v, r, "/groups"), table("Groups", emptyListText(v), textColumns("Group", "State", "Type", "Coordinator"), lines)}
 }
 
-func loadGroup(v *visit) (admin.Group, error) {
+func loadGroup(v *pageRequest) (admin.Group, error) {
 	found, err := v.cluster.DescribeGroups(v.ctx, v.PathValue("group"))
 	if err != nil {
 		return admin.Group{}, err
@@ -33,7 +33,7 @@ func loadGroup(v *visit) (admin.Group, error) {
 	return found[0], nil
 }
 
-func showGroup(v *visit, g admin.Group) markup.Part {
+func showGroup(v *pageRequest, g admin.Group) markup.Part {
 	name := v.PathValue("group")
 	how := markup.Parts{groupState(g.State)}
 	if n := len(g.Rebalances); n > 0 {
@@ -41,17 +41,17 @@ func showGroup(v *visit, g admin.Group) markup.Part {
 	}
 	return markup.Parts{
 		groupViews(v, name), state(how),
-		facts(fact{"Records behind", grouped(g.TotalLag)}, fact{"Members", grouped(len(g.Members))},
-			fact{"Coordinator", markup.Text("broker ") + markup.Number(g.Coordinator)}, fact{"Protocol", orDash(g.Type)}),
+		stats(stat{"Total lag", grouped(g.TotalLag)}, stat{"Members", grouped(len(g.Members))},
+			stat{"Coordinator", markup.Text("broker ") + markup.Number(g.Coordinator)}, stat{"Protocol", orDash(g.Type)}),
 		membersTable(&g), offsetsTable(&g), rebalancesTable(g.Rebalances),
 	}
 }
 
-// groupViews lead to the pages about a group.
-func groupViews(v *visit, name string) markup.Part {
+// groupViews renders the tabs of a group.
+func groupViews(v *pageRequest, name string) markup.Part {
 	all := []view{{"Members and offsets", markup.Path("groups", name)}}
 	if v.options.Changes {
-		all = append(all, view{"Move its offsets", markup.Path("groups", name, "seek")})
+		all = append(all, view{"Reset offsets", markup.Path("groups", name, "seek")})
 	}
 	return views(v, "Group", all...)
 }
@@ -59,17 +59,17 @@ func groupViews(v *visit, name string) markup.Part {
 func groupState(name string) markup.Part {
 	switch strings.ToLower(name) {
 	case "stable":
-		return mark("good", name)
+		return badge("good", name)
 	case "empty", "dead":
-		return mark("quiet", name)
+		return badge("quiet", name)
 	}
-	return mark("warn", name) // it rebalances, or waits for topics
+	return badge("warn", name) // rebalancing, or waiting for topics
 }
 
-// shownPartitions is how many partitions of a member are seen at once.
+// shownPartitions is the maximum number of partitions shown per member.
 const shownPartitions = 50
 
-// membersTable is a picture of who reads what, and how far behind.
+// membersTable renders each member's assigned partitions and lag.
 func membersTable(g *admin.Group) markup.Part {
 	lags := map[string]int64{}
 	for _, o := range g.Offsets {
@@ -82,15 +82,15 @@ func membersTable(g *admin.Group) markup.Part {
 		for _, p := range m.Assigned[:min(len(m.Assigned), shownPartitions)] {
 			switch lag, read := lags[p]; {
 			case lag > 0:
-				reads = append(reads, mark("warn", p+": "+string(grouped(lag))))
+				reads = append(reads, badge("warn", p+": "+string(grouped(lag))))
 			case read:
-				reads = append(reads, mark("good", p))
-			default: // a task, or a partition of which nothing is committed
-				reads = append(reads, mark("quiet", p))
+				reads = append(reads, badge("good", p))
+			default: // a task, or a partition without a committed offset
+				reads = append(reads, badge("quiet", p))
 			}
 		}
 		if m.Partitions == 0 {
-			reads = markup.Parts{mark("warn", "nothing")}
+			reads = markup.Parts{badge("warn", "unassigned")}
 		}
 		if more := m.Partitions - len(reads); more > 0 {
 			reads = append(reads, markup.Text("and "), grouped(more), markup.Text(" more"))
@@ -104,17 +104,17 @@ func membersTable(g *admin.Group) markup.Part {
 	if g.Type == "streams" {
 		what = "Tasks (subtopology_partition)"
 	}
-	return markup.Parts{table("Who reads what, and how many records behind", "Nobody is in it.", append(words("Member", "Host", what), numbers("Lag")...), lines),
-		idle(g)}
+	return markup.Parts{table("Members", "The group has no members.", append(textColumns("Member", "Host", what), numberColumns("Lag")...), lines),
+		unassignedHint(g)}
 }
 
-// idle says why nobody in a share group has anything to read, where that is so.
-func idle(g *admin.Group) markup.Part {
+// unassignedHint explains why no member of a share group has an assignment, if that is the case.
+func unassignedHint(g *admin.Group) markup.Part {
 	if g.Type != "share" || len(g.Members) == 0 || slices.ContainsFunc(g.Members, func(m admin.GroupMember) bool { return m.Partitions > 0 }) {
 		return markup.Parts{}
 	}
-	return markup.El("p", prose("Members get partitions when their topics exist, and the brokers have made `__share_group_state`. "+
-		"With fewer than three brokers that takes `share.coordinator.state.topic.replication.factor=1` and `share.coordinator.state.topic.min.isr=1`."))
+	return markup.El("p", prose("Members are assigned partitions once their topics exist and the brokers have created `__share_group_state`. With fewer than "+
+		"three brokers, set `share.coordinator.state.topic.replication.factor=1` and `share.coordinator.state.topic.min.isr=1`."))
 }
 
 func offsetsTable(g *admin.Group) markup.Part {
@@ -124,13 +124,14 @@ func offsetsTable(g *admin.Group) markup.Part {
 	}
 	var lines [][]markup.Part
 	for _, o := range g.Offsets {
-		lag := markup.Part(markup.Parts{bar(o.Lag, most, "warn"), known(o.Lag)})
+		lag := markup.Part(markup.Parts{bar(o.Lag, most, "warn"), numberOrDash(o.Lag)})
 		if o.Error != "" {
-			lag = mark("bad", o.Error)
+			lag = badge("bad", o.Error)
 		}
-		lines = append(lines, []markup.Part{link(o.Topic, "topics", o.Topic), markup.Number(o.Partition), known(o.Committed), known(o.End), lag})
+		lines = append(lines, []markup.Part{link(o.Topic, "topics", o.Topic), markup.Number(o.Partition), numberOrDash(o.Committed), numberOrDash(o.End), lag})
 	}
-	return table("Offsets", "Nothing is committed, and nobody reads.", append(words("Topic"), numbers("Partition", "Committed", "End", "Lag")...), lines)
+	return table("Offsets", "No committed offsets or assigned partitions.",
+		append(textColumns("Topic"), numberColumns("Partition", "Committed offset", "End offset", "Lag")...), lines)
 }
 
 func rebalancesTable(all []admin.GroupRebalance) markup.Part {
@@ -138,6 +139,6 @@ func rebalancesTable(all []admin.GroupRebalance) markup.Part {
 	for _, r := range slices.Backward(all) {
 		lines = append(lines, []markup.Part{markup.Text(timeText(r.TimeMs)), markup.Text(r.Reason), markup.Number(r.Members), markup.Number(r.Epoch)})
 	}
-	return table("Why it has rebalanced, the newest first", "Its coordinator tells of none: brokers of kvorum's do.",
-		append(words("Time (UTC)", "Because"), numbers("Members", "Epoch")...), lines)
+	return table("Rebalances (latest first)", "The coordinator reported no rebalances. Only kvorum brokers report them.",
+		append(textColumns("Time (UTC)", "Reason"), numberColumns("Members", "Epoch")...), lines)
 }

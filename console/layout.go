@@ -7,19 +7,19 @@ import (
 	"kvorum/console/markup"
 )
 
-// sections are the entries of the navigation.
+// sections lists the navigation entries.
 var sections = []struct{ name, path string }{
 	{"Cluster", "/"}, {"Topics", "/topics"}, {"Groups", "/groups"}, {"Quorum", "/quorum"}, {"Security", "/security"}, {"Migration", "/migration"},
 }
 
-// icon is in the address itself: browsers ask for a file otherwise, with each visit.
+// icon is a data URL. Otherwise browsers would request a favicon file on every page view.
 const icon = "data:image/svg+xml,<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'><circle cx='8' cy='3.5' r='3' fill='%230b68cb'/>" +
 	"<circle cx='3.5' cy='12' r='3' fill='%2318794e'/><circle cx='12.5' cy='12' r='3' fill='%2318794e'/></svg>"
 
-// updating has an open page take only what is new: the focus stays, and what is unfolded.
-const updating = `{"includeIndicatorCSS":false,"morphIgnore":["data-htmx-powered","open"]}`
+// htmxConfig makes a refresh update only what changed, which preserves the focus and expanded sections.
+const htmxConfig = `{"includeIndicatorCSS":false,"morphIgnore":["data-htmx-powered","open"]}`
 
-// scriptsOf are those of a page, by the names of their files.
+// scriptsOf returns the script and stylesheet elements for the page at path.
 func scriptsOf(path string) (all markup.Parts) {
 	names := []string{"htmx.min", "live"}
 	if path == "/" {
@@ -45,16 +45,16 @@ func layout(r *http.Request, title, under string, content markup.Part) *markup.E
 		markup.El("head",
 			markup.El("meta", markup.A("charset", "utf-8")),
 			markup.El("meta", markup.A("name", "viewport"), markup.A("content", "width=device-width, initial-scale=1")),
-			markup.El("meta", markup.A("name", "htmx-config"), markup.A("content", updating)),
+			markup.El("meta", markup.A("name", "htmx-config"), markup.A("content", htmxConfig)),
 			markup.El("title", markup.Text(title+" · kvorum")),
 			markup.El("link", markup.A("rel", "stylesheet"), markup.Local("href", "/assets/style.css")),
 			markup.El("link", markup.A("rel", "icon"), markup.Local("href", icon)),
 			scriptsOf(r.URL.Path)),
 		markup.El("body",
-			markup.El("header", markup.El("a", markup.Class("skip"), markup.Local("href", "#main"), markup.Text("Skip to the content")),
+			markup.El("header", markup.El("a", markup.Class("skip"), markup.Local("href", "#main"), markup.Text("Skip to content")),
 				markup.El("strong", markup.Text("kvorum")),
-				markup.El("nav", markup.A("aria-label", "Pages"), links), whoIsThere(sessionOf(r.Context()))),
-			// Whoever does not see the page hears what it says anew about the state, and not all of it every few seconds.
+				markup.El("nav", markup.A("aria-label", "Pages"), links), userMenu(sessionOf(r.Context()))),
+			// Screen readers announce only status changes, rather than the whole page every few seconds.
 			markup.El("p", markup.A("id", "news"), markup.A("role", "status"), markup.Class("unseen")),
 			markup.El("p", markup.A("id", "late"), markup.A("role", "status")),
 			markup.El("main", markup.A("id", "main"), markup.A("tabindex", "-1"), heading(title), content)))
@@ -62,30 +62,30 @@ func layout(r *http.Request, title, under string, content markup.Part) *markup.E
 
 func heading(title string) markup.Part { return markup.El("h1", markup.Text(title)) }
 
-// column is one of a table; numbers stand at the right.
+// column is a table column. Numeric columns are right-aligned.
 type column struct {
 	name   string
 	number bool
 }
 
-func words(names ...string) (out []column) {
+func textColumns(names ...string) (out []column) {
 	for _, n := range names {
 		out = append(out, column{name: n})
 	}
 	return out
 }
 
-func numbers(names ...string) (out []column) {
+func numberColumns(names ...string) (out []column) {
 	for _, n := range names {
 		out = append(out, column{n, true})
 	}
 	return out
 }
 
-// role is said of the parts of a table, too: on a phone they are laid out as blocks, and browsers forget what they are.
+// role returns an ARIA role. Table elements need explicit roles, because browsers drop their semantics when the phone layout displays them as blocks.
 func role(name string) markup.Part { return markup.A("role", name) }
 
-// table has a row header in each row. Where there are no rows, empty says so.
+// table renders a table whose first column holds the row headers. If there are no rows, it shows the text empty instead.
 func table(caption, empty string, columns []column, rows [][]markup.Part) markup.Part {
 	if len(rows) == 0 {
 		return markup.Parts{markup.El("h2", markup.Text(caption)), markup.El("p", markup.Class("quiet"), markup.Text(empty))}
@@ -97,7 +97,7 @@ func table(caption, empty string, columns []column, rows [][]markup.Part) markup
 	for _, row := range rows {
 		var cells markup.Parts
 		for i, cell := range row {
-			label := markup.A("data-label", columns[i].name) // on a phone it stands beside the cell
+			label := markup.A("data-label", columns[i].name) // shown next to the cell on phones
 			if i == 0 {
 				cells = append(cells, markup.El("th", role("rowheader"), markup.A("scope", "row"), columns[i].class(), label, cell))
 			} else {
@@ -117,19 +117,19 @@ func (c column) class() markup.Part {
 	return markup.Parts{}
 }
 
-// field is one to fill in above a list. It shows what this visit asked for.
-func field(v *visit, label, name, hint string) markup.Part {
+// field renders a filter input, prefilled from the request's query.
+func field(v *pageRequest, label, name, hint string) markup.Part {
 	return markup.El("label", markup.Text(label), markup.El("input", markup.A("name", name), markup.A("value", v.URL.Query().Get(name)),
 		markup.A("placeholder", hint)))
 }
 
-// tick is one to tick above a list.
-func tick(v *visit, label, name string) markup.Part {
-	var ticked markup.Part
+// checkbox renders a filter checkbox.
+func checkbox(v *pageRequest, label, name string) markup.Part {
+	var checked markup.Part
 	if v.URL.Query().Get(name) != "" {
-		ticked = markup.A("checked", "")
+		checked = markup.A("checked", "")
 	}
-	return markup.El("label", markup.Class("tick"), markup.El("input", markup.A("type", "checkbox"), markup.A("name", name), markup.A("value", "1"), ticked),
+	return markup.El("label", markup.Class("tick"), markup.El("input", markup.A("type", "checkbox"), markup.A("name", name), markup.A("value", "1"), checked),
 		markup.Text(label))
 }
 
@@ -137,12 +137,12 @@ func link(text string, steps ...string) markup.Part {
 	return markup.El("a", markup.To(steps...), markup.Text(text))
 }
 
-// mark is a word that is seen at a glance: good, bad or quiet.
-func mark(kind, text string) markup.Part {
+// badge renders a status label. kind is the CSS class that sets its color, such as good, bad or quiet.
+func badge(kind, text string) markup.Part {
 	return markup.El("span", markup.Class("mark "+kind), markup.Text(text))
 }
 
-// size is a number of bytes for people.
+// size formats a number of bytes for display.
 func size(bytes int64) markup.Text {
 	if bytes < 0 {
 		return "-"
@@ -158,8 +158,8 @@ func size(bytes int64) markup.Text {
 	return markup.Text(strconv.FormatFloat(f, 'f', 1, 64) + " " + units[unit:unit+1] + "B")
 }
 
-// known is a number, or a dash for -1.
-func known(n int64) markup.Text {
+// numberOrDash formats a number, or a dash if it is negative (unknown).
+func numberOrDash(n int64) markup.Text {
 	if n < 0 {
 		return "-"
 	}

@@ -6,44 +6,45 @@ import (
 )
 
 const (
-	// leastLeft is how long a token has to hold while a page is open, until it asks anew; of short ones it is a fifth of their life.
-	leastLeft = streamLife + patience
-	// renewTime bounds the wait for the next token. The page that waits has patience beside it, and a node ends its answers after 30 s.
-	renewTime = 8 * time.Second
+	// renewMargin is the remaining lifetime at which a token is renewed. It covers an open page until its next reconnect. For short-lived tokens the
+	// margin is a fifth of the lifetime.
+	renewMargin = streamLifetime + pageTimeout
+	// renewTimeout limits the wait for a new token. The waiting page can then take another pageTimeout, and a node aborts responses after 30 s.
+	renewTimeout = 8 * time.Second
 )
 
-// lease is for how long somebody gets in by a token. Its times are of the calendar, which goes on while a machine sleeps. Its owner
-// has one renew it at a time.
+// lease tracks the validity of a token. It uses wall clock time, which keeps advancing while the machine is suspended. The owner must serialize
+// calls.
 type lease struct {
 	began  time.Time
 	life   time.Duration
-	failed time.Time // when the next token did not come last, and why
+	failed time.Time // time and error of the latest failed renewal
 	err    error
 }
 
-func leased(now time.Time, life time.Duration) lease { return lease{began: now.Round(0), life: life} }
+func newLease(now time.Time, life time.Duration) lease { return lease{began: now.Round(0), life: life} }
 
-// refused has the next token come at once, as the cluster does not take this one any more. One that is new would be followed by
-// others that it does not take either.
-func (l *lease) refused(now time.Time) {
-	if now.Sub(l.began) > streamLife {
+// rejected forces a renewal on next use, because the cluster no longer accepts the token. A recently issued token is not renewed, because the cluster
+// would reject its replacements too.
+func (l *lease) rejected(now time.Time) {
+	if now.Sub(l.began) > streamLifetime {
 		l.began = time.Time{}
 	}
 }
 
-// renew gets the next token when it is time. That there is none does not matter while the last one holds.
+// renew fetches a new token if the current one is about to expire. A failure is ignored while the current token is still valid.
 func (l *lease) renew(ctx context.Context, now time.Time, next func(context.Context) (life time.Duration, err error)) error {
 	left := l.life - now.Sub(l.began)
-	if left > min(leastLeft, l.life/5) {
+	if left > min(renewMargin, l.life/5) {
 		return nil
 	}
-	if l.err == nil || now.Sub(l.failed).Abs() > 2*renewTime { // else it was tried while this one waited, or just before
-		// Many providers take a refresh token once: who goes away meanwhile must not lose the next one.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewTime)
+	if l.err == nil || now.Sub(l.failed).Abs() > 2*renewTimeout { // Do not retry right after a failed attempt.
+		// Many providers accept a refresh token only once, so a client disconnect must not lose its replacement.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewTimeout)
 		defer cancel()
 		life, err := next(ctx)
 		if err == nil {
-			*l = leased(now, life)
+			*l = newLease(now, life)
 			return nil
 		}
 		l.failed, l.err = now.Round(0), err

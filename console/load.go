@@ -16,38 +16,36 @@ import (
 )
 
 const (
-	// moments are kept, one each samplePause: six hours, of large clusters more.
-	moments, samplePause = 720, 30 * time.Second
-	// Large clusters are asked less often, so that no more than one part in sampleShare of the time goes into it, but
-	// each maxSamplePause.
-	sampleShare, maxSamplePause = 200, 5 * time.Minute
-	// watchIdle is for how long the cluster is asked while nobody looks: as long as charts reach back.
-	watchIdle = moments * samplePause
+	// The console retains maxSamples samples, taken every sampleInterval. They cover six hours, or longer on large clusters.
+	maxSamples, sampleInterval = 720, 30 * time.Second
+	// Large clusters are sampled less often, so that sampling takes at most 1/sampleCostFactor of the time, but at least once per maxSampleInterval.
+	sampleCostFactor, maxSampleInterval = 200, 5 * time.Minute
+	// watchIdle is how long sampling continues after the last page view. It equals the time range of the charts.
+	watchIdle = maxSamples * sampleInterval
 )
 
-// moment is what the cluster did at a time.
-type moment struct {
+// sample is the cluster's activity at one point in time.
+type sample struct {
 	TimeMs int64 `json:"time_ms"`
-	// Written are records a second since the moment before, Lag those that groups have before them.
+	// Written is the records produced per second since the previous sample. Lag is the total lag of all groups.
 	Written float64 `json:"written_per_second"`
 	Lag     float64 `json:"lag"`
-	// AnswerMs is how long a broker took for a question that costs it nothing.
+	// AnswerMs is a broker's latency for a trivial request.
 	AnswerMs float64 `json:"answer_ms"`
-	// Node is there where a node has the console.
-	Node *nodeMoment `json:"node,omitempty"`
+	// Node is set if a node hosts the console.
+	Node *nodeSample `json:"node,omitempty"`
 }
 
-// past is what the cluster did in the last hours, the oldest first.
-type past struct {
+// chartHistory holds the samples of the last hours, oldest first.
+type chartHistory struct {
 	mu      sync.Mutex
 	last    *admin.Totals
-	served  *Served // until last
-	moments []moment
+	served  *Served // node statistics at the time of last
+	samples []sample
 }
 
-// add remembers a sample, and what the node has served, if there is one. The first one only says from where on things are
-// counted.
-func (p *past) add(l *admin.Totals, s *Served) {
+// add records a sample from the cluster's totals and, if s is not nil, the node's statistics. The first call only sets the baseline.
+func (p *chartHistory) add(l *admin.Totals, s *Served) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	before, served := p.last, p.served
@@ -56,40 +54,40 @@ func (p *past) add(l *admin.Totals, s *Served) {
 		return
 	}
 	took := l.Time.Sub(before.Time)
-	m := moment{
+	m := sample{
 		TimeMs: l.Time.UnixMilli(), Written: float64(written(before, l)) / took.Seconds(), Lag: float64(l.Lag),
 		AnswerMs: float64(l.Answer.Microseconds()) / 1000,
 	}
 	if s != nil && served != nil {
 		m.Node = s.since(served, took)
 	}
-	if len(p.moments) == moments {
-		p.moments = append(p.moments[:0], p.moments[1:]...)
+	if len(p.samples) == maxSamples {
+		p.samples = append(p.samples[:0], p.samples[1:]...)
 	}
-	p.moments = append(p.moments, m)
+	p.samples = append(p.samples, m)
 }
 
-// written is how many records came between two samples.
+// written returns the number of records produced between two samples.
 func written(before, now *admin.Totals) (n int64) {
 	for topic, end := range now.Ends {
-		if was, there := before.Ends[topic]; there { // one that was made or given back had its records before
+		if was, exists := before.Ends[topic]; exists { // A new or restored topic has no baseline.
 			n += max(0, end-was)
 		}
 	}
 	return n
 }
 
-func (p *past) all() []moment {
+func (p *chartHistory) all() []sample {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return append([]moment{}, p.moments...)
+	return append([]sample{}, p.samples...)
 }
 
-// Watch remembers what the cluster does, until ctx ends, while somebody has looked at it in the last hours. It asks as Access may,
-// or where people log in as Watcher. With ctx open pages are followed no longer.
+// Watch samples the cluster's activity until ctx is done, as long as the console was viewed within watchIdle. It connects with Access or, if Login is
+// set, with Watcher. When ctx is done, Watch also ends the update streams of open pages.
 func (c *Console) Watch(ctx context.Context) {
-	defer c.showings.end()
-	access := func() admin.Access { return c.reached(c.options.Access) }
+	defer c.livePages.end()
+	access := func() admin.Access { return c.withCurrentBrokers(c.options.Access) }
 	if len(c.options.Login) > 0 {
 		if c.options.Watcher == nil {
 			<-ctx.Done()
@@ -99,18 +97,18 @@ func (c *Console) Watch(ctx context.Context) {
 	}
 	for {
 		select {
-		case <-c.looked:
+		case <-c.viewed:
 		case <-ctx.Done():
 			return
 		}
 		for last := time.Now(); time.Since(last) < watchIdle; {
 			began := time.Now()
-			c.sample(ctx, access())
-			if !clock.Rest(ctx, min(max(samplePause, sampleShare*time.Since(began)), maxSamplePause)) {
+			c.collectSample(ctx, access())
+			if !clock.Rest(ctx, min(max(sampleInterval, sampleCostFactor*time.Since(began)), maxSampleInterval)) {
 				return
 			}
 			select {
-			case <-c.looked:
+			case <-c.viewed:
 				last = time.Now()
 			default:
 			}
@@ -118,8 +116,8 @@ func (c *Console) Watch(ctx context.Context) {
 	}
 }
 
-// sample adds to the past; there is a gap where nobody answers.
-func (c *Console) sample(ctx context.Context, access admin.Access) {
+// collectSample adds a sample to the history. If the cluster does not respond, the history has a gap.
+func (c *Console) collectSample(ctx context.Context, access admin.Access) {
 	cluster, err := admin.Connect(ctx, access)
 	if err != nil {
 		return
@@ -134,54 +132,54 @@ func (c *Console) sample(ctx context.Context, access admin.Access) {
 		s := c.options.Served()
 		served = &s
 	}
-	c.past.add(l, served)
+	c.chartHistory.add(l, served)
 }
 
-// watched is what a visit may know of the last hours: where people log in, only who may describe the cluster.
-func (v *visit) watched() []moment {
+// visibleSamples returns the samples that the user may see. If Login is set, that requires the DESCRIBE permission on the cluster.
+func (v *pageRequest) visibleSamples() []sample {
 	if len(v.options.Login) > 0 {
 		if may, err := v.cluster.May(v.ctx, kmsg.ACLOperationDescribe); err != nil || !may {
-			return []moment{}
+			return []sample{}
 		}
 	}
-	return v.past.all()
+	return v.chartHistory.all()
 }
 
-// loadPast is the past since ?since=, in milliseconds since 1970: charts that are open ask for what is new.
-func loadPast(v *visit) ([]moment, error) {
-	all, text := v.watched(), v.URL.Query().Get("since")
+// loadSamples returns the samples after ?since=, a Unix time in milliseconds. Open charts use it to fetch only new samples.
+func loadSamples(v *pageRequest) ([]sample, error) {
+	all, text := v.visibleSamples(), v.URL.Query().Get("since")
 	if text == "" {
 		return all, nil
 	}
 	since, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		return nil, badError{fmt.Errorf("since=%q is no time in milliseconds since 1970", text)}
+		return nil, badRequestError{fmt.Errorf("invalid since=%q: must be a Unix time in milliseconds", text)}
 	}
-	return slices.DeleteFunc(all, func(m moment) bool { return m.TimeMs <= since }), nil
+	return slices.DeleteFunc(all, func(m sample) bool { return m.TimeMs <= since }), nil
 }
 
-// graphsOf are those that there are values for.
-func graphsOf(all []moment) []graph {
-	if len(all) == 0 || slices.ContainsFunc(all, func(m moment) bool { return m.Node == nil }) {
+// graphsOf returns the graphs that the samples have values for.
+func graphsOf(all []sample) []graph {
+	if len(all) == 0 || slices.ContainsFunc(all, func(m sample) bool { return m.Node == nil }) {
 		return graphs
 	}
 	return slices.Concat(graphs, nodeGraphs)
 }
 
-func showPast(_ *visit, all []moment) markup.Part {
+func showSamples(_ *pageRequest, all []sample) markup.Part {
 	shown := graphsOf(all)
 	var lines [][]markup.Part
 	for i := len(all) - 1; i >= 0; i-- {
 		line := []markup.Part{markup.Text(timeText(all[i].TimeMs))}
 		for _, g := range shown {
-			line = append(line, markup.Text(short(g.value(&all[i]))))
+			line = append(line, markup.Text(formatValue(g.value(&all[i]))))
 		}
 		lines = append(lines, line)
 	}
-	columns := words("Time (UTC)")
+	columns := textColumns("Time (UTC)")
 	for _, g := range shown {
-		columns = append(columns, numbers(g.name+", "+g.unit)...)
+		columns = append(columns, numberColumns(g.name+", "+g.unit)...)
 	}
-	return table("What the cluster did, the newest first", "Nothing is known yet: it begins with the first visit. "+
-		"Where people log in, a node remembers it for those who may describe the cluster.", columns, lines)
+	return table("Cluster activity (latest first)", "No samples yet. Sampling starts with the first page view. If login is required, only a console on a node "+
+		"collects samples, and viewing them requires the DESCRIBE permission on the cluster.", columns, lines)
 }

@@ -17,26 +17,28 @@ import (
 
 const (
 	loginPath, logoutPath = "/login", "/logout"
-	// loginBytes bounds what is sent by who has not logged in.
+	// loginBytes limits the request body of an unauthenticated client.
 	loginBytes = 16 << 10
 )
 
-// takes reports whether people log in by a mechanism.
-func (c *Console) takes(mechanism string) bool { return slices.Contains(c.options.Login, mechanism) }
+// acceptsMechanism reports whether users can log in with a SASL mechanism.
+func (c *Console) acceptsMechanism(mechanism string) bool {
+	return slices.Contains(c.options.Login, mechanism)
+}
 
-// passwords are the mechanisms by which people log in with a password, the best first.
+// passwords returns the password-based login mechanisms, preferred first.
 func (c *Console) passwords() []string {
 	return slices.DeleteFunc(slices.Clone(c.options.Login), func(m string) bool { return m == config.OAuthBearer })
 }
 
-// as is the way to the cluster of somebody with a password; without a mechanism it is the first that people log in by.
-func (c *Console) as(mechanism, user, password string) (s session, err error) {
+// passwordSession returns a session for a user name and password. If mechanism is empty, the preferred mechanism is used.
+func (c *Console) passwordSession(mechanism, user, password string) (s session, err error) {
 	known := c.passwords()
 	if len(known) == 0 {
-		return s, errors.New("nobody logs in here by a password")
+		return s, errors.New("password login is not enabled")
 	}
 	if mechanism = cmp.Or(mechanism, known[0]); !slices.Contains(known, mechanism) {
-		return s, fmt.Errorf("nobody logs in here by %.50q: use one of %s", mechanism, strings.Join(known, ", "))
+		return s, fmt.Errorf("login mechanism %.50q is not enabled: use one of %s", mechanism, strings.Join(known, ", "))
 	}
 	s = session{user: user, access: c.options.Access}
 	if s.access.Security, err = s.access.Security.As(mechanism, user, password); err == nil && !c.options.AsNode {
@@ -45,14 +47,14 @@ func (c *Console) as(mechanism, user, password string) (s session, err error) {
 	return s, err
 }
 
-// logsIn reports whether somebody sends a form to log in. He may have logged in already, in another tab.
-func logsIn(r *http.Request) bool {
+// isLoginPost reports whether the request submits a login form. The user may already be logged in from another tab.
+func isLoginPost(r *http.Request) bool {
 	return r.Method == http.MethodPost && (r.URL.Path == loginPath || r.URL.Path == certificatePath)
 }
 
-// greet is for who has not logged in: the form, or what comes of it. That ends the login before, if there is one.
-func (c *Console) greet(w http.ResponseWriter, r *http.Request, before *session) {
-	if !logsIn(r) {
+// handleLogin shows the login form or processes its submission. A successful login ends the previous session, if any.
+func (c *Console) handleLogin(w http.ResponseWriter, r *http.Request, before *session) {
+	if !isLoginPost(r) {
 		c.showLogin(w, r, http.StatusForbidden, "")
 		return
 	}
@@ -61,7 +63,7 @@ func (c *Console) greet(w http.ResponseWriter, r *http.Request, before *session)
 		c.showLogin(w, r, http.StatusBadRequest, err.Error())
 		return
 	}
-	who, err := c.shown(r)
+	sess, err := c.authenticateForm(r)
 	if err != nil {
 		c.showLogin(w, r, http.StatusForbidden, err.Error())
 		return
@@ -69,35 +71,35 @@ func (c *Console) greet(w http.ResponseWriter, r *http.Request, before *session)
 	if before != nil {
 		c.end(r.Context(), before)
 	}
-	c.setCookie(w, r, c.sessions.begin(who, time.Now()).secret, cookieSeconds)
+	c.setCookie(w, r, c.sessions.begin(sess, time.Now()).secret, cookieSeconds)
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
-// shown is who has sent a form to log in, if the cluster lets him in.
-func (c *Console) shown(r *http.Request) (session, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
+// authenticateForm returns a session for a submitted login form, if the cluster accepts the credentials.
+func (c *Console) authenticateForm(r *http.Request) (session, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
 	if r = r.WithContext(ctx); r.URL.Path == certificatePath {
 		return c.byCertificate(r)
 	}
-	who, err := c.as(r.PostFormValue("mechanism"), r.PostFormValue("user"), r.PostFormValue("password"))
+	sess, err := c.passwordSession(r.PostFormValue("mechanism"), r.PostFormValue("user"), r.PostFormValue("password"))
 	if err == nil {
-		err = c.try(r, who.access)
+		err = c.verifyAccess(r, sess.access)
 	}
-	return who, err
+	return sess, err
 }
 
-// try logs in to the cluster once.
-func (c *Console) try(r *http.Request, access admin.Access) error {
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
+// verifyAccess checks credentials by connecting to the cluster once.
+func (c *Console) verifyAccess(r *http.Request, access admin.Access) error {
+	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
 	select {
-	case c.turns <- struct{}{}:
-		defer func() { <-c.turns }()
+	case c.loadSlots <- struct{}{}:
+		defer func() { <-c.loadSlots }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	cluster, err := admin.Connect(ctx, c.reached(access))
+	cluster, err := admin.Connect(ctx, c.withCurrentBrokers(access))
 	if err == nil {
 		cluster.Close()
 	}
@@ -105,29 +107,30 @@ func (c *Console) try(r *http.Request, access admin.Access) error {
 }
 
 func (c *Console) showLogin(w http.ResponseWriter, r *http.Request, status int, why string) {
-	if forProgram(r) {
-		c.fail(w, r, status, cmp.Or(why, c.howPrograms()))
+	if isAPIRequest(r) {
+		c.fail(w, r, status, cmp.Or(why, c.apiAuthHint()))
 		return
 	}
-	var said markup.Part
+	var alert markup.Part
 	if why != "" {
-		said = problem(why)
+		alert = problem(why)
 	}
 	write(w, status, layout(r, "Log in", "", markup.Parts{
-		said, markup.El("p", markup.Text("You log in as a user of the cluster, and see and do what that one may.")),
+		alert, markup.El("p", markup.Text("Log in as a cluster user. The console applies that user's permissions.")),
 		c.certificateForm(r), c.providerLink(), c.passwordForm(),
 	}))
 }
 
-// howPrograms says how a program logs in.
-func (c *Console) howPrograms() string {
+// apiAuthHint explains how an API client authenticates.
+func (c *Console) apiAuthHint() string {
 	switch {
-	case !c.takes(config.OAuthBearer):
-		return "log in by a name and a password of the cluster, as with curl -u"
+	case !c.acceptsMechanism(config.OAuthBearer):
+		return "authenticate with the user name and password of a cluster user, for example with curl -u"
 	case len(c.passwords()) == 0:
-		return "log in by a token of the cluster's OAuth provider, as Authorization: Bearer TOKEN"
+		return "authenticate with a token from the cluster's OAuth provider, sent as Authorization: Bearer TOKEN"
 	}
-	return "log in by a name and a password of the cluster, as with curl -u, or by a token of its OAuth provider, as Authorization: Bearer TOKEN"
+	return "authenticate with the user name and password of a cluster user, for example with curl -u, or with a token from the cluster's OAuth provider, sent " +
+		"as Authorization: Bearer TOKEN"
 }
 
 func (c *Console) passwordForm() markup.Part {
@@ -139,27 +142,27 @@ func (c *Console) passwordForm() markup.Part {
 		return markup.Parts{}
 	}
 	return markup.El("form", markup.A("method", "post"), markup.Local("action", loginPath),
-		markup.El("label", markup.Text("Name"), markup.El("input", markup.A("name", "user"), markup.A("autocomplete", "username"), markup.A("required", ""))),
+		markup.El("label", markup.Text("Username"), markup.El("input", markup.A("name", "user"), markup.A("autocomplete", "username"), markup.A("required", ""))),
 		markup.El("label", markup.Text("Password"), markup.El("input", markup.A("type", "password"), markup.A("name", "password"),
 			markup.A("autocomplete", "current-password"), markup.A("required", ""))),
 		markup.El("label", markup.Text("Mechanism"), markup.El("select", markup.A("name", "mechanism"), mechanisms)),
 		markup.El("button", markup.Text("Log in")))
 }
 
-// end ends a login, and what was given for it.
+// end ends a session and revokes its credential.
 func (c *Console) end(ctx context.Context, s *session) {
 	c.sessions.end(s)
-	if s.ticket != nil {
-		s.ticket.end(ctx)
+	if s.credential != nil {
+		s.credential.end(ctx)
 	}
 }
 
-// leave is for who logs out.
-func (c *Console) leave(w http.ResponseWriter, r *http.Request) {
+// logout handles the logout form.
+func (c *Console) logout(w http.ResponseWriter, r *http.Request) {
 	s := sessionOf(r.Context())
 	r.Body = http.MaxBytesReader(w, r.Body, loginBytes)
-	if s.user == "" || !s.sent(r.PostFormValue("form")) {
-		c.fail(w, r, http.StatusForbidden, "This form is not from this console, or older than your login: open the page anew.")
+	if s.user == "" || !s.validFormToken(r.PostFormValue("form")) {
+		c.fail(w, r, http.StatusForbidden, "This form is not from this console, or is from an earlier session. Reload the page.")
 		return
 	}
 	c.end(r.Context(), s)
@@ -167,8 +170,8 @@ func (c *Console) leave(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
-// whoIsThere is in the head of each page of somebody who has logged in.
-func whoIsThere(s *session) markup.Part {
+// userMenu renders the user name and logout button in the page header.
+func userMenu(s *session) markup.Part {
 	if s == nil || s.user == "" {
 		return markup.Parts{}
 	}
@@ -176,13 +179,13 @@ func whoIsThere(s *session) markup.Part {
 		markup.El("input", markup.A("type", "hidden"), markup.A("name", "form"), markup.A("value", s.formToken())), markup.El("button", markup.Text("Log out")))
 }
 
-// byPassword is who shows a name and a password with a request, as programs do; the cluster decides when it is asked.
+// byPassword returns a session for an API request with basic authentication. The cluster checks the credentials when the console connects.
 func (c *Console) byPassword(r *http.Request) *session {
 	user, password, ok := r.BasicAuth()
-	if !ok || !forProgram(r) {
+	if !ok || !isAPIRequest(r) {
 		return nil
 	}
-	s, err := c.as(r.Header.Get("Sasl-Mechanism"), user, password)
+	s, err := c.passwordSession(r.Header.Get("Sasl-Mechanism"), user, password)
 	if err != nil {
 		return nil
 	}

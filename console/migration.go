@@ -11,8 +11,8 @@ import (
 	"kvorum/migration/progress"
 )
 
-// migrating is where a migration from ZooKeeper stands; without Progress, Why there is none.
-type migrating struct {
+// migrationStatus is the status of a migration from ZooKeeper. If Progress is nil, Why gives the reason.
+type migrationStatus struct {
 	Progress *progress.Progress `json:"progress"`
 	Turn     string             `json:"turn,omitempty"`
 	Why      string             `json:"why,omitempty"`
@@ -20,7 +20,7 @@ type migrating struct {
 	onZooKeeper bool
 }
 
-func loadMigration(v *visit) (m migrating, _ error) {
+func loadMigration(v *pageRequest) (m migrationStatus, _ error) {
 	controllers, err := v.throughControllers()
 	if err == nil {
 		m.Progress, _, err = controllers.MigrationProgress(v.ctx)
@@ -34,85 +34,85 @@ func loadMigration(v *visit) (m migrating, _ error) {
 	return m, nil
 }
 
-// phase is a part of a migration: the driver's states in it, and the way back from there.
+// phase is a stage of a migration, with its driver states and its rollback procedure.
 type phase struct {
 	name, back string
 	states     []string
 }
 
 var phases = []phase{
-	{"The controllers are ready", "stop them: ZooKeeper is untouched", []string{"WAIT_FOR_CONTROLLER_QUORUM"}},
-	{"The brokers have registered", "stop the controllers: ZooKeeper is untouched", []string{"WAIT_FOR_BROKERS", "WAIT_FOR_START"}},
-	{"ZooKeeper's metadata is copied", "`kvorum migrate rollback`", []string{"BECOME_CONTROLLER", "ZK_MIGRATION", "SYNC_KRAFT_TO_ZK"}},
-	{"The brokers go over, one after the other", "`kvorum migrate rollback`, with all brokers in ZooKeeper mode", []string{"DUAL_WRITE"}},
-	{"ZooKeeper is no longer needed", "`kvorum migrate restore`, with everything stopped", []string{"KRAFT_MODE"}},
+	{"Controllers ready", "stop the controllers; ZooKeeper is unchanged", []string{"WAIT_FOR_CONTROLLER_QUORUM"}},
+	{"Brokers registered", "stop the controllers; ZooKeeper is unchanged", []string{"WAIT_FOR_BROKERS", "WAIT_FOR_START"}},
+	{"Metadata copied from ZooKeeper", "`kvorum migrate rollback`", []string{"BECOME_CONTROLLER", "ZK_MIGRATION", "SYNC_KRAFT_TO_ZK"}},
+	{"Rolling restart of brokers in KRaft mode", "`kvorum migrate rollback`, with all brokers in ZooKeeper mode", []string{"DUAL_WRITE"}},
+	{"Migration finalized", "`kvorum migrate restore`, with all nodes stopped", []string{"KRAFT_MODE"}},
 }
 
-func showMigration(_ *visit, m migrating) markup.Part {
+func showMigration(_ *pageRequest, m migrationStatus) markup.Part {
 	p := m.Progress
 	switch {
 	case p == nil && m.onZooKeeper:
 		return markup.Parts{state(markup.Text("This cluster runs on ZooKeeper.")),
-			markup.El("p", prose("`kvorum migrate plan` says what a migration would do, and changes nothing.")),
-			markup.El("p", prose("If one has begun, its controllers know how far it is, and the brokers do not know them: "+
-				"`kvorum console --bootstrap-controller HOST:PORT` names them."))}
+			markup.El("p", prose("`kvorum migrate plan` shows what a migration would do, without changing anything.")),
+			markup.El("p", prose("If a migration has started, only the controllers know its progress, and the brokers cannot supply their addresses. Specify them "+
+				"with `kvorum console --bootstrap-controller HOST:PORT`."))}
 	case p == nil:
-		return markup.Parts{state(markup.Text("No migration is under way.")),
-			markup.El("p", prose("It is for clusters that run on ZooKeeper: `kvorum migrate plan` says what it would do to one.")),
+		return markup.Parts{state(markup.Text("No migration is in progress.")),
+			markup.El("p", prose("Migration applies to clusters that run on ZooKeeper. `kvorum migrate plan` shows what it would do.")),
 			markup.El("p", markup.Class("quiet"), markup.Text(m.Why))}
 	}
-	how := markup.Parts{mark("lead", p.State)}
+	how := markup.Parts{badge("lead", p.State)}
 	if p.Reason != "" {
-		how = markup.Parts{mark("bad", p.State), markup.Text(p.Reason + ". ")}
+		how = markup.Parts{badge("bad", p.State), markup.Text(p.Reason + ". ")}
 	}
 	parts := markup.Parts{
-		state(how, markup.Text("The turn is "), prose(m.Turn), markup.Text(".")),
-		facts(fact{"In ZooKeeper mode", brokersIn(p.ZooKeeperMode)}, fact{"In KRaft mode", brokersIn(p.KRaftMode)},
-			fact{"Changes that ZooKeeper lacks", known(p.Lag)}, fact{"Metadata log", markup.Text(p.Log)}),
+		state(how, markup.Text("Next step: "), prose(m.Turn), markup.Text(".")),
+		stats(stat{"In ZooKeeper mode", brokersIn(p.ZooKeeperMode)}, stat{"In KRaft mode", brokersIn(p.KRaftMode)},
+			stat{"ZooKeeper write-behind lag", numberOrDash(p.Lag)}, stat{"Metadata log", markup.Text(p.Log)}),
 	}
 	if p.Error != "" {
-		parts = append(parts, problem("The last step failed, and is tried again: "+p.Error))
+		parts = append(parts, problem("The last step failed and will be retried: "+p.Error))
 	}
 	if p.Action != "" {
-		parts = append(parts, markup.El("p", markup.Text("The controllers' step is: "+p.Action+", since "+timeText(p.SinceMs)+" UTC.")))
+		parts = append(parts, markup.El("p", markup.Text("Current controller action: "+p.Action+", since "+timeText(p.SinceMs)+" UTC.")))
 	}
-	// Only now the controllers are asked again and again: Apache's complain in their log of each such question.
-	return append(parts, phasesTable(p), toldTable(p), following)
+	// Refresh only while a migration is in progress, because Apache Kafka controllers log a complaint for each progress request.
+	return append(parts, phasesTable(p), propagationTable(p), followMarker)
 }
 
 func phasesTable(p *progress.Progress) markup.Part {
 	now := slices.IndexFunc(phases, func(one phase) bool { return slices.Contains(one.states, p.State) })
 	var lines [][]markup.Part
 	for i, one := range phases {
-		how := mark("quiet", "later")
+		how := badge("quiet", "pending")
 		switch {
 		case now < 0:
-			how = mark("quiet", "-") // it has stopped, or goes back
+			how = badge("quiet", "-") // stopped or rolling back
 		case i < now, i == now && p.Over():
-			how = mark("good", "done")
+			how = badge("good", "done")
 		case i == now:
-			how = mark("lead", "now")
+			how = badge("lead", "current")
 		}
 		lines = append(lines, []markup.Part{markup.Text(one.name), how, prose(one.back)})
 	}
-	return table("Phases", "", words("Phase", "State", "The way back"), lines)
+	return table("Phases", "", textColumns("Phase", "State", "Rollback"), lines)
 }
 
-// toldTable is what brokers in ZooKeeper mode do not know yet.
-func toldTable(p *progress.Progress) markup.Part {
+// propagationTable renders how far metadata has been propagated to each broker in ZooKeeper mode.
+func propagationTable(p *progress.Progress) markup.Part {
 	var lines [][]markup.Part
 	for _, b := range p.Told {
-		how := mark("good", "knows all")
+		how := badge("good", "up to date")
 		switch {
 		case b.Error != "":
-			how = mark("bad", b.Error)
+			how = badge("bad", b.Error)
 		case b.Lag > 0:
-			how = mark("warn", string(grouped(b.Lag))+" behind")
+			how = badge("warn", string(grouped(b.Lag))+" behind")
 		}
-		lines = append(lines, []markup.Part{markup.Number(b.Broker), how, markup.Text(b.Address), known(int64(b.Offset))})
+		lines = append(lines, []markup.Part{markup.Number(b.Broker), how, markup.Text(b.Address), numberOrDash(int64(b.Offset))})
 	}
-	return table("Brokers in ZooKeeper mode", "There are none that the controllers tell of the metadata.",
-		append(words("Broker", "State", "Address"), numbers("Told up to")...), lines)
+	return table("Brokers in ZooKeeper mode", "The controllers are not sending metadata to any broker in ZooKeeper mode.",
+		append(textColumns("Broker", "State", "Address"), numberColumns("Metadata offset")...), lines)
 }
 
 func brokersIn[T ~int32](ids []T) markup.Text {
@@ -122,8 +122,8 @@ func brokersIn[T ~int32](ids []T) markup.Text {
 	return markup.Text(strings.ReplaceAll(progress.List(ids), ",", ", "))
 }
 
-// throughControllers is the access to the controllers: at the addresses in the options, or else through the brokers.
-func (v *visit) throughControllers() (admin.Access, error) {
+// throughControllers returns the access to the controllers. It uses the addresses in the options, or else discovers them through the brokers.
+func (v *pageRequest) throughControllers() (admin.Access, error) {
 	security, err := v.controllers()
 	if err != nil {
 		return admin.Access{}, err

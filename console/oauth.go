@@ -24,143 +24,142 @@ import (
 )
 
 const (
-	// goPath leads to the provider, backPath from there: it has to know that address.
-	goPath, backPath = "/login/provider", "/login/callback"
-	// wayCookieSeconds is how long somebody may take at the provider.
-	wayCookieSeconds = 15 * 60
-	// maxWays is how many logins a browser may have begun, in several tabs; the last ones count.
-	maxWays = 5
+	// providerPath redirects to the OAuth provider, and callbackPath receives the redirect back. The callback URL must be registered with the provider.
+	providerPath, callbackPath = "/login/provider", "/login/callback"
+	// flowCookieSeconds is how long a user may take to log in at the provider.
+	flowCookieSeconds = 15 * 60
+	// maxFlows limits the pending login flows of a browser, across tabs. The latest ones are retained.
+	maxFlows = 5
 )
 
-// wayCookie names what a browser keeps while it is at the provider.
-func (c *Console) wayCookie() string { return c.cookie + "-way" }
+// flowCookie returns the name of the cookie that holds a browser's pending login flows.
+func (c *Console) flowCookie() string { return c.cookie + "-way" }
 
-// waysOf are the logins that a browser has begun, the last one last.
-func (c *Console) waysOf(r *http.Request) []string {
-	cookie, err := r.Cookie(c.wayCookie())
+// pendingFlows returns the IDs of a browser's pending login flows, oldest first.
+func (c *Console) pendingFlows(r *http.Request) []string {
+	cookie, err := r.Cookie(c.flowCookie())
 	if err != nil {
 		return nil
 	}
 	return strings.Split(cookie.Value, ".")
 }
 
-// secretsOf are those of a login, made from what its browser keeps, so that this console need not remember who is on the way.
-func (c *Console) secretsOf(way string) oidc.Secrets {
+// secretsOf derives the secrets of a login flow from its ID, which the browser holds, so that the console stores no state for pending logins.
+func (c *Console) secretsOf(flow string) oidc.Secrets {
 	of := func(what string) string {
 		mac := hmac.New(sha256.New, []byte(c.token))
-		mac.Write([]byte(what + way))
+		mac.Write([]byte(what + flow))
 		return hex.EncodeToString(mac.Sum(nil))
 	}
 	return oidc.Secrets{State: of("state"), Nonce: of("nonce"), Verifier: of("verifier")}
 }
 
-// back is the address to which the provider sends browsers back: the one by which this one has come.
-func back(r *http.Request) string {
+// callbackURL returns the redirect URL for the provider, based on the host that the browser used.
+func callbackURL(r *http.Request) string {
 	if r.TLS != nil {
-		return "https://" + r.Host + backPath
+		return "https://" + r.Host + callbackPath
 	}
-	return "http://" + r.Host + backPath
+	return "http://" + r.Host + callbackPath
 }
 
-// atProvider is for who logs in by the provider: on the way there, or back. It reports whether the request was of that.
-func (c *Console) atProvider(w http.ResponseWriter, r *http.Request) bool {
-	if c.options.OAuth == nil || r.Method != http.MethodGet || r.URL.Path != goPath && r.URL.Path != backPath {
+// handleOAuth handles the redirect to the provider and the callback. It reports whether the request was one of the two.
+func (c *Console) handleOAuth(w http.ResponseWriter, r *http.Request) bool {
+	if c.options.OAuth == nil || r.Method != http.MethodGet || r.URL.Path != providerPath && r.URL.Path != callbackPath {
 		return false
 	}
-	if !c.takes(config.OAuthBearer) {
-		c.showLogin(w, r, http.StatusForbidden, "The brokers have no listener with TLS that takes the provider's tokens: "+
-			"add OAUTHBEARER to its sasl.enabled.mechanisms.")
+	if !c.acceptsMechanism(config.OAuthBearer) {
+		c.showLogin(w, r, http.StatusForbidden, "No TLS listener on the brokers accepts OAuth tokens. Add OAUTHBEARER to the listener's sasl.enabled.mechanisms.")
 		return true
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
-	if r = r.WithContext(ctx); r.URL.Path == goPath {
-		c.sendToProvider(w, r)
+	if r = r.WithContext(ctx); r.URL.Path == providerPath {
+		c.redirectToProvider(w, r)
 	} else {
-		c.takeFromProvider(w, r)
+		c.handleCallback(w, r)
 	}
 	return true
 }
 
-func (c *Console) sendToProvider(w http.ResponseWriter, r *http.Request) {
-	way := rand.Text()
-	address, err := c.options.OAuth.Begin(r.Context(), back(r), c.secretsOf(way))
+func (c *Console) redirectToProvider(w http.ResponseWriter, r *http.Request) {
+	flow := rand.Text()
+	address, err := c.options.OAuth.Begin(r.Context(), callbackURL(r), c.secretsOf(flow))
 	if err != nil {
 		c.showLogin(w, r, http.StatusBadGateway, err.Error())
 		return
 	}
-	ways := append(c.waysOf(r), way)
-	c.setWays(w, r, ways[max(0, len(ways)-maxWays):])
+	flows := append(c.pendingFlows(r), flow)
+	c.setFlows(w, r, flows[max(0, len(flows)-maxFlows):])
 	http.Redirect(w, r, address, http.StatusSeeOther)
 }
 
-func (c *Console) takeFromProvider(w http.ResponseWriter, r *http.Request) {
-	way, err := c.wayBack(r)
+func (c *Console) handleCallback(w http.ResponseWriter, r *http.Request) {
+	flow, err := c.callbackFlow(r)
 	if err != nil {
 		c.showLogin(w, r, http.StatusForbidden, err.Error())
 		return
 	}
-	c.setWays(w, r, slices.DeleteFunc(c.waysOf(r), func(other string) bool { return other == way }))
-	who, err := c.fromProvider(r, c.secretsOf(way))
+	c.setFlows(w, r, slices.DeleteFunc(c.pendingFlows(r), func(other string) bool { return other == flow }))
+	sess, err := c.fromProvider(r, c.secretsOf(flow))
 	if err != nil {
 		c.showLogin(w, r, http.StatusForbidden, err.Error())
 		return
 	}
-	c.setCookie(w, r, c.sessions.begin(who, time.Now()).secret, cookieSeconds)
-	// A redirect would still come from the provider's site, for which browsers keep the cookie back.
+	c.setCookie(w, r, c.sessions.begin(sess, time.Now()).secret, cookieSeconds)
+	// A redirect would still count as a cross-site request, for which browsers withhold the session cookie.
 	w.Header().Set("Refresh", "0; url=/")
-	write(w, http.StatusOK, layout(r, "You are logged in", "", markup.El("p", markup.El("a", markup.Local("href", "/"), markup.Text("Go on")))))
+	write(w, http.StatusOK, layout(r, "You are logged in", "", markup.El("p", markup.El("a", markup.Local("href", "/"), markup.Text("Continue")))))
 }
 
-func (c *Console) setWays(w http.ResponseWriter, r *http.Request, ways []string) {
-	seconds := wayCookieSeconds
-	if len(ways) == 0 {
+func (c *Console) setFlows(w http.ResponseWriter, r *http.Request, flows []string) {
+	seconds := flowCookieSeconds
+	if len(flows) == 0 {
 		seconds = -1
 	}
 	http.SetCookie(w, &http.Cookie{
-		Name: c.wayCookie(), Value: strings.Join(ways, "."), Path: "/login/", MaxAge: seconds, HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteLaxMode,
+		Name: c.flowCookie(), Value: strings.Join(flows, "."), Path: "/login/", MaxAge: seconds, HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteLaxMode,
 	})
 }
 
-// wayBack is the login to which a browser brings the answer.
-func (c *Console) wayBack(r *http.Request) (string, error) {
-	ways, state := c.waysOf(r), []byte(r.URL.Query().Get("state"))
-	i := slices.IndexFunc(ways, func(way string) bool { return hmac.Equal(state, []byte(c.secretsOf(way).State)) })
+// callbackFlow returns the pending login flow that matches the callback's state parameter.
+func (c *Console) callbackFlow(r *http.Request) (string, error) {
+	flows, state := c.pendingFlows(r), []byte(r.URL.Query().Get("state"))
+	i := slices.IndexFunc(flows, func(flow string) bool { return hmac.Equal(state, []byte(c.secretsOf(flow).State)) })
 	switch {
 	case i >= 0:
-		return ways[i], nil
-	case len(ways) == 0:
-		return "", errors.New("this login has begun in another browser, or too long ago, or is over: begin anew")
+		return flows[i], nil
+	case len(flows) == 0:
+		return "", errors.New("this login was started in another browser, has expired or is already complete: log in again")
 	}
-	return "", errors.New("this is the answer to another login: begin anew")
+	return "", errors.New("this response belongs to another login attempt: log in again")
 }
 
-// fromProvider is who comes back from the provider, if the cluster lets them in.
+// fromProvider returns a session for a user returning from the provider, if the cluster accepts the user's token.
 func (c *Console) fromProvider(r *http.Request, secrets oidc.Secrets) (session, error) {
 	q := r.URL.Query()
 	if refused := q.Get("error"); refused != "" {
-		return session{}, fmt.Errorf("the provider does not let you in: %.100s %.300s", refused, q.Get("error_description"))
+		return session{}, fmt.Errorf("the OAuth provider denied the login: %.100s %.300s", refused, q.Get("error_description"))
 	}
-	grant, user, err := c.options.OAuth.End(r.Context(), back(r), q.Get("code"), secrets)
+	grant, user, err := c.options.OAuth.End(r.Context(), callbackURL(r), q.Get("code"), secrets)
 	if err != nil {
 		return session{}, err
 	}
-	s := c.bearing(newTokens(c.options.OAuth, grant, time.Now()))
+	s := c.bearerSession(newTokens(c.options.OAuth, grant, time.Now()))
 	s.user = user
-	switch err = c.try(r, s.access); {
+	switch err = c.verifyAccess(r, s.access); {
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
-		err = fmt.Errorf("the provider has let you in, and the brokers take no tokens of its: they need OAUTHBEARER in "+
-			"sasl.enabled.mechanisms of the listener that this console enters by (%w)", err)
+		err = fmt.Errorf("the OAuth login succeeded, but the brokers do not accept OAuth tokens: add OAUTHBEARER to sasl.enabled.mechanisms of the listener that "+
+			"this console connects to (%w)", err)
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		err = fmt.Errorf("the provider has let you in, and the brokers do not take this token of its. Their log says why: it may lack the claim "+
-			"that names you (sasl.oauthbearer.sub.claim.name), or their audience, for which the console has to ask by another scope (%w)", err)
+		err = fmt.Errorf("the OAuth login succeeded, but the brokers rejected the token; see the broker log for the reason. The token may lack the claim with "+
+			"the user name (sasl.oauthbearer.sub.claim.name), or the brokers' audience, for which the console must request another scope (%w)", err)
 	}
 	return s, err
 }
 
-// bearing is the way to the cluster of somebody with a token.
-func (c *Console) bearing(t *tokens) session {
-	s := session{ticket: t, access: c.options.Access}
+// bearerSession returns a session that authenticates with an OAuth token.
+func (c *Console) bearerSession(t *tokens) session {
+	s := session{credential: t, access: c.options.Access}
 	s.access.Security = s.access.Security.Bearer(t.access)
 	if !c.options.AsNode {
 		s.controllers = c.options.ControllerSecurity.Bearer(t.access)
@@ -168,17 +167,17 @@ func (c *Console) bearing(t *tokens) session {
 	return s
 }
 
-// byToken is who shows a token of the provider's with a request, as programs do; the cluster decides when it is asked.
+// byToken returns a session for an API request with an OAuth bearer token. The cluster checks the token when the console connects.
 func (c *Console) byToken(r *http.Request) *session {
 	token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	if !ok || !forProgram(r) || !c.takes(config.OAuthBearer) {
+	if !ok || !isAPIRequest(r) || !c.acceptsMechanism(config.OAuthBearer) {
 		return nil
 	}
-	s := c.bearing(newTokens(nil, &login.Grant{Access: token}, time.Now()))
+	s := c.bearerSession(newTokens(nil, &login.Grant{Access: token}, time.Now()))
 	return &s
 }
 
-// tokens are those of somebody who has logged in by the provider.
+// tokens holds the OAuth tokens of a session.
 type tokens struct {
 	provider *oidc.Provider
 	mu       sync.Mutex
@@ -187,7 +186,7 @@ type tokens struct {
 }
 
 func newTokens(provider *oidc.Provider, grant *login.Grant, now time.Time) *tokens {
-	return &tokens{provider: provider, grant: grant, lease: leased(now, grant.Life)}
+	return &tokens{provider: provider, grant: grant, lease: newLease(now, grant.Life)}
 }
 
 func (t *tokens) access() string {
@@ -196,49 +195,49 @@ func (t *tokens) access() string {
 	return t.grant.Access
 }
 
-// errLoginOver is said to who has to log in again.
-var errLoginOver = errors.New("your login has ended")
+// errSessionExpired indicates that the user must log in again.
+var errSessionExpired = errors.New("your session has expired")
 
-// renew implements ticket.
+// renew implements credential.
 func (t *tokens) renew(ctx context.Context, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.grant.Life == 0 && !t.lease.began.IsZero() { // nobody has said when it ends, and the cluster has not refused it
+	if t.grant.Life == 0 && !t.lease.began.IsZero() { // The expiry is unknown, and the cluster has not rejected the token.
 		return nil
 	}
 	return t.lease.renew(ctx, now, t.next)
 }
 
-// refused implements ticket.
-func (t *tokens) refused(now time.Time) {
+// rejected implements credential.
+func (t *tokens) rejected(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.lease.refused(now)
+	t.lease.rejected(now)
 }
 
 func (t *tokens) next(ctx context.Context) (life time.Duration, err error) {
 	if t.grant.Refresh == "" {
-		return 0, errLoginOver
+		return 0, errSessionExpired
 	}
 	next, err := t.provider.Refresh(ctx, t.grant.Refresh)
 	refused := (*login.Refusal)(nil)
 	switch {
 	case errors.As(err, &refused):
-		return 0, fmt.Errorf("%w: %w", errLoginOver, err)
+		return 0, fmt.Errorf("%w: %w", errSessionExpired, err)
 	case err != nil:
-		return 0, fmt.Errorf("your login cannot be renewed now: %w", err)
+		return 0, fmt.Errorf("your session cannot be renewed right now: %w", err)
 	}
 	t.grant = next
 	return next.Life, nil
 }
 
-// end implements ticket. The login at the provider is not the console's to end.
+// end implements credential. The console does not end the user's session at the provider.
 func (t *tokens) end(context.Context) {}
 
-// providerLink leads to the provider, if people log in there.
+// providerLink renders the link to the OAuth provider, if one is configured.
 func (c *Console) providerLink() markup.Part {
 	if c.options.OAuth == nil {
 		return markup.Parts{}
 	}
-	return markup.El("p", markup.El("a", markup.Local("href", goPath), markup.Text("Log in with "+cmp.Or(c.options.OAuth.Name(), "the provider"))))
+	return markup.El("p", markup.El("a", markup.Local("href", providerPath), markup.Text("Log in with "+cmp.Or(c.options.OAuth.Name(), "the OAuth provider"))))
 }

@@ -19,8 +19,8 @@ import (
 	"kvorum/security/oidc"
 )
 
-// provided starts a console whose people log in by a provider, for a cluster that takes its tokens.
-func provided(t *testing.T, p *testoauth.Provider, more ...kvorumtest.Option) *httptest.Server {
+// startOAuth starts a cluster that accepts the provider's tokens, and a console with OAuth login.
+func startOAuth(t *testing.T, p *testoauth.Provider, more ...kvorumtest.Option) *httptest.Server {
 	t.Helper()
 	const node = `PlainLoginModule required username="node" password="n" user_node="n";`
 	brokers := kvorumtest.Start(t, append(more, kvorumtest.Property("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT"),
@@ -31,10 +31,10 @@ func provided(t *testing.T, p *testoauth.Provider, more ...kvorumtest.Option) *h
 		kvorumtest.Property("sasl.oauthbearer.expected.audience", testoauth.Audience),
 		kvorumtest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
 		kvorumtest.Property("super.users", "User:node;User:boss"))...)
-	return console(t, p, brokers, config.OAuthBearer)
+	return startConsole(t, p, brokers, config.OAuthBearer)
 }
 
-func console(t *testing.T, p *testoauth.Provider, brokers string, mechanisms ...string) *httptest.Server {
+func startConsole(t *testing.T, p *testoauth.Provider, brokers string, mechanisms ...string) *httptest.Server {
 	t.Helper()
 	provider, err := oidc.New(oidc.Settings{Issuer: p.URL, Client: testoauth.Console})
 	if err != nil {
@@ -47,24 +47,24 @@ func console(t *testing.T, p *testoauth.Provider, brokers string, mechanisms ...
 	return s
 }
 
-// visitor is a browser.
-type visitor struct {
+// browser is an HTTP client with a cookie jar.
+type browser struct {
 	*testing.T
 	http.Client
 	console string
 }
 
-func visits(t *testing.T, s *httptest.Server) *visitor {
+func newBrowser(t *testing.T, s *httptest.Server) *browser {
 	t.Helper()
 	jar, err := cookiejar.New(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &visitor{t, http.Client{Jar: jar}, s.URL}
+	return &browser{t, http.Client{Jar: jar}, s.URL}
 }
 
-// at is a page's address.
-func (v *visitor) at(path string) *url.URL {
+// at returns the URL of a page.
+func (v *browser) at(path string) *url.URL {
 	v.Helper()
 	u, err := url.Parse(v.console + path)
 	if err != nil {
@@ -73,7 +73,7 @@ func (v *visitor) at(path string) *url.URL {
 	return u
 }
 
-func (v *visitor) asks(method, address string, form url.Values) (int, string) {
+func (v *browser) request(method, address string, form url.Values) (int, string) {
 	v.Helper()
 	req, err := http.NewRequestWithContext(v.Context(), method, address, strings.NewReader(form.Encode()))
 	if err != nil {
@@ -92,88 +92,90 @@ func (v *visitor) asks(method, address string, form url.Values) (int, string) {
 	return resp.StatusCode, resp.Request.URL.String() + "\n" + string(text)
 }
 
-// logsIn goes to the provider, and comes back as a user; "" is somebody whom it does not let in.
-func (v *visitor) logsIn(user string) (int, string) {
+// logIn logs in at the provider as user and follows the callback. The provider denies the user "".
+func (v *browser) logIn(user string) (int, string) {
 	v.Helper()
-	status, page := v.asks(http.MethodGet, v.console+goPath, nil)
+	status, page := v.request(http.MethodGet, v.console+providerPath, nil)
 	if status != http.StatusOK {
 		return status, page
 	}
 	at, _, _ := strings.Cut(page, "\n")
-	return v.asks(http.MethodPost, at, url.Values{"user": {user}})
+	return v.request(http.MethodPost, at, url.Values{"user": {user}})
 }
 
-// TestLoginByAProvider: the cluster decides by the token what each sees and does, with a browser and without.
-func TestLoginByAProvider(t *testing.T) {
+// TestOAuthLogin checks that the cluster authorizes each user by their token, for both browsers and API clients.
+func TestOAuthLogin(t *testing.T) {
 	p := testoauth.New(t, time.Hour)
-	s := provided(t, p)
+	s := startOAuth(t, p)
 	for user, want := range map[string]int{"boss": http.StatusOK, "anna": http.StatusForbidden} {
-		v := visits(t, s)
-		if status, page := v.asks(http.MethodGet, s.URL+"/topics", nil); status != http.StatusForbidden || !strings.Contains(page, goPath) {
+		v := newBrowser(t, s)
+		if status, page := v.request(http.MethodGet, s.URL+"/topics", nil); status != http.StatusForbidden || !strings.Contains(page, providerPath) {
 			t.Fatalf("before the login: %d %s", status, page)
 		}
-		if status, page := v.logsIn(user); status != http.StatusOK || !strings.Contains(page, "You are logged in") {
+		if status, page := v.logIn(user); status != http.StatusOK || !strings.Contains(page, "You are logged in") {
 			t.Fatalf("%s logs in: %d %s", user, status, page)
 		}
-		if _, page := v.asks(http.MethodGet, s.URL+"/topics", nil); !strings.Contains(page, "<span>"+user) {
-			t.Errorf("%s is not named: %s", user, page)
+		if _, page := v.request(http.MethodGet, s.URL+"/topics", nil); !strings.Contains(page, "<span>"+user) {
+			t.Errorf("the page does not show user %s: %s", user, page)
 		}
-		// The status is sent before the answer of the cluster, where that takes a while.
-		if _, page := v.asks(http.MethodGet, s.URL+"/", nil); strings.Contains(page, "topics and groups have what you may see") != (want != http.StatusOK) {
-			t.Errorf("%s comes to the first page: %s", user, page)
+		// Check the content, because a slow page sends its status before the cluster responds.
+		if _,
+			page := v.request(http.MethodGet, s.URL+"/", nil); strings.Contains(page,
+			"the Topics and Groups pages list what you can access") != (want != http.StatusOK) {
+			t.Errorf("%s opens the overview: %s", user, page)
 		}
-		if status, text := v.asks(http.MethodPost, s.URL+"/api/v1/topics", url.Values{"name": {"orders"}}); status != want {
-			t.Errorf("%s creates a topic: %d, not %d: %s", user, status, want, text)
+		if status, text := v.request(http.MethodPost, s.URL+"/api/v1/topics", url.Values{"name": {"orders"}}); status != want {
+			t.Errorf("%s creates a topic: got status %d, want %d: %s", user, status, want, text)
 		}
 		token := p.Sign(user, map[string]any{"iss": p.URL})
 		if status, text := get(t, s, "/api/v1/quorum/changes", token); status != want {
-			t.Errorf("a program with the token of %s: %d, not %d: %s", user, status, want, text)
+			t.Errorf("API request with the token of %s: got status %d, want %d: %s", user, status, want, text)
 		}
 	}
 	if status, text := get(t, s, "/api/v1/topics", "made.up.token"); status != http.StatusForbidden {
-		t.Errorf("a token that nobody gave: %d %s", status, text)
+		t.Errorf("forged token: %d %s", status, text)
 	}
 }
 
-// TestLoginByAProviderThatFails: who does not get in is told why.
-func TestLoginByAProviderThatFails(t *testing.T) {
+// TestOAuthLoginFailures checks that a failed login shows the reason.
+func TestOAuthLoginFailures(t *testing.T) {
 	p := testoauth.New(t, time.Hour)
-	s := provided(t, p)
-	if status, page := visits(t, s).logsIn(""); status != http.StatusForbidden || !strings.Contains(page, "nobody is there") {
-		t.Errorf("whom the provider refuses: %d %s", status, page)
+	s := startOAuth(t, p)
+	if status, page := newBrowser(t, s).logIn(""); status != http.StatusForbidden || !strings.Contains(page, "nobody is there") {
+		t.Errorf("user denied by the provider: %d %s", status, page)
 	}
-	v := visits(t, s)
-	_, page := v.asks(http.MethodGet, s.URL+goPath, nil)
+	v := newBrowser(t, s)
+	_, page := v.request(http.MethodGet, s.URL+providerPath, nil)
 	at, _, _ := strings.Cut(page, "\n")
 	boss := url.Values{"user": {"boss"}}
-	if status, page := visits(t, s).asks(http.MethodPost, at, boss); status != http.StatusForbidden || !strings.Contains(page, "another browser") {
-		t.Errorf("in another browser than it has begun: %d %s", status, page)
+	if status, page := newBrowser(t, s).request(http.MethodPost, at, boss); status != http.StatusForbidden || !strings.Contains(page, "another browser") {
+		t.Errorf("callback in another browser: %d %s", status, page)
 	}
-	v.asks(http.MethodGet, s.URL+goPath, nil) // in another tab
-	if status, page := v.asks(http.MethodPost, at, boss); status != http.StatusOK || !strings.Contains(page, "You are logged in") {
+	v.request(http.MethodGet, s.URL+providerPath, nil) // in another tab
+	if status, page := v.request(http.MethodPost, at, boss); status != http.StatusOK || !strings.Contains(page, "You are logged in") {
 		t.Errorf("the first of two logins in a browser: %d %s", status, page)
 	}
-	if status, page := v.asks(http.MethodPost, at, boss); status != http.StatusForbidden || !strings.Contains(page, "another login") {
-		t.Errorf("the answer to a login that is over: %d %s", status, page)
+	if status, page := v.request(http.MethodPost, at, boss); status != http.StatusForbidden || !strings.Contains(page, "another login") {
+		t.Errorf("callback for a completed login: %d %s", status, page)
 	}
 	p.Break(true)
-	if status, page := v.logsIn("boss"); status != http.StatusForbidden && status != http.StatusBadGateway || !strings.Contains(page, "answers 503") {
-		t.Errorf("the provider is away: %d %s", status, page)
+	if status, page := v.logIn("boss"); status != http.StatusForbidden && status != http.StatusBadGateway || !strings.Contains(page, "answers 503") {
+		t.Errorf("provider unavailable: %d %s", status, page)
 	}
 	p.Break(false)
-	s = console(t, p, kvorumtest.Start(t, kvorumtest.Property("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
+	s = startConsole(t, p, kvorumtest.Start(t, kvorumtest.Property("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
 		kvorumtest.Property("sasl.enabled.mechanisms", "PLAIN"), kvorumtest.Property("sasl.mechanism.inter.broker.protocol", "PLAIN"),
 		kvorumtest.Property("listener.name.plaintext.plain.sasl.jaas.config", `PlainLoginModule required username="n" password="n" user_n="n";`)), config.OAuthBearer)
-	if status, page := visits(t, s).logsIn("boss"); status != http.StatusForbidden || !strings.Contains(page, "brokers take no tokens") {
-		t.Errorf("brokers that take no tokens: %d %s", status, page)
+	if status, page := newBrowser(t, s).logIn("boss"); status != http.StatusForbidden || !strings.Contains(page, "brokers do not accept OAuth tokens") {
+		t.Errorf("brokers without OAUTHBEARER: %d %s", status, page)
 	}
-	s = provided(t, p, kvorumtest.Property("sasl.oauthbearer.sub.claim.name", "email")) // as for Dex, which gives that for the scope email
-	if status, page := visits(t, s).logsIn("boss"); status != http.StatusForbidden || !strings.Contains(page, "may lack the claim") {
-		t.Errorf("a token without the claim that names the user: %d %s", status, page)
+	s = startOAuth(t, p, kvorumtest.Property("sasl.oauthbearer.sub.claim.name", "email")) // Dex includes this claim only for the scope email.
+	if status, page := newBrowser(t, s).logIn("boss"); status != http.StatusForbidden || !strings.Contains(page, "may lack the claim") {
+		t.Errorf("token without the user name claim: %d %s", status, page)
 	}
 }
 
-// TestTokensAreRenewed before they end, as long as the provider gives new ones.
+// TestTokensAreRenewed checks that tokens are renewed before they expire, as long as the provider issues new ones.
 func TestTokensAreRenewed(t *testing.T) {
 	p := testoauth.New(t, time.Hour)
 	provider, err := oidc.New(oidc.Settings{Issuer: p.URL, Client: testoauth.Client, Secret: testoauth.Secret})
@@ -186,7 +188,7 @@ func TestTokensAreRenewed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := visitor{T: t}
+	v := browser{T: t}
 	v.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	resp, err := v.PostForm(address, url.Values{"user": {"anna"}})
 	if err != nil {
@@ -211,37 +213,37 @@ func TestTokensAreRenewed(t *testing.T) {
 		}
 		return held.access() != before
 	}
-	if renewed(time.Minute) || !renewed(time.Hour-leastLeft) || renewed(time.Hour) || !renewed(3*time.Hour) {
-		t.Error("a token is not renewed when it is about to end, and only then")
+	if renewed(time.Minute) || !renewed(time.Hour-renewMargin) || renewed(time.Hour) || !renewed(3*time.Hour) {
+		t.Error("want the token renewed when, and only when, it is about to expire")
 	}
 	p.Break(true)
-	if renewed(4*time.Hour - leastLeft) {
-		t.Error("a token is there while the provider is away")
+	if renewed(4*time.Hour - renewMargin) {
+		t.Error("got a new token while the provider is unavailable")
 	}
-	if err := held.renew(t.Context(), now.Add(5*time.Hour)); err == nil || errors.Is(err, errLoginOver) {
-		t.Errorf("while the provider is away a login that could be renewed says %v", err)
+	if err := held.renew(t.Context(), now.Add(5*time.Hour)); err == nil || errors.Is(err, errSessionExpired) {
+		t.Errorf("provider unavailable: got %v, want a temporary error", err)
 	}
 	p.Break(false)
 	p.Forget()
-	if err := held.renew(t.Context(), now.Add(5*time.Hour+renewTime)); err == nil || errors.Is(err, errLoginOver) {
-		t.Errorf("whoever has waited for a provider that does not answer asks it again: %v", err)
+	if err := held.renew(t.Context(), now.Add(5*time.Hour+renewTimeout)); err == nil || errors.Is(err, errSessionExpired) {
+		t.Errorf("retry right after a failure: got %v, want the previous temporary error", err)
 	}
-	if err := held.renew(t.Context(), now.Add(5*time.Hour+time.Minute)); !errors.Is(err, errLoginOver) {
-		t.Errorf("a login that the provider has ended says %v", err)
+	if err := held.renew(t.Context(), now.Add(5*time.Hour+time.Minute)); !errors.Is(err, errSessionExpired) {
+		t.Errorf("session revoked by the provider: got %v", err)
 	}
 	once := newTokens(nil, &login.Grant{Access: "a", Life: time.Minute}, now)
 	if err := once.renew(t.Context(), now.Add(50*time.Second)); err != nil {
-		t.Errorf("a token that cannot be renewed: %v", err)
+		t.Errorf("valid token without a refresh token: got %v", err)
 	}
-	if err := once.renew(t.Context(), now.Add(time.Minute)); !errors.Is(err, errLoginOver) {
-		t.Errorf("a token that has ended: %v", err)
+	if err := once.renew(t.Context(), now.Add(time.Minute)); !errors.Is(err, errSessionExpired) {
+		t.Errorf("expired token: got %v", err)
 	}
 	endless := newTokens(nil, &login.Grant{Access: "a"}, now)
 	if err := endless.renew(t.Context(), now.Add(time.Hour)); err != nil {
-		t.Errorf("a token of which nobody has said when it ends: %v", err)
+		t.Errorf("token with unknown expiry: got %v", err)
 	}
-	endless.refused(now.Add(time.Hour))
-	if err := endless.renew(t.Context(), now.Add(time.Hour)); !errors.Is(err, errLoginOver) {
-		t.Errorf("a token that the cluster has refused: %v", err)
+	endless.rejected(now.Add(time.Hour))
+	if err := endless.renew(t.Context(), now.Add(time.Hour)); !errors.Is(err, errSessionExpired) {
+		t.Errorf("token rejected by the cluster: got %v", err)
 	}
 }

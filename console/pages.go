@@ -1,11 +1,11 @@
 package console
 
-// pages are all there are.
+// pages lists all pages of the console.
 var pages = []*page{
 	pageOf(page{pattern: "/{$}", api: "/cluster", under: "Cluster", live: always, title: named("Cluster")}, loadOverview, showOverview),
-	pageOf(page{pattern: "/load", api: "/load", under: "Cluster", title: named("The last hours")}, loadPast, showPast),
+	pageOf(page{pattern: "/load", api: "/load", under: "Cluster", title: named("Recent activity")}, loadSamples, showSamples),
 	pageOf(page{pattern: "/topics", api: "/topics", under: "Topics", title: named("Topics")}, loadTopics, showTopics),
-	pageOf(page{pattern: "/topics/{topic}", api: "/topics/{topic}", under: "Topics", live: always, title: valueOf("topic")}, loadDescribed, showTopic),
+	pageOf(page{pattern: "/topics/{topic}", api: "/topics/{topic}", under: "Topics", live: always, title: valueOf("topic")}, loadTopicDetails, showTopic),
 	pageOf(page{pattern: "/topics/{topic}/records", api: "/topics/{topic}/records", under: "Topics", title: recordsOf}, loadRecords, showRecords),
 	pageOf(page{pattern: "/topics/{topic}/change", under: "Topics", title: valueOf("topic")}, loadTopic, showChange),
 	pageOf(page{pattern: "/deleted", api: "/deleted", under: "Topics", title: named("Deleted topics")}, loadDeleted, showDeleted),
@@ -13,14 +13,14 @@ var pages = []*page{
 	pageOf(page{pattern: "/groups/{group}", api: "/groups/{group}", under: "Groups", live: always, title: valueOf("group")}, loadGroup, showGroup),
 	pageOf(page{pattern: "/groups/{group}/seek", under: "Groups", title: valueOf("group")}, loadGroup, showSeek),
 	pageOf(page{pattern: "/quorum", api: "/quorum", under: "Quorum", live: always, title: named("Quorum")}, loadQuorum, showQuorum),
-	pageOf(page{pattern: "/quorum/changes", api: "/quorum/changes", under: "Quorum", title: named("Timeline of the metadata")}, loadTimeline, showTimeline),
-	pageOf(page{pattern: "/quorum/diff", api: "/quorum/diff", under: "Quorum", title: named("Metadata before and after")}, loadDifference, showDifference),
+	pageOf(page{pattern: "/quorum/changes", api: "/quorum/changes", under: "Quorum", title: named("Metadata history")}, loadTimeline, showTimeline),
+	pageOf(page{pattern: "/quorum/diff", api: "/quorum/diff", under: "Quorum", title: named("Metadata diff")}, loadDifference, showDifference),
 	pageOf(page{pattern: "/security", api: "/security", under: "Security", title: named("Security")}, loadSecurity, showSecurity),
-	pageOf(page{pattern: "/migration", api: "/migration", under: "Migration", live: whileItSays, title: named("Migration from ZooKeeper")},
+	pageOf(page{pattern: "/migration", api: "/migration", under: "Migration", live: whileMarked, title: named("Migration from ZooKeeper")},
 		loadMigration, showMigration),
 }
 
-// actions are all that can be changed.
+// actions lists all changes that the console can make.
 var actions = []*action{
 	{"/topics", "Topics", planCreate},
 	{"/topics/{topic}/configure", "Topics", planConfigure},
@@ -30,10 +30,10 @@ var actions = []*action{
 	{"/groups/{group}/seek", "Groups", planSeek},
 }
 
-func recordsOf(v *visit) string { return "Records of " + v.PathValue("topic") }
+func recordsOf(v *pageRequest) string { return "Records in " + v.PathValue("topic") }
 
-func named(title string) func(*visit) string { return func(*visit) string { return title } }
+func named(title string) func(*pageRequest) string { return func(*pageRequest) string { return title } }
 
-func valueOf(name string) func(*visit) string {
-	return func(v *visit) string { return v.PathValue(name) }
+func valueOf(name string) func(*pageRequest) string {
+	return func(v *pageRequest) string { return v.PathValue(name) }
 }

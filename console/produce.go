@@ -11,12 +11,11 @@ import (
 	"kvorum/console/markup"
 )
 
-// planProduce writes one record of "value", "key", "headers" and "partition", of which the last three may be left out. By
-// "value_schema" and "key_schema" it makes value and key of JSON, as messages named "value_message" and "key_message" where
-// the schema is Protobuf's.
-func planProduce(v *visit) (*plan, error) {
+// planProduce plans to produce one record from the form fields "value" and, optionally, "key", "headers" and "partition". If "value_schema" or
+// "key_schema" is set, the value or key is JSON to encode with that schema. For Protobuf, "value_message" and "key_message" select the message.
+func planProduce(v *pageRequest) (*plan, error) {
 	topic := v.PathValue("topic")
-	p := &plan{title: "Write a record to " + topic, button: "Write it"}
+	p := &plan{title: "Produce a record to " + topic, button: "Produce"}
 	record, err := p.record(v, topic)
 	if err != nil {
 		return nil, err
@@ -34,7 +33,7 @@ func planProduce(v *visit) (*plan, error) {
 	if text := v.posted("partition"); text != "" {
 		id, err := strconv.ParseInt(text, 10, 32)
 		if err != nil || id < 0 {
-			return nil, badError{fmt.Errorf("partition: %q is no partition", text)}
+			return nil, badRequestError{fmt.Errorf("invalid partition %q", text)}
 		}
 		how.Partition = int32(id)
 		p.Steps = append(p.Steps, step{What: "partition", After: &text})
@@ -44,12 +43,12 @@ func planProduce(v *visit) (*plan, error) {
 		p.then = fmt.Sprintf("%s?partition=%d&from=%d", markup.Path("topics", topic, "records"), written.Partition, written.Offset)
 		return err
 	}
-	_, err = loadTopic(v) // there is one
+	_, err = loadTopic(v) // Check that the topic exists.
 	return p, err
 }
 
-// record is the posted value and key, as their schemas want them. The steps have them as they will be read.
-func (p *plan) record(v *visit, topic string) (*admin.Record, error) {
+// record encodes the posted value and key with their schemas. It adds steps that show them as a consumer would decode them.
+func (p *plan) record(v *pageRequest, topic string) (*admin.Record, error) {
 	record := &admin.Record{}
 	for _, part := range []struct {
 		name string
@@ -61,11 +60,11 @@ func (p *plan) record(v *visit, topic string) (*admin.Record, error) {
 		}
 		made, err := v.cluster.Encode(v.ctx, topic, part.name == "key", text, v.posted(part.name+"_schema"), v.posted(part.name+"_message"))
 		if err != nil {
-			return nil, badError{fmt.Errorf("%s: %w", part.name, err)}
+			return nil, badRequestError{fmt.Errorf("%s: %w", part.name, err)}
 		}
 		what := part.name
 		if made.By != "" {
-			what += " by " + made.By
+			what += " encoded with " + made.By
 		}
 		*part.to = made.Data
 		p.Steps = append(p.Steps, step{What: what, After: &made.Text})

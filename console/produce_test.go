@@ -13,14 +13,14 @@ import (
 	"kvorum/admin/schemas"
 )
 
-// TestProduceBySchema writes JSON by a schema, which the plan shows as it will be read.
-func TestProduceBySchema(t *testing.T) {
+// TestProduceWithSchema produces JSON with a schema, and checks that the plan shows the value as a consumer would decode it.
+func TestProduceWithSchema(t *testing.T) {
 	c, s := open(t)
 	registry := srfake.New()
 	t.Cleanup(registry.Close)
 	registry.SeedSchema("orders-value", 1, 7, sr.Schema{Schema: `{"type":"record","name":"Order","fields":[{"name":"id","type":"int"},` +
 		`{"name":"by","type":["null","string"],"default":null}]}`})
-	p := &program{t, c, s}
+	p := &apiClient{t, c, s}
 	if status, _, text := p.post("/topics/orders/produce", url.Values{"value": {`{"id":1}`}, "value_schema": {"topic"}}); status != http.StatusBadRequest ||
 		!strings.Contains(text, "no schema registry") {
 		t.Errorf("without a registry: %d %s", status, text)
@@ -33,21 +33,21 @@ func TestProduceBySchema(t *testing.T) {
 	c = New(options)
 	s = httptest.NewServer(c)
 	t.Cleanup(s.Close)
-	p = &program{t, c, s}
+	p = &apiClient{t, c, s}
 	shown := p.do("/topics/orders/produce", url.Values{"value": {`{"id":1}`}, "key": {"k"}, "value_schema": {"topic"}, "partition": {"1"}})
-	if got := shown.Steps[0]; got.What != "value by schema 7 (orders-value, version 1)" || *got.After != `{"id":1,"by":null}` {
+	if got := shown.Steps[0]; got.What != "value encoded with schema 7 (orders-value, version 1)" || *got.After != `{"id":1,"by":null}` {
 		t.Errorf("%s: %s", got.What, *got.After)
 	}
 	if _, text := get(t, s, "/api/v1/topics/orders/records?partition=1", c.Token()); !strings.Contains(text, `"value_schema":"7"`) {
-		t.Errorf("it was written as %s", text)
+		t.Errorf("got record %s", text)
 	}
-	for choice, want := range map[string]string{"topic": "value: id: wanted an int", "@a.avsc": "register its schema", "nix": "Subject 'nix' not found"} {
+	for choice, want := range map[string]string{"topic": "value: id: expected an int", "@a.avsc": "register the schema", "nix": "Subject 'nix' not found"} {
 		status, _, text := p.post("/topics/orders/produce", url.Values{"value": {`{"id":"1"}`}, "value_schema": {choice}})
 		if status != http.StatusBadRequest || !strings.Contains(text, want) {
 			t.Errorf("%s: %d %s, want %q", choice, status, text, want)
 		}
 	}
 	if _, text := get(t, s, "/topics/orders/records", c.Token()); !strings.Contains(text, `name="value_schema"`) {
-		t.Error("the form does not ask for a schema")
+		t.Error("the form has no schema field")
 	}
 }

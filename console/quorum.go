@@ -8,60 +8,60 @@ import (
 	"kvorum/console/markup"
 )
 
-func loadQuorum(v *visit) (*admin.QuorumStatus, error) {
+func loadQuorum(v *pageRequest) (*admin.QuorumStatus, error) {
 	access := v.access
 	access.ThroughBrokers = true
 	return access.Quorum(v.ctx)
 }
 
-func showQuorum(v *visit, s *admin.QuorumStatus) markup.Part {
-	how := markup.Parts{mark("good", "healthy"), markup.Text("Every controller follows closely.")}
+func showQuorum(v *pageRequest, s *admin.QuorumStatus) markup.Part {
+	how := markup.Parts{badge("good", "healthy"), markup.Text("All controllers are caught up.")}
 	if err := s.Healthy(time.Now()); err != nil {
-		how = markup.Parts{mark("bad", "not healthy"), markup.Text(err.Error() + ".")}
+		how = markup.Parts{badge("bad", "unhealthy"), markup.Text(err.Error() + ".")}
 	}
 	return markup.Parts{
 		quorumViews(v), state(how),
-		facts(fact{"Active controller", known(int64(s.Leader))}, fact{"Epoch", grouped(s.Epoch)}, fact{"Metadata log ends at", grouped(s.HighWatermark)}),
+		stats(stat{"Active controller", numberOrDash(int64(s.Leader))}, stat{"Leader epoch", grouped(s.Epoch)}, stat{"High watermark", grouped(s.HighWatermark)}),
 		replicas("Controllers", s.Voters, s),
 		replicas("Brokers and observers", s.Observers, s),
 	}
 }
 
-// quorumViews lead to the pages about the quorum and its log.
-func quorumViews(v *visit) markup.Part {
-	return views(v, "Quorum", view{"Now", "/quorum"}, view{"Who changed what", "/quorum/changes"}, view{"Before and after", "/quorum/diff"})
+// quorumViews renders the tabs of the quorum pages.
+func quorumViews(v *pageRequest) markup.Part {
+	return views(v, "Quorum", view{"Status", "/quorum"}, view{"History", "/quorum/changes"}, view{"Diff", "/quorum/diff"})
 }
 
-// replicas is how far copies of the metadata log are.
+// replicas renders the replication status of the metadata log.
 func replicas(caption string, list []admin.QuorumReplica, s *admin.QuorumStatus) markup.Part {
 	var lines [][]markup.Part
-	columns := append(words("Node", "State"), numbers("Has read up to", "Lag", "Was at the end")...)
-	if len(list) > 0 && list[0].Address != "" { // of brokers the quorum knows none
-		columns = append(columns, words("Address")...)
+	columns := append(textColumns("Node", "State"), numberColumns("Log end offset", "Lag", "Last caught up")...)
+	if len(list) > 0 && list[0].Address != "" { // The quorum does not know the brokers' addresses.
+		columns = append(columns, textColumns("Address")...)
 	}
 	for _, r := range list {
 		var how markup.Part
 		switch {
 		case r.ID == s.Leader:
-			how = mark("lead", "leads")
+			how = badge("lead", "leader")
 		case r.LogEndOffset < 0:
-			how = mark("bad", "not heard")
+			how = badge("bad", "no contact")
 		case r.Lag <= 0:
-			how = mark("good", "at the end")
+			how = badge("good", "caught up")
 		default:
-			how = mark("warn", string(grouped(r.Lag))+" behind")
+			how = badge("warn", string(grouped(r.Lag))+" behind")
 		}
-		line := []markup.Part{markup.Number(r.ID), how, known(int64(r.LogEndOffset)), known(int64(r.Lag)), since(r.CaughtUpMs), orDash(r.Address)}
+		line := []markup.Part{markup.Number(r.ID), how, numberOrDash(int64(r.LogEndOffset)), numberOrDash(int64(r.Lag)), since(r.CaughtUpMs), orDash(r.Address)}
 		lines = append(lines, line[:len(columns)])
 	}
-	return table(caption, "There are none.", columns, lines)
+	return table(caption, "None.", columns, lines)
 }
 
-// justNow is how long ago a time may be that is shown as now. Healthy nodes are at the end at least every second, and their page
-// stays as it is.
+// justNow is the age below which a time is shown as "now". Healthy nodes catch up at least once per second, so their page does not change between
+// refreshes.
 const justNow = 3 * time.Second
 
-// since is how long ago a time was, in milliseconds since 1970.
+// since formats the age of a Unix time in milliseconds.
 func since(ms int64) markup.Text {
 	if ms < 0 {
 		return "-"

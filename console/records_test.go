@@ -13,7 +13,7 @@ import (
 	"kvorum/admin"
 )
 
-// TestLargeRecords: a page of them does not take the memory of the node that serves it.
+// TestLargeRecords checks that a page of large records is limited in size, so that it cannot exhaust the node's memory.
 func TestLargeRecords(t *testing.T) {
 	c, s := open(t)
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.options.Access.Brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -22,7 +22,7 @@ func TestLargeRecords(t *testing.T) {
 	}
 	defer client.Close()
 	value := bytes.Repeat([]byte("x"), 900_000)
-	const want = enoughBytes/900_000 + 1
+	const want = maxPageBytes/900_000 + 1
 	for range want + 3 {
 		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: 1, Value: value}).FirstErr(); err != nil {
 			t.Fatal(err)
@@ -35,26 +35,26 @@ func TestLargeRecords(t *testing.T) {
 	}
 }
 
-// TestASearchThatStoppedEarlySaysSo: what was found is not taken for all that there is.
-func TestASearchThatStoppedEarlySaysSo(t *testing.T) {
-	v := &visit{Request: httptest.NewRequest(http.MethodGet, "/topics/orders/records", nil), options: &Options{}}
+// TestTruncatedSearchShowsNote checks that a partial result is not presented as complete.
+func TestTruncatedSearchShowsNote(t *testing.T) {
+	v := &pageRequest{Request: httptest.NewRequest(http.MethodGet, "/topics/orders/records", nil), options: &Options{}}
 	for _, c := range []struct {
-		before, matching int // records that were looked at, and then some with the text
+		before, matching int // records already scanned; matching records added afterwards
 		want             string
-	}{{0, 1, ""}, {searched - 1, 1, "behind the 100000 records"}, {0, shownRecords, "The page is full"}} {
-		f := &found{text: "x", looked: c.before}
+	}{{0, 1, ""}, {maxScanned - 1, 1, "stopped after 100000 records"}, {0, shownRecords, "The page is full"}} {
+		f := &searchResult{text: "x", scanned: c.before}
 		for range c.matching {
 			f.add(admin.Record{Value: new("axe")})
 		}
-		if page := shownAs(showRecords(v, f)); !strings.Contains(page, c.want) || strings.Contains(page, "may be more") != (c.want != "") {
-			t.Errorf("%d of %d: %s, want %q", c.matching, f.looked, page, c.want)
+		if page := renderHTML(showRecords(v, f)); !strings.Contains(page, c.want) || strings.Contains(page, "may be more") != (c.want != "") {
+			t.Errorf("%d of %d: %s, want %q", c.matching, f.scanned, page, c.want)
 		}
 	}
 }
 
-// TestTombstonesAreNoTexts: some programs write the text null where they mean to delete a key.
-func TestTombstonesAreNoTexts(t *testing.T) {
-	if none, text, empty := shown(nil, nil), shown(new("null"), nil), shown(new(""), nil); none != "(null)" || text != "null" || empty != "" {
+// TestNullDiffersFromTextNull matters because some applications produce the text null when they mean to write a tombstone.
+func TestNullDiffersFromTextNull(t *testing.T) {
+	if none, text, empty := displayValue(nil, nil), displayValue(new("null"), nil), displayValue(new(""), nil); none != "(null)" || text != "null" || empty != "" {
 		t.Errorf("%q %q %q", none, text, empty)
 	}
 }

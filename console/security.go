@@ -14,10 +14,10 @@ import (
 	"kvorum/console/markup"
 )
 
-// security is who may do what. What the cluster does not tell, as one without an authorizer, is among Problems.
+// security is the data of the security page. Problems lists the parts that could not be loaded, such as the ACLs of a cluster without an authorizer.
 type security struct {
 	ACLs []admin.ACL `json:"acls"`
-	// Grants are what these entries come to.
+	// Grants are the effective permissions that result from the ACLs.
 	Grants       rows[grant]         `json:"grants"`
 	SuperUsers   []string            `json:"super_users"`
 	Users        []admin.User        `json:"users"`
@@ -25,13 +25,13 @@ type security struct {
 	Certificates []admin.Certificate `json:"certificates"`
 	Problems     map[string]string   `json:"problems,omitempty"`
 
-	open bool // there is no authorizer
+	open bool // set if the cluster has no authorizer
 }
 
-// accessList is among Problems what there is not on an open cluster.
+// accessList is the key in Problems for the ACLs, which are unavailable on an unsecured cluster.
 const accessList = "access control list"
 
-func loadSecurity(v *visit) (s security, err error) {
+func loadSecurity(v *pageRequest) (s security, err error) {
 	s.Problems = map[string]string{}
 	note := func(of string, err error) {
 		if err != nil {
@@ -52,20 +52,20 @@ func loadSecurity(v *visit) (s security, err error) {
 	if authorizer != nil {
 		s.SuperUsers = append(s.SuperUsers, authorizer.SuperUsers...)
 	}
-	s.Grants, err = part(v, grantsOf(s.ACLs), func(g grant) string { return g.Principal + " " + g.String() })
-	for i := range s.Grants.Items { // of those alone that are shown: each looks at all entries
-		s.Grants.Items[i].rule(authorizer, s.ACLs)
+	s.Grants, err = paginate(v, grantsOf(s.ACLs), func(g grant) string { return g.Principal + " " + g.String() })
+	for i := range s.Grants.Items { // Evaluate only the visible rows, because each one scans all ACLs.
+		s.Grants.Items[i].evaluate(authorizer, s.ACLs)
 	}
 	return s, err
 }
 
-func showSecurity(v *visit, s security) markup.Part {
+func showSecurity(v *pageRequest, s security) markup.Part {
 	var problems, users, quotas markup.Parts
 	for _, of := range slices.Sorted(maps.Keys(s.Problems)) {
 		if s.open && of == accessList {
 			continue
 		}
-		problems = append(problems, markup.El("p", markup.Class("quiet"), markup.Text("No "+of+": "+s.Problems[of])))
+		problems = append(problems, markup.El("p", markup.Class("quiet"), markup.Text("Could not load "+of+": "+s.Problems[of])))
 	}
 	var userLines, quotaLines [][]markup.Part
 	for _, u := range s.Users {
@@ -83,57 +83,57 @@ func showSecurity(v *visit, s security) markup.Part {
 		quotaLines = append(quotaLines, []markup.Part{markup.Text(q.String()), markup.Text(strings.Join(limits, ", "))})
 	}
 	if len(s.SuperUsers) > 0 {
-		problems = append(problems, markup.El("p", markup.El("strong", markup.Text("May do everything: ")), markup.Text(strings.Join(s.SuperUsers, ", "))))
+		problems = append(problems, markup.El("p", markup.El("strong", markup.Text("Super users: ")), markup.Text(strings.Join(s.SuperUsers, ", "))))
 	}
-	users = append(users, table("Users that log in by SCRAM", "There are none.", words("User", "Mechanisms"), userLines))
-	quotas = append(quotas, table("Quotas", "There are none.", words("Of", "At most"), quotaLines))
+	users = append(users, table("SCRAM users", "No SCRAM users.", textColumns("User", "Mechanisms"), userLines))
+	quotas = append(quotas, table("Quotas", "No quotas.", textColumns("Entity", "Limits"), quotaLines))
 	return markup.Parts{problems, showGrants(v, &s), users, quotas, certificatesTable(s.Certificates, time.Now())}
 }
 
-func showGrants(v *visit, s *security) markup.Part {
+func showGrants(v *pageRequest, s *security) markup.Part {
 	if s.open {
-		return state(mark("warn", "open"), prose("Everybody may do everything: the cluster has no authorizer. "+
-			"`authorizer.class.name` in `server.properties` of all nodes sets one."))
+		return state(badge("warn", "unsecured"),
+			prose("The cluster has no authorizer, so all operations are allowed. To enable one, set `authorizer.class.name` in `server.properties` on all nodes."))
 	}
-	return markup.Parts{turning(v, s.Grants, "/security"), grantsTables(s.Grants.Items)}
+	return markup.Parts{pagination(v, s.Grants, "/security"), grantsTables(s.Grants.Items)}
 }
 
-// limitText is a quota for people.
+// limitText formats a quota limit for display.
 func limitText(key string, value float64) string {
 	number := strconv.FormatFloat(value, 'f', -1, 64)
 	switch key {
 	case "producer_byte_rate":
-		return "writes " + string(size(int64(value))) + " a second"
+		return "produce " + string(size(int64(value))) + "/s"
 	case "consumer_byte_rate":
-		return "reads " + string(size(int64(value))) + " a second"
+		return "fetch " + string(size(int64(value))) + "/s"
 	case "request_percentage":
-		return number + " % of a thread's time"
+		return number + "% of a thread's time"
 	case "controller_mutation_rate":
-		return number + " partitions made or deleted a second"
+		return number + " partition mutations/s"
 	case "connection_creation_rate":
-		return number + " connections a second"
+		return number + " connections/s"
 	}
 	return key + "=" + number
 }
 
-// soon is how long before its end a certificate is marked.
-const soon = 30 * 24 * time.Hour
+// expiryWarning is the remaining validity below which a certificate is highlighted.
+const expiryWarning = 30 * 24 * time.Hour
 
 func certificatesTable(all []admin.Certificate, now time.Time) markup.Part {
 	var lines [][]markup.Part
 	for _, c := range all {
 		kind, left := "good", c.Ends.Sub(now)
-		if left < soon {
+		if left < expiryWarning {
 			kind = "bad"
 		}
-		text := "has ended"
+		text := "expired"
 		switch days := int(left.Hours() / 24); {
 		case days > 1:
 			text = strconv.Itoa(days) + " days left"
 		case left > 0:
-			text = "ends within 2 days"
+			text = "expires within 2 days"
 		}
-		lines = append(lines, []markup.Part{markup.Number(c.Node), mark(kind, text), markup.Text(c.Ends.UTC().Format(time.DateOnly)), markup.Text(c.Address)})
+		lines = append(lines, []markup.Part{markup.Number(c.Node), badge(kind, text), markup.Text(c.Ends.UTC().Format(time.DateOnly)), markup.Text(c.Address)})
 	}
-	return table("Certificates of the nodes", "They show none to this console.", words("Node", "State", "Ends on", "Address"), lines)
+	return table("Node certificates", "The nodes present no certificates to this console.", textColumns("Node", "State", "Expires", "Address"), lines)
 }

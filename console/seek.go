@@ -12,29 +12,30 @@ import (
 	"kvorum/console/markup"
 )
 
-func showSeek(v *visit, g admin.Group) markup.Part {
+func showSeek(v *pageRequest, g admin.Group) markup.Part {
 	return markup.Parts{
 		groupViews(v, v.PathValue("group")),
-		v.form(markup.Path("groups", v.PathValue("group"), "seek"), "Show where it would go", input("To", "to", "", "start, end, @-1h, 1000, +10, -10"),
-			input("Topics", "topics", "", "all it has read")),
-		markup.El("p", markup.Class("quiet"), markup.Text(fmt.Sprintf("It has %d members now; it can be moved when it has none.", len(g.Members)))),
+		v.form(markup.Path("groups", v.PathValue("group"), "seek"), "Preview reset", input("Reset to", "to", "", "start, end, @-1h, 1000, +10, -10"),
+			input("Topics", "topics", "", "all consumed topics")),
+		markup.El("p", markup.Class("quiet"),
+			markup.Text(fmt.Sprintf("Active members: %d. Offsets can be reset only while the group has no active members.", len(g.Members)))),
 	}
 }
 
-// planSeek moves the offsets of a group to the place "to" in its "topics", or to those that are listed as "offsets": what
-// was shown is what is committed, also where the ends of partitions have moved since.
-func planSeek(v *visit) (*plan, error) {
+// planSeek plans to reset a group's offsets, either to the position "to" for the given "topics", or to the explicit "offsets". The confirming request
+// uses "offsets", so the previewed offsets are committed even if the end offsets have advanced since.
+func planSeek(v *pageRequest) (*plan, error) {
 	group := v.PathValue("group")
 	var to admin.SeekTo
 	var topics []string
 	if text := v.posted("offsets"); text != "" {
 		if err := json.Unmarshal([]byte(text), &to.Listed); err != nil || len(to.Listed) == 0 {
-			return nil, badError{fmt.Errorf("offsets: not as {\"TOPIC\":{\"PARTITION\":OFFSET}}: %w", err)}
+			return nil, badRequestError{fmt.Errorf("invalid offsets: expected {\"TOPIC\":{\"PARTITION\":OFFSET}}: %w", err)}
 		}
 	} else {
 		at, err := admin.ParseOffsetAt(strings.TrimSpace(v.posted("to")), time.Now())
 		if err != nil {
-			return nil, badError{err}
+			return nil, badRequestError{err}
 		}
 		to.At = &at
 		topics = strings.FieldsFunc(v.posted("topics"), func(r rune) bool { return r == ',' || r == ' ' })
@@ -46,7 +47,7 @@ func planSeek(v *visit) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{title: "Move group " + group, button: "Move it", then: markup.Path("groups", group)}
+	p := &plan{title: "Reset offsets of group " + group, button: "Reset offsets", then: markup.Path("groups", group)}
 	listed := map[string]map[int32]int64{}
 	for _, s := range seeks {
 		if s.Old != s.New {
@@ -63,7 +64,7 @@ func planSeek(v *visit) (*plan, error) {
 	return p, err
 }
 
-// offset is one that is committed, nil for -1.
+// offset formats a committed offset, or returns nil for -1 (none).
 func offset(o int64) *string {
 	if o < 0 {
 		return nil

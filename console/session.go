@@ -15,32 +15,32 @@ import (
 	"kvorum/security/login"
 )
 
-// session is as whom somebody looks at the cluster.
+// session is the identity with which a user accesses the cluster.
 type session struct {
-	secret      string // only the browser knows it, too
-	user        string // "" for whoever has the token
+	secret      string // shared only with the browser
+	user        string // "" for holders of the console's token
 	access      admin.Access
 	controllers *login.Settings
-	ticket      ticket    // nil for a password
-	began, used time.Time // by sessions
+	credential  credential // nil for password logins
+	began, used time.Time  // guarded by sessions.mu
 }
 
-// ticket is what lets somebody in for a while: tokens.
-type ticket interface {
-	// renew is called before each use; errLoginOver says that somebody has to log in again.
+// credential is a token that authenticates a user for a limited time.
+type credential interface {
+	// renew is called before each use. It returns errSessionExpired if the user must log in again.
 	renew(context.Context, time.Time) error
-	// refused is called when the cluster has not let somebody in by it.
-	refused(time.Time)
-	// end is called when somebody has logged out.
+	// rejected is called when the cluster rejects the credential.
+	rejected(time.Time)
+	// end is called when the user logs out.
 	end(context.Context)
 }
 
-// renew has somebody get in for as long as a page takes; errLoginOver says that he has to log in again.
+// renew ensures that the credential stays valid long enough to load a page. It returns errSessionExpired if the user must log in again.
 func (s *session) renew(ctx context.Context) error {
-	if s.ticket == nil {
+	if s.credential == nil {
 		return nil
 	}
-	return s.ticket.renew(ctx, time.Now())
+	return s.credential.renew(ctx, time.Now())
 }
 
 type sessionKey struct{}
@@ -54,16 +54,16 @@ func sessionOf(ctx context.Context) *session {
 	return s
 }
 
-var errNotNode = fmt.Errorf("the log of the controllers is for those who may do CLUSTER_ACTION on the cluster: %w", kerr.ClusterAuthorizationFailed)
+var errNoClusterAction = fmt.Errorf("reading the metadata log requires the CLUSTER_ACTION permission on the cluster: %w", kerr.ClusterAuthorizationFailed)
 
-// controllers is how a visit gets to the controllers.
-func (v *visit) controllers() (*login.Settings, error) {
+// controllers returns the security settings that the request may use to connect to the controllers.
+func (v *pageRequest) controllers() (*login.Settings, error) {
 	if !v.options.AsNode {
 		return sessionOf(v.ctx).controllers, nil
 	}
 	may, err := v.cluster.May(v.ctx, kmsg.ACLOperationClusterAction)
 	if err == nil && !may {
-		err = errNotNode
+		err = errNoClusterAction
 	}
 	if err != nil {
 		return nil, err
@@ -71,13 +71,13 @@ func (v *visit) controllers() (*login.Settings, error) {
 	return v.options.ControllerSecurity, nil
 }
 
-// formToken is in each form that changes something: other sites can make a browser send a form here, but cannot read it.
+// formToken returns the CSRF token that every mutating form includes. Other sites can make a browser submit a form, but cannot read the token.
 func (s *session) formToken() string {
 	mac := hmac.New(sha256.New, []byte(s.secret))
 	mac.Write([]byte("forms"))
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-func (s *session) sent(formToken string) bool {
+func (s *session) validFormToken(formToken string) bool {
 	return hmac.Equal([]byte(formToken), []byte(s.formToken()))
 }

@@ -7,43 +7,43 @@ import (
 )
 
 const (
-	// sessionIdle is how long a login lasts that nobody uses, sessionLife how long any does: a working day.
+	// sessionIdle is the idle timeout of a session, and sessionLife is its maximum lifetime, about a working day.
 	sessionIdle, sessionLife = 30 * time.Minute, cookieSeconds * time.Second
-	// maxSessions bounds them: only who logs in gets one, and whoever has waited longest goes first. Who has maxOwn loses one of
-	// his own, so that nobody sends all others away.
-	maxSessions, maxOwn = 1000, 50
+	// maxSessions limits the number of sessions. Only a successful login creates one, and the least recently used is evicted first. A user who has
+	// maxSessionsPerUser loses one of their own instead, so that one user cannot evict all others.
+	maxSessions, maxSessionsPerUser = 1000, 50
 )
 
-// sessions are the logins of people, by what their browsers show. They are in memory only, and the passwords with them:
-// each page logs in anew, so that who is locked out of the cluster is locked out here.
+// sessions stores login sessions by cookie value. Sessions, including their passwords, are held only in memory. Every page load authenticates to the
+// cluster again, so a user who loses cluster access also loses console access.
 type sessions struct {
 	mu     sync.Mutex
 	byName map[string]*session
 }
 
-// begin remembers who has logged in.
-func (all *sessions) begin(who session, now time.Time) *session {
-	return all.join(rand.Text(), who, now)
+// begin stores a new session under a random secret.
+func (all *sessions) begin(sess session, now time.Time) *session {
+	return all.join(rand.Text(), sess, now)
 }
 
-// join is begin for several who are the same by a secret of the console's own.
-func (all *sessions) join(secret string, who session, now time.Time) *session {
-	now = now.Round(0) // of the calendar, which goes on while the machine sleeps
+// join returns the session stored under secret, or creates it. Clients that map to the same console-derived secret share a session.
+func (all *sessions) join(secret string, sess session, now time.Time) *session {
+	now = now.Round(0) // Use the wall clock, which keeps advancing while the machine is suspended.
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if s := all.byName[secret]; s != nil && !s.over(now) {
 		s.used = now
 		return s
 	}
-	all.makeRoom(who.user, now)
-	s := &who
+	all.evict(sess.user, now)
+	s := &sess
 	s.secret, s.began, s.used = secret, now, now
 	all.byName[s.secret] = s
 	return s
 }
 
-// makeRoom forgets those that are over, and one more where another one of a user would be too many.
-func (all *sessions) makeRoom(user string, now time.Time) {
+// evict removes expired sessions, and one more if a new session for user would exceed a limit.
+func (all *sessions) evict(user string, now time.Time) {
 	var oldest, own *session
 	owns := 0
 	for name, other := range all.byName {
@@ -61,7 +61,7 @@ func (all *sessions) makeRoom(user string, now time.Time) {
 		}
 	}
 	switch {
-	case owns >= maxOwn:
+	case owns >= maxSessionsPerUser:
 		delete(all.byName, own.secret)
 	case len(all.byName) >= maxSessions:
 		delete(all.byName, oldest.secret)
@@ -72,9 +72,9 @@ func (s *session) over(now time.Time) bool {
 	return now.Sub(s.used) >= sessionIdle || now.Sub(s.began) >= sessionLife
 }
 
-// find is the session of a browser, nil if it has none or it has ended. A page that brings itself up to date does not
-// keep it: somebody may have left it open.
-func (all *sessions) find(secret string, byItself bool, now time.Time) *session {
+// find returns the session for a secret, or nil if there is none or it has expired. An automatic refresh does not extend the session, because the tab
+// may be unattended.
+func (all *sessions) find(secret string, autoRefresh bool, now time.Time) *session {
 	now = now.Round(0)
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -85,7 +85,7 @@ func (all *sessions) find(secret string, byItself bool, now time.Time) *session 
 	case s.over(now):
 		delete(all.byName, secret)
 		return nil
-	case !byItself:
+	case !autoRefresh:
 		s.used = now
 	}
 	return s

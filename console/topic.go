@@ -12,15 +12,15 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// described is all about a topic but its records.
-type described struct {
+// topicDetails is everything about a topic except its records.
+type topicDetails struct {
 	admin.Topic
 	Replicas []admin.ReplicaSize `json:"replicas"`
-	// Effective are all configs that hold for it, and where each is from.
+	// Effective lists all configs that apply to the topic, with their sources.
 	Effective []admin.BrokerConfig `json:"effective_configs"`
 }
 
-func loadDescribed(v *visit) (d described, err error) {
+func loadTopicDetails(v *pageRequest) (d topicDetails, err error) {
 	topics := v.cluster.Topics()
 	defer topics.Close()
 	found, err := topics.Describe(v.ctx, []string{v.PathValue("topic")})
@@ -33,7 +33,7 @@ func loadDescribed(v *visit) (d described, err error) {
 	return d, err
 }
 
-func showTopic(v *visit, d described) markup.Part {
+func showTopic(v *pageRequest, d topicDetails) markup.Part {
 	records, onDisks := int64(0), int64(0)
 	for _, p := range d.Partitions {
 		if p.Start != nil && p.End != nil {
@@ -45,34 +45,34 @@ func showTopic(v *visit, d described) markup.Part {
 	}
 	return markup.Parts{
 		topicViews(v, d.Name), state(stateOf(&d.Topic)),
-		facts(fact{"Partitions", grouped(len(d.Partitions))}, fact{"Records", grouped(records)}, fact{"On all disks", size(onDisks)}),
+		stats(stat{"Partitions", grouped(len(d.Partitions))}, stat{"Records", grouped(records)}, stat{"Size", size(onDisks)}),
 		partitionsTable(&d), configsTable(d.Effective),
 	}
 }
 
-// topicViews lead to the pages about a topic.
-func topicViews(v *visit, topic string) markup.Part {
+// topicViews renders the tabs of a topic.
+func topicViews(v *pageRequest, topic string) markup.Part {
 	all := []view{{"Partitions and configs", markup.Path("topics", topic)}, {"Records", markup.Path("topics", topic, "records")}}
 	if v.options.Changes {
-		all = append(all, view{"Change or delete", markup.Path("topics", topic, "change")})
+		all = append(all, view{"Edit or delete", markup.Path("topics", topic, "change")})
 	}
-	return views(v, "Topic", append(all, view{"Who changed it", changesAt(markup.Path("topics", topic))},
-		view{"Who changed its configs", changesAt(markup.Path("configs", "topic", topic))})...)
+	return views(v, "Topic", append(all, view{"Topic history", changesAt(markup.Path("topics", topic))},
+		view{"Config history", changesAt(markup.Path("configs", "topic", topic))})...)
 }
 
-// partitionsTable is a picture: a column for each broker, and in it what it has of each partition.
-func partitionsTable(d *described) markup.Part {
+// partitionsTable renders a matrix with a row per partition and a column per broker, showing the state of each replica.
+func partitionsTable(d *topicDetails) markup.Part {
 	var brokers []int32
 	for _, p := range d.Partitions {
 		brokers = append(brokers, p.Replicas...)
 	}
 	slices.Sort(brokers)
 	brokers = slices.Compact(brokers)
-	columns := words("Partition")
+	columns := textColumns("Partition")
 	for _, id := range brokers {
 		columns = append(columns, column{name: "Broker " + string(markup.Number(id))})
 	}
-	columns = append(columns, numbers("Records", "Size")...)
+	columns = append(columns, numberColumns("Records", "Size")...)
 	var lines [][]markup.Part
 	for i := range d.Partitions {
 		p, largest := &d.Partitions[i], int64(-1)
@@ -93,31 +93,31 @@ func partitionsTable(d *described) markup.Part {
 		}
 		lines = append(lines, append(line, records, size(largest)))
 	}
-	return table("Partitions", "It has none.", columns, lines)
+	return table("Partitions", "No partitions.", columns, lines)
 }
 
-// replicaOf is what a broker is to a partition.
+// replicaOf renders the state of a partition's replica on a broker.
 func replicaOf(p *admin.Partition, broker int32, lag int64) markup.Part {
 	switch {
 	case !slices.Contains(p.Replicas, broker):
 		return markup.Parts{}
 	case broker == p.Leader:
-		return mark("lead", "leads")
+		return badge("lead", "leader")
 	case slices.Contains(p.ISR, broker):
-		return mark("good", "in sync")
+		return badge("good", "in sync")
 	case lag > 0:
-		return mark("bad", string(grouped(lag))+" behind")
+		return badge("bad", string(grouped(lag))+" behind")
 	}
-	return mark("bad", "not in sync")
+	return badge("bad", "out of sync")
 }
 
-// sources say where a config is from, those of the topic first.
+// sources maps config sources to labels, in order of precedence.
 var sources = []struct{ source, text string }{
-	{kmsg.ConfigSourceDynamicTopicConfig.String(), "this topic"},
-	{kmsg.ConfigSourceDynamicBrokerConfig.String(), "one broker"},
-	{kmsg.ConfigSourceDynamicDefaultBrokerConfig.String(), "all brokers"},
+	{kmsg.ConfigSourceDynamicTopicConfig.String(), "topic override"},
+	{kmsg.ConfigSourceDynamicBrokerConfig.String(), "broker override"},
+	{kmsg.ConfigSourceDynamicDefaultBrokerConfig.String(), "cluster default"},
 	{kmsg.ConfigSourceStaticBrokerConfig.String(), "server.properties"},
-	{kmsg.ConfigSourceDefaultConfig.String(), "Kafka's default"},
+	{kmsg.ConfigSourceDefaultConfig.String(), "Kafka default"},
 }
 
 func configsTable(all []admin.BrokerConfig) markup.Part {
@@ -144,9 +144,9 @@ func configsTable(all []admin.BrokerConfig) markup.Part {
 			others = append(others, line)
 		}
 	}
-	columns := words("Key", "Value", "Set for", "Kafka's default")
+	columns := textColumns("Config", "Value", "Source", "Kafka default")
 	return markup.Parts{
-		table("Configs of this topic", "None is set for it: those of the cluster hold.", columns, own),
-		folded(string(markup.Number(len(others)))+" configs that it has from the cluster", table("Configs of the cluster", "There are none.", columns, others)),
+		table("Config overrides", "No overrides. The cluster's defaults apply.", columns, own),
+		collapsible(string(markup.Number(len(others)))+" inherited configs", table("Inherited configs", "None.", columns, others)),
 	}
 }

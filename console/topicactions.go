@@ -12,31 +12,31 @@ import (
 	"kvorum/console/markup"
 )
 
-func inTopics(do func(*admin.Topics) error) func(*visit) error {
-	return func(v *visit) error {
+func inTopics(do func(*admin.Topics) error) func(*pageRequest) error {
+	return func(v *pageRequest) error {
 		topics := v.cluster.Topics()
 		defer topics.Close()
 		return do(topics)
 	}
 }
 
-// planCreate makes the topic "name" with "partitions", "replicas" and "configs", of which all but the name may be left out.
-func planCreate(v *visit) (*plan, error) {
+// planCreate plans to create the topic "name". The fields "partitions", "replicas" and "configs" are optional.
+func planCreate(v *pageRequest) (*plan, error) {
 	configs, err := configsIn(v.posted("configs"))
 	if err != nil {
 		return nil, err
 	}
 	topic := admin.NewTopic{Name: strings.TrimSpace(v.posted("name")), Partitions: -1, ReplicationFactor: -1, Configs: configs}
-	p := &plan{title: "Create a topic", button: "Create it", then: markup.Path("topics", topic.Name)}
+	p := &plan{title: "Create a topic", button: "Create topic", then: markup.Path("topics", topic.Name)}
 	p.Steps = append(p.Steps, step{What: "topic", After: &topic.Name})
 	for _, n := range []struct {
 		field string
 		to    *int
 	}{{"partitions", &topic.Partitions}, {"replicas", &topic.ReplicationFactor}} {
-		text := "as the cluster has it by default"
+		text := "cluster default"
 		if given := v.posted(n.field); given != "" {
 			if *n.to, err = strconv.Atoi(given); err != nil || *n.to < 1 {
-				return nil, badError{fmt.Errorf("%s: %q is no number above 0", n.field, given)}
+				return nil, badRequestError{fmt.Errorf("invalid %s %q: must be a positive integer", n.field, given)}
 			}
 			text = given
 		}
@@ -50,8 +50,8 @@ func planCreate(v *visit) (*plan, error) {
 	return p, create(true)
 }
 
-// planConfigure gives a topic exactly "configs", if they are said, and "partitions" if it names more than there are.
-func planConfigure(v *visit) (*plan, error) {
+// planConfigure plans to replace a topic's config overrides with "configs", if present, and to increase its partition count to "partitions".
+func planConfigure(v *pageRequest) (*plan, error) {
 	topic, err := loadTopic(v)
 	if err != nil {
 		return nil, err
@@ -60,28 +60,30 @@ func planConfigure(v *visit) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, said := v.PostForm["configs"]; !said { // by a program that adds partitions
+	if _, present := v.PostForm["configs"]; !present { // An API client may only be adding partitions.
 		configs = topic.Configs
 	}
 	var removed []string
 	set := maps.Clone(configs)
 	for key, value := range topic.Configs {
-		if now, there := configs[key]; !there {
+		if now, exists := configs[key]; !exists {
 			removed = append(removed, key)
 		} else if now == value {
 			delete(set, key)
 		}
 	}
 	slices.Sort(removed)
-	p := &plan{title: "Change topic " + topic.Name, button: "Change it", then: markup.Path("topics", topic.Name), Steps: configSteps(topic.Configs, configs)}
+	p := &plan{title: "Edit topic " + topic.Name, button: "Apply changes", then: markup.Path("topics", topic.Name), Steps: configSteps(topic.Configs, configs)}
 	total, err := strconv.Atoi(v.posted("partitions"))
 	if v.posted("partitions") != "" && (err != nil || total < len(topic.Partitions)) {
-		return nil, badError{fmt.Errorf("partitions: %q is no number from %d on: partitions cannot be taken away", v.posted("partitions"), len(topic.Partitions))}
+		return nil,
+			badRequestError{fmt.Errorf("invalid partitions %q: must be an integer of at least %d, because partitions cannot be removed", v.posted("partitions"),
+				len(topic.Partitions))}
 	}
 	if total > len(topic.Partitions) {
 		before, after := strconv.Itoa(len(topic.Partitions)), strconv.Itoa(total)
 		p.Steps = append(p.Steps, step{What: "partitions", Before: &before, After: &after})
-		p.Note = "More partitions cannot be taken away again, and keys may go to others than before."
+		p.Note = "Adding partitions cannot be undone, and may change which partition a key maps to."
 	}
 	change := func(dryRun bool) error {
 		return inTopics(func(t *admin.Topics) (err error) {
@@ -98,13 +100,13 @@ func planConfigure(v *visit) (*plan, error) {
 	return p, change(true)
 }
 
-func planDelete(v *visit) (*plan, error) {
+func planDelete(v *pageRequest) (*plan, error) {
 	topic, err := loadTopic(v)
 	if err != nil {
 		return nil, err
 	}
-	was := fmt.Sprintf("%d partitions with their records", len(topic.Partitions))
-	p := &plan{title: "Delete topic " + topic.Name, button: "Delete it", then: "/topics", Steps: []step{{What: "topic " + topic.Name, Before: &was}}}
+	was := fmt.Sprintf("%d partitions and their records", len(topic.Partitions))
+	p := &plan{title: "Delete topic " + topic.Name, button: "Delete topic", then: "/topics", Steps: []step{{What: "topic " + topic.Name, Before: &was}}}
 	err = inTopics(func(t *admin.Topics) error {
 		if forecast, exists := t.ForecastRestore(v.ctx, []string{topic.Name})[topic.Name]; exists {
 			p.Note = "This topic " + forecast.String() + "."
@@ -120,7 +122,7 @@ func planDelete(v *visit) (*plan, error) {
 	return p, err
 }
 
-// configsIn reads lines of KEY=VALUE.
+// configsIn parses KEY=VALUE lines.
 func configsIn(text string) (map[string]string, error) {
 	configs := map[string]string{}
 	for line := range strings.Lines(text) {
@@ -130,15 +132,15 @@ func configsIn(text string) (map[string]string, error) {
 		}
 		key, value, ok := strings.Cut(line, "=")
 		key = strings.TrimSpace(key)
-		if _, twice := configs[key]; !ok || key == "" || twice {
-			return nil, badError{fmt.Errorf("%q is no line of KEY=VALUE, or its key is there twice", line)}
+		if _, duplicate := configs[key]; !ok || key == "" || duplicate {
+			return nil, badRequestError{fmt.Errorf("invalid line %q: expected KEY=VALUE with a unique key", line)}
 		}
 		configs[key] = value
 	}
 	return configs, nil
 }
 
-// configSteps are the differences between two sets of configs.
+// configSteps returns the differences between two sets of configs.
 func configSteps(before, after map[string]string) (steps []step) {
 	all := maps.Clone(after)
 	for key := range before {
@@ -146,10 +148,10 @@ func configSteps(before, after map[string]string) (steps []step) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		s := step{What: key}
-		if value, there := before[key]; there {
+		if value, exists := before[key]; exists {
 			s.Before = &value
 		}
-		if value, there := after[key]; there {
+		if value, exists := after[key]; exists {
 			s.After = &value
 		}
 		if s.Before == nil || s.After == nil || *s.Before != *s.After {

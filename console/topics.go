@@ -11,23 +11,23 @@ import (
 	"kvorum/console/markup"
 )
 
-// shownRows is how many topics or groups a page has: a browser shows ten thousand rows slowly.
+// shownRows is the number of topics or groups per page. Browsers are slow to render 10,000 rows.
 const shownRows = 200
 
-// rows is a part of a list, and where it is in it.
+// rows is one page of a list, with its position in the list.
 type rows[T any] struct {
 	Total int `json:"total"`
 	From  int `json:"from"`
 	Items []T `json:"items"`
 }
 
-// part is what a visit asks for of a list: those whose names hold ?q=, from ?from= on.
-func part[T any](v *visit, all []T, name func(T) string) (rows[T], error) {
+// paginate returns the items whose names contain ?q=, starting at row ?from=.
+func paginate[T any](v *pageRequest, all []T, name func(T) string) (rows[T], error) {
 	from := 0
 	if text := v.URL.Query().Get("from"); text != "" {
 		var err error
 		if from, err = strconv.Atoi(text); err != nil || from < 0 {
-			return rows[T]{}, badError{fmt.Errorf("from=%q is no number of a row", text)}
+			return rows[T]{}, badRequestError{fmt.Errorf("invalid from=%q: must be a row number", text)}
 		}
 	}
 	q := strings.ToLower(v.URL.Query().Get("q"))
@@ -36,45 +36,45 @@ func part[T any](v *visit, all []T, name func(T) string) (rows[T], error) {
 	return rows[T]{len(all), from, all[from:min(from+shownRows, len(all))]}, nil
 }
 
-// turning is the filter above a list, and the way to its other parts.
-func turning[T any](v *visit, r rows[T], path string) markup.Part {
+// pagination renders the filter and the page links above a list.
+func pagination[T any](v *pageRequest, r rows[T], path string) markup.Part {
 	q := v.URL.Query().Get("q")
 	to := func(from int, text string) markup.Part {
 		return markup.El("a", markup.Local("href", path+"?"+url.Values{"q": {q}, "from": {strconv.Itoa(from)}}.Encode()), markup.Text(text))
 	}
 	p := markup.Parts{markup.El("form", markup.El("label", markup.Text("Name contains"), markup.El("input", markup.A("type", "search"), markup.A("name", "q"),
-		markup.A("value", q))), markup.El("button", markup.Text("Show")))}
+		markup.A("value", q))), markup.El("button", markup.Text("Search")))}
 	if r.From > 0 {
-		p = append(p, to(max(0, r.From-shownRows), "Earlier"), markup.Text(" "))
+		p = append(p, to(max(0, r.From-shownRows), "Previous"), markup.Text(" "))
 	}
 	if end := r.From + len(r.Items); end < r.Total {
-		p = append(p, markup.Text(fmt.Sprintf("%d to %d of %d ", r.From+1, end, r.Total)), to(end, "Later"))
+		p = append(p, markup.Text(fmt.Sprintf("%d to %d of %d ", r.From+1, end, r.Total)), to(end, "Next"))
 	}
 	return p
 }
 
-// none says why a list is empty.
-func none(v *visit) string {
+// emptyListText returns the message for an empty list.
+func emptyListText(v *pageRequest) string {
 	if v.URL.Query().Get("q") != "" {
-		return "None has this in its name."
+		return "No names match the filter."
 	}
-	return "There are none."
+	return "None."
 }
 
-// listed is a topic of a list, and what it takes of all disks together; -1 where no broker tells.
-type listed struct {
+// listedTopic is a topic in the topic list. Bytes is the total size of all replicas, or -1 if no broker reported it.
+type listedTopic struct {
 	admin.Topic
 	Bytes int64 `json:"bytes"`
 }
 
-func loadTopics(v *visit) (r rows[listed], err error) {
+func loadTopics(v *pageRequest) (r rows[listedTopic], err error) {
 	topics := v.cluster.Topics()
 	defer topics.Close()
 	all, err := topics.List(v.ctx, true)
 	if err != nil {
 		return r, err
 	}
-	some, err := part(v, all, func(t admin.Topic) string { return t.Name })
+	some, err := paginate(v, all, func(t admin.Topic) string { return t.Name })
 	if err != nil {
 		return r, err
 	}
@@ -82,17 +82,17 @@ func loadTopics(v *visit) (r rows[listed], err error) {
 	for _, one := range topics.Sizes(v.ctx, some.Items) {
 		sizes[one.Topic] += one.Bytes
 	}
-	r = rows[listed]{some.Total, some.From, make([]listed, len(some.Items))}
+	r = rows[listedTopic]{some.Total, some.From, make([]listedTopic, len(some.Items))}
 	for i, t := range some.Items {
-		r.Items[i] = listed{t, -1}
-		if n, told := sizes[t.Name]; told {
+		r.Items[i] = listedTopic{t, -1}
+		if n, reported := sizes[t.Name]; reported {
 			r.Items[i].Bytes = n
 		}
 	}
 	return r, nil
 }
 
-func showTopics(v *visit, r rows[listed]) markup.Part {
+func showTopics(v *pageRequest, r rows[listedTopic]) markup.Part {
 	var lines [][]markup.Part
 	for i := range r.Items {
 		t, replicas := &r.Items[i], 0
@@ -103,12 +103,12 @@ func showTopics(v *visit, r rows[listed]) markup.Part {
 	}
 	return markup.Parts{
 		views(v, "Topics", view{"All topics", "/topics"}, view{"Deleted topics", "/deleted"}),
-		turning(v, r, "/topics"), createForm(v),
-		table("Topics", none(v), append(words("Topic", "State"), numbers("Partitions", "Replicas", "On all disks")...), lines),
+		pagination(v, r, "/topics"), createForm(v),
+		table("Topics", emptyListText(v), append(textColumns("Topic", "State"), numberColumns("Partitions", "Replication factor", "Size")...), lines),
 	}
 }
 
-// stateOf is what is wrong with a topic's partitions.
+// stateOf renders a badge for the health of a topic's partitions.
 func stateOf(t *admin.Topic) markup.Part {
 	behind, leaderless := 0, 0
 	for _, p := range t.Partitions {
@@ -121,14 +121,14 @@ func stateOf(t *admin.Topic) markup.Part {
 	}
 	switch {
 	case leaderless > 0:
-		return mark("bad", fmt.Sprintf("%d without a leader", leaderless))
+		return badge("bad", fmt.Sprintf("%d offline", leaderless))
 	case behind > 0:
-		return mark("warn", fmt.Sprintf("%d not in sync", behind))
+		return badge("warn", fmt.Sprintf("%d under-replicated", behind))
 	}
-	return mark("good", "in sync")
+	return badge("good", "in sync")
 }
 
-func loadTopic(v *visit) (admin.Topic, error) {
+func loadTopic(v *pageRequest) (admin.Topic, error) {
 	topics := v.cluster.Topics()
 	defer topics.Close()
 	found, err := topics.Describe(v.ctx, []string{v.PathValue("topic")})
@@ -138,5 +138,5 @@ func loadTopic(v *visit) (admin.Topic, error) {
 	return found[0], nil
 }
 
-// changesAt is the timeline of a node of the metadata.
+// changesAt returns the URL of the history of a metadata path.
 func changesAt(node string) string { return "/quorum/changes?" + url.Values{"node": {node}}.Encode() }

@@ -1,21 +1,21 @@
-// Charts of the last hours: their values below the cursor or by the arrow keys, a part of the time by dragging.
+// Charts of recent activity. Hovering or the arrow keys show a value, and dragging zooms in on a time range.
 (() => {
-  const main = document.getElementById("main"), gap = 10 * 60, height = 120; // seconds for how long a line goes on without a value; pixels
+  const main = document.getElementById("main"), gap = 10 * 60, height = 120; // gap: seconds without a sample that break the line; height: pixels
   const color = name => () => getComputedStyle(document.documentElement).getPropertyValue(name);
   const utc = seconds => new Date(seconds * 1000).toISOString().slice(11, seconds % 60 ? 19 : 16);
   const short = n => new Intl.NumberFormat("en", {notation: n >= 1e5 ? "compact" : "standard", maximumFractionDigits: n >= 100 ? 0 : 2}).format(n);
-  const valueOf = (moment, field) => field.split(".").reduce((in_, name) => in_?.[name], moment) ?? null;
+  const valueOf = (sample, field) => field.split(".").reduce((in_, name) => in_?.[name], sample) ?? null;
 
   const plots = new Map(); // by field
-  let moments = [], hours = 6, zoomed = null, asking = false;
+  let samples = [], hours = 6, zoomed = null, fetching = false;
 
   const span = () => {
-    const last = moments.at(-1).time_ms / 1000, first = moments[0].time_ms / 1000;
+    const last = samples.at(-1).time_ms / 1000, first = samples[0].time_ms / 1000;
     return zoomed ?? [Math.max(first, last - hours * 3600), last];
   };
   const dataOf = field => {
     const times = [], values = [];
-    for (const m of moments) {
+    for (const m of samples) {
       const time = m.time_ms / 1000;
       if (time - times.at(-1) > gap) times.push(time - 1), values.push(null);
       times.push(time), values.push(valueOf(m, field));
@@ -38,13 +38,13 @@
     draw();
   };
 
-  // read says what is below the cursor, and the newest where there is none.
+  // read shows the value under the cursor. Without a cursor, the ARIA slider position is the latest sample.
   const read = (plot, figure) => {
     const at = plot.cursor.idx, value = at == null ? null : plot.data[1][at];
     const text = value == null ? "" : `${utc(plot.data[0][at])} UTC: ${short(value)} ${figure.dataset.unit}`;
     const box = plot.root.parentElement;
     box.querySelector("output").textContent = text;
-    for (const [name, said] of [["text", text], ["now", at ?? plot.data[0].length - 1], ["max", plot.data[0].length - 1]]) box.setAttribute("aria-value" + name, said);
+    for (const [name, ariaValue] of [["text", text], ["now", at ?? plot.data[0].length - 1], ["max", plot.data[0].length - 1]]) box.setAttribute("aria-value" + name, ariaValue);
   };
 
   const make = figure => {
@@ -80,7 +80,7 @@
     plots.set(field, plot);
   };
 
-  // move goes to another moment, or shows a part of the time: that around the cursor, or all.
+  // move handles the keys that move the cursor to another sample, zoom in around the cursor, or zoom out.
   const move = (event, plot) => {
     const times = plot.data[0], {min, max} = plot.scales.x, at = plot.cursor.idx ?? times.length - 1;
     const to = {ArrowLeft: at - 1, ArrowRight: at + 1, PageUp: at - 20, PageDown: at + 20, Home: 0, End: times.length - 1}[event.key];
@@ -97,20 +97,20 @@
     event.preventDefault();
   };
 
-  // update brings the charts to where the page is.
+  // update fetches the samples that the charts are missing and redraws them.
   const update = async () => {
-    const charts = main.querySelector(".charts"), newest = +charts?.dataset.newest;
-    if (!charts || asking || moments.at(-1)?.time_ms >= newest) return;
-    asking = true;
+    const charts = main.querySelector(".charts"), latest = +charts?.dataset.newest;
+    if (!charts || fetching || samples.at(-1)?.time_ms >= latest) return;
+    fetching = true;
     try {
-      const answer = await fetch(`/api/v1/load?since=${moments.at(-1)?.time_ms ?? 0}`, {headers: {"HX-Request": "true"}});
-      if (!answer.ok) return; // live.js says what is wrong
-      const oldest = newest - 6 * 3600_000;
-      moments = moments.concat(await answer.json()).filter(m => m.time_ms >= oldest);
+      const response = await fetch(`/api/v1/load?since=${samples.at(-1)?.time_ms ?? 0}`, {headers: {"HX-Request": "true"}});
+      if (!response.ok) return; // live.js reports the error.
+      const oldest = latest - 6 * 3600_000;
+      samples = samples.concat(await response.json()).filter(m => m.time_ms >= oldest);
     } catch {
       return;
     } finally {
-      asking = false;
+      fetching = false;
     }
     const choice = charts.querySelector("fieldset");
     if (choice.hidden) {

@@ -1,104 +1,104 @@
-// An open page follows what it shows: the console writes to it when that has changed. What its reader does meanwhile stays.
+// Keeps an open page up to date. The console streams new content when it changes. Updates preserve the user's focus, selection and input.
 (() => {
   const main = document.getElementById("main"), late = document.getElementById("late"), news = document.getElementById("news");
-  const silence = 60_000, // longer than a pulse of the console and its patience with the cluster
-    longestPause = 30_000, soon = 2_000;
-  let has = "-", heard = Date.now(), returns = false, failures = 0, waiting = null, stream = null, again, quiet, slow;
-  let known = true, trouble = ""; // whether what the page has is known to be current, and why nothing newer comes
+  const streamTimeout = 60_000, // exceeds the console's heartbeatInterval plus pageTimeout
+    maxBackoff = 30_000, soon = 2_000;
+  let lastEventID = "-", updatedAt = Date.now(), reconnecting = false, failures = 0, waiting = null, stream = null, retryTimer, idleTimer, slowTimer;
+  let known = true, staleReason = ""; // whether the content is known to be current, and why updates are not arriving
 
   const follows = () => main.querySelector("[data-follow]");
   const state = () => main.querySelector(".state")?.textContent ?? "";
-  let said = state();
+  let announced = state();
 
-  const say = why => {
-    const words = why && `Not current, but as of ${new Date(heard).toISOString().slice(11, 19)} UTC. ${why}`;
-    if (late.textContent !== words) late.textContent = words;
+  const showStale = why => {
+    const message = why && `Out of date. Last updated at ${new Date(updatedAt).toISOString().slice(11, 19)} UTC. ${why}`;
+    if (late.textContent !== message) late.textContent = message;
   };
 
-  // Whoever selects or types something has it as it is until he is done.
+  // Updates are deferred while the user is selecting text or typing.
   const busy = () => {
     const selected = getSelection();
     return !selected.isCollapsed && selected.containsNode(main, true) || main.querySelector("input:not([type=radio]):focus, textarea:focus");
   };
   const show = async () => {
     if (waiting === null) return;
-    if (busy()) return say("It goes on when nothing is selected and nobody types.");
+    if (busy()) return showStale("Updates are paused while you select text or type.");
     const html = waiting;
     waiting = null;
-    say(trouble);
+    showStale(staleReason);
     await htmx.swap({text: html, target: main, sourceElement: main, swap: "innerMorph"});
     document.title = main.querySelector("h1").textContent + " · kvorum";
-    if (state() !== said) news.textContent = said = state(); // who does not see the page hears the state, and not all of it
+    if (state() !== announced) news.textContent = announced = state(); // Screen readers announce only the status line.
     if (!follows()) stream?.abort();
   };
 
   const events = {
     page: html => { waiting = html; show(); },
-    current: () => waiting === null ? say("") : show(),
-    failure: why => say(trouble = why),
+    current: () => waiting === null ? showStale("") : show(),
+    failure: why => showStale(staleReason = why),
   };
-  const take = event => {
+  const handleEvent = event => {
     const field = of => event.split("\n").find(line => line.startsWith(of + ": "))?.slice(of.length + 2);
     const name = field("event"), data = field("data");
     if (name) {
-      clearTimeout(slow);
+      clearTimeout(slowTimer);
       known = name !== "failure";
-      if (known) trouble = "";
-      if (name === "page") has = field("id");
+      if (known) staleReason = "";
+      if (name === "page") lastEventID = field("id");
     }
-    if (known && waiting === null) heard = Date.now();
+    if (known && waiting === null) updatedAt = Date.now();
     events[name]?.(data && JSON.parse(data));
   };
 
-  const expect = mine => {
-    clearTimeout(quiet);
-    quiet = setTimeout(() => mine.abort(), silence);
+  const resetIdleTimer = controller => {
+    clearTimeout(idleTimer);
+    idleTimer = setTimeout(() => controller.abort(), streamTimeout);
   };
-  const read = async (body, mine) => {
+  const read = async (body, controller) => {
     const chunks = body.pipeThrough(new TextDecoderStream()).getReader();
     for (let rest = ""; ;) {
-      expect(mine);
+      resetIdleTimer(controller);
       const {done, value} = await chunks.read();
       if (done) return;
       const all = (rest + value).split("\n\n");
       rest = all.pop();
-      all.forEach(take);
+      all.forEach(handleEvent);
     }
   };
 
-  const refusals = {
-    403: "This console does not let this browser in any more: load the page anew to log in, or open the address that it printed when it started.",
+  const statusMessages = {
+    403: "Your session has expired. Reload the page to log in, or open the URL that the console printed at startup.",
     503: "Too many pages are open, or the console is starting.",
   };
   const follow = async () => {
-    clearTimeout(again);
-    clearTimeout(slow);
+    clearTimeout(retryTimer);
+    clearTimeout(slowTimer);
     stream?.abort();
-    if (document.hidden || !follows()) return; // it costs nothing then, and browsers have six connections to a console
-    const mine = stream = new AbortController(), began = Date.now();
+    if (document.hidden || !follows()) return; // Hidden tabs add no load, and browsers allow only six connections per host.
+    const controller = stream = new AbortController(), began = Date.now();
     const headers = {Accept: "text/event-stream", "HX-Request": "true"};
-    returns ||= began - heard > soon; // it was loaded where nobody saw it
-    known = !returns;
-    if (returns) headers["Last-Event-ID"] = has;
-    returns = true;
-    if (began - heard > soon && !failures) slow = setTimeout(() => say(trouble = "The cluster is being asked."), soon);
-    let why = "The connection ends at once.", answered = false;
-    expect(mine);
+    reconnecting ||= began - updatedAt > soon; // The page was loaded in a background tab.
+    known = !reconnecting;
+    if (reconnecting) headers["Last-Event-ID"] = lastEventID;
+    reconnecting = true;
+    if (began - updatedAt > soon && !failures) slowTimer = setTimeout(() => showStale(staleReason = "Refreshing…"), soon);
+    let why = "The connection closed immediately.", connected = false;
+    resetIdleTimer(controller);
     try {
-      const answer = await fetch(location.href, {headers, signal: mine.signal});
-      answered = answer.ok;
-      if (answered) await read(answer.body, mine);
-      else why = refusals[answer.status] ?? `The console answers with status ${answer.status}.`;
+      const response = await fetch(location.href, {headers, signal: controller.signal});
+      connected = response.ok;
+      if (connected) await read(response.body, controller);
+      else why = statusMessages[response.status] ?? `The console returned status ${response.status}.`;
     } catch {
-      why = "The console does not answer.";
+      why = "The console is not responding.";
     }
-    if (stream !== mine || document.hidden || !follows()) return;
-    clearTimeout(quiet);
-    clearTimeout(slow);
-    const lasted = answered && Date.now() - began > soon;
+    if (stream !== controller || document.hidden || !follows()) return;
+    clearTimeout(idleTimer);
+    clearTimeout(slowTimer);
+    const lasted = connected && Date.now() - began > soon;
     failures = lasted ? 0 : failures + 1;
-    if (!lasted) say(trouble = why + " It is tried again.");
-    again = setTimeout(follow, lasted ? soon / 10 : Math.min(longestPause, 1000 * 2 ** failures) * (0.5 + Math.random() / 2));
+    if (!lasted) showStale(staleReason = why + " Retrying.");
+    retryTimer = setTimeout(follow, lasted ? soon / 10 : Math.min(maxBackoff, 1000 * 2 ** failures) * (0.5 + Math.random() / 2));
   };
 
   document.addEventListener("visibilitychange", () => document.hidden ? stream?.abort() : follow());

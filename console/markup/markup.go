@@ -1,8 +1,7 @@
-// Package markup writes HTML. Text and the values of attributes are escaped wherever they stand, so
-// that what users name, write and configure is never anything but text.
+// Package markup generates HTML for the console. It always escapes text and attribute values, so user-supplied names, records and configs can never
+// become markup.
 //
-// html/template does the same, and finds methods by their names: with it in a program, the linker keeps
-// every exported method of every type.
+// html/template does the same, but it looks up methods by name. That makes the linker retain every exported method of every type in the binary.
 package markup
 
 import (
@@ -11,23 +10,23 @@ import (
 	"strings"
 )
 
-// Part is what an element is made of: attributes, elements and texts.
+// Part is a component of an element: an attribute, a child element or text.
 type Part interface{ addTo(*Element) }
 
-// Element is an element with its attributes and what is in it.
+// Element is an HTML element with its attributes and children.
 type Element struct {
 	name  string
 	attrs []Attr
 	parts []Part
 }
 
-// Attr is an attribute. One that may lead somewhere is made by To or Local.
+// Attr is an attribute. Attributes that hold a URL must be created with To or Local.
 type Attr struct{ name, value string }
 
-// Text is what users see.
+// Text is text content. It is escaped on output.
 type Text string
 
-// Parts are several parts in a row.
+// Parts is a sequence of parts.
 type Parts []Part
 
 func (e *Element) addTo(to *Element) { to.parts = append(to.parts, e) }
@@ -41,46 +40,46 @@ func (p Parts) addTo(to *Element) {
 	}
 }
 
-// El makes an element; parts that are nil are left out.
+// El returns an element. It skips nil parts.
 func El(name string, parts ...Part) *Element {
 	e := &Element{name: name}
 	Parts(parts).addTo(e)
 	return e
 }
 
-// A is an attribute that leads nowhere.
+// A returns an attribute. It panics for attributes that can hold a URL.
 func A(name, value string) Attr {
 	switch name {
 	case "href", "src", "action", "hx-get", "style":
-		panic("markup: " + name + " is made by To or Local, or not at all")
+		panic("markup: " + name + " is not allowed in A: use To or Local for URLs")
 	}
 	return Attr{name, value}
 }
 
-// Class is the attribute of that name.
+// Class returns a class attribute.
 func Class(name string) Attr { return Attr{"class", name} }
 
-// Local is an attribute whose value is an address that the program itself has written.
+// Local returns an attribute whose value is a trusted URL built by the program.
 func Local(name, address string) Attr { return Attr{name, address} }
 
-// To leads to a page of this site, by the steps of its path. A step may hold any character.
-func To(steps ...string) Attr {
-	return Attr{"href", Path(steps...)}
+// To returns an href to the page with the given path segments. A segment may contain any character.
+func To(segments ...string) Attr {
+	return Attr{"href", Path(segments...)}
 }
 
-// Path is the address of a page.
-func Path(steps ...string) string {
+// Path returns a URL path with each segment escaped.
+func Path(segments ...string) string {
 	var b strings.Builder
-	for _, s := range steps {
+	for _, s := range segments {
 		b.WriteByte('/')
-		b.WriteString(escapeStep(s))
+		b.WriteString(escapeSegment(s))
 	}
 	return b.String()
 }
 
-// escapeStep writes every byte as %XX that may mean something in an address, also the dots of a step that browsers
-// and servers would take for a directory.
-func escapeStep(s string) string {
+// escapeSegment percent-encodes every byte that can be special in a URL. It also encodes a segment that consists only of dots, which browsers and
+// servers would treat as a directory reference.
+func escapeSegment(s string) string {
 	dots := strings.Trim(s, ".") == ""
 	var b strings.Builder
 	for _, c := range []byte(s) {
@@ -94,16 +93,16 @@ func escapeStep(s string) string {
 	return b.String()
 }
 
-// Number is a number as text.
+// Number formats an integer as text.
 func Number[N ~int | ~int32 | ~int64](n N) Text { return Text(strconv.FormatInt(int64(n), 10)) }
 
-// void are the elements without an end tag.
+// void lists the elements that have no end tag.
 var void = map[string]bool{"meta": true, "link": true, "input": true, "br": true, "hr": true}
 
-// Page is a whole document.
+// Page renders a complete HTML document.
 func Page(e *Element) []byte { return e.append([]byte("<!doctype html>\n")) }
 
-// Inner is what stands in an element, without itself.
+// Inner renders parts without an enclosing element.
 func Inner(parts ...Part) []byte { return El("div", parts...).content(nil) }
 
 func (e *Element) append(to []byte) []byte {
@@ -131,7 +130,7 @@ func (e *Element) content(to []byte) []byte {
 	return to
 }
 
-// visible shows characters that would not be seen, or would turn the order of others around.
+// visible escapes invisible characters and bidirectional controls, which could reorder the surrounding text.
 func visible(s string) string {
 	if strings.IndexFunc(s, hidden) < 0 {
 		return strings.ToValidUTF8(s, "\uFFFD")

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/net/html"
 )
 
-func TestWhatUsersWriteStaysText(t *testing.T) {
+func TestUserInputIsEscaped(t *testing.T) {
 	got := string(Page(El("p", Class(`a" onclick="x`), To("topics", `a/b?c#d"e`), Text("<script>alert(1)</script> & \u202egpj.exe\x00"), nil,
 		Parts{El("br"), Number(int32(7))})))
 	const want = `<!doctype html>
@@ -17,24 +17,24 @@ func TestWhatUsersWriteStaysText(t *testing.T) {
 	}
 }
 
-func TestAStepOfDotsIsNoDirectory(t *testing.T) {
-	for step, want := range map[string]string{"..": "/topics/%2E%2E", ".": "/topics/%2E", "a.b": "/topics/a.b"} {
-		if got := Path("topics", step); got != want {
-			t.Errorf("%q: %s, not %s", step, got, want)
+func TestDotSegmentsAreEscaped(t *testing.T) {
+	for segment, want := range map[string]string{"..": "/topics/%2E%2E", ".": "/topics/%2E", "a.b": "/topics/a.b"} {
+		if got := Path("topics", segment); got != want {
+			t.Errorf("%q: got %s, want %s", segment, got, want)
 		}
 	}
 }
 
-func TestAddressesHaveMakersOfTheirOwn(t *testing.T) {
+func TestURLAttributePanics(t *testing.T) {
 	defer func() {
 		if recover() == nil {
-			t.Error("an attribute that leads somewhere takes any text")
+			t.Error("A accepted a URL attribute, want a panic")
 		}
 	}()
 	A("href", "javascript:alert(1)")
 }
 
-// Whatever the text is, a browser finds the one element with the text and no other.
+// FuzzText checks that any text and attribute value parse back as a single element that contains only text.
 func FuzzText(f *testing.F) {
 	f.Add("</p><script>", `" x="`)
 	f.Add("\xff\x00\u202e", "&amp;")
@@ -46,7 +46,7 @@ func FuzzText(f *testing.F) {
 		p := doc.LastChild.LastChild.FirstChild // html, body, p
 		if p == nil || p.Data != "p" || p.NextSibling != nil || len(p.Attr) != 1 || p.FirstChild != nil && (p.FirstChild.Type != html.TextNode ||
 			p.FirstChild.NextSibling != nil) {
-			t.Errorf("%q and %q become more than text", text, value)
+			t.Errorf("text %q and value %q were parsed as markup", text, value)
 		}
 	})
 }

@@ -7,18 +7,18 @@ import (
 	"kvorum/console/markup"
 )
 
-// state is what a page says first of what it is about. It is read aloud when it has changed (live.js).
+// state renders the status line at the top of a page. live.js has screen readers announce it when it changes.
 func state(parts ...markup.Part) markup.Part {
 	return markup.El("p", markup.Class("state"), markup.Parts(parts))
 }
 
-// fact is a number that is seen at a glance.
-type fact struct {
+// stat is a key figure shown in a summary card.
+type stat struct {
 	name  string
 	value markup.Part
 }
 
-func facts(all ...fact) markup.Part {
+func stats(all ...stat) markup.Part {
 	var parts markup.Parts
 	for _, f := range all {
 		parts = append(parts, markup.El("div", markup.El("dt", markup.Text(f.name)), markup.El("dd", f.value)))
@@ -26,11 +26,11 @@ func facts(all ...fact) markup.Part {
 	return markup.El("dl", markup.Class("facts"), parts)
 }
 
-// view is one of several pages about the same.
+// view is one of the tabs of a resource.
 type view struct{ name, address string }
 
-// views lead from each page about something to the others.
-func views(v *visit, of string, all ...view) markup.Part {
+// views renders the tabs of a resource and marks the current one.
+func views(v *pageRequest, of string, all ...view) markup.Part {
 	var links markup.Parts
 	for _, one := range all {
 		path, _, _ := strings.Cut(one.address, "?")
@@ -43,7 +43,7 @@ func views(v *visit, of string, all ...view) markup.Part {
 	return markup.El("nav", markup.Class("views"), markup.A("aria-label", of), links)
 }
 
-// bar shows a part of a whole, which stands beside it in numbers.
+// bar renders part as a fraction of whole. It is decorative: the caller shows the numbers next to it.
 func bar(part, whole int64, kind string) markup.Part {
 	width := 0.0
 	if whole > 0 {
@@ -53,7 +53,7 @@ func bar(part, whole int64, kind string) markup.Part {
 		markup.El("rect", markup.A("width", strconv.FormatFloat(width, 'f', 1, 64)), markup.A("height", "4")))
 }
 
-// grouped is a large number for people: 1,234,567.
+// grouped formats a number with thousands separators: 1,234,567.
 func grouped[N ~int | ~int32 | ~int64](n N) markup.Text {
 	digits := strconv.FormatInt(int64(n), 10)
 	sign := ""
@@ -66,7 +66,7 @@ func grouped[N ~int | ~int32 | ~int64](n N) markup.Text {
 	return markup.Text(sign + digits)
 }
 
-// prose is a sentence in which commands stand in backquotes.
+// prose renders text, with backquoted spans as code.
 func prose(text string) markup.Part {
 	var parts markup.Parts
 	for i, piece := range strings.Split(text, "`") {

@@ -9,27 +9,27 @@ import (
 	"kvorum/internal/kafka"
 )
 
-var errEnough = errors.New("enough")
+var errLimitReached = errors.New("limit reached")
 
-// shownDifferences is how many values a page compares.
+// shownDifferences is the maximum number of differences on a page.
 const shownDifferences = 1000
 
-// difference is what two places of the metadata log have not in common.
+// difference is the diff between the metadata at two positions of the log.
 type difference struct {
 	Differences []admin.Difference `json:"differences"`
-	// More is true where there are others.
+	// More is true if the list is truncated.
 	More bool `json:"more"`
 }
 
-// loadDifference compares ?before= with ?after= at or below ?node=: an hour ago with now unless they are given, or the
-// beginning of what is known where that is younger.
-func loadDifference(v *visit) (d difference, err error) {
+// loadDifference compares the metadata at ?before= and ?after=, at or below the path ?node=. By default it compares one hour ago with now. If the log
+// is less than an hour old, it starts at the beginning of the log.
+func loadDifference(v *pageRequest) (d difference, err error) {
 	query := v.URL.Query()
 	d.Differences = []admin.Difference{}
 	err = v.history(func(m *admin.Metadata) error {
 		var states [2]*admin.State
 		for i, text := range []string{cmp.Or(query.Get("before"), "@-1h"), cmp.Or(query.Get("after"), "now")} {
-			at, err := placeOf(m, text)
+			at, err := resolveOffset(m, text)
 			if err != nil && i == 0 && query.Get("before") == "" {
 				at, err = beginning(m)
 			}
@@ -43,19 +43,19 @@ func loadDifference(v *visit) (d difference, err error) {
 		return admin.Diff(states[0], states[1], cmp.Or(query.Get("node"), "/"), func(one admin.Difference) error {
 			if len(d.Differences) == shownDifferences {
 				d.More = true
-				return errEnough
+				return errLimitReached
 			}
 			d.Differences = append(d.Differences, one)
 			return nil
 		})
 	})
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errLimitReached) {
 		err = nil
 	}
 	return d, err
 }
 
-// beginning is the first place of the log.
+// beginning returns the last offset of the log's first batch, the earliest state that can be compared.
 func beginning(m *admin.Metadata) (kafka.Offset, error) {
 	for v, err := range m.Batches(0, admin.EndOfLog) {
 		if err != nil {
@@ -66,10 +66,10 @@ func beginning(m *admin.Metadata) (kafka.Offset, error) {
 	return 0, errors.New("the metadata log is empty")
 }
 
-func showDifference(v *visit, d difference) markup.Part {
+func showDifference(v *pageRequest, d difference) markup.Part {
 	value := func(kind string, text *string) markup.Part {
 		if text == nil {
-			return markup.El("span", markup.Class("quiet"), markup.Text("not there"))
+			return markup.El("span", markup.Class("quiet"), markup.Text("absent"))
 		}
 		return markup.El("pre", markup.Class(kind), markup.Text(*text))
 	}
@@ -79,12 +79,12 @@ func showDifference(v *visit, d difference) markup.Part {
 	}
 	parts := markup.Parts{
 		quorumViews(v),
-		markup.El("form", field(v, "Before", "before", "@-1h"), field(v, "After", "after", "now"), field(v, "At or below", "node", "/configs"),
+		markup.El("form", field(v, "Before", "before", "@-1h"), field(v, "After", "after", "now"), field(v, "Path", "node", "/configs"),
 			markup.El("button", markup.Text("Compare"))),
-		table("Differences", "There are none.", words("Node", "Before", "After"), lines),
+		table("Differences", "No differences.", textColumns("Path", "Before", "After"), lines),
 	}
 	if d.More {
-		parts = append(parts, markup.El("p", markup.Text("There are more: compare a part of the tree.")))
+		parts = append(parts, markup.El("p", markup.Text("The list is truncated. Compare a narrower path to see the rest.")))
 	}
 	return parts
 }

@@ -17,29 +17,30 @@ import (
 	"kvorum/migration/progress"
 )
 
-func shownAs(parts ...markup.Part) string { return string(markup.Inner(parts...)) }
+func renderHTML(parts ...markup.Part) string { return string(markup.Inner(parts...)) }
 
-func TestEachStateOfAMigrationHasItsPhase(t *testing.T) {
+func TestEveryMigrationStateHasPhase(t *testing.T) {
 	for s := driver.WaitForQuorum; s <= driver.KRaft; s++ {
 		p := progress.Progress{State: s.String(), ZooKeeperMode: []kafka.BrokerID{1, 2}, Told: []progress.Told{{Broker: 1, Lag: 7}}}
-		page := shownAs(showMigration(nil, migrating{Progress: &p, Turn: p.Next()}))
-		want := `lead">now<`
+		page := renderHTML(showMigration(nil, migrationStatus{Progress: &p, Turn: p.Next()}))
+		want := `lead">current<`
 		if s == driver.KRaft {
 			want = `<code>kvorum migrate restore</code>`
 		}
-		for _, text := range []string{want, "The turn is ", "7 behind", "1, 2"} {
+		for _, text := range []string{want, "Next step: ", "7 behind", "1, 2"} {
 			if !strings.Contains(page, text) {
-				t.Errorf("%s, without %s: %s", s, text, page)
+				t.Errorf("%s: want a page containing %s: %s", s, text, page)
 			}
 		}
 	}
 	stopped := progress.Progress{State: driver.Stopped.String(), Reason: "another controller has claimed it"}
-	if page := shownAs(showMigration(nil, migrating{Progress: &stopped})); !strings.Contains(page, stopped.Reason) || strings.Contains(page, `lead">now<`) {
+	if page := renderHTML(showMigration(nil, migrationStatus{Progress: &stopped})); !strings.Contains(page, stopped.Reason) ||
+		strings.Contains(page, `lead">current<`) {
 		t.Errorf("stopped: %s", page)
 	}
 }
 
-func TestGrantsAreWhatBrokersWouldSay(t *testing.T) {
+func TestGrantsMatchBrokerAuthorization(t *testing.T) {
 	const literal, prefixed = kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed
 	entry := func(name string, pattern kmsg.ACLResourcePatternType, o kmsg.ACLOperation, p kmsg.ACLPermissionType) admin.ACL {
 		on := admin.ACLResource{Type: kmsg.ACLResourceTypeTopic, Name: name, Pattern: pattern}
@@ -56,50 +57,50 @@ func TestGrantsAreWhatBrokersWouldSay(t *testing.T) {
 	}
 	for i := range all {
 		g := &all[i]
-		g.rule(nil, entries)
+		g.evaluate(nil, entries)
 		denied := g.Name == "orders"
 		if !slices.Contains(g.Allowed, kmsg.ACLOperationDescribe) || slices.Contains(g.Denied, kmsg.ACLOperationWrite) != denied {
 			t.Errorf("%+v", g)
 		}
 	}
-	if page := shownAs(grantsTables(all)); strings.Count(page, ">denied<") != 1 || !strings.Contains(page, "topic:ord*") {
+	if page := renderHTML(grantsTables(all)); strings.Count(page, ">denied<") != 1 || !strings.Contains(page, "topic:ord*") {
 		t.Errorf("%s", page)
 	}
 }
 
-func TestCertificatesThatEndSoonAreMarked(t *testing.T) {
+func TestExpiringCertificatesAreHighlighted(t *testing.T) {
 	now := time.UnixMilli(0)
 	var all []admin.Certificate
 	for _, left := range []time.Duration{90 * 24 * time.Hour, 24 * time.Hour, -time.Hour} {
 		all = append(all, admin.Certificate{Ends: now.Add(left)})
 	}
-	page := shownAs(certificatesTable(all, now))
-	for _, want := range []string{`good">90 days left`, `bad">ends within 2 days`, `bad">has ended`} {
+	page := renderHTML(certificatesTable(all, now))
+	for _, want := range []string{`good">90 days left`, `bad">expires within 2 days`, `bad">expired`} {
 		if !strings.Contains(page, want) {
-			t.Errorf("no %s in %s", want, page)
+			t.Errorf("%s not found in %s", want, page)
 		}
 	}
 }
 
-// A picture of a topic has a column for each broker that has a replica, and in it what it is to each partition.
-func TestPartitionsAreAPicture(t *testing.T) {
+// TestPartitionMatrix checks that the topic page has a column for each broker with a replica, showing the state of each replica.
+func TestPartitionMatrix(t *testing.T) {
 	start, end := int64(10), int64(1_234_567)
-	d := described{
+	d := topicDetails{
 		Topic: admin.Topic{Name: "orders", Partitions: []admin.Partition{
 			{ID: 0, Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}, Start: &start, End: &end},
 			{ID: 1, Leader: -1, Replicas: []int32{5}, ISR: []int32{}},
 		}},
 		Replicas: []admin.ReplicaSize{{Partition: 0, Broker: 1, Bytes: 5000}, {Partition: 0, Broker: 3, Bytes: 4000, Lag: 2000}},
 	}
-	v := &visit{Request: httptest.NewRequest(http.MethodGet, "/topics/orders", nil), options: &Options{}}
-	page := shownAs(showTopic(v, d))
-	for _, want := range []string{"Broker 5", "leads", "in sync", "2,000 behind", "not in sync", "1 without a leader", "1,234,557", "5.0 KB",
+	v := &pageRequest{Request: httptest.NewRequest(http.MethodGet, "/topics/orders", nil), options: &Options{}}
+	page := renderHTML(showTopic(v, d))
+	for _, want := range []string{"Broker 5", ">leader<", "in sync", "2,000 behind", "out of sync", "1 offline", "1,234,557", "5.0 KB",
 		`aria-current="page"`} {
 		if !strings.Contains(page, want) {
-			t.Errorf("no %s in %s", want, page)
+			t.Errorf("%s not found in %s", want, page)
 		}
 	}
-	if strings.Contains(page, "Change or delete") {
-		t.Errorf("a way to change a topic where nothing can be changed: %s", page)
+	if strings.Contains(page, "Edit or delete") {
+		t.Errorf("a read-only console links to the edit page: %s", page)
 	}
 }

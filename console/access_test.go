@@ -11,24 +11,25 @@ import (
 	"kvorum/admin"
 )
 
-// TestWhoMayComeInWhichWay: a console for everybody answers to no name of another site, and nobody sends a password in clear.
-func TestWhoMayComeInWhichWay(t *testing.T) {
+// TestHostAndTransportChecks checks that an unauthenticated console rejects the host names of other sites, and that a console with login never
+// accepts passwords in cleartext.
+func TestHostAndTransportChecks(t *testing.T) {
 	nowhere := admin.Access{Brokers: []string{"127.0.0.1:1"}, Timeout: time.Second}
-	everybody := New(Options{Access: nowhere, Everybody: true, Names: []string{"kafka1.example.org", ""}})
+	unauthenticated := New(Options{Access: nowhere, Everybody: true, Names: []string{"kafka1.example.org", ""}})
 	users := New(Options{Access: nowhere, Login: []string{"PLAIN"}})
 	for _, try := range []struct {
 		c          *Console
 		from, host string
 		tls        bool
-		wrong      string // "" if it may
+		wrong      string // expected error; "" if allowed
 	}{
-		{everybody, "10.0.0.9:1", "10.0.0.1:9094", false, ""},
-		{everybody, "10.0.0.9:1", "[fd00::1]:9094", false, ""},
-		{everybody, "10.0.0.9:1", "KAFKA1.example.org:9094", false, ""},
-		{everybody, "127.0.0.1:1", "localhost:9094", false, ""},
-		{everybody, "127.0.0.1:1", "rebound.example.com:9094", false, "another site"},
-		{everybody, "127.0.0.1:1", "localhost.example.com", false, "another site"},
-		{everybody, "10.0.0.9:1", "kafka.example.com", true, ""},
+		{unauthenticated, "10.0.0.9:1", "10.0.0.1:9094", false, ""},
+		{unauthenticated, "10.0.0.9:1", "[fd00::1]:9094", false, ""},
+		{unauthenticated, "10.0.0.9:1", "KAFKA1.example.org:9094", false, ""},
+		{unauthenticated, "127.0.0.1:1", "localhost:9094", false, ""},
+		{unauthenticated, "127.0.0.1:1", "rebound.example.com:9094", false, "another site"},
+		{unauthenticated, "127.0.0.1:1", "localhost.example.com", false, "another site"},
+		{unauthenticated, "10.0.0.9:1", "kafka.example.com", true, ""},
 		{users, "127.0.0.1:1", "localhost:9094", false, ""},
 		{users, "[::ffff:127.0.0.1]:1", "localhost:9094", false, ""},
 		{users, "10.0.0.9:1", "10.0.0.1:9094", false, "without TLS"},

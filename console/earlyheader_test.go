@@ -1,0 +1,53 @@
+package console
+
+import (
+	"bufio"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"kvorum/console/markup"
+)
+
+func TestSlowPageSendsHeaderEarly(t *testing.T) {
+	c, _ := open(t)
+	seen := make(chan struct{})
+	slow := pageOf(page{under: "Topics", title: named("Slow")}, func(*pageRequest) (string, error) {
+		<-seen
+		return xssPayload, nil
+	}, func(_ *pageRequest, text string) markup.Part { return markup.El("p", markup.Text(text)) })
+	show := c.html(slow)
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { show(w, r.WithContext(c.tokenSession().in(r.Context()))) }))
+	defer s.Close()
+	resp, err := s.Client().Get(s.URL + "/slow")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body := bufio.NewReader(resp.Body)
+	head := ""
+	for !strings.Contains(head, "Loading") { // This hangs if nothing is sent before the page has loaded.
+		part, err := body.ReadString('>')
+		if head += part; err != nil {
+			t.Fatalf("%v after %s", err, head)
+		}
+	}
+	close(seen)
+	rest, err := io.ReadAll(body)
+	page := head + string(rest)
+	if err != nil || !strings.Contains(page, "alert(1)") || scripts(t, page) != baseScripts || strings.Count(page, "</main></body></html>") != 1 {
+		t.Errorf("%v: %s", err, page)
+	}
+}
+
+func TestExpensivePagesRefreshLessOften(t *testing.T) {
+	p := pageOf(page{live: always}, func(*pageRequest) (int, error) { return 0, nil }, func(*pageRequest, int) markup.Part { return nil })
+	for took, want := range map[time.Duration]time.Duration{time.Millisecond: 5 * time.Second, 4 * time.Second: 2 * time.Minute} {
+		if p.took.Store(int64(took)); p.refreshDelay() != want {
+			t.Errorf("load time %v: got refresh delay %v, want %v", took, p.refreshDelay(), want)
+		}
+	}
+}

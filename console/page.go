@@ -1,0 +1,162 @@
+package console
+
+import (
+	"encoding/json"
+	stderrors "errors"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/admin"
+	"kvorum/console/markup"
+	"kvorum/protocol/errors"
+)
+
+// page is one route of the console.
+type page struct {
+	// pattern is the path of the HTML page, and api is the path of its data under /api/v1.
+	pattern, api string
+	// under is the navigation entry that the page belongs to.
+	under string
+	// live determines whether the page refreshes while it is open.
+	live liveness
+	// took is the duration of the latest load of the page's data, in nanoseconds.
+	took  *atomic.Int64
+	title func(*pageRequest) string
+	load  func(*pageRequest) (any, error)
+	show  func(*pageRequest, any) markup.Part
+}
+
+// liveness specifies when an open page refreshes.
+type liveness int
+
+const (
+	never liveness = iota
+	always
+	whileMarked // while the content includes followMarker
+)
+
+// followMarker tells live.js to subscribe to updates of the page.
+var followMarker = markup.El("span", markup.A("data-follow", ""))
+
+// pageOf builds a page from load and show functions that agree on the data type.
+func pageOf[T any](p page, load func(*pageRequest) (T, error), show func(*pageRequest, T) markup.Part) *page {
+	p.took = new(atomic.Int64)
+	p.load = func(v *pageRequest) (any, error) {
+		began := time.Now()
+		defer func() { p.took.Store(int64(time.Since(began))) }()
+		return load(v)
+	}
+	p.show = func(v *pageRequest, data any) markup.Part { return show(v, data.(T)) }
+	return &p
+}
+
+// refreshDelay returns the time between refreshes of an open page. Pages that take seconds to load on a large cluster refresh less often.
+func (p *page) refreshDelay() time.Duration {
+	return max(refreshInterval, refreshCostFactor*time.Duration(p.took.Load()))
+}
+
+// content returns the page body below the title.
+func (p *page) content(shown markup.Part) markup.Part {
+	if p.live == always {
+		return markup.Parts{shown, followMarker}
+	}
+	return shown
+}
+
+// badRequestError is an error caused by invalid request parameters.
+type badRequestError struct{ error }
+
+func statusOf(err error) int {
+	// Advice to list the topics or groups means that the named one does not exist.
+	if a := admin.Advising(nil); stderrors.As(err, &a) && slices.Contains([]admin.Step{admin.ListTopics, admin.ListGroups}, a.Advice().Step) {
+		return http.StatusNotFound
+	}
+	if bad := (badRequestError{}); stderrors.As(err, &bad) {
+		return http.StatusBadRequest
+	}
+	refused, kafkaErr := (*kerr.Error)(nil), (*errors.Error)(nil)
+	if stderrors.As(err, &kafkaErr) {
+		stderrors.As(kerr.ErrorForCode(int16(kafkaErr.Code)), &refused)
+	}
+	if refused != nil || stderrors.As(err, &refused) {
+		switch {
+		case strings.HasSuffix(refused.Message, "AUTHORIZATION_FAILED"), strings.HasSuffix(refused.Message, "AUTHENTICATION_FAILED"):
+			return http.StatusForbidden
+		case !refused.Retriable:
+			return http.StatusBadRequest
+		}
+	}
+	return http.StatusBadGateway
+}
+
+func (c *Console) html(p *page) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if p.live != never && r.Header.Get("Accept") == eventStream {
+			c.follow(w, r, p)
+			return
+		}
+		top := startEarlyHeader(w, r, p)
+		defer top.finish() // If the page panics, the timer must not write the header afterwards.
+		v, data, err := c.load(r, p)
+		status, content := http.StatusOK, markup.Part(nil)
+		if err != nil { // A live page keeps refreshing, because the cluster may recover.
+			status, content = statusOf(err), problem(err.Error())
+		} else {
+			content = p.show(v, data)
+		}
+		content = p.content(content)
+		if top.finish() {
+			_, _ = w.Write(append(markup.Inner(content), pageEnd...)) // A write error means that the client disconnected.
+			return
+		}
+		write(w, status, layout(r, p.title(&pageRequest{Request: r}), p.under, content))
+	}
+}
+
+func (c *Console) json(p *page) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		_, data, err := c.load(r, p)
+		if err != nil {
+			c.fail(w, r, statusOf(err), err.Error())
+			return
+		}
+		writeJSON(w, http.StatusOK, data)
+	}
+}
+
+func writeJSON(w http.ResponseWriter, status int, data any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(data) // A write error means that the client disconnected.
+}
+
+// fail responds with an error, as JSON or HTML depending on the request.
+func (c *Console) fail(w http.ResponseWriter, r *http.Request, status int, why string) {
+	if isAPIRequest(r) {
+		writeJSON(w, status, map[string]string{"error": why})
+		return
+	}
+	write(w, status, layout(r, http.StatusText(status), "", problem(why)))
+}
+
+// isAPIRequest reports whether the request is for the JSON API.
+func isAPIRequest(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/api/") }
+
+func problem(why string) markup.Part {
+	return markup.El("p", markup.Class("problem"), markup.A("role", "alert"), markup.Text(why))
+}
+
+func write(w http.ResponseWriter, status int, doc *markup.Element) {
+	headers(w, status)
+	_, _ = w.Write(markup.Page(doc)) // A write error means that the client disconnected.
+}
+
+func headers(w http.ResponseWriter, status int) {
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
+}
