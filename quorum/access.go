@@ -76,13 +76,13 @@ func (c *Controller) allowed(from origin) func(operation, resourceType int8, res
 	if c.cfg.Authorize == nil {
 		return nil
 	}
-	who := security.Question{Principal: from.principal.String(), Host: kafka.HostText(from.client), Secured: c.secured(from.listener)}
+	base := security.Question{Principal: from.principal.String(), Host: kafka.HostText(from.client), Secured: c.secured(from.listener)}
 	return func(operation, resourceType int8, resource string) bool {
 		im := image.Empty()
 		if s := c.State(); c.replayed(s) {
 			im = s.Image
 		}
-		q := who
+		q := base
 		q.Operation, q.ResourceType, q.Resource = operation, resourceType, resource
 		return c.cfg.Authorize(im, q)
 	}

@@ -76,7 +76,7 @@ func queryOnce(t *testing.T, partitions []controller.PartitionKey, at ...image.E
 // TestLogQuery checks that a broker's listeners are tried in order and that partitions that were not requested are ignored.
 func TestLogQuery(t *testing.T) {
 	a, b := kafka.TopicID{15: 1}, kafka.TopicID{15: 2}
-	asked := []controller.PartitionKey{{Topic: a, Partition: 3}, {Topic: b}, {Topic: a, Partition: 4}}
+	requested := []controller.PartitionKey{{Topic: a, Partition: 3}, {Topic: b}, {Topic: a, Partition: 4}}
 	epochs := []kafka.EpochStart{{Epoch: 1, Start: 50}}
 	unsupported := serveLogInfo(t, func(*protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse { return nil })
 	open := serveLogInfo(t, func(req *protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse {
@@ -96,19 +96,19 @@ func TestLogQuery(t *testing.T) {
 	end := func(offset kafka.Offset) controller.LogEnd {
 		return controller.LogEnd{Broker: 40, Current: 2, Last: kafka.EpochOffset{Epoch: 1, Offset: offset}, Epochs: epochs, HighWatermark: 70}
 	}
-	want := map[controller.PartitionKey]controller.LogEnd{asked[0]: end(103), asked[2]: end(104)}
-	if got := queryOnce(t, asked, unsupported, open); !reflect.DeepEqual(got.Logs, want) {
+	want := map[controller.PartitionKey]controller.LogEnd{requested[0]: end(103), requested[2]: end(104)}
+	if got := queryOnce(t, requested, unsupported, open); !reflect.DeepEqual(got.Logs, want) {
 		t.Errorf("%+v", got)
 	}
 	for what, at := range map[string][]image.Endpoint{"no listener": nil, "EOF": {unsupported}} {
-		if got := queryOnce(t, asked, at...); !strings.Contains(got.Problem, what) {
+		if got := queryOnce(t, requested, at...); !strings.Contains(got.Problem, what) {
 			t.Errorf("%s: %q", what, got.Problem)
 		}
 	}
 	refusing := serveLogInfo(t, func(req *protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse {
 		return protocol.Failure(&protocol.Request{Body: req}, errors.ClusterAuthorizationFailed.Err()).(*protocol.GetReplicaLogInfoResponse)
 	})
-	if got := queryOnce(t, asked, refusing); !strings.Contains(got.Problem, "CLUSTER_AUTHORIZATION_FAILED") {
+	if got := queryOnce(t, requested, refusing); !strings.Contains(got.Problem, "CLUSTER_AUTHORIZATION_FAILED") {
 		t.Errorf("%q", got.Problem)
 	}
 }

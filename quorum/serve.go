@@ -162,11 +162,11 @@ func (c *Controller) handleForwarded(ctx context.Context, client origin, r *prot
 
 // Forwarded handles a request from a client of the broker in the same process, as if it had arrived in an Envelope from the address at. It returns
 // nil, without side effects, if this controller cannot handle the request.
-func (c *Controller) Forwarded(ctx context.Context, who protocol.Principal, from, at netip.Addr, r *protocol.Request) kmsg.Response {
+func (c *Controller) Forwarded(ctx context.Context, user protocol.Principal, from, at netip.Addr, r *protocol.Request) kmsg.Response {
 	if !core.Decides(int16(r.Key)) || !c.State().Active {
 		return nil
 	}
-	client := origin{principal: who, client: from, listener: c.cfg.Core.Endpoints[0].Name, forwarded: true, forwarder: at}
+	client := origin{principal: user, client: from, listener: c.cfg.Core.Endpoints[0].Name, forwarded: true, forwarder: at}
 	resp := c.handleForwarded(ctx, client, r)
 	if protocol.SaysNotController(resp) {
 		return nil

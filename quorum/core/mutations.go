@@ -45,7 +45,7 @@ type quotaCharge struct {
 }
 
 // of returns a new quotaCharge for a request.
-func (m *mutations) of(nowMs int64, im *image.Image, who controller.Caller, body kmsg.Request) *quotaCharge {
+func (m *mutations) of(nowMs int64, im *image.Image, caller controller.Caller, body kmsg.Request) *quotaCharge {
 	since, ok := strictSince[body.Key()]
 	if !ok {
 		return &quotaCharge{}
@@ -54,8 +54,8 @@ func (m *mutations) of(nowMs int64, im *image.Image, who controller.Caller, body
 		m.quotas.Publish(quota.FromImage(im))
 		m.limits = im
 	}
-	_, user, _ := strings.Cut(who.Principal, ":") // ignore the principal type
-	return &quotaCharge{quotas: m.quotas, user: user, client: who.ClientID, strict: body.GetVersion() >= since, now: time.UnixMilli(nowMs)}
+	_, user, _ := strings.Cut(caller.Principal, ":") // ignore the principal type
+	return &quotaCharge{quotas: m.quotas, user: user, client: caller.ClientID, strict: body.GetVersion() >= since, now: time.UnixMilli(nowMs)}
 }
 
 // take implements controller.Input.Mutate.

@@ -24,13 +24,13 @@ func TestMutationQuota(t *testing.T) {
 	im := d.Apply(image.Position{})
 	const now = 1_700_000_000_000
 	for _, c := range []struct {
-		name     string
-		who      string
-		body     kmsg.Request
-		version  int16
-		code     errors.Code
-		waitMs   int32
-		overdraw int
+		name      string
+		principal string
+		body      kmsg.Request
+		version   int16
+		code      errors.Code
+		waitMs    int32
+		overdraw  int
 	}{
 		{"strict", "User:alice", kmsg.NewPtrCreateTopicsRequest(), 6, errors.ThrottlingQuotaExceeded, 2000, 13},
 		{"permissive", "User:alice", kmsg.NewPtrCreateTopicsRequest(), 5, errors.None, 3000, 13},
@@ -45,11 +45,11 @@ func TestMutationQuota(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			m := newMutations(quota.Window{})
 			c.body.SetVersion(c.version)
-			first := m.of(now, im, controller.Caller{Principal: c.who}, c.body)
+			first := m.of(now, im, controller.Caller{Principal: c.principal}, c.body)
 			if err := first.take(c.overdraw); err != nil {
 				t.Fatal(err)
 			}
-			s := m.of(now, im, controller.Caller{Principal: c.who}, c.body)
+			s := m.of(now, im, controller.Caller{Principal: c.principal}, c.body)
 			code := errors.None
 			if err := s.take(1); err != nil {
 				code = err.Code

@@ -57,7 +57,7 @@ type voterRequest struct {
 	id        uint64
 	response  kmsg.Response
 	add       bool
-	who       voters.Controller
+	target    voters.Controller
 	endpoints []record.VoterEndpoint // endpoints of the added controller
 	early     bool                   // respond as soon as the voter set is committed
 	// deadlineMs is when the client stops waiting. rejectAtMs is when a transient condition starts to cause a rejection.
@@ -117,7 +117,7 @@ func (c *Core) readVoterRequest(ev Request) (cluster *string, r *voterRequest, e
 	r = c.newVoterRequest(ev)
 	switch req := ev.Body.(type) {
 	case *kmsg.AddRaftVoterRequest:
-		r.add, r.who = true, voters.Controller{Node: kafka.NodeID(req.VoterID), Directory: req.VoterDirectoryID}
+		r.add, r.target = true, voters.Controller{Node: kafka.NodeID(req.VoterID), Directory: req.VoterDirectoryID}
 		r.rejectAtMs = r.deadlineMs
 		if r.early = req.Version >= 1 && !req.AckWhenCommitted; r.early {
 			r.rejectAtMs = c.now // the sender retries, so do not block other requests
@@ -125,18 +125,18 @@ func (c *Core) readVoterRequest(ev Request) (cluster *string, r *voterRequest, e
 		for _, l := range req.Listeners {
 			r.endpoints = append(r.endpoints, record.VoterEndpoint{Name: l.Name, Host: l.Host, Port: l.Port})
 		}
-		if registered := c.committed().Controller(r.who.Node); registered != nil && len(req.Listeners) == 0 {
+		if registered := c.committed().Controller(r.target.Node); registered != nil && len(req.Listeners) == 0 {
 			for _, e := range registered.Endpoints { // the kvorum CLI omits listeners; use the registered ones
 				r.endpoints = append(r.endpoints, record.VoterEndpoint{Name: e.Name, Host: e.Host, Port: e.Port})
 			}
 		}
-		if err := c.checkVoter(r.who, r.endpoints); err != nil {
+		if err := c.checkVoter(r.target, r.endpoints); err != nil {
 			return req.ClusterID, nil, err
 		}
 		return req.ClusterID, r, nil
 	case *kmsg.RemoveRaftVoterRequest:
-		r.who = voters.Controller{Node: kafka.NodeID(req.VoterID), Directory: req.VoterDirectoryID}
-		if r.who.Node < 0 || r.who.Directory.IsZero() {
+		r.target = voters.Controller{Node: kafka.NodeID(req.VoterID), Directory: req.VoterDirectoryID}
+		if r.target.Node < 0 || r.target.Directory.IsZero() {
 			return req.ClusterID, nil, errors.New(errors.InvalidRequest, "the request does not specify a valid controller ID and directory ID")
 		}
 		return req.ClusterID, r, nil
@@ -212,11 +212,11 @@ func (c *Core) noteVoters(set *record.KRaftVoters) {
 }
 
 // isCaughtUp reports whether a controller has recently fetched at the log end.
-func (c *Core) isCaughtUp(who voters.Controller) bool {
-	if who.Node == c.cfg.Self {
+func (c *Core) isCaughtUp(target voters.Controller) bool {
+	if target.Node == c.cfg.Self {
 		return true
 	}
-	p := c.replicas.positions[replicaKey{who.Node, who.Directory}]
+	p := c.replicas.positions[replicaKey{target.Node, target.Directory}]
 	return p != nil && p.LastCaughtUpMs >= 0 && c.now-p.LastCaughtUpMs <= caughtUpWindowMs
 }
 
@@ -226,26 +226,26 @@ func (c *Core) advanceVoterRequest(r *voterRequest, q *voters.Quorum) {
 	if r.written == 0 && c.end() < x.written {
 		return // an earlier voter set is not committed and may still be lost
 	}
-	if r.written == 0 && q.Repeats(voters.Change{Controller: r.who, Added: r.add}) {
+	if r.written == 0 && q.Repeats(voters.Change{Controller: r.target, Added: r.add}) {
 		r.written = c.end()
 	}
 	if r.written > 0 {
 		// A step completes only when the other voters have applied it. Until then they would count votes using the old membership.
-		followed := x.step == nil && (r.add && q.Added(r.who) || !r.add && q.Removed(r.who.Node))
+		followed := x.step == nil && (r.add && q.Added(r.target) || !r.add && q.Removed(r.target.Node))
 		if c.end() >= r.written && (r.early || followed) {
 			c.completeVoterRequest(nil)
 		}
 		return
 	}
-	if now, replaced := c.replacedDirectory(r.who, q); r.add && replaced {
-		c.completeVoterRequest(errors.New(errors.InvalidVoterKey, "%v no longer exists: the controller has rejoined as an observer with directory %s", r.who, now))
+	if now, replaced := c.replacedDirectory(r.target, q); r.add && replaced {
+		c.completeVoterRequest(errors.New(errors.InvalidVoterKey, "%v no longer exists: the controller has rejoined as an observer with directory %s", r.target, now))
 		return
 	}
-	may, except := q.MayRemove, r.who
+	may, except := q.MayRemove, r.target
 	if r.add {
 		may, except = q.MayAdd, voters.Controller{Node: kafka.NoNode}
 	}
-	switch err := may(r.who); {
+	switch err := may(r.target); {
 	case err != nil && (err.Code != errors.RequestTimedOut || c.now >= r.rejectAtMs):
 		c.completeVoterRequest(err)
 	case err != nil:
@@ -253,8 +253,8 @@ func (c *Core) advanceVoterRequest(r *voterRequest, q *voters.Quorum) {
 	case x.step != nil: // a step of an earlier change is in flight
 	case !x.enabled:
 		c.startStep(voters.Step{Action: voters.Begin, Controller: except})
-	case !r.add && q.First(r.who).Action != voters.Nothing:
-		c.startStep(q.First(r.who))
+	case !r.add && q.First(r.target).Action != voters.Nothing:
+		c.startStep(q.First(r.target))
 	default:
 		c.decideVoters(r)
 	}
@@ -262,29 +262,29 @@ func (c *Core) advanceVoterRequest(r *voterRequest, q *voters.Quorum) {
 
 // replacedDirectory reports whether a former observer has rejoined with a different directory, and returns the new directory. The old directory would
 // never catch up.
-func (c *Core) replacedDirectory(who voters.Controller, q *voters.Quorum) (kafka.DirectoryID, bool) {
-	now, follows := q.Following[who.Node]
-	seen := c.replicas.positions[replicaKey{who.Node, who.Directory}] != nil
-	return now, follows && now != who.Directory && seen && q.Current(voters.Controller{Node: who.Node, Directory: now})
+func (c *Core) replacedDirectory(target voters.Controller, q *voters.Quorum) (kafka.DirectoryID, bool) {
+	now, follows := q.Following[target.Node]
+	seen := c.replicas.positions[replicaKey{target.Node, target.Directory}] != nil
+	return now, follows && now != target.Directory && seen && q.Current(voters.Controller{Node: target.Node, Directory: now})
 }
 
 // decideVoters writes the voter set that results from a request.
 func (c *Core) decideVoters(r *voterRequest) {
 	next := &record.KRaftVoters{Version: c.nextVoters.Version, Voters: slices.Clone(c.nextVoters.Voters)}
 	if !r.add {
-		next.Voters = slices.DeleteFunc(next.Voters, func(v record.QuorumVoter) bool { return v.VoterID == r.who.Node })
-		c.note(false, "removing %v from the quorum", r.who)
+		next.Voters = slices.DeleteFunc(next.Voters, func(v record.QuorumVoter) bool { return v.VoterID == r.target.Node })
+		c.note(false, "removing %v from the quorum", r.target)
 	} else {
-		v := record.QuorumVoter{VoterID: r.who.Node, VoterDirectoryID: r.who.Directory, Endpoints: r.endpoints,
+		v := record.QuorumVoter{VoterID: r.target.Node, VoterDirectoryID: r.target.Directory, Endpoints: r.endpoints,
 			KRaftVersionFeature: record.KRaftVersionRange{MinSupportedVersion: 0, MaxSupportedVersion: kraftVersion}}
 		for _, o := range c.reconfig.observers {
-			if o.Controller == r.who {
+			if o.Controller == r.target {
 				v.Endpoints = withRaftEndpoint(v.Endpoints, o.RaftAddress)
 			}
 		}
 		next.Voters = append(next.Voters, v)
 		slices.SortFunc(next.Voters, func(a, b record.QuorumVoter) int { return int(a.VoterID) - int(b.VoterID) })
-		c.note(false, "adding %v to the quorum", r.who)
+		c.note(false, "adding %v to the quorum", r.target)
 	}
 	c.writeVoters(next)
 	r.written = c.next

@@ -51,8 +51,8 @@ func (l *soloCore) raft(enabled bool, voting []kafka.NodeID, following ...kafka.
 		ev.Directories[id] = testDirectory(id, 0)
 	}
 	for _, id := range following {
-		who := voters.Controller{Node: id, Directory: testDirectory(id, 0)}
-		ev.Observers = append(ev.Observers, Observer{Controller: who, RaftAddress: "127.0.0.1:9194"})
+		target := voters.Controller{Node: id, Directory: testDirectory(id, 0)}
+		ev.Observers = append(ev.Observers, Observer{Controller: target, RaftAddress: "127.0.0.1:9194"})
 	}
 	l.step(ev)
 }

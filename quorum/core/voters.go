@@ -92,49 +92,49 @@ func (c *Core) updateVoter(ev Request) {
 	for _, l := range req.Listeners {
 		endpoints = append(endpoints, record.VoterEndpoint{Name: l.Name, Host: l.Host, Port: l.Port})
 	}
-	who, versions := voters.Controller{Node: kafka.NodeID(req.VoterID), Directory: req.VoterDirectoryID}, req.KRaftVersionFeature
-	i, epoch := c.voterAt(who.Node), kafka.LeaderEpoch(req.CurrentLeaderEpoch)
+	target, versions := voters.Controller{Node: kafka.NodeID(req.VoterID), Directory: req.VoterDirectoryID}, req.KRaftVersionFeature
+	i, epoch := c.voterAt(target.Node), kafka.LeaderEpoch(req.CurrentLeaderEpoch)
 	code := errors.None
 	switch {
 	case epoch < c.epoch:
 		code = errors.FencedLeaderEpoch
 	case epoch > c.epoch:
 		code = errors.UnknownLeaderEpoch
-	case c.checkVoter(who, endpoints) != nil || versions.MinSupportedVersion < 0 || versions.MinSupportedVersion > kraftVersion ||
+	case c.checkVoter(target, endpoints) != nil || versions.MinSupportedVersion < 0 || versions.MinSupportedVersion > kraftVersion ||
 		versions.MaxSupportedVersion < kraftVersion:
 		code = errors.InvalidRequest
 	case c.end() < c.reconfig.written:
 		code = errors.RequestTimedOut
-	case i < 0 || c.nextVoters.Voters[i].VoterDirectoryID != who.Directory:
+	case i < 0 || c.nextVoters.Voters[i].VoterDirectoryID != target.Directory:
 		code = errors.VoterNotFound
 	case !slices.EqualFunc(c.nextVoters.Voters[i].Endpoints, endpoints, sameEndpoint):
 		c.changeVoter(i, func(v *record.QuorumVoter) { v.Endpoints = endpoints })
-		c.note(false, "controller %d reported new endpoints; writing a new voter set", who.Node)
+		c.note(false, "controller %d reported new endpoints; writing a new voter set", target.Node)
 	}
 	resp.ErrorCode = int16(code)
 	c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Response: resp})
 }
 
 // checkVoter rejects a controller that has no valid identity or that brokers could not reach.
-func (c *Core) checkVoter(who voters.Controller, endpoints []record.VoterEndpoint) *errors.Error {
-	if who.Node < 0 || who.Directory.IsZero() {
+func (c *Core) checkVoter(target voters.Controller, endpoints []record.VoterEndpoint) *errors.Error {
+	if target.Node < 0 || target.Directory.IsZero() {
 		return errors.New(errors.InvalidRequest, "the request does not specify a valid controller ID and directory ID")
 	}
 	if len(endpoints) > maxVoterEndpoints {
 		return errors.New(errors.InvalidRequest, "controller %d has %d listeners in the request, which exceeds the limit of %d",
-			who.Node, len(endpoints), maxVoterEndpoints)
+			target.Node, len(endpoints), maxVoterEndpoints)
 	}
 	found, seen := false, map[string]bool{}
 	for _, e := range endpoints {
 		if seen[e.Name] { // some nodes would use the first entry, and others the last
-			return errors.New(errors.InvalidRequest, "the request specifies listener %s of controller %d twice", e.Name, who.Node)
+			return errors.New(errors.InvalidRequest, "the request specifies listener %s of controller %d twice", e.Name, target.Node)
 		}
 		seen[e.Name] = true
 		found = found || e.Name == c.cfg.Endpoints[0].Name && e.Host != "" && e.Port != 0
 	}
 	if !found {
 		return errors.New(errors.InvalidRequest, "the request for controller %d has no host and port for listener %s",
-			who.Node, c.cfg.Endpoints[0].Name)
+			target.Node, c.cfg.Endpoints[0].Name)
 	}
 	return nil
 }

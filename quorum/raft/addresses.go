@@ -9,34 +9,33 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// addresses is where the other controllers take raft messages. Three know it: each
-// controller itself, which tells the others; the voter set in the metadata log; and the
-// configuration. Any of them may be old, or of use to some only: where a controller was found
-// it is dialed again, and after a dial in vain the next one is tried.
+// addresses resolves the Raft addresses of the other controllers. There are three sources: the address that each controller advertises, the voter set
+// in the metadata log, and the configuration. Any of them may be stale or reachable from only some nodes. The last address that worked is reused, and
+// each failed dial moves on to the next source.
 type addresses struct {
 	configured func(kafka.NodeID) (string, bool)
-	// secure says that there is TLS: without it nothing but loopback is dialed.
+	// secure is true if TLS is enabled. Without TLS, only loopback addresses are dialed.
 	secure bool
 
-	mu           sync.Mutex
-	told, logged map[kafka.NodeID]string
-	// last is where a node was found last, until it is missed there.
+	mu                 sync.Mutex
+	advertised, logged map[kafka.NodeID]string
+	// last holds the last address that worked for each node, until a dial to it fails.
 	last   map[kafka.NodeID]string
 	misses map[kafka.NodeID]int
 }
 
-// maxTold bounds the nodes that are remembered for what they say. Only controllers get so
-// far, and a quorum has MaxControllers at a time.
-const maxTold = 4 * MaxControllers
+// maxAdvertised limits the number of advertised addresses that are stored. Only controllers can advertise an address, and a quorum has at most
+// MaxControllers at a time.
+const maxAdvertised = 4 * MaxControllers
 
 func newAddresses(configured func(kafka.NodeID) (string, bool), secure bool) *addresses {
 	return &addresses{
 		configured: configured, secure: secure,
-		told: map[kafka.NodeID]string{}, last: map[kafka.NodeID]string{}, misses: map[kafka.NodeID]int{},
+		advertised: map[kafka.NodeID]string{}, last: map[kafka.NodeID]string{}, misses: map[kafka.NodeID]int{},
 	}
 }
 
-// of is where a node is to be dialed next; false if nobody knows.
+// of returns the address to dial next for a node, or false if none is known.
 func (a *addresses) of(node kafka.NodeID) (string, bool) {
 	configured, ok := a.configured(node)
 	if !ok {
@@ -48,7 +47,7 @@ func (a *addresses) of(node kafka.NodeID) (string, bool) {
 		return last, true
 	}
 	var known []string
-	for _, address := range []string{a.told[node], a.logged[node], configured} {
+	for _, address := range []string{a.advertised[node], a.logged[node], configured} {
 		if address != "" && !slices.Contains(known, address) {
 			known = append(known, address)
 		}
@@ -59,7 +58,7 @@ func (a *addresses) of(node kafka.NodeID) (string, bool) {
 	return known[a.misses[node]%len(known)], true
 }
 
-// others is where the nodes of the voter set and some members are to be found, but for one of them.
+// others returns the addresses of the nodes in the voter set and of members, excluding self.
 func (a *addresses) others(self kafka.NodeID, members []Replica) map[kafka.NodeID]string {
 	a.mu.Lock()
 	nodes := slices.Collect(maps.Keys(a.logged))
@@ -76,14 +75,14 @@ func (a *addresses) others(self kafka.NodeID, members []Replica) map[kafka.NodeI
 	return all
 }
 
-// found notes where a node has answered.
+// found records the address at which a node responded.
 func (a *addresses) found(node kafka.NodeID, address string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.last[node] = address
 }
 
-// missed notes that a node was not found where it was dialed.
+// missed records a failed dial to a node.
 func (a *addresses) missed(node kafka.NodeID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -95,20 +94,20 @@ func (a *addresses) missed(node kafka.NodeID) {
 	a.misses[node]++
 }
 
-// hear takes what a controller says of itself.
-func (a *addresses) hear(node kafka.NodeID, address string) {
+// setAdvertised records the address that a controller advertises for itself.
+func (a *addresses) setAdvertised(node kafka.NodeID, address string) {
 	if !dialable(address) || !a.secure && !loopback(address) {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.told[node] != address && (a.told[node] != "" || len(a.told) < maxTold) {
-		a.told[node], a.misses[node] = address, 0
+	if a.advertised[node] != address && (a.advertised[node] != "" || len(a.advertised) < maxAdvertised) {
+		a.advertised[node], a.misses[node] = address, 0
 	}
 }
 
-// read takes what the voter set says, by node.
-func (a *addresses) read(logged map[kafka.NodeID]string) {
+// setLogged records the addresses from the voter set, by node ID.
+func (a *addresses) setLogged(logged map[kafka.NodeID]string) {
 	logged = maps.Clone(logged)
 	maps.DeleteFunc(logged, func(_ kafka.NodeID, address string) bool {
 		return !dialable(address) || !a.secure && !loopback(address)
@@ -118,7 +117,7 @@ func (a *addresses) read(logged map[kafka.NodeID]string) {
 	a.logged = logged
 }
 
-// dialable reports whether an address can be one of another machine: it has a host and a port.
+// dialable reports whether another machine can dial an address, which requires a host and a port.
 func dialable(address string) bool {
 	host, port, err := net.SplitHostPort(address)
 	return err == nil && host != "" && port != "" && port != "0"

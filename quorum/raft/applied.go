@@ -10,33 +10,32 @@ import (
 )
 
 const (
-	// appliedTimeout bounds the wait for a voter that answers but lags. The change is committed either way.
+	// appliedTimeout limits the wait for a voter that responds but lags. The change is committed either way.
 	appliedTimeout = 3 * time.Second
-	// appliedEvery is the pause between two questions to such a voter.
+	// appliedEvery is the interval at which such a voter is polled.
 	appliedEvery = 10 * time.Millisecond
 )
 
-// awaitApplied waits until every other reachable voter has applied the membership that consists of voters. A replica
-// counts votes by the membership that it has applied, so if the leader fails earlier, a majority of the new voters may
-// be unable to elect another one.
+// awaitApplied waits until every other reachable voter has applied the membership that consists of voters. A replica counts votes using the
+// membership that it has applied. If the leader failed before that point, a majority of the new voters might be unable to elect a successor.
 func (h *Host) awaitApplied(ctx context.Context, voters []Replica) {
 	ctx, cancel := context.WithTimeout(ctx, appliedTimeout)
 	defer cancel()
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, v := range voters {
 		if v != h.self {
-			asking.Go(func() { h.awaitAppliedBy(ctx, v, voters) })
+			wg.Go(func() { h.awaitAppliedBy(ctx, v, voters) })
 		}
 	}
-	asking.Wait()
+	wg.Wait()
 }
 
 func (h *Host) awaitAppliedBy(ctx context.Context, voter Replica, voters []Replica) {
 	for {
-		once, cancel := context.WithTimeout(ctx, tellTimeout)
-		e, err := h.net.ask(once, voter.NodeID, exchange{self: h.self})
+		once, cancel := context.WithTimeout(ctx, exchangeTimeout)
+		e, err := h.net.sendExchange(once, voter.NodeID, exchange{self: h.self})
 		cancel()
-		if err == nil && slices.Equal(e.members, voters) || undialed(err) {
+		if err == nil && slices.Equal(e.members, voters) || isDialError(err) {
 			return // a voter that is down learns of the change when it returns
 		}
 		if !clock.Rest(ctx, appliedEvery) {

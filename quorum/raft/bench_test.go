@@ -21,7 +21,7 @@ func benchCluster(b *testing.B, n int) *testCluster {
 	return c
 }
 
-// BenchmarkAppend appends through the log, with 1 and 64 proposals open.
+// BenchmarkAppend measures appends with 1 and 64 proposals in flight.
 func BenchmarkAppend(b *testing.B) {
 	for _, controllers := range []int{1, 3} {
 		for _, open := range []int{1, 64} {
@@ -53,9 +53,8 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkFailover stops the leader of three and waits for the next one's
-// claim. The leader leaves cleanly but tells nobody, so that the others wait for
-// their election timeout, as after a crash.
+// BenchmarkFailover stops the leader of three controllers and waits for the next leader's claim. The leader shuts down without transferring
+// leadership, so the others must detect the failure as they would after a crash.
 func BenchmarkFailover(b *testing.B) {
 	c := benchCluster(b, 3)
 	leader, _ := c.lead()
@@ -81,7 +80,7 @@ func BenchmarkFailover(b *testing.B) {
 	c.stop()
 }
 
-// BenchmarkStartOne starts a one-voter quorum until its claim is accepted.
+// BenchmarkStartOne measures the startup of a one-voter quorum until its claim is accepted.
 func BenchmarkStartOne(b *testing.B) {
 	for range b.N {
 		b.StopTimer()
@@ -101,7 +100,7 @@ func BenchmarkStartOne(b *testing.B) {
 	}
 }
 
-// BenchmarkApply applies appends to the store without raft: what Update costs.
+// BenchmarkApply measures the cost of Update by applying appends to the store without Raft.
 func BenchmarkApply(b *testing.B) {
 	m := newTestMachine(b, b.TempDir())
 	if m.do(b, 1, testClaim(b, 1, 1)) != resultAccepted {

@@ -13,76 +13,73 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// agreement is what one controller knows while the first membership is not
-// settled. It is a value with decisions and no I/O; bootstrapper drives it.
+// agreement is one controller's state while the initial membership is being settled. It contains the decision logic and performs no I/O. bootstrapper
+// drives it.
 //
-// A controller settles a membership when all configured controllers, asked one
-// after the other, have named the same formatting for every one of them; or
-// when one of them has settled already. Two memberships can then never be
-// settled, even when a directory is formatted anew in the middle: whoever
-// settles one needs every controller's word for it, and a controller never goes
-// back from a newer formatting of a peer to an older one, because it asks one
-// question at a time and the older one has stopped to exist when the newer one
-// answers. docs/internals/design/0001-raft-identity.md has the argument in full.
+// A controller settles a membership when all configured controllers have reported the same instance for every controller, or when any of them has
+// already settled. Two different memberships can never be settled, even if a directory is reformatted during bootstrap:
+//   - Settling a membership requires confirmation from every controller.
+//   - A controller never goes back from a newer instance of a peer to an older one. It sends each peer one request at a time, and the older instance
+//     no longer exists once the newer one responds.
+//
+// docs/internals/design/0001-raft-identity.md has the full argument.
 type agreement struct {
-	self   Replica
-	peers  []Peer // all controllers, this one included
-	origin origin
-	heard  map[kafka.NodeID]exchange // the latest answer of each peer
-	why    map[kafka.NodeID]string   // why a peer's answer does not help
+	self      Replica
+	peers     []Peer // all controllers, including this one
+	origin    origin
+	responses map[kafka.NodeID]exchange // the latest response from each peer
+	why       map[kafka.NodeID]string   // why a peer's response is missing or unusable
 }
 
 func newAgreement(self Replica, peers []Peer, o origin) *agreement {
-	return &agreement{self: self, peers: peers, origin: o, heard: map[kafka.NodeID]exchange{}, why: map[kafka.NodeID]string{}}
+	return &agreement{self: self, peers: peers, origin: o, responses: map[kafka.NodeID]exchange{}, why: map[kafka.NodeID]string{}}
 }
 
-// vector is this replica and every peer's as last heard.
+// vector returns this replica and the last known replica of each peer.
 func (a *agreement) vector() []Replica {
 	out := []Replica{a.self}
-	for _, e := range a.heard {
+	for _, e := range a.responses {
 		out = append(out, e.self)
 	}
 	sortReplicas(out)
 	return out
 }
 
-// mine is what this controller tells others.
-func (a *agreement) mine() exchange {
+// localView returns the exchange that this controller sends to its peers.
+func (a *agreement) localView() exchange {
 	return exchange{self: a.self, members: a.vector(), origin: a.origin}
 }
 
-// hear takes the answer of the configured peer p, or why there was none.
-func (a *agreement) hear(p Peer, e exchange, err error) {
+// recordResponse records the response of the configured peer p, or the error that prevented one.
+func (a *agreement) recordResponse(p Peer, e exchange, err error) {
 	switch {
 	case err != nil:
 		a.why[p.NodeID] = err.Error()
 	case e.self.NodeID != p.NodeID || e.self.DirectoryID != p.DirectoryID && !e.settled:
-		// One that has settled may have been replaced since this directory's list of
-		// controllers was written; its membership is the truth, not that list.
-		a.why[p.NodeID] = fmt.Sprintf("it is %v, but directory %s is configured", e.self, p.DirectoryID)
+		// A peer that has settled may have been replaced since this directory's controller list was written. Its membership takes precedence over that
+		// list.
+		a.why[p.NodeID] = fmt.Sprintf("it identifies as %v, but directory %s is configured", e.self, p.DirectoryID)
 	default:
 		delete(a.why, p.NodeID)
-		a.heard[p.NodeID] = e
+		a.responses[p.NodeID] = e
 	}
 }
 
-// settled is the outcome of an agreement.
+// settled is the result of an agreement.
 type settled struct {
 	members []Replica
 	origin  origin
 }
 
-// settle decides. It returns nil to go on asking; an error is final: this
-// directory cannot be part of that quorum.
+// settle returns the settled membership, or nil if more responses are needed. An error is permanent: this directory cannot be part of the quorum.
 func (a *agreement) settle() (*settled, error) {
 	for _, p := range a.peers {
-		if e, ok := a.heard[p.NodeID]; ok && e.settled {
+		if e, ok := a.responses[p.NodeID]; ok && e.settled {
 			if err := a.included(e); err != nil {
 				return nil, err
 			}
 			if e.origin != a.origin {
-				return nil, fmt.Errorf("raft: the quorum began, as node %d says, with %v, but this directory has %v: import the same "+
-					"directories on every controller",
+				return nil, fmt.Errorf("raft: node %d reports that the quorum started with %v, but this directory has %v; import the same directories on every controller",
 					e.self.NodeID, e.origin, a.origin)
 			}
 			return &settled{members: e.members, origin: e.origin}, nil
@@ -93,30 +90,29 @@ func (a *agreement) settle() (*settled, error) {
 		return nil, nil
 	}
 	for _, p := range a.peers {
-		if e, ok := a.heard[p.NodeID]; ok && (!slices.Equal(e.members, vector) || e.origin != a.origin) {
+		if e, ok := a.responses[p.NodeID]; ok && (!slices.Equal(e.members, vector) || e.origin != a.origin) {
 			return nil, nil
 		}
 	}
 	return &settled{members: vector, origin: a.origin}, nil
 }
 
-// included checks that a settled quorum has this very formatting as a member.
+// included checks that this exact instance is a member of a settled quorum.
 func (a *agreement) included(e exchange) error {
 	for _, r := range e.members {
 		if r == a.self {
 			return nil
 		}
 		if r.NodeID == a.self.NodeID || r.DirectoryID == a.self.DirectoryID {
-			return fmt.Errorf("raft: node %d is known to the quorum (node %d says) as %v, but this directory is %v: its disk was lost "+
-				"or formatted anew, and a replica that forgot its votes must not come back under its old name; run `kvorum storage replace-controller`",
+			return fmt.Errorf("raft: node %d is known to the quorum (according to node %d) as %v, but this directory is %v: its disk was lost or reformatted, and a "+
+				"replica that has lost its votes must not rejoin with its old identity; run `kvorum storage replace-controller`",
 				a.self.NodeID, e.self.NodeID, r, a.self)
 		}
 	}
-	return fmt.Errorf("raft: the quorum of node %d runs without node %d: its members are %v", e.self.NodeID, a.self.NodeID, e.members)
+	return fmt.Errorf("raft: the quorum of node %d does not include node %d: its members are %v", e.self.NodeID, a.self.NodeID, e.members)
 }
 
-// missing are the controllers that keep the agreement from being settled, with
-// what is known about each.
+// missing returns the controllers that block the agreement, with the reason for each.
 func (a *agreement) missing() []Missing {
 	var out []Missing
 	vector := a.vector()
@@ -124,23 +120,23 @@ func (a *agreement) missing() []Missing {
 		if p.NodeID == a.self.NodeID {
 			continue
 		}
-		e, ok := a.heard[p.NodeID]
+		e, ok := a.responses[p.NodeID]
 		switch why := a.why[p.NodeID]; {
 		case why != "":
 			out = append(out, Missing{p.NodeID, why})
 		case !ok:
-			out = append(out, Missing{p.NodeID, "not heard yet"})
+			out = append(out, Missing{p.NodeID, "no response yet"})
 		case e.origin != a.origin:
-			out = append(out, Missing{p.NodeID, fmt.Sprintf("it has %v, this one has %v: import the same directories on every controller",
+			out = append(out, Missing{p.NodeID, fmt.Sprintf("it has %v, but this controller has %v; import the same directories on every controller",
 				e.origin, a.origin)})
 		case len(vector) == len(a.peers) && !slices.Equal(e.members, vector):
-			out = append(out, Missing{p.NodeID, fmt.Sprintf("it has heard of %d of %d controllers, or of others", len(e.members), len(a.peers))})
+			out = append(out, Missing{p.NodeID, fmt.Sprintf("its view of the quorum is incomplete or different (%d of %d controllers)", len(e.members), len(a.peers))})
 		}
 	}
 	return out
 }
 
-// Missing is a controller that the first start of a quorum waits for.
+// Missing is a controller that quorum bootstrap is waiting for.
 type Missing struct {
 	NodeID kafka.NodeID
 	Why    string
@@ -150,41 +146,40 @@ type Missing struct {
 type bootstrapper struct {
 	net    *network
 	logger *slog.Logger
-	// every is the time between two questions to one peer, report the time
-	// between two lines in the log.
+	// every is the interval between requests to one peer. report is the interval between progress log messages.
 	every, report time.Duration
 
-	mu sync.Mutex // guards the agreement: questions and answers come at once
+	mu sync.Mutex // guards a; requests and responses arrive concurrently
 	a  *agreement
 }
 
 const (
-	askEvery    = 50 * time.Millisecond
-	reportEvery = 5 * time.Second
+	exchangeInterval = 50 * time.Millisecond
+	reportEvery      = 5 * time.Second
 )
 
-// mine is the answer to a peer's question.
-func (b *bootstrapper) mine() exchange {
+// localView returns the response to a peer's request.
+func (b *bootstrapper) localView() exchange {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.a.mine()
+	return b.a.localView()
 }
 
-// missing is agreement.missing for any goroutine.
+// missing is like agreement.missing, but safe for concurrent use.
 func (b *bootstrapper) missing() []Missing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.a.missing()
 }
 
-// refused notes why a controller does not help.
+// refused records why the request to a controller failed.
 func (b *bootstrapper) refused(node kafka.NodeID, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.a.why[node] = err.Error()
 }
 
-// run asks until the membership is settled or ctx ends.
+// run polls the peers until the membership is settled or ctx is done.
 func (b *bootstrapper) run(ctx context.Context) (*settled, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wait sync.WaitGroup
@@ -193,7 +188,7 @@ func (b *bootstrapper) run(ctx context.Context) (*settled, error) {
 	changed := make(chan struct{}, 1)
 	for _, p := range b.a.peers {
 		if p.NodeID != b.a.self.NodeID {
-			wait.Go(func() { b.askRepeatedly(ctx, p, changed) })
+			wait.Go(func() { b.pollPeer(ctx, p, changed) })
 		}
 	}
 	report := time.NewTicker(b.report)
@@ -207,7 +202,7 @@ func (b *bootstrapper) run(ctx context.Context) (*settled, error) {
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("raft: stopped while waiting for the first start of the quorum: %w", ctx.Err())
+			return nil, fmt.Errorf("raft: stopped while waiting for the quorum to form: %w", ctx.Err())
 		case <-changed:
 		case <-report.C:
 			b.logger.Info("raft: waiting for the other controllers to form the quorum", "missing", describeMissing(b.missing()))
@@ -215,15 +210,14 @@ func (b *bootstrapper) run(ctx context.Context) (*settled, error) {
 	}
 }
 
-// askRepeatedly asks one peer, one question after the other: agreement's proof
-// needs that no answer overtakes a later one.
-func (b *bootstrapper) askRepeatedly(ctx context.Context, p Peer, changed chan<- struct{}) {
+// pollPeer polls one peer with one request at a time. The safety of agreement requires that responses are never reordered.
+func (b *bootstrapper) pollPeer(ctx context.Context, p Peer, changed chan<- struct{}) {
 	for ctx.Err() == nil {
-		askCtx, cancel := context.WithTimeout(ctx, dialTimeout+helloTimeout)
-		e, err := b.net.ask(askCtx, p.NodeID, b.mine())
+		requestCtx, cancel := context.WithTimeout(ctx, dialTimeout+helloTimeout)
+		e, err := b.net.sendExchange(requestCtx, p.NodeID, b.localView())
 		cancel()
 		b.mu.Lock()
-		b.a.hear(p, e, err)
+		b.a.recordResponse(p, e, err)
 		b.mu.Unlock()
 		select {
 		case changed <- struct{}{}:

@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// The first start waits for the last controller, and says for whom it waits.
+// The first startup waits for the last controller, and reports which controller is missing.
 func TestFirstStartWaits(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -33,13 +33,12 @@ func TestFirstStartWaits(t *testing.T) {
 	_, claim := c.lead()
 	c.caughtUp(claim.End)
 	if m := c.nodes[0].host.Missing(); m != nil {
-		t.Errorf("a running controller misses %v", m)
+		t.Errorf("a running controller reports missing peers %v", m)
 	}
 }
 
-// A directory that is formatted again before the quorum is formed is another
-// replica, and takes part.
-func TestFormattedAgainBeforeTheStart(t *testing.T) {
+// A directory that is reformatted before the quorum has formed joins as a new replica.
+func TestReformatBeforeQuorumForms(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
 	ctx, cancel := testContext(t)
@@ -56,7 +55,7 @@ func TestFormattedAgainBeforeTheStart(t *testing.T) {
 	go func() { stopped <- first.Start(ctx) }()
 	started := make(chan error, 3)
 	go func() { started <- c.nodes[0].start() }()
-	waitForMissing(t, c.nodes[0], "node 3: it has heard", "node 2: ")
+	waitForMissing(t, c.nodes[0], "node 3: its view of the quorum", "node 2: ")
 	cancel()
 	<-stopped
 	c.nodes[2].cfg.Instance = 0xabc
@@ -74,12 +73,11 @@ func TestFormattedAgainBeforeTheStart(t *testing.T) {
 	}
 }
 
-// world is a set of controllers that agree by asking each other, any of which
-// may stop, start and be formatted again at any moment.
+// world is a set of controllers that run the bootstrap agreement. Any of them may stop, start or be reformatted at any time.
 type world struct {
 	peers   []Peer
 	nodes   []*agreement // nil when stopped
-	durable [][]Replica  // what each has settled, by formatting
+	durable [][]Replica  // the membership that each current instance has settled
 	next    uint64
 }
 
@@ -87,10 +85,10 @@ func (w *world) replica(i int) Replica {
 	return Replica{NodeID: w.peers[i].NodeID, DirectoryID: w.peers[i].DirectoryID, Instance: w.next}
 }
 
-// TestAgreement lets controllers ask, stop and be wiped in any order: no two
-// whose disks survive have ever settled different memberships.
+// TestAgreement lets controllers poll, stop and be wiped in any order, and checks that no two controllers with surviving disks ever settle different
+// memberships.
 func TestAgreement(t *testing.T) {
-	for range 50 { // of 100 histories each
+	for range 50 { // 100 histories each
 		rapid.Check(t, checkAgreement)
 	}
 }
@@ -108,11 +106,11 @@ func checkAgreement(t *rapid.T) {
 		w.nodes = append(w.nodes, newAgreement(self[i], w.peers, origin{}))
 		w.durable = append(w.durable, nil)
 	}
-	answer := func(i int) exchange {
+	respond := func(i int) exchange {
 		if w.durable[i] != nil {
 			return exchange{self: self[i], settled: true, members: w.durable[i]}
 		}
-		return w.nodes[i].mine()
+		return w.nodes[i].localView()
 	}
 	t.Repeat(map[string]func(*rapid.T){
 		"ask": func(t *rapid.T) {
@@ -121,19 +119,19 @@ func checkAgreement(t *rapid.T) {
 				return
 			}
 			if w.nodes[j] == nil {
-				w.nodes[i].hear(w.peers[j], exchange{}, errors.New("down"))
+				w.nodes[i].recordResponse(w.peers[j], exchange{}, errors.New("down"))
 				return
 			}
-			// The answer may be lost on its way.
-			if e := answer(j); rapid.Bool().Draw(t, "arrives") {
-				w.nodes[i].hear(w.peers[j], e, nil)
+			// The response may be lost.
+			if e := respond(j); rapid.Bool().Draw(t, "arrives") {
+				w.nodes[i].recordResponse(w.peers[j], e, nil)
 			}
 		},
 		"ask all": func(t *rapid.T) {
 			i := rapid.IntRange(0, n-1).Draw(t, "who")
 			for j := range n {
 				if i != j && w.nodes[i] != nil && w.durable[i] == nil && w.nodes[j] != nil {
-					w.nodes[i].hear(w.peers[j], answer(j), nil)
+					w.nodes[i].recordResponse(w.peers[j], respond(j), nil)
 				}
 			}
 		},
@@ -180,7 +178,7 @@ func checkAgreement(t *rapid.T) {
 	})
 }
 
-// What a controller does with a quorum that runs already.
+// TestSettledQuorum checks how a bootstrapping controller reacts to a quorum that is already running.
 func TestSettledQuorum(t *testing.T) {
 	peers := []Peer{{NodeID: 1, DirectoryID: testDirectory(1)}, {NodeID: 2, DirectoryID: testDirectory(2)}}
 	one, two := Replica{1, testDirectory(1), 11}, Replica{2, testDirectory(2), 22}
@@ -190,16 +188,16 @@ func TestSettledQuorum(t *testing.T) {
 		origin  origin
 		words   string
 	}{
-		{"as a member", []Replica{one, two}, origin{}, ""},
-		{"under its old formatting", []Replica{{1, testDirectory(1), 10}, two}, origin{}, "replace-controller"},
-		{"under another directory", []Replica{{1, testDirectory(9), 11}, two}, origin{}, "replace-controller"},
-		{"not at all", []Replica{two}, origin{}, "runs without node 1"},
-		{"with another log", []Replica{one, two}, origin{Base: 5}, "import the same directories"},
+		{"member", []Replica{one, two}, origin{}, ""},
+		{"member with an old instance", []Replica{{1, testDirectory(1), 10}, two}, origin{}, "replace-controller"},
+		{"member with a different directory", []Replica{{1, testDirectory(9), 11}, two}, origin{}, "replace-controller"},
+		{"not a member", []Replica{two}, origin{}, "does not include node 1"},
+		{"different origin", []Replica{one, two}, origin{Base: 5}, "import the same directories"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			a := newAgreement(one, peers, origin{})
-			a.hear(peers[1], exchange{self: two, settled: true, members: test.members, origin: test.origin}, nil)
+			a.recordResponse(peers[1], exchange{self: two, settled: true, members: test.members, origin: test.origin}, nil)
 			s, err := a.settle()
 			if test.words == "" {
 				if err != nil || s == nil || !slices.Equal(s.members, test.members) {
@@ -213,7 +211,7 @@ func TestSettledQuorum(t *testing.T) {
 		})
 	}
 	a := newAgreement(one, peers, origin{})
-	a.hear(peers[1], exchange{self: Replica{2, testDirectory(3), 1}}, nil)
+	a.recordResponse(peers[1], exchange{self: Replica{2, testDirectory(3), 1}}, nil)
 	if m := a.missing(); len(m) != 1 || !contains(m[0].Why, "is configured") {
 		t.Errorf("missing %v", m)
 	}

@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) {
 	testleak.Main(m,
-		// Dragonboat and its pebble start these once for a process.
+		// Dragonboat and its Pebble version start this once per process.
 		goleak.IgnoreTopFunction("github.com/golang/glog.(*loggingT).flushDaemon"))
 }
 
@@ -37,13 +37,13 @@ type testCluster struct {
 }
 
 type testNode struct {
-	t        testing.TB
-	cfg      Config
-	store    *metadatalog.Store
-	host     *Host
-	patience time.Duration // instead of helloTimeout
-	stall    time.Duration // instead of writeTimeout
-	// starting is host from before its Start.
+	t                testing.TB
+	cfg              Config
+	store            *metadatalog.Store
+	host             *Host
+	handshakeTimeout time.Duration // overrides helloTimeout
+	stall            time.Duration // overrides writeTimeout
+	// starting holds the host from before Start is called.
 	starting atomic.Pointer[Host]
 }
 
@@ -57,33 +57,32 @@ func testLogger(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level}))
 }
 
-// patience is how long a test waits for what must come.
-const patience = time.Minute
+// testTimeout is how long a test waits for an expected event.
+const testTimeout = time.Minute
 
-// The tests' ports lie below those that the kernel gives to outgoing connections, so that
-// a port stays a node's own while the node is down. They are dealt out in turn from a
-// random one on, as another process may run these tests, too.
+// Test ports are below the kernel's ephemeral range, so a node's port stays free while the node is down. They are assigned sequentially from a random
+// start, because another process may be running these tests too.
 const (
 	firstPort = 10_000
 	ports     = 10_000
 )
 
-var dealt = func() *atomic.Uint32 {
+var portCounter = func() *atomic.Uint32 {
 	var n atomic.Uint32
 	n.Store(rand.Uint32N(ports))
 	return &n
 }()
 
-// freeAddress finds a loopback port that nobody listens on and no other test has.
+// freeAddress returns an unused loopback address that no other test has been given.
 func freeAddress(t testing.TB) string {
 	for range ports {
-		address := fmt.Sprintf("127.0.0.1:%d", firstPort+dealt.Add(1)%ports)
+		address := fmt.Sprintf("127.0.0.1:%d", firstPort+portCounter.Add(1)%ports)
 		if l, err := net.Listen("tcp", address); err == nil {
 			l.Close()
 			return address
 		}
 	}
-	t.Fatalf("all ports from %d to %d are taken", firstPort, firstPort+ports)
+	t.Fatalf("all ports from %d to %d are in use", firstPort, firstPort+ports)
 	return ""
 }
 
@@ -103,7 +102,7 @@ func newCluster(t testing.TB, n int) *testCluster {
 		c.nodes = append(c.nodes, &testNode{t: t, cfg: Config{
 			ClusterID: testClusterID, NodeID: peers[i].NodeID, DirectoryID: peers[i].DirectoryID, Instance: 0x1000 + uint64(i),
 			Dir: t.TempDir(), ListenAddress: peers[i].RaftAddress, Peers: peers,
-			// Slower than the default: tests run beside other tests.
+			// Slower than the default, because tests run in parallel.
 			Timing: Timing{RTT: 10 * time.Millisecond, Election: 30, Heartbeat: 3},
 			Logger: testLogger(t).With("node", i+1),
 		}})
@@ -126,7 +125,7 @@ func (c *testCluster) start() {
 		go func() { errs <- n.start() }()
 	}
 	var failed error
-	for range c.nodes { // all: a store is not closed under a host that starts
+	for range c.nodes { // wait for all, so that no store is closed while its host is starting
 		failed = errors.Join(failed, <-errs)
 	}
 	if failed != nil {
@@ -151,17 +150,17 @@ func (n *testNode) start() (err error) {
 		return err
 	}
 	n.starting.Store(host)
-	if n.patience > 0 {
-		host.net.patience = n.patience
+	if n.handshakeTimeout > 0 {
+		host.net.handshakeTimeout = n.handshakeTimeout
 	}
 	if n.stall > 0 {
 		host.net.stall = n.stall
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*testTimeout)
 	defer cancel()
 	if err = host.Start(ctx); err == nil {
 		n.host = host
-		host.Hasten(nil) // as without brokers beside controllers: commits are told late
+		host.Hasten(nil) // no combined nodes, so commit notifications are deferred
 	}
 	return err
 }
@@ -171,24 +170,23 @@ func openStore(n *testNode) (*metadatalog.Store, error) {
 }
 
 func testContext(t testing.TB) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.Background(), 2*patience)
+	return context.WithTimeout(context.Background(), 2*testTimeout)
 }
 
-// waitForMissing waits until a starting controller says one of the words about
-// another.
+// waitForMissing waits until a starting controller's report of missing peers contains one of words.
 func waitForMissing(t *testing.T, n *testNode, words ...string) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for {
 		if h := n.starting.Load(); h != nil {
-			said := describeMissing(h.Missing())
+			report := describeMissing(h.Missing())
 			for _, w := range words {
-				if strings.Contains(said, w) {
+				if strings.Contains(report, w) {
 					return
 				}
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("node %d says %q, nothing of %q", n.cfg.NodeID, said, words)
+				t.Fatalf("node %d reports %q, want one of %q", n.cfg.NodeID, report, words)
 			}
 		}
 		time.Sleep(time.Millisecond)
@@ -208,16 +206,16 @@ func (n *testNode) stop() {
 	}
 }
 
-// refused starts a controller that must not start, and checks the reason.
+// refused checks that a controller fails to start with an error that contains all of words.
 func (n *testNode) refused(words ...string) {
 	n.t.Helper()
 	err := n.start()
 	if err == nil {
-		n.t.Fatalf("node %d started", n.cfg.NodeID)
+		n.t.Fatalf("node %d started, want an error", n.cfg.NodeID)
 	}
 	for _, w := range words {
 		if !strings.Contains(err.Error(), w) {
-			n.t.Errorf("error %q does not say %q", err, w)
+			n.t.Errorf("error %q does not contain %q", err, w)
 		}
 	}
 	n.stop()
@@ -235,39 +233,39 @@ func controlOf(t testing.TB, controls ...record.Control) []byte {
 	return batch.AppendControl(nil, 0, 0, 1, records)
 }
 
-// claimBatches are what a loop claims with.
+// claimBatches returns the control batches for a claim.
 func (n *testNode) claimBatches() (ordinary, empty []byte) {
 	change := &record.LeaderChange{LeaderID: n.cfg.NodeID}
 	return controlOf(n.t, change), controlOf(n.t, change, &record.KRaftVersion{KRaftVersion: 1})
 }
 
-type answered struct {
+type proposalResult struct {
 	Outcome
 	err error
 }
 
-func (n *testNode) claim(term uint64) answered {
+func (n *testNode) claim(term uint64) proposalResult {
 	ordinary, empty := n.claimBatches()
-	done := make(chan answered, 1)
-	n.host.Claim(term, ordinary, empty, func(o Outcome, err error) { done <- answered{o, err} })
+	done := make(chan proposalResult, 1)
+	n.host.Claim(term, ordinary, empty, func(o Outcome, err error) { done <- proposalResult{o, err} })
 	return <-done
 }
 
-// data is a batch of one record.
+// data returns a batch with one record.
 func data(base kafka.Offset, epoch kafka.LeaderEpoch, size int) []byte {
 	return batch.AppendData(nil, base, epoch, 1, [][]byte{bytes.Repeat([]byte{7}, size)})
 }
 
-func (n *testNode) append(epoch kafka.LeaderEpoch, base kafka.Offset, size int) answered {
-	done := make(chan answered, 1)
-	n.host.Append(epoch, base, data(base, epoch, size), func(o Outcome, err error) { done <- answered{o, err} })
+func (n *testNode) append(epoch kafka.LeaderEpoch, base kafka.Offset, size int) proposalResult {
+	done := make(chan proposalResult, 1)
+	n.host.Append(epoch, base, data(base, epoch, size), func(o Outcome, err error) { done <- proposalResult{o, err} })
 	return <-done
 }
 
-// lead waits until one controller's claim is accepted, and returns it.
-func (c *testCluster) lead() (*testNode, answered) {
+// lead waits until a controller's claim is accepted, and returns the controller and the claim.
+func (c *testCluster) lead() (*testNode, proposalResult) {
 	c.t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for time.Now().Before(deadline) {
 		for _, n := range c.nodes {
 			if n.host == nil {
@@ -281,15 +279,13 @@ func (c *testCluster) lead() (*testNode, answered) {
 		}
 		time.Sleep(2 * time.Millisecond)
 	}
-	c.t.Fatalf("no controller leads after %v", patience)
-	return nil, answered{}
+	c.t.Fatalf("no leader after %v", testTimeout)
+	return nil, proposalResult{}
 }
 
-// write appends count batches through a leader, from the end that its claim
-// gave. A machine that is too busy may change leaders in between: write then
-// goes on with the next. It returns the leader, and its claim with the end of
-// the log.
-func (c *testCluster) write(n *testNode, claim answered, count, size int) (*testNode, answered) {
+// write appends count batches through the leader, starting at the end offset in its claim. If the leader changes, as it may on a busy machine, write
+// continues with the new leader. It returns the leader and its claim, updated with the log end offset.
+func (c *testCluster) write(n *testNode, claim proposalResult, count, size int) (*testNode, proposalResult) {
 	c.t.Helper()
 	for range count {
 		a := n.append(claim.Epoch, claim.End, size)
@@ -308,21 +304,21 @@ func (c *testCluster) write(n *testNode, claim answered, count, size int) (*test
 // until waits for a condition.
 func until(t *testing.T, what string, reached func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !reached(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); !reached(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("it is not so in time: %s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// caughtUp waits until every running controller has the same log, byte for byte.
+// caughtUp waits until every running controller has reached end, and checks that their logs are byte for byte identical.
 func (c *testCluster) caughtUp(end kafka.Offset) {
 	c.t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for _, n := range c.nodes {
 		for n.host != nil && n.store.EndOffset() != end {
 			if time.Now().After(deadline) {
-				c.t.Fatalf("node %d is at offset %d instead of %d", n.cfg.NodeID, n.store.EndOffset(), end)
+				c.t.Fatalf("node %d is at offset %d, want %d", n.cfg.NodeID, n.store.EndOffset(), end)
 			}
 			time.Sleep(time.Millisecond)
 		}
@@ -337,12 +333,12 @@ func (c *testCluster) caughtUp(end kafka.Offset) {
 			first = log
 		}
 		if !bytes.Equal(first, log) {
-			c.t.Fatalf("node %d has another log: %d bytes and %d bytes", n.cfg.NodeID, len(log), len(first))
+			c.t.Fatalf("node %d has a different log: %d bytes, want %d bytes", n.cfg.NodeID, len(log), len(first))
 		}
 	}
 }
 
-// log is the whole log.
+// log returns the entire log.
 func (n *testNode) log() []byte {
 	n.t.Helper()
 	var log []byte

@@ -16,10 +16,10 @@ import (
 
 var sampleReplica = Replica{NodeID: 3, DirectoryID: testDirectory(3), Instance: 0xfedc}
 
-// The id depends on the formatting and on the directory, not on the node.
+// The replica ID depends on the instance and the directory ID, but not on the node ID.
 func TestReplicaID(t *testing.T) {
 	id := sampleReplica.ID()
-	if id != 0x83046e7002908124 { // stored in every directory: it must never change
+	if id != 0x83046e7002908124 { // stored in every directory, so it must never change
 		t.Errorf("id %x", uint64(id))
 	}
 	node, dir, instance := sampleReplica, sampleReplica, sampleReplica
@@ -31,17 +31,17 @@ func TestReplicaID(t *testing.T) {
 	}
 	r, err := parseAddress(sampleReplica.address())
 	if err != nil || r != sampleReplica {
-		t.Errorf("address %q gives %v, %v", sampleReplica.address(), r, err)
+		t.Errorf("address %q was parsed as %v, %v", sampleReplica.address(), r, err)
 	}
 	for _, bad := range []string{"", "host:1", "kvorum/3/00/1", sampleReplica.address() + "0", "kvorum/-1" + sampleReplica.address()[8:]} {
 		if _, err := parseAddress(bad); err == nil {
-			t.Errorf("%q is an address", bad)
+			t.Errorf("invalid address %q was accepted", bad)
 		}
 	}
 }
 
 func TestFrame(t *testing.T) {
-	payload := bytes.Repeat([]byte("0123456789abcdef"), 200_000) // 3.2 MB: several steps
+	payload := bytes.Repeat([]byte("0123456789abcdef"), 200_000) // 3.2 MB, which takes several frameSteps
 	frame := frameOf(payload)
 	got, err := readFrame(iotest.HalfReader(bytes.NewReader(frame)), nil, len(payload))
 	if err != nil || !bytes.Equal(got, payload) {
@@ -60,7 +60,7 @@ func TestFrame(t *testing.T) {
 	if _, err := readFrame(bytes.NewReader(frame), nil, len(payload)); !errors.Is(err, errFrameChecksum) {
 		t.Error(err)
 	}
-	// A peer that declares much and sends little makes us hold little.
+	// A peer that declares a large frame but sends few bytes must not cause a large allocation.
 	large := make([]byte, frameHeader+100)
 	binary.BigEndian.PutUint32(large, maxMessageFrame)
 	var before, after runtime.MemStats
@@ -71,7 +71,7 @@ func TestFrame(t *testing.T) {
 	}
 	runtime.ReadMemStats(&after)
 	if per := (after.TotalAlloc - before.TotalAlloc) / times; per > 2*frameStep {
-		t.Errorf("%d bytes allocated for 100", per)
+		t.Errorf("allocated %d bytes for a 100-byte payload", per)
 	}
 }
 
@@ -92,7 +92,7 @@ func FuzzHello(f *testing.F) {
 	f.Add(hello{cluster: "c", text: "go away"}.append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if h, err := decodeHello(b); err == nil && !bytes.Equal(h.append(nil), b) {
-			t.Errorf("%x is read as %+v", b, h)
+			t.Errorf("%x was decoded as %+v", b, h)
 		}
 	})
 }
@@ -103,13 +103,12 @@ func FuzzExchange(f *testing.F) {
 	f.Add(exchange{self: sampleReplica, observe: true, why: "127.0.0.1:9193"}.append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if e, err := decodeExchange(b); err == nil && !bytes.Equal(e.append(nil), b) {
-			t.Errorf("%x is read as %+v", b, e)
+			t.Errorf("%x was decoded as %+v", b, e)
 		}
 	})
 }
 
-// What reaches dragonboat is from the sender, for this replica, of a kind that
-// travels; decoding does not panic, whatever the bytes.
+// Every message that reaches dragonboat must be from the sender, for this replica, and of a type allowed on the wire. Decoding must never panic.
 func FuzzMessages(f *testing.F) {
 	self := Replica{1, testDirectory(1), 1}
 	to, from := &testNode{cfg: Config{NodeID: 1, DirectoryID: testDirectory(1), Instance: 1}},
@@ -125,7 +124,7 @@ func FuzzMessages(f *testing.F) {
 		}
 		for _, m := range batch.Requests {
 			if m.From != uint64(sampleReplica.ID()) || m.To != uint64(self.ID()) || m.ShardID != ShardID || m.Type == raftpb.InstallSnapshot {
-				t.Errorf("%+v is let through", m)
+				t.Errorf("invalid message %+v was accepted", m)
 			}
 		}
 	})
@@ -141,7 +140,7 @@ func FuzzChunk(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := decodeChunk(b, sampleReplica.ID(), 5)
 		if err == nil && (c.From != uint64(sampleReplica.ID()) || c.ReplicaID != 5 || c.ShardID != ShardID) {
-			t.Errorf("%+v is let through", c)
+			t.Errorf("invalid chunk %+v was accepted", c)
 		}
 	})
 }

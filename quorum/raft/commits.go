@@ -8,32 +8,30 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// A leader tells the others of each commit at once, in a message of its own: with one decision
-// after the other every follower wakes twice for each, writes to its raft log twice, and answers
-// twice. The next entry says the same, and so does the next heartbeat, after Timing.Heartbeat at the
-// latest. Only a broker in a follower's process waits for it: it goes by what its controller has
-// committed, and answers to changes wait for all brokers.
+// By default, the leader sends followers a separate message for each commit. With sequential decisions, every follower then wakes up, writes to its
+// Raft log and responds twice per decision. The next entry carries the same commit index, and so does the next heartbeat, within Timing.Heartbeat.
+// The separate message is therefore needed only by followers that run a broker: the broker applies what its controller has committed, and responses
+// to metadata changes wait for all brokers.
 //
-// Nothing may depend on the last commit that a controller hears. One that was removed gets no
-// heartbeat any more, and is told when it speaks (transport.receive, announce); one that stops waits
-// for the heartbeat (HandOver).
+// No code may rely on a controller receiving its final commit notification. A removed controller gets no more heartbeats, and learns of its removal
+// when it next sends a message (transport.receive, announce). A controller that is shutting down waits for the next heartbeat (HandOver).
 
-// Hasten implements Quorum. Before the first call all nodes hear at once, and always where
-// heartbeats are rare: controllers let people in by what they have committed.
+// Hasten implements Quorum. All nodes are notified of commits immediately until the first call. They are also always notified immediately if
+// heartbeats are infrequent, because controllers authenticate clients against their committed state.
 func (h *Host) Hasten(nodes map[kafka.NodeID]bool) {
 	if t := h.cfg.Timing; time.Duration(t.Heartbeat)*t.RTT <= maxBeat {
-		h.net.urgent.Store(&nodes)
+		h.net.brokerNodes.Store(&nodes)
 	}
 }
 
-// mayWait reports whether a message says that more is committed, and nothing else. Raft says it again
-// where it was to find out what the other replica has: then there is no news in it, and it goes.
+// mayWait reports whether a message only advances the commit index and can be dropped. Raft also sends empty Replicate messages to probe the
+// follower's log. A message that does not advance the commit index may be such a probe, so it is sent.
 func (r *route) mayWait(m *raftpb.Message) bool {
 	if m.Type != raftpb.Replicate {
 		return false
 	}
-	news := m.Commit > r.committed
+	advances := m.Commit > r.committed
 	r.committed = max(r.committed, m.Commit)
-	urgent := r.t.net.urgent.Load()
-	return news && len(m.Entries) == 0 && urgent != nil && !(*urgent)[r.to.NodeID]
+	brokerNodes := r.t.net.brokerNodes.Load()
+	return advances && len(m.Entries) == 0 && brokerNodes != nil && !(*brokerNodes)[r.to.NodeID]
 }

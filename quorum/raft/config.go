@@ -13,109 +13,95 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// MaxControllers bounds the members of a quorum. Each commit waits for a
-// majority, so nobody gains from more than 7; it bounds every list of members
-// that a peer can send.
+// MaxControllers limits the number of members in a quorum. Each commit waits for a majority, so more than 7 brings no benefit. The limit also bounds
+// every member list that a peer can send.
 const MaxControllers = 15
 
-// Peer is a controller of the configured quorum, this one included.
+// Peer is a controller in the configured quorum, which may be this controller.
 type Peer struct {
 	NodeID      kafka.NodeID
 	DirectoryID kafka.DirectoryID
-	// RaftAddress is the host:port that is dialed; it is looked up at each dial
-	// and may change between starts.
+	// RaftAddress is the host:port to dial. It is resolved on each dial and may change across restarts.
 	RaftAddress string
 }
 
-// Timing is raft's clock. It must be the same on all controllers of a quorum.
+// Timing configures Raft's logical clock. It must be the same on all controllers in a quorum.
 type Timing struct {
-	// RTT is the length of one tick: an upper estimate of a round trip between
-	// controllers, in whole milliseconds.
+	// RTT is the duration of one tick, in whole milliseconds. It is an upper estimate of the round-trip time between controllers.
 	RTT time.Duration
-	// Election is the number of ticks without a leader after which a follower
-	// campaigns; the real number is drawn between 1 and 2 times this.
+	// Election is the election timeout in ticks. The effective timeout is randomized between one and two times this value.
 	Election uint64
 	// Heartbeat is the number of ticks between heartbeats.
 	Heartbeat uint64
 }
 
-// DefaultTiming finds a dead leader in 200 to 400 ms. Faster timings elect
-// spuriously when a disk or a CPU is busy.
+// DefaultTiming returns a timing that detects a failed leader in 200 to 400 ms. Shorter timeouts cause spurious elections when a disk or CPU is busy.
 func DefaultTiming() Timing { return Timing{RTT: 10 * time.Millisecond, Election: 20, Heartbeat: 2} }
 
-// Config says who a controller is and whom it agrees with.
+// Config identifies a controller and its quorum.
 type Config struct {
-	// ClusterID is the cluster's id from meta.properties, 1 to 64 bytes.
+	// ClusterID is the cluster ID from meta.properties, 1 to 64 bytes long.
 	ClusterID string
-	// NodeID, DirectoryID and Instance identify this replica; all come from the
-	// formatted directory.
+	// NodeID, DirectoryID and Instance identify this replica. All three come from the formatted directory.
 	NodeID      kafka.NodeID
 	DirectoryID kafka.DirectoryID
 	Instance    uint64
-	// Dir is the metadata log's directory (…/__cluster_metadata-0). The raft log
-	// lives in its directory raft, the membership in its file
-	// controllers.json; .checkpoint files are read from and received into it.
+	// Dir is the metadata log directory (…/__cluster_metadata-0). It contains the Raft log in the subdirectory raft, the membership in controllers.json,
+	// and the .checkpoint files, both local and received.
 	Dir string
 	// ListenAddress is the host:port to listen on.
 	ListenAddress string
-	// Peers are all controllers of the quorum, this one included.
+	// Peers lists all controllers in the quorum, including this one.
 	Peers []Peer
-	// Joins says that the directory was formatted for no quorum: this controller joins
-	// the running one of Peers, of which only nodes and addresses are known, and
-	// follows it without a vote until it is given one.
+	// Joins is true if the directory was formatted without initial controllers. This controller then joins the running quorum of Peers, for which only
+	// node IDs and addresses are known, and is an observer until it is promoted.
 	Joins bool
-	// ReplacesLost lets a controller that Joins take the place of a voter with the same node id, unless that voter runs.
+	// ReplacesLost allows a controller that Joins to replace a voter with the same node ID, unless that voter is running.
 	ReplacesLost bool
-	// Known is where other controllers may be found, which the quorum has got since the
-	// directory was formatted.
+	// Known holds the addresses of controllers that were added to the quorum after this directory was formatted.
 	Known map[kafka.NodeID]string
-	// Logged is where the metadata log had the controllers of a quorum that this one goes on for: until raft runs
-	// it is tried in turn with what Peers says, which may be older.
+	// Logged holds the controller addresses from the metadata log of a quorum that this quorum continues. Until Raft is running, they are tried in turn
+	// with the addresses in Peers, which may be older.
 	Logged map[kafka.NodeID]string
-	// EpochBase is added to raft's term to make epochs, from the quorum's first
-	// start on: 0, or above every epoch that an imported log's cluster has seen.
-	// It must be the same on every controller.
+	// EpochBase is added to the Raft term to form the epoch, starting when the quorum is created. It is 0, or greater than every epoch that the cluster
+	// of an imported log has seen. It must be the same on every controller.
 	EpochBase kafka.LeaderEpoch
-	// TLS is used in both directions: certificates, ClientCAs and RootCAs of a
-	// CA that signs for controllers only, and ClientAuth
-	// RequireAndVerifyClientCert. Without it only loopback is allowed, because
-	// whoever reaches the port can vote and write the log.
+	// TLS is used for both incoming and outgoing connections. It needs certificates, ClientCAs and RootCAs from a CA that signs only controller
+	// certificates, and ClientAuth set to RequireAndVerifyClientCert. Without TLS only loopback addresses are allowed, because any process that can
+	// reach the port can vote and write to the log.
 	TLS *tls.Config
-	// Renewed is TLS as it is now, for connections that begin; nil: it stays as it is.
+	// Renewed returns the current TLS config for new connections. If it is nil, the config never changes.
 	Renewed func() *tls.Config
-	// Timing is DefaultTiming when zero.
+	// Timing defaults to DefaultTiming if it is zero.
 	Timing Timing
-	// SnapshotEntries is the number of applied commands after which the raft
-	// log is cut, and CompactionOverhead how many are kept for followers that
-	// lag. Zero takes the defaults; tests set smaller ones.
+	// SnapshotEntries is the number of applied commands after which the Raft log is compacted. CompactionOverhead is the number of entries retained for
+	// lagging followers. Zero selects the defaults. Tests use smaller values.
 	SnapshotEntries    uint64
 	CompactionOverhead uint64
-	// Disk is that of Dir; nil is not watched. While it is full, writes wait and this
-	// controller does not lead; while it has little room, others lead if they can.
+	// Disk monitors the disk that holds Dir, and may be nil. While the disk is full, writes block and this controller does not act as leader. While it
+	// is low on space, this controller prefers that another one leads.
 	Disk *diskspace.Disk
-	// Logger is required. The first host's logger of a process also gets what
-	// dragonboat says.
+	// Logger is required. The logger of the first Host in a process also receives dragonboat's log output.
 	Logger *slog.Logger
 }
 
-// Defaults of the raft log's length. An idle controller appends 2 records a
-// second, so the log is cut about every 34 minutes. Cutting costs an fsync of the
-// store; entries of 1 MiB, the largest usual ones, make the log 6 GB at most. A
-// follower that missed less than the overhead gets entries, not a whole copy.
+// Defaults for the length of the Raft log. An idle controller appends 2 records per second, so the log is compacted about every 34 minutes.
+// Compaction costs one fsync of the store. With entries of 1 MiB, the largest common size, the log reaches at most 6 GB. A follower that has missed
+// fewer entries than the overhead receives entries instead of a full snapshot.
 const (
 	defaultSnapshotEntries    = 4096
 	defaultCompactionOverhead = 2048
 )
 
-// Replica is this controller's identity.
+// replica returns this controller's identity.
 func (c *Config) replica() Replica {
 	return Replica{NodeID: c.NodeID, DirectoryID: c.DirectoryID, Instance: c.Instance}
 }
 
-// raftDir is where dragonboat keeps its files.
+// raftDir returns the directory of dragonboat's files.
 func (c *Config) raftDir() string { return filepath.Join(c.Dir, raftFiles) }
 
-// raftFiles is the directory of dragonboat's files within the metadata log's.
+// raftFiles is the name of dragonboat's directory inside the metadata log directory.
 const raftFiles = "raft"
 
 // validate checks the configuration and fills in the defaults.
@@ -131,23 +117,23 @@ func (c *Config) validate() error {
 	}
 	switch {
 	case c.Logger == nil:
-		return errors.New("raft: no logger")
+		return errors.New("raft: logger is required")
 	case c.Dir == "":
-		return errors.New("raft: no directory")
+		return errors.New("raft: directory is required")
 	case len(c.ClusterID) == 0 || len(c.ClusterID) > kafka.MaxClusterID:
-		return fmt.Errorf("raft: cluster id %q has not 1 to %d bytes", c.ClusterID, kafka.MaxClusterID)
+		return fmt.Errorf("raft: invalid cluster ID %q: must be 1 to %d bytes", c.ClusterID, kafka.MaxClusterID)
 	case c.NodeID < 0:
-		return fmt.Errorf("raft: node id %d is negative", c.NodeID)
+		return fmt.Errorf("raft: node ID %d is negative", c.NodeID)
 	case c.DirectoryID.Reserved():
-		return fmt.Errorf("raft: directory id %s is reserved: format the directory", c.DirectoryID)
+		return fmt.Errorf("raft: directory ID %s is reserved; format the directory", c.DirectoryID)
 	case c.Instance == 0:
-		return errors.New("raft: the directory's formatting number is 0: format the directory")
+		return errors.New("raft: the directory's instance ID is 0; format the directory")
 	case c.EpochBase < 0:
 		return fmt.Errorf("raft: epoch base %d is negative", c.EpochBase)
 	case c.Timing.RTT < time.Millisecond || c.Timing.RTT%time.Millisecond != 0:
-		return fmt.Errorf("raft: the tick %v is not a whole number of milliseconds", c.Timing.RTT)
+		return fmt.Errorf("raft: tick duration %v is not a whole number of milliseconds", c.Timing.RTT)
 	case c.Timing.Heartbeat == 0 || c.Timing.Election <= 2*c.Timing.Heartbeat:
-		return fmt.Errorf("raft: an election timeout of %d ticks is not above twice the heartbeat of %d", c.Timing.Election, c.Timing.Heartbeat)
+		return fmt.Errorf("raft: election timeout of %d ticks must be more than twice the heartbeat interval of %d ticks", c.Timing.Election, c.Timing.Heartbeat)
 	}
 	if err := c.validatePeers(); err != nil {
 		return err
@@ -157,24 +143,24 @@ func (c *Config) validate() error {
 
 func (c *Config) validatePeers() error {
 	if len(c.Peers) == 0 || len(c.Peers) > MaxControllers {
-		return fmt.Errorf("raft: %d controllers instead of 1 to %d", len(c.Peers), MaxControllers)
+		return fmt.Errorf("raft: invalid number of controllers %d: must be 1 to %d", len(c.Peers), MaxControllers)
 	}
 	nodes, dirs := map[kafka.NodeID]bool{}, map[kafka.DirectoryID]bool{}
 	for _, p := range c.Peers {
-		known := !c.Joins || p.NodeID == c.NodeID // its directory
+		known := !c.Joins || p.NodeID == c.NodeID // whether the peer's directory ID is known
 		if nodes[p.NodeID] || known && dirs[p.DirectoryID] {
-			return fmt.Errorf("raft: node %d or its directory %s is named twice among the controllers", p.NodeID, p.DirectoryID)
+			return fmt.Errorf("raft: duplicate node ID %d or directory ID %s in the controller list", p.NodeID, p.DirectoryID)
 		}
 		if p.NodeID < 0 || known && p.DirectoryID.Reserved() {
-			return fmt.Errorf("raft: controller %d with directory %s is not a valid identity", p.NodeID, p.DirectoryID)
+			return fmt.Errorf("raft: invalid controller identity: node %d with directory %s", p.NodeID, p.DirectoryID)
 		}
 		nodes[p.NodeID], dirs[p.DirectoryID] = true, true
 		if _, _, err := net.SplitHostPort(p.RaftAddress); err != nil {
 			return fmt.Errorf("raft: address of node %d: %w", p.NodeID, err)
 		}
 		if p.NodeID == c.NodeID && p.DirectoryID != c.DirectoryID {
-			return fmt.Errorf("raft: the configured controllers name directory %s for node %d, but its directory is %s: this directory "+
-				"belongs to another controller or was formatted anew",
+			return fmt.Errorf("raft: the controller list specifies directory %s for node %d, but its directory is %s: this directory belongs to another controller "+
+				"or was reformatted",
 				p.DirectoryID, c.NodeID, c.DirectoryID)
 		}
 	}
@@ -192,13 +178,13 @@ func (c *Config) validateSecurity() error {
 		return validateTLS(c.TLS)
 	}
 	if !loopback(c.ListenAddress) {
-		return fmt.Errorf("raft: listen address %s is not loopback: whoever reaches this port can vote and write the metadata log, "+
-			"so set certificates for mutual TLS",
+		return fmt.Errorf("raft: listen address %s is not loopback: any process that can reach this port could vote and write to the metadata log; configure "+
+			"certificates for mutual TLS",
 			c.ListenAddress)
 	}
 	for _, p := range c.Peers {
 		if !loopback(p.RaftAddress) {
-			return fmt.Errorf("raft: address %s of node %d is not loopback: set certificates for mutual TLS", p.RaftAddress, p.NodeID)
+			return fmt.Errorf("raft: address %s of node %d is not loopback; configure certificates for mutual TLS", p.RaftAddress, p.NodeID)
 		}
 	}
 	return nil
@@ -209,7 +195,7 @@ func validateTLS(t *tls.Config) error {
 	case t.ClientAuth != tls.RequireAndVerifyClientCert:
 		return errors.New("raft: TLS does not verify the certificates of other controllers (client authentication must be required)")
 	case t.ClientCAs == nil || t.RootCAs == nil:
-		return errors.New("raft: TLS has no CA of its own: any certificate of a public CA could vote")
+		return errors.New("raft: TLS has no dedicated CA: any certificate from a public CA would be allowed to vote")
 	case t.InsecureSkipVerify:
 		return errors.New("raft: TLS does not verify the certificates of other controllers")
 	case len(t.Certificates) == 0 && t.GetCertificate == nil:
@@ -218,8 +204,8 @@ func validateTLS(t *tls.Config) error {
 	return nil
 }
 
-// loopback reports whether an address cannot leave this machine, judged without
-// a look-up: a name that resolves to loopback now may resolve elsewhere later.
+// loopback reports whether an address is local to this machine. It does not use DNS, because a name that resolves to loopback now may resolve
+// elsewhere later.
 func loopback(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -232,7 +218,7 @@ func loopback(address string) bool {
 	return ip != nil && ip.IsLoopback()
 }
 
-// peer finds a configured controller by its node id.
+// peer returns the configured controller with the given node ID.
 func (c *Config) peer(id kafka.NodeID) (Peer, bool) {
 	for _, p := range c.Peers {
 		if p.NodeID == id {
@@ -242,7 +228,7 @@ func (c *Config) peer(id kafka.NodeID) (Peer, bool) {
 	return Peer{}, false
 }
 
-// addressOf is where the configuration has a controller.
+// addressOf returns the configured address of a controller.
 func (c *Config) addressOf(id kafka.NodeID) (string, bool) {
 	if p, ok := c.peer(id); ok {
 		return p.RaftAddress, true

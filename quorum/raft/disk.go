@@ -14,49 +14,49 @@ import (
 )
 
 const (
-	// lookEvery is how often a host looks whether its disk lets it lead, while it has little room.
-	lookEvery = 100 * time.Millisecond
-	// yieldFor is how long a controller with little room, or with much to read, leaves an election
-	// to others: several timeouts. If all are like that, one of them leads after that.
-	yieldFor = 2 * time.Second
-	// handoverPatience is how long a transfer of the lead may take; raft gives one up
-	// after an election timeout, and takes no proposals meanwhile.
-	handoverPatience = time.Second
-	// handoverAgain is the pause after all others have been asked in vain.
-	handoverAgain = time.Minute
+	// diskCheckInterval is how often a host that is low on disk space checks whether it should remain leader.
+	diskCheckInterval = 100 * time.Millisecond
+	// electionYield is how long a controller that is low on disk space or still replaying its log leaves an election to others. It spans several
+	// election timeouts. If all controllers yield, one of them becomes leader after this time.
+	electionYield = 2 * time.Second
+	// transferTimeout is the time allowed for a leadership transfer. Raft aborts a transfer after one election timeout, and accepts no proposals during
+	// it.
+	transferTimeout = time.Second
+	// transferRetryInterval is the delay after transfers to all other controllers have failed.
+	transferRetryInterval = time.Minute
 )
 
-// fitness is what a replica's disk lets it do, and whether its controller is ready to lead. Raft itself
-// does not know: its heartbeats go on while nothing can be written.
-type fitness struct {
-	// stalled: writes wait for room. Nothing is sent that only a leader or a
-	// candidate sends, so that the others elect one of themselves.
+// eligibility tracks whether this replica can take part in Raft and act as leader, based on its disk and on log replay. Raft has no knowledge of
+// either, and would keep sending heartbeats while nothing can be written.
+type eligibility struct {
+	// stalled is set while writes are blocked on disk space. Messages that only a leader or candidate sends are dropped, so that the other controllers
+	// elect a leader among themselves.
 	stalled atomic.Bool
-	// lost: the replica's files were deleted, or it has diverged. No message is sent or accepted from then on.
+	// lost is set if the replica's files were deleted or the replica has diverged. No message is sent or accepted from then on.
 	lost atomic.Bool
 	// gate restricts the votes of a replica that was restored from a copy. It is nil for any other replica.
 	gate atomic.Pointer[voteGate]
-	// low: there is little room. Others lead if they can.
+	// low is set while disk space is low. Other controllers are preferred as leader.
 	low atomic.Bool
-	// behind: the controller has yet to read the log that it found or got. It could not be active before.
+	// behind is set until the controller has replayed the log that it had at startup or received. It cannot become active before then.
 	behind atomic.Bool
-	// led says that a leader was known since the start: then others may be ready who were there before.
-	led atomic.Bool
-	// leaderless says since when no leader is known, in Unix nanoseconds; 0 if one is.
+	// sawLeader is set once a leader has been known since startup. It implies that other controllers were already running and may be ready to lead.
+	sawLeader atomic.Bool
+	// leaderless is the time since which no leader has been known, in Unix nanoseconds, or 0 if a leader is known.
 	leaderless atomic.Int64
 }
 
-// sends reports whether a message may leave. To lose one is always safe in raft.
-func (f *fitness) sends(t raftpb.MessageType, now time.Time) bool {
+// maySend reports whether a message may be sent. Dropping a message is always safe in Raft.
+func (f *eligibility) maySend(t raftpb.MessageType, now time.Time) bool {
 	if f.lost.Load() {
 		return false
 	}
 	switch t {
 	case raftpb.RequestVote, raftpb.RequestPreVote:
-		// Who asks for votes without having asked whether he would get them was told to lead.
-		yields := f.low.Load() || t == raftpb.RequestPreVote && f.behind.Load() && f.led.Load()
+		// A RequestVote without a preceding pre-vote comes from a leadership transfer, so being behind blocks only pre-votes.
+		yields := f.low.Load() || t == raftpb.RequestPreVote && f.behind.Load() && f.sawLeader.Load()
 		if since := f.leaderless.Load(); yields && since != 0 {
-			yields = now.Sub(time.Unix(0, since)) < yieldFor
+			yields = now.Sub(time.Unix(0, since)) < electionYield
 		}
 		return !yields && !f.stalled.Load()
 	case raftpb.Heartbeat, raftpb.Replicate, raftpb.TimeoutNow, raftpb.RateLimit:
@@ -65,14 +65,13 @@ func (f *fitness) sends(t raftpb.MessageType, now time.Time) bool {
 	return true
 }
 
-// takes reports whether a message is heard: one that hands the lead over is not, without room or
-// before the log is read. The other controller asks the next one then.
-func (f *fitness) takes(t raftpb.MessageType) bool {
+// mayReceive reports whether a message may be delivered. TimeoutNow is dropped while the disk is low or full, or the log is not replayed. The leader
+// then tries the next controller.
+func (f *eligibility) mayReceive(t raftpb.MessageType) bool {
 	return t != raftpb.TimeoutNow || !f.low.Load() && !f.stalled.Load() && !f.behind.Load()
 }
 
-// filter keeps the messages of which keep is true. It changes batch alone, not the
-// messages that it was given.
+// filter returns batch with only the messages for which keep returns true. It does not modify the caller's message slice.
 func filter(batch raftpb.MessageBatch, keep func(*raftpb.Message) bool) raftpb.MessageBatch {
 	for i := range batch.Requests {
 		if keep(&batch.Requests[i]) {
@@ -90,17 +89,16 @@ func filter(batch raftpb.MessageBatch, keep func(*raftpb.Message) bool) raftpb.M
 	return batch
 }
 
-// mindDisk gives up the lead while the disk does not let this replica write, or has
-// little room and another controller has more.
-func (h *Host) mindDisk(ctx context.Context) {
-	var next time.Time // of the next handover
-	asked := 0
+// watchDisk gives up leadership while this replica cannot write, or while it is low on disk space and another controller has more.
+func (h *Host) watchDisk(ctx context.Context) {
+	var next time.Time // time of the next transfer attempt
+	attempts := 0
 	for {
 		changed := h.cfg.Disk.Changed()
 		s := h.cfg.Disk.Status()
-		h.judge(s)
+		h.applyDiskStatus(s)
 		if s.State == diskspace.Enough && !s.Stalled {
-			next, asked = time.Time{}, 0
+			next, attempts = time.Time{}, 0
 			select {
 			case <-changed:
 				continue
@@ -110,57 +108,56 @@ func (h *Host) mindDisk(ctx context.Context) {
 		}
 		others := h.others()
 		if !s.Stalled && len(others) > 0 && h.leads.now.Load().Self && !time.Now().Before(next) {
-			if asked == 0 {
-				h.cfg.Logger.Warn("raft: this controller hands the lead over to one with more room", "reason", s.Problem())
+			if attempts == 0 {
+				h.cfg.Logger.Warn("raft: low on disk space, transferring leadership", "reason", s.Problem())
 			}
-			if err := h.TransferLeadership(others[asked]); err != nil {
-				h.cfg.Logger.Debug("raft: hand the lead over", "error", err)
+			if err := h.TransferLeadership(others[attempts]); err != nil {
+				h.cfg.Logger.Debug("raft: leadership transfer failed", "error", err)
 			}
-			next = time.Now().Add(handoverPatience)
-			if asked++; asked >= len(others) {
-				next, asked = time.Now().Add(handoverAgain), 0
+			next = time.Now().Add(transferTimeout)
+			if attempts++; attempts >= len(others) {
+				next, attempts = time.Now().Add(transferRetryInterval), 0
 			}
 		}
-		if !clock.Rest(ctx, lookEvery) {
+		if !clock.Rest(ctx, diskCheckInterval) {
 			return
 		}
 	}
 }
 
-// untilRoom does a write again while the disk is full, as those of the raft log are done.
-// A write of a file that is replaced whole may be done any number of times.
-func (c *Config) untilRoom(write func() error) error {
+// retryOnFullDisk retries a write while the disk is full, like writes to the Raft log. A write that replaces an entire file is safe to repeat.
+func (c *Config) retryOnFullDisk(write func() error) error {
 	if c.Disk == nil {
 		return write()
 	}
 	return vfs.UntilRoom(c.Disk.NoRoom, write)
 }
 
-// writeMembership makes the membership of this replica durable.
+// writeMembership persists this replica's membership file.
 func (h *Host) writeMembership() error {
-	return h.cfg.untilRoom(func() error { return h.file.write(h.cfg.Dir) })
+	return h.cfg.retryOnFullDisk(func() error { return h.file.write(h.cfg.Dir) })
 }
 
-// Behind implements Quorum. Where all that are left were behind, the first that is not stands for election.
+// Behind implements Quorum. If all remaining controllers were behind, the first one to catch up starts an election.
 func (h *Host) Behind(behind bool) {
-	if h.fit.behind.Swap(behind) && !behind && h.fit.led.Load() {
-		h.leads.pulse.stand()
+	if h.elig.behind.Swap(behind) && !behind && h.elig.sawLeader.Load() {
+		h.leads.tickState.campaign()
 	}
 }
 
-// judge makes the disk's state known to the transport and to the loop.
-func (h *Host) judge(s diskspace.Status) {
-	h.fit.low.Store(s.State != diskspace.Enough)
-	if h.fit.stalled.Swap(s.Stalled) == s.Stalled {
+// applyDiskStatus propagates the disk status to the transport and the event loop.
+func (h *Host) applyDiskStatus(s diskspace.Status) {
+	h.elig.low.Store(s.State != diskspace.Enough)
+	if h.elig.stalled.Swap(s.Stalled) == s.Stalled {
 		return
 	}
 	if s.Stalled && h.leads.now.Load().Self {
-		h.cfg.Logger.Warn("raft: this controller gives up the lead, because it cannot write", "reason", s.Problem())
+		h.cfg.Logger.Warn("raft: cannot write to disk, giving up leadership", "reason", s.Problem())
 	}
-	h.leads.able(!s.Stalled)
+	h.leads.setWritable(!s.Stalled)
 }
 
-// others are the other members' nodes.
+// others returns the node IDs of the other voters.
 func (h *Host) others() (nodes []kafka.NodeID) {
 	for _, r := range *h.members.Load() {
 		if r != h.self {

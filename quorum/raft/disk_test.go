@@ -17,13 +17,13 @@ import (
 
 const testMinFree = 8 << 20
 
-// testDisk is the disk of a controller, whose free room a test sets.
+// testDisk is a controller's disk whose free space the test controls.
 type testDisk struct {
 	*diskspace.Disk
 	free atomic.Int64
 }
 
-// giveDisks gives each controller a disk with room.
+// giveDisks gives each controller a disk with enough free space.
 func (c *testCluster) giveDisks() []*testDisk {
 	var disks []*testDisk
 	for _, n := range c.nodes {
@@ -45,13 +45,13 @@ func (c *testCluster) giveDisks() []*testDisk {
 	return disks
 }
 
-// set changes the room and looks at it, as diskspace's Run does.
+// set changes the free space and triggers a check, as diskspace's Run does.
 func (d *testDisk) set(free int64) {
 	d.free.Store(free)
 	d.Look()
 }
 
-// stall makes the disk what it is while a write finds no room, until end is called.
+// stall simulates a write that is blocked on a full disk until end is called.
 func (d *testDisk) stall() (end func()) {
 	stop, ended := make(chan struct{}), make(chan struct{})
 	d.free.Store(0)
@@ -76,10 +76,10 @@ func (d *testDisk) stall() (end func()) {
 	})
 }
 
-// anotherLeads waits until a controller other than one leads.
+// anotherLeads waits until a controller other than except is the leader.
 func (c *testCluster) anotherLeads(except *testNode) {
 	c.t.Helper()
-	const limit = patience
+	const limit = testTimeout
 	for deadline := time.Now().Add(limit); ; time.Sleep(time.Millisecond) {
 		for _, n := range c.nodes {
 			if n != except && n.host.leads.now.Load().Self {
@@ -87,41 +87,41 @@ func (c *testCluster) anotherLeads(except *testNode) {
 			}
 		}
 		if time.Now().After(deadline) {
-			c.t.Fatalf("nobody else leads after %v", limit)
+			c.t.Fatalf("no other controller became leader within %v", limit)
 		}
 	}
 }
 
-// TestFullLeader: a leader whose writes wait for room gives up the lead at once, others
-// go on, it takes no lead while that lasts, and has everything afterwards.
+// TestFullLeader checks that a leader whose writes are blocked on a full disk gives up leadership immediately, is not reelected while the others
+// continue, and catches up afterward.
 func TestFullLeader(t *testing.T) {
 	c := newCluster(t, 3)
 	disks := c.giveDisks()
 	c.start()
 	old, claim := c.lead()
 	old, claim = c.write(old, claim, 5, 100)
-	room := disks[old.cfg.NodeID-1].stall()
-	defer room()
+	unstall := disks[old.cfg.NodeID-1].stall()
+	defer unstall()
 	began := time.Now()
 	for old.host.leads.now.Load().Self {
 		time.Sleep(time.Millisecond)
 	}
 	c.anotherLeads(old)
-	t.Logf("another leads after %v", time.Since(began))
+	t.Logf("new leader after %v", time.Since(began))
 	if a := old.append(claim.Epoch, claim.End, 10); a.err != ErrIndeterminate {
-		t.Errorf("an append of a controller that cannot write: %+v", a)
+		t.Errorf("append on a controller that cannot write: got %+v", a)
 	}
 	next, claim := c.lead()
 	if next == old {
-		t.Fatal("a controller that cannot write leads")
+		t.Fatal("a controller that cannot write is the leader")
 	}
 	_, claim = c.write(next, claim, 20, 100)
-	room()
+	unstall()
 	c.caughtUp(claim.End)
 }
 
-// TestLowLeader: a leader with little room hands the lead to one that has more; if none
-// has, one of them leads all the same.
+// TestLowLeader checks that a leader that is low on disk space transfers leadership to a controller with more, and that a leader is still elected if
+// all are low.
 func TestLowLeader(t *testing.T) {
 	c := newCluster(t, 3)
 	disks := c.giveDisks()
@@ -139,73 +139,72 @@ func TestLowLeader(t *testing.T) {
 	c.write(again, claim, 5, 100)
 }
 
-// TestAloneAndFull: the only controller does not lead while it cannot write, and leads
-// again by itself.
+// TestAloneAndFull checks that a sole controller is not the leader while it cannot write, and resumes leadership automatically.
 func TestAloneAndFull(t *testing.T) {
 	c := newCluster(t, 1)
 	disks := c.giveDisks()
 	c.start()
 	n, _ := c.lead()
-	room := disks[0].stall()
-	defer room()
+	unstall := disks[0].stall()
+	defer unstall()
 	for n.host.leads.now.Load().Self {
 		time.Sleep(time.Millisecond)
 	}
-	room()
+	unstall()
 	n, claim := c.lead()
 	c.write(n, claim, 3, 100)
 }
 
-func TestWhatKeepsFromSaying(t *testing.T) {
+func TestEligibilityFiltersMessages(t *testing.T) {
 	now := time.Now()
-	long := now.Add(-2 * yieldFor).UnixNano()
+	long := now.Add(-2 * electionYield).UnixNano()
 	for name, x := range map[string]struct {
-		stalled, low, behind, led bool
-		leaderless                int64
-		says                      map[raftpb.MessageType]bool
+		stalled, low, behind, sawLeader bool
+		leaderless                      int64
+		allowed                         map[raftpb.MessageType]bool
 	}{
-		"room": {says: map[raftpb.MessageType]bool{raftpb.RequestVote: true, raftpb.Heartbeat: true, raftpb.ReplicateResp: true}},
-		"stalled": {stalled: true, leaderless: long, says: map[raftpb.MessageType]bool{raftpb.RequestPreVote: false,
+		"enough space": {allowed: map[raftpb.MessageType]bool{raftpb.RequestVote: true, raftpb.Heartbeat: true, raftpb.ReplicateResp: true}},
+		"stalled": {stalled: true, leaderless: long, allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: false,
 			raftpb.Heartbeat: false, raftpb.Replicate: false, raftpb.RequestVoteResp: true, raftpb.ReplicateResp: true}},
-		"low":                {low: true, says: map[raftpb.MessageType]bool{raftpb.RequestPreVote: false, raftpb.Heartbeat: true, raftpb.Replicate: true}},
-		"low, and no leader": {low: true, leaderless: long, says: map[raftpb.MessageType]bool{raftpb.RequestPreVote: true, raftpb.RequestVote: true}},
-		// A controller that was just started would let everybody wait until it has read its log.
-		"behind": {behind: true, led: true, leaderless: now.UnixNano(), says: map[raftpb.MessageType]bool{raftpb.RequestPreVote: false,
+		"low":                {low: true, allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: false, raftpb.Heartbeat: true, raftpb.Replicate: true}},
+		"low, and no leader": {low: true, leaderless: long, allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: true, raftpb.RequestVote: true}},
+		// Electing a controller that has just started would stall the cluster until it has replayed its log.
+		"behind": {behind: true, sawLeader: true, leaderless: now.UnixNano(), allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: false,
 			raftpb.RequestPreVoteResp: true, raftpb.RequestVote: true, raftpb.RequestVoteResp: true, raftpb.Heartbeat: true}},
-		"behind, and no leader":          {behind: true, led: true, leaderless: long, says: map[raftpb.MessageType]bool{raftpb.RequestPreVote: true}},
-		"behind, as all that begin anew": {behind: true, leaderless: now.UnixNano(), says: map[raftpb.MessageType]bool{raftpb.RequestPreVote: true}},
+		"behind, and no leader":     {behind: true, sawLeader: true, leaderless: long, allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: true}},
+		"behind, in a full restart": {behind: true, leaderless: now.UnixNano(), allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: true}},
 	} {
-		f := &fitness{}
+		f := &eligibility{}
 		f.stalled.Store(x.stalled)
 		f.low.Store(x.low)
 		f.behind.Store(x.behind)
-		f.led.Store(x.led)
+		f.sawLeader.Store(x.sawLeader)
 		f.leaderless.Store(x.leaderless)
 		batch := raftpb.MessageBatch{}
-		for m, want := range x.says {
-			if got := f.sends(m, now); got != want {
-				t.Errorf("%s: sends %v: %t", name, m, got)
+		for m, want := range x.allowed {
+			if got := f.maySend(m, now); got != want {
+				t.Errorf("%s: maySend(%v) = %t", name, m, got)
 			}
 			batch.Requests = append(batch.Requests, raftpb.Message{Type: m})
 		}
-		for _, m := range filter(batch, func(m *raftpb.Message) bool { return f.sends(m.Type, now) }).Requests {
-			if !x.says[m.Type] {
-				t.Errorf("%s: %v was not kept back", name, m.Type)
+		for _, m := range filter(batch, func(m *raftpb.Message) bool { return f.maySend(m.Type, now) }).Requests {
+			if !x.allowed[m.Type] {
+				t.Errorf("%s: %v was not filtered out", name, m.Type)
 			}
 		}
-		if f.takes(raftpb.TimeoutNow) == (x.low || x.stalled || x.behind) || !f.takes(raftpb.Heartbeat) {
-			t.Errorf("%s: takes what it must not, or not what it must", name)
+		if f.mayReceive(raftpb.TimeoutNow) == (x.low || x.stalled || x.behind) || !f.mayReceive(raftpb.Heartbeat) {
+			t.Errorf("%s: mayReceive returned the wrong result", name)
 		}
 	}
 }
 
-// TestStartFilesWaitForRoom: the files that are written when a controller starts wait for
-// room as its log does, and other errors end the start.
-func TestStartFilesWaitForRoom(t *testing.T) {
+// TestStartupWritesWaitForDiskSpace checks that files written at startup wait for disk space like the log does, and that other errors fail the
+// startup.
+func TestStartupWritesWaitForDiskSpace(t *testing.T) {
 	c := newCluster(t, 1)
 	disk := c.giveDisks()[0]
 	tries := 0
-	err := c.nodes[0].cfg.untilRoom(func() error {
+	err := c.nodes[0].cfg.retryOnFullDisk(func() error {
 		if tries++; tries < 3 {
 			return fmt.Errorf("write a file: %w", syscall.ENOSPC)
 		}
@@ -215,10 +214,10 @@ func TestStartFilesWaitForRoom(t *testing.T) {
 		t.Errorf("%d tries, error %v; want the third to succeed", tries, err)
 	}
 	if !disk.Status().Stalled {
-		t.Error("the disk does not say that writes waited for room")
+		t.Error("the disk does not report stalled writes")
 	}
 	damage := errors.New("damaged")
-	if err := c.nodes[0].cfg.untilRoom(func() error { return damage }); !errors.Is(err, damage) {
+	if err := c.nodes[0].cfg.retryOnFullDisk(func() error { return damage }); !errors.Is(err, damage) {
 		t.Errorf("error %v, want %v", err, damage)
 	}
 }

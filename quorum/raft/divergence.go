@@ -12,20 +12,20 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// A snapshot of a block device retains inodes, so a voter that is restored from one votes normally, and the quorum can
-// lose committed entries. Dragonboat assumes that this cannot happen: a follower that has those entries acknowledges the
-// new leader's different ones without storing them. This file stops such a follower, so that its entries can be recovered.
+// A block device snapshot preserves inodes, so a voter that is restored from one votes normally, and the quorum can lose committed entries.
+// Dragonboat assumes that this cannot happen: a follower that has those entries acknowledges the new leader's conflicting entries without storing
+// them. This file stops such a follower so that its entries can be recovered.
 
-// errDiverged is the error of a replica whose committed entries the leader contradicts.
+// errDiverged is the error for a replica whose committed entries conflict with the leader's.
 var errDiverged = errors.New("the controllers have committed different metadata, probably because one of them was restored from an old disk snapshot: " +
 	"keep this directory, do not force any leader election, and follow docs/operate/repair.md, \"The controllers have diverged\"")
 
-// divergenceCheck compares what a leader sends with what this replica knows to be committed.
+// divergenceCheck compares the leader's entries with the entries that this replica knows to be committed.
 type divergenceCheck struct {
 	log     dragonboat.ReadonlyLogReader
 	machine *machine
 	nodeOf  func(ReplicaID) kafka.NodeID
-	// committedAtStart also covers the empty entries that begin a term, which the state machine never sees.
+	// committedAtStart also covers the empty entries that start a term, which the state machine never sees.
 	committedAtStart uint64
 	// term is the highest term that this replica has seen. The leader of an earlier term may lack committed entries.
 	term atomic.Uint64
@@ -38,11 +38,11 @@ func newDivergenceCheck(log dragonboat.ReadonlyLogReader, m *machine, nodeOf fun
 	return c
 }
 
-// contradiction describes how a received message contradicts a committed entry. It is empty if there is no proof of that.
-// It must see every message before raft does.
+// contradiction describes how a received message conflicts with a committed entry. It returns "" if the message proves no conflict. It must see every
+// message before Raft does.
 func (c *divergenceCheck) contradiction(m *raftpb.Message) string {
 	if m.Type == raftpb.RequestPreVote || m.Type == raftpb.RequestPreVoteResp {
-		return "" // They carry a term that may never begin.
+		return "" // These carry a term that may never start.
 	}
 	// The term is read last, so it is at least the term in which these were committed.
 	committed, state := max(c.committedAtStart, c.machine.applied.Load()), c.machine.state.Load()
@@ -67,7 +67,7 @@ func (c *divergenceCheck) contradiction(m *raftpb.Message) string {
 	return ""
 }
 
-// raiseTerm notes a term and returns the highest one.
+// raiseTerm records a term and returns the highest term seen.
 func (c *divergenceCheck) raiseTerm(term uint64) uint64 {
 	for {
 		highest := c.term.Load()
@@ -77,8 +77,8 @@ func (c *divergenceCheck) raiseTerm(term uint64) uint64 {
 	}
 }
 
-// checkDivergence withdraws this replica if one of the messages contradicts a committed entry. It reports whether raft may
-// receive them.
+// checkDivergence withdraws this replica from the quorum if a message conflicts with a committed entry. It reports whether the messages may be
+// delivered to Raft.
 func (h *Host) checkDivergence(messages []raftpb.Message) bool {
 	for i := range messages {
 		if why := h.divergence.contradiction(&messages[i]); why != "" {
@@ -93,8 +93,8 @@ func (h *Host) checkDivergence(messages []raftpb.Message) bool {
 	return true
 }
 
-// limitCommits keeps a single voter from announcing a commit that a power loss could undo. Dragonboat commits such a voter's
-// entries before it has saved them, and sends them to observers at the same time. The next heartbeat announces the rest.
+// limitCommits keeps a sole voter from announcing a commit that a power loss could undo. Dragonboat commits a sole voter's entries before it has
+// persisted them, and sends them to observers at the same time. The next heartbeat announces the remaining commits.
 func (h *Host) limitCommits(messages []raftpb.Message) {
 	if !h.alone() {
 		return
@@ -107,11 +107,11 @@ func (h *Host) limitCommits(messages []raftpb.Message) {
 	}
 }
 
-// noteDivergence makes the verdict durable, because a later leader may send nothing that reveals it. It runs in watch.
+// noteDivergence persists the detected divergence, because a later leader may send nothing that reveals it. It runs on the watch goroutine.
 func (h *Host) noteDivergence(why string) {
 	h.file.Diverged = why
 	if err := h.file.write(h.cfg.Dir); err != nil {
-		h.cfg.Logger.Error("raft: write the membership", "error", err)
+		h.cfg.Logger.Error("raft: failed to write the membership file", "error", err)
 	}
 	select {
 	case h.diverged <- h.divergedError():
@@ -123,6 +123,6 @@ func (h *Host) divergedError() error {
 	return fmt.Errorf("raft: %s: %s: %w", h.cfg.Dir, h.file.Diverged, errDiverged)
 }
 
-// Diverged delivers an error if the leader contradicts entries that this replica knows to be committed. The replica takes
-// no part in the quorum after that, and does not start again.
+// Diverged returns a channel that receives an error if the leader's log conflicts with entries that this replica knows to be committed. The replica
+// then stops participating in the quorum and refuses to start again.
 func (h *Host) Diverged() <-chan error { return h.diverged }

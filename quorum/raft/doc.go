@@ -1,28 +1,20 @@
-// Package raft is the controllers' agreement: the one place that knows
-// dragonboat.
+// Package raft replicates the metadata log among the controllers. It is the only package that depends on dragonboat.
 //
-// It stands between the quorum's loop and the metadata store. The loop proposes
-// through Log: conditional appends, and claims of leadership. Raft orders the
-// commands on a majority of disks; machine.go applies each one to the
-// metadatalog store of every controller, which gives equal offsets, batch
-// boundaries and epochs everywhere; the store then serves the brokers.
+// It sits between the controller's event loop and the metadata store. The loop proposes conditional appends and leadership claims through Log. Raft
+// orders the commands and persists them on a majority of controllers. machine.go applies each command to every controller's metadatalog store, which
+// yields identical offsets, batch boundaries and epochs everywhere. Brokers then fetch from the store.
 //
-// The parts, in the order in which a start uses them:
+// The files, in the order in which startup uses them:
 //
-//   - config.go, identity.go: who this replica is. A raft replica is one
-//     formatting of one directory, never "node 3".
-//   - network.go, hello.go, frame.go: connections between controllers, with both
-//     ends known before a byte of raft is read; route.go: how dragonboat's messages
-//     find them after a restart of the other end.
-//   - bootstrap.go, membership.go: how the first controllers agree on who they
-//     are before raft runs, and how a wiped one is kept out.
-//   - host.go, hostname.go: dragonboat itself, and what is checked before it runs;
-//     members.go, replace.go: who belongs to the quorum while it does; join.go,
-//     change.go, anew.go: how it changes; addresses.go: where the others are;
-//     lone.go: who leads without an election timeout; handover.go: how a leader leaves it;
-//     pulse.go: what raft's clock goes by; orphan.go: why it need not wait for a leader that is dead.
+//   - config.go, identity.go: replica identity. A Raft replica is one formatted instance of one directory, never just a node ID.
+//   - network.go, hello.go, frame.go: connections between controllers. Both ends are identified before any Raft message is read. route.go reconnects
+//     after a peer restarts.
+//   - bootstrap.go, membership.go: how the initial controllers agree on their identities before Raft starts, and how a wiped controller is rejected.
+//   - host.go, hostname.go: running dragonboat, and the checks before it starts.
+//   - members.go, replace.go, join.go, reconfig.go, reset.go: the membership and changes to it. addresses.go tracks the peers' addresses.
+//   - campaign.go, handover.go, leaderloss.go: elections that skip the election timeout, at startup, on clean shutdown and after a leader crash.
+//     ticker.go drives Raft's logical clock.
 //   - restored.go, votegate.go, divergence.go: protection from a voter that was restored from an old copy.
-//   - machine.go, stream.go: the replicated state machine on the store, by the rules of
-//     quorum/raft/rules.
-//   - log.go, proposer.go, leadership.go: what the quorum's loop sees.
+//   - machine.go, stream.go: the replicated state machine, which applies quorum/raft/rules to the store.
+//   - log.go, proposer.go, leadership.go: the interface to the controller's event loop.
 package raft

@@ -11,71 +11,67 @@ import (
 	"github.com/lni/dragonboat/v4/logger"
 )
 
-// quietFor is how long one complaint of dragonboat is not repeated: it says the
-// same sentence at every message to a peer that is down.
-const quietFor = 10 * time.Second
+// logSuppressInterval is how long repeats of a log message are suppressed. Dragonboat logs the same line for every message to a peer that is down.
+const logSuppressInterval = 10 * time.Second
 
 var routeOnce sync.Once
 
-// routeLogs sends what dragonboat logs to a logger. Dragonboat has one logger
-// for the whole process, so that the first call wins.
+// routeLogs redirects dragonboat's log output to l. Dragonboat has one logger per process, so only the first call has an effect.
 func routeLogs(l *slog.Logger) {
 	routeOnce.Do(func() {
 		logger.SetLoggerFactory(func(pkg string) logger.ILogger {
-			return &bridge{log: l.With("component", "dragonboat/"+pkg), said: map[string]time.Time{}}
+			return &slogAdapter{log: l.With("component", "dragonboat/"+pkg), lastLogged: map[string]time.Time{}}
 		})
 	})
 }
 
-// bridge is a logger of dragonboat's on slog. Dragonboat's infos are debug lines
-// here: they tell of its parts, not of the cluster.
-type bridge struct {
-	log  *slog.Logger
-	mu   sync.Mutex
-	said map[string]time.Time // by format, which are constants of dragonboat
+// slogAdapter implements dragonboat's logger interface with slog. Dragonboat's info messages are logged at debug level, because they describe its
+// internals rather than the cluster.
+type slogAdapter struct {
+	log        *slog.Logger
+	mu         sync.Mutex
+	lastLogged map[string]time.Time // keyed by format string; these are constants in dragonboat
 }
 
-// SetLevel does nothing: slog's handler decides.
-func (b *bridge) SetLevel(logger.LogLevel) {}
+// SetLevel does nothing. The slog handler controls the level.
+func (b *slogAdapter) SetLevel(logger.LogLevel) {}
 
-// Debugf drops the line: dragonboat formats them at every message.
-func (b *bridge) Debugf(string, ...any) {}
+// Debugf discards the message, because dragonboat logs one for every Raft message.
+func (b *slogAdapter) Debugf(string, ...any) {}
 
 // Infof logs at debug level.
-func (b *bridge) Infof(format string, args ...any) { b.say(slog.LevelDebug, format, args) }
+func (b *slogAdapter) Infof(format string, args ...any) { b.emit(slog.LevelDebug, format, args) }
 
-// withoutTLS is what dragonboat says of its own transport. Raft's messages go by
-// ours, which has mutual TLS wherever they leave the machine.
+// withoutTLS is dragonboat's warning about its built-in transport. It does not apply: Raft messages use kvorum's transport, which requires mutual TLS
+// for all non-loopback traffic.
 const withoutTLS = "mutual TLS disabled, communication is insecure"
 
-// manyTicks is what dragonboat says when raft gets several ticks at once, as pulse.go has it.
+// manyTicks is dragonboat's warning about several ticks in one batch, which ticker.go sends deliberately.
 const manyTicks = "%s had %d LocalTick msgs in one batch"
 
-// Warningf logs at info level, each kind of line once in quietFor.
-func (b *bridge) Warningf(format string, args ...any) {
+// Warningf logs at info level, at most once per format and logSuppressInterval.
+func (b *slogAdapter) Warningf(format string, args ...any) {
 	if format != withoutTLS && format != manyTicks {
-		b.say(slog.LevelInfo, format, args)
+		b.emit(slog.LevelInfo, format, args)
 	}
 }
 
-// Errorf logs at warning level, each kind of line once in quietFor.
-func (b *bridge) Errorf(format string, args ...any) { b.say(slog.LevelWarn, format, args) }
+// Errorf logs at warning level, at most once per format and logSuppressInterval.
+func (b *slogAdapter) Errorf(format string, args ...any) { b.emit(slog.LevelWarn, format, args) }
 
-// lostEnd is what dragonboat says when the leader counts on entries that this
-// controller acknowledged and does not have.
-const lostEnd = "invalid commitTo index %d, lastIndex() %d"
+// invalidCommitFormat is dragonboat's panic message when the leader relies on entries that this controller acknowledged but no longer has.
+const invalidCommitFormat = "invalid commitTo index %d, lastIndex() %d"
 
-// exit ends the process; tests set another one.
+// exit terminates the process. Tests replace it.
 var exit = os.Exit
 
-// Panicf logs and panics: dragonboat cannot go on. Where the cause is a directory put
-// back from an old copy, nobody needs the stack: the process ends with what to do.
-func (b *bridge) Panicf(format string, args ...any) {
-	if format == lostEnd && len(args) == 2 {
-		b.log.Error(fmt.Sprintf("this controller had acknowledged the metadata up to raft index %v, and its directory has it up to %v: "+
-			"the directory was put back from an old copy, "+
-			"or has lost its end. What it promised to the other controllers is gone, so that it must not go on: "+
-			"move the directory __cluster_metadata-0 out of the log directory and run `kvorum storage replace-controller`", args...))
+// Panicf logs and panics, because dragonboat cannot continue. If the cause is a directory that was restored from an old copy, a stack trace is
+// useless, so the process exits with instructions instead.
+func (b *slogAdapter) Panicf(format string, args ...any) {
+	if format == invalidCommitFormat && len(args) == 2 {
+		b.log.Error(fmt.Sprintf("this controller acknowledged metadata up to raft index %v, but its directory has entries only up to %v: the directory was "+
+			"restored from an old copy or truncated. It cannot continue, because the other controllers rely on the missing entries. Move the directory "+
+			"__cluster_metadata-0 out of the log directory and run `kvorum storage replace-controller`", args...))
 		exit(1)
 	}
 	text := fmt.Sprintf(format, args...)
@@ -83,15 +79,15 @@ func (b *bridge) Panicf(format string, args ...any) {
 	panic(text)
 }
 
-func (b *bridge) say(level slog.Level, format string, args []any) {
+func (b *slogAdapter) emit(level slog.Level, format string, args []any) {
 	if !b.log.Enabled(context.Background(), level) {
 		return
 	}
 	b.mu.Lock()
 	now := time.Now()
-	quiet := now.Sub(b.said[format]) < quietFor
+	quiet := now.Sub(b.lastLogged[format]) < logSuppressInterval
 	if !quiet {
-		b.said[format] = now
+		b.lastLogged[format] = now
 	}
 	b.mu.Unlock()
 	if !quiet {

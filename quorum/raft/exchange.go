@@ -9,39 +9,35 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// exchange is what controllers tell each other before raft runs, and go on
-// telling late ones: who the sender is, and whom it knows.
+// exchange is the message that controllers use outside of Raft, during bootstrap and with controllers that start later. It carries the sender's
+// identity and the members that the sender knows.
 type exchange struct {
 	self Replica
-	// settled: members is the membership that the sender has made durable and
-	// runs with; otherwise it is what the sender has heard so far.
+	// settled is true if members is the membership that the sender has persisted and is running with. Otherwise members lists the replicas that the
+	// sender has learned of so far.
 	settled bool
-	// replace: the sender asks to take the place of the member with its node id.
-	// Only an operator's command and auto-join set it.
+	// replace is true if the sender requests to replace the member with its node ID. Only the operator's replace command and auto-join set it.
 	replace bool
-	// observe: the sender asks to follow raft's log without a vote, if it is no member
-	// yet. Binaries that know no changing quorums do not answer it. In an answer: another
-	// one leads, and why says where, as node@host:port.
+	// In a request, observe is true if the sender requests to join as an observer, unless it is already a member. Binaries without dynamic
+	// reconfiguration do not respond to such a request. In a response, observe is true if another node is the leader, and why holds its address as
+	// node@host:port.
 	observe bool
-	members []Replica // ordered by node id, at most MaxControllers
+	members []Replica // sorted by node ID, at most MaxControllers
 	origin  origin
-	// why says to a controller that asked to replace another, or to observe, why it
-	// did not, in at most maxRefusal bytes. In a question to observe it is where the
-	// sender takes raft messages, as host:port.
+	// In a response, why is the reason that a replace or observe request was rejected, in at most maxRefusal bytes. In an observe request, it is the
+	// sender's Raft address as host:port.
 	why string
 }
 
-// origin is what the quorum begins with, before the first command: nothing, or
-// an imported log. It must be the same on every controller.
+// origin is the quorum's state before the first command: either empty or an imported log. It must be the same on every controller.
 type origin struct {
-	// End is the end of the log, and the epoch of its last record.
+	// End is the log end offset and the epoch of the last record.
 	End kafka.EpochOffset
-	// Base is the first value of State.Base, above every epoch that the brokers
-	// of an imported cluster may have seen.
+	// Base is the initial value of State.Base. It is greater than every epoch that the brokers of an imported cluster may have seen.
 	Base kafka.LeaderEpoch
 }
 
-// String names the origin in messages.
+// String describes the origin for use in messages.
 func (o origin) String() string {
 	return fmt.Sprintf("a log that ends at offset %d in epoch %d, with epochs after %d", o.End.Offset, o.End.Epoch, o.Base)
 }
@@ -52,7 +48,7 @@ const (
 	flagObserve
 )
 
-// Sizes of a replica, and of what precedes the members, in bytes.
+// Encoded sizes, in bytes, of a replica and of the fields before the member list.
 const (
 	replicaSize  = 4 + 16 + 8
 	exchangeHead = replicaSize + 1 + 8 + 4 + 4 + 1
@@ -63,7 +59,7 @@ const (
 //	self replica | flags uint8
 //	origin: offset int64 | epoch int32 | base int32
 //	count uint8 | count replicas | why: length uint8, text
-//	replica: node int32 | directory 16 | formatting uint64
+//	replica: node int32 | directory 16 | instance uint64
 func (e exchange) append(dst []byte) []byte {
 	dst = appendReplica(dst, e.self)
 	flags := byte(0)
@@ -101,9 +97,9 @@ func decodeReplica(b []byte) (r Replica) {
 	return r
 }
 
-var errNotExchange = errors.New("not an exchange of controllers")
+var errNotExchange = errors.New("invalid controller exchange message")
 
-// decodeExchange reads an exchange; it keeps no reference to b.
+// decodeExchange decodes an exchange. The result does not reference b.
 func decodeExchange(b []byte) (e exchange, err error) {
 	if len(b) < exchangeHead {
 		return e, fmt.Errorf("%w: %d bytes", errNotExchange, len(b))
@@ -122,7 +118,7 @@ func decodeExchange(b []byte) (e exchange, err error) {
 	for ; count > 0; count-- {
 		r := decodeReplica(b)
 		if r.NodeID < 0 || r.Instance == 0 || (len(e.members) > 0 && e.members[len(e.members)-1].NodeID >= r.NodeID) {
-			return e, fmt.Errorf("%w: controllers out of order or without identity", errNotExchange)
+			return e, fmt.Errorf("%w: controllers are unsorted or have an invalid identity", errNotExchange)
 		}
 		e.members = append(e.members, r)
 		b = b[replicaSize:]
@@ -131,7 +127,7 @@ func decodeExchange(b []byte) (e exchange, err error) {
 	return e, nil
 }
 
-// sortReplicas orders members as every list of them is ordered.
+// sortReplicas sorts members by node ID, the order of all member lists.
 func sortReplicas(members []Replica) {
 	slices.SortFunc(members, func(a, b Replica) int { return int(a.NodeID) - int(b.NodeID) })
 }

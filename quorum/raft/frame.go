@@ -8,38 +8,34 @@ import (
 	"io"
 )
 
-// Limits of one frame's payload by what the connection carries, in bytes.
+// Payload size limits in bytes, by frame type.
 const (
-	// A hello has a cluster id of 64 bytes and 60 bytes of numbers; a refusal
-	// has a sentence.
+	// A hello has a cluster ID of up to 64 bytes and 60 bytes of numeric fields. A rejection adds one sentence.
 	maxHelloFrame = 512
-	// An exchange names at most 15 controllers with 28 bytes each, and a reason.
+	// An exchange lists at most 15 controllers of 28 bytes each, plus a reason.
 	maxExchangeFrame = 1024
-	// Dragonboat fills a batch of messages up to 64 MiB, and one message may
-	// pass that by the entry that no longer fits: 8 MiB of records and its
-	// header.
+	// Dragonboat fills a message batch up to 64 MiB, and the last entry may exceed that limit by 8 MiB of records plus its header.
 	maxMessageFrame = 80 << 20
-	// Dragonboat cuts snapshots into chunks of 2 MiB, each with the membership.
+	// Dragonboat splits snapshots into 2 MiB chunks, each of which also carries the membership.
 	maxChunkFrame = 3 << 20
 )
 
-// frameHeader is the size of what precedes a payload: its length and its
-// CRC-32C, both big endian. TLS protects from people; the checksum is for the
-// network cards that TCP's own does not catch when there is no TLS.
+// frameHeader is the size of the header before each payload: the payload's length and CRC-32C, both big endian. TLS protects against tampering.
+// Without TLS, the checksum catches hardware corruption that the TCP checksum misses.
 const frameHeader = 8
 
-// frameStep bounds how much is allocated ahead of the bytes that have arrived:
-// a peer can make us hold no more than it sends, whatever length it declares.
+// frameStep limits how much memory is allocated ahead of the bytes received. Memory use therefore depends on what a peer sends, not on the length
+// that it declares.
 const frameStep = 1 << 20
 
 var (
-	errFrameLength   = errors.New("frame is longer than its limit")
-	errFrameChecksum = errors.New("frame fails its checksum")
+	errFrameLength   = errors.New("frame exceeds the size limit")
+	errFrameChecksum = errors.New("frame checksum mismatch")
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// sealFrame fills in the header of a frame whose payload begins at frameHeader.
+// sealFrame fills in the header of a frame whose payload starts at frameHeader.
 func sealFrame(frame []byte) []byte {
 	payload := frame[frameHeader:]
 	binary.BigEndian.PutUint32(frame, uint32(len(payload)))
@@ -47,9 +43,8 @@ func sealFrame(frame []byte) []byte {
 	return frame
 }
 
-// readFrame reads one frame with at most limit bytes of payload, which it
-// returns in buf's memory when that is large enough. At the clean end of the
-// stream the error is io.EOF.
+// readFrame reads one frame and returns its payload, which may be at most limit bytes. It reuses buf if buf is large enough. It returns io.EOF if the
+// stream ends at a frame boundary.
 func readFrame(r io.Reader, buf []byte, limit int) ([]byte, error) {
 	var header [frameHeader]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {
@@ -79,8 +74,7 @@ func readFrame(r io.Reader, buf []byte, limit int) ([]byte, error) {
 	return buf, nil
 }
 
-// noEOF turns the end of a stream inside a frame into an error that no caller
-// takes for a clean end.
+// noEOF converts an EOF inside a frame to io.ErrUnexpectedEOF, so that callers do not mistake it for a clean close.
 func noEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

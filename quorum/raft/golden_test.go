@@ -15,8 +15,8 @@ import (
 	"kvorum/metadatalog"
 )
 
-// TestRecordedCommands applies the commands whose outcomes the rules keep for ever:
-// their proposers are answered, and the store holds, what was recorded.
+// TestRecordedCommands applies the golden commands of package rules to a real store, and checks that the results and the stored log match the
+// recording.
 func TestRecordedCommands(t *testing.T) {
 	text, err := os.ReadFile("rules/testdata/commands.golden")
 	if err != nil {
@@ -42,7 +42,7 @@ func TestRecordedCommands(t *testing.T) {
 			}
 		case "log":
 			if got := fmt.Sprintf("%x", sha256.Sum256((&testNode{t: t, store: m.store}).log())); got != rest {
-				t.Errorf("line %d: the store holds another log", i+1)
+				t.Errorf("line %d: the stored log differs from the recording", i+1)
 			}
 		default:
 			var command []byte
@@ -56,7 +56,7 @@ func TestRecordedCommands(t *testing.T) {
 			}
 			r := out[0].Result
 			if got := fmt.Sprintf("%d %x %x", r.Value, r.Data, m.state.Load().Encode(nil)); got != rest {
-				t.Fatalf("line %d: outcome %s instead of %s", i+1, got, rest)
+				t.Fatalf("line %d: got outcome %s, want %s", i+1, got, rest)
 			}
 			stored, err := storedState(m.store, m.base)
 			if err != nil || stored != *m.state.Load() || m.store.AppliedIndex() != uint64(i+1) || !bytes.Equal(command, before) {

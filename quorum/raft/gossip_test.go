@@ -9,15 +9,15 @@ import (
 	dbconfig "github.com/lni/dragonboat/v4/config"
 )
 
-// TestNoGossip: go.mod replaces the module by which dragonboat would gossip. Who turns that
-// on is told, and gets no node that finds nobody.
+// TestNoGossip checks that enabling gossip returns an error instead of a node that cannot find its peers. go.mod replaces dragonboat's gossip module
+// with a stub.
 func TestNoGossip(t *testing.T) {
-	const self = "127.0.0.1:26001" // nothing listens or dials here: there is no gossip
+	const self = "127.0.0.1:26001" // never bound or dialed, because gossip is unavailable
 	config := dbconfig.NodeHostConfig{NodeHostDir: t.TempDir(), RTTMillisecond: 10, RaftAddress: self, DefaultNodeRegistryEnabled: true}
 	config.Gossip = dbconfig.GossipConfig{BindAddress: self, Seed: []string{"127.0.0.1:26002"}}
 	config.Expert.LogDB = dbconfig.GetTinyMemLogDBConfig()
 	node, err := dragonboat.NewNodeHost(config)
 	if !errors.Is(err, memberlist.ErrNoGossip) {
-		t.Errorf("a node with gossip: %v, %v", node, err)
+		t.Errorf("with gossip enabled: got %v, %v", node, err)
 	}
 }

@@ -11,85 +11,81 @@ import (
 )
 
 const (
-	// leavePatience bounds what a leader that is told to stop does for the next one.
-	leavePatience = 2 * time.Second
-	// lookForNext is how often it looks how that goes.
-	lookForNext = time.Millisecond
+	// handOverTimeout limits how long a leader that is shutting down spends on the leadership transfer.
+	handOverTimeout = 2 * time.Second
+	// handOverPollInterval is how often the leader checks the progress of the transfer.
+	handOverPollInterval = time.Millisecond
 )
 
-// HandOver gives the lead to another controller, where this one has it and can, and
-// returns when the other one is active, or after leavePatience. It is for a controller
-// that is about to stop: without it the others begin an election when they have missed
-// this one for a while. The caller keeps everything running until then. One that does not lead
-// waits until it knows that what it has is committed.
+// HandOver prepares this controller for a clean shutdown. If it is the leader and a successor is available, it transfers leadership and returns once
+// the successor is active, or after handOverTimeout. Without a transfer, the other controllers would start an election only after a timeout. A
+// follower instead waits until it knows that its entries are committed. The caller must keep everything running until HandOver returns.
 //
-// Nothing new is proposed from here on. What was proposed gets its outcome first, and
-// the others a moment to apply it: a replica that has something to apply passes over
-// its turn to lead.
+// A leader that starts a transfer makes no new proposals. It first waits for the outcomes of proposals in flight, and gives the followers a moment to
+// apply them, because a replica with unapplied entries ignores TimeoutNow.
 func (h *Host) HandOver(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, leavePatience)
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	if !h.leads.now.Load().Self {
-		h.hearCommits(ctx)
+		h.awaitCommits(ctx)
 		return
 	}
 	if len(h.successors()) == 0 {
 		return
 	}
 	began := time.Now()
-	h.proposer.held.Store(true)
-	for h.proposer.under.Load() > 0 && clock.Rest(ctx, lookForNext) {
+	h.proposer.suspended.Store(true)
+	for h.proposer.inFlight.Load() > 0 && clock.Rest(ctx, handOverPollInterval) {
 	}
 	t := h.cfg.Timing
 	clock.Rest(ctx, t.RTT)
-	// Raft gives a transfer up after an election timeout, and hears of no other one before. Its ticks may be
-	// late, so that it is told more than once who is next.
-	asked, turn := time.Now(), time.Duration(t.Election+1)*t.RTT
-	for again := asked; !h.succeeded(); {
+	// Raft aborts a transfer after one election timeout and ignores other transfer requests until then. Its ticks may be late, so the request for each
+	// successor is repeated.
+	requestedAt, turn := time.Now(), time.Duration(t.Election+1)*t.RTT
+	for again := requestedAt; !h.successorActive(); {
 		next := h.successors()
 		if len(next) == 0 {
 			return
 		}
 		if now := time.Now(); h.leads.now.Load().Self && !now.Before(again) {
-			if err := h.TransferLeadership(next[int(now.Sub(asked)/turn)%len(next)]); err != nil {
-				h.cfg.Logger.Debug("raft: hand the lead over", "error", err)
+			if err := h.TransferLeadership(next[int(now.Sub(requestedAt)/turn)%len(next)]); err != nil {
+				h.cfg.Logger.Debug("raft: leadership transfer failed", "error", err)
 			}
 			again = now.Add(time.Duration(t.Heartbeat) * t.RTT)
 		}
-		if !clock.Rest(ctx, lookForNext) {
-			h.cfg.Logger.Info("raft: no other controller took the lead", "waited", time.Since(began))
+		if !clock.Rest(ctx, handOverPollInterval) {
+			h.cfg.Logger.Info("raft: timed out waiting for another controller to take over leadership", "waited", time.Since(began))
 			return
 		}
 	}
-	h.settle(ctx, t)
-	h.cfg.Logger.Info("raft: another controller leads, and this one may stop", "node", int32(h.State().Leader), "after", time.Since(began))
+	h.awaitLogCommitted(ctx, t)
+	h.cfg.Logger.Info("raft: leadership transferred, another controller leads", "node", int32(h.State().Leader), "after", time.Since(began))
 }
 
-// hearCommits waits until this controller has applied what its raft log has, with what the others had
-// committed without it a moment ago: a leader says with its next heartbeat what is committed. As after
-// settle, whoever reads the directory is sure of it. Where the leader stops, too, another one is elected
-// first, perhaps this one. With nobody left there is nothing to wait for.
-func (h *Host) hearCommits(ctx context.Context) {
+// awaitCommits waits until this follower has applied its entire Raft log, including entries that the other controllers just committed without it. The
+// leader's next heartbeat carries the commit index. As after awaitLogCommitted, offline readers of the directory can then rely on those entries. If
+// the leader is stopping too, a new leader, possibly this controller, must be elected first. If no other controller is reachable, awaitCommits does
+// not wait.
+func (h *Host) awaitCommits(ctx context.Context) {
 	log, err := h.node.GetLogReader(ShardID)
 	if err != nil {
-		return // raft has stopped already
+		return // Raft has already stopped
 	}
 	clock.Rest(ctx, h.cfg.Timing.RTT)
 	_, last := log.GetRange()
-	for h.store.AppliedIndex() < last && len(h.successors()) > 0 && clock.Rest(ctx, lookForNext) {
+	for h.store.AppliedIndex() < last && len(h.successors()) > 0 && clock.Rest(ctx, handOverPollInterval) {
 	}
 }
 
-// settle waits until this controller knows that all changes in its raft log are committed:
-// the next leader has begun with some of its own, and says so with its heartbeats. Whoever
-// reads the directory while no controller runs, as `metadata export` does, is sure of them then.
-// Under load there is always another change, so it waits for some heartbeats only.
-func (h *Host) settle(ctx context.Context, t Timing) {
+// awaitLogCommitted waits until this controller knows that all entries in its Raft log are committed. The new leader appends entries of its own, and
+// announces their commit in its heartbeats. Offline readers of the directory, such as `metadata export`, can then rely on those entries. Under load
+// there is always another uncommitted entry, so the wait is limited to a few heartbeats.
+func (h *Host) awaitLogCommitted(ctx context.Context, t Timing) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Duration(t.Heartbeat)*t.RTT)
 	defer cancel()
 	log, err := h.node.GetLogReader(ShardID)
 	if err != nil {
-		return // raft has stopped already
+		return // Raft has already stopped
 	}
 	for still := uint64(0); still <= t.Heartbeat && clock.Rest(ctx, t.RTT); still++ {
 		if _, last := log.GetRange(); h.store.AppliedIndex() < last {
@@ -98,28 +94,29 @@ func (h *Host) settle(ctx context.Context, t Timing) {
 	}
 }
 
-// succeeded reports whether another controller leads and is active.
-func (h *Host) succeeded() bool {
+// successorActive reports whether another controller is the Raft leader and has become active.
+func (h *Host) successorActive() bool {
 	l, s := h.leads.now.Load(), h.State()
 	return !l.Self && l.Leader != kafka.NoNode && s.Leader == l.Leader && s.Epoch >= s.Base+kafka.LeaderEpoch(l.Term)
 }
 
-// successors are the other controllers that can be reached, those with the longest logs first. Of those
-// with equal ones whoever has been there longest is first: one that was just started may have yet to read
-// its log, and nobody would be active meanwhile.
+// successors returns the other reachable controllers, longest log first. Ties go to the controller that has been connected the longest. A controller
+// that has just started may still be replaying its log, and no controller would be active during the replay.
 func (h *Host) successors() (nodes []kafka.NodeID) {
 	type successor struct {
-		node  kafka.NodeID
-		has   uint64
-		since time.Time
+		node       kafka.NodeID
+		matchIndex uint64
+		since      time.Time
 	}
 	var next []successor
 	for _, r := range *h.members.Load() {
-		if l := h.factory.created.line(r.ID()); l != nil && l.up() {
-			next = append(next, successor{r.NodeID, l.has.Load(), l.began})
+		if l := h.factory.created.peerConn(r.ID()); l != nil && l.up() {
+			next = append(next, successor{r.NodeID, l.matchIndex.Load(), l.began})
 		}
 	}
-	slices.SortStableFunc(next, func(a, b successor) int { return cmp.Or(cmp.Compare(b.has, a.has), a.since.Compare(b.since)) })
+	slices.SortStableFunc(next, func(a, b successor) int {
+		return cmp.Or(cmp.Compare(b.matchIndex, a.matchIndex), a.since.Compare(b.since))
+	})
 	for _, s := range next {
 		nodes = append(nodes, s.node)
 	}

@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// claiming claims for every other controller that leads, as their loops would.
+// claiming proposes a claim whenever a controller other than except becomes the leader, as its event loop would.
 func (c *testCluster) claiming(except *testNode) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wait sync.WaitGroup
@@ -39,64 +39,62 @@ func (c *testCluster) claiming(except *testNode) (stop func()) {
 	}
 }
 
-// handOver returns when another controller is active. A busy machine may take several turns.
+// handOver returns once another controller is active. This may take several attempts on a busy machine.
 func (n *testNode) handOver(t *testing.T) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !n.host.succeeded(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); !n.host.successorActive(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("node %d still leads: %+v", n.cfg.NodeID, n.host.leads.now.Load())
+			t.Fatalf("node %d is still the leader: %+v", n.cfg.NodeID, n.host.leads.now.Load())
 		}
 		n.host.HandOver(t.Context())
 	}
 }
 
-// A leader that is about to stop gives the lead away first, with everything that it has
-// proposed.
-func TestTheLeadMovesBeforeALeaderEnds(t *testing.T) {
+// A leader that is shutting down transfers leadership first, and its proposals in flight get an outcome.
+func TestHandOverBeforeShutdown(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
 	from, claim := c.lead()
 	defer c.claiming(from)()
-	under := make(chan answered, 1)
-	from.host.Append(claim.Epoch, claim.End, data(claim.End, claim.Epoch, 100), func(o Outcome, err error) { under <- answered{o, err} })
+	inFlight := make(chan proposalResult, 1)
+	from.host.Append(claim.Epoch, claim.End, data(claim.End, claim.Epoch, 100), func(o Outcome, err error) { inFlight <- proposalResult{o, err} })
 	from.handOver(t)
 	if s := from.host.State(); s.Leader == from.cfg.NodeID || s.Epoch <= claim.Epoch {
 		t.Errorf("the state is %+v after epoch %d of node %d", s, claim.Epoch, from.cfg.NodeID)
 	}
-	<-under // it has an outcome
+	<-inFlight // the proposal completes
 }
 
-// Who does not take the lead is followed by the next one. Raft hears of that one only when it has given the
-// first up: whoever asks too early asks the first again, and again, until the leader ends without a successor.
-func TestAnotherOneIsAskedToLead(t *testing.T) {
+// If the first successor does not take over, the next one is tried. Raft accepts the second request only after it has aborted the first. A request
+// that comes too early would keep retrying the first successor until the leader exits without one.
+func TestHandOverTriesNextSuccessor(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
 	for _, n := range c.nodes {
-		n.cfg.Timing = Timing{RTT: time.Millisecond, Election: 150, Heartbeat: 10} // so short that all ticks are late
+		n.cfg.Timing = Timing{RTT: time.Millisecond, Election: 150, Heartbeat: 10} // short enough that all ticks are late
 	}
 	c.start()
 	from, _ := c.lead()
 	defer c.claiming(from)()
 	end := logEnd(t, from)
 	for _, n := range c.nodes {
-		until(t, "the leader knows that the others have its log", func() bool {
-			l := from.host.factory.created.line(n.cfg.replica().ID())
-			return n == from || l != nil && l.has.Load() >= end
+		until(t, "the leader knows that the followers have its log", func() bool {
+			l := from.host.factory.created.peerConn(n.cfg.replica().ID())
+			return n == from || l != nil && l.matchIndex.Load() >= end
 		})
 	}
 	first := from.host.successors()[0]
 	for _, n := range c.nodes {
-		n.host.fit.low.Store(n.cfg.NodeID == first)
+		n.host.elig.low.Store(n.cfg.NodeID == first)
 	}
 	from.handOver(t)
 	if s := from.host.State(); s.Leader == from.cfg.NodeID || s.Leader == first {
-		t.Errorf("node %d was to stop, and node %d has no room: node %d leads", from.cfg.NodeID, first, s.Leader)
+		t.Errorf("node %d is stopping and node %d is low on disk space, but the leader is node %d", from.cfg.NodeID, first, s.Leader)
 	}
 }
 
-// Where nobody can take the lead nothing is tried: not alone, and not when all others
-// have ended.
-func TestNobodyToHandOverTo(t *testing.T) {
+// No transfer is attempted if there is no successor, either because the controller is alone or because all others have stopped.
+func TestHandOverWithoutSuccessor(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 2} {
 		c := startCluster(t, size)
@@ -106,39 +104,38 @@ func TestNobodyToHandOverTo(t *testing.T) {
 				n.stop()
 			}
 		}
-		until(t, "no controller that has ended is taken for a successor", func() bool { return len(last.host.successors()) == 0 })
+		until(t, "stopped controllers are no longer successors", func() bool { return len(last.host.successors()) == 0 })
 		last.host.HandOver(t.Context())
-		if last.host.proposer.held.Load() {
-			t.Errorf("the last of %d controllers hands over", size)
+		if last.host.proposer.suspended.Load() {
+			t.Errorf("the last of %d controllers attempted a transfer", size)
 		}
 	}
 }
 
-// The controller with the longest log is asked first, of equal ones the one that was started first, and one
-// that has ended is not.
-func TestTheLongestLogIsNext(t *testing.T) {
+// Successors are ordered by log length and then by connection age. Stopped controllers are excluded.
+func TestSuccessorOrder(t *testing.T) {
 	reached := &transport{}
 	var members []Replica
 	for i, end := range []uint64{80, 90, 80, 100} {
 		r := Replica{NodeID: kafka.NodeID(i + 1), DirectoryID: testDirectory(i + 1), Instance: 1}
-		l := &line{ended: make(chan struct{}), began: time.Unix(int64(1000-i), 0)}
+		l := &peerConn{ended: make(chan struct{}), began: time.Unix(int64(1000-i), 0)}
 		l.note([]raftpb.Message{{Type: raftpb.ReplicateResp, LogIndex: end}, {Type: raftpb.ReplicateResp, LogIndex: 200, Reject: true}})
 		if r.NodeID == 4 {
 			close(l.ended)
 		}
-		reached.lines.Store(r.ID(), l)
+		reached.peerConns.Store(r.ID(), l)
 		members = append(members, r)
 	}
-	members = append(members, Replica{NodeID: 5, DirectoryID: testDirectory(5), Instance: 1}) // itself
+	members = append(members, Replica{NodeID: 5, DirectoryID: testDirectory(5), Instance: 1}) // the local replica
 	h := &Host{factory: &transportFactory{created: reached}}
 	h.members.Store(&members)
 	if got := h.successors(); !slices.Equal(got, []kafka.NodeID{2, 3, 1}) {
-		t.Errorf("they are asked in the order %v", got)
+		t.Errorf("got successors %v", got)
 	}
 }
 
-// TestStoppedFollowersKnowTheLastChange: a follower that stops right after a change has not heard yet that
-// it is committed, and nobody could export its directory.
+// TestStoppedFollowersKnowTheLastChange checks that a follower that stops right after a change waits to learn that the change is committed. Otherwise
+// its directory could not be exported.
 func TestStoppedFollowersKnowTheLastChange(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -165,7 +162,7 @@ func TestStoppedFollowersKnowTheLastChange(t *testing.T) {
 	}
 }
 
-// logEnd is the last index of a controller's raft log.
+// logEnd returns the last index of a controller's Raft log.
 func logEnd(t *testing.T, n *testNode) uint64 {
 	log, err := n.host.node.GetLogReader(ShardID)
 	if err != nil {

@@ -9,25 +9,24 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// protocolVersion is the version of everything that follows the hello. A
-// controller that knows another one is refused in words.
+// protocolVersion is the version of the protocol that follows the hello. A peer with a different version is rejected with an explanatory error.
 const protocolVersion = 1
 
-// helloMagic begins every connection, in both directions.
+// helloMagic starts every connection, in both directions.
 const helloMagic = "KVRM"
 
-// purpose says what a connection carries after its hellos.
+// purpose identifies what a connection carries after the handshake.
 type purpose uint8
 
 const (
-	purposeRefused  purpose = iota // only in an answer: the text says why
-	purposeExchange                // one exchange frame each way, see exchange.go
-	purposeMessages                // frames of raft messages, one way
-	purposeChunks                  // frames of snapshot chunks, one way
+	purposeRefused  purpose = iota // only in a response; the text gives the reason
+	purposeExchange                // one exchange frame in each direction; see exchange.go
+	purposeMessages                // Raft message frames, in one direction
+	purposeChunks                  // snapshot chunk frames, in one direction
 	purposes
 )
 
-// String names the purpose in messages.
+// String returns the name of the purpose for use in messages.
 func (p purpose) String() string {
 	names := [...]string{"refused", "exchange", "messages", "snapshot"}
 	if int(p) < len(names) {
@@ -36,21 +35,20 @@ func (p purpose) String() string {
 	return "purpose " + strconv.Itoa(int(p))
 }
 
-// hello is the first frame that each end of a connection sends; the dialer
-// speaks first. An end that does not find in it what it expects closes the
-// connection before it reads anything else.
+// hello is the handshake frame that each end of a connection sends first, starting with the dialer. If a hello is not what the receiver expects, the
+// receiver closes the connection without reading further.
 type hello struct {
 	purpose purpose
 	cluster string
-	// sender and target are zero in an exchange, where the target's formatting
-	// is not known yet; the nodes are known always.
+	// sender and target identify the replicas. target is zero in an exchange, where the target's instance is not known yet. The node IDs are always
+	// known.
 	sender, target         ReplicaID
 	senderNode, targetNode kafka.NodeID
-	// text is that of a refusal, or where the dialer takes raft messages, as host:port.
+	// text is the reason for a rejection, or the dialer's Raft address as host:port.
 	text string
 }
 
-// maxRefusal bounds the text, in bytes.
+// maxRefusal limits the length of the text, in bytes.
 const maxRefusal = 255
 
 // append encodes the hello:
@@ -73,16 +71,16 @@ func (h hello) append(dst []byte) []byte {
 	return append(dst, text...)
 }
 
-var errNotHello = errors.New("not the protocol of kvorum controllers")
+var errNotHello = errors.New("peer does not use the kvorum controller protocol")
 
-// decodeHello reads a hello; it keeps no reference to b.
+// decodeHello decodes a hello. The result does not reference b.
 func decodeHello(b []byte) (h hello, err error) {
 	be := binary.BigEndian
 	if len(b) < len(helloMagic)+2 || string(b[:4]) != helloMagic {
 		return h, errNotHello
 	}
 	if v := be.Uint16(b[4:]); v != protocolVersion {
-		return h, fmt.Errorf("peer speaks version %d of the controllers' protocol, this binary version %d", v, protocolVersion)
+		return h, fmt.Errorf("peer uses version %d of the controller protocol, but this binary uses version %d", v, protocolVersion)
 	}
 	if len(b) < 8 {
 		return h, errNotHello

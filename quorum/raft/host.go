@@ -24,19 +24,18 @@ import (
 )
 
 const (
-	// maxInMemLog bounds the entries that dragonboat keeps in memory before they
-	// are applied, in bytes. It must be well above the largest command: leaders
-	// change when a single one comes near it.
+	// maxInMemLog limits the total size, in bytes, of unapplied entries that dragonboat keeps in memory. It must be well above the largest command,
+	// because a single command near the limit causes leader changes.
 	maxInMemLog = 64 << 20
-	// maxQueueBytes bounds each of dragonboat's queues to and from a peer.
+	// maxQueueBytes limits each of dragonboat's send and receive queues.
 	maxQueueBytes = 128 << 20
-	// workers is the number of goroutines in each of dragonboat's pools. There is
-	// one shard, so that one works; the number is bound to the directory.
+	// workers is the number of goroutines in each of dragonboat's pools. There is only one shard, so only one of them does work. The number is recorded
+	// in the directory and cannot change.
 	workers = 2
 )
 
-// Host is one controller's replica of the metadata log. Make it with New, Start
-// it once, Close it; it implements Log between the two.
+// Host is one controller's replica of the metadata log. Create it with New, call Start once, and then Close. It implements Log between Start and
+// Close.
 type Host struct {
 	cfg     Config
 	self    Replica
@@ -44,50 +43,50 @@ type Host struct {
 	store   *metadatalog.Store
 	net     *network
 	factory *transportFactory
-	fit     *fitness
+	elig    *eligibility
 
-	// members is the applied membership; nil until the first one is settled.
+	// members is the applied membership. It is nil until the initial membership is settled.
 	members atomic.Pointer[[]Replica]
-	boot    atomic.Pointer[bootstrapper] // while the first start waits
+	boot    atomic.Pointer[bootstrapper] // used while the first startup waits for peers
 	file    *membership                  // owned by Start, then by watch
 
-	machine  *machine
-	leads    *leadership
-	proposer *proposer
-	node     *dragonboat.NodeHost
-	bereft   chan struct{}            // of 1: a connection of the leader's has ended
-	called   chan raftpb.MessageBatch // of 1: the leader wants this replica to lead
-	moved    chan struct{}            // of 1: membership changed
-	expelled chan struct{}            // of 1: this replica was removed
-	left     chan struct{}            // closed when that is noted
+	machine            *machine
+	leads              *leadership
+	proposer           *proposer
+	node               *dragonboat.NodeHost
+	leaderDisconnected chan struct{}            // capacity 1; a connection from the leader has closed
+	timeoutNow         chan raftpb.MessageBatch // capacity 1; the leader is transferring leadership to this replica
+	membersChanged     chan struct{}            // capacity 1; the membership has changed
+	removal            chan struct{}            // capacity 1; this replica was removed
+	removalRecorded    chan struct{}            // closed once the removal has been recorded
 	// storageLost is closed when the replica's files were deleted or replaced.
 	storageLost chan struct{}
-	// divergence checks received messages. Its finding goes to watch through contradicted, and then to the caller through diverged.
+	// divergence checks received messages. A detected conflict goes to watch through contradicted, and then to the caller through diverged.
 	divergence   *divergenceCheck
 	contradicted chan string
 	diverged     chan error
-	// addresses is where others are; roster is the whole membership, as a leader knows it.
+	// addresses resolves peer addresses. roster is the full membership, which only the leader knows.
 	addresses *addresses
 	roster    atomic.Pointer[roster]
-	// accompanied is set before another replica gets a vote.
-	accompanied atomic.Bool
-	// formed says that the quorum has begun with this start.
+	// hasOtherVoters is set before another replica becomes a voter.
+	hasOtherVoters atomic.Bool
+	// formed is true if the quorum was created during this startup.
 	formed bool
-	// asked is what the leader does for others between serve and Close. replacing is held
-	// while it changes the membership: one member at a time, and dragonboat stays open for it.
-	asked     atomic.Pointer[favours]
+	// handlers serves join and replace requests between serve and Close. replacing is held during a membership change. It serializes changes and keeps
+	// dragonboat open until the change completes.
+	handlers  atomic.Pointer[memberHandlers]
 	replacing sync.Mutex
 
 	stop context.CancelFunc
 	wait sync.WaitGroup
-	// unwatch ends the waiting of raft's log for room; nil where nothing waits.
+	// unwatch stops Raft log writes from retrying on a full disk. It is nil if the disk is not monitored.
 	unwatch func()
 }
 
 var _ Log = (*Host)(nil)
 
-// New checks the configuration. store must be open on the metadata log of this
-// directory; the host writes to it until Close and does not close it.
+// New validates the configuration and returns a Host. store must be the open metadata store of this directory. The host writes to it until Close, but
+// does not close it.
 func New(cfg Config, store *metadatalog.Store) (*Host, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -96,28 +95,26 @@ func New(cfg Config, store *metadatalog.Store) (*Host, error) {
 	routeLogs(cfg.Logger)
 	h := &Host{
 		cfg: cfg, self: cfg.replica(), id: cfg.replica().ID(), store: store,
-		moved: make(chan struct{}, 1), expelled: make(chan struct{}, 1), left: make(chan struct{}), bereft: make(chan struct{}, 1),
-		called: make(chan raftpb.MessageBatch, 1), storageLost: make(chan struct{}),
+		membersChanged: make(chan struct{}, 1), removal: make(chan struct{}, 1), removalRecorded: make(chan struct{}), leaderDisconnected: make(chan struct{}, 1),
+		timeoutNow: make(chan raftpb.MessageBatch, 1), storageLost: make(chan struct{}),
 		contradicted: make(chan string, 1), diverged: make(chan error, 1),
 		addresses: newAddresses(cfg.addressOf, cfg.TLS != nil),
 	}
-	h.addresses.read(cfg.Logged)
+	h.addresses.setLogged(cfg.Logged)
 	h.net = &network{
-		cluster: cfg.ClusterID, self: h.self, id: h.id, tls: cfg.TLS, renewed: cfg.Renewed, logger: cfg.Logger, patience: helloTimeout, stall: writeTimeout,
-		resolve: h.addresses.of, found: h.addresses.found, missed: h.addresses.missed, told: h.addresses.hear,
-		address: h.ownAddress(), start: drawStart(),
-		expelled: h.wasExpelled, answer: h.answer, lost: h.lost,
+		cluster: cfg.ClusterID, self: h.self, id: h.id, tls: cfg.TLS, renewed: cfg.Renewed, logger: cfg.Logger, handshakeTimeout: helloTimeout, stall: writeTimeout,
+		resolve: h.addresses.of, found: h.addresses.found, missed: h.addresses.missed, onAdvertised: h.addresses.setAdvertised,
+		address: h.ownAddress(), bootID: newBootID(),
+		isRemoved: h.wasRemoved, handleExchange: h.handleExchange, lost: h.lost,
 	}
-	h.fit = &fitness{}
-	h.leads = newLeadership(h.id, h.nodeOf, h.fit)
-	h.factory = &transportFactory{net: h.net, fit: h.fit, pulse: h.leads.pulse, called: h.called, expelled: func() { wake(h.expelled) }}
+	h.elig = &eligibility{}
+	h.leads = newLeadership(h.id, h.nodeOf, h.elig)
+	h.factory = &transportFactory{net: h.net, elig: h.elig, tickState: h.leads.tickState, timeoutNow: h.timeoutNow, onRemoved: func() { wake(h.removal) }}
 	return h, nil
 }
 
-// Start joins the quorum: at the first start of all it waits, until ctx ends,
-// for the other controllers (see Missing); later ones do not wait. It returns
-// when the replica runs, which is before there is a leader. After an error the
-// host is closed.
+// Start joins the quorum. On the very first startup it waits for the other controllers until ctx is done (see Missing). Later startups do not wait.
+// Start returns once the replica is running, which may be before a leader is elected. If it returns an error, the host is closed.
 func (h *Host) Start(ctx context.Context) (err error) {
 	defer func() {
 		if err != nil {
@@ -131,7 +128,7 @@ func (h *Host) Start(ctx context.Context) (err error) {
 		return err
 	}
 	if h.file != nil && h.file.Removed {
-		return fmt.Errorf("raft: %w, and %s is of no use to it any more", errRemoved, h.cfg.Dir)
+		return fmt.Errorf("raft: %w, so it can no longer use %s", errRemoved, h.cfg.Dir)
 	}
 	if h.file != nil && h.file.Diverged != "" {
 		return h.divergedError()
@@ -151,7 +148,7 @@ func (h *Host) Start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := h.alreadyRuns(ctx); err != nil {
+	if err := h.checkDuplicate(ctx); err != nil {
 		return err
 	}
 	if h.machine, err = newMachine(h.store, h.cfg.Dir, h.file.origin().Base); err != nil {
@@ -164,48 +161,47 @@ func (h *Host) Start(ctx context.Context) (err error) {
 func (h *Host) listen() error {
 	if h.file == nil {
 		h.boot.Store(&bootstrapper{
-			net: h.net, logger: h.cfg.Logger, every: askEvery, report: reportEvery,
+			net: h.net, logger: h.cfg.Logger, every: exchangeInterval, report: reportEvery,
 			a: newAgreement(h.self, h.cfg.Peers, h.origin()),
 		})
 	}
 	return h.net.listen(h.cfg.ListenAddress)
 }
 
-// origin is what this directory held before the first start.
+// origin returns the state of this directory before the first startup.
 func (h *Host) origin() origin {
 	end := kafka.EpochOffset{Offset: h.store.EndOffset(), Epoch: h.store.LastEpoch()}
 	return origin{End: end, Base: max(h.cfg.EpochBase, end.Epoch)}
 }
 
-// checkFiles refuses a directory in which something that must be there is not:
-// a replica without its log may vote for two leaders of one term.
+// checkFiles rejects a directory that is missing required files. A replica that has lost its log could vote for two leaders in the same term.
 func (h *Host) checkFiles() error {
 	_, err := os.Stat(filepath.Join(h.cfg.raftDir(), flagFile))
 	hasRaft := err == nil
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("raft: look for raft's files: %w", err)
+		return fmt.Errorf("raft: check for raft files: %w", err)
 	}
-	const lost = "this controller's disk has lost data and must not vote under its old name: run `kvorum storage replace-controller`"
+	const lost = "this controller's disk has lost data, so it must not vote with its old identity; run `kvorum storage replace-controller`"
 	switch applied := h.store.AppliedIndex(); {
 	case h.file == nil && (hasRaft || applied > 0):
-		return fmt.Errorf("raft: %s holds a raft log or applied commands (raft log: %t, applied index: %d), but %s is missing: %s",
+		return fmt.Errorf("raft: %s contains a raft log or applied commands (raft log: %t, applied index: %d), but %s is missing: %s",
 			h.cfg.Dir, hasRaft, applied, membershipFile, lost)
 	case h.file == nil:
 		return nil
 	case h.file.Started && !hasRaft:
-		return fmt.Errorf("raft: %s says that this controller has voted, but the raft log in %s is missing: %s",
+		return fmt.Errorf("raft: %s records that this controller has voted, but the raft log in %s is missing: %s",
 			membershipFile, h.cfg.raftDir(), lost)
 	case !h.file.Started && applied > 0:
-		return fmt.Errorf("raft: the store has applied raft index %d, but %s says that this controller never started: %s",
+		return fmt.Errorf("raft: the store has applied raft index %d, but %s records that this controller has never started: %s",
 			applied, membershipFile, lost)
 	case applied == 0 && h.store.EndOffset() != h.file.OriginOffset && !h.file.Join:
-		return fmt.Errorf("raft: the store ends at offset %d, but the quorum began at offset %d: %s",
+		return fmt.Errorf("raft: the store ends at offset %d, but the quorum started at offset %d: %s",
 			h.store.EndOffset(), h.file.OriginOffset, lost)
 	}
 	return nil
 }
 
-// bootstrap agrees on the first membership and makes it durable.
+// bootstrap agrees on the initial membership and persists it.
 func (h *Host) bootstrap(ctx context.Context) error {
 	b := h.boot.Load()
 	s, err := b.run(ctx)
@@ -214,58 +210,57 @@ func (h *Host) bootstrap(ctx context.Context) error {
 	}
 	h.file = firstMembership(h.cfg.ClusterID, h.self, *s)
 	if err := h.writeMembership(); err != nil {
-		return fmt.Errorf("raft: write the first membership: %w", err)
+		return fmt.Errorf("raft: write the initial membership: %w", err)
 	}
 	h.publishMembers(s.members)
 	h.formed = true
-	h.cfg.Logger.Info("raft: the quorum is formed", "members", fmt.Sprint(s.members))
+	h.cfg.Logger.Info("raft: quorum formed", "members", fmt.Sprint(s.members))
 	return nil
 }
 
-// answer answers another controller's question, from any goroutine.
-func (h *Host) answer(question exchange) exchange {
+// handleExchange responds to an exchange from another controller. It is safe for concurrent use.
+func (h *Host) handleExchange(request exchange) exchange {
 	if h.members.Load() == nil {
-		return h.boot.Load().mine()
+		return h.boot.Load().localView()
 	}
 	e := exchange{self: h.self, settled: true, members: *h.members.Load(), origin: h.file.origin()}
-	if question.observe {
-		h.addresses.hear(question.self.NodeID, question.why)
-		if e.why = h.elsewhere(question.self); e.why != "" {
+	if request.observe {
+		h.addresses.setAdvertised(request.self.NodeID, request.why)
+		if e.why = h.leaderRedirect(request.self); e.why != "" {
 			e.observe = true
 			return e
 		}
 	}
-	if question.replace || question.observe {
-		e.why = h.serveWish(question)
+	if request.replace || request.observe {
+		e.why = h.handleMemberRequest(request)
 	}
 	return e
 }
 
-// favours are what the leader does for controllers that ask for it.
-type favours struct{ replace, observe func(Replica) error }
+// memberHandlers are the membership changes that the leader performs at another controller's request.
+type memberHandlers struct{ replace, observe func(Replica) error }
 
-// serveWish does what another controller asks for, or says why it does not.
-func (h *Host) serveWish(question exchange) (why string) {
-	do := h.asked.Load()
+// handleMemberRequest performs a replace or observe request. It returns the reason if the request fails.
+func (h *Host) handleMemberRequest(request exchange) (why string) {
+	do := h.handlers.Load()
 	if do == nil {
 		return "this controller is starting or stopping"
 	}
-	if question.observe {
-		if err := do.observe(question.self); err != nil {
-			h.cfg.Logger.Debug("raft: a controller may not follow", "controller", question.self.String(), "error", err)
+	if request.observe {
+		if err := do.observe(request.self); err != nil {
+			h.cfg.Logger.Debug("raft: rejected a request to join as an observer", "controller", request.self.String(), "error", err)
 			return err.Error()
 		}
 		return ""
 	}
-	if err := do.replace(question.self); err != nil {
-		h.cfg.Logger.Warn("raft: a controller is not replaced", "by", question.self.String(), "error", err)
+	if err := do.replace(request.self); err != nil {
+		h.cfg.Logger.Warn("raft: failed to replace a controller", "by", request.self.String(), "error", err)
 		return err.Error()
 	}
 	return ""
 }
 
-// Missing are the controllers that the first start waits for; nil at any other
-// time. Any goroutine may call it.
+// Missing returns the controllers that the first startup is waiting for, and nil at any other time. It is safe for concurrent use.
 func (h *Host) Missing() []Missing {
 	if b := h.boot.Load(); b != nil && h.members.Load() == nil {
 		return b.missing()
@@ -273,19 +268,19 @@ func (h *Host) Missing() []Missing {
 	return nil
 }
 
-// run starts dragonboat, checks what it found, and lets it speak.
+// run starts dragonboat, validates its state, and then enables Raft traffic.
 func (h *Host) run() (err error) {
 	hostname, err := os.Hostname()
 	if err != nil {
 		return fmt.Errorf("raft: %w", err)
 	}
-	if err := h.cfg.untilRoom(func() error { return adoptHostname(h.cfg.raftDir(), hostname) }); err != nil {
+	if err := h.cfg.retryOnFullDisk(func() error { return adoptHostname(h.cfg.raftDir(), hostname) }); err != nil {
 		return err
 	}
 	if h.cfg.Disk != nil {
-		h.unwatch = patientDisks.watch(h.cfg.raftDir(), h.cfg.Disk.NoRoom)
+		h.unwatch = defaultRetryFS.watch(h.cfg.raftDir(), h.cfg.Disk.NoRoom)
 	}
-	defer func() { // dragonboat reports damage by panics
+	defer func() { // dragonboat reports corruption by panicking
 		if r := recover(); r != nil {
 			err = fmt.Errorf("raft: the raft log in %s cannot be used: %v", h.cfg.raftDir(), r)
 		}
@@ -293,15 +288,14 @@ func (h *Host) run() (err error) {
 	if h.node, err = dragonboat.NewNodeHost(h.nodeConfig()); err != nil {
 		return fmt.Errorf("raft: open the raft log in %s: %w", h.cfg.raftDir(), err)
 	}
-	if h.node == nil { // it keeps such a panic to itself while it opens
-		return fmt.Errorf("raft: the raft log in %s cannot be used: dragonboat gave up while it opened it, and the log has its "+
-			"reason, if it gave one",
+	if h.node == nil { // NewNodeHost swallows such a panic and returns nil
+		return fmt.Errorf("raft: the raft log in %s cannot be used: dragonboat failed to open it; check the server log for the reason",
 			h.cfg.raftDir())
 	}
 	known := h.node.HasNodeInfo(ShardID, uint64(h.id))
 	if h.file.Started && !known {
-		return fmt.Errorf("raft: %s says that this controller has voted, but the raft log in %s does not know it: this disk has "+
-			"lost data, run `kvorum storage replace-controller`",
+		return fmt.Errorf("raft: %s records that this controller has voted, but the raft log in %s has no state for it: this disk has lost data; run `kvorum "+
+			"storage replace-controller`",
 			membershipFile, h.cfg.raftDir())
 	}
 	var first map[uint64]dragonboat.Target
@@ -334,8 +328,7 @@ func (h *Host) run() (err error) {
 	return nil
 }
 
-// serve opens the network and the state machine to raft, and starts the
-// goroutines that Close ends.
+// serve connects the network and the state machine to Raft, and starts the goroutines that Close stops.
 func (h *Host) serve() {
 	h.factory.created.open(h)
 	ctx, stop := context.WithCancel(context.Background())
@@ -353,26 +346,25 @@ func (h *Host) serve() {
 	if h.file.Observer {
 		h.wait.Go(func() { h.announce(ctx) })
 	}
-	h.wait.Go(func() { _ = h.cutImported(ctx) }) // it ends with an error only when ctx does
+	h.wait.Go(func() { _ = h.compactImported(ctx) }) // fails only when ctx is done
 	if h.cfg.Disk != nil {
-		h.machine.awaitRoom = func() { _ = h.cfg.Disk.AwaitRoom(ctx) } // at the end it goes on without
-		h.wait.Go(func() { h.mindDisk(ctx) })
+		h.machine.awaitSpace = func() { _ = h.cfg.Disk.AwaitRoom(ctx) } // on shutdown, continue without waiting
+		h.wait.Go(func() { h.watchDisk(ctx) })
 	}
 	close(h.machine.ready)
-	h.wait.Go(func() { h.keepTime(ctx) })
+	h.wait.Go(func() { h.runTicker(ctx) })
 	h.wait.Go(func() { h.watchLeader(ctx) })
-	h.wait.Go(func() { h.takeOver(ctx) })
-	h.wait.Go(func() { h.leadAlone(ctx) })
-	h.wait.Go(func() { h.leadFirst(ctx) })
-	h.asked.Store(&favours{
+	h.wait.Go(func() { h.redeliverTimeoutNow(ctx) })
+	h.wait.Go(func() { h.campaignAlone(ctx) })
+	h.wait.Go(func() { h.campaignFirst(ctx) })
+	h.handlers.Store(&memberHandlers{
 		replace: func(by Replica) error { return h.replace(ctx, by) },
 		observe: func(by Replica) error { return h.observe(ctx, by) },
 	})
 }
 
-// checkLog compares raft's log with the store, before either is used. Both are
-// written so that the log is never behind: a log that is has lost its end, with
-// votes and entries that a majority counts on.
+// checkLog compares the Raft log with the store before either is used. The write order guarantees that the Raft log is never behind the store. If it
+// is, it has been truncated and has lost votes and entries that a majority relies on.
 func (h *Host) checkLog(log dragonboat.ReadonlyLogReader) error {
 	first, last := log.GetRange()
 	snapshot := log.Snapshot()
@@ -380,39 +372,38 @@ func (h *Host) checkLog(log dragonboat.ReadonlyLogReader) error {
 	applied := h.store.AppliedIndex()
 	switch {
 	case applied > last:
-		return fmt.Errorf("raft: the raft log ends at index %d, but the store has applied index %d: the raft log has lost its end, "+
-			"and with it what this controller promised to others; run `kvorum storage replace-controller`",
+		return fmt.Errorf("raft: the raft log ends at index %d, but the store has applied index %d: the raft log was truncated and has lost entries that this "+
+			"controller acknowledged; run `kvorum storage replace-controller`",
 			last, applied)
-	case applied < snapshot.OnDiskIndex && (snapshot.Dummy || h.emptied(snapshot.Index)), applied+1 < first && snapshot.Index == 0:
-		return fmt.Errorf("raft: the store has applied raft index %d, but the raft log was cut up to index %d: the store in %s was "+
-			"lost or put back from an old copy; run `kvorum storage replace-controller`",
+	case applied < snapshot.OnDiskIndex && (snapshot.Dummy || h.isShrunk(snapshot.Index)), applied+1 < first && snapshot.Index == 0:
+		return fmt.Errorf("raft: the store has applied raft index %d, but the raft log was compacted up to index %d: the store in %s was lost or restored from "+
+			"an old copy; run `kvorum storage replace-controller`",
 			applied, max(snapshot.OnDiskIndex, first-1), h.cfg.Dir)
 	}
 	return nil
 }
 
-// emptiedSize is above the size of a snapshot's file without a store in it, and below
-// that of any with one: a header of 1024 bytes, an empty table of sessions and checksums.
-const emptiedSize = 1100
+// shrunkSnapshotSize is larger than a snapshot file without a store and smaller than any snapshot file with one. A file without a store has a
+// 1024-byte header, an empty session table and checksums.
+const shrunkSnapshotSize = 1100
 
-// emptied reports whether a snapshot of raft's, which brought a copy of another
-// controller's store, holds it no more: dragonboat empties the file when the store has it.
-func (h *Host) emptied(index uint64) (is bool) {
+// isShrunk reports whether a Raft snapshot that carried another controller's store no longer contains it. Dragonboat shrinks the file once the store
+// has been restored from it.
+func (h *Host) isShrunk(index uint64) (is bool) {
 	name := fmt.Sprintf("snapshot-%016X.gbsnap", index)
 	err := filepath.WalkDir(h.cfg.raftDir(), func(_ string, e fs.DirEntry, err error) error {
 		if err != nil || e.Name() != name {
 			return err
 		}
 		info, err := e.Info()
-		is = err == nil && info.Size() < emptiedSize
+		is = err == nil && info.Size() < shrunkSnapshotSize
 		return err
 	})
 	return err == nil && is
 }
 
-// DragonboatFS is what dragonboat's own log is written to; nil is the operating
-// system's. Only the program that loses its page caches (cmd/kvorum with the tag
-// planted) sets another one, before anything runs.
+// DragonboatFS is the file system for dragonboat's log. Nil selects the operating system's. Only the build that simulates page cache loss (cmd/kvorum
+// with the planted tag) sets it, before anything starts.
 var DragonboatFS dbconfig.IFS
 
 func (h *Host) nodeConfig() dbconfig.NodeHostConfig {
@@ -424,7 +415,7 @@ func (h *Host) nodeConfig() dbconfig.NodeHostConfig {
 		RaftAddress:         h.self.address(),
 		EnableMetrics:       true,
 		RaftEventListener:   h.leads,
-		SystemEventListener: &events{moved: h.moved, expelled: h.expelled},
+		SystemEventListener: &events{membersChanged: h.membersChanged, removal: h.removal},
 		MaxSendQueueSize:    maxQueueBytes,
 		MaxReceiveQueueSize: maxQueueBytes,
 		Expert: dbconfig.ExpertConfig{
@@ -448,10 +439,9 @@ func (h *Host) replicaConfig() dbconfig.Config {
 	}
 }
 
-// Close leaves the quorum and waits for everything that it started. Proposals
-// that are open end with ErrClosed. The store stays open.
+// Close stops the replica and waits for all of its goroutines. Pending proposals fail with ErrClosed. The store stays open.
 func (h *Host) Close() {
-	h.asked.Store(nil)
+	h.handlers.Store(nil)
 	if h.stop != nil {
 		h.stop()
 		h.wait.Wait()
@@ -468,17 +458,16 @@ func (h *Host) Close() {
 	h.net.close()
 }
 
-// State is the committed state.
+// State returns the committed state.
 func (h *Host) State() State { return *h.machine.state.Load() }
 
-// Store is the committed log.
+// Store returns the committed log.
 func (h *Host) Store() *metadatalog.Store { return h.store }
 
-// Leadership delivers raft's opinion of who leads.
+// Leadership returns the channel of Raft leadership changes.
 func (h *Host) Leadership() <-chan Leadership { return h.leads.deliver }
 
-// WriteMetrics writes dragonboat's metrics. They are the process's: with
-// several hosts in one process each writes those of all.
+// WriteMetrics writes dragonboat's metrics. They are process-wide, so with several hosts in one process, each host writes the metrics of all.
 func (h *Host) WriteMetrics(w io.Writer) { dragonboat.WriteHealthMetrics(w) }
 
 // Append proposes batches; see Log.
@@ -494,7 +483,7 @@ func (h *Host) Claim(term uint64, batch, batchIfEmpty []byte, done func(Outcome,
 	}, done)
 }
 
-// RaiseBase proposes a higher State.Base; done is as in Log.Append.
+// RaiseBase proposes a higher State.Base. done behaves as in Log.Append.
 func (h *Host) RaiseBase(base kafka.LeaderEpoch, done func(Outcome, error)) {
 	h.propose(rules.Command{Kind: rules.RaiseBase, Epoch: base}, done)
 }

@@ -15,8 +15,7 @@ import (
 	"kvorum/quorum/raft/rules"
 )
 
-// A lone controller leads by itself, appends under both conditions, and finds
-// everything again after a restart.
+// A single controller elects itself, enforces both append conditions, and recovers all state after a restart.
 func TestOneController(t *testing.T) {
 	c := startCluster(t, 1)
 	n, claim := c.lead()
@@ -26,32 +25,32 @@ func TestOneController(t *testing.T) {
 	_, claim = c.write(n, claim, 3, 100)
 	end := claim.End
 	if a := n.append(claim.Epoch, end-1, 10); a.err != nil || a.Accepted || a.End != end {
-		t.Errorf("an append at an old offset: %+v", a)
+		t.Errorf("append at an old offset: got %+v", a)
 	}
 	if a := n.append(claim.Epoch+1, end, 10); a.err != nil || a.Accepted {
-		t.Errorf("an append of another epoch: %+v", a)
+		t.Errorf("append in a different epoch: got %+v", a)
 	}
 	if a := n.claim(n.host.leads.now.Load().Term); a.err != nil || !a.Accepted || a.End != end {
-		t.Errorf("the same claim again: %+v", a)
+		t.Errorf("repeated claim: got %+v", a)
 	}
 	log := n.log()
 	n.stop()
 
 	c.start()
 	n, again := c.lead()
-	if again.Epoch <= claim.Epoch || again.End != end+1 { // LeaderChange alone
+	if again.Epoch <= claim.Epoch || again.End != end+1 { // only LeaderChange
 		t.Fatalf("claim after a restart: %+v after %+v", again, claim)
 	}
 	if got := n.log(); string(got[:len(log)]) != string(log) {
-		t.Error("the log changed over a restart")
+		t.Error("the log changed across a restart")
 	}
 	if s := n.host.State(); s.Leader != 1 || s.Claim != end || s.Epoch != again.Epoch {
 		t.Errorf("state %+v", s)
 	}
 }
 
-// The leader stops; another claims a higher epoch and goes on where the log
-// ends; the old one comes back and has the same log; all are restarted.
+// The leader stops, and another controller claims a higher epoch and continues from the log end. The old leader returns and converges to the same
+// log. Finally, all controllers restart.
 func TestFailover(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -72,11 +71,10 @@ func TestFailover(t *testing.T) {
 	}
 	c.caughtUp(end)
 
-	// The old leader still believes: its append reaches the log through the new
-	// leader and is rejected there.
+	// Simulate an old leader that has not noticed the change. Its append is forwarded to the new leader and rejected by the state machine.
 	late := (&rules.Command{Kind: rules.Append, Epoch: claim.Epoch, Base: end, Batches: data(end, claim.Epoch, 10)}).Encode(nil)
 	var r dragonboat.RequestResult
-	for range 5 { // an election, as on a busy machine, drops it
+	for range 5 { // an election, which can happen on a busy machine, drops the proposal
 		request, err := first.host.node.Propose(first.host.node.GetNoOPSession(ShardID), late, 5*time.Second)
 		if err != nil {
 			t.Fatal(err)
@@ -86,14 +84,14 @@ func TestFailover(t *testing.T) {
 		}
 	}
 	if !r.Completed() || r.GetResult().Value != resultRejected {
-		t.Errorf("a deposed leader's append: %+v", r)
+		t.Errorf("append by a former leader: got %+v", r)
 	}
-	// After such an election it may lead again, and is then refused by the epoch.
+	// After such an election, the node may be the leader again. The append is then rejected because of its epoch.
 	if a := first.append(claim.Epoch, end, 10); a.Accepted || a.err != ErrIndeterminate && !first.host.leads.now.Load().Self {
-		t.Errorf("an append of a controller that does not lead: %+v", a)
+		t.Errorf("append on a follower: got %+v", a)
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	for _, n := range c.nodes {
 		if err := n.host.ReadBarrier(ctx); err != nil {
@@ -111,22 +109,22 @@ func TestFailover(t *testing.T) {
 	c.start()
 	_, last := c.lead()
 	if last.Epoch <= next.Epoch || last.End <= end {
-		t.Errorf("claim after a restart of all: %+v", last)
+		t.Errorf("claim after a full restart: %+v", last)
 	}
 	c.caughtUp(last.End)
 }
 
-// Leadership goes where it is asked to, and the reader of Leadership hears it.
-func TestLeadershipGoesWhereItIsAsked(t *testing.T) {
+// Leadership moves to the requested node, which is notified through Leadership.
+func TestTransferLeadership(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
 	from, claim := c.lead()
 	c.caughtUp(claim.End)
 	to := c.nodes[from.cfg.NodeID%3]
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	for {
 		if err := from.host.TransferLeadership(to.cfg.NodeID); err != nil {
-			t.Log(err) // an earlier request is still open
+			t.Log(err) // an earlier request is still pending
 		}
 		select {
 		case l := <-to.host.Leadership():
@@ -136,7 +134,7 @@ func TestLeadershipGoesWhereItIsAsked(t *testing.T) {
 				}
 				a := to.claim(l.Term)
 				if a.err == ErrIndeterminate {
-					continue // a busy machine took it away again
+					continue // leadership moved again on a busy machine
 				}
 				if !a.Accepted || a.Leader != to.cfg.NodeID {
 					t.Errorf("claim %+v", a)
@@ -150,16 +148,15 @@ func TestLeadershipGoesWhereItIsAsked(t *testing.T) {
 	}
 }
 
-// Many proposals at once keep their order, and a gap that a rejected one leaves
-// rejects those after it.
+// Concurrent proposals keep their order. The gap left by a rejected proposal causes the following ones to be rejected.
 func TestProposalsKeepTheirOrder(t *testing.T) {
 	c := startCluster(t, 1)
 	n, claim := c.lead()
 	const count = 200
-	outcomes := make(chan answered, 2*count)
+	outcomes := make(chan proposalResult, 2*count)
 	for i := range count {
 		base := claim.End + kafka.Offset(i)
-		n.host.Append(claim.Epoch, base, data(base, claim.Epoch, 50), func(o Outcome, err error) { outcomes <- answered{o, err} })
+		n.host.Append(claim.Epoch, base, data(base, claim.Epoch, 50), func(o Outcome, err error) { outcomes <- proposalResult{o, err} })
 	}
 	for i := range count {
 		if a := <-outcomes; a.err != nil || !a.Accepted || a.End != claim.End+kafka.Offset(i)+1 {
@@ -169,17 +166,17 @@ func TestProposalsKeepTheirOrder(t *testing.T) {
 	gap := claim.End + count + 5
 	for i := range 3 {
 		base := gap + kafka.Offset(i)
-		n.host.Append(claim.Epoch, base, data(base, claim.Epoch, 50), func(o Outcome, err error) { outcomes <- answered{o, err} })
+		n.host.Append(claim.Epoch, base, data(base, claim.Epoch, 50), func(o Outcome, err error) { outcomes <- proposalResult{o, err} })
 	}
 	for range 3 {
 		if a := <-outcomes; a.err != nil || a.Accepted || a.End != claim.End+count {
-			t.Errorf("a proposal behind a gap: %+v", a)
+			t.Errorf("proposal after a gap: got %+v", a)
 		}
 	}
 }
 
-// A controller whose disk was wiped and formatted again is refused by name,
-// whether it kept its directory id or not, and the others go on.
+// A controller whose disk was wiped and reformatted is rejected with an error that identifies it, even if it kept its directory ID. The other
+// controllers continue.
 func TestWipedController(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -199,7 +196,7 @@ func TestWipedController(t *testing.T) {
 	c.write(leader, next, 1, 10)
 }
 
-// What the start refuses about a directory.
+// TestStartRefusesWrongDirectories covers the directory states in which startup must fail.
 func TestStartRefusesWrongDirectories(t *testing.T) {
 	t.Parallel()
 	files := func(n *testNode, names ...string) {
@@ -215,18 +212,18 @@ func TestStartRefusesWrongDirectories(t *testing.T) {
 		words []string
 	}{
 		{"raft log lost", func(n *testNode) { files(n, "raft") }, []string{"raft log", "missing", "replace-controller"}},
-		{"raft log put back from an older copy", func(n *testNode) {
+		{"raft log restored from an older copy", func(n *testNode) {
 			files(n, "raft")
 			other := startCluster(t, 1).nodes[0]
 			other.stop()
 			if err := os.CopyFS(filepath.Join(n.cfg.Dir, "raft"), os.DirFS(filepath.Join(other.cfg.Dir, "raft"))); err != nil {
 				t.Fatal(err)
 			}
-		}, []string{"lost its end", "replace-controller"}},
+		}, []string{"was truncated", "replace-controller"}},
 		{"membership lost", func(n *testNode) { files(n, membershipFile) }, []string{membershipFile, "missing"}},
 		{"raft log and membership lost", func(n *testNode) { files(n, membershipFile, "raft") }, []string{membershipFile, "missing"}},
 		{"another node's directory", func(n *testNode) { n.cfg.NodeID, n.cfg.Peers[0].NodeID = 9, 9 }, []string{"node 9", "node 1", "another controller's"}},
-		{"another formatting", func(n *testNode) { n.cfg.Instance = 77 }, []string{"formatted over"}},
+		{"different instance", func(n *testNode) { n.cfg.Instance = 77 }, []string{"reformatted in place"}},
 		{"another cluster's directory", func(n *testNode) { n.cfg.ClusterID = "other" }, []string{"another cluster's", `"other"`}},
 		{"newer membership file", func(n *testNode) {
 			path := filepath.Join(n.cfg.Dir, membershipFile)
@@ -234,16 +231,16 @@ func TestStartRefusesWrongDirectories(t *testing.T) {
 				t.Fatal(err)
 			}
 		}, []string{"format version 2", "newer binary"}},
-		{"damaged membership file", func(n *testNode) {
+		{"corrupt membership file", func(n *testNode) {
 			if err := os.WriteFile(filepath.Join(n.cfg.Dir, membershipFile), []byte(`{"ver`), 0o600); err != nil {
 				t.Fatal(err)
 			}
-		}, []string{"damaged"}},
-		{"damaged flag file", func(n *testNode) {
+		}, []string{"corrupt"}},
+		{"corrupt flag file", func(n *testNode) {
 			if err := os.WriteFile(filepath.Join(n.cfg.Dir, "raft", flagFile), []byte("12345678901234"), 0o600); err != nil {
 				t.Fatal(err)
 			}
-		}, []string{flagFile, "damaged"}},
+		}, []string{flagFile, "corrupt"}},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -257,20 +254,18 @@ func TestStartRefusesWrongDirectories(t *testing.T) {
 	}
 }
 
-// noFS is a file system that dragonboat takes none of: it gives up with a panic, which it
-// keeps to itself while it opens its log.
+// noFS is a file system type that dragonboat does not support. Dragonboat panics on it, and swallows the panic while opening its log.
 type noFS struct{ dragonboatvfs.FS }
 
-// TestDragonboatGivesUp: a raft log that dragonboat gives up on is an error that names
-// it, not a nil host.
-func TestDragonboatGivesUp(t *testing.T) {
+// TestDragonboatOpenFailure checks that a Raft log that dragonboat fails to open produces a descriptive error instead of a nil host.
+func TestDragonboatOpenFailure(t *testing.T) {
 	c := startCluster(t, 1)
 	c.lead()
 	c.nodes[0].stop()
 	DragonboatFS = noFS{dragonboatvfs.Default}
 	defer func() { DragonboatFS = nil }()
 	err := c.nodes[0].start()
-	if err == nil || !strings.Contains(err.Error(), "dragonboat gave up") {
-		t.Errorf("it starts with %v", err)
+	if err == nil || !strings.Contains(err.Error(), "dragonboat failed to open") {
+		t.Errorf("got startup error %v", err)
 	}
 }

@@ -15,23 +15,18 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// flagFile is where dragonboat writes what a directory is bound to.
+// flagFile is the file in which dragonboat records the host and settings that a directory is bound to.
 const flagFile = "dragonboat.ds"
 
-// deploymentDir is the name of what lies below the directory that dragonboat
-// names after the host.
+// deploymentDir matches the subdirectory that dragonboat creates inside its per-host directory.
 var deploymentDir = regexp.MustCompile(`^\d{20}$`)
 
-// adoptHostname makes a directory of dragonboat's usable under another host
-// name. Dragonboat binds a directory to the operating system's host name twice:
-// it names a subdirectory after it, and it writes it into its flag file and
-// refuses to start when it differs. A container has a new host name at every
-// start. The identity of a replica is checked by us, before dragonboat runs, so
-// nothing is lost: the subdirectory is renamed, and the name in the flag file
-// emptied, which dragonboat takes for "do not check".
+// adoptHostname makes a dragonboat directory usable under a different host name. Dragonboat binds a directory to the operating system's host name in
+// two ways: it names a subdirectory after the host, and it stores the name in its flag file and refuses to start if the name differs. A container
+// gets a new host name on every start. kvorum verifies the replica's identity itself before dragonboat runs, so that check is redundant.
+// adoptHostname renames the subdirectory and clears the name in the flag file, which disables dragonboat's check.
 //
-// It must run while no dragonboat has the directory open. Each step is atomic
-// and durable, and a crash between them leaves what the next start repairs.
+// Dragonboat must not have the directory open. Each step is atomic and durable, and the next startup completes the work after a crash between steps.
 func adoptHostname(dir, hostname string) error {
 	if err := forgetHostname(filepath.Join(dir, flagFile)); err != nil {
 		return err
@@ -53,11 +48,11 @@ func adoptHostname(dir, hostname string) error {
 	case len(found) == 0 || len(found) == 1 && found[0] == hostname:
 		return nil
 	case len(found) > 1:
-		return fmt.Errorf("raft: %s holds the raft logs of %d host names (%q) instead of one: somebody copied files into it",
+		return fmt.Errorf("raft: %s contains raft logs for %d host names (%q) instead of one: files were copied into it",
 			dir, len(found), found)
 	}
 	if err := os.Rename(filepath.Join(dir, found[0]), filepath.Join(dir, hostname)); err != nil {
-		return fmt.Errorf("raft: take over the raft log of host name %q: %w", found[0], err)
+		return fmt.Errorf("raft: adopt the raft log of host name %q: %w", found[0], err)
 	}
 	return syncDir(dir)
 }
@@ -75,8 +70,7 @@ func holdsDeployment(dir string) bool {
 	return false
 }
 
-// forgetHostname empties the host name in dragonboat's flag file: 8 bytes of
-// MD5 and a protocol buffer.
+// forgetHostname clears the host name in dragonboat's flag file, which consists of 8 bytes of MD5 followed by a protocol buffer.
 func forgetHostname(path string) error {
 	content, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -87,7 +81,7 @@ func forgetHostname(path string) error {
 	}
 	var status raftpb.RaftDataStatus
 	if len(content) < 8 || !bytes.Equal(content[:8], flagSum(content[8:])) || status.Unmarshal(content[8:]) != nil {
-		return fmt.Errorf("raft: %s is damaged: this controller's disk has lost data, see `kvorum storage replace-controller`", path)
+		return fmt.Errorf("raft: %s is corrupt: this controller's disk has lost data; see `kvorum storage replace-controller`", path)
 	}
 	if status.Hostname == "" {
 		return nil
@@ -105,7 +99,7 @@ func flagSum(body []byte) []byte {
 	return bytes.Clone(sum[8:])
 }
 
-// syncDir makes the names in a directory durable.
+// syncDir fsyncs a directory.
 func syncDir(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {

@@ -11,28 +11,24 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// ShardID is the raft group of the metadata log. There is only one.
+// ShardID identifies the Raft group of the metadata log, which is the only group.
 const ShardID uint64 = 1
 
-// ReplicaID is dragonboat's name of one replica; 0 means "none". It is never
-// used twice: a removed one can never be added again.
+// ReplicaID is dragonboat's identifier for a replica. Zero means none. IDs are never reused, and a removed ID can never be added again.
 type ReplicaID uint64
 
-// Replica says which formatting of which directory of which node a raft replica
-// is. Raft forbids that a replica forgets its vote or its log. A directory that
-// was wiped and formatted again has forgotten both, so it must be another
-// replica, even when the node id and the directory id are the same as before:
-// `--initial-controllers` writes the same directory id again.
+// Replica identifies a Raft replica by node, directory and format instance. Raft requires that a replica never forgets its vote or its log. A
+// directory that was wiped and reformatted has lost both, so it must be a different replica even if its node ID and directory ID are unchanged. That
+// can happen because `--initial-controllers` writes the same directory ID again.
 type Replica struct {
 	NodeID      kafka.NodeID
 	DirectoryID kafka.DirectoryID
-	// Instance is a random number, not 0, drawn each time that the directory is
-	// formatted.
+	// Instance is a random nonzero number that is generated each time the directory is formatted.
 	Instance uint64
 }
 
-// ID derives the replica id: the first 8 bytes that are not 0 of a hash of the
-// directory id and the instance. The node id has no part in it.
+// ID derives the replica ID, which is the first nonzero 8-byte word of a hash of the directory ID and the instance. It does not depend on the node
+// ID.
 func (r Replica) ID() ReplicaID {
 	var text [len("kvorum replica") + 16 + 8]byte
 	n := copy(text[:], "kvorum replica")
@@ -44,44 +40,41 @@ func (r Replica) ID() ReplicaID {
 			return ReplicaID(id)
 		}
 	}
-	panic("raft: a SHA-256 of 32 zero bytes")
+	panic("raft: SHA-256 digest is all zeros")
 }
 
-// String names the replica in messages.
+// String describes the replica for use in messages.
 func (r Replica) String() string {
-	return fmt.Sprintf("node %d (directory %s, formatting %016x)", r.NodeID, r.DirectoryID, r.Instance)
+	return fmt.Sprintf("node %d (directory %s, instance %016x)", r.NodeID, r.DirectoryID, r.Instance)
 }
 
 const addressPrefix = "kvorum"
 
-// address is what dragonboat holds as the replica's address. It is no place in
-// a network: it is the replica's identity, and stays the same for its whole
-// life (dragonboat binds a directory to it). The network resolves the node id
-// in it when it dials, so that a controller may change its host and port. As
-// committed membership holds these, every controller knows the identity of
-// every member from the log itself. Dragonboat turns addresses to lower case,
-// so that the directory is in hexadecimal here.
+// address returns the string that dragonboat stores as the replica's address. It is not a network address. It encodes the replica's identity and
+// never changes, because dragonboat binds a directory to it. The transport resolves the node ID in it on each dial, so a controller may change its
+// host and port. The committed membership contains these strings, so every controller learns the identity of every member from the log. The directory
+// ID is in hexadecimal because dragonboat lowercases addresses.
 func (r Replica) address() string {
 	return fmt.Sprintf("%s/%d/%x/%016x", addressPrefix, r.NodeID, r.DirectoryID[:], r.Instance)
 }
 
-// parseAddress reads what address wrote.
+// parseAddress is the inverse of address.
 func parseAddress(s string) (Replica, error) {
 	parts := strings.Split(s, "/")
 	if len(parts) != 4 || parts[0] != addressPrefix {
-		return Replica{}, fmt.Errorf("raft address %q is not of the form kvorum/node/directory/formatting", s)
+		return Replica{}, fmt.Errorf("raft address %q is not of the form kvorum/node/directory/instance", s)
 	}
 	node, err := strconv.ParseInt(parts[1], 10, 32)
 	if err != nil || node < 0 {
-		return Replica{}, fmt.Errorf("raft address %q: node id %q is not a number from 0", s, parts[1])
+		return Replica{}, fmt.Errorf("raft address %q: node ID %q is not a non-negative number", s, parts[1])
 	}
 	var dir kafka.DirectoryID
 	if raw, err := hex.DecodeString(parts[2]); err != nil || len(raw) != len(dir) || copy(dir[:], raw) == 0 {
-		return Replica{}, fmt.Errorf("raft address %q: directory %q has not 32 hexadecimal digits", s, parts[2])
+		return Replica{}, fmt.Errorf("raft address %q: directory ID %q is not 32 hexadecimal digits", s, parts[2])
 	}
 	instance, err := strconv.ParseUint(parts[3], 16, 64)
 	if err != nil {
-		return Replica{}, fmt.Errorf("raft address %q: formatting %q is not a hexadecimal number", s, parts[3])
+		return Replica{}, fmt.Errorf("raft address %q: instance %q is not a hexadecimal number", s, parts[3])
 	}
 	r := Replica{NodeID: kafka.NodeID(node), DirectoryID: dir, Instance: instance}
 	if r.address() != s {

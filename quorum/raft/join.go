@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// tellTimeout bounds a question to one controller.
-	tellTimeout = time.Second
-	// silence is how long a controller hears nothing of raft before it tells the others
-	// where it is: with the configured timings a leader speaks ten times in it.
-	silence = time.Second
+	// exchangeTimeout limits one exchange with a controller.
+	exchangeTimeout = time.Second
+	// announceInterval is how long a controller goes without Raft messages before it announces its address to the others. With the configured timings, a
+	// leader sends ten heartbeats in that time.
+	announceInterval = time.Second
 )
 
-// ownAddress is where others reach this replica; "" if the configuration does not say.
+// ownAddress returns this replica's advertised Raft address, or "" if the configuration has none.
 func (h *Host) ownAddress() string {
 	if p, ok := h.cfg.peer(h.self.NodeID); ok && dialable(p.RaftAddress) && len(p.RaftAddress) <= maxAddress {
 		return p.RaftAddress
@@ -29,34 +29,33 @@ func (h *Host) ownAddress() string {
 	return ""
 }
 
-// tell asks a node to let this replica follow raft's log, which changes nothing for a member,
-// and so tells it where this replica is.
-func (h *Host) tell(ctx context.Context, node kafka.NodeID) (exchange, error) {
-	ctx, cancel := context.WithTimeout(ctx, tellTimeout)
+// requestObserve asks a node to add this replica as an observer. For an existing member, the request only advertises this replica's address.
+func (h *Host) requestObserve(ctx context.Context, node kafka.NodeID) (exchange, error) {
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	return h.net.ask(ctx, node, exchange{self: h.self, observe: true, why: h.ownAddress()})
+	return h.net.sendExchange(ctx, node, exchange{self: h.self, observe: true, why: h.ownAddress()})
 }
 
-// tellLeader is tell, and goes on to the leader where the one that is asked knows it.
-func (h *Host) tellLeader(ctx context.Context, node kafka.NodeID) (exchange, error) {
-	e, err := h.tell(ctx, node)
+// requestObserveAtLeader is like requestObserve, but follows a redirect to the leader.
+func (h *Host) requestObserveAtLeader(ctx context.Context, node kafka.NodeID) (exchange, error) {
+	e, err := h.requestObserve(ctx, node)
 	if err != nil || !e.observe {
 		return e, err
 	}
 	text, address, _ := strings.Cut(e.why, "@")
 	leader, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || leader < 0 {
-		return e, fmt.Errorf("it names %q as the leader", e.why)
+		return e, fmt.Errorf("invalid leader redirect %q", e.why)
 	}
-	h.addresses.hear(kafka.NodeID(leader), address)
-	if e, err = h.tell(ctx, kafka.NodeID(leader)); err == nil && e.observe {
+	h.addresses.setAdvertised(kafka.NodeID(leader), address)
+	if e, err = h.requestObserve(ctx, kafka.NodeID(leader)); err == nil && e.observe {
 		err = errors.New("there is no leader yet")
 	}
 	return e, err
 }
 
-// elsewhere is where a new replica is to ask instead of here, "" if it may ask here.
-func (h *Host) elsewhere(by Replica) string {
+// leaderRedirect returns the leader that a new replica must contact instead of this node, or "" if no redirect is needed.
+func (h *Host) leaderRedirect(by Replica) string {
 	l := h.leads.now.Load()
 	if l.Self || l.Leader == kafka.NoNode || slices.Contains(*h.members.Load(), by) {
 		return ""
@@ -68,8 +67,8 @@ func (h *Host) elsewhere(by Replica) string {
 	return fmt.Sprintf("%d@%s", l.Leader, address)
 }
 
-// join makes this replica a member without a vote of the running quorum of its peers, and
-// notes it: raft has to know from its first start on how it began.
+// join adds this replica to its peers' running quorum as an observer, and persists that fact. Raft must know on every startup how the replica
+// originally joined.
 func (h *Host) join(ctx context.Context) error {
 	b := h.boot.Load()
 	for report := time.Now().Add(reportEvery); ; {
@@ -77,15 +76,15 @@ func (h *Host) join(ctx context.Context) error {
 			if p.NodeID == h.self.NodeID {
 				continue
 			}
-			e, err := h.tellLeader(ctx, p.NodeID)
+			e, err := h.requestObserveAtLeader(ctx, p.NodeID)
 			replaces := h.cfg.ReplacesLost && slices.ContainsFunc(e.members, func(r Replica) bool { return r.NodeID == h.self.NodeID })
 			switch {
 			case err == nil && !e.settled:
-				err = errors.New("its own quorum is not formed yet")
+				err = errors.New("its quorum has not formed yet")
 			case err == nil && replaces:
-				if e, err = h.askForPlace(ctx); err == nil {
-					h.cfg.Logger.Info("raft: this controller replaces its lost directory in the quorum", "voters", fmt.Sprint(e.members))
-					return h.takePlace(ctx, e)
+				if e, err = h.requestReplacement(ctx); err == nil {
+					h.cfg.Logger.Info("raft: this controller replaced its lost directory in the quorum", "voters", fmt.Sprint(e.members))
+					return h.completeReplacement(ctx, e)
 				}
 			case err == nil && e.why != "":
 				err = errors.New(e.why)
@@ -96,7 +95,7 @@ func (h *Host) join(ctx context.Context) error {
 					return fmt.Errorf("raft: write the membership: %w", err)
 				}
 				h.publishMembers(e.members)
-				h.cfg.Logger.Info("raft: this controller follows the quorum without a vote", "voters", fmt.Sprint(e.members))
+				h.cfg.Logger.Info("raft: joined the quorum as an observer", "voters", fmt.Sprint(e.members))
 				return nil
 			}
 			b.refused(p.NodeID, err)
@@ -106,19 +105,19 @@ func (h *Host) join(ctx context.Context) error {
 			h.cfg.Logger.Info("raft: waiting for a quorum to join", "missing", describeMissing(b.missing()))
 		}
 		if !clock.Rest(ctx, replaceEvery) {
-			return fmt.Errorf("raft: stopped while waiting for the quorum to join: %s", describeMissing(b.missing()))
+			return fmt.Errorf("raft: stopped while waiting to join the quorum: %s", describeMissing(b.missing()))
 		}
 	}
 }
 
-// observe is the leader's part: it lets a new replica follow raft's log without a vote. An
-// earlier one of the same node or directory that follows goes, if it is not running.
+// observe runs on the leader and adds a new replica as an observer. An earlier observer with the same node ID or directory ID is removed, provided
+// that it is not running.
 func (h *Host) observe(ctx context.Context, by Replica) error {
 	if slices.Contains(*h.members.Load(), by) {
-		return nil // it only tells where it is
+		return nil // an existing member is only advertising its address
 	}
 	return h.changeMembers(ctx, replaceTimeout, func(ctx context.Context, r *roster) error {
-		if slices.Contains(r.voting, by) || slices.Contains(r.following, by) {
+		if slices.Contains(r.voting, by) || slices.Contains(r.observers, by) {
 			return nil
 		}
 		if r.removed[by.ID()] {
@@ -129,10 +128,10 @@ func (h *Host) observe(ctx context.Context, by Replica) error {
 				return fmt.Errorf("%v is a voter; if its disk is lost, stop the new controller and run `kvorum storage replace-controller`", v)
 			}
 		}
-		if err := h.cutImported(ctx); err != nil {
+		if err := h.compactImported(ctx); err != nil {
 			return err
 		}
-		for _, f := range slices.Clone(r.following) {
+		for _, f := range slices.Clone(r.observers) {
 			if f.NodeID != by.NodeID && f.DirectoryID != by.DirectoryID {
 				continue
 			}
@@ -145,32 +144,32 @@ func (h *Host) observe(ctx context.Context, by Replica) error {
 			}
 			*r = *again
 		}
-		if len(r.voting)+len(r.following) >= MaxControllers {
-			return fmt.Errorf("the quorum has %d members, and no more than that are possible", MaxControllers)
+		if len(r.voting)+len(r.observers) >= MaxControllers {
+			return fmt.Errorf("the quorum already has the maximum of %d members", MaxControllers)
 		}
 		if err := h.node.SyncRequestAddNonVoting(ctx, ShardID, uint64(by.ID()), by.address(), r.change); err != nil {
-			return fmt.Errorf("let %v follow: %w", by, err)
+			return fmt.Errorf("add %v as an observer: %w", by, err)
 		}
-		r.following = append(r.following, by)
-		sortReplicas(r.following)
-		h.cfg.Logger.Info("raft: a new controller follows the quorum without a vote", "controller", by.String())
+		r.observers = append(r.observers, by)
+		sortReplicas(r.observers)
+		h.cfg.Logger.Info("raft: added a controller as an observer", "controller", by.String())
 		return nil
 	})
 }
 
-// announce tells the others where this replica is while it hears nothing of raft: the leader
-// may be a new one that has never dialed it, or look for it where it was. Who votes asks the
-// others for their votes then, and its hello tells them. One without a vote has nothing to say.
+// announce advertises this replica's address while it receives no Raft messages. A new leader may never have dialed it, or may have an outdated
+// address. A voter in this situation starts an election, and its hello advertises its address. An observer sends no Raft messages, so it needs this
+// loop.
 func (h *Host) announce(ctx context.Context) {
-	for clock.Rest(ctx, silence) {
-		heard := time.Unix(0, h.factory.created.heard.Load())
-		if h.leads.now.Load().Self || time.Since(heard) < silence {
+	for clock.Rest(ctx, announceInterval) {
+		lastContact := time.Unix(0, h.factory.created.lastContact.Load())
+		if h.leads.now.Load().Self || time.Since(lastContact) < announceInterval {
 			continue
 		}
 		for _, node := range h.others() {
-			// Who does not answer is told again.
-			if e, err := h.tell(ctx, node); err == nil && e.why == errRemoved.Error() {
-				wake(h.expelled)
+			// Failed requests are retried in the next round.
+			if e, err := h.requestObserve(ctx, node); err == nil && e.why == errRemoved.Error() {
+				wake(h.removal)
 			}
 		}
 	}

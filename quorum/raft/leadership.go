@@ -10,41 +10,39 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// leadership passes raft's opinion on, from dragonboat's goroutine, which must
-// never wait, to one reader and to the proposer.
+// leadership forwards Raft leadership changes from dragonboat's goroutine, which must never block, to one reader and to the proposer.
 type leadership struct {
 	self   ReplicaID
 	nodeOf func(ReplicaID) kafka.NodeID
-	// now is stored before it is delivered: who acts on a delivered one finds at
-	// least that one here.
-	now     atomic.Pointer[Leadership]
-	deliver chan Leadership // of 1: the newest
-	changed chan struct{}   // of 1: wakes the proposer
-	fit     *fitness
-	pulse   *pulse // what raft's clock goes by, which depends on who leads
+	// now is stored before the change is delivered, so a reader that acts on a delivered value finds that value or a later one here.
+	now       atomic.Pointer[Leadership]
+	deliver   chan Leadership // capacity 1; holds the latest value
+	changed   chan struct{}   // capacity 1; wakes the proposer
+	elig      *eligibility
+	tickState *tickState // input for Raft's logical clock, which depends on the leader
 
-	mu     sync.Mutex // held for a moment, never over I/O
-	raft   Leadership // what raft says
-	unable bool       // this replica cannot write, so that it does not lead whatever raft says
+	mu         sync.Mutex // suspended briefly, never during I/O
+	raft       Leadership // the leadership that Raft reports
+	unwritable bool       // this replica cannot write, so it is not the leader even if Raft says so
 }
 
-func newLeadership(self ReplicaID, nodeOf func(ReplicaID) kafka.NodeID, fit *fitness) *leadership {
-	l := &leadership{self: self, nodeOf: nodeOf, deliver: make(chan Leadership, 1), changed: make(chan struct{}, 1), fit: fit, pulse: newPulse()}
+func newLeadership(self ReplicaID, nodeOf func(ReplicaID) kafka.NodeID, elig *eligibility) *leadership {
+	l := &leadership{self: self, nodeOf: nodeOf, deliver: make(chan Leadership, 1), changed: make(chan struct{}, 1), elig: elig, tickState: newTickState()}
 	l.raft.Leader = kafka.NoNode
-	fit.leaderless.Store(time.Now().UnixNano())
+	elig.leaderless.Store(time.Now().UnixNano())
 	l.now.Store(&Leadership{Leader: kafka.NoNode})
 	return l
 }
 
-// LeaderUpdated is called by one goroutine of dragonboat.
+// LeaderUpdated is called from a single dragonboat goroutine.
 func (l *leadership) LeaderUpdated(info raftio.LeaderInfo) {
 	n := Leadership{Term: info.Term, Leader: kafka.NoNode, Self: info.LeaderID == uint64(l.self)}
 	if info.LeaderID != raftio.NoLeader {
 		n.Leader = l.nodeOf(ReplicaID(info.LeaderID))
-		l.fit.leaderless.Store(0)
-		l.fit.led.Store(true)
+		l.elig.leaderless.Store(0)
+		l.elig.sawLeader.Store(true)
 	} else {
-		l.fit.leaderless.CompareAndSwap(0, time.Now().UnixNano())
+		l.elig.leaderless.CompareAndSwap(0, time.Now().UnixNano())
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -52,34 +50,34 @@ func (l *leadership) LeaderUpdated(info raftio.LeaderInfo) {
 	l.publish()
 }
 
-// able says whether this replica can write. While it cannot, it does not lead; raft
-// finds out later, or never where it is alone.
-func (l *leadership) able(able bool) {
+// setWritable records whether this replica can write. While it cannot, it is not reported as leader. Raft itself changes the leader later, or never
+// if this replica is the only voter.
+func (l *leadership) setWritable(writable bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.unable = !able
+	l.unwritable = !writable
 	if l.raft.Self {
 		l.publish()
 	}
 }
 
-// withdraw takes this replica out of the quorum for the rest of the process: it neither leads nor knows a leader.
+// withdraw takes this replica out of the quorum until the process exits. From then on, it reports that there is no leader.
 func (l *leadership) withdraw() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.fit.lost.Store(true)
+	l.elig.lost.Store(true)
 	l.publish()
 }
 
-// publish delivers what holds now. mu is held.
+// publish delivers the current leadership. The caller must hold mu.
 func (l *leadership) publish() {
 	n := l.raft
-	if l.unable && n.Self || l.fit.lost.Load() {
+	if l.unwritable && n.Self || l.elig.lost.Load() {
 		n.Self, n.Leader = false, kafka.NoNode
 	}
 	l.now.Store(&n)
 	wake(l.changed)
-	wake(l.pulse.stir)
+	wake(l.tickState.wakeup)
 	for {
 		select {
 		case l.deliver <- n:
@@ -87,19 +85,19 @@ func (l *leadership) publish() {
 		default:
 		}
 		select {
-		case <-l.deliver: // an older one that nobody has taken
+		case <-l.deliver: // discard an older value that has not been read
 		default:
 		}
 	}
 }
 
-// leads reports whether this replica leads by a term.
+// leads reports whether this replica is the leader of the given term.
 func (l *leadership) leads(term uint64) bool {
 	n := l.now.Load()
 	return n.Self && n.Term == term
 }
 
-// wake makes a channel of one element ready.
+// wake signals a channel of capacity 1 without blocking.
 func wake(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

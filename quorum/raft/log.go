@@ -8,82 +8,69 @@ import (
 	"kvorum/quorum/raft/rules"
 )
 
-// Log is the replicated metadata log as the quorum's loop sees it. Host
-// implements it; a test may put another log in its place.
+// Log is the event loop's interface to the replicated metadata log. Host implements it. Tests may substitute another implementation.
 type Log interface {
-	// Append proposes batches: whole v2 batches of the given epoch, without gaps
-	// from base on, at most 8 MiB. They are appended only if epoch is current and
-	// base is the end of the log when the command's turn comes. The bytes are
-	// copied before Append returns; it does not block.
+	// Append proposes batches, which must be complete v2 batches of the given epoch, contiguous from base, and at most 8 MiB in total. They are appended
+	// only if, when the command is applied, epoch is current and base is the log end offset. Append copies the bytes and does not block.
 	//
-	// done is called once, from a goroutine of the log, in the order of the
-	// calls. While it runs no other outcome is delivered. A nil error is a
-	// definite outcome: timeouts and refusals on the way are retried, which the
-	// two conditions make safe. ErrIndeterminate says that this replica stopped
-	// leading before the outcome was known; the committed log tells it.
-	// ErrBusy is definite too: nothing was proposed. After Close done is not
-	// called any more.
+	// done is called once, on a goroutine owned by the log, in the order of the calls to Append. No other outcome is delivered while it runs. After
+	// Close, done is no longer called. Its error means:
+	//   - nil: the outcome is definite. Timeouts and transient rejections are retried internally, which the two conditions make safe.
+	//   - ErrIndeterminate: this replica lost leadership before the outcome was known. The committed log shows the outcome.
+	//   - ErrBusy: also definite, because nothing was proposed.
 	Append(epoch kafka.LeaderEpoch, base kafka.Offset, batches []byte, done func(Outcome, error))
-	// Claim proposes this node as the leader of epoch State.Base + term, where
-	// term is the raft term that it leads by. batch is a control batch
-	// (LeaderChange) that begins the epoch; batchIfEmpty takes its place when the
-	// log is empty. Their offsets and epochs are stamped when they are applied.
-	// done is as in Append.
+	// Claim proposes this node as the leader of epoch State.Base + term, where term is the Raft term that it leads. batch is the control batch
+	// (LeaderChange) that starts the epoch. batchIfEmpty replaces it if the log is empty. The offsets and the epoch are set when the batch is applied.
+	// done behaves as in Append.
 	Claim(term uint64, batch, batchIfEmpty []byte, done func(Outcome, error))
-	// Leadership delivers raft's opinion of who leads: the newest one whenever it
-	// changes, without those in between. It is for one reader.
+	// Leadership returns the channel of Raft leadership changes. It delivers the latest value and may skip intermediate ones. It supports only one
+	// reader.
 	Leadership() <-chan Leadership
-	// Store is the committed log. Only the log writes to it.
+	// Store returns the committed log. Only the Log writes to it.
 	Store() *metadatalog.Store
-	// Members are the replicas of the quorum as this replica has applied them,
-	// ordered by node id.
+	// Members returns the voters in the membership that this replica has applied, sorted by node ID.
 	Members() []Member
 }
 
-// State is the part of the replicated state that is not the log.
+// State is the replicated state other than the log.
 type State = rules.State
 
-// Outcome is what became of a proposal. Epoch, Leader and End are the state
-// right after it, also when it was not accepted.
+// Outcome is the result of a proposal. Epoch, Leader and End describe the state right after the proposal was applied, even if it was rejected.
 type Outcome struct {
 	Accepted bool
 	Epoch    kafka.LeaderEpoch
 	Leader   kafka.NodeID
-	// End is the end of the log, exclusive.
+	// End is the exclusive log end offset.
 	End kafka.Offset
 }
 
-// Leadership is raft's opinion of who leads. It is no proof: only a committed
-// claim makes a leader.
+// Leadership is Raft's view of the leader. It is only a hint: a node becomes the active controller only through a committed claim.
 type Leadership struct {
-	// Term is raft's term; it never goes back.
+	// Term is the Raft term. It never decreases.
 	Term uint64
-	// Leader is the leader's node, kafka.NoNode when there is none or its replica
-	// is not known.
+	// Leader is the leader's node ID, or kafka.NoNode if there is no leader or its replica is unknown.
 	Leader kafka.NodeID
-	// Self says that this replica leads.
+	// Self is true if this replica is the leader.
 	Self bool
 }
 
-// Member is one replica of the quorum.
+// Member is one replica in the quorum.
 type Member struct {
 	Replica
-	// RaftAddress is where it is dialed; "" if the configuration has no address
-	// for its node.
+	// RaftAddress is the address to dial, or "" if no address is known for the node.
 	RaftAddress string
 }
 
 var (
-	// ErrIndeterminate is the outcome of a proposal whose replica stopped leading
-	// before it was known: it may be in the log, or come into it yet.
+	// ErrIndeterminate is returned for a proposal whose replica lost leadership before the outcome was known. The proposal may already be in the log, or
+	// may still be committed.
 	ErrIndeterminate = errors.New("raft leadership was lost before the proposal's outcome was known")
-	// ErrClosed is the outcome of proposals that were open at Close.
+	// ErrClosed is returned for proposals that were pending at Close.
 	ErrClosed = errors.New("the raft log is closed")
-	// ErrBusy is the outcome of a proposal when too many are open.
-	ErrBusy = errors.New("too many proposals are open")
-	// ErrTooLarge is the outcome of a proposal above 8 MiB.
-	ErrTooLarge = errors.New("the proposal is above 8 MiB")
-	// ErrUnknownCommand is the outcome of a command that the quorum's level does
-	// not have.
-	ErrUnknownCommand = errors.New("the quorum's level does not have this command")
+	// ErrBusy is returned for a proposal if too many are pending.
+	ErrBusy = errors.New("too many pending proposals")
+	// ErrTooLarge is returned for a proposal larger than 8 MiB.
+	ErrTooLarge = errors.New("the proposal exceeds the limit of 8 MiB")
+	// ErrUnknownCommand is returned for a command that the quorum's level does not support.
+	ErrUnknownCommand = errors.New("the quorum level does not support this command")
 )

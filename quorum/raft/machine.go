@@ -14,51 +14,46 @@ import (
 	"kvorum/quorum/raft/rules"
 )
 
-// Results of a command, in statemachine.Result.Value.
+// Command results, stored in statemachine.Result.Value.
 const (
 	resultRejected = iota
 	resultAccepted
-	resultUnknown // no command of this level
+	resultUnknown // not a valid command at this level
 )
 
-// machine is the replicated state machine: committed commands become batches of
-// the metadata store, as quorum/raft/rules decides. It implements dragonboat's
-// IOnDiskStateMachine, which calls Update, Sync, PrepareSnapshot,
-// RecoverFromSnapshot and Close one at a time.
+// machine is the replicated state machine. It turns committed commands into batches in the metadata store according to quorum/raft/rules. It
+// implements dragonboat's IOnDiskStateMachine. Dragonboat never calls Update, Sync, PrepareSnapshot, RecoverFromSnapshot and Close concurrently.
 //
-// Durability: Update writes without fsync, atomically with the applied index;
-// raft's log is on disk before and gives back what a crash takes. Sync fsyncs,
-// and dragonboat calls it before it cuts its log.
+// Durability: Update writes the batches atomically with the applied index, without fsync. The Raft log is already on disk at that point, and is
+// replayed to recover writes that a crash loses. Sync fsyncs the store, and dragonboat calls it before compacting the Raft log.
 //
-// Every replica must come to the same state by the same commands: nothing here
-// reads a clock, a configuration or anything else of its own.
+// Determinism: every replica must reach the same state from the same commands, so this code must not read a clock, the configuration or any other
+// local state.
 type machine struct {
 	store *metadatalog.Store
-	dir   string            // of .checkpoint files
-	base  kafka.LeaderEpoch // of epochs, before the first command
-	ready chan struct{}     // closed when the start's checks have passed
+	dir   string            // directory of the .checkpoint files
+	base  kafka.LeaderEpoch // epoch base before the first command
+	ready chan struct{}     // closed when the startup checks have passed
 
-	// needsCopy is true of a replica that joined a quorum with an imported log:
-	// raft's log does not hold what was imported, so that applying it from its
-	// beginning would make another state.
+	// needsCopy is true for a replica that joined a quorum with an imported log. The Raft log does not contain the imported records, so replaying it
+	// from the start would produce a different state.
 	needsCopy bool
 
-	// awaitRoom returns when the disk has some; nil where it is not watched.
-	awaitRoom func()
+	// awaitSpace blocks until the disk has free space. It is nil if the disk is not monitored.
+	awaitSpace func()
 
 	state atomic.Pointer[State]
-	// applied is the raft index of the last applied command. Unlike the store's, it can be read without waiting for a write.
+	// applied is the Raft index of the last applied command. Unlike the store's applied index, it can be read without waiting for a write.
 	applied atomic.Uint64
 }
 
-// newMachine makes the machine of a store and reads its state. base is the
-// quorum's origin.Base.
+// newMachine creates the state machine for a store and loads its state. base is the quorum's origin.Base.
 func newMachine(store *metadatalog.Store, dir string, base kafka.LeaderEpoch) (*machine, error) {
 	m := &machine{store: store, dir: dir, base: base, ready: make(chan struct{})}
 	return m, m.load()
 }
 
-// load publishes the state that is in the store.
+// load publishes the state from the store.
 func (m *machine) load() error {
 	s, err := storedState(m.store, m.base)
 	if err != nil {
@@ -69,10 +64,10 @@ func (m *machine) load() error {
 	return nil
 }
 
-// stateKey is where the state lies among the store's private values.
+// stateKey is the key of the state among the store's private values.
 const stateKey = "raft"
 
-// storedState is the state in a store, or the first one.
+// storedState returns the state in a store, or the initial state if there is none.
 func storedState(store *metadatalog.Store, base kafka.LeaderEpoch) (State, error) {
 	if b, ok := store.Private(stateKey); ok {
 		return rules.DecodeState(b)
@@ -80,8 +75,7 @@ func storedState(store *metadatalog.Store, base kafka.LeaderEpoch) (State, error
 	return rules.First(base), nil
 }
 
-// Open waits for the start's checks and says up to where the store has applied
-// the log. Dragonboat applies and votes only after it.
+// Open waits for the startup checks and returns the store's applied index. Dragonboat does not apply entries or vote until Open returns.
 func (m *machine) Open(stop <-chan struct{}) (uint64, error) {
 	select {
 	case <-m.ready:
@@ -91,12 +85,12 @@ func (m *machine) Open(stop <-chan struct{}) (uint64, error) {
 	}
 }
 
-// Update applies committed commands in order. An error stops the process: the
-// disk failed, or the quorum has gone to a level that this binary lacks.
+// Update applies committed commands in order. An error stops the process. It means that the disk failed or that the quorum has moved to a level that
+// this binary does not support.
 func (m *machine) Update(entries []statemachine.Entry) ([]statemachine.Entry, error) {
 	if m.needsCopy {
-		return nil, errors.New("raft: this controller replaces one of a quorum that began with an imported log, " +
-			"and the leader sent commands instead of a copy of its store: start it again when the leader has cut its raft log")
+		return nil, errors.New("raft: this controller joined a quorum that started from an imported log, but the leader sent log entries instead of a snapshot " +
+			"of its store; restart this controller after the leader has compacted its raft log")
 	}
 	for i := range entries {
 		e := &entries[i]
@@ -107,8 +101,7 @@ func (m *machine) Update(entries []statemachine.Entry) ([]statemachine.Entry, er
 		e.Result = statemachine.Result{Value: value, Data: m.outcome()}
 		m.applied.Store(e.Index)
 	}
-	// Rejected commands change nothing, but a log that is cut behind the last
-	// one must not be asked for it again.
+	// Rejected commands change nothing, but the applied index must still advance. Otherwise a restart could request entries that have been compacted.
 	if n := len(entries); n > 0 && m.store.AppliedIndex() < entries[n-1].Index {
 		if err := m.store.Append(metadatalog.Append{AppliedIndex: entries[n-1].Index}); err != nil {
 			return nil, fmt.Errorf("record applied raft index %d: %w", entries[n-1].Index, err)
@@ -119,7 +112,7 @@ func (m *machine) Update(entries []statemachine.Entry) ([]statemachine.Entry, er
 
 const outcomeSize = 4 + 4 + 8
 
-// outcome is what the proposer learns besides yes or no.
+// outcome encodes the state that is returned to the proposer with the result.
 func (m *machine) outcome() []byte {
 	s := m.state.Load()
 	b := make([]byte, 0, outcomeSize)
@@ -128,7 +121,7 @@ func (m *machine) outcome() []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(m.store.EndOffset()))
 }
 
-// apply lets the rules decide about one command, and writes what they say.
+// apply evaluates one command with the rules and writes the result.
 func (m *machine) apply(b []byte, index uint64) (result uint64, err error) {
 	c, err := rules.DecodeCommand(b)
 	if err != nil {
@@ -142,13 +135,13 @@ func (m *machine) apply(b []byte, index uint64) (result uint64, err error) {
 	return resultAccepted, m.write(state, d, index)
 }
 
-// write stores batches and a state that is new in one write, and publishes it.
+// write atomically stores the batches and any state change, and publishes the state.
 func (m *machine) write(old State, d rules.Decision, index uint64) error {
 	w := metadatalog.Append{Batches: d.Batches, AppliedIndex: index}
 	if d.State != old {
 		w.Private = map[string][]byte{stateKey: d.State.Encode(nil)}
 	} else if len(d.Batches) == 0 {
-		return nil // the leader's claim once more
+		return nil // a repeated claim by the current leader
 	}
 	if err := m.store.Append(w); err != nil {
 		return err
@@ -157,35 +150,35 @@ func (m *machine) write(old State, d rules.Decision, index uint64) error {
 	return nil
 }
 
-// Lookup is not used: readers read the store.
+// Lookup is unused. Readers access the store directly.
 func (m *machine) Lookup(any) (any, error) { return nil, nil }
 
-// Sync makes everything applied durable. Dragonboat writes small files after it, and
-// ends the process if it cannot.
+// Sync fsyncs everything that has been applied. It first waits for disk space, because dragonboat writes small files afterward and terminates the
+// process if that fails.
 func (m *machine) Sync() error {
-	if m.awaitRoom != nil {
-		m.awaitRoom()
+	if m.awaitSpace != nil {
+		m.awaitSpace()
 	}
 	return m.store.Sync()
 }
 
-// PrepareSnapshot takes a cheap consistent view.
+// PrepareSnapshot captures a cheap, consistent view of the store.
 func (m *machine) PrepareSnapshot() (any, error) { return takeCopy(m.store, m.dir) }
 
-// SaveSnapshot streams a view to a replica that lags.
+// SaveSnapshot streams a view to a lagging replica.
 func (m *machine) SaveSnapshot(taken any, w io.Writer, stop <-chan struct{}) error {
 	c := taken.(*stateCopy)
 	defer c.close()
 	err := c.write(&stoppableWriter{w: w, stop: stop})
 	for _, sentinel := range []error{statemachine.ErrSnapshotStreaming, statemachine.ErrSnapshotStopped, statemachine.ErrSnapshotAborted} {
 		if errors.Is(err, sentinel) {
-			return sentinel // dragonboat compares without unwrapping
+			return sentinel // dragonboat compares errors without unwrapping them
 		}
 	}
 	return err
 }
 
-// RecoverFromSnapshot replaces the store by what another replica streamed.
+// RecoverFromSnapshot replaces the store with a snapshot streamed by another replica.
 func (m *machine) RecoverFromSnapshot(r io.Reader, stop <-chan struct{}) error {
 	if err := restoreCopy(m.store, m.dir, &stoppableReader{r: r, stop: stop}); err != nil {
 		if errors.Is(err, statemachine.ErrSnapshotStopped) {
@@ -197,5 +190,5 @@ func (m *machine) RecoverFromSnapshot(r io.Reader, stop <-chan struct{}) error {
 	return m.load()
 }
 
-// Close does nothing: the store belongs to who opened it.
+// Close does nothing. The store is closed by the code that opened it.
 func (m *machine) Close() error { return nil }

@@ -46,7 +46,7 @@ func testClaim(t testing.TB, node kafka.NodeID, term uint64) rules.Command {
 		Batches: controlOf(t, change), BatchIfEmpty: controlOf(t, change, &record.KRaftVersion{KRaftVersion: 1})}
 }
 
-// The rules of claims, appends and raises, one after the other.
+// TestMachine applies a sequence of claims, appends and raises, and checks each result.
 func TestMachine(t *testing.T) {
 	dir := t.TempDir()
 	m := newTestMachine(t, dir)
@@ -70,28 +70,28 @@ func TestMachine(t *testing.T) {
 		end    kafka.Offset
 	}{
 		{"an append before any claim", appendAt(1, 0), resultRejected, 0, -1, 0},
-		{"an append of the first epoch", appendAt(0, 0), resultAccepted, 0, -1, 1},
+		{"an append in the initial epoch", appendAt(0, 0), resultAccepted, 0, -1, 1},
 		{"the first claim", testClaim(t, 1, 3), resultAccepted, 3, 1, 2},
 		{"the same claim", testClaim(t, 1, 3), resultAccepted, 3, 1, 2},
-		{"the same epoch of another", testClaim(t, 2, 3), resultRejected, 3, 1, 2},
+		{"the same epoch by another node", testClaim(t, 2, 3), resultRejected, 3, 1, 2},
 		{"an older term", testClaim(t, 2, 2), resultRejected, 3, 1, 2},
 		{"an append", appendAt(3, 2), resultAccepted, 3, 1, 3},
 		{"the same append", appendAt(3, 2), resultRejected, 3, 1, 3},
-		{"an append behind a gap", appendAt(3, 4), resultRejected, 3, 1, 3},
+		{"an append after a gap", appendAt(3, 4), resultRejected, 3, 1, 3},
 		{"batches with a gap", gap, resultRejected, 3, 1, 3},
-		{"a spoiled batch", spoiled, resultRejected, 3, 1, 3},
+		{"a corrupt batch", spoiled, resultRejected, 3, 1, 3},
 		{"a batch of another epoch", rules.Command{Kind: rules.Append, Epoch: 3, Base: 3, Batches: data(3, 2, 10)}, resultRejected, 3, 1, 3},
 		{"no batch", rules.Command{Kind: rules.Append, Epoch: 3, Base: 3}, resultRejected, 3, 1, 3},
 		{"a claim with data", noControl, resultRejected, 3, 1, 3},
 		{"a claim with two batches", twoBatches, resultRejected, 3, 1, 3},
-		{"a claim of a term past all epochs", testClaim(t, 2, 1<<31), resultRejected, 3, 1, 3},
+		{"a claim whose epoch overflows", testClaim(t, 2, 1<<31), resultRejected, 3, 1, 3},
 		{"a higher base", rules.Command{Kind: rules.RaiseBase, Epoch: 1000}, resultAccepted, 3, 1, 3},
 		{"a lower base", rules.Command{Kind: rules.RaiseBase, Epoch: 999}, resultRejected, 3, 1, 3},
-		{"the leader goes on", appendAt(3, 3), resultAccepted, 3, 1, 4},
+		{"an append after raising the base", appendAt(3, 3), resultAccepted, 3, 1, 4},
 		{"a claim above the base", testClaim(t, 2, 4), resultAccepted, 1004, 2, 5},
-		{"an append of the old leader", appendAt(3, 5), resultRejected, 1004, 2, 5},
+		{"an append by the old leader", appendAt(3, 5), resultRejected, 1004, 2, 5},
 		{"the first level", rules.Command{Kind: rules.RaiseLevel, Level: rules.FirstLevel}, resultRejected, 1004, 2, 5},
-		{"the newest level", rules.Command{Kind: rules.RaiseLevel, Level: rules.Level}, resultAccepted, 1004, 2, 5},
+		{"the latest level", rules.Command{Kind: rules.RaiseLevel, Level: rules.Level}, resultAccepted, 1004, 2, 5},
 		{"the same level", rules.Command{Kind: rules.RaiseLevel, Level: rules.Level}, resultRejected, 1004, 2, 5},
 	}
 	for i, s := range steps {
@@ -106,16 +106,16 @@ func TestMachine(t *testing.T) {
 	}
 	unknown := []statemachine.Entry{{Index: 500, Cmd: []byte("\x02of a newer binary")}}
 	if out, err := m.Update(unknown); err != nil || out[0].Result.Value != resultUnknown {
-		t.Errorf("a command of a newer version: %v, %v", out, err)
+		t.Errorf("command with a newer version: got %v, %v", out, err)
 	}
 	higher := rules.Command{Kind: rules.RaiseLevel, Level: rules.Level + 1}
 	if _, err := m.Update([]statemachine.Entry{{Index: 501, Cmd: higher.Encode(nil)}}); err == nil || !contains(err.Error(), "newer binary") {
 		t.Errorf("a higher level: %v", err)
 	}
-	// Another machine on the same store finds the same state.
+	// A new machine on the same store loads the same state.
 	again, err := newMachine(m.store, dir, 77)
 	if err != nil || *again.state.Load() != *m.state.Load() {
-		t.Errorf("state %+v, %v instead of %+v", again.state.Load(), err, m.state.Load())
+		t.Errorf("got state %+v, %v, want %+v", again.state.Load(), err, m.state.Load())
 	}
 	newer := *m.state.Load()
 	newer.Level++
@@ -123,11 +123,11 @@ func TestMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := newMachine(m.store, dir, 0); err == nil || !contains(err.Error(), "newer binary") {
-		t.Errorf("a store of a higher level: %v", err)
+		t.Errorf("store at a higher level: got %v", err)
 	}
 }
 
-// The claim on an empty log takes the batch that is made for it.
+// A claim on an empty log uses BatchIfEmpty.
 func TestFirstClaim(t *testing.T) {
 	m := newTestMachine(t, t.TempDir())
 	c := testClaim(t, 1, 2)
@@ -137,18 +137,17 @@ func TestFirstClaim(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(command, before) {
-		t.Error("raft's copy of the command was changed")
+		t.Error("Raft's copy of the command was modified")
 	}
 	if m.store.EndOffset() != 2 || m.store.LastEpoch() != 2 || m.state.Load().Claim != 0 {
 		t.Errorf("end %d, epoch %d, state %+v", m.store.EndOffset(), m.store.LastEpoch(), m.state.Load())
 	}
 }
 
-// However commands are grouped and wherever the machine is copied, all machines
-// end alike.
+// All machines reach the same state, regardless of how commands are batched and when a snapshot is transferred.
 func TestMachinesAgree(t *testing.T) {
 	checks := flag.Lookup("rapid.checks")
-	if asked := checks.Value.String(); asked == checks.DefValue { // each opens three stores
+	if asked := checks.Value.String(); asked == checks.DefValue { // each check opens three stores
 		if err := checks.Value.Set("20"); err != nil {
 			t.Fatal(err)
 		}
@@ -194,7 +193,7 @@ func TestMachinesAgree(t *testing.T) {
 	})
 }
 
-// copyMachine does what dragonboat does to a replica that lags.
+// copyMachine transfers a snapshot as dragonboat does for a lagging replica.
 func copyMachine(t interface{ Fatal(...any) }, from, to *machine) {
 	taken, err := from.PrepareSnapshot()
 	if err != nil {
@@ -209,7 +208,7 @@ func copyMachine(t interface{ Fatal(...any) }, from, to *machine) {
 	}
 }
 
-// A copy that stops, or is not one, changes nothing.
+// A truncated or invalid snapshot stream changes nothing.
 func TestBadCopies(t *testing.T) {
 	dir := t.TempDir()
 	from, to := newTestMachine(t, t.TempDir()), newTestMachine(t, dir)
@@ -229,7 +228,7 @@ func TestBadCopies(t *testing.T) {
 	whole := stream.Bytes()
 	for cut := 0; cut < len(whole); cut += 1 + len(whole)/50 {
 		if err := to.RecoverFromSnapshot(bytes.NewReader(whole[:cut]), nil); err == nil {
-			t.Errorf("%d of %d bytes were restored", cut, len(whole))
+			t.Errorf("a stream truncated to %d of %d bytes was accepted", cut, len(whole))
 		}
 	}
 	newer := bytes.Clone(whole)
@@ -239,7 +238,7 @@ func TestBadCopies(t *testing.T) {
 	}
 	outside := bytes.Replace(whole, []byte("00000000000000000001-0"), []byte("../000000000000000001-0"), 1)
 	outside[6]++
-	if err := to.RecoverFromSnapshot(bytes.NewReader(outside), nil); err == nil || !contains(err.Error(), "named") {
+	if err := to.RecoverFromSnapshot(bytes.NewReader(outside), nil); err == nil || !contains(err.Error(), "invalid checkpoint name") {
 		t.Error(err)
 	}
 	stopped := make(chan struct{})
@@ -258,7 +257,7 @@ func TestBadCopies(t *testing.T) {
 		t.Errorf("state %+v", s)
 	}
 	if left, _ := filepath.Glob(filepath.Join(dir, "*.part")); len(left) > 0 {
-		t.Errorf("left behind: %v", left)
+		t.Errorf("leftover temporary files: %v", left)
 	}
 	if err := to.RecoverFromSnapshot(bytes.NewReader(whole), nil); err != nil || to.state.Load().Leader != 1 {
 		t.Errorf("%v, state %+v", err, to.state.Load())

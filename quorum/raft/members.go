@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Members are the replicas of the quorum as applied here.
+// Members returns the voters in the membership that this replica has applied.
 func (h *Host) Members() []Member {
 	var out []Member
 	for _, r := range *h.members.Load() {
@@ -23,7 +23,7 @@ func (h *Host) Members() []Member {
 	return out
 }
 
-// member is a replica and where it is dialed.
+// member returns a replica with its Raft address.
 func (h *Host) member(r Replica) Member {
 	m := Member{Replica: r}
 	m.RaftAddress, _ = h.addresses.of(r.NodeID)
@@ -33,10 +33,10 @@ func (h *Host) member(r Replica) Member {
 func (h *Host) publishMembers(members []Replica) {
 	sortReplicas(members)
 	h.members.Store(&members)
-	wake(h.leads.pulse.stir)
+	wake(h.leads.tickState.wakeup)
 }
 
-// nodeOf finds the node of a replica, kafka.NoNode if it is not a member.
+// nodeOf returns the node ID of a replica, or kafka.NoNode if it is not a member.
 func (h *Host) nodeOf(id ReplicaID) kafka.NodeID {
 	if members := h.members.Load(); members != nil {
 		for _, r := range *members {
@@ -48,78 +48,75 @@ func (h *Host) nodeOf(id ReplicaID) kafka.NodeID {
 	return kafka.NoNode
 }
 
-// watch follows membership changes: what other controllers are told and the
-// membership file follow the log.
+// watch handles membership changes. It keeps the membership file, and the membership reported to other controllers, in sync with the log.
 func (h *Host) watch(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-h.expelled:
-			h.leave()
+		case <-h.removal:
+			h.recordRemoval()
 			continue
 		case why := <-h.contradicted:
 			h.noteDivergence(why)
 			continue
-		case <-h.moved:
+		case <-h.membersChanged:
 		}
 		members, change, follows, err := h.appliedMembers()
 		if err != nil {
-			h.cfg.Logger.Error("raft: read the membership", "error", err)
+			h.cfg.Logger.Error("raft: failed to read the membership", "error", err)
 			continue
 		}
-		if len(members) > 0 && (h.file.gaveWayTo(members, change) || follows && h.file.Change == 0) {
+		if len(members) > 0 && (h.file.isAtOrBefore(members, change) || follows && h.file.Change == 0) {
 			h.publishMembers(members)
-			h.keepMembers(members, change)
+			h.persistMembers(members, change)
 		}
 	}
 }
 
-// keepMembers lets the membership file follow the log, so that the next start
-// knows the members before raft does. A replica that was removed keeps its last
-// members: they are none of its business any more.
-func (h *Host) keepMembers(members []Replica, change uint64) {
+// persistMembers updates the membership file from the log, so that the next startup knows the members before Raft does. A replica that has been
+// removed keeps its last membership and ignores later changes.
+func (h *Host) persistMembers(members []Replica, change uint64) {
 	if h.file.Change == change || !h.file.Observer && !slices.Contains(members, h.self) {
 		return
 	}
 	next := *h.file
 	next.Members, next.Change = newMembership(h.cfg.ClusterID, h.self, members, h.file.origin()).Members, change
 	if err := next.write(h.cfg.Dir); err != nil {
-		h.cfg.Logger.Error("raft: write the membership", "error", err)
+		h.cfg.Logger.Error("raft: failed to write the membership file", "error", err)
 		return
 	}
 	changed := !slices.Equal(h.file.Members, next.Members)
 	h.file.Members, h.file.Change = next.Members, change
 	if changed {
-		h.cfg.Logger.Info("raft: the quorum has changed", "members", fmt.Sprint(members))
+		h.cfg.Logger.Info("raft: quorum membership changed", "members", fmt.Sprint(members))
 	}
 }
 
-// leave notes that the quorum has removed this replica, and tells whoever waits for it.
-func (h *Host) leave() {
+// recordRemoval persists that this replica has been removed from the quorum, and closes the Removed channel.
+func (h *Host) recordRemoval() {
 	if h.file.Removed {
 		return
 	}
 	next := *h.file
 	next.Removed, next.Others = true, h.addresses.others(h.self.NodeID, *h.members.Load())
 	if err := next.write(h.cfg.Dir); err != nil {
-		h.cfg.Logger.Error("raft: write the membership", "error", err) // the next start is told again
+		h.cfg.Logger.Error("raft: failed to write the membership file", "error", err) // the replica is notified again after a restart
 	}
 	h.file.Removed = true
-	h.cfg.Logger.Warn("raft: the quorum has removed this controller")
-	close(h.left)
+	h.cfg.Logger.Warn("raft: this controller was removed from the quorum")
+	close(h.removalRecorded)
 }
 
-// Removed is closed when the quorum has removed this replica. Raft has stopped then, and the
-// directory is of use again after BeginAnew.
-func (h *Host) Removed() <-chan struct{} { return h.left }
+// Removed returns a channel that is closed when this replica has been removed from the quorum. Raft has stopped by then, and the directory can be
+// reused only after BeginAnew.
+func (h *Host) Removed() <-chan struct{} { return h.removalRecorded }
 
-// appliedMembers decodes dragonboat's voting members and the raft index of the last change
-// of any member; nil while nothing is applied. follows says that this replica is a member
-// without a vote.
+// appliedMembers returns dragonboat's voters and the Raft index of the last membership change, including observer changes. members is nil until a
+// membership has been applied. follows is true if this replica is an observer.
 func (h *Host) appliedMembers() (members []Replica, change uint64, follows bool, err error) {
 	info := h.node.GetNodeHostInfo(dragonboat.NodeHostInfoOption{SkipLogInfo: true})
-	for _, shard := range info.ShardInfoList { // there is one
+	for _, shard := range info.ShardInfoList { // there is only one shard
 		change, follows = shard.ConfigChangeIndex, shard.IsNonVoting
 		for _, address := range shard.Replicas {
 			r, err := parseAddress(address)
@@ -132,11 +129,11 @@ func (h *Host) appliedMembers() (members []Replica, change uint64, follows bool,
 	return members, change, follows, nil
 }
 
-// TransferLeadership asks raft to make another node its leader.
+// TransferLeadership requests a Raft leadership transfer to another node.
 func (h *Host) TransferLeadership(node kafka.NodeID) error {
 	for _, r := range *h.members.Load() {
 		if r.NodeID == node {
-			h.leads.pulse.hurry(2 * time.Duration(h.cfg.Timing.Election) * h.cfg.Timing.RTT) // a transfer that fails is given up by ticks
+			h.leads.tickState.fullRateFor(2 * time.Duration(h.cfg.Timing.Election) * h.cfg.Timing.RTT) // Raft needs ticks to abort a failed transfer
 			if err := h.node.RequestLeaderTransfer(ShardID, uint64(r.ID())); err != nil {
 				return fmt.Errorf("raft: transfer leadership to node %d: %w", node, err)
 			}
@@ -146,9 +143,8 @@ func (h *Host) TransferLeadership(node kafka.NodeID) error {
 	return fmt.Errorf("raft: node %d is not a controller", node)
 }
 
-// ReadBarrier returns when everything that was committed before the call is
-// applied here. It asks the leader, and asks again while there is none, until
-// ctx ends.
+// ReadBarrier waits until everything committed before the call has been applied locally. It queries the leader, and retries while there is no leader
+// until ctx is done.
 func (h *Host) ReadBarrier(ctx context.Context) error {
 	for {
 		done, err := h.readIndex(ctx)
@@ -182,18 +178,18 @@ func (h *Host) readIndex(ctx context.Context) (bool, error) {
 	}
 }
 
-// events hears what happens inside dragonboat; only membership matters here.
+// events receives dragonboat's system events. Only membership events are used.
 type events struct {
-	moved, expelled chan<- struct{}
+	membersChanged, removal chan<- struct{}
 }
 
 // MembershipChanged wakes the host.
-func (e *events) MembershipChanged(raftio.NodeInfo) { wake(e.moved) }
+func (e *events) MembershipChanged(raftio.NodeInfo) { wake(e.membersChanged) }
 
-// NodeReady wakes the host: the membership can be read from here on.
-func (e *events) NodeReady(raftio.NodeInfo) { wake(e.moved) }
+// NodeReady wakes the host, because the membership is now readable.
+func (e *events) NodeReady(raftio.NodeInfo) { wake(e.membersChanged) }
 
-// The rest of raftio.ISystemEventListener.
+// The remaining methods of raftio.ISystemEventListener.
 
 // NodeHostShuttingDown does nothing.
 func (*events) NodeHostShuttingDown() {}
@@ -201,8 +197,8 @@ func (*events) NodeHostShuttingDown() {}
 // NodeUnloaded does nothing.
 func (*events) NodeUnloaded(raftio.NodeInfo) {}
 
-// NodeDeleted wakes the host: this replica has applied its own removal.
-func (e *events) NodeDeleted(raftio.NodeInfo) { wake(e.expelled) }
+// NodeDeleted wakes the host, because this replica has applied its own removal.
+func (e *events) NodeDeleted(raftio.NodeInfo) { wake(e.removal) }
 
 // ConnectionEstablished does nothing.
 func (*events) ConnectionEstablished(raftio.ConnectionInfo) {}

@@ -13,44 +13,40 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// membershipFile holds what a controller must not forget besides raft's own
-// files: which replica its directory is, and whom it first agreed with. It is
-// drawn in docs/internals/formats/raft-files.md.
+// membershipFile holds the state that a controller must persist in addition to Raft's files: the directory's replica identity and the agreed
+// membership. docs/internals/formats/raft-files.md describes the format.
 const membershipFile = "controllers.json"
 
-// membershipVersion is the newest format of the file that this binary knows.
+// membershipVersion is the latest file format that this binary supports.
 const membershipVersion = 1
 
-// maxMembershipFile bounds what is read of the file: 15 members need 2 KiB.
+// maxMembershipFile limits the size of the file. 15 members need 2 KiB.
 const maxMembershipFile = 64 << 10
 
-// membership is the content of the file.
+// membership is the content of the membership file.
 type membership struct {
 	Version   int          `json:"version"`
 	ClusterID string       `json:"cluster_id"`
 	Self      memberJSON   `json:"self"`
 	Members   []memberJSON `json:"members"`
-	// Change is the raft index of the last change that Members includes: while
-	// raft's log is applied again, from its first entry on, older memberships
-	// pass by. 0 is not known: a replica that joined, before it has applied its
-	// own addition, or a file of a binary that did not note it.
+	// Change is the Raft index of the last change that Members includes. It is used to skip the older memberships that appear when the Raft log is
+	// replayed from its first entry. Zero means unknown: either a joining replica has not applied its own addition yet, or an older binary wrote the
+	// file.
 	Change uint64 `json:"change_index"`
-	// Join is true of a replica that was added to a running quorum: it starts
-	// with nothing and learns everything from the others.
+	// Join is true for a replica that was added to a running quorum. It starts empty and receives all state from the other replicas.
 	Join bool `json:"join"`
-	// Observer is true, for ever, of a replica that joined without a vote. Raft has to be
-	// started as it was then, also when it has a vote since.
+	// Observer is true for a replica that joined as an observer, and stays true after promotion. Raft must always be started in the replica's original
+	// role.
 	Observer bool `json:"observer,omitempty"`
-	// Removed is true when the quorum has removed this replica: it never comes back. Others is
-	// where other controllers took raft messages then: their quorum can be joined anew.
+	// Removed is true once this replica has been removed from the quorum, which is permanent. Others holds the other controllers' Raft addresses at that
+	// time, for rejoining as a new replica.
 	Removed bool                    `json:"removed,omitempty"`
 	Others  map[kafka.NodeID]string `json:"others,omitempty"`
-	// Diverged describes how a leader contradicted this replica's committed entries. Such a replica does not start.
+	// Diverged describes how a leader's log conflicted with this replica's committed entries. If it is set, the replica does not start.
 	Diverged string `json:"diverged,omitempty"`
-	// Started is set before the first message of raft leaves or enters: from
-	// then on raft's files must be there.
+	// Started is set before the first Raft message is sent or received. From then on, the Raft files must exist.
 	Started bool `json:"started"`
-	// What the quorum began with.
+	// The quorum's origin.
 	OriginOffset kafka.Offset      `json:"origin_offset"`
 	OriginEpoch  kafka.LeaderEpoch `json:"origin_epoch"`
 	OriginBase   kafka.LeaderEpoch `json:"origin_base"`
@@ -85,17 +81,15 @@ func (m *membership) origin() origin {
 	return origin{End: kafka.EpochOffset{Offset: m.OriginOffset, Epoch: m.OriginEpoch}, Base: m.OriginBase}
 }
 
-// firstMembership is that of a quorum that begins: its log's first entries add
-// one member each.
+// firstMembership returns the membership of a new quorum. The first entries of its Raft log add one member each.
 func firstMembership(cluster string, self Replica, s settled) *membership {
 	m := newMembership(cluster, self, s.members, s.origin)
 	m.Change = uint64(len(s.members))
 	return m
 }
 
-// gaveWayTo says whether a membership that was applied at a raft index is this
-// one or a later one.
-func (m *membership) gaveWayTo(members []Replica, change uint64) bool {
+// isAtOrBefore reports whether m is the same as, or older than, the membership that was applied at Raft index change.
+func (m *membership) isAtOrBefore(members []Replica, change uint64) bool {
 	switch {
 	case m.Change > 0:
 		return change >= m.Change
@@ -106,8 +100,7 @@ func (m *membership) gaveWayTo(members []Replica, change uint64) bool {
 	}
 }
 
-// write makes the membership durable: the file and its name are on disk when it
-// returns, or the old file is still there whole.
+// write persists the membership atomically. If it succeeds, the file and its directory entry are fsynced. Otherwise the old file is intact.
 func (m *membership) write(dir string) error {
 	text, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
@@ -116,14 +109,14 @@ func (m *membership) write(dir string) error {
 	return nodedir.WriteFile(filepath.Join(dir, membershipFile), append(text, '\n'))
 }
 
-// Settled reports whether the controller of a metadata log's directory has found its quorum, at some earlier start.
+// Settled reports whether the controller with this metadata log directory joined a quorum in an earlier run.
 func Settled(dir string) (bool, error) {
 	m, _, err := loadMembership(dir)
 	return m != nil, err
 }
 
-// readMembership reads the file of a directory; nil without error when there is
-// none. It refuses the file of another cluster, node or formatting.
+// readMembership reads a directory's membership file. It returns nil without an error if the file does not exist. It rejects a file from another
+// cluster, node or instance.
 func readMembership(dir, cluster string, self Replica) (*membership, error) {
 	m, path, err := loadMembership(dir)
 	if m == nil || err != nil {
@@ -132,7 +125,7 @@ func readMembership(dir, cluster string, self Replica) (*membership, error) {
 	return m, m.check(path, cluster, self)
 }
 
-// loadMembership reads the file and checks nothing of it.
+// loadMembership reads the membership file without validating it.
 func loadMembership(dir string) (m *membership, path string, err error) {
 	path = filepath.Join(dir, membershipFile)
 	info, err := os.Stat(path)
@@ -140,7 +133,7 @@ func loadMembership(dir string) (m *membership, path string, err error) {
 		return nil, path, nil
 	}
 	if err == nil && info.Size() > maxMembershipFile {
-		err = fmt.Errorf("it has %d bytes", info.Size())
+		err = fmt.Errorf("file is too large (%d bytes)", info.Size())
 	}
 	var text []byte
 	if err == nil {
@@ -151,7 +144,7 @@ func loadMembership(dir string) (m *membership, path string, err error) {
 	}
 	m = new(membership)
 	if err := json.Unmarshal(text, m); err != nil {
-		return nil, path, fmt.Errorf("raft: %s is damaged: %w", path, err)
+		return nil, path, fmt.Errorf("raft: %s is corrupt: %w", path, err)
 	}
 	return m, path, nil
 }
@@ -159,37 +152,35 @@ func loadMembership(dir string) (m *membership, path string, err error) {
 func (m *membership) check(path, cluster string, self Replica) error {
 	switch {
 	case m.Version > membershipVersion:
-		return fmt.Errorf("raft: %s has format version %d, this binary knows versions up to %d: use the newer binary",
+		return fmt.Errorf("raft: %s has format version %d, but this binary supports versions up to %d; use the newer binary",
 			path, m.Version, membershipVersion)
 	case m.Version < 1 || len(m.Members) > MaxControllers:
-		return fmt.Errorf("raft: %s is damaged: version %d, %d members", path, m.Version, len(m.Members))
+		return fmt.Errorf("raft: %s is corrupt: version %d, %d members", path, m.Version, len(m.Members))
 	case m.ClusterID != cluster:
-		return fmt.Errorf("raft: %s belongs to cluster %q, not to %q: this directory is another cluster's", path, m.ClusterID, cluster)
+		return fmt.Errorf("raft: %s belongs to cluster %q, not to %q: this is another cluster's directory", path, m.ClusterID, cluster)
 	case Replica(m.Self) != self:
-		return fmt.Errorf("raft: %s belongs to %v, not to %v: this directory is another controller's, or was copied, or was formatted over",
+		return fmt.Errorf("raft: %s belongs to %v, not to %v: this is another controller's directory, or it was copied or reformatted in place",
 			path, Replica(m.Self), self)
 	}
 	if m.Observer || slices.Contains(m.replicas(), self) {
 		return nil
 	}
-	return fmt.Errorf("raft: %s is damaged: its members do not include %v", path, self)
+	return fmt.Errorf("raft: %s is corrupt: its members do not include %v", path, self)
 }
 
-// HasPlace reports whether the metadata log's directory has a place in a quorum
-// already, so that it can be started and needs no replacement.
+// HasPlace reports whether a metadata log directory is already a member of a quorum, in which case it can be started without a replacement.
 func HasPlace(dir string) (bool, error) {
 	_, err := os.Stat(filepath.Join(dir, membershipFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("raft: look for the membership: %w", err)
+		return false, fmt.Errorf("raft: check for the membership file: %w", err)
 	}
 	return true, nil
 }
 
-// MemberNodes are the voters that the metadata log's directory knew last, nil if it has no
-// place in a quorum yet.
+// MemberNodes returns the last voters recorded in a metadata log directory, or nil if the directory has not joined a quorum yet.
 func MemberNodes(dir string) ([]kafka.NodeID, error) {
 	file, _, err := loadMembership(dir)
 	if file == nil || err != nil {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestGaveWayTo(t *testing.T) {
+func TestMembershipIsAtOrBefore(t *testing.T) {
 	a, b, c, d := Replica{NodeID: 1}, Replica{NodeID: 2}, Replica{NodeID: 3}, Replica{NodeID: 3, Instance: 1}
 	for _, test := range []struct {
 		name    string
@@ -18,68 +18,67 @@ func TestGaveWayTo(t *testing.T) {
 		want    bool
 	}{
 		{"the first entry of a new log", membership{Change: 3}, []Replica{a}, 1, false},
-		{"the second", membership{Change: 3}, []Replica{a, b}, 2, false},
-		{"the last of those that made the quorum", membership{Change: 3}, []Replica{a, b, c}, 3, true},
+		{"the second entry of a new log", membership{Change: 3}, []Replica{a, b}, 2, false},
+		{"the last bootstrap entry", membership{Change: 3}, []Replica{a, b, c}, 3, true},
 		{"a removal", membership{Change: 3}, []Replica{a, b}, 70, true},
-		{"a restart passes by what was replaced", membership{Change: 71}, []Replica{a, b, c}, 3, false},
-		{"and by the removal", membership{Change: 71}, []Replica{a, b}, 70, false},
-		{"up to where it was", membership{Change: 71}, []Replica{a, b, d}, 71, true},
-		{"a replica that joins, before its addition", membership{Join: true, Self: memberJSON(d)}, []Replica{a, b, c}, 3, false},
-		{"at its addition", membership{Join: true, Self: memberJSON(d)}, []Replica{a, b, d}, 71, true},
-		{"after its removal", membership{Join: true, Self: memberJSON(d), Change: 71}, []Replica{a, b}, 80, true},
-		{"a file without the index, a first entry", membership{Members: make([]memberJSON, 3)}, []Replica{a}, 1, false},
-		{"a file without the index, the third", membership{Members: make([]memberJSON, 3)}, []Replica{a, b, c}, 3, true},
+		{"replay of a replaced membership", membership{Change: 71}, []Replica{a, b, c}, 3, false},
+		{"replay of an old removal", membership{Change: 71}, []Replica{a, b}, 70, false},
+		{"replay of the current membership", membership{Change: 71}, []Replica{a, b, d}, 71, true},
+		{"a joining replica before its addition", membership{Join: true, Self: memberJSON(d)}, []Replica{a, b, c}, 3, false},
+		{"a joining replica at its addition", membership{Join: true, Self: memberJSON(d)}, []Replica{a, b, d}, 71, true},
+		{"a joined replica after its removal", membership{Join: true, Self: memberJSON(d), Change: 71}, []Replica{a, b}, 80, true},
+		{"a file without the index, first entry", membership{Members: make([]memberJSON, 3)}, []Replica{a}, 1, false},
+		{"a file without the index, third entry", membership{Members: make([]memberJSON, 3)}, []Replica{a, b, c}, 3, true},
 	} {
-		if got := test.file.gaveWayTo(test.members, test.change); got != test.want {
+		if got := test.file.isAtOrBefore(test.members, test.change); got != test.want {
 			t.Errorf("%s: %t", test.name, got)
 		}
 	}
 }
 
-// heard keeps what a host has logged.
-type heard struct {
+// logRecorder records a host's log messages.
+type logRecorder struct {
 	slog.Handler
 	mu    sync.Mutex
 	words []string
 }
 
-func (h *heard) Enabled(context.Context, slog.Level) bool { return true }
-func (h *heard) WithAttrs([]slog.Attr) slog.Handler       { return h }
+func (h *logRecorder) Enabled(context.Context, slog.Level) bool { return true }
+func (h *logRecorder) WithAttrs([]slog.Attr) slog.Handler       { return h }
 
-func (h *heard) Handle(_ context.Context, r slog.Record) error {
+func (h *logRecorder) Handle(_ context.Context, r slog.Record) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	said := r.Message
-	r.Attrs(func(a slog.Attr) bool { said += " " + a.String(); return true })
-	h.words = append(h.words, said)
+	text := r.Message
+	r.Attrs(func(a slog.Attr) bool { text += " " + a.String(); return true })
+	h.words = append(h.words, text)
 	return nil
 }
 
-func (h *heard) of(words string) (out []string) {
+func (h *logRecorder) of(words string) (out []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, said := range h.words {
-		if strings.Contains(said, words) {
-			out = append(out, said)
+	for _, text := range h.words {
+		if strings.Contains(text, words) {
+			out = append(out, text)
 		}
 	}
 	return out
 }
 
-// TestFirstMembershipIsWhole: the entries that add the first members one by one are
-// no changes. A controller that asked in between was told that it is no member, and
-// did not start.
-func TestFirstMembershipIsWhole(t *testing.T) {
+// TestInitialMembershipIsAtomic checks that the entries that add the initial members one by one are not treated as membership changes. Otherwise a
+// controller that sent a request between them would be told that it is not a member, and would fail to start.
+func TestInitialMembershipIsAtomic(t *testing.T) {
 	for range 10 {
 		c := newCluster(t, 5)
-		h := &heard{Handler: testLogger(t).Handler()}
+		h := &logRecorder{Handler: testLogger(t).Handler()}
 		for _, n := range c.nodes {
 			n.cfg.Logger = slog.New(h)
 		}
 		c.start()
 		c.lead()
 		c.stop()
-		if got := h.of("the quorum has changed"); len(got) > 0 {
+		if got := h.of("quorum membership changed"); len(got) > 0 {
 			t.Fatal(got)
 		}
 	}

@@ -2,10 +2,10 @@ package raft
 
 import "testing"
 
-// The linker says nothing when a newer dragonboat has renamed a variable.
+// The linker does not report an error if a newer dragonboat renames a linked variable.
 func TestDragonboatsEntrySlicesAreSmall(t *testing.T) {
-	if !dragonboatHasThem {
-		t.Error("dragonboat has no entrySliceSize or minEntrySliceSize in its internal/raft/inmemory.go any more: name in memory.go what " +
-			"it has now, or delete memory.go, which only saves it garbage")
+	if !hasEntrySliceVars {
+		t.Error("dragonboat no longer defines entrySliceSize or minEntrySliceSize in internal/raft/inmemory.go; update the names in memory.go, or delete " +
+			"memory.go, which only reduces allocations")
 	}
 }

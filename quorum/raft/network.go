@@ -16,65 +16,61 @@ import (
 )
 
 const (
-	// maxPending bounds connections that have not said who they are. Controllers
-	// open a handful; the rest is somebody else, and waits are short.
+	// maxPending limits the connections that have not completed the handshake. Controllers open only a few, so any excess comes from other clients, and
+	// the handshake timeout is short.
 	maxPending = 64
-	// maxEstablished bounds connections after their hello: dragonboat opens 4 to
-	// a peer, plus one for a snapshot, and a peer that restarts leaves as many
-	// behind for a while; times MaxControllers.
+	// maxEstablished limits the connections that have completed the handshake. Dragonboat opens 4 per peer plus one for snapshots, and a restarted peer
+	// leaves the same number behind for a while. The limit allows that for MaxControllers peers.
 	maxEstablished = 10 * MaxControllers
-	// helloTimeout is how long a connection may take to say who it is, TLS
-	// included.
+	// helloTimeout limits the handshake, including TLS.
 	helloTimeout = 5 * time.Second
-	// idleTimeout ends a connection on which nothing arrives. Dragonboat closes
-	// its own after a minute.
+	// idleTimeout closes a connection that receives no data. Dragonboat closes its own idle connections after a minute.
 	idleTimeout = 3 * time.Minute
-	// writeTimeout ends a connection whose peer takes no bytes; see writeFrame.
+	// writeTimeout closes a connection whose peer stops reading. See writeFrame.
 	writeTimeout = 10 * time.Second
 	dialTimeout  = 2 * time.Second
 )
 
-// receiver takes what arrives on a connection whose sender is known. An error
-// closes the connection.
+// receiver handles the frames on a connection whose sender has been identified. An error closes the connection.
 type receiver interface {
 	receive(sender ReplicaID, p purpose, frame []byte) error
-	// limit is the largest frame of a purpose, in bytes.
+	// limit returns the maximum frame size for a purpose, in bytes.
 	limit(p purpose) int
 }
 
-// network listens for other controllers and dials them. It owns every accepted
-// connection and the goroutine that reads it, from listen to close.
+// network accepts connections from other controllers and dials them. From listen to close, it owns every accepted connection and the goroutine that
+// reads from it.
 type network struct {
 	cluster string
 	self    Replica
 	id      ReplicaID
 	tls     *tls.Config
-	renewed func() *tls.Config // tls as it is now; nil: it stays as it is
+	renewed func() *tls.Config // returns the current TLS config; nil if tls never changes
 	resolve func(kafka.NodeID) (string, bool)
-	// found hears that a node was found where resolve said, missed that it was not; both may be nil.
+	// found is called when a node is reached at the resolved address, and missed when it is not. Both may be nil.
 	found  func(kafka.NodeID, string)
 	missed func(kafka.NodeID)
-	// address is where others reach this replica, "" if that is not known. Raft's hellos say
-	// it, and told hears what those of others say; it may be nil.
-	address string
-	told    func(kafka.NodeID, string)
-	// start is this process's, and present are those of others: twice.go.
-	start   string
-	present presences
-	// lost hears that a connection has ended on which a replica sent messages; it may be nil.
+	// address is this replica's advertised address, or "" if it is unknown. It is sent in the hello of Raft connections. onAdvertised, which may be nil,
+	// receives the addresses that peers send.
+	address      string
+	onAdvertised func(kafka.NodeID, string)
+	// bootID identifies this process, and processes tracks the peers' processes. See duplicate.go.
+	bootID    string
+	processes peerProcesses
+	// lost is called when a replica's inbound message connection closes. It may be nil.
 	lost func(ReplicaID)
-	// expelled reports whether the quorum has removed a replica for ever; it may be nil.
-	expelled func(ReplicaID) bool
-	answer   func(exchange) exchange // answers an exchange; any goroutine
-	logger   *slog.Logger
-	// patience is how long a peer may take to say who it is: helloTimeout.
-	patience time.Duration
-	// stall is how long a peer may take no bytes of raft's, or acknowledge none: writeTimeout.
+	// isRemoved reports whether a replica has been permanently removed from the quorum. It may be nil.
+	isRemoved      func(ReplicaID) bool
+	handleExchange func(exchange) exchange // must be safe for concurrent use
+	logger         *slog.Logger
+	// handshakeTimeout limits a peer's handshake. It defaults to helloTimeout.
+	handshakeTimeout time.Duration
+	// stall is how long a peer may go without reading or acknowledging any bytes. It defaults to writeTimeout.
 	stall time.Duration
 
-	// urgent are the nodes that are told of commits at once; nil: all are.
-	urgent atomic.Pointer[map[kafka.NodeID]bool]
-	// raft is nil until raft may speak and be spoken to.
+	// brokerNodes is the set of nodes that are notified of commits immediately. If it is nil, all nodes are.
+	brokerNodes atomic.Pointer[map[kafka.NodeID]bool]
+	// raft is nil until Raft may send and receive messages.
 	raft atomic.Pointer[receiver]
 
 	listener    net.Listener
@@ -83,11 +79,11 @@ type network struct {
 	established atomic.Int32
 
 	mu     sync.Mutex
-	conns  map[net.Conn]struct{} // accepted ones
+	conns  map[net.Conn]struct{} // accepted connections
 	closed bool
 }
 
-// listen binds the address and begins to accept.
+// listen binds the address and starts accepting connections.
 func (n *network) listen(address string) error {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
@@ -99,7 +95,7 @@ func (n *network) listen(address string) error {
 	return nil
 }
 
-// close ends every accepted connection and waits for their goroutines.
+// close closes all accepted connections and waits for their goroutines.
 func (n *network) close() {
 	n.mu.Lock()
 	if n.closed || n.listener == nil {
@@ -123,8 +119,8 @@ func (n *network) accept() {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // out of file descriptors: others may be returned
-			n.logger.Error("raft: accept", "error", err)
+		if err != nil { // out of file descriptors; some may be released soon
+			n.logger.Error("raft: failed to accept a connection", "error", err)
 			time.Sleep(100 * time.Millisecond)
 			continue
 		}
@@ -155,7 +151,7 @@ func (n *network) track(conn net.Conn) bool {
 	return true
 }
 
-// security is the TLS of a connection that begins, nil without any.
+// security returns the TLS config for a new connection, or nil if TLS is disabled.
 func (n *network) security() *tls.Config {
 	if n.renewed != nil {
 		return n.renewed()
@@ -170,43 +166,42 @@ func (n *network) forget(conn net.Conn) {
 	n.mu.Unlock()
 }
 
-// serve speaks on an accepted connection until it ends.
+// serve handles an accepted connection until it closes.
 func (n *network) serve(raw net.Conn) error {
 	conn := raw
 	h, err := func() (hello, error) {
 		defer n.pending.Add(-1)
-		if err := raw.SetDeadline(time.Now().Add(n.patience)); err != nil {
+		if err := raw.SetDeadline(time.Now().Add(n.handshakeTimeout)); err != nil {
 			return hello{}, err
 		}
 		if config := n.security(); config != nil {
 			conn = tls.Server(raw, config)
 		}
-		return n.greet(conn)
+		return n.acceptHello(conn)
 	}()
 	if err != nil {
 		return err
 	}
 	if n.established.Add(1) > maxEstablished {
 		n.established.Add(-1)
-		return fmt.Errorf("more than %d connections of controllers", maxEstablished)
+		return fmt.Errorf("controller connections exceed the limit of %d", maxEstablished)
 	}
 	defer n.established.Add(-1)
 	if h.purpose == purposeExchange {
 		return n.serveExchange(conn)
 	}
-	address, start := presented(h.text)
-	if n.told != nil && address != "" {
-		n.told(h.senderNode, address)
+	address, bootID := decodeHelloText(h.text)
+	if n.onAdvertised != nil && address != "" {
+		n.onAdvertised(h.senderNode, address)
 	}
-	is := n.present.enter(h.sender, start)
-	defer n.present.leave(h.sender, is)
-	return n.serveRaft(conn, h, &is.heard)
+	is := n.processes.enter(h.sender, bootID)
+	defer n.processes.leave(h.sender, is)
+	return n.serveRaft(conn, h, &is.lastContact)
 }
 
-// greet reads the dialer's hello and answers it. A hello that is not for this
-// replica of this cluster is refused in words, so that the other side's log
-// says why.
-func (n *network) greet(conn net.Conn) (hello, error) {
+// acceptHello reads the dialer's hello and responds. A hello for a different replica or cluster is rejected with a reason, so that the reason appears
+// in the dialer's log.
+func (n *network) acceptHello(conn net.Conn) (hello, error) {
 	frame, err := readFrame(conn, nil, maxHelloFrame)
 	if err != nil {
 		return hello{}, fmt.Errorf("read hello: %w", err)
@@ -215,60 +210,60 @@ func (n *network) greet(conn net.Conn) (hello, error) {
 	if err != nil {
 		return h, fmt.Errorf("read hello: %w", err)
 	}
-	answer := hello{
+	reply := hello{
 		purpose: h.purpose, cluster: n.cluster, sender: n.id, target: h.sender,
 		senderNode: n.self.NodeID, targetNode: h.senderNode,
 	}
-	reason := n.objection(h)
+	reason := n.rejectReason(h)
 	if reason != "" {
-		answer.purpose, answer.text = purposeRefused, reason
+		reply.purpose, reply.text = purposeRefused, reason
 	}
-	if err := writeFrame(conn, answer.append(make([]byte, frameHeader, 256)), writeTimeout); err != nil {
-		return h, fmt.Errorf("answer hello: %w", err)
+	if err := writeFrame(conn, reply.append(make([]byte, frameHeader, 256)), writeTimeout); err != nil {
+		return h, fmt.Errorf("write hello response: %w", err)
 	}
-	if reason == stillStarting {
+	if reason == rejectStarting {
 		return h, errStarting
 	}
 	if reason != "" {
-		return h, fmt.Errorf("refused a %s connection of node %d, replica %016x: %s", h.purpose, h.senderNode, uint64(h.sender), reason)
+		return h, fmt.Errorf("rejected %s connection from node %d, replica %016x: %s", h.purpose, h.senderNode, uint64(h.sender), reason)
 	}
 	return h, nil
 }
 
-// stillStarting is what a controller says to another one's raft until its own runs: for a
-// moment, in which it is asked again and again.
-const stillStarting = "I am still starting"
+// rejectStarting is the rejection sent for Raft connections until the local Raft node is running. This lasts only briefly, and peers keep retrying.
+// Peers match the exact text, so it must not change.
+const rejectStarting = "I am still starting"
 
 var errStarting = errors.New("the controller is still starting")
 
-// youWereRemoved is what a leader says to the raft of a controller that was removed while it
-// was away: nobody else would tell it.
-const youWereRemoved = "the quorum has removed you"
+// rejectRemoved is the leader's rejection of a controller that was removed while it was offline, which has no other way to find out. Peers match the
+// exact text of both this and errRemoved, so neither may change.
+const rejectRemoved = "the quorum has removed you"
 
 var errRemoved = errors.New("the quorum has removed this controller")
 
-// objection says why a hello is refused, "" if it is not.
-func (n *network) objection(h hello) string {
+// rejectReason returns why a hello is rejected, or "" if it is accepted.
+func (n *network) rejectReason(h hello) string {
 	switch {
 	case h.cluster != n.cluster:
-		return fmt.Sprintf("cluster id %q is not mine, %q", h.cluster, n.cluster)
+		return fmt.Sprintf("cluster ID %q does not match this controller's cluster ID %q", h.cluster, n.cluster)
 	case h.targetNode != n.self.NodeID:
-		return fmt.Sprintf("I am node %d, not node %d", n.self.NodeID, h.targetNode)
+		return fmt.Sprintf("this is node %d, not node %d", n.self.NodeID, h.targetNode)
 	case h.purpose == purposeExchange:
 		return ""
 	case h.purpose == purposeRefused:
-		return "a connection cannot begin with a refusal"
+		return "a connection cannot start with a rejection"
 	case h.target != n.id:
-		return fmt.Sprintf("this is replica %016x, not %016x: one of the two controllers was formatted again; "+
-			"if it lost its disk, stop it and run `kvorum storage replace-controller`", uint64(n.id), uint64(h.target))
+		return fmt.Sprintf("this is replica %016x, not %016x: one of the two controllers was reformatted; if it lost its disk, stop it and run `kvorum storage "+
+			"replace-controller`", uint64(n.id), uint64(h.target))
 	case h.sender == n.id || h.sender == 0:
-		return fmt.Sprintf("replica %016x is not another one", uint64(h.sender))
-	case n.expelled != nil && n.expelled(h.sender):
-		return youWereRemoved
-	case n.present.strange(h.sender, startOf(h), time.Now()):
-		return youRunAlready
+		return fmt.Sprintf("invalid sender replica ID %016x", uint64(h.sender))
+	case n.isRemoved != nil && n.isRemoved(h.sender):
+		return rejectRemoved
+	case n.processes.conflicts(h.sender, bootIDOf(h), time.Now()):
+		return rejectDuplicate
 	case n.raft.Load() == nil:
-		return stillStarting
+		return rejectStarting
 	}
 	return ""
 }
@@ -285,20 +280,20 @@ func (n *network) serveExchange(conn net.Conn) error {
 	if err != nil {
 		return err
 	}
-	return writeFrame(conn, n.answer(e).append(make([]byte, frameHeader, 256)), writeTimeout)
+	return writeFrame(conn, n.handleExchange(e).append(make([]byte, frameHeader, 256)), writeTimeout)
 }
 
-// keptFrame bounds the memory that a connection keeps between frames.
+// keptFrame limits the buffer that a connection retains between frames.
 const keptFrame = 1 << 20
 
-// serveRaft takes what a replica sends, and notes when.
-func (n *network) serveRaft(conn net.Conn, h hello, heard *atomic.Int64) error {
+// serveRaft receives a replica's frames and records the time of each.
+func (n *network) serveRaft(conn net.Conn, h hello, lastContact *atomic.Int64) error {
 	open := n.raft.Load()
 	if open == nil {
-		return nil // this controller has begun to stop since it said hello
+		return nil // this controller started shutting down after the handshake
 	}
 	r := *open
-	in := bufio.NewReader(steadily{conn, idleTimeout}) // a heartbeat comes with one system call
+	in := bufio.NewReader(idleTimeoutReader{conn, idleTimeout}) // buffered so that a heartbeat takes one system call
 	var buf []byte
 	for {
 		frame, err := readFrame(in, buf, r.limit(h.purpose))
@@ -309,11 +304,11 @@ func (n *network) serveRaft(conn net.Conn, h hello, heard *atomic.Int64) error {
 			if closedByPeer(err) {
 				return nil
 			}
-			return fmt.Errorf("%s of node %d: %w", h.purpose, h.senderNode, err)
+			return fmt.Errorf("%s from node %d: %w", h.purpose, h.senderNode, err)
 		}
-		heard.Store(time.Now().UnixNano())
+		lastContact.Store(time.Now().UnixNano())
 		if err := r.receive(h.sender, h.purpose, frame); err != nil {
-			return fmt.Errorf("%s of node %d: %w", h.purpose, h.senderNode, err)
+			return fmt.Errorf("%s from node %d: %w", h.purpose, h.senderNode, err)
 		}
 		if buf = frame; cap(buf) > keptFrame {
 			buf = nil
@@ -321,12 +316,11 @@ func (n *network) serveRaft(conn net.Conn, h hello, heard *atomic.Int64) error {
 	}
 }
 
-// dial connects to a node and makes sure that it is the replica that is meant;
-// target is 0 in an exchange. The caller owns the connection.
+// dial connects to a node and verifies that it is the target replica. target is 0 for an exchange. The caller owns the connection.
 func (n *network) dial(ctx context.Context, node kafka.NodeID, target ReplicaID, p purpose) (net.Conn, error) {
 	address, ok := n.resolve(node)
 	if !ok {
-		return nil, fmt.Errorf("nothing says where node %d takes raft messages", node)
+		return nil, fmt.Errorf("no raft address is known for node %d", node)
 	}
 	conn, err := n.dialAt(ctx, address, node, target, p)
 	switch there := err == nil || errors.Is(err, errStarting) || errors.Is(err, errRemoved); {
@@ -341,7 +335,7 @@ func (n *network) dial(ctx context.Context, node kafka.NodeID, target ReplicaID,
 func (n *network) dialAt(ctx context.Context, address string, node kafka.NodeID, target ReplicaID, p purpose) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	d := net.Dialer{Control: endUnheard(n.stall)}
+	d := net.Dialer{Control: tcpUserTimeout(n.stall)}
 	socket, err := d.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
@@ -358,57 +352,57 @@ func (n *network) dialAt(ctx context.Context, address string, node kafka.NodeID,
 	}
 	greeting := hello{purpose: p, cluster: n.cluster, sender: n.id, target: target, senderNode: n.self.NodeID, targetNode: node}
 	if p != purposeExchange {
-		greeting.text = presentation(n.address, n.start)
+		greeting.text = encodeHelloText(n.address, n.bootID)
 	}
-	if err := n.introduce(conn, greeting); err != nil {
+	if err := n.sendHello(conn, greeting); err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("node %d at %s: %w", node, address, err)
 	}
 	return conn, nil
 }
 
-// introduce sends a hello and checks the answer.
-func (n *network) introduce(conn net.Conn, mine hello) error {
-	if err := writeFrame(conn, mine.append(make([]byte, frameHeader, 256)), writeTimeout); err != nil {
+// sendHello sends a hello and validates the response.
+func (n *network) sendHello(conn net.Conn, local hello) error {
+	if err := writeFrame(conn, local.append(make([]byte, frameHeader, 256)), writeTimeout); err != nil {
 		return err
 	}
 	frame, err := readFrame(conn, nil, maxHelloFrame)
 	if err != nil {
-		return fmt.Errorf("read the answer to hello: %w", err)
+		return fmt.Errorf("read hello response: %w", err)
 	}
 	h, err := decodeHello(frame)
 	switch {
 	case err != nil:
 		return err
-	case h.purpose == purposeRefused && h.text == stillStarting:
+	case h.purpose == purposeRefused && h.text == rejectStarting:
 		return errStarting
-	case h.purpose == purposeRefused && h.text == youWereRemoved:
+	case h.purpose == purposeRefused && h.text == rejectRemoved:
 		return errRemoved
-	case h.purpose == purposeRefused && h.text == youRunAlready:
-		return errRunsAlready
+	case h.purpose == purposeRefused && h.text == rejectDuplicate:
+		return errDuplicateProcess
 	case h.purpose == purposeRefused:
-		return fmt.Errorf("refused: %q", h.text)
-	case h.cluster != mine.cluster:
-		return fmt.Errorf("belongs to cluster %q instead of %q", h.cluster, mine.cluster)
-	case h.senderNode != mine.targetNode:
-		return fmt.Errorf("says that it is node %d", h.senderNode)
-	case mine.target != 0 && h.sender != mine.target:
-		return fmt.Errorf("is replica %016x instead of %016x", uint64(h.sender), uint64(mine.target))
-	case h.purpose != mine.purpose:
-		return fmt.Errorf("answers %s to %s", h.purpose, mine.purpose)
+		return fmt.Errorf("handshake refused: %q", h.text)
+	case h.cluster != local.cluster:
+		return fmt.Errorf("peer belongs to cluster %q instead of %q", h.cluster, local.cluster)
+	case h.senderNode != local.targetNode:
+		return fmt.Errorf("peer identifies as node %d", h.senderNode)
+	case local.target != 0 && h.sender != local.target:
+		return fmt.Errorf("peer is replica %016x instead of %016x", uint64(h.sender), uint64(local.target))
+	case h.purpose != local.purpose:
+		return fmt.Errorf("peer responded with connection type %s instead of %s", h.purpose, local.purpose)
 	}
 	return nil
 }
 
-// ask makes one exchange with a node.
-func (n *network) ask(ctx context.Context, node kafka.NodeID, mine exchange) (exchange, error) {
+// sendExchange performs one exchange with a node.
+func (n *network) sendExchange(ctx context.Context, node kafka.NodeID, local exchange) (exchange, error) {
 	conn, err := n.dial(ctx, node, 0, purposeExchange)
 	if err != nil {
 		return exchange{}, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })()
-	if err := writeFrame(conn, mine.append(make([]byte, frameHeader, 256)), writeTimeout); err != nil {
+	if err := writeFrame(conn, local.append(make([]byte, frameHeader, 256)), writeTimeout); err != nil {
 		return exchange{}, fmt.Errorf("node %d: %w", node, err)
 	}
 	frame, err := readFrame(conn, nil, maxExchangeFrame)

@@ -26,7 +26,7 @@ import (
 
 func contains(s, words string) bool { return strings.Contains(s, words) }
 
-// hello of another controller of a test cluster.
+// hello returns the hello that other would send to n.
 func (n *testNode) hello(other *testNode, p purpose) hello {
 	return hello{
 		purpose: p, cluster: testClusterID,
@@ -42,16 +42,15 @@ func (n *testNode) connect(t *testing.T) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(patience))
+	conn.SetDeadline(time.Now().Add(testTimeout))
 	return conn
 }
 
-// frameOf makes a frame with a right header.
+// frameOf returns a frame with a valid header.
 func frameOf(payload []byte) []byte { return sealFrame(append(make([]byte, frameHeader), payload...)) }
 
-// Whatever strangers send: their connection ends, nothing else does, and
-// nothing is allocated for what they only declare.
-func TestStrangersEndOnlyTheirConnection(t *testing.T) {
+// Invalid input from an unidentified peer closes only that peer's connection, and a declared length causes no allocation.
+func TestInvalidInputClosesOnlyItsConnection(t *testing.T) {
 	c := startCluster(t, 1)
 	n, claim := c.lead()
 	other := newCluster(t, 2).nodes[1]
@@ -65,12 +64,12 @@ func TestStrangersEndOnlyTheirConnection(t *testing.T) {
 	binary.BigEndian.PutUint32(huge, 1<<32-1)
 	large := make([]byte, frameHeader)
 	binary.BigEndian.PutUint32(large, maxMessageFrame)
-	// Dragonboat's own transport dies of this: its magic and a size of 1<<62.
+	// This input crashes dragonboat's built-in transport: its magic number followed by a size of 1<<62.
 	dragonboat, _ := hex.DecodeString("ae7d00644000000000000000000000000000000000000000")
 	tests := []struct {
-		name  string
-		bytes []byte
-		says  string // in the refusal, if there is one
+		name     string
+		bytes    []byte
+		wantText string // expected text of the rejection, if any
 	}{
 		{"nothing", nil, ""},
 		{"garbage", []byte(strings.Repeat("GET / HTTP/1.1\r\n", 100)), ""},
@@ -78,14 +77,14 @@ func TestStrangersEndOnlyTheirConnection(t *testing.T) {
 		{"a declared length of 4 GiB", huge, ""},
 		{"a hello as long as a message", large, ""},
 		{"a wrong checksum", append(append([]byte{}, good[:5]...), good[6:]...), ""},
-		{"another magic", frameOf([]byte("KAFKA and more bytes than a hello has, by a long way")), ""},
+		{"wrong magic", frameOf([]byte("KAFKA and more bytes than a hello has, by a long way")), ""},
 		{"a newer version", frameOf([]byte("KVRM\x00\x02")), ""},
-		{"another cluster", changed(func(h *hello) { h.cluster = "another" }), "another"},
-		{"another node", changed(func(h *hello) { h.targetNode = 7 }), "I am node 1"},
-		{"another formatting", changed(func(h *hello) { h.target++ }), "kvorum storage replace-controller"},
-		{"itself", changed(func(h *hello) { h.sender = n.cfg.replica().ID() }), "not another one"},
-		{"nobody", changed(func(h *hello) { h.sender = 0 }), "not another one"},
-		{"a refusal", changed(func(h *hello) { h.purpose = purposeRefused }), "refusal"},
+		{"wrong cluster", changed(func(h *hello) { h.cluster = "another" }), "another"},
+		{"wrong node", changed(func(h *hello) { h.targetNode = 7 }), "this is node 1"},
+		{"wrong instance", changed(func(h *hello) { h.target++ }), "kvorum storage replace-controller"},
+		{"own sender ID", changed(func(h *hello) { h.sender = n.cfg.replica().ID() }), "invalid sender replica ID"},
+		{"zero sender ID", changed(func(h *hello) { h.sender = 0 }), "invalid sender replica ID"},
+		{"a rejection", changed(func(h *hello) { h.purpose = purposeRefused }), "rejection"},
 	}
 	var before runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -97,19 +96,19 @@ func TestStrangersEndOnlyTheirConnection(t *testing.T) {
 			}
 			conn.(*net.TCPConn).CloseWrite()
 			answer, _ := io.ReadAll(conn)
-			if test.says == "" {
+			if test.wantText == "" {
 				if len(answer) > 0 {
-					t.Errorf("a stranger was answered: %q", answer)
+					t.Errorf("invalid input got a response: %q", answer)
 				}
 				return
 			}
 			h, err := decodeHello(answer[frameHeader:])
-			if err != nil || h.purpose != purposeRefused || !contains(h.text, test.says) {
-				t.Errorf("answer %+v, %v", h, err)
+			if err != nil || h.purpose != purposeRefused || !contains(h.text, test.wantText) {
+				t.Errorf("got response %+v, %v", h, err)
 			}
 		})
 	}
-	// Behind a right hello as well.
+	// The same applies after a valid hello.
 	for _, bad := range [][]byte{huge, large, frameOf([]byte("no message")), frameOf(messages(n, other, raftpb.Message{Type: raftpb.Election})), frameOf(nil)} {
 		conn := n.connect(t)
 		conn.Write(good)
@@ -125,7 +124,7 @@ func TestStrangersEndOnlyTheirConnection(t *testing.T) {
 	var after runtime.MemStats
 	runtime.ReadMemStats(&after)
 	if grown := after.TotalAlloc - before.TotalAlloc; grown > 64<<20 {
-		t.Errorf("strangers made the process allocate %d MiB", grown>>20)
+		t.Errorf("invalid input caused %d MiB of allocations", grown>>20)
 	}
 	c.write(n, claim, 1, 10)
 }
@@ -142,20 +141,20 @@ func messages(to, from *testNode, m raftpb.Message) []byte {
 	return b[:n]
 }
 
-// Connections that never say who they are do not keep controllers out for good.
+// Connections that never complete the handshake do not lock controllers out permanently.
 func TestSilentConnections(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
-	c.nodes[0].patience = 300 * time.Millisecond
+	c.nodes[0].handshakeTimeout = 300 * time.Millisecond
 	c.start()
 	n, claim := c.lead()
 	for range maxPending + 20 {
 		n.connect(t)
 	}
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		e, err := n.host.net.ask(ctx, n.cfg.NodeID, exchange{self: n.cfg.replica()})
+		e, err := n.host.net.sendExchange(ctx, n.cfg.NodeID, exchange{self: n.cfg.replica()})
 		cancel()
 		if err == nil {
 			if !e.settled {
@@ -171,23 +170,22 @@ func TestSilentConnections(t *testing.T) {
 	c.write(n, claim, 1, 10)
 }
 
-// Without certificates nothing but loopback is used, and certificates must be
-// of a CA of their own.
+// Without certificates, only loopback addresses are allowed. Certificates must come from a dedicated CA.
 func TestLoopbackOrTLS(t *testing.T) {
-	ca := newAuthority(t)
+	ca := newTestCA(t)
 	tests := []struct {
 		name   string
 		change func(*Config)
 		words  string
 	}{
-		{"listen everywhere", func(c *Config) { c.ListenAddress = "0.0.0.0:9" }, "listen address 0.0.0.0:9 is not loopback"},
-		{"listen on no address", func(c *Config) { c.ListenAddress = ":9" }, "not loopback"},
-		{"a peer elsewhere", func(c *Config) { c.Peers[1].RaftAddress = "10.1.2.3:9" }, "node 2 is not loopback"},
-		{"a peer's name", func(c *Config) { c.Peers[1].RaftAddress = "controller-2:9" }, "node 2 is not loopback"},
+		{"wildcard listen address", func(c *Config) { c.ListenAddress = "0.0.0.0:9" }, "listen address 0.0.0.0:9 is not loopback"},
+		{"empty listen host", func(c *Config) { c.ListenAddress = ":9" }, "not loopback"},
+		{"remote peer address", func(c *Config) { c.Peers[1].RaftAddress = "10.1.2.3:9" }, "node 2 is not loopback"},
+		{"peer host name", func(c *Config) { c.Peers[1].RaftAddress = "controller-2:9" }, "node 2 is not loopback"},
 		{"localhost", func(c *Config) { c.Peers[1].RaftAddress = "localhost:9" }, ""},
 		{"with TLS", func(c *Config) { c.ListenAddress, c.TLS = "0.0.0.0:9", ca.config(t) }, ""},
 		{"TLS without client certificates", func(c *Config) { c.TLS = ca.config(t); c.TLS.ClientAuth = tls.NoClientCert }, "does not verify"},
-		{"TLS with the system's CAs", func(c *Config) { c.TLS = ca.config(t); c.TLS.RootCAs = nil }, "CA of its own"},
+		{"TLS with the system's CAs", func(c *Config) { c.TLS = ca.config(t); c.TLS.RootCAs = nil }, "no dedicated CA"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -201,11 +199,10 @@ func TestLoopbackOrTLS(t *testing.T) {
 	}
 }
 
-// Controllers with certificates of one CA agree; without one, or with another
-// CA's, nobody is heard.
+// Controllers with certificates from the same CA form a quorum. Peers with no certificate, or one from another CA, are rejected.
 func TestMutualTLS(t *testing.T) {
 	t.Parallel()
-	ca, foreign := newAuthority(t), newAuthority(t)
+	ca, foreign := newTestCA(t), newTestCA(t)
 	c := newCluster(t, 3)
 	for _, n := range c.nodes {
 		n.cfg.TLS = ca.config(t)
@@ -214,24 +211,24 @@ func TestMutualTLS(t *testing.T) {
 	leader, claim := c.lead()
 	_, claim = c.write(leader, claim, 5, 100)
 	c.caughtUp(claim.End)
-	stranger := newCluster(t, 3).nodes[1].cfg
+	outsider := newCluster(t, 3).nodes[1].cfg
 	for _, config := range []*tls.Config{nil, foreign.config(t)} {
-		n := &network{cluster: testClusterID, self: stranger.replica(), id: 5, tls: config, resolve: c.nodes[0].host.net.resolve}
+		n := &network{cluster: testClusterID, self: outsider.replica(), id: 5, tls: config, resolve: c.nodes[0].host.net.resolve}
 		ctx, cancel := testContext(t)
-		if e, err := n.ask(ctx, 1, exchange{self: stranger.replica()}); err == nil {
-			t.Errorf("a stranger was answered: %+v", e)
+		if e, err := n.sendExchange(ctx, 1, exchange{self: outsider.replica()}); err == nil {
+			t.Errorf("an unauthenticated peer got a response: %+v", e)
 		}
 		cancel()
 	}
 }
 
-// authority is a CA of a test.
-type authority struct {
+// testCA is a CA for tests.
+type testCA struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-func newAuthority(t *testing.T) *authority {
+func newTestCA(t *testing.T) *testCA {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -246,11 +243,11 @@ func newAuthority(t *testing.T) *authority {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &authority{cert, key}
+	return &testCA{cert, key}
 }
 
-// config is the TLS of one controller.
-func (a *authority) config(t *testing.T) *tls.Config {
+// config returns the TLS config for one controller.
+func (a *testCA) config(t *testing.T) *tls.Config {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -268,8 +265,8 @@ func (a *authority) config(t *testing.T) *tls.Config {
 		ClientAuth: tls.RequireAndVerifyClientCert}
 }
 
-// awaitBytes waits until there is something to read, and does not read it: for the race detector that would come after all that
-// the peer has done before it wrote.
+// awaitBytes waits until data is available without reading it. For the race detector, a read would synchronize with everything that the peer did
+// before writing.
 func awaitBytes(conn net.Conn) {
 	raw, err := conn.(*net.TCPConn).SyscallConn()
 	if err != nil {
@@ -282,7 +279,7 @@ func awaitBytes(conn net.Conn) {
 	})
 }
 
-// TestDialEndsWithItsContext: a peer that has taken the connection and says nothing holds up nobody who ends.
+// TestDialEndsWithItsContext checks that canceling the context aborts a dial to a peer that accepts the connection but never responds.
 func TestDialEndsWithItsContext(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -296,7 +293,7 @@ func TestDialEndsWithItsContext(t *testing.T) {
 		defer cancel()
 		if conn, err := l.Accept(); err == nil {
 			defer conn.Close()
-			awaitBytes(conn) // the handshake has begun
+			awaitBytes(conn) // the handshake has started
 			cancel()
 			_, _ = io.Copy(io.Discard, conn)
 		}
@@ -306,6 +303,6 @@ func TestDialEndsWithItsContext(t *testing.T) {
 	}}
 	if conn, err := n.dial(ctx, 2, 0, purposeExchange); err == nil {
 		conn.Close()
-		t.Error("a peer that says nothing is taken for a node")
+		t.Error("the dial to an unresponsive peer succeeded")
 	}
 }

@@ -17,41 +17,38 @@ import (
 )
 
 const (
-	// maxOpen and maxOpenBytes bound the proposals without an outcome. The bytes
-	// are those that dragonboat would hold in memory at most.
+	// maxOpen and maxOpenBytes limit the pending proposals. The byte limit equals the maximum that dragonboat holds in memory.
 	maxOpen      = 1024
 	maxOpenBytes = maxInMemLog
-	// proposeTimeout ends dragonboat's wait for one copy of a command. Another
-	// copy follows while this replica leads.
+	// proposeTimeout is dragonboat's timeout for one attempt of a command. The command is retried while this replica is the leader.
 	proposeTimeout = 2 * time.Second
-	// retryAfter is the pause before a command is proposed again.
+	// retryAfter is the delay before a command is proposed again.
 	retryAfter = 5 * time.Millisecond
 )
 
-// proposal is a command on its way to an outcome.
+// proposal is a command that is waiting for its outcome.
 type proposal struct {
 	cmd  []byte
 	kind rules.Kind
-	// epoch and base are an append's conditions; batches, the end of cmd, are what
-	// it adds.
+	// epoch and base are the conditions of an append. batches is its payload, a suffix of cmd.
 	epoch   kafka.LeaderEpoch
 	base    kafka.Offset
 	batches []byte
-	// term is the raft term by which this replica led when it was made.
+	// term is the Raft term in which the proposal was created.
 	term uint64
 	done func(Outcome, error)
-	// refused is an outcome that needed no proposal.
+	// refused is set if the proposal failed without being submitted.
 	refused error
 
-	// request is the copy that dragonboat has; nil when there is none.
+	// request is the attempt in flight in dragonboat, or nil.
 	request *dragonboat.RequestState
-	// first says that nothing was open before it when that copy was made.
+	// first is true if no earlier proposal was pending when that attempt was submitted.
 	first bool
-	// unknown says that an earlier copy may have been committed.
+	// unknown is true if an earlier attempt may have been committed.
 	unknown bool
 }
 
-// newProposal encodes a command; done learns its outcome.
+// newProposal encodes a command. done receives its outcome.
 func newProposal(c rules.Command, done func(Outcome, error)) *proposal {
 	x := &proposal{cmd: c.Encode(make([]byte, 0, c.Size())), kind: c.Kind, epoch: c.Epoch, base: c.Base, done: done}
 	if c.Kind == rules.Append {
@@ -63,8 +60,7 @@ func newProposal(c rules.Command, done func(Outcome, error)) *proposal {
 	return x
 }
 
-// proposer brings proposals to their outcome, in order. Its goroutine runs from
-// start to stop; everything but the inbox belongs to it.
+// proposer drives proposals to their outcomes, in order. Its goroutine runs for the lifetime of the host and owns all state except the inbox.
 type proposer struct {
 	propose func(cmd []byte) (*dragonboat.RequestState, error)
 	leads   *leadership
@@ -72,27 +68,26 @@ type proposer struct {
 
 	mu    sync.Mutex
 	inbox []*proposal
-	open  int // proposals without an outcome, and their bytes
+	open  int // number and total size of pending proposals
 	bytes int
-	ended bool // the goroutine takes no more
+	ended bool // the goroutine accepts no more proposals
 
-	posted chan struct{} // of 1
+	posted chan struct{} // capacity 1
 	queue  []*proposal
-	// pause is set after a refusal: nothing is proposed until it fires.
+	// pause is set after a failed attempt. Nothing is proposed until it fires.
 	pause  *time.Timer
 	paused bool
 
-	// held keeps what is new from being proposed, and under counts what is: copies
-	// without a result.
-	held  atomic.Bool
-	under atomic.Int32
+	// suspended blocks new attempts. inFlight counts the attempts that have no result yet.
+	suspended atomic.Bool
+	inFlight  atomic.Int32
 }
 
 func newProposer(store *metadatalog.Store, leads *leadership, propose func([]byte) (*dragonboat.RequestState, error)) *proposer {
 	return &proposer{propose: propose, leads: leads, store: store, posted: make(chan struct{}, 1)}
 }
 
-// post takes a proposal; its done will be called by the goroutine.
+// post queues a proposal. The proposer's goroutine calls its done function.
 func (p *proposer) post(x *proposal) {
 	x.term = p.leads.now.Load().Term
 	p.mu.Lock()
@@ -105,11 +100,11 @@ func (p *proposer) post(x *proposal) {
 	}
 	p.open++
 	p.bytes += len(x.cmd)
-	p.inbox = append(p.inbox, x) // refused ones, too: their callers wait for done
+	p.inbox = append(p.inbox, x) // including refused proposals, whose callers wait for done
 	wake(p.posted)
 }
 
-// run is the goroutine. It ends with ctx; what is open then is ErrClosed.
+// run is the proposer's goroutine. It returns when ctx is done, and fails pending proposals with ErrClosed.
 func (p *proposer) run(ctx context.Context) {
 	p.pause = time.NewTimer(time.Hour)
 	defer p.pause.Stop()
@@ -146,8 +141,8 @@ func (p *proposer) run(ctx context.Context) {
 	}
 }
 
-// dropStale ends what cannot be proposed again, because the leadership by which
-// it was made is over, so that the claim of a new one does not wait for it.
+// dropStale fails the proposals that cannot be retried because this replica no longer leads their term, so that they do not delay the claim of a new
+// term.
 func (p *proposer) dropStale() {
 	for len(p.queue) > 0 {
 		x := p.queue[0]
@@ -162,10 +157,10 @@ func (p *proposer) dropStale() {
 	}
 }
 
-// submit gives dragonboat a copy of every command that has none, in order. It
-// stops at the first that is refused, so that no later one overtakes it.
+// submit passes each command without an attempt in flight to dragonboat, in order. It stops at the first rejection so that later commands cannot
+// overtake it.
 func (p *proposer) submit() {
-	if p.paused || p.held.Load() {
+	if p.paused || p.suspended.Load() {
 		return
 	}
 	for i, x := range p.queue {
@@ -176,18 +171,18 @@ func (p *proposer) submit() {
 			return
 		}
 		request, err := p.propose(x.cmd)
-		if err != nil { // full or not ready: nothing was proposed
+		if err != nil { // dragonboat is busy or not ready; nothing was proposed
 			p.wait()
 			return
 		}
 		x.request, x.first = request, i == 0
-		p.under.Add(1)
+		p.inFlight.Add(1)
 	}
 }
 
-// wait is for what raft has to give up first, which it reckons in ticks.
+// wait backs off while Raft has to time out an operation first. Raft counts such timeouts in ticks, so wait also enables full-rate ticks.
 func (p *proposer) wait() {
-	p.leads.pulse.hurry(proposeTimeout)
+	p.leads.tickState.fullRateFor(proposeTimeout)
 	p.rest()
 }
 
@@ -196,29 +191,29 @@ func (p *proposer) rest() {
 	p.pause.Reset(retryAfter)
 }
 
-// settle takes the result of the first proposal's copy.
+// settle handles the result of the first proposal's attempt.
 func (p *proposer) settle(x *proposal, r dragonboat.RequestResult) {
 	x.request.Release()
 	x.request = nil
-	p.under.Add(-1)
+	p.inFlight.Add(-1)
 	switch {
 	case r.Completed():
-		p.judge(x, r.GetResult().Value, r.GetResult().Data)
+		p.handleResult(x, r.GetResult().Value, r.GetResult().Data)
 	case r.Terminated():
 		p.finish(Outcome{}, ErrClosed)
 	case r.Dropped():
 		p.wait()
-	default: // timed out: it may be committed, and may be yet
+	default: // timed out; the command may be committed now or later
 		x.unknown = true
-		// Our ticks must not follow from it: where dragonboat has missed many of its own, since this
-		// process was short of time, ours let what is under way time out, and there would be no end.
+		// Do not enable full-rate ticks here. If dragonboat has missed many of its own ticks because this process was starved of CPU, the extra ticks would
+		// time out the attempts in flight, and the cycle would never end.
 		p.rest()
 	}
 }
 
-// judge turns the state machine's answer to one copy into an outcome, unless
-// the answer only says that the copy came at the wrong moment.
-func (p *proposer) judge(x *proposal, value uint64, data []byte) {
+// handleResult converts the state machine's result for one attempt to an outcome, unless the attempt was rejected only because it arrived out of
+// order.
+func (p *proposer) handleResult(x *proposal, value uint64, data []byte) {
 	if value == resultUnknown || len(data) != outcomeSize {
 		p.finish(Outcome{}, ErrUnknownCommand)
 		return
@@ -232,16 +227,16 @@ func (p *proposer) judge(x *proposal, value uint64, data []byte) {
 	if !o.Accepted && x.kind == rules.Append && o.Epoch == x.epoch {
 		switch {
 		case o.End < x.base && !x.first:
-			return // it overtook one that is proposed again; its turn comes
+			return // it overtook a proposal that is being retried; retry it in order
 		case o.End > x.base && x.unknown && p.stored(x):
-			o.Accepted = true // by an earlier copy
+			o.Accepted = true // an earlier attempt was accepted
 		}
 	}
 	p.finish(o, nil)
 }
 
-// stored reports whether the log holds exactly the batches of an append at its
-// base: within one epoch only its leader appends, each offset once.
+// stored reports whether the log contains exactly the batches of an append at its base offset. That proves acceptance, because within an epoch only
+// the leader appends, and it writes each offset once.
 func (p *proposer) stored(x *proposal) bool {
 	want := x.batches
 	for at := x.base; len(want) > 0; {
@@ -255,13 +250,13 @@ func (p *proposer) stored(x *proposal) bool {
 	return true
 }
 
-// finish gives the first proposal its outcome.
+// finish completes the first proposal with the given outcome.
 func (p *proposer) finish(o Outcome, err error) {
 	x := p.queue[0]
 	p.queue[0] = nil
 	p.queue = p.queue[1:]
-	if x.request != nil { // nobody waits for its result any more
-		p.under.Add(-1)
+	if x.request != nil { // its result is no longer awaited
+		p.inFlight.Add(-1)
 	}
 	p.mu.Lock()
 	p.open--
@@ -270,7 +265,7 @@ func (p *proposer) finish(o Outcome, err error) {
 	x.done(o, err)
 }
 
-// endOf is the offset after whole batches of the store.
+// endOf returns the offset after a sequence of complete batches from the store.
 func endOf(batches []byte) kafka.Offset {
 	end := kafka.NoOffset
 	for v, err := range batch.All(batches) {

@@ -11,8 +11,7 @@ import (
 	"kvorum/quorum/raft/rules"
 )
 
-// proposerOn runs a proposer of its own on a controller, with a say in what
-// becomes of each copy of a command.
+// proposerOn runs a separate proposer on a controller. propose controls the result of each attempt.
 func proposerOn(t *testing.T, n *testNode, propose func(attempt int, cmd []byte) (*dragonboat.RequestState, error)) (*proposer, func()) {
 	attempt := 0
 	p := newProposer(n.store, n.host.leads, func(cmd []byte) (*dragonboat.RequestState, error) {
@@ -28,27 +27,26 @@ func proposerOn(t *testing.T, n *testNode, propose func(attempt int, cmd []byte)
 	return p, func() { cancel(); <-done }
 }
 
-func (p *proposer) appendData(epoch kafka.LeaderEpoch, base kafka.Offset, size int, outcomes chan<- answered) {
+func (p *proposer) appendData(epoch kafka.LeaderEpoch, base kafka.Offset, size int, outcomes chan<- proposalResult) {
 	c := rules.Command{Kind: rules.Append, Epoch: epoch, Base: base, Batches: data(base, epoch, size)}
-	p.post(newProposal(c, func(o Outcome, err error) { outcomes <- answered{o, err} }))
+	p.post(newProposal(c, func(o Outcome, err error) { outcomes <- proposalResult{o, err} }))
 }
 
-// unanswered is a request whose result never comes.
-func unanswered() *dragonboat.RequestState {
+// pendingRequest returns a request that never completes.
+func pendingRequest() *dragonboat.RequestState {
 	//lint:ignore SA1019 there is no other way to make one
 	return &dragonboat.RequestState{CompletedC: make(chan dragonboat.RequestResult, 1)}
 }
 
-// timedOut is a request that has timed out: the zero result.
+// timedOut returns a request that has timed out, which is the zero result.
 func timedOut() *dragonboat.RequestState {
-	request := unanswered()
+	request := pendingRequest()
 	request.ResultC() <- dragonboat.RequestResult{}
 	return request
 }
 
-// A copy that is committed although its proposer heard of a timeout is found
-// when the next copy is rejected: the records are there once, and the answer is
-// yes.
+// An attempt that commits despite a reported timeout is detected when the retry is rejected. The records are appended once, and the outcome is
+// accepted.
 func TestCommittedAfterTimeout(t *testing.T) {
 	c := startCluster(t, 1)
 	n, claim := c.lead()
@@ -57,11 +55,11 @@ func TestCommittedAfterTimeout(t *testing.T) {
 		if err != nil || attempt > 2 {
 			return request, err
 		}
-		<-request.ResultC() // it is committed
+		<-request.ResultC() // the attempt commits
 		return timedOut(), nil
 	})
 	defer stop()
-	outcomes := make(chan answered, 2)
+	outcomes := make(chan proposalResult, 2)
 	p.appendData(claim.Epoch, claim.End, 10, outcomes)
 	p.appendData(claim.Epoch, claim.End+1, 10, outcomes)
 	for range 2 {
@@ -70,11 +68,11 @@ func TestCommittedAfterTimeout(t *testing.T) {
 		}
 	}
 	if end := n.store.EndOffset(); end != claim.End+2 {
-		t.Errorf("the log ends at %d instead of %d", end, claim.End+2)
+		t.Errorf("the log ends at %d, want %d", end, claim.End+2)
 	}
 }
 
-// Records of somebody else at the same offset are no proof.
+// Different records at the same offset do not count as a committed attempt.
 func TestRejectedAfterTimeout(t *testing.T) {
 	c := startCluster(t, 1)
 	n, claim := c.lead()
@@ -88,15 +86,14 @@ func TestRejectedAfterTimeout(t *testing.T) {
 		return n.host.node.Propose(n.host.node.GetNoOPSession(ShardID), cmd, proposeTimeout)
 	})
 	defer stop()
-	outcomes := make(chan answered, 1)
+	outcomes := make(chan proposalResult, 1)
 	p.appendData(claim.Epoch, claim.End, 10, outcomes)
 	if a := <-outcomes; a.err != nil || a.Accepted || a.End != claim.End+1 {
 		t.Errorf("outcome %+v", a)
 	}
 }
 
-// A full queue delays proposals and keeps their order; a command that is lost
-// makes those behind it wait for its next copy.
+// A full queue delays proposals but preserves their order. If a command is lost, the commands after it wait for its retry.
 func TestBusyAndLost(t *testing.T) {
 	c := startCluster(t, 1)
 	n, claim := c.lead()
@@ -104,14 +101,14 @@ func TestBusyAndLost(t *testing.T) {
 		switch {
 		case attempt < 4:
 			return nil, dragonboat.ErrSystemBusy
-		case attempt == 4 || attempt == 7: // lost on the way
+		case attempt == 4 || attempt == 7: // these attempts are lost
 			return timedOut(), nil
 		}
 		return n.host.node.Propose(n.host.node.GetNoOPSession(ShardID), cmd, proposeTimeout)
 	})
 	defer stop()
 	const count = 20
-	outcomes := make(chan answered, count)
+	outcomes := make(chan proposalResult, count)
 	for i := range kafka.Offset(count) {
 		p.appendData(claim.Epoch, claim.End+i, 10, outcomes)
 	}
@@ -121,35 +118,35 @@ func TestBusyAndLost(t *testing.T) {
 		}
 	}
 	if end := n.store.EndOffset(); end != claim.End+count {
-		t.Errorf("the log ends at %d instead of %d", end, claim.End+count)
+		t.Errorf("the log ends at %d, want %d", end, claim.End+count)
 	}
 }
 
-// A refusal lets raft have all its ticks for a while, and a timeout does not.
-func TestTimeoutsBringNoTicks(t *testing.T) {
-	leads := newLeadership(1, nil, &fitness{})
+// A rejected attempt enables full-rate ticks for a while, but a timeout does not.
+func TestTimeoutDoesNotEnableFullRateTicks(t *testing.T) {
+	leads := newLeadership(1, nil, &eligibility{})
 	p := newProposer(nil, leads, nil)
 	p.pause = time.NewTimer(time.Hour)
 	defer p.pause.Stop()
 	x := &proposal{request: timedOut()}
 	p.queue = []*proposal{x}
 	p.settle(x, <-x.request.ResultC())
-	if !p.paused || !x.unknown || !leads.pulse.until.IsZero() {
-		t.Errorf("after a timeout: paused %t, unknown %t, all ticks until %v", p.paused, x.unknown, leads.pulse.until)
+	if !p.paused || !x.unknown || !leads.tickState.until.IsZero() {
+		t.Errorf("after a timeout: paused %t, unknown %t, full-rate ticks until %v", p.paused, x.unknown, leads.tickState.until)
 	}
-	if p.wait(); leads.pulse.until.IsZero() {
-		t.Error("after a refusal raft has not all its ticks")
+	if p.wait(); leads.tickState.until.IsZero() {
+		t.Error("a rejected attempt did not enable full-rate ticks")
 	}
 }
 
-// Limits are definite answers, and Close answers what is open.
+// Exceeding a limit is a definite outcome, and Close completes all pending proposals.
 func TestProposerLimits(t *testing.T) {
 	c := startCluster(t, 1)
 	n, claim := c.lead()
 	p, stop := proposerOn(t, n, func(int, []byte) (*dragonboat.RequestState, error) {
-		return unanswered(), nil
+		return pendingRequest(), nil
 	})
-	outcomes := make(chan answered, maxOpen+10)
+	outcomes := make(chan proposalResult, maxOpen+10)
 	for range maxOpen {
 		p.appendData(claim.Epoch, claim.End, 10, outcomes)
 	}
@@ -165,7 +162,7 @@ func TestProposerLimits(t *testing.T) {
 			want = ErrTooLarge
 		}
 		if a := <-outcomes; a.err != want {
-			t.Fatalf("proposal %d: %v instead of %v", i, a.err, want)
+			t.Fatalf("proposal %d: got %v, want %v", i, a.err, want)
 		}
 	}
 	if a := n.append(claim.Epoch, claim.End, rules.MaxBatches); a.err != ErrTooLarge {

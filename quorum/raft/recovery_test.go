@@ -12,8 +12,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// rename gives a stopped controller's raft files the shape that they have on a
-// host with another name.
+// rename rearranges a stopped controller's Raft files as if they had been written on a host with a different name.
 func (n *testNode) rename(t *testing.T, to string) {
 	t.Helper()
 	from, err := os.Hostname()
@@ -25,8 +24,7 @@ func (n *testNode) rename(t *testing.T, to string) {
 	}
 }
 
-// A controller may change its host's name, its address and its directory's
-// path, before and after its raft log was cut.
+// A controller can change its host name, its address and its directory path, both before and after Raft log compaction.
 func TestMovedController(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -42,7 +40,7 @@ func TestMovedController(t *testing.T) {
 		c.stop()
 		address := freeAddress(t)
 		for _, n := range c.nodes {
-			n.cfg.Peers[0].RaftAddress = address // one array for all
+			n.cfg.Peers[0].RaftAddress = address // all nodes share this array
 			n.rename(t, fmt.Sprintf("container-%d", round))
 		}
 		c.nodes[0].cfg.ListenAddress = address
@@ -60,7 +58,7 @@ func TestMovedController(t *testing.T) {
 	}
 }
 
-// Two host names in one directory mean that somebody copied files into it.
+// Two host names in one directory mean that files were copied into it.
 func TestTwoHostNames(t *testing.T) {
 	c := startCluster(t, 1)
 	n := c.nodes[0]
@@ -73,8 +71,7 @@ func TestTwoHostNames(t *testing.T) {
 	n.refused("other-name", "instead of one")
 }
 
-// A controller that was away for longer than the raft log is kept gets a copy of
-// the store and of the newest checkpoint.
+// A controller that was offline for longer than the Raft log is retained receives a copy of the store and the latest checkpoint.
 func TestLaggingController(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -96,14 +93,14 @@ func TestLaggingController(t *testing.T) {
 	leader, claim = c.write(leader, claim, 200, 1000)
 	end := claim.End
 	c.caughtUp(end)
-	// The others have a snapshot and have cut the log before it.
+	// The other controllers have a checkpoint and have trimmed the log before it.
 	at := end - 50
 	name := fmt.Sprintf("%020d-%010d.checkpoint", at, claim.Epoch)
 	for _, n := range c.nodes {
 		if n == laggard {
 			continue
 		}
-		n.awaitCut(func(first, _ uint64) bool { return first > behind+1 })
+		n.awaitCompaction(func(first, _ uint64) bool { return first > behind+1 })
 		writeCheckpoint(t, n, at, claim.Epoch)
 		if err := n.store.TrimTo(at); err != nil {
 			t.Fatal(err)
@@ -114,18 +111,18 @@ func TestLaggingController(t *testing.T) {
 	}
 	c.caughtUp(end)
 	if got := laggard.store.LogStart(); got != at {
-		t.Errorf("the log starts at %d instead of %d: it was not copied", got, at)
+		t.Errorf("the log starts at %d, want %d; the store was not copied", got, at)
 	}
 	if got, err := os.ReadFile(filepath.Join(laggard.cfg.Dir, name)); err != nil || string(got) != "a snapshot" {
-		t.Errorf("the checkpoint: %q, %v", got, err)
+		t.Errorf("got checkpoint %q, %v", got, err)
 	}
-	// The copy's state is published a moment after its log.
-	for deadline := time.Now().Add(patience); laggard.host.State().Epoch < claim.Epoch; time.Sleep(time.Millisecond) {
+	// The state from the snapshot is published shortly after its log.
+	for deadline := time.Now().Add(testTimeout); laggard.host.State().Epoch < claim.Epoch; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("state %+v, the log has a claim of epoch %d", laggard.host.State(), claim.Epoch)
 		}
 	}
-	// It is a replica like the others, also after a restart.
+	// The controller now works as a normal replica, also after a restart.
 	_, claim = c.write(leader, claim, 30, 100)
 	laggard.stop()
 	if err := laggard.start(); err != nil {
@@ -133,7 +130,7 @@ func TestLaggingController(t *testing.T) {
 	}
 	c.caughtUp(claim.End)
 
-	// The store cannot be put back to what it was before the copy.
+	// Startup rejects a store that was restored to its state before the snapshot.
 	laggard.stop()
 	if err := os.RemoveAll(store); err != nil {
 		t.Fatal(err)
@@ -141,10 +138,10 @@ func TestLaggingController(t *testing.T) {
 	if err := os.CopyFS(store, os.DirFS(old)); err != nil {
 		t.Fatal(err)
 	}
-	laggard.refused("put back from an old copy", "replace-controller")
+	laggard.refused("restored from an old copy", "replace-controller")
 }
 
-// writeCheckpoint puts a file where the snapshot that ends at an offset lies.
+// writeCheckpoint writes a dummy checkpoint file for the given end offset and epoch.
 func writeCheckpoint(t *testing.T, n *testNode, at kafka.Offset, epoch kafka.LeaderEpoch) {
 	name := fmt.Sprintf("%020d-%010d.checkpoint", at, epoch)
 	if err := os.WriteFile(filepath.Join(n.cfg.Dir, name), []byte("a snapshot"), 0o600); err != nil {
@@ -152,11 +149,11 @@ func writeCheckpoint(t *testing.T, n *testNode, at kafka.Offset, epoch kafka.Lea
 	}
 }
 
-// diskUse is the size of all files below a directory, in bytes.
+// diskUse returns the total size of the files under a directory, in bytes.
 func diskUse(t testing.TB, dir string) (total int64) {
 	err := filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
-			return nil // files come and go
+			return nil // files may be deleted concurrently
 		}
 		if info, err := e.Info(); err == nil {
 			total += info.Size()
@@ -169,27 +166,26 @@ func diskUse(t testing.TB, dir string) (total int64) {
 	return total
 }
 
-// awaitCut waits until the first and the last entry of the raft log are such as a rule wants
-// them: it is cut a moment after a snapshot.
-func (n *testNode) awaitCut(rule func(first, last uint64) bool) {
+// awaitCompaction waits until the first and last index of the Raft log satisfy rule. Compaction happens shortly after a snapshot.
+func (n *testNode) awaitCompaction(rule func(first, last uint64) bool) {
 	n.t.Helper()
 	log, err := n.host.node.GetLogReader(ShardID)
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); ; time.Sleep(time.Millisecond) {
 		first, last := log.GetRange()
 		if rule(first, last) {
 			return
 		}
 		if time.Now().After(deadline) {
-			n.t.Fatalf("the raft log of node %d has the entries %d to %d", n.cfg.NodeID, first, last)
+			n.t.Fatalf("the Raft log of node %d has entries %d to %d", n.cfg.NodeID, first, last)
 		}
 	}
 }
 
-// The raft log is cut: its files do not grow with what was written.
-func TestRaftLogIsCut(t *testing.T) {
+// The Raft log is compacted, so its files do not grow with the amount written.
+func TestRaftLogIsCompacted(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
 	n := c.nodes[0]
@@ -198,25 +194,25 @@ func TestRaftLogIsCut(t *testing.T) {
 	_, claim := c.lead()
 	const written, size = 2000, 32 << 10 // 63 MiB
 	c.write(n, claim, written, size)
-	const bound = 30 << 20 // four memtables, their logs and what they flush to
-	deadline := time.Now().Add(patience)
+	const bound = 30 << 20 // four memtables, their WALs and the flushed tables
+	deadline := time.Now().Add(testTimeout)
 	for use := diskUse(t, n.cfg.raftDir()); use > bound; use = diskUse(t, n.cfg.raftDir()) {
 		if time.Now().After(deadline) {
-			t.Fatalf("raft's files have %d MiB after %d MiB were written", use>>20, written*size>>20)
+			t.Fatalf("the Raft files use %d MiB after %d MiB were written", use>>20, written*size>>20)
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-	n.awaitCut(func(first, last uint64) bool { return last-first <= 500 })
-	// The store cannot be put back to what it was before the log was cut.
+	n.awaitCompaction(func(first, last uint64) bool { return last-first <= 500 })
+	// Startup rejects a store that is older than the compacted part of the log.
 	n.stop()
 	if err := os.RemoveAll(filepath.Join(n.cfg.Dir, "store")); err != nil {
 		t.Fatal(err)
 	}
-	n.refused("was cut", "replace-controller")
+	n.refused("was compacted", "replace-controller")
 }
 
-// A lost store comes back from a raft log that was never cut.
-func TestStoreComesBack(t *testing.T) {
+// A lost store is rebuilt from a Raft log that has never been compacted.
+func TestStoreIsRebuiltFromRaftLog(t *testing.T) {
 	c := startCluster(t, 1)
 	n, claim := c.lead()
 	c.write(n, claim, 20, 100)
@@ -232,8 +228,7 @@ func TestStoreComesBack(t *testing.T) {
 	}
 }
 
-// A log that was imported is the same on all controllers, and its epochs are
-// below those to come; a controller that imported another is kept out.
+// An imported log must be the same on all controllers, and new epochs are greater than its epochs. A controller with a different import is rejected.
 func TestImportedLog(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -254,7 +249,7 @@ func TestImportedLog(t *testing.T) {
 	for _, n := range c.nodes[:2] {
 		go func() { started <- n.start() }()
 	}
-	waitForMissing(t, c.nodes[0], "not heard", "refused")
+	waitForMissing(t, c.nodes[0], "no response yet", "refused")
 	host, err := New(last.cfg, last.store)
 	if err != nil {
 		t.Fatal(err)
@@ -264,7 +259,7 @@ func TestImportedLog(t *testing.T) {
 	waitForMissing(t, c.nodes[0], "import the same directories")
 	cancel()
 	if err := <-started; err == nil {
-		t.Fatal("a controller with another epoch base started")
+		t.Fatal("a controller with a different epoch base started")
 	}
 	last.cfg.EpochBase = 1007
 	go func() { started <- last.start() }()

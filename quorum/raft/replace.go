@@ -13,29 +13,24 @@ import (
 	"kvorum/metadatalog"
 )
 
-// Replacing a controller whose disk is lost.
+// Replacing a controller that has lost its disk.
 //
-// Its directory is formatted again, which makes it another replica, and Replace
-// is run on it while the other controllers run. The leader removes the old
-// replica from the membership and adds the new one, both by raft itself, so that
-// a majority of the controllers that are left must agree. The new replica starts
-// with nothing and gets everything from the leader.
+// The operator reformats the directory, which makes it a new replica, and runs Replace on it while the other controllers are running. The leader
+// removes the old replica from the membership and adds the new one. Both changes go through Raft, so a majority of the remaining controllers must
+// agree. The new replica starts empty and receives all state from the leader.
 //
-// Removing comes first: adding first would make one member more, of which two
-// are away, and a quorum of three would have no majority.
+// The removal must come first. Adding first would create one extra member, with two members offline, and a quorum of three would lose its majority.
 
 const (
-	// replaceTimeout bounds the leader's part, within the time that a connection
-	// has for an exchange.
+	// replaceTimeout limits the leader's work so that it fits within the connection deadline of an exchange.
 	replaceTimeout = helloTimeout - time.Second
-	// replaceEvery is the pause between two rounds of asking.
+	// replaceEvery is the delay between rounds of requests.
 	replaceEvery = 200 * time.Millisecond
 )
 
-// Replace makes cfg's formatted and empty directory the replica of its node, in
-// the place of the one whose disk was lost. The other controllers must be
-// running and have a majority. It asks them until ctx ends; when it returns nil
-// the controller can be started. It may be repeated after any failure.
+// Replace makes the formatted, empty directory in cfg the replica for its node, replacing the replica whose disk was lost. The other controllers must
+// be running and have a majority. Replace retries until ctx is done. If it returns nil, the controller can be started. It is safe to repeat after any
+// failure.
 func Replace(ctx context.Context, cfg Config, store *metadatalog.Store) error {
 	if err := cfg.validate(); err != nil {
 		return err
@@ -48,20 +43,20 @@ func Replace(ctx context.Context, cfg Config, store *metadatalog.Store) error {
 		return err
 	}
 	if h.file != nil {
-		return fmt.Errorf("raft: %s has its place in the quorum already: start it", cfg.Dir)
+		return fmt.Errorf("raft: %s is already a member of the quorum; start the controller", cfg.Dir)
 	}
 	if err := h.checkFiles(); err != nil {
-		return fmt.Errorf("%w, with an empty directory: move %s away first", err, cfg.Dir)
+		return fmt.Errorf("%w with an empty directory; move %s out of the way first", err, cfg.Dir)
 	}
 	if end := store.EndOffset(); end > 0 {
-		return fmt.Errorf("raft: the store in %s holds a log up to offset %d: a controller that replaces another begins with an empty directory",
+		return fmt.Errorf("raft: the store in %s contains a log up to offset %d, but a replacement controller must start with an empty directory",
 			cfg.Dir, end)
 	}
-	last := errors.New("nobody answered")
+	last := errors.New("no controller responded")
 	for {
-		e, err := h.askForPlace(ctx)
+		e, err := h.requestReplacement(ctx)
 		if err == nil {
-			return h.takePlace(ctx, e)
+			return h.completeReplacement(ctx, e)
 		}
 		if ctx.Err() != nil {
 			return fmt.Errorf("raft: node %d was not replaced: %w", cfg.NodeID, last)
@@ -71,9 +66,8 @@ func Replace(ctx context.Context, cfg Config, store *metadatalog.Store) error {
 	}
 }
 
-// takePlace stores the membership in which this replica has replaced the lost one, and waits until the other voters
-// have applied it.
-func (h *Host) takePlace(ctx context.Context, e exchange) error {
+// completeReplacement persists the membership in which this replica has replaced the lost one, and waits until the other voters have applied it.
+func (h *Host) completeReplacement(ctx context.Context, e exchange) error {
 	h.file = newMembership(h.cfg.ClusterID, h.self, e.members, e.origin)
 	h.file.Join = true
 	if err := h.writeMembership(); err != nil {
@@ -84,15 +78,14 @@ func (h *Host) takePlace(ctx context.Context, e exchange) error {
 	return nil
 }
 
-// askForPlace asks each of the others once, until one answers that this replica
-// is a member.
-func (h *Host) askForPlace(ctx context.Context) (exchange, error) {
+// requestReplacement sends a replace request to each peer in turn, until one responds that this replica is a member.
+func (h *Host) requestReplacement(ctx context.Context) (exchange, error) {
 	var why error
 	for _, p := range h.cfg.Peers {
 		if p.NodeID == h.self.NodeID {
 			continue
 		}
-		e, err := h.net.ask(ctx, p.NodeID, exchange{self: h.self, replace: true})
+		e, err := h.net.sendExchange(ctx, p.NodeID, exchange{self: h.self, replace: true})
 		switch {
 		case err == nil && e.settled && slices.Contains(e.members, h.self):
 			return e, nil
@@ -107,26 +100,25 @@ func (h *Host) askForPlace(ctx context.Context) (exchange, error) {
 	return exchange{}, why
 }
 
-// replace is the leader's part. Its steps are conditional on the membership that
-// it read, and it ends at once when there is nothing left to do, so that it may
-// be repeated by any leader.
+// replace performs a replacement on the leader. Each step is conditional on the membership that was read, and replace returns immediately if nothing
+// is left to do, so any leader can safely repeat it.
 func (h *Host) replace(ctx context.Context, by Replica) error {
 	h.replacing.Lock()
 	defer h.replacing.Unlock()
 	if err := ctx.Err(); err != nil {
-		return err // dragonboat is closed or about to be
+		return err // dragonboat is closed or closing
 	}
 	if l := h.leads.now.Load(); !l.Self {
-		return fmt.Errorf("node %d does not lead, node %d may", h.self.NodeID, l.Leader)
+		return fmt.Errorf("node %d is not the leader; the leader may be node %d", h.self.NodeID, l.Leader)
 	}
 	if !slices.Contains(h.others(), by.NodeID) {
 		if _, ok := h.cfg.peer(by.NodeID); !ok || by.NodeID == h.self.NodeID {
-			return fmt.Errorf("node %d is not another controller of this quorum", by.NodeID)
+			return fmt.Errorf("node %d is not a peer controller in this quorum", by.NodeID)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, replaceTimeout)
 	defer cancel()
-	if err := h.cutImported(ctx); err != nil {
+	if err := h.compactImported(ctx); err != nil {
 		return err
 	}
 	members, change, err := h.committedMembers(ctx)
@@ -149,19 +141,18 @@ func (h *Host) replace(ctx context.Context, by Replica) error {
 			}
 		}
 	}
-	if err := h.expectCompany(); err != nil {
+	if err := h.syncBeforeAddingVoter(); err != nil {
 		return err
 	}
 	if err := h.node.SyncRequestAddReplica(ctx, ShardID, uint64(by.ID()), by.address(), change); err != nil {
 		return fmt.Errorf("add %v: %w", by, err)
 	}
 	h.publishMembers(append(slices.Clone(members), by))
-	h.cfg.Logger.Info("raft: a controller is replaced", "by", by.String())
+	h.cfg.Logger.Info("raft: replaced a controller", "by", by.String())
 	return nil
 }
 
-// removeLost takes a replica out of the membership, unless it runs: then it is the
-// operator who is wrong.
+// removeLost removes a replica from the membership. It fails if the replica is running, which indicates an operator error.
 func (h *Host) removeLost(ctx context.Context, r Replica, change uint64) error {
 	conn, err := h.net.dial(ctx, r.NodeID, r.ID(), purposeMessages)
 	if err == nil {
@@ -174,8 +165,7 @@ func (h *Host) removeLost(ctx context.Context, r Replica, change uint64) error {
 	return nil
 }
 
-// committedMembers reads the membership from the quorum, with the number that a
-// change of it must name.
+// committedMembers reads the voters from the quorum, along with the change ID that the next membership change must reference.
 func (h *Host) committedMembers(ctx context.Context) ([]Replica, uint64, error) {
 	r, err := h.readRoster(ctx)
 	if err != nil {
@@ -184,12 +174,11 @@ func (h *Host) committedMembers(ctx context.Context) ([]Replica, uint64, error) 
 	return r.voting, r.change, nil
 }
 
-// cutImported takes the first entry off this replica's raft log in a quorum that began
-// with an imported log: raft's log does not hold what was imported, and a leader sends a
-// new replica a copy of the store only where the log's beginning is gone; see
-// machine.needsCopy. Every replica does it once, soon after its first start, because any
-// may lead when a replaced one comes. It tries until it is done or ctx ends.
-func (h *Host) cutImported(ctx context.Context) error {
+// compactImported compacts the first entry of this replica's Raft log if the quorum started from an imported log. The Raft log does not contain the
+// imported records, and a leader sends a new replica a snapshot of the store only if the start of its log has been compacted (see machine.needsCopy).
+// Every replica does this once, soon after its first startup, because any of them may be the leader when a replacement joins. compactImported retries
+// until it succeeds or ctx is done.
+func (h *Host) compactImported(ctx context.Context) error {
 	if h.file.OriginOffset == 0 {
 		return nil
 	}
@@ -198,7 +187,7 @@ func (h *Host) cutImported(ctx context.Context) error {
 		return err
 	}
 	for {
-		// The log is cut a moment after the snapshot is there.
+		// Compaction happens shortly after the snapshot is created.
 		if first, _ := log.GetRange(); first > 1 {
 			return nil
 		}
@@ -206,7 +195,7 @@ func (h *Host) cutImported(ctx context.Context) error {
 		_, err := h.node.SyncRequestSnapshot(once, ShardID, dragonboat.SnapshotOption{OverrideCompactionOverhead: true, CompactionIndex: 1})
 		cancel()
 		if !clock.Rest(ctx, replaceEvery) {
-			return fmt.Errorf("cut the raft log: %w", errors.Join(context.Cause(ctx), err))
+			return fmt.Errorf("compact the raft log: %w", errors.Join(context.Cause(ctx), err))
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// reformat makes a stopped controller's directory a new, empty one.
+// reformat gives a stopped controller a new, empty directory.
 func (n *testNode) reformat(t *testing.T) {
 	n.cfg.Dir = t.TempDir()
 	n.cfg.Instance += 0x100
@@ -18,7 +18,7 @@ func (n *testNode) reformat(t *testing.T) {
 	}
 }
 
-// importLog gives a controller that has not started a log that begins at offset 40.
+// importLog gives a controller that has not started yet a log that starts at offset 40.
 func (n *testNode) importLog(t *testing.T) {
 	t.Helper()
 	var err error
@@ -28,11 +28,11 @@ func (n *testNode) importLog(t *testing.T) {
 	if err := n.store.Reset(kafka.EpochOffset{Offset: 40, Epoch: 7}, 0, nil); err != nil {
 		t.Fatal(err)
 	}
-	writeCheckpoint(t, n, 40, 7) // what was before
+	writeCheckpoint(t, n, 40, 7) // covers the records before offset 40
 }
 
-// A controller whose disk was lost is replaced while the others run, with and
-// without an imported log, and the quorum survives the loss of another one then.
+// A controller that has lost its disk is replaced while the others are running, with and without an imported log. The quorum then survives the loss
+// of another controller.
 func TestReplace(t *testing.T) {
 	t.Parallel()
 	for name, imported := range map[string]bool{"new quorum": false, "imported log": true} {
@@ -58,7 +58,7 @@ func TestReplace(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := Replace(ctx, lost.cfg, lost.store); err == nil || !contains(err.Error(), "already") {
-				t.Errorf("a second replacement: %v", err)
+				t.Errorf("second replacement: got %v", err)
 			}
 			if err := lost.start(); err != nil {
 				t.Fatal(err)
@@ -67,8 +67,7 @@ func TestReplace(t *testing.T) {
 			_, claim = c.write(leader, claim, 5, 100)
 			c.caughtUp(claim.End)
 
-			// The three are a quorum of three: any two of them go on, also after all
-			// were restarted.
+			// Any two of the three controllers must make progress, also after a restart of all three.
 			c.stop()
 			c.start()
 			leader, claim = c.lead()
@@ -96,8 +95,7 @@ func TestReplace(t *testing.T) {
 	}
 }
 
-// TestReplaceAfterAnImportUnderAnotherLeader: the leader that replaced a controller is not
-// the one that it finds at its start.
+// TestReplaceAfterAnImportUnderAnotherLeader changes the leader between the replacement and the new controller's first startup.
 func TestReplaceAfterAnImportUnderAnotherLeader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -108,9 +106,9 @@ func TestReplaceAfterAnImportUnderAnotherLeader(t *testing.T) {
 	leader, claim := c.lead()
 	leader, claim = c.write(leader, claim, 30, 100)
 	c.caughtUp(claim.End)
-	for _, n := range c.nodes { // each by itself, soon after its start
+	for _, n := range c.nodes { // each controller compacts by itself soon after startup
 		ctx, cancel := testContext(t)
-		if err := n.host.cutImported(ctx); err != nil {
+		if err := n.host.compactImported(ctx); err != nil {
 			t.Fatal(err)
 		}
 		cancel()
@@ -123,11 +121,11 @@ func TestReplaceAfterAnImportUnderAnotherLeader(t *testing.T) {
 	if err := Replace(ctx, lost.cfg, lost.store); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(patience); !next.host.leads.now.Load().Self; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); !next.host.leads.now.Load().Self; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("the other controller does not lead")
+			t.Fatal("the other controller did not become leader")
 		}
-		_ = leader.host.node.RequestLeaderTransfer(ShardID, uint64(next.host.id)) // refused while one is under way
+		_ = leader.host.node.RequestLeaderTransfer(ShardID, uint64(next.host.id)) // fails while a transfer is in progress
 	}
 	if err := lost.start(); err != nil {
 		t.Fatal(err)
@@ -137,8 +135,7 @@ func TestReplaceAfterAnImportUnderAnotherLeader(t *testing.T) {
 	c.caughtUp(claim.End)
 }
 
-// What is not replaced: a controller that runs, and one of a quorum without a
-// majority.
+// A replacement is rejected if the controller is running or the quorum has no majority.
 func TestReplaceRefused(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -154,13 +151,13 @@ func TestReplaceRefused(t *testing.T) {
 		return Replace(ctx, double.cfg, double.store)
 	}
 	err := error(nil)
-	for _, within := range []time.Duration{1500 * time.Millisecond, 20 * time.Second} { // longer on a busy machine
+	for _, within := range []time.Duration{1500 * time.Millisecond, 20 * time.Second} { // retry with a longer timeout on a busy machine
 		if err = try(within); err == nil || contains(err.Error(), "is running and cannot be replaced") {
 			break
 		}
 	}
 	if err == nil || !contains(err.Error(), "is running and cannot be replaced") {
-		t.Errorf("the replacement of a running controller: %v", err)
+		t.Errorf("replacing a running controller: got %v", err)
 	}
 	c.write(leader, claim, 1, 10)
 	if m := leader.host.Members(); len(m) != 3 || m[victim.cfg.NodeID-1].Replica != victim.cfg.replica() {
@@ -176,20 +173,19 @@ func TestReplaceRefused(t *testing.T) {
 	}
 }
 
-// A list of controllers may be older than a replacement: who has settled is taken
-// at its word about its own directory.
-func TestSettledIsNewerThanTheList(t *testing.T) {
+// The configured controller list may predate a replacement, so a settled peer's report of its own directory takes precedence.
+func TestSettledPeerOverridesConfiguredDirectory(t *testing.T) {
 	t.Parallel()
 	peers := []Peer{{NodeID: 1, DirectoryID: testDirectory(1)}, {NodeID: 2, DirectoryID: testDirectory(2)}}
 	one, replaced := Replica{1, testDirectory(1), 11}, Replica{2, testDirectory(9), 22}
 	a := newAgreement(one, peers, origin{})
-	a.hear(peers[1], exchange{self: replaced, settled: true, members: []Replica{one, replaced}}, nil)
+	a.recordResponse(peers[1], exchange{self: replaced, settled: true, members: []Replica{one, replaced}}, nil)
 	if s, err := a.settle(); s == nil || err != nil || len(s.members) != 2 {
-		t.Errorf("a member settled %v, %v", s, err)
+		t.Errorf("member: got %v, %v", s, err)
 	}
 	a = newAgreement(one, peers, origin{})
-	a.hear(peers[1], exchange{self: replaced, settled: true, members: []Replica{{1, testDirectory(1), 10}, replaced}}, nil)
+	a.recordResponse(peers[1], exchange{self: replaced, settled: true, members: []Replica{{1, testDirectory(1), 10}, replaced}}, nil)
 	if s, err := a.settle(); s != nil || err == nil || !contains(err.Error(), "replace-controller") {
-		t.Errorf("one that is no member settled %v, %v", s, err)
+		t.Errorf("non-member: got %v, %v", s, err)
 	}
 }

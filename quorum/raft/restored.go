@@ -26,7 +26,7 @@ const InodeFile = "kvorum-inode"
 const (
 	// restoredCheckEvery is how often a restored replica checks whether it can vote normally.
 	restoredCheckEvery = 50 * time.Millisecond
-	// renewInodeEvery bounds the age of a copy that is not detected when it is written over the files of a crashed replica.
+	// renewInodeEvery limits the age of a copy that can go undetected when it is written over the files of a crashed replica.
 	renewInodeEvery = 10 * time.Second
 )
 
@@ -61,16 +61,16 @@ func (h *Host) recordInode() {
 	}
 }
 
-// renewInode outdates all existing copies, unless the directory is a copy itself.
+// renewInode invalidates all existing copies, unless the directory is itself a copy.
 func (h *Host) renewInode() {
-	if !h.fit.lost.Load() && !h.fit.low.Load() && !h.isCopy() {
+	if !h.elig.lost.Load() && !h.elig.low.Load() && !h.isCopy() {
 		h.recordInode()
 	}
 }
 
 // keepInode renews the inode file periodically, and once more when ctx ends.
 func (h *Host) keepInode(ctx context.Context) {
-	if h.fit.gate.Load() != nil {
+	if h.elig.gate.Load() != nil {
 		h.awaitCatchUp(ctx)
 	}
 	for running := true; running; {
@@ -79,17 +79,17 @@ func (h *Host) keepInode(ctx context.Context) {
 	}
 }
 
-// checkRestored runs before the replica exchanges any raft message.
+// checkRestored restricts voting if the directory is a copy. It runs before the replica sends or receives any Raft message.
 func (h *Host) checkRestored() {
 	if !h.file.Started || h.alone() || !h.isCopy() {
 		h.recordInode()
 		return
 	}
 	h.cfg.Logger.Warn("raft: the metadata log is a copy, restricting votes until it has caught up with a leader", "directory", h.cfg.Dir)
-	h.fit.gate.Store(newVoteGate(h.id, func() []Replica { return *h.members.Load() }))
+	h.elig.gate.Store(newVoteGate(h.id, func() []Replica { return *h.members.Load() }))
 }
 
-// awaitCatchUp lifts the restriction when this replica has every committed entry again, or when an operator accepts the copy.
+// awaitCatchUp lifts the voting restriction once this replica has every committed entry again, or an operator accepts the copy.
 func (h *Host) awaitCatchUp(ctx context.Context) {
 	reported := time.Now()
 	for !h.caughtUp(ctx) && h.isCopy() {
@@ -103,7 +103,7 @@ func (h *Host) awaitCatchUp(ctx context.Context) {
 		}
 	}
 	h.recordInode()
-	h.fit.gate.Store(nil)
+	h.elig.gate.Store(nil)
 	h.cfg.Logger.Info("raft: votes are no longer restricted")
 }
 
@@ -116,17 +116,17 @@ func (h *Host) caughtUp(ctx context.Context) bool {
 	return done
 }
 
-// AwaitedVoters returns the voters that have to run before a replica that was restored from a copy votes. It is empty for
-// any other replica, and while there is a leader.
+// AwaitedVoters returns the voters that must be running before a replica that was restored from a copy can vote. The result is empty for any other
+// replica, and while there is a leader.
 func (h *Host) AwaitedVoters() []kafka.NodeID {
-	gate := h.fit.gate.Load()
+	gate := h.elig.gate.Load()
 	if gate == nil || h.leads.now.Load().Leader != kafka.NoNode {
 		return nil
 	}
 	return gate.missing()
 }
 
-// RestoredRemedy tells an operator what to do about AwaitedVoters. dir is the metadata log's directory.
+// RestoredRemedy returns the operator instructions for a nonempty AwaitedVoters. dir is the metadata log directory.
 func RestoredRemedy(dir string) string {
 	return "start the missing controllers; if that is impossible and the copy was made after this controller last ran, delete " +
 		filepath.Join(dir, InodeFile) + ` (docs/operate/repair.md, "A controller was moved or restored from a copy")`

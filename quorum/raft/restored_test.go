@@ -63,7 +63,7 @@ func forgetCommits(t *testing.T) (c *testCluster, committed []byte) {
 	return c, committed
 }
 
-// awaitsOnly waits until a restored controller has received vote requests from all other voters but one.
+// awaitsOnly waits until a restored controller has received vote requests from all other voters except the given one.
 func (n *testNode) awaitsOnly(t *testing.T, voter kafka.NodeID) {
 	t.Helper()
 	until(t, "the restored controller waits for one voter", func() bool { return slices.Equal(n.host.AwaitedVoters(), []kafka.NodeID{voter}) })
@@ -93,12 +93,12 @@ func TestRestoredVoterCannotLoseCommits(t *testing.T) {
 			_, claim := c.lead()
 			c.caughtUp(claim.End)
 			if !bytes.HasPrefix(c.nodes[0].log(), committed) {
-				t.Fatal("committed entries are lost")
+				t.Fatal("committed entries were lost")
 			}
 
 			// After catching up, the restored controller completes a majority again.
 			until(t, "no vote is restricted", func() bool {
-				return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return n.host.fit.gate.Load() != nil })
+				return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return n.host.elig.gate.Load() != nil })
 			})
 			c.stop()
 			c.nodes[0].mustStart()
@@ -118,7 +118,7 @@ func TestCopyOverExistingFileIsDetected(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n.stop(); h.isCopy() {
-		t.Fatal("the original counts as a copy")
+		t.Fatal("the original was detected as a copy")
 	}
 	if err := os.WriteFile(h.inodeFile(), old, 0o600); err != nil {
 		t.Fatal(err)
@@ -148,7 +148,7 @@ func TestDivergedFollowerStops(t *testing.T) {
 	intact.mustStart()
 	until(t, "the intact controller detects the divergence", func() bool { return len(intact.host.Diverged()) > 0 })
 	if err := <-intact.host.Diverged(); !errors.Is(err, errDiverged) {
-		t.Errorf("the error is %v", err)
+		t.Errorf("got error %v, want errDiverged", err)
 	}
 	if !bytes.Equal(intact.log(), committed) {
 		t.Error("the intact controller has changed its log")
@@ -190,7 +190,7 @@ func TestContradiction(t *testing.T) {
 		check.contradiction(&raftpb.Message{Type: raftpb.RequestPreVote, From: 3, Term: term + 5})
 		why := check.contradiction(&raftpb.Message{Type: raftpb.Replicate, From: test.from, Term: test.term, Entries: []raftpb.Entry{test.entry}})
 		if (why != "") != test.want {
-			t.Errorf("%s: the contradiction is %q", test.name, why)
+			t.Errorf("%s: got contradiction %q", test.name, why)
 		}
 	}
 }
@@ -243,12 +243,12 @@ func TestVoteGate(t *testing.T) {
 	} {
 		m := raftpb.Message{Type: step.kind, From: uint64(voters[step.from].ID()), LogTerm: step.end.term, LogIndex: step.end.index}
 		if got := gate.passes(&m); got != step.want {
-			t.Errorf("step %d: %v from node %d passes: %t", i, step.kind, step.from, got)
+			t.Errorf("step %d: %v from node %d: got passes = %t", i, step.kind, step.from, got)
 		}
 	}
 }
 
-// hostOf returns a host that knows nothing but its voters. It is the first of them.
+// hostOf returns a minimal host with the given voters. The host is the first voter.
 func hostOf(voters ...Replica) *Host {
 	h := &Host{self: voters[0]}
 	h.members.Store(&voters)

@@ -12,58 +12,53 @@ import (
 )
 
 const (
-	// redialAfter is the least time between two dials to a replica: dragonboat has
-	// something to say every few milliseconds.
+	// redialAfter is the minimum interval between dials to a replica. Dragonboat sends a message every few milliseconds.
 	redialAfter = 50 * time.Millisecond
-	// maxRedialAfter bounds the doubling of redialAfter for a replica that answers and
-	// soon ends each connection: a dial costs both sides a handshake, and the other one
-	// a line in its log. Elections do not wait for that: a replica that was restarted a few times,
-	// or behind a proxy, looks the same, and its vote may be the one that is lacking.
+	// maxRedialAfter caps the exponential backoff for a replica that accepts each connection and then closes it quickly. Each dial costs both sides a
+	// handshake, and the peer a log line. Election messages bypass the backoff: a replica that was restarted a few times or is behind a proxy looks the
+	// same, and its vote may be the deciding one.
 	maxRedialAfter = time.Second
 )
 
-// route is what dragonboat takes for its connection to a replica. It lasts while TCP
-// connections below it come and go, and loses what is sent while there is none, as
-// raft expects of a network.
+// route is what dragonboat sees as its connection to a replica. It outlives the underlying TCP connections, and drops messages while it is
+// disconnected, which Raft tolerates.
 //
-// Dragonboat itself would notice a connection that has ended by losing a message to it,
-// such as the only vote that a candidate lacks, and would then leave the replica alone
-// for up to a second. After a restart of one controller the others would be no majority
-// for so long, if the next one stopped.
+// Without route, dragonboat would detect a closed connection only by losing a message on it, possibly the one vote that a candidate needs, and would
+// then back off from the replica for up to a second. In a rolling restart, the quorum would have no majority for that long if the next controller
+// stopped right after the previous one returned.
 type route struct {
 	t   *transport
-	ctx context.Context // ends when dragonboat does: dials end with it
+	ctx context.Context // canceled when dragonboat stops, which aborts dials
 	to  Replica
 
-	line  *line         // nil while there is none
-	tried time.Time     // when the last dial was over
-	pause time.Duration // after it, if that is more than redialAfter
-	said  time.Time     // when the last failure was logged
+	peerConn   *peerConn     // nil while disconnected
+	tried      time.Time     // when the last dial finished
+	pause      time.Duration // backoff after that dial, if longer than redialAfter
+	lastLogged time.Time     // when the last failure was logged
 
-	committed uint64 // the highest commit that a message of raft's was to tell
+	committed uint64 // highest commit index in any outgoing Replicate message
 }
 
-// line is a TCP connection of a route.
-type line struct {
+// peerConn is one TCP connection of a route.
+type peerConn struct {
 	connection
 	began time.Time
-	ended chan struct{} // closed by its goroutine when the other side has ended it
-	// has is how far the other replica's log goes, as it has answered this one when it
-	// led: a raft index.
-	has atomic.Uint64
+	ended chan struct{} // closed by watch when the connection closes
+	// matchIndex is the last Raft index that the peer acknowledged while this replica was the leader.
+	matchIndex atomic.Uint64
 }
 
-// note takes what the other replica says about its log.
-func (l *line) note(messages []raftpb.Message) {
+// note updates matchIndex from the peer's replication responses.
+func (l *peerConn) note(messages []raftpb.Message) {
 	for i := range messages {
 		if m := &messages[i]; m.Type == raftpb.ReplicateResp && !m.Reject {
-			l.has.Store(m.LogIndex)
+			l.matchIndex.Store(m.LogIndex)
 		}
 	}
 }
 
-// up reports whether the other side has not ended the connection.
-func (l *line) up() bool {
+// up reports whether the connection is still open.
+func (l *peerConn) up() bool {
 	select {
 	case <-l.ended:
 		return false
@@ -72,31 +67,30 @@ func (l *line) up() bool {
 	}
 }
 
-// watch waits for the end of the connection: the other side never says anything on it.
-func (l *line) watch() {
+// watch blocks until the connection closes. The peer never sends data on it.
+func (l *peerConn) watch() {
 	defer close(l.ended)
 	_, _ = l.conn.Read(make([]byte, 1))
 }
 
-// SendMessageBatch writes the batch in one frame, without what this replica's disk does
-// not let it say, and what may wait for the next one. It gives no error: dragonboat would draw its
-// own conclusions.
+// SendMessageBatch writes the batch in one frame. It omits messages that this replica is not eligible to send and commit notifications that can wait.
+// It never returns an error, because dragonboat would react with its own backoff.
 func (r *route) SendMessageBatch(batch raftpb.MessageBatch) error {
 	now := time.Now()
-	gate := r.t.fit.gate.Load()
-	batch = filter(batch, func(m *raftpb.Message) bool { return r.t.fit.sends(m.Type, now) && gate.passes(m) && !r.mayWait(m) })
-	if len(batch.Requests) == 0 || !r.connected(now, slices.ContainsFunc(batch.Requests, elects)) {
+	gate := r.t.elig.gate.Load()
+	batch = filter(batch, func(m *raftpb.Message) bool { return r.t.elig.maySend(m.Type, now) && gate.passes(m) && !r.mayWait(m) })
+	if len(batch.Requests) == 0 || !r.connected(now, slices.ContainsFunc(batch.Requests, isElectionMessage)) {
 		return nil
 	}
 	r.t.guard.limitCommits(batch.Requests)
-	if err := r.line.send(&batch); err != nil {
-		r.hangUp()
+	if err := r.peerConn.send(&batch); err != nil {
+		r.disconnect()
 	}
 	return nil
 }
 
-// elects reports whether a message asks for a vote, or answers that.
-func elects(m raftpb.Message) bool {
+// isElectionMessage reports whether m is a vote or pre-vote request or response.
+func isElectionMessage(m raftpb.Message) bool {
 	switch m.Type {
 	case raftpb.RequestPreVote, raftpb.RequestPreVoteResp, raftpb.RequestVote, raftpb.RequestVoteResp:
 		return true
@@ -104,13 +98,13 @@ func elects(m raftpb.Message) bool {
 	return false
 }
 
-// connected dials if there is no connection, unless it is too early for that.
+// connected reports whether the route has a connection. If it has none, connected dials unless the route is backing off.
 func (r *route) connected(now time.Time, election bool) bool {
-	if r.line != nil {
-		if r.line.up() {
+	if r.peerConn != nil {
+		if r.peerConn.up() {
 			return true
 		}
-		r.hangUp()
+		r.disconnect()
 	}
 	if since := now.Sub(r.tried); since < redialAfter || since < r.pause && !election {
 		return false
@@ -118,20 +112,20 @@ func (r *route) connected(now time.Time, election bool) bool {
 	conn, err := r.t.dial(r.ctx, r.to, purposeMessages)
 	r.tried, r.pause = time.Now(), pauseAfter(r.pause, err)
 	if errors.Is(err, errRemoved) {
-		r.t.expelled()
+		r.t.onRemoved()
 	}
 	if err != nil {
-		r.complain(err)
+		r.logDialError(err)
 		return false
 	}
-	_ = conn.SetReadDeadline(time.Time{}) // an error is the connection's end, which watch sees
-	r.line = &line{connection: connection{conn: conn, stall: r.t.net.stall}, began: time.Now(), ended: make(chan struct{})}
-	go r.line.watch()
-	r.t.lines.Store(r.to.ID(), r.line)
+	_ = conn.SetReadDeadline(time.Time{}) // an error means that the connection is closed, which watch detects
+	r.peerConn = &peerConn{connection: connection{conn: conn, stall: r.t.net.stall}, began: time.Now(), ended: make(chan struct{})}
+	go r.peerConn.watch()
+	r.t.peerConns.Store(r.to.ID(), r.peerConn)
 	return true
 }
 
-// pauseAfter is the pause after a dial, given the one before it.
+// pauseAfter returns the backoff after a dial, given the previous backoff.
 func pauseAfter(before time.Duration, err error) time.Duration {
 	if unreachable(err) {
 		return 0
@@ -139,34 +133,34 @@ func pauseAfter(before time.Duration, err error) time.Duration {
 	return max(redialAfter, min(2*before, maxRedialAfter))
 }
 
-// complain logs why a replica is not reached, once in quietFor.
-func (r *route) complain(err error) {
-	if !errors.Is(err, errStarting) && r.ctx.Err() == nil && time.Since(r.said) > quietFor {
-		r.said = time.Now()
-		r.t.net.logger.Warn("raft: a controller cannot be reached", "controller", int32(r.to.NodeID), "error", err)
+// logDialError logs why a replica is unreachable, at most once per logSuppressInterval.
+func (r *route) logDialError(err error) {
+	if !errors.Is(err, errStarting) && r.ctx.Err() == nil && time.Since(r.lastLogged) > logSuppressInterval {
+		r.lastLogged = time.Now()
+		r.t.net.logger.Warn("raft: controller is unreachable", "controller", int32(r.to.NodeID), "error", err)
 	}
 }
 
-// hangUp ends the connection.
-func (r *route) hangUp() {
-	r.t.lines.Delete(r.to.ID())
-	r.line.conn.Close()
-	<-r.line.ended
-	if time.Since(r.line.began) > maxRedialAfter {
+// disconnect closes the connection.
+func (r *route) disconnect() {
+	r.t.peerConns.Delete(r.to.ID())
+	r.peerConn.conn.Close()
+	<-r.peerConn.ended
+	if time.Since(r.peerConn.began) > maxRedialAfter {
 		r.pause = 0
 	}
-	r.line = nil
+	r.peerConn = nil
 }
 
-// unreachable reports whether nobody listens, or somebody who will hear raft in a moment.
+// unreachable reports whether err means that the peer is not listening or is still starting.
 func unreachable(err error) bool {
 	var op *net.OpError
 	return errors.Is(err, errStarting) || errors.As(err, &op) && op.Op == "dial"
 }
 
-// Close ends the route.
+// Close closes the route.
 func (r *route) Close() {
-	if r.line != nil {
-		r.hangUp()
+	if r.peerConn != nil {
+		r.disconnect()
 	}
 }

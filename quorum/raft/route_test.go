@@ -11,12 +11,12 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// arrived is a receiver that passes on what arrives.
-type arrived chan uint64
+// termReceiver is a receiver that forwards the term of each message.
+type termReceiver chan uint64
 
-func (arrived) limit(purpose) int { return maxMessageFrame }
+func (termReceiver) limit(purpose) int { return maxMessageFrame }
 
-func (h arrived) receive(_ ReplicaID, _ purpose, frame []byte) error {
+func (h termReceiver) receive(_ ReplicaID, _ purpose, frame []byte) error {
 	var batch raftpb.MessageBatch
 	if err := batch.Unmarshal(frame); err != nil {
 		return err
@@ -27,23 +27,23 @@ func (h arrived) receive(_ ReplicaID, _ purpose, frame []byte) error {
 	return nil
 }
 
-// What dragonboat says to a controller that was restarted arrives, from the first message
-// on; what it says while that one cannot hear it is lost without an error.
+// Messages to a restarted controller are delivered, starting with the first one. Messages sent while the controller cannot receive them are dropped
+// without an error.
 func TestARouteOutlivesItsConnections(t *testing.T) {
-	for name, config := range map[string]*tls.Config{"plain": nil, "TLS": newAuthority(t).config(t)} {
+	for name, config := range map[string]*tls.Config{"plain": nil, "TLS": newTestCA(t).config(t)} {
 		t.Run(name, func(t *testing.T) { routeOutlivesItsConnections(t, config) })
 	}
 }
 
-// routeTo begins a route from one controller to another, which passes on what it hears.
-func routeTo(t *testing.T, config *tls.Config, stall time.Duration) (r *route, other *network, heard arrived) {
+// routeTo creates a route between two controllers. The target forwards the messages that it receives.
+func routeTo(t *testing.T, config *tls.Config, stall time.Duration) (r *route, other *network, received termReceiver) {
 	t.Helper()
 	c := newCluster(t, 2)
 	from, to := c.nodes[0].cfg, c.nodes[1].cfg
-	heard = make(arrived, 1)
-	var open receiver = heard
+	received = make(termReceiver, 1)
+	var open receiver = received
 	other = &network{cluster: testClusterID, self: to.replica(), id: to.replica().ID(), tls: config, logger: testLogger(t),
-		patience: helloTimeout, stall: writeTimeout}
+		handshakeTimeout: helloTimeout, stall: writeTimeout}
 	other.raft.Store(&open)
 	if err := other.listen("127.0.0.1:0"); err != nil {
 		t.Fatal(err)
@@ -52,17 +52,17 @@ func routeTo(t *testing.T, config *tls.Config, stall time.Duration) (r *route, o
 	own := &network{cluster: testClusterID, self: from.replica(), id: from.replica().ID(), tls: config, stall: stall, logger: testLogger(t),
 		resolve: func(kafka.NodeID) (string, bool) { return other.listener.Addr().String(), true }}
 	own.raft.Store(&open)
-	conn, err := (&transport{net: own, fit: &fitness{}, guard: hostOf(own.self, to.replica())}).GetConnection(t.Context(), to.replica().address())
+	conn, err := (&transport{net: own, elig: &eligibility{}, guard: hostOf(own.self, to.replica())}).GetConnection(t.Context(), to.replica().address())
 	if err != nil {
 		t.Fatal(err)
 	}
 	r = conn.(*route)
 	t.Cleanup(r.Close)
-	return r, other, heard
+	return r, other, received
 }
 
-// say sends one message, as if the last dial were long ago.
-func (r *route) say(t *testing.T, term uint64) {
+// sendVote sends one vote request, ignoring any redial backoff.
+func (r *route) sendVote(t *testing.T, term uint64) {
 	t.Helper()
 	r.tried = time.Time{}
 	if err := r.SendMessageBatch(raftpb.MessageBatch{Requests: []raftpb.Message{{Type: raftpb.RequestVote, Term: term}}}); err != nil {
@@ -70,9 +70,9 @@ func (r *route) say(t *testing.T, term uint64) {
 	}
 }
 
-// A controller whose connections have ended soon, one after the other, hears of an election all the same.
+// Election messages bypass the backoff for a controller that repeatedly closed its connections.
 func TestAnElectionDoesNotWaitForTheNextDial(t *testing.T) {
-	r, _, heard := routeTo(t, nil, writeTimeout)
+	r, _, received := routeTo(t, nil, writeTimeout)
 	r.tried, r.pause = time.Now().Add(-redialAfter), time.Hour
 	for term, kind := range []raftpb.MessageType{raftpb.Heartbeat, raftpb.RequestPreVote} {
 		if err := r.SendMessageBatch(raftpb.MessageBatch{Requests: []raftpb.Message{{Type: kind, Term: uint64(term)}}}); err != nil {
@@ -80,14 +80,14 @@ func TestAnElectionDoesNotWaitForTheNextDial(t *testing.T) {
 		}
 	}
 	if r.pause == time.Hour {
-		t.Fatal("a request for a vote waits for the end of the pause")
+		t.Fatal("a vote request waited for the backoff")
 	}
-	if r.line != nil && <-heard == 0 { // a dial may fail where the machine is too busy for it
-		t.Error("a heartbeat does not wait for the end of the pause")
+	if r.peerConn != nil && <-received == 0 { // the dial may fail on a busy machine
+		t.Error("a heartbeat bypassed the backoff")
 	}
 }
 
-func TestDialsArePutOffWhileAReplicaEndsEachConnection(t *testing.T) {
+func TestRedialBackoff(t *testing.T) {
 	const ms = time.Millisecond
 	var pause time.Duration
 	for i, step := range []struct {
@@ -98,20 +98,20 @@ func TestDialsArePutOffWhileAReplicaEndsEachConnection(t *testing.T) {
 		{&net.OpError{Op: "dial"}, 0}, {errStarting, 0}, {nil, 50 * ms}, {nil, 100 * ms},
 	} {
 		if pause = pauseAfter(pause, step.err); pause != step.want {
-			t.Errorf("dial %d (%v) is followed by a pause of %v, want %v", i, step.err, pause, step.want)
+			t.Errorf("dial %d (%v): got backoff %v, want %v", i, step.err, pause, step.want)
 		}
 	}
 }
 
 func routeOutlivesItsConnections(t *testing.T, config *tls.Config) {
-	r, other, heard := routeTo(t, config, writeTimeout)
-	var open receiver = heard
+	r, other, received := routeTo(t, config, writeTimeout)
+	var open receiver = received
 	for term := uint64(1); term <= 3; term++ {
-		for r.line == nil { // a dial may fail where the machine is too busy for it
-			r.say(t, term)
+		for r.peerConn == nil { // the dial may fail on a busy machine
+			r.sendVote(t, term)
 		}
-		if got := <-heard; got != term {
-			t.Errorf("message %d arrives instead of %d", got, term)
+		if got := <-received; got != term {
+			t.Errorf("got message %d, want %d", got, term)
 		}
 		other.raft.Store(nil)
 		other.mu.Lock()
@@ -119,14 +119,14 @@ func routeOutlivesItsConnections(t *testing.T, config *tls.Config) {
 			accepted.Close()
 		}
 		other.mu.Unlock()
-		<-r.line.ended
-		r.say(t, 0)
-		if r.line != nil {
-			t.Error("there is a connection to a controller that is still starting")
+		<-r.peerConn.ended
+		r.sendVote(t, 0)
+		if r.peerConn != nil {
+			t.Error("connected to a controller that is still starting")
 		}
 		other.raft.Store(&open)
 	}
 	if !unreachable(&net.OpError{Op: "dial"}) || unreachable(&net.OpError{Op: "read"}) {
-		t.Error("a dead port is a refusal, or the other way round")
+		t.Error("unreachable misclassified a dial or read error")
 	}
 }

@@ -16,32 +16,27 @@ import (
 	"kvorum/quorum/raft/rules"
 )
 
-// Stopped is the metadata log of a controller that does not run. The store in its
-// directory is behind: what was applied last is only in raft's log until a stop in
-// order, and the next start applies it again. Stopped has done that in memory.
+// Stopped is the metadata log of a controller that is not running. After an unclean shutdown the store on disk is stale: the last applied commands
+// exist only in the Raft log, and the next startup applies them again. Stopped performs that replay in memory.
 type Stopped struct {
-	// Store holds everything that this controller knows to be committed. It is only
-	// read, and Stopped closes it.
+	// Store contains everything that this controller knows to be committed. It is read-only, and Close closes it.
 	Store *metadatalog.Store
-	// Doubt says why changes that were acknowledged may be missing; nil if none can
-	// be. It wraps ErrPending where raft's log has changes of which this controller
-	// does not know whether a majority has them.
+	// Doubt explains why acknowledged changes may be missing, or is nil if none can be. It wraps ErrPending if the Raft log contains changes that this
+	// controller does not know to be committed.
 	Doubt error
-	// Epoch is the highest in which this controller may have led or voted.
+	// Epoch is the highest epoch in which this controller may have been the leader or voted.
 	Epoch kafka.LeaderEpoch
 
-	// disk is the store as it is on disk where Store is over it: its lock keeps a
-	// controller from changing the files. Else it is nil.
+	// disk is the on-disk store if Store is an overlay on top of it, and nil otherwise. Its lock prevents a controller from modifying the files.
 	disk *metadatalog.Store
 }
 
-// ErrPending is in the chain of Stopped.Doubt; see there.
+// ErrPending may be wrapped by Stopped.Doubt.
 var ErrPending = errors.New("the raft log ends with changes that this controller does not know to be committed")
 
-// OpenStopped opens the metadata log's directory of a controller that does not run,
-// and changes nothing in it. With pending it takes along the changes at the end of
-// raft's log that are not known to be committed: that is what the quorum would do
-// if this controller led next, and so it is right for the one with the longest log.
+// OpenStopped opens the metadata log directory of a controller that is not running, without modifying it. If pending is true, it also applies the
+// entries at the end of the Raft log that are not known to be committed. The quorum would commit them if this controller became the next leader, so
+// this is correct for the controller with the longest log.
 func OpenStopped(dir string, pending bool) (*Stopped, error) {
 	store, err := metadatalog.Open(filepath.Join(dir, nodedir.StoreDir), metadatalog.Options{ReadOnly: true})
 	if err != nil {
@@ -54,14 +49,13 @@ func OpenStopped(dir string, pending bool) (*Stopped, error) {
 	return s, nil
 }
 
-// Close ends what OpenStopped began.
+// Close releases the resources held by s.
 func (s *Stopped) Close() error { return errors.Join(s.Store.Close(), s.disk.Close()) }
 
-// errNoCopy is why the store of a new controller in an old quorum may hold nothing, or
-// not what raft's log goes on from.
-var errNoCopy = errors.New("this controller has not got its copy of the others' metadata yet")
+// errNoCopy explains why the store of a controller that joined an existing quorum may be empty or may not connect to its Raft log.
+var errNoCopy = errors.New("this controller has not received a metadata snapshot from the quorum yet")
 
-// catchUp applies what raft's log has and the store lacks.
+// catchUp applies the Raft log entries that the store lacks.
 func (s *Stopped) catchUp(dir string, pending bool) error {
 	file, path, err := loadMembership(dir)
 	switch {
@@ -72,7 +66,7 @@ func (s *Stopped) catchUp(dir string, pending bool) error {
 	case file != nil && file.Join && !file.Started:
 		return errNoCopy
 	case file == nil || !file.Started:
-		return nil // there is nothing yet but what the directory began with
+		return nil // the directory has only its initial contents
 	}
 	if err := file.check(path, file.ClusterID, Replica(file.Self)); err != nil {
 		return err
@@ -90,20 +84,18 @@ func (s *Stopped) catchUp(dir string, pending bool) error {
 	if applied < log.snapshot.OnDiskIndex || file.Join && applied == 0 && (file.OriginOffset > 0 || known == 0) {
 		return errNoCopy
 	}
-	// Up to a snapshot the store has all, and raft's log may still have entries there
-	// that others have replaced.
+	// The store has everything up to the snapshot. Below that index, the Raft log may still contain entries that the quorum has overwritten.
 	applied = max(applied, log.snapshot.Index)
 	if known > applied {
 		if err := s.apply(dir, file, log, applied, known); err != nil {
 			return err
 		}
 	}
-	return s.judge(file, log, max(known, applied))
+	return s.checkPending(file, log, max(known, applied))
 }
 
-// judge finds the epoch, and what raft's log may have beyond the index up to which all is
-// in Store.
-func (s *Stopped) judge(file *membership, log *stoppedLog, after uint64) error {
+// checkPending sets Epoch, and returns an error if the Raft log has changes after the given index, up to which Store is complete.
+func (s *Stopped) checkPending(file *membership, log *stoppedLog, after uint64) error {
 	state, err := storedState(s.Store, file.OriginBase)
 	if err != nil {
 		return err
@@ -116,7 +108,7 @@ func (s *Stopped) judge(file *membership, log *stoppedLog, after uint64) error {
 	return err
 }
 
-// apply applies the commands after one index, up to another, to the store, in memory.
+// apply applies the commands with indexes in (after, last] to an in-memory overlay of the store.
 func (s *Stopped) apply(dir string, file *membership, log *stoppedLog, after, last uint64) error {
 	store, err := metadatalog.Open(filepath.Join(dir, nodedir.StoreDir), metadatalog.Options{FS: vfs.Overlay(vfs.Default)})
 	if err != nil {
@@ -148,8 +140,7 @@ func applyLog(store *metadatalog.Store, dir string, file *membership, log *stopp
 	return nil
 }
 
-// changes counts the records in raft's log after an index that the log of the store
-// could still take, without those that say that nothing happened.
+// changes counts the records in the Raft log after the given index that could still be appended to the store, excluding no-op records.
 func (s *Stopped) changes(log *stoppedLog, after uint64) (n int, err error) {
 	for e, err := range log.entries(after+1, log.last) {
 		if err != nil {
@@ -161,7 +152,7 @@ func (s *Stopped) changes(log *stoppedLog, after uint64) (n int, err error) {
 		}
 		for v, err := range batch.All(c.Batches) {
 			if err != nil {
-				break // such a command is rejected
+				break // the state machine rejects such a command
 			}
 			if !v.Control() {
 				n += changesOf(v)

@@ -19,7 +19,7 @@ import (
 	"kvorum/quorum/raft/rules"
 )
 
-// killed is the directory of a running controller as a kill would leave it.
+// killed copies the directory of a running controller to simulate the state after a kill.
 func (n *testNode) killed(t *testing.T) string {
 	t.Helper()
 	for {
@@ -28,13 +28,13 @@ func (n *testNode) killed(t *testing.T) string {
 		if err == nil {
 			return dir
 		}
-		if !errors.Is(err, fs.ErrNotExist) { // the controller may remove a file meanwhile
+		if !errors.Is(err, fs.ErrNotExist) { // the controller may delete a file during the copy
 			t.Fatal(err)
 		}
 	}
 }
 
-// digest is of the names and contents of all files below dir.
+// digest hashes the names and contents of all files under dir.
 func digest(t *testing.T, dir string) (sum [sha256.Size]byte) {
 	t.Helper()
 	h := sha256.New()
@@ -54,9 +54,8 @@ func digest(t *testing.T, dir string) (sum [sha256.Size]byte) {
 	return sum
 }
 
-// TestStoppedHasWhatTheRaftLogHas: whoever reads the directory of a killed controller
-// finds all that was acknowledged, and changes nothing in it.
-func TestStoppedHasWhatTheRaftLogHas(t *testing.T) {
+// TestStoppedReplaysRaftLog checks that reading the directory of a killed controller returns all acknowledged changes and modifies nothing.
+func TestStoppedReplaysRaftLog(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		c := startCluster(t, size)
@@ -68,14 +67,14 @@ func TestStoppedHasWhatTheRaftLogHas(t *testing.T) {
 			var s *Stopped
 			var dir string
 			var before [sha256.Size]byte
-			for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+			for deadline := time.Now().Add(testTimeout); ; time.Sleep(10 * time.Millisecond) {
 				dir = n.killed(t)
 				before = digest(t, dir)
 				var err error
 				if s, err = OpenStopped(dir, false); err != nil {
 					t.Fatal(err)
 				}
-				// How far the log is committed is written a moment after it was acknowledged.
+				// The commit index is persisted shortly after the acknowledgment.
 				if s.Doubt == nil && s.Store.EndOffset() == claim.End || time.Now().After(deadline) {
 					break
 				}
@@ -89,35 +88,34 @@ func TestStoppedHasWhatTheRaftLogHas(t *testing.T) {
 					size, n.cfg.NodeID, len(got), s.Store.EndOffset(), s.Epoch, s.Doubt, len(want), claim.End, claim.Epoch)
 			}
 			if _, err := metadatalog.Open(filepath.Join(dir, nodedir.StoreDir), metadatalog.Options{}); !errors.Is(err, metadatalog.ErrLocked) {
-				t.Errorf("a controller could start while its directory is read: %v", err)
+				t.Errorf("the store is not locked while the directory is being read: %v", err)
 			}
 			if err := s.Close(); err != nil {
 				t.Error(err)
 			}
 			if digest(t, dir) != before {
-				t.Errorf("%d controllers: node %d: reading has changed the directory", size, n.cfg.NodeID)
+				t.Errorf("%d controllers: node %d: reading modified the directory", size, n.cfg.NodeID)
 			}
 		}
 		c.stop()
 	}
 }
 
-// TestStoppedNamesWhatMayNotBeCommitted: a change that a leader without a majority has
-// in its log is in doubt, and is taken along only where that is asked for.
-func TestStoppedNamesWhatMayNotBeCommitted(t *testing.T) {
+// TestStoppedReportsPendingChanges checks that a change in the log of a leader without a majority is reported as pending, and is applied only on
+// request.
+func TestStoppedReportsPendingChanges(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
-	for deadline := time.Now().Add(patience); !c.leavesDoubt(t); c.start() {
+	for deadline := time.Now().Add(testTimeout); !c.leavesDoubt(t); c.start() {
 		if time.Now().After(deadline) {
-			t.Fatal("a change that may not be committed is not named")
+			t.Fatal("a possibly uncommitted change was never reported")
 		}
 		c.stop()
 	}
 }
 
-// leavesDoubt lets a leader write while the others stop: soon after that it does not lead,
-// and takes nothing. It reports whether the last change is in doubt, and checks what is read
-// then. A busy machine may elect another leader just before, who commits or drops the change.
+// leavesDoubt makes the leader write while the other controllers stop, until it loses leadership. It reports whether the last change is pending, and
+// if so checks the result of reading it. On a busy machine, another leader may be elected first and commit or drop the change.
 func (c *testCluster) leavesDoubt(t *testing.T) bool {
 	t.Helper()
 	leader, claim := c.lead()
@@ -138,17 +136,17 @@ func (c *testCluster) leavesDoubt(t *testing.T) bool {
 	for deadline := time.Now().Add(5 * time.Second); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		dir := leader.killed(t)
 		if end, doubt := readStopped(t, dir, false); end != claim.End || !errors.Is(doubt, ErrPending) {
-			continue // how far the log is committed is written a moment later
+			continue // the commit index is persisted shortly afterward
 		}
 		if end, doubt := readStopped(t, dir, true); end != claim.End+1 || doubt != nil {
-			t.Errorf("with what is pending the log ends at %d (%v), want %d", end, doubt, claim.End+1)
+			t.Errorf("with pending changes, the log ends at %d (%v), want %d", end, doubt, claim.End+1)
 		}
 		return true
 	}
 	return false
 }
 
-// readStopped says where the log of a killed controller ends, and what is in doubt.
+// readStopped returns the log end offset of a killed controller, and its Doubt.
 func readStopped(t *testing.T, dir string, pending bool) (end kafka.Offset, doubt error) {
 	t.Helper()
 	s, err := OpenStopped(dir, pending)
@@ -162,7 +160,7 @@ func readStopped(t *testing.T, dir string, pending bool) (end kafka.Offset, doub
 	return end, doubt
 }
 
-// TestStoppedWithoutItsRaftLog: without it nobody knows what is missing.
+// TestStoppedWithoutItsRaftLog checks that Doubt is set if the Raft log is missing, because any change could be lost.
 func TestStoppedWithoutItsRaftLog(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)
@@ -182,9 +180,9 @@ func TestStoppedWithoutItsRaftLog(t *testing.T) {
 	}
 }
 
-// TestStoppedNeedsNoRoom: reading a killed controller leaves nothing behind when the
-// reader is killed itself (as by `| head`), and works where every disk is full.
-func TestStoppedNeedsNoRoom(t *testing.T) {
+// TestStoppedNeedsNoDiskSpace checks that reading a killed controller creates no temporary files. It therefore works on a full disk, and leaves
+// nothing behind if the reader is killed (for example by `| head`).
+func TestStoppedNeedsNoDiskSpace(t *testing.T) {
 	c := startCluster(t, 1)
 	leader, claim := c.lead()
 	_, claim = c.write(leader, claim, 50, 100)
@@ -200,10 +198,9 @@ func TestStoppedNeedsNoRoom(t *testing.T) {
 	}
 }
 
-// TestStoppedTakesNoReplacedEntries: a controller had changes in its raft log that never
-// were committed, got a copy of another's store that covers their place, and was killed
-// before it had taken the copy over. Its old entries are still on its disk.
-func TestStoppedTakesNoReplacedEntries(t *testing.T) {
+// TestStoppedIgnoresOverwrittenEntries simulates a controller that had uncommitted entries in its Raft log, received a snapshot that covers their
+// indexes, and was killed before restoring it. The stale entries are still on disk.
+func TestStoppedIgnoresOverwrittenEntries(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)
 	leader, claim := c.lead()
@@ -253,9 +250,8 @@ func TestStoppedTakesNoReplacedEntries(t *testing.T) {
 	}
 }
 
-// TestStoppedBeforeItsCopy: a controller that replaces another has nothing before it has
-// started, and that is not an empty log.
-func TestStoppedBeforeItsCopy(t *testing.T) {
+// TestStoppedBeforeFirstSnapshot checks that the directory of a replacement controller that has not started yet is not mistaken for an empty log.
+func TestStoppedBeforeFirstSnapshot(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	store, err := metadatalog.Open(filepath.Join(dir, nodedir.StoreDir), metadatalog.Options{})

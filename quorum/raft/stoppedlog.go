@@ -14,16 +14,15 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 )
 
-// stoppedLog reads the raft log of a replica that does not run. Dragonboat opens its
-// log for writing only, and so this reads its database: one key for each entry, one
-// each for raft's state, the last index and the last snapshot (dragonboat's internal/logdb/key.go;
-// its version is pinned in go.mod, and a test reads what a running replica wrote).
+// stoppedLog reads the Raft log of a replica that is not running. Dragonboat cannot open its log read-only, so stoppedLog reads the underlying
+// database. That has one key per entry, and one each for the Raft state, the last index and the last snapshot (dragonboat's internal/logdb/key.go).
+// The dragonboat version is pinned in go.mod, and a test reads what a running replica wrote.
 type stoppedLog struct {
 	db       *pebble.DB
 	replica  ReplicaID
-	state    raftpb.State    // with the commit index, as far as this replica knows
+	state    raftpb.State    // includes the commit index known to this replica
 	last     uint64          // index of the last entry
-	snapshot raftpb.Snapshot // the last one, of its own or from a leader; zero if there is none
+	snapshot raftpb.Snapshot // the latest snapshot, local or received; zero if there is none
 }
 
 // The first two bytes of dragonboat's keys.
@@ -34,7 +33,7 @@ const (
 	keySnapshot  = 0x0505
 )
 
-// key is a key of this replica; entries have their index in it.
+// key returns a database key for this replica. Entry keys include the index.
 func (l *stoppedLog) key(kind uint16, index ...uint64) []byte {
 	be := binary.BigEndian
 	k := be.AppendUint16(nil, kind)
@@ -46,17 +45,17 @@ func (l *stoppedLog) key(kind uint16, index ...uint64) []byte {
 	return k
 }
 
-// quiet is pebble's logger: what matters comes back as an error.
+// quiet is a Pebble logger that discards messages. Failures are returned as errors.
 type quiet struct{}
 
 func (quiet) Infof(string, ...any)           {}
 func (quiet) Fatalf(format string, a ...any) { panic(fmt.Errorf(format, a...)) }
 
-// openStoppedLog opens the raft log in dragonboat's directory.
+// openStoppedLog opens the Raft log in dragonboat's directory.
 func openStoppedLog(dir string, replica ReplicaID) (l *stoppedLog, err error) {
 	path, err := findLog(dir)
 	if err != nil {
-		return nil, fmt.Errorf("look for the raft log: %w", err)
+		return nil, fmt.Errorf("find the raft log: %w", err)
 	}
 	l = &stoppedLog{replica: replica}
 	defer func() {
@@ -74,7 +73,7 @@ func openStoppedLog(dir string, replica ReplicaID) (l *stoppedLog, err error) {
 	if err == nil {
 		err = l.get(l.key(keyLastIndex), func(b []byte) error {
 			if len(b) != 8 {
-				return fmt.Errorf("the last index has %d bytes", len(b))
+				return fmt.Errorf("invalid last index of %d bytes", len(b))
 			}
 			l.last = binary.BigEndian.Uint64(b)
 			return nil
@@ -86,7 +85,7 @@ func openStoppedLog(dir string, replica ReplicaID) (l *stoppedLog, err error) {
 	return l, err
 }
 
-// readSnapshot reads what raft's log has of the last snapshot; its key has an index.
+// readSnapshot reads the metadata of the latest snapshot. Snapshot keys include the index.
 func (l *stoppedLog) readSnapshot() error {
 	it := l.db.NewIter(&pebble.IterOptions{LowerBound: l.key(keySnapshot, 0), UpperBound: l.key(keySnapshot, math.MaxUint64)})
 	defer it.Close()
@@ -99,7 +98,7 @@ func (l *stoppedLog) readSnapshot() error {
 	return nil
 }
 
-// findLog finds the database of the raft log, below a host's name and a number.
+// findLog returns the path of the Raft log database, which is under a host name directory and a deployment directory.
 func findLog(dir string) (path string, err error) {
 	hosts, err := os.ReadDir(dir)
 	if err != nil {
@@ -122,7 +121,7 @@ func findLog(dir string) (path string, err error) {
 		}
 	}
 	if len(found) != 1 {
-		return "", fmt.Errorf("%s holds %d of them instead of one", dir, len(found))
+		return "", fmt.Errorf("%s contains %d raft logs instead of one", dir, len(found))
 	}
 	return found[0], nil
 }
@@ -142,8 +141,7 @@ func (l *stoppedLog) close() error {
 	return l.db.Close()
 }
 
-// entries yields the entries from one index to another, both included; those of
-// raft's own have no command. One that is missing is an error.
+// entries yields the entries with indexes in [from, to]. Raft's internal entries have no command. A missing entry is an error.
 func (l *stoppedLog) entries(from, to uint64) iter.Seq2[statemachine.Entry, error] {
 	return func(yield func(statemachine.Entry, error) bool) {
 		if from > to {
@@ -164,19 +162,19 @@ func (l *stoppedLog) entries(from, to uint64) iter.Seq2[statemachine.Entry, erro
 			next++
 		}
 		if err := it.Error(); err != nil || next <= to {
-			yield(statemachine.Entry{}, errors.Join(fmt.Errorf("the raft log has no whole entry %d, of %d to %d", next, from, to), err))
+			yield(statemachine.Entry{}, errors.Join(fmt.Errorf("raft log entry %d is missing or corrupt (reading entries %d to %d)", next, from, to), err))
 		}
 	}
 }
 
-// payload is the command in an entry. Dragonboat puts one byte before it, which is 0
-// as long as nothing is compressed; entries without it are raft's own.
+// payload returns the command in an entry. Dragonboat prefixes it with one byte, which is 0 if it is not compressed. Entries without that prefix are
+// internal to Raft.
 func payload(e raftpb.Entry) ([]byte, error) {
 	if e.Type != raftpb.EncodedEntry {
 		return nil, nil
 	}
 	if len(e.Cmd) == 0 || e.Cmd[0] != 0 {
-		return nil, fmt.Errorf("the raft log's entry %d is written in a way that this binary does not know", e.Index)
+		return nil, fmt.Errorf("raft log entry %d has an encoding that this binary does not support", e.Index)
 	}
 	return e.Cmd[1:], nil
 }

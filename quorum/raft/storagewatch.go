@@ -13,8 +13,8 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// Writes and fsyncs to an open file succeed after the file was deleted, so raft alone would keep voting and
-// acknowledging entries that no restart can find.
+// Writes and fsyncs to an open file still succeed after the file has been deleted. Without this check, Raft would keep voting and acknowledging
+// entries that would be gone after a restart.
 
 // storageCheckEvery is how often a replica checks that its files still exist. An entry that is acknowledged between a
 // deletion and the next check is no worse off than one that was acknowledged just before the deletion.
@@ -45,7 +45,7 @@ func (h *Host) pinStorage() (pinned []pinnedFile) {
 	return pinned
 }
 
-// gone reports whether the path no longer leads to the pinned file. Other errors prove nothing.
+// gone reports whether the path no longer refers to the pinned file. Other stat errors are inconclusive and are ignored.
 func (p pinnedFile) gone() bool {
 	now, err := os.Stat(p.file.Name())
 	return errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(now, p.info)
@@ -68,5 +68,5 @@ func (h *Host) watchStorage(ctx context.Context, pinned []pinnedFile) {
 	}
 }
 
-// StorageLost is closed when the replica's files were deleted or replaced. It takes no part in the quorum after that.
+// StorageLost returns a channel that is closed if the replica's files are deleted or replaced. The replica then stops participating in the quorum.
 func (h *Host) StorageLost() <-chan struct{} { return h.storageLost }

@@ -15,52 +15,49 @@ import (
 	"kvorum/metadatalog"
 )
 
-// A copy of a replica's state travels as
+// A snapshot of a replica's state is streamed in this format:
 //
 //	magic "KVSC" | version uint16
-//	name length uint8 | name | size int64 | bytes     the newest .checkpoint
+//	name length uint8 | name | size int64 | bytes     the latest .checkpoint
 //	export of the metadata store                      see metadata-store.md
 //
-// with a name of length 0, and nothing after it, where there is no checkpoint.
-// The newest one is enough: it ends at or after the log's start. Dragonboat
-// adds checksums of its own.
+// If there is no checkpoint, the name length is 0 and the name, size and bytes are omitted. The latest checkpoint is sufficient, because it ends at
+// or after the log start offset. Dragonboat adds its own checksums.
 const (
 	copyMagic   = "KVSC"
 	copyVersion = 1
 )
 
-// checkpointName is the name of a KRaft snapshot: its end offset and epoch.
+// checkpointName matches the file name of a KRaft snapshot, which consists of its end offset and epoch.
 var checkpointName = regexp.MustCompile(`^\d{20}-\d{10}\.checkpoint$`)
 
-// stateCopy is a consistent view of a store and the checkpoint that goes with
-// it.
+// stateCopy is a consistent view of a store together with the matching checkpoint.
 type stateCopy struct {
 	view       *metadatalog.View
-	checkpoint *os.File // nil when there is none
+	checkpoint *os.File // nil if there is none
 }
 
-// takeCopy opens what a copy is made of. The view comes first: a checkpoint
-// that is found after it covers at least what the view's log lacks.
+// takeCopy opens the view and the checkpoint for a copy. The view must be taken first, so that the checkpoint covers at least the records before the
+// view's log start offset.
 func takeCopy(store *metadatalog.Store, dir string) (*stateCopy, error) {
 	view, err := store.View()
 	if err != nil {
 		return nil, fmt.Errorf("take a view of the store: %w", err)
 	}
-	f, err := openNewestCheckpoint(dir)
+	f, err := openLatestCheckpoint(dir)
 	if err == nil && f == nil && view.LogStart() > 0 {
-		err = fmt.Errorf("the log starts at offset %d, but %s holds no checkpoint", view.LogStart(), dir)
+		err = fmt.Errorf("the log starts at offset %d, but %s contains no checkpoint", view.LogStart(), dir)
 	}
 	if err != nil {
 		view.Close()
-		return nil, fmt.Errorf("open the newest checkpoint: %w", err)
+		return nil, fmt.Errorf("open the latest checkpoint: %w", err)
 	}
 	return &stateCopy{view: view, checkpoint: f}, nil
 }
 
-// openNewestCheckpoint opens the checkpoint with the highest end; nil when there
-// is none. An older one may be deleted at any time, the newest only after there
-// is a newer one, so that a second look finds that.
-func openNewestCheckpoint(dir string) (*os.File, error) {
+// openLatestCheckpoint opens the checkpoint with the highest end offset, or returns nil if there is none. Older checkpoints may be deleted at any
+// time. The latest is deleted only after a newer one exists, so a retry finds the newer one.
+func openLatestCheckpoint(dir string) (*os.File, error) {
 	for attempt := 0; ; attempt++ {
 		entries, err := os.ReadDir(dir)
 		if err != nil {
@@ -75,7 +72,7 @@ func openNewestCheckpoint(dir string) (*os.File, error) {
 		if len(names) == 0 {
 			return nil, nil
 		}
-		f, err := os.Open(filepath.Join(dir, slices.Max(names))) // digits: by offset
+		f, err := os.Open(filepath.Join(dir, slices.Max(names))) // zero-padded names sort by offset
 		if err == nil || attempt == 2 {
 			return f, err
 		}
@@ -114,20 +111,18 @@ func (c *stateCopy) write(w io.Writer) error {
 	return c.view.Export(w)
 }
 
-// restoreCopy replaces the store by a copy. The checkpoint is put in its place
-// first, durably: it holds committed state, so that it does no harm beside an
-// older store, and a newer store may need it. Then the store changes in one
-// step. After a crash dragonboat does the whole again.
+// restoreCopy replaces the store with a copy. The checkpoint is installed and fsynced first. It contains committed state, so it is harmless alongside
+// the old store, and the new store may need it. The store is then replaced atomically. After a crash, dragonboat repeats the entire restore.
 func restoreCopy(store *metadatalog.Store, dir string, r io.Reader) error {
 	head := make([]byte, len(copyMagic)+2+1)
 	if _, err := io.ReadFull(r, head); err != nil {
-		return fmt.Errorf("read the copy of a replica: %w", err)
+		return fmt.Errorf("read the replica snapshot: %w", err)
 	}
 	if string(head[:4]) != copyMagic {
-		return errors.New("the copy of a replica begins with other bytes")
+		return errors.New("the replica snapshot has an invalid magic number")
 	}
 	if v := binary.BigEndian.Uint16(head[4:]); v != copyVersion {
-		return fmt.Errorf("the copy of a replica has version %d, this binary knows version %d: use the newer binary", v, copyVersion)
+		return fmt.Errorf("the replica snapshot has version %d, but this binary supports version %d; use the newer binary", v, copyVersion)
 	}
 	if n := int(head[6]); n > 0 {
 		if err := receiveCheckpoint(dir, n, r); err != nil {
@@ -147,7 +142,7 @@ func receiveCheckpoint(dir string, nameLength int, r io.Reader) error {
 	}
 	name, size := string(head[:nameLength]), int64(binary.BigEndian.Uint64(head[nameLength:]))
 	if !checkpointName.MatchString(name) || size < 0 {
-		return fmt.Errorf("it is named %q and has %d bytes", name, size)
+		return fmt.Errorf("invalid checkpoint name %q or size %d", name, size)
 	}
 	path := filepath.Join(dir, name)
 	f, err := os.Create(path + ".part")
@@ -171,13 +166,13 @@ func receiveCheckpoint(dir string, nameLength int, r io.Reader) error {
 	return syncDir(dir)
 }
 
-// stoppableWriter ends a stream when the replica closes.
+// stoppableWriter aborts a stream when the replica closes.
 type stoppableWriter struct {
 	w    io.Writer
 	stop <-chan struct{}
 }
 
-// Write writes unless the replica closes.
+// Write implements io.Writer. It fails once the replica is closing.
 func (s *stoppableWriter) Write(p []byte) (int, error) {
 	select {
 	case <-s.stop:
@@ -187,13 +182,13 @@ func (s *stoppableWriter) Write(p []byte) (int, error) {
 	}
 }
 
-// stoppableReader ends a restore when the replica closes.
+// stoppableReader aborts a restore when the replica closes.
 type stoppableReader struct {
 	r    io.Reader
 	stop <-chan struct{}
 }
 
-// Read reads unless the replica closes.
+// Read implements io.Reader. It fails once the replica is closing.
 func (s *stoppableReader) Read(p []byte) (int, error) {
 	select {
 	case <-s.stop:

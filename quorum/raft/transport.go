@@ -17,27 +17,27 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// transport gives dragonboat the network. Dragonboat creates it, through
-// transportFactory, and closes it; the network itself outlives it.
+// transport implements dragonboat's transport interface on top of network. Dragonboat creates it through transportFactory and closes it. The network
+// outlives it.
 type transport struct {
-	net      *network
-	fit      *fitness
-	pulse    *pulse
-	messages raftio.MessageHandler
-	chunks   raftio.ChunkHandler
+	net       *network
+	elig      *eligibility
+	tickState *tickState
+	messages  raftio.MessageHandler
+	chunks    raftio.ChunkHandler
 
-	lines sync.Map // ReplicaID → *line: the connections of routes
-	// heard says when the last frame of raft's came, in Unix nanoseconds.
-	heard atomic.Int64
-	// expelled is called when another controller says that the quorum has removed this one.
-	expelled func()
-	// called, of 1, gets what tells this replica to lead, besides raft.
-	called chan<- raftpb.MessageBatch
-	// guard is set before the first message enters or leaves.
+	peerConns sync.Map // ReplicaID → *peerConn; the routes' current connections
+	// lastContact is when the last Raft frame arrived, in Unix nanoseconds.
+	lastContact atomic.Int64
+	// onRemoved is called when another controller reports that this one has been removed from the quorum.
+	onRemoved func()
+	// timeoutNow, of capacity 1, receives a copy of each TimeoutNow message delivered to Raft.
+	timeoutNow chan<- raftpb.MessageBatch
+	// guard is set before the first message is sent or received.
 	guard commitGuard
 
-	// delivering is held for reading while dragonboat takes a frame: after Close
-	// it must get none, not even one that is under way.
+	// delivering is read-locked while a frame is delivered to dragonboat. No frame may be delivered after Close, including one that is already in
+	// progress.
 	delivering sync.RWMutex
 	closed     bool
 }
@@ -48,33 +48,32 @@ type commitGuard interface {
 	limitCommits(outgoing []raftpb.Message)
 }
 
-// transportFactory is dragonboat's way to get a transport of our own.
+// transportFactory supplies the custom transport to dragonboat.
 type transportFactory struct {
-	net      *network
-	fit      *fitness
-	pulse    *pulse
-	expelled func()
-	called   chan<- raftpb.MessageBatch
-	created  *transport
+	net        *network
+	elig       *eligibility
+	tickState  *tickState
+	onRemoved  func()
+	timeoutNow chan<- raftpb.MessageBatch
+	created    *transport
 }
 
 // Create is called once, by NewNodeHost.
 func (f *transportFactory) Create(_ config.NodeHostConfig, messages raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
-	f.created = &transport{net: f.net, fit: f.fit, pulse: f.pulse, messages: messages, chunks: chunks, expelled: f.expelled, called: f.called}
+	f.created = &transport{net: f.net, elig: f.elig, tickState: f.tickState, messages: messages, chunks: chunks, onRemoved: f.onRemoved, timeoutNow: f.timeoutNow}
 	return f.created
 }
 
-// Validate reports whether an address is one of ours.
+// Validate reports whether address is a valid replica address.
 func (f *transportFactory) Validate(address string) bool {
 	_, err := parseAddress(address)
 	return err == nil
 }
 
-// Name is the transport's name in dragonboat's log.
+// Name returns the transport's name for dragonboat's log.
 func (t *transport) Name() string { return "kvorum" }
 
-// Start does nothing: the network listens already, and opens for raft when the
-// host says so.
+// Start does nothing. The network is already listening, and the host enables Raft traffic by calling open.
 func (t *transport) Start() error { return nil }
 
 // Close stops deliveries to dragonboat.
@@ -86,15 +85,14 @@ func (t *transport) Close() error {
 	return nil
 }
 
-// open lets raft messages in and out.
+// open enables sending and receiving Raft messages.
 func (t *transport) open(guard commitGuard) {
 	t.guard = guard
 	var r receiver = t
 	t.net.raft.Store(&r)
 }
 
-// GetConnection returns the way to a replica for raft messages. Dragonboat closes it
-// when it has not used it for a minute.
+// GetConnection returns the route for Raft messages to a replica. Dragonboat closes it after a minute of inactivity.
 func (t *transport) GetConnection(ctx context.Context, address string) (raftio.IConnection, error) {
 	to, err := parseAddress(address)
 	if err != nil {
@@ -103,7 +101,7 @@ func (t *transport) GetConnection(ctx context.Context, address string) (raftio.I
 	return &route{t: t, ctx: ctx, to: to}, nil
 }
 
-// GetSnapshotConnection connects to a replica for the chunks of a snapshot.
+// GetSnapshotConnection connects to a replica to send snapshot chunks.
 func (t *transport) GetSnapshotConnection(ctx context.Context, address string) (raftio.ISnapshotConnection, error) {
 	to, err := parseAddress(address)
 	if err != nil {
@@ -123,14 +121,14 @@ func (t *transport) dial(ctx context.Context, to Replica, p purpose) (net.Conn, 
 	return t.net.dial(ctx, to.NodeID, to.ID(), p)
 }
 
-// line is the connection of a route to a replica, nil if there is none.
-func (t *transport) line(to ReplicaID) *line {
-	l, _ := t.lines.Load(to)
-	found, _ := l.(*line)
+// peerConn returns the current connection to a replica, or nil if there is none.
+func (t *transport) peerConn(to ReplicaID) *peerConn {
+	l, _ := t.peerConns.Load(to)
+	found, _ := l.(*peerConn)
 	return found
 }
 
-// limit is the largest frame that a purpose may have.
+// limit returns the maximum frame size for a purpose.
 func (t *transport) limit(p purpose) int {
 	if p == purposeChunks {
 		return maxChunkFrame
@@ -138,29 +136,28 @@ func (t *transport) limit(p purpose) int {
 	return maxMessageFrame
 }
 
-// receive hands one frame to dragonboat. Dragonboat trusts what it is given, so
-// that everything that can be checked is checked here.
+// receive delivers one frame to dragonboat. Dragonboat trusts its input, so all possible validation happens here.
 func (t *transport) receive(sender ReplicaID, p purpose, frame []byte) error {
 	t.delivering.RLock()
 	defer t.delivering.RUnlock()
 	if t.closed {
 		return net.ErrClosed
 	}
-	if t.net.expelled != nil && t.net.expelled(sender) {
-		return errRemoved // it dials again, and is told: it may have the entry that removes it, and not know that it is committed
+	if t.net.isRemoved != nil && t.net.isRemoved(sender) {
+		return errRemoved // the sender redials and learns of its removal, which it may not know is committed
 	}
-	if t.fit.lost.Load() {
+	if t.elig.lost.Load() {
 		return nil
 	}
 	now := time.Now()
-	t.heard.Store(now.UnixNano())
+	t.lastContact.Store(now.UnixNano())
 	if p == purposeChunks {
 		c, err := decodeChunk(frame, sender, t.net.id)
 		if err != nil {
 			return err
 		}
 		if !t.chunks(c) {
-			return errors.New("dragonboat refuses the chunk")
+			return errors.New("dragonboat rejected the snapshot chunk")
 		}
 		return nil
 	}
@@ -171,32 +168,31 @@ func (t *transport) receive(sender ReplicaID, p purpose, frame []byte) error {
 	if !t.guard.checkDivergence(batch.Requests) {
 		return nil
 	}
-	if l := t.line(sender); l != nil {
+	if l := t.peerConn(sender); l != nil {
 		l.note(batch.Requests)
 	}
-	t.pulse.hear(sender, batch.Requests, now)
-	gate := t.fit.gate.Load()
-	t.hand(filter(batch, func(m *raftpb.Message) bool { return t.fit.takes(m.Type) && gate.passes(m) }))
+	t.tickState.recordMessages(sender, batch.Requests, now)
+	gate := t.elig.gate.Load()
+	t.dispatch(filter(batch, func(m *raftpb.Message) bool { return t.elig.mayReceive(m.Type) && gate.passes(m) }))
 	return nil
 }
 
-// hand gives messages to raft, and keeps the one that it may pass over.
-func (t *transport) hand(batch raftpb.MessageBatch) {
+// dispatch delivers messages to Raft. It also queues any TimeoutNow for redelivery, because Raft may ignore it.
+func (t *transport) dispatch(batch raftpb.MessageBatch) {
 	if i := slices.IndexFunc(batch.Requests, func(m raftpb.Message) bool { return m.Type == raftpb.TimeoutNow }); i >= 0 {
 		call := batch
 		call.Requests = slices.Clone(batch.Requests[i : i+1])
 		select {
-		case t.called <- call:
-		default: // the one before is repeated still
+		case t.timeoutNow <- call:
+		default: // the previous TimeoutNow is still queued for redelivery
 		}
 	}
 	t.messages(batch)
 }
 
-var errNotRaft = errors.New("not a message of raft")
+var errNotRaft = errors.New("invalid raft message")
 
-// decodeMessages reads a batch of raft messages from sender to self. The result
-// shares no memory with b.
+// decodeMessages decodes and validates a batch of Raft messages from sender to self. The result does not share memory with b.
 func decodeMessages(b []byte, sender, self ReplicaID) (batch raftpb.MessageBatch, err error) {
 	defer recoverDecode(&err)
 	if err := batch.Unmarshal(b); err != nil {
@@ -207,20 +203,20 @@ func decodeMessages(b []byte, sender, self ReplicaID) (batch raftpb.MessageBatch
 		switch {
 		case m.ShardID != ShardID || m.From != uint64(sender) || m.To != uint64(self):
 			return batch, fmt.Errorf("%w: %v from replica %016x to %016x of shard %d", errNotRaft, m.Type, m.From, m.To, m.ShardID)
-		case !travels[m.Type]:
-			return batch, fmt.Errorf("%w: %v never travels", errNotRaft, m.Type)
+		case !wireMessageTypes[m.Type]:
+			return batch, fmt.Errorf("%w: type %v is not allowed between replicas", errNotRaft, m.Type)
 		}
 	}
-	// Dragonboat remembers the source as the sender's address.
+	// Dragonboat stores the source as the sender's address.
 	if r, err := parseAddress(batch.SourceAddress); err != nil || r.ID() != sender {
 		return batch, fmt.Errorf("%w: source %q is not replica %016x", errNotRaft, batch.SourceAddress, uint64(sender))
 	}
 	return batch, nil
 }
 
-// travels are the messages that one replica sends to another; the others are
-// only for use inside of one, and InstallSnapshot comes as chunks.
-var travels = map[raftpb.MessageType]bool{
+// wireMessageTypes is the set of message types that replicas send to each other. All other types are local to a replica, except for InstallSnapshot,
+// which arrives as chunks.
+var wireMessageTypes = map[raftpb.MessageType]bool{
 	raftpb.Ping: true, raftpb.Pong: true, raftpb.NoOP: true, raftpb.Propose: true,
 	raftpb.Replicate: true, raftpb.ReplicateResp: true,
 	raftpb.RequestVote: true, raftpb.RequestVoteResp: true,
@@ -231,8 +227,7 @@ var travels = map[raftpb.MessageType]bool{
 	raftpb.TimeoutNow: true, raftpb.RateLimit: true,
 }
 
-// decodeChunk reads one chunk of a snapshot from sender for self. The result
-// shares no memory with b.
+// decodeChunk decodes and validates one snapshot chunk from sender to self. The result does not share memory with b.
 func decodeChunk(b []byte, sender, self ReplicaID) (c raftpb.Chunk, err error) {
 	defer recoverDecode(&err)
 	if err := c.Unmarshal(b); err != nil {
@@ -244,25 +239,24 @@ func decodeChunk(b []byte, sender, self ReplicaID) (c raftpb.Chunk, err error) {
 	return c, nil
 }
 
-// recoverDecode turns a panic of dragonboat's decoders, which index without
-// asking in places, into an error.
+// recoverDecode converts a panic in dragonboat's decoders, which lack some bounds checks, to an error.
 func recoverDecode(err *error) {
 	if r := recover(); r != nil {
 		*err = fmt.Errorf("%w: %v", errNotRaft, r)
 	}
 }
 
-// connection is an outgoing one; one goroutine of dragonboat uses it.
+// connection is an outgoing connection. It is used by a single dragonboat goroutine.
 type connection struct {
 	conn  net.Conn
 	stall time.Duration
 	buf   []byte
 }
 
-// Close ends the connection.
+// Close closes the connection.
 func (c *connection) Close() { c.conn.Close() }
 
-// marshaler is what dragonboat's messages have in common.
+// marshaler is the encoding interface shared by dragonboat's message types.
 type marshaler interface {
 	SizeUpperLimit() int
 	MarshalTo([]byte) (int, error)
@@ -271,10 +265,10 @@ type marshaler interface {
 // SendChunk writes the chunk in one frame.
 func (c *connection) SendChunk(chunk raftpb.Chunk) error { return c.send(&chunkSize{chunk}) }
 
-// chunkSize gives a chunk the name of the method that batches have.
+// chunkSize adapts a chunk to the marshaler interface.
 type chunkSize struct{ raftpb.Chunk }
 
-// SizeUpperLimit is the chunk's encoded size.
+// SizeUpperLimit returns the chunk's encoded size.
 func (c *chunkSize) SizeUpperLimit() int { return c.Size() }
 
 func (c *connection) send(m marshaler) error {
@@ -293,8 +287,7 @@ func (c *connection) send(m marshaler) error {
 	return writeFrame(c.conn, frame[:frameHeader+n], c.stall)
 }
 
-// closedByPeer reports whether a connection ended between frames, as all do
-// when a controller stops.
+// closedByPeer reports whether a connection was closed between frames, as happens whenever a controller stops.
 func closedByPeer(err error) bool {
 	return err == io.EOF || errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET)
 }

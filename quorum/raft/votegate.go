@@ -9,10 +9,10 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// lastEntry is the last entry of a raft log.
+// lastEntry identifies the last entry of a Raft log.
 type lastEntry struct{ term, index uint64 }
 
-// before reports whether a log that ends at e is less up to date than one that ends at other, by raft's rule.
+// before reports whether a log that ends at e is less up to date than one that ends at other, as Raft defines it.
 func (e lastEntry) before(other lastEntry) bool {
 	return cmp.Or(cmp.Compare(e.term, other.term), cmp.Compare(e.index, other.index)) < 0
 }
@@ -49,7 +49,7 @@ func (g *voteGate) passes(m *raftpb.Message) bool {
 		// This replica's own pre-votes always leave, because other restored replicas wait for its log end.
 		return !incoming && m.Type == raftpb.RequestPreVote || g.isBest(from)
 	case raftpb.RequestPreVoteResp:
-		// A replica that wins a pre-vote raises its term, which would later depose the leader for nothing.
+		// A replica that wins a pre-vote increments its term, which would later force the leader to step down needlessly.
 		return !incoming || g.isBest(g.self)
 	case raftpb.TimeoutNow:
 		return !incoming

@@ -35,7 +35,7 @@ func TestRequests(t *testing.T) {
 		name     string
 		q        *Quorum
 		remove   bool
-		who      Controller
+		target   Controller
 		want     errors.Code
 		wantText string
 	}{
@@ -65,7 +65,7 @@ func TestRequests(t *testing.T) {
 		if test.remove {
 			check = test.q.MayRemove
 		}
-		err, code, text := check(test.who), errors.None, ""
+		err, code, text := check(test.target), errors.None, ""
 		if err != nil {
 			code, text = err.Code, err.Message
 		}

@@ -64,7 +64,7 @@ func (s State) Encode(dst []byte) []byte {
 // DecodeState decodes a stored state. It rejects a newer format or level, because this binary does not implement the rules that produced it.
 func DecodeState(b []byte) (s State, err error) {
 	if len(b) > 0 && b[0] > stateVersion {
-		return s, fmt.Errorf("raft: the store has state format %d, but this binary supports formats up to %d; use a newer binary",
+		return s, fmt.Errorf("raft: the store has state format %d, but this binary supports formats up to %d; use the newer binary",
 			b[0], stateVersion)
 	}
 	if len(b) != stateSize || b[0] != stateVersion {
@@ -82,6 +82,6 @@ func DecodeState(b []byte) (s State, err error) {
 }
 
 func levelTooNew(level uint32) error {
-	return fmt.Errorf("raft: the quorum runs at level %d, but this binary supports levels up to %d; use a newer binary on this controller",
+	return fmt.Errorf("raft: the quorum runs at level %d, but this binary supports levels up to %d; use the newer binary on this controller",
 		level, Level)
 }

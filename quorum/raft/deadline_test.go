@@ -7,11 +7,10 @@ import (
 	"kvorum/internal/slowlink"
 )
 
-// A controller that is far behind catches up over a link on which one frame takes many
-// times as long as a peer may take no bytes.
+// A controller that is far behind catches up over a link so slow that one frame takes many times the stall timeout.
 func TestSlowLinkCatchesUp(t *testing.T) {
 	t.Parallel()
-	const behind, rate, stall = 16, 4 << 20, time.Second // MiB, bytes a second
+	const behind, rate, stall = 16, 4 << 20, time.Second // MiB, bytes per second
 	c := newCluster(t, 3)
 	var links []*slowlink.Link
 	peers := append([]Peer(nil), c.nodes[0].cfg.Peers...)
@@ -36,7 +35,7 @@ func TestSlowLinkCatchesUp(t *testing.T) {
 	}
 	for deadline := began.Add(2 * time.Minute); c.nodes[late].store.EndOffset() < claim.End; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("at offset %d instead of %d after %d MiB", c.nodes[late].store.EndOffset(), claim.End, (links[late].Moved()-before)>>20)
+			t.Fatalf("at offset %d, want %d, after %d MiB", c.nodes[late].store.EndOffset(), claim.End, (links[late].Moved()-before)>>20)
 		}
 	}
 	t.Logf("%d MiB behind, %d MiB through the link, %v", behind, (links[late].Moved()-before)>>20, time.Since(began))

@@ -12,8 +12,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// joining prepares a controller that was formatted for no quorum, and knows the others'
-// addresses.
+// joining prepares a controller that was formatted without initial controllers and knows the addresses of the others.
 func (c *testCluster) joining(id int) *testNode {
 	own := Peer{NodeID: kafka.NodeID(id), DirectoryID: testDirectory(id), RaftAddress: freeAddress(c.t)}
 	peers := []Peer{own}
@@ -29,11 +28,10 @@ func (c *testCluster) joining(id int) *testNode {
 	return n
 }
 
-// change has whoever leads change the quorum, and again after an error: an election may come
-// in between. It returns who leads then.
-func (c *testCluster) change(do func(context.Context, *Host) error) (*testNode, answered) {
+// change runs a quorum change on the current leader. It retries on error, because an election may intervene, and returns the leader after the change.
+func (c *testCluster) change(do func(context.Context, *Host) error) (*testNode, proposalResult) {
 	c.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); ; time.Sleep(10 * time.Millisecond) {
 		leader, _ := c.lead()
 		ctx, cancel := testContext(c.t)
 		err := do(ctx, leader.host)
@@ -55,35 +53,35 @@ func (n *testNode) remove(ctx context.Context, h *Host) error {
 	return h.Remove(ctx, n.cfg.NodeID, n.cfg.DirectoryID)
 }
 
-// remove has a controller removed. No leader removes itself, and a busy machine may have elected this one just before:
-// then another one gets the lead.
-func (c *testCluster) remove(gone *testNode) (*testNode, answered) {
+// remove removes a controller from the quorum. A leader cannot remove itself, and on a busy machine the target may have just been elected. In that
+// case leadership is transferred first.
+func (c *testCluster) remove(gone *testNode) (*testNode, proposalResult) {
 	c.t.Helper()
 	return c.change(func(ctx context.Context, h *Host) error {
 		for _, n := range c.nodes {
 			if h == gone.host && n != gone {
-				return fmt.Errorf("it leads, and is asked to stop that: %v", h.TransferLeadership(n.cfg.NodeID))
+				return fmt.Errorf("the target is the leader; requested a transfer: %v", h.TransferLeadership(n.cfg.NodeID))
 			}
 		}
 		return gone.remove(ctx, h)
 	})
 }
 
-// reaches reports whether a leader has a connection to another controller.
+// reaches reports whether the leader n has a connection to another controller.
 func (n *testNode) reaches(other *testNode) bool {
-	l := n.host.factory.created.line(other.cfg.replica().ID())
+	l := n.host.factory.created.peerConn(other.cfg.replica().ID())
 	return l != nil && l.up()
 }
 
-// grown is a quorum of one that has become one of three.
-func grown(t *testing.T) (c *testCluster, leader *testNode, claim answered) {
+// grown returns a quorum that has grown from one voter to three.
+func grown(t *testing.T) (c *testCluster, leader *testNode, claim proposalResult) {
 	t.Helper()
 	c = startCluster(t, 1)
 	leader, claim = c.lead()
 	leader, claim = c.write(leader, claim, 20, 100)
 	first := leader.host
 	if !first.Alone() {
-		t.Error("the only controller is not alone")
+		t.Error("Alone returned false for the only controller")
 	}
 	for id := 2; id <= 3; id++ {
 		n := c.joining(id)
@@ -104,7 +102,7 @@ func grown(t *testing.T) (c *testCluster, leader *testNode, claim answered) {
 			return err
 		})
 		if first.Alone() {
-			t.Errorf("with %d controllers the first is alone", id)
+			t.Errorf("Alone returned true with %d controllers", id)
 		}
 		leader, claim = c.write(leader, claim, 5, 100)
 	}
@@ -112,8 +110,7 @@ func grown(t *testing.T) (c *testCluster, leader *testNode, claim answered) {
 	return c, leader, claim
 }
 
-// TestQuorumGrows: a lone controller gets company while it writes, and the three are a quorum of
-// three: any two go on, also after all were restarted.
+// TestQuorumGrows grows a single controller to three while it is writing. Any two of them must then make progress, also after a restart of all three.
 func TestQuorumGrows(t *testing.T) {
 	t.Parallel()
 	c, leader, _ := grown(t)
@@ -130,13 +127,13 @@ func TestQuorumGrows(t *testing.T) {
 	next, claim = c.write(next, claim, 5, 100)
 	c.caughtUp(claim.End)
 	if m := next.host.Members(); len(m) != 3 || !next.host.Changes() {
-		t.Errorf("members %v, the quorum may change: %t", m, next.host.Changes())
+		t.Errorf("got members %v, Changes = %t", m, next.host.Changes())
 	}
 }
 
-// TestFirstChangeWithoutTheLost: a controller that is lost keeps nobody from changing the quorum, and follows
-// if it comes back. One that runs and does not know how does.
-func TestFirstChangeWithoutTheLost(t *testing.T) {
+// TestFirstChangeWithLostController checks that a lost controller does not block the first quorum change, and catches up if it returns. A running
+// controller without reconfiguration support does block the change.
+func TestFirstChangeWithLostController(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
 	leader, _ := c.lead()
@@ -166,8 +163,8 @@ func TestFirstChangeWithoutTheLost(t *testing.T) {
 	cancel()
 	older.Close()
 	answers.Wait()
-	if err == nil || !strings.Contains(err.Error(), "of a release that can follow") {
-		t.Errorf("beside an older release: %v", err)
+	if err == nil || !strings.Contains(err.Error(), "on a release that supports quorum changes") {
+		t.Errorf("with an older release running: got %v", err)
 	}
 
 	leader, claim := c.change(begin)
@@ -176,11 +173,11 @@ func TestFirstChangeWithoutTheLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.caughtUp(claim.End)
-	until(t, "the controller that is back knows that the quorum changes", lost.host.Changes)
+	until(t, "the returning controller enables reconfiguration", lost.host.Changes)
 }
 
-// TestQuorumShrinks: a removed controller hears of it, does not start again as who it was, and
-// follows the others without a vote when its directory has begun anew.
+// TestQuorumShrinks checks that a removed controller learns of its removal, does not restart with its old identity, and rejoins as an observer after
+// its directory has been reset.
 func TestQuorumShrinks(t *testing.T) {
 	t.Parallel()
 	c, leader, _ := grown(t)
@@ -191,8 +188,8 @@ func TestQuorumShrinks(t *testing.T) {
 	leader, claim := c.remove(gone)
 	select {
 	case <-gone.host.Removed():
-	case <-time.After(patience):
-		t.Fatal("the removed controller has not heard of it")
+	case <-time.After(testTimeout):
+		t.Fatal("the controller was not notified of its removal")
 	}
 	gone.stop()
 	gone.refused("has removed this controller")
@@ -201,18 +198,18 @@ func TestQuorumShrinks(t *testing.T) {
 		t.Errorf("members %v", m)
 	}
 
-	anew := func(others map[kafka.NodeID]string) error {
+	reformat := func(others map[kafka.NodeID]string) error {
 		if at := leader.cfg; others[at.NodeID] != at.ListenAddress || len(others) != 2 {
-			t.Errorf("it knows the others at %v", others)
+			t.Errorf("got peer addresses %v", others)
 		}
 		gone.cfg.Instance += 0x100
 		return nil
 	}
-	if was, err := BeginAnew(gone.cfg.Dir, anew); !was || err != nil {
-		t.Fatalf("the directory begins anew: %t, %v", was, err)
+	if was, err := BeginAnew(gone.cfg.Dir, reformat); !was || err != nil {
+		t.Fatalf("first reset: got %t, %v", was, err)
 	}
-	if was, err := BeginAnew(gone.cfg.Dir, anew); was || err != nil {
-		t.Fatalf("it does so again: %t, %v", was, err)
+	if was, err := BeginAnew(gone.cfg.Dir, reformat); was || err != nil {
+		t.Fatalf("second reset: got %t, %v", was, err)
 	}
 	if err := gone.start(); err != nil {
 		t.Fatal(err)
@@ -222,8 +219,8 @@ func TestQuorumShrinks(t *testing.T) {
 	c.change(gone.promote)
 }
 
-// TestRemovedWithoutAVote: one that only follows asks for no votes, and hears of it all the same.
-func TestRemovedWithoutAVote(t *testing.T) {
+// TestRemovedObserverIsNotified checks that an observer learns of its removal even though it never requests votes.
+func TestRemovedObserverIsNotified(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)
 	_, claim := c.lead()
@@ -235,13 +232,13 @@ func TestRemovedWithoutAVote(t *testing.T) {
 	c.remove(gone)
 	select {
 	case <-gone.host.Removed():
-	case <-time.After(patience):
-		t.Fatal("the removed controller has not heard of it")
+	case <-time.After(testTimeout):
+		t.Fatal("the observer was not notified of its removal")
 	}
 }
 
-// TestRemovedWhileAway: who was off when it was removed is told when it comes back.
-func TestRemovedWhileAway(t *testing.T) {
+// TestRemovedWhileOffline checks that a controller that was removed while offline is notified when it returns.
+func TestRemovedWhileOffline(t *testing.T) {
 	t.Parallel()
 	c, leader, _ := grown(t)
 	gone := c.nodes[1]
@@ -250,7 +247,7 @@ func TestRemovedWhileAway(t *testing.T) {
 	}
 	gone.stop()
 	c.remove(gone)
-	gone.cfg.Known = map[kafka.NodeID]string{} // as the voter set in the log says
+	gone.cfg.Known = map[kafka.NodeID]string{} // as provided by the voter set in the log
 	for _, n := range c.nodes {
 		gone.cfg.Known[n.cfg.NodeID] = n.cfg.ListenAddress
 	}
@@ -259,13 +256,13 @@ func TestRemovedWhileAway(t *testing.T) {
 	}
 	select {
 	case <-gone.host.Removed():
-	case <-time.After(patience):
-		t.Fatal("nobody has told it")
+	case <-time.After(testTimeout):
+		t.Fatal("the controller was not notified of its removal")
 	}
 }
 
-// TestNoMajorityIsGivenAway: with one of three away no other one is removed.
-func TestNoMajorityIsGivenAway(t *testing.T) {
+// TestRemovalKeepsMajority checks that while one of three voters is down, no other voter can be removed.
+func TestRemovalKeepsMajority(t *testing.T) {
 	t.Parallel()
 	c, leader, _ := grown(t)
 	away := c.nodes[0]
@@ -276,9 +273,9 @@ func TestNoMajorityIsGivenAway(t *testing.T) {
 	ctx, cancel := testContext(t)
 	defer cancel()
 	leader, claim := c.lead()
-	for deadline := time.Now().Add(patience); leader.reaches(away); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); leader.reaches(away); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("the leader does not notice that a controller has stopped")
+			t.Fatal("the leader did not detect that a controller stopped")
 		}
 		leader, claim = c.lead()
 	}
@@ -287,13 +284,13 @@ func TestNoMajorityIsGivenAway(t *testing.T) {
 			continue
 		}
 		if err := n.remove(ctx, leader.host); err == nil {
-			t.Error("a controller was removed, and those that are left are no majority")
+			t.Error("a controller was removed although the remaining voters have no majority")
 		}
 	}
 	c.write(leader, claim, 1, 10)
 }
 
-// TestLateChange: what was asked for by an earlier membership changes nothing.
+// TestLateChange checks that a change based on an earlier membership has no effect.
 func TestLateChange(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)
@@ -313,15 +310,15 @@ func TestLateChange(t *testing.T) {
 	}
 	x := second.cfg.replica()
 	if err := leader.host.node.SyncRequestAddReplica(ctx, ShardID, uint64(x.ID()), x.address(), before.change); err == nil {
-		t.Error("a late promotion was taken")
+		t.Error("a stale promotion was accepted")
 	}
-	if now, err := leader.host.readRoster(ctx); err != nil || len(now.voting) != 1 || len(now.following) != 2 {
-		t.Errorf("the members are %+v, %v", now, err)
+	if now, err := leader.host.readRoster(ctx); err != nil || len(now.voting) != 1 || len(now.observers) != 2 {
+		t.Errorf("got members %+v, %v", now, err)
 	}
 }
 
-// TestAllAddressesChange: the voter set in the log has the old addresses, and nobody leads who could
-// write others. The configuration has the new ones.
+// TestAllAddressesChange changes all addresses in the configuration. The voter set in the log still has the old ones, and there is no leader that
+// could update it.
 func TestAllAddressesChange(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)

@@ -10,10 +10,9 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// BeginAnew makes the metadata log's directory of a controller that the quorum has removed
-// fit to join again, as another replica: it takes away the logs, lets format give the directory
-// another formatting number, and forgets the removal last, so that all of it is done again
-// after a crash. It is false, and does nothing, where nobody was removed.
+// BeginAnew resets the metadata log directory of a controller that was removed from the quorum, so that it can join again as a new replica. It
+// deletes the logs and calls format to assign a new instance ID. The removal marker is deleted last, so a crash causes the whole reset to be
+// repeated. If the controller was not removed, BeginAnew does nothing and returns false.
 func BeginAnew(dir string, format func(others map[kafka.NodeID]string) error) (bool, error) {
 	file, path, err := loadMembership(dir)
 	if err != nil || file == nil || !file.Removed {
@@ -36,7 +35,7 @@ func BeginAnew(dir string, format func(others map[kafka.NodeID]string) error) (b
 		return false, err
 	}
 	if err := os.Remove(path); err != nil {
-		return false, fmt.Errorf("raft: forget the removal of this controller: %w", err)
+		return false, fmt.Errorf("raft: delete the removal marker of this controller: %w", err)
 	}
 	return true, syncDir(dir)
 }

@@ -1,0 +1,129 @@
+package raft
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+)
+
+// In two cases a controller can start an election without waiting for the election timeout: if it is the only voter, or if it is the first controller
+// of a new quorum, which cannot have a leader yet. The controller sends itself TimeoutNow, the message that a leader uses to transfer leadership.
+
+const (
+	// campaignInterval is the delay between repeated TimeoutNow messages. Raft ignores the message while it has unapplied entries.
+	campaignInterval = time.Millisecond
+	// campaignTimeout is how long TimeoutNow is repeated. After that, the controller waits for its normal election timeout.
+	campaignTimeout = 5 * time.Second
+	// peerCheckInterval is the delay between checks whether the other controllers are running. Each check opens a connection.
+	peerCheckInterval = 10 * time.Millisecond
+)
+
+// campaignAlone makes the only voter in a quorum elect itself immediately. A shorter election timeout would have the same effect, but the timeout is
+// fixed at startup, and more voters may be added later.
+func (h *Host) campaignAlone(ctx context.Context) {
+	for began := time.Now(); h.alone() && h.leads.now.Load().Leader == kafka.NoNode && time.Since(began) < campaignTimeout; {
+		h.deliver([]raftpb.Message{{Type: raftpb.TimeoutNow}})
+		if !clock.Rest(ctx, campaignInterval) {
+			return
+		}
+	}
+}
+
+// alone reports whether this replica is the only voter.
+func (h *Host) alone() bool {
+	members := *h.members.Load()
+	return len(members) == 1 && members[0] == h.self
+}
+
+// Alone reports whether this replica is the only voter and will remain so until the store has been fsynced. In that case it can commit its entire
+// Raft log without other controllers.
+func (h *Host) Alone() bool { return !h.hasOtherVoters.Load() && h.alone() }
+
+// syncBeforeAddingVoter fsyncs everything that was applied while this replica was the only voter. It must be called before another replica becomes a
+// voter. Alone returns false from then on.
+func (h *Host) syncBeforeAddingVoter() error {
+	h.hasOtherVoters.Store(true)
+	if err := h.store.Sync(); err != nil {
+		return fmt.Errorf("fsync the metadata log before adding a voter: %w", err)
+	}
+	return nil
+}
+
+// firstTerm is the Raft term of a new quorum before its first election.
+const firstTerm = 1
+
+// campaignFirst makes the first controller of a new quorum start an election as soon as a majority is running. If that election fails, the normal
+// election timeout applies.
+func (h *Host) campaignFirst(ctx context.Context) {
+	members := *h.members.Load()
+	if !h.formed || len(members) == 1 || members[0] != h.self {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, campaignTimeout)
+	defer cancel()
+	undecided := func() bool {
+		l := h.leads.now.Load()
+		return l.Leader == kafka.NoNode && l.Term <= firstTerm
+	}
+	for !h.majorityRuns(ctx, members) {
+		if !undecided() || !clock.Rest(ctx, peerCheckInterval) {
+			return
+		}
+	}
+	for undecided() {
+		h.deliver([]raftpb.Message{{Type: raftpb.TimeoutNow}})
+		if !clock.Rest(ctx, campaignInterval) {
+			return
+		}
+	}
+}
+
+// redeliverTimeoutNow repeats a leader's TimeoutNow to the local Raft node. The leader sends it only once, and Raft ignores it while it has unapplied
+// entries. The leader would then accept no proposals for an entire election timeout.
+func (h *Host) redeliverTimeoutNow(ctx context.Context) {
+	for {
+		select {
+		case call := <-h.timeoutNow:
+			h.redeliver(ctx, call)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// redeliver repeats the message until the leader's term ends. It stops well before the leader aborts the transfer and resumes leading.
+func (h *Host) redeliver(ctx context.Context, call raftpb.MessageBatch) {
+	by, limit := call.Requests[0], time.Duration(h.cfg.Timing.Election)*h.cfg.Timing.RTT/2
+	for began := time.Now(); time.Since(began) < limit && clock.Rest(ctx, campaignInterval); {
+		if l := h.leads.now.Load(); l.Term != by.Term || l.Leader != h.nodeOf(ReplicaID(by.From)) {
+			return
+		}
+		h.factory.created.messages(call)
+	}
+}
+
+// majorityRuns reports whether this replica and the other members that accept Raft messages form a majority.
+func (h *Host) majorityRuns(ctx context.Context, members []Replica) bool {
+	running := 1
+	for _, r := range members {
+		if r != h.self && h.runs(ctx, r) {
+			running++
+		}
+	}
+	return 2*running > len(members)
+}
+
+// runs reports whether another replica accepts Raft messages.
+func (h *Host) runs(ctx context.Context, r Replica) bool {
+	conn, err := h.net.dial(ctx, r.NodeID, r.ID(), purposeMessages)
+	if err != nil {
+		return false
+	}
+	conn.Close()
+	return true
+}

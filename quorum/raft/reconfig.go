@@ -1,0 +1,278 @@
+package raft
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/rules"
+)
+
+// Dynamic quorum reconfiguration.
+//
+// A new controller first joins the Raft group as an observer, at its own request (join.go). The active controller's event loop promotes observers and
+// removes members according to the rules in quorum/voters. Raft applies one change at a time, and each change references the previous one, so a
+// delayed request from an earlier leader is rejected.
+
+const (
+	// changeTimeout limits one attempt to change the membership. An attempt that is lost in a leader change blocks until its deadline, after which the
+	// event loop retries.
+	changeTimeout = time.Second
+	// rosterEvery is the interval at which the leader refreshes its list of voters and observers.
+	rosterEvery = time.Second
+)
+
+// Quorum changes the quorum membership. Host implements it. The event loop can also run without one.
+type Quorum interface {
+	// Observers returns the non-voting members, sorted by node ID. It returns nil unless this replica is the leader.
+	Observers() []Member
+	// Changes reports whether dynamic reconfiguration has been enabled. If so, the voter set in the log contains each controller's Raft address.
+	Changes() bool
+	// Begin enables dynamic reconfiguration. All running controllers must respond, other than except, which is about to be removed.
+	Begin(ctx context.Context, except kafka.NodeID) error
+	// Promote makes an observer a voter.
+	Promote(ctx context.Context, node kafka.NodeID, directory kafka.DirectoryID) error
+	// Remove permanently removes a member from the quorum.
+	Remove(ctx context.Context, node kafka.NodeID, directory kafka.DirectoryID) error
+	// TransferLeadership requests a Raft leadership transfer to another node.
+	TransferLeadership(node kafka.NodeID) error
+	// Reach sets the Raft addresses (host:port) of the nodes in the voter set.
+	Reach(addresses map[kafka.NodeID]string)
+	// Hasten sets the nodes that run a broker. Those nodes are notified of commits immediately.
+	Hasten(nodes map[kafka.NodeID]bool)
+	// Behind sets whether this controller still has to replay a log that it had at startup or received from another controller. While it is behind, it
+	// leaves elections to controllers that were already running.
+	Behind(behind bool)
+}
+
+var _ Quorum = (*Host)(nil)
+
+// roster is the committed membership, including observers.
+type roster struct {
+	voting, observers []Replica
+	removed           map[ReplicaID]bool
+	change            uint64 // ID that the next membership change must reference
+}
+
+// readRoster reads the committed membership from the quorum. ctx must have a deadline.
+func (h *Host) readRoster(ctx context.Context) (*roster, error) {
+	m, err := h.node.SyncGetShardMembership(ctx, ShardID)
+	if err != nil {
+		return nil, fmt.Errorf("read the membership: %w", err)
+	}
+	r := &roster{change: m.ConfigChangeID, removed: make(map[ReplicaID]bool, len(m.Removed))}
+	if r.voting, err = replicasAt(m.Nodes); err == nil {
+		r.observers, err = replicasAt(m.NonVotings)
+	}
+	for id := range m.Removed {
+		r.removed[ReplicaID(id)] = true
+	}
+	return r, err
+}
+
+// replicasAt parses dragonboat addresses into replicas, sorted by node ID.
+func replicasAt(addresses map[uint64]string) ([]Replica, error) {
+	var all []Replica
+	for _, address := range addresses {
+		r, err := parseAddress(address)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, r)
+	}
+	sortReplicas(all)
+	return all, nil
+}
+
+// publishRoster publishes a roster unless a newer one has been published.
+func (h *Host) publishRoster(r *roster) {
+	if old := h.roster.Load(); old == nil || old.change <= r.change {
+		h.roster.Store(r)
+	}
+}
+
+// watchRoster refreshes the roster while this replica is the leader. Polling is needed because dragonboat sends no notifications about observers or
+// removed members.
+func (h *Host) watchRoster(ctx context.Context) {
+	for clock.Rest(ctx, rosterEvery) {
+		if !h.leads.now.Load().Self {
+			h.roster.Store(nil)
+			continue
+		}
+		once, cancel := context.WithTimeout(ctx, changeTimeout)
+		if r, err := h.readRoster(once); err == nil {
+			h.publishRoster(r)
+		}
+		cancel()
+	}
+}
+
+// Observers implements Quorum.
+func (h *Host) Observers() []Member {
+	r := h.roster.Load()
+	if r == nil || !h.leads.now.Load().Self {
+		return nil
+	}
+	var out []Member
+	for _, f := range r.observers {
+		out = append(out, h.member(f))
+	}
+	return out
+}
+
+// wasRemoved reports whether a replica has been removed from the quorum. Only the leader knows this.
+func (h *Host) wasRemoved(id ReplicaID) bool {
+	r := h.roster.Load()
+	return r != nil && r.removed[id]
+}
+
+// Changes implements Quorum.
+func (h *Host) Changes() bool { return h.State().Level >= rules.ChangingQuorum }
+
+// Reach implements Quorum.
+func (h *Host) Reach(addresses map[kafka.NodeID]string) { h.addresses.setLogged(addresses) }
+
+// Begin implements Quorum. It detects older binaries because they do not respond to the observe request. An unreachable controller does not block the
+// change, because it may be permanently lost. If it returns with an older binary, it reports that it needs a newer one and stops.
+func (h *Host) Begin(ctx context.Context, except kafka.NodeID) error {
+	if h.Changes() {
+		return nil
+	}
+	for _, m := range *h.members.Load() {
+		if m == h.self || m.NodeID == except {
+			continue
+		}
+		if _, err := h.requestObserve(ctx, m.NodeID); err != nil && !isDialError(err) {
+			return fmt.Errorf("controller %d did not respond: before the first quorum change, all running controllers must be on a release that supports quorum "+
+				"changes: %w", m.NodeID, err)
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("check the other controllers: %w", err) // the last checks may have been interrupted
+	}
+	done := make(chan error, 1)
+	h.propose(rules.Command{Kind: rules.RaiseLevel, Level: rules.ChangingQuorum}, func(_ Outcome, err error) { done <- err })
+	select {
+	case err := <-done:
+		if err == nil && !h.Changes() {
+			err = errors.New("the quorum level was not raised")
+		}
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("raise the quorum level: %w", ctx.Err())
+	}
+}
+
+// isDialError reports whether err is a failure to establish a connection.
+func isDialError(err error) bool {
+	var failed *net.OpError
+	return errors.As(err, &failed) && failed.Op == "dial"
+}
+
+// changeMembers runs one membership change on the leader. Changes are serialized.
+func (h *Host) changeMembers(ctx context.Context, timeout time.Duration, change func(context.Context, *roster) error) error {
+	h.replacing.Lock()
+	defer h.replacing.Unlock()
+	if err := ctx.Err(); err != nil || h.node == nil {
+		return errors.Join(ErrClosed, err)
+	}
+	if l := h.leads.now.Load(); !l.Self {
+		return fmt.Errorf("node %d is not the leader; the leader may be node %d", h.self.NodeID, l.Leader)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	r, err := h.readRoster(ctx)
+	if err == nil {
+		err = change(ctx, r)
+	}
+	if err != nil {
+		return err
+	}
+	h.publishMembers(slices.Clone(r.voting))
+	r.change++ // a lower bound; any roster that was read earlier is older
+	h.publishRoster(r)
+	return nil
+}
+
+// changeVoters changes the membership and waits until the other voters have applied the change.
+func (h *Host) changeVoters(ctx context.Context, change func(context.Context, *roster) error) error {
+	if err := h.changeMembers(ctx, changeTimeout, change); err != nil {
+		return err
+	}
+	h.awaitApplied(ctx, *h.members.Load())
+	return nil
+}
+
+// Promote implements Quorum.
+func (h *Host) Promote(ctx context.Context, node kafka.NodeID, directory kafka.DirectoryID) error {
+	return h.changeVoters(ctx, func(ctx context.Context, r *roster) error {
+		if indexOf(r.voting, node, directory) >= 0 {
+			return nil
+		}
+		i := indexOf(r.observers, node, directory)
+		if i < 0 {
+			return fmt.Errorf("node %d with directory %s is not a Raft observer", node, directory)
+		}
+		x := r.observers[i]
+		voting := append(slices.Clone(r.voting), x)
+		if !h.reachesMajority(voting) {
+			return fmt.Errorf("cannot promote %v now: a majority of the resulting voters would not be reachable", x)
+		}
+		if err := h.syncBeforeAddingVoter(); err != nil {
+			return err
+		}
+		if err := h.node.SyncRequestAddReplica(ctx, ShardID, uint64(x.ID()), x.address(), r.change); err != nil {
+			return fmt.Errorf("promote %v to voter: %w", x, err)
+		}
+		r.voting, r.observers = voting, slices.Delete(r.observers, i, i+1)
+		h.cfg.Logger.Info("raft: promoted a controller to voter", "controller", x.String(), "voters", len(voting))
+		return nil
+	})
+}
+
+// Remove implements Quorum.
+func (h *Host) Remove(ctx context.Context, node kafka.NodeID, directory kafka.DirectoryID) error {
+	return h.changeVoters(ctx, func(ctx context.Context, r *roster) error {
+		from := &r.voting
+		i := indexOf(*from, node, directory)
+		if i < 0 {
+			from = &r.observers
+			i = indexOf(*from, node, directory)
+		}
+		if i < 0 {
+			return nil // already removed
+		}
+		x := (*from)[i]
+		rest := slices.Delete(slices.Clone(*from), i, i+1)
+		if x == h.self || from == &r.voting && !h.reachesMajority(rest) {
+			return fmt.Errorf("cannot remove %v now: a majority of the remaining voters would not be reachable", x)
+		}
+		if err := h.node.SyncRequestDeleteReplica(ctx, ShardID, uint64(x.ID()), r.change); err != nil {
+			return fmt.Errorf("remove %v: %w", x, err)
+		}
+		*from, r.removed[x.ID()] = rest, true
+		h.cfg.Logger.Info("raft: removed a controller from the quorum", "controller", x.String(), "voters", len(r.voting))
+		return nil
+	})
+}
+
+// indexOf returns the index of the replica with the given node and directory, or -1 if there is none.
+func indexOf(replicas []Replica, node kafka.NodeID, directory kafka.DirectoryID) int {
+	return slices.IndexFunc(replicas, func(r Replica) bool { return r.NodeID == node && r.DirectoryID == directory })
+}
+
+// reachesMajority reports whether this leader is connected to a majority of the given voters, counting itself.
+func (h *Host) reachesMajority(voting []Replica) bool {
+	n := 0
+	for _, r := range voting {
+		if l := h.factory.created.peerConn(r.ID()); r == h.self || l != nil && l.up() {
+			n++
+		}
+	}
+	return 2*n > len(voting)
+}
