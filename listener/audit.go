@@ -15,44 +15,41 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Audit says who did what, in the log and, where there is one, on a trail. The log has a line for
-// each request that changes the cluster, whatever became of it (dry runs change nothing), and for
-// each that was denied: who asked from where for what, and the outcome. A trail has the logins, too,
-// and what clients write and read, if it wants them. Names are all that is taken from a body, as the
-// rest may be secret.
+// Audit records who did what, in the log and in an optional audit trail. The log has one line for every request that changes the cluster, whatever
+// its outcome (dry runs change nothing), and one for every denied request. The line gives the principal, the client address, the operation and the
+// outcome. A trail also receives authentications, and can opt in to produce and fetch requests. Only resource names are taken from a request body,
+// because the rest may be secret.
 //
-// Lines about denied requests go through a gate, as everything that any peer can
-// cause to be logged. The others do not, or a flood would hide a change: who may
-// change the cluster is known, and the controllers' mutation quota bounds them.
+// Log lines for denied requests are rate limited, like every line that an arbitrary peer can trigger. The other lines are not, because a flood could
+// then hide a change. They come only from principals that may change the cluster, and the controller mutation quota limits their rate.
 //
-// A nil Audit writes nothing. Safe for concurrent use.
+// A nil Audit writes nothing. An Audit is safe for concurrent use.
 type Audit struct {
 	log     *slog.Logger
 	denials bool
-	denied  gate
-	codes   sync.Map // reflect.Type of an answer to *protocol.Codes; bounded by the API table
+	denied  logLimiter
+	codes   sync.Map // response reflect.Type to *protocol.Codes; bounded by the API table
 
-	trail AuditTrail // nil: there is none
+	trail AuditTrail // nil if no trail is configured
 	topic func(kafka.UUID) string
 }
 
-// NewAudit returns an audit that writes to log. With denials it looks into the
-// answers of all requests and not only of those that change something: nodes
-// without an authorizer deny nothing and need not.
+// NewAudit returns an Audit that writes to log. If denials is true, it inspects the response to every request, not only to requests that change the
+// cluster. A node without an authorizer denies nothing and can pass false.
 func NewAudit(log *slog.Logger, denials bool) *Audit {
 	return &Audit{log: log, denials: denials, topic: kafka.UUID.String}
 }
 
-// AuditTrail is where audit events go besides the log.
+// AuditTrail is a destination for audit events in addition to the log.
 type AuditTrail interface {
-	// Wants reports whether it takes what was allowed of a kind. What was not it always does.
+	// Wants reports whether the trail records allowed operations of this kind. Denied operations are always recorded.
 	Wants(AuditKind) bool
-	// Take takes an event. Requests wait for it.
+	// Take records an event. The request blocks until Take returns.
 	Take(AuditEvent)
 }
 
-// To sends events to a trail, too; a nil one changes nothing. topic finds the name of a topic,
-// which newer clients call by its id. It is to be called before anything is audited.
+// To makes the Audit also send events to trail, which may be nil. The topic function resolves a topic ID to its name, because recent clients identify
+// topics by ID. To must be called before the first event is audited.
 func (a *Audit) To(trail AuditTrail, topic func(kafka.UUID) string) *Audit {
 	a.trail = trail
 	if topic != nil {
@@ -63,56 +60,53 @@ func (a *Audit) To(trail AuditTrail, topic func(kafka.UUID) string) *Audit {
 
 func (a *Audit) wants(kind AuditKind) bool { return a.trail != nil && a.trail.Wants(kind) }
 
-// Asker is who sent a request.
+// Asker identifies the sender of a request.
 type Asker struct {
 	Principal protocol.Principal
 	Client    netip.Addr
 	Listener  string
-	// Forwarder is the broker whose Envelope brought it, for its client; the zero
-	// Addr where the client asked itself.
+	// Forwarder is the address of the broker that forwarded the request in an Envelope. It is the zero Addr if the client sent the request directly.
 	Forwarder netip.Addr
 }
 
-// AuditKind is what somebody did.
+// AuditKind is the category of an audited operation.
 type AuditKind uint8
 
-// The kinds of events.
+// These are the kinds of audit events.
 const (
-	AuditOthers  AuditKind = iota // what is of interest only if it was denied
-	AuditLogins                   // by SASL or with a certificate
-	AuditChanges                  // what changes the cluster
+	AuditOthers  AuditKind = iota // operations that are audited only if denied
+	AuditLogins                   // SASL or client certificate authentication
+	AuditChanges                  // operations that change the cluster
 	AuditWrites
 	AuditReads
 )
 
-// AuditEvent is something that somebody did or tried to do. Events are equal if nothing but the
-// time tells them apart.
+// AuditEvent describes an operation that a client performed or attempted. Two events are equal if they differ only in when they occurred.
 type AuditEvent struct {
 	Kind    AuditKind
-	Outcome string // ok, denied or failed; the latter two if that is true of at least one resource
-	What    string // the API; of a login its mechanism, empty where the client did not come as far
+	Outcome string // ok, denied or failed; denied or failed if that applies to at least one resource
+	What    string // API name, or authentication mechanism (empty if the client had not chosen one)
 	Asker
 	ClientID  string
 	Resources AuditResources
-	Why       string // the errors of what was denied or failed
+	Why       string // errors of a denied or failed operation
 }
 
-// Refused reports whether somebody was not let in, or not allowed something.
+// Refused reports whether the event is an authentication failure or an authorization denial.
 func (e *AuditEvent) Refused() bool {
 	return e.Outcome == "denied" || e.Kind == AuditLogins && e.Outcome != "ok"
 }
 
-// Answered writes the line of a request, if it is to have one. resp is nil where
-// there is no answer, or nobody knows what it says; of such requests only those are audited
-// that write records and want no answer.
-func (a *Audit) Answered(who Asker, r *protocol.Request, resp kmsg.Response) {
+// Answered audits a completed request if it qualifies. resp is nil if there is no response or its content is unknown. In that case only Produce
+// requests are audited, because with acks=0 they have no response.
+func (a *Audit) Answered(sender Asker, r *protocol.Request, resp kmsg.Response) {
 	if a == nil {
 		return
 	}
 	var resources AuditResources
 	changes, kind := false, auditKind(r.Body)
 	if kind == AuditOthers {
-		if resources, changes = changed(r.Body); changes && !validates(r.Body) {
+		if resources, changes = changedResources(r.Body); changes && !isDryRun(r.Body) {
 			kind = AuditChanges
 		}
 	}
@@ -125,41 +119,41 @@ func (a *Audit) Answered(who Asker, r *protocol.Request, resp kmsg.Response) {
 		o = a.outcome(resp)
 	}
 	if !wanted && !o.denied || slices.Contains(o.errors, errors.NotController) {
-		return // one that is not the active controller says nothing: it is asked again elsewhere
+		return // the client retries NOT_CONTROLLER on the active controller, which audits the request
 	}
 	if !changes {
-		resources = a.touched(r.Body, resp, o.denied)
+		resources = a.accessedResources(r.Body, resp, o.denied)
 	}
-	a.write(who, r, kind, resources, &o)
+	a.write(sender, r, kind, resources, &o)
 }
 
-// unanswered is Answered for a request that ends its connection, as one does that may not write and
-// wants no answer.
-func (a *Audit) unanswered(who Asker, r *protocol.Request, err error) {
+// auditWithoutResponse is like Answered for a request that closes its connection instead of getting a response, such as an unauthorized Produce with
+// acks=0.
+func (a *Audit) auditWithoutResponse(sender Asker, r *protocol.Request, err error) {
 	code := errors.CodeOf(err)
 	if a == nil || !a.denials || !denials[code] {
 		return
 	}
-	a.write(who, r, AuditOthers, a.touched(r.Body, nil, true), &outcome{denied: true, errors: []errors.Code{code}})
+	a.write(sender, r, AuditOthers, a.accessedResources(r.Body, nil, true), &outcome{denied: true, errors: []errors.Code{code}})
 }
 
-func (a *Audit) write(who Asker, r *protocol.Request, kind AuditKind, resources AuditResources, o *outcome) {
+func (a *Audit) write(sender Asker, r *protocol.Request, kind AuditKind, resources AuditResources, o *outcome) {
 	id := ""
 	if r.ClientID != nil {
-		id = shortened(*r.ClientID)
+		id = truncateName(*r.ClientID)
 	}
 	if a.trail != nil && (o.denied || a.trail.Wants(kind)) {
 		a.trail.Take(AuditEvent{
-			Kind: kind, Outcome: o.String(), What: r.Key.String(), Asker: who, ClientID: id, Resources: resources, Why: o.codes(),
+			Kind: kind, Outcome: o.String(), What: r.Key.String(), Asker: sender, ClientID: id, Resources: resources, Why: o.codes(),
 		})
 	}
 	if kind != AuditChanges && !o.denied {
 		return
 	}
-	args := []any{"outcome", o.String(), "api", r.Key.String(), "principal", shortened(who.Principal.String()), "client", who.Client, "client_id", id,
-		"listener", who.Listener, "forwarded", who.Forwarder.IsValid()}
-	if who.Forwarder.IsValid() {
-		args = append(args, "forwarder", who.Forwarder)
+	args := []any{"outcome", o.String(), "api", r.Key.String(), "principal", truncateName(sender.Principal.String()), "client", sender.Client, "client_id", id,
+		"listener", sender.Listener, "forwarded", sender.Forwarder.IsValid()}
+	if sender.Forwarder.IsValid() {
+		args = append(args, "forwarder", sender.Forwarder)
 	}
 	args = append(args, "resources", resources.String())
 	if len(o.errors) > 0 {
@@ -172,33 +166,32 @@ func (a *Audit) write(who Asker, r *protocol.Request, kind AuditKind, resources 
 	a.log.Info("audit", args...)
 }
 
-// auditKind is what clients do who write and read; AuditOthers for all other requests.
+// auditKind classifies a client's Produce as AuditWrites and its Fetch as AuditReads. It returns AuditOthers for all other requests.
 func auditKind(body kmsg.Request) AuditKind {
 	switch body := body.(type) {
 	case *kmsg.ProduceRequest:
 		return AuditWrites
 	case *kmsg.FetchRequest:
-		if body.ReplicaID < 0 && body.ReplicaState.ID < 0 { // others are nodes
+		if body.ReplicaID < 0 && body.ReplicaState.ID < 0 { // other fetches come from replicas
 			return AuditReads
 		}
 	}
 	return AuditOthers
 }
 
-// validates reports whether a request only asks if it could change something (a dry run).
-// Every request that can ask so has a field of the same name.
-func validates(body kmsg.Request) bool {
+// isDryRun reports whether a request only validates a change. Every request type that supports this uses the same field name.
+func isDryRun(body kmsg.Request) bool {
 	field := reflect.ValueOf(body).Elem().FieldByName("ValidateOnly")
 	return field.IsValid() && field.Bool()
 }
 
-// maxAuditErrors is how many different errors a line names.
+// maxAuditErrors is the maximum number of distinct errors in one audit line.
 const maxAuditErrors = 5
 
-// outcome is what the error codes of an answer say.
+// outcome summarizes the error codes in a response.
 type outcome struct {
 	denied bool
-	errors []errors.Code // the first ones, each once
+	errors []errors.Code // the first distinct codes
 }
 
 func (a *Audit) outcome(resp kmsg.Response) (o outcome) {
@@ -217,13 +210,13 @@ func (a *Audit) outcome(resp kmsg.Response) (o outcome) {
 	return o
 }
 
-// denials are the errors that say that the principal may not.
+// denials is the set of error codes that mean that the principal is not authorized.
 var denials = map[errors.Code]bool{
 	errors.TopicAuthorizationFailed: true, errors.GroupAuthorizationFailed: true, errors.ClusterAuthorizationFailed: true,
 	errors.TransactionalIDAuthorizationFailed: true, errors.DelegationTokenAuthorizationFailed: true, errors.DelegationTokenOwnerMismatch: true,
 }
 
-// String is ok, denied (in part at least) or failed (likewise).
+// String returns "ok", "denied" or "failed". The last two apply if any part of the request was denied or failed.
 func (o *outcome) String() string {
 	switch {
 	case o.denied:

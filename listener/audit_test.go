@@ -15,8 +15,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// audited returns an audit of a node with or without an authorizer, what it writes,
-// and a request of somebody's.
+// audited creates an Audit for a node with or without an authorizer. It returns the log output and a function that audits a request from alice.
 func audited(denials bool) (*bytes.Buffer, func(kmsg.Request, kmsg.Response)) {
 	var out bytes.Buffer
 	a := NewAudit(slog.New(slog.NewTextHandler(&out, nil)), denials)
@@ -35,8 +34,7 @@ func deleted(codes ...errors.Code) *kmsg.DeleteTopicsResponse {
 	return resp
 }
 
-// TestAudit: what changes something has one line with the outcome, what reads has
-// one only if it was denied on a node that looks.
+// TestAudit checks that a change logs one line with its outcome, and that a read is logged only if it is denied on a node that audits denials.
 func TestAudit(t *testing.T) {
 	topic := func(name string) *kmsg.DeleteTopicsRequest {
 		return &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &name}, {TopicID: [16]byte{15: 1}}}}
@@ -50,18 +48,18 @@ func TestAudit(t *testing.T) {
 		denials bool
 		req     kmsg.Request
 		resp    kmsg.Response
-		want    string // "": no line
+		want    string // empty if no line is expected
 	}{
 		{"a change", false, topic("orders"), deleted(errors.None, errors.None),
 			`msg=audit outcome=ok api=DeleteTopics principal=User:alice client=10.1.2.3 client_id=cli ` +
 				`listener=PLAINTEXT forwarded=false resources=topic:orders,topic:AAAAAAAAAAAAAAAAAAAAAQ` + "\n"},
-		{"a change in part", false, topic("orders"), deleted(errors.UnknownTopicOrPartition, errors.None, errors.UnknownTopicOrPartition,
+		{"a partly failed change", false, topic("orders"), deleted(errors.UnknownTopicOrPartition, errors.None, errors.UnknownTopicOrPartition,
 			errors.RequestTimedOut), "outcome=failed api=DeleteTopics"},
-		{"its errors", false, topic("orders"), deleted(errors.UnknownTopicOrPartition, errors.None, errors.UnknownTopicOrPartition,
+		{"error codes of a partly failed change", false, topic("orders"), deleted(errors.UnknownTopicOrPartition, errors.None, errors.UnknownTopicOrPartition,
 			errors.RequestTimedOut), "errors=UNKNOWN_TOPIC_OR_PARTITION,REQUEST_TIMED_OUT\n"},
 		{"a denied change", false, topic("orders"), deleted(errors.TopicAuthorizationFailed, errors.None), "outcome=denied api=DeleteTopics"},
 		{"not the active controller", true, topic("orders"), deleted(errors.NotController), ""},
-		{"no answer", true, topic("orders"), nil, ""},
+		{"no response", true, topic("orders"), nil, ""},
 		{"a dry run", true, &kmsg.CreateTopicsRequest{ValidateOnly: true}, kmsg.NewPtrCreateTopicsResponse(), ""},
 		{"a dry run that fails", true, &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: true},
 			&kmsg.IncrementalAlterConfigsResponse{Resources: []kmsg.IncrementalAlterConfigsResponseResource{{ErrorCode: int16(errors.InvalidConfig)}}}, ""},
@@ -72,20 +70,19 @@ func TestAudit(t *testing.T) {
 		{"a token", false, token, &kmsg.ExpireDelegationTokenResponse{}, `resources=""`},
 		{"a read", true, &kmsg.MetadataRequest{}, &kmsg.MetadataResponse{}, ""},
 		{"a denied read", true, &kmsg.MetadataRequest{}, denied, "outcome=denied api=Metadata"},
-		{"a denied read where nobody looks", false, &kmsg.MetadataRequest{}, denied, ""},
+		{"a denied read without an authorizer", false, &kmsg.MetadataRequest{}, denied, ""},
 	} {
 		out, answered := audited(c.denials)
 		answered(c.req, c.resp)
 		if got := out.String(); !strings.Contains(got, c.want) || (c.want == "") != (got == "") || strings.Contains(got, "hidden") {
-			t.Errorf("%s: %q, want %q in it", c.name, got, c.want)
+			t.Errorf("%s: got %q, want it to contain %q", c.name, got, c.want)
 		}
 	}
 	var none *Audit
 	none.Answered(Asker{}, nil, nil)
 }
 
-// TestAuditIsBounded: a line is short whatever was asked for, denied ones are few in
-// a second, and no change is left out.
+// TestAuditIsBounded checks that lines stay short for any request, that denials are rate limited, and that no change is dropped.
 func TestAuditIsBounded(t *testing.T) {
 	out, answered := audited(true)
 	req, resp := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewPtrCreateTopicsResponse()
@@ -95,7 +92,7 @@ func TestAuditIsBounded(t *testing.T) {
 	}
 	answered(req, resp)
 	if line := out.String(); len(line) > 8<<10 || !strings.Contains(line, " and 4990 more") || strings.Count(line, ",") > maxAuditNames+maxAuditErrors {
-		t.Errorf("%d bytes: %.300s", len(line), line)
+		t.Errorf("unexpected line of %d bytes: %.300s", len(line), line)
 	}
 	out.Reset()
 	for range 1000 {
@@ -103,39 +100,37 @@ func TestAuditIsBounded(t *testing.T) {
 			&kmsg.DeleteGroupsResponse{Groups: []kmsg.DeleteGroupsResponseGroup{{ErrorCode: int16(errors.GroupAuthorizationFailed)}}})
 	}
 	if n := strings.Count(out.String(), "\n"); n == 0 || n > 10*linesPerSecond {
-		t.Errorf("%d lines about what was denied", n)
+		t.Errorf("got %d lines for 1000 denials, want a few", n)
 	}
 	out.Reset()
 	for range 1000 {
 		answered(&kmsg.DeleteGroupsRequest{Groups: []string{"g"}}, &kmsg.DeleteGroupsResponse{Groups: make([]kmsg.DeleteGroupsResponseGroup, 1)})
 	}
 	if n := strings.Count(out.String(), "\n"); n != 1000 {
-		t.Errorf("%d lines about 1000 changes", n)
+		t.Errorf("got %d lines for 1000 changes, want 1000", n)
 	}
 }
 
-// TestEveryChangeIsAudited: no API that the controllers decide on for clients was
-// forgotten, but those that change nothing or are nodes' own.
+// TestEveryChangeIsAudited checks that every API that is forwarded to the controller is audited, except for read-only and inter-node APIs.
 func TestEveryChangeIsAudited(t *testing.T) {
 	silent := map[string]bool{"ListPartitionReassignments": true, "DescribeQuorum": true, "AllocateProducerIds": true}
 	for api := range protocol.APIs {
 		if !api.Forwardable {
 			continue
 		}
-		if _, ok := changed(kmsg.RequestForKey(int16(api.Key))); ok == silent[api.Name] {
-			t.Errorf("%s: audited %v", api.Name, ok)
+		if _, ok := changedResources(kmsg.RequestForKey(int16(api.Key))); ok == silent[api.Name] {
+			t.Errorf("%s: audited = %v, want the opposite", api.Name, ok)
 		}
 	}
 	for _, req := range []kmsg.Request{&kmsg.DeleteRecordsRequest{}, &kmsg.DeleteGroupsRequest{}, &kmsg.OffsetDeleteRequest{},
 		&kmsg.AlterReplicaLogDirsRequest{}, &protocol.AlterMigrationRequest{}} {
-		if _, ok := changed(req); !ok {
+		if _, ok := changedResources(req); !ok {
 			t.Errorf("%T is not audited", req)
 		}
 	}
 }
 
-// TestDryRunsChangeNothing: every audited request that can ask for a dry run is known
-// as one when it does.
+// TestDryRunsChangeNothing checks that a dry run is recognized for every audited request that supports one.
 func TestDryRunsChangeNothing(t *testing.T) {
 	found := 0
 	for key := range int16(kmsg.MaxKey + 1) {
@@ -143,7 +138,7 @@ func TestDryRunsChangeNothing(t *testing.T) {
 		if req == nil {
 			continue
 		}
-		if _, ok := changed(req); !ok {
+		if _, ok := changedResources(req); !ok {
 			continue
 		}
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(req).Elem()) {
@@ -153,18 +148,17 @@ func TestDryRunsChangeNothing(t *testing.T) {
 			}
 			found++
 			reflect.ValueOf(req).Elem().FieldByIndex(field.Index).SetBool(true)
-			if !validates(req) {
-				t.Errorf("%T.%s asks for a dry run, which is audited as a change", req, field.Name)
+			if !isDryRun(req) {
+				t.Errorf("%T.%s requests a dry run but is audited as a change", req, field.Name)
 			}
 		}
 	}
 	if found < 5 {
-		t.Errorf("only %d requests can ask for a dry run", found)
+		t.Errorf("found %d requests that support a dry run, want at least 5", found)
 	}
 }
 
-// TestAuditedOnce: a change that the active controller has answered and audited has
-// no second line, one that was answered here has.
+// TestAuditedOnce checks that a change audited by the active controller is not logged again, and that a change handled locally is logged.
 func TestAuditedOnce(t *testing.T) {
 	var out bytes.Buffer // written before Served is called
 	served := make(chan Served, 2)
@@ -186,6 +180,6 @@ func TestAuditedOnce(t *testing.T) {
 		<-served
 	}
 	if got := out.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "resources=broker:0") {
-		t.Errorf("not one line for what was answered here:\n%s", got)
+		t.Errorf("want exactly one line, for the request handled locally; got:\n%s", got)
 	}
 }

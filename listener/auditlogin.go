@@ -6,11 +6,11 @@ import (
 	"kvorum/protocol"
 )
 
-// overTLS is the mechanism of a login with a certificate.
-var overTLS = "TLS"
+// tlsMechanism is the mechanism reported for client certificate authentication.
+var tlsMechanism = "TLS"
 
-// loggedIn takes a client that has said who it is. One that was not asked has not logged in.
-func (a *Audit) loggedIn(c *conn) {
+// authSucceeded records a successful authentication. Anonymous clients did not authenticate and are not recorded.
+func (a *Audit) authSucceeded(c *conn) {
 	if a == nil || !a.wants(AuditLogins) {
 		return
 	}
@@ -19,22 +19,22 @@ func (a *Audit) loggedIn(c *conn) {
 	}
 }
 
-// notLoggedIn takes a connection that has ended, if that was because its client could not, or
-// would not, log in. The log says so already.
-func (a *Audit) notLoggedIn(c *conn, why Reason, err error) {
+// authFailed records a closed connection on the trail if the client failed to authenticate or did not try to. The caller logs the failure. The text
+// of err becomes a value of the audit event.
+func (a *Audit) authFailed(c *conn, why Reason, err error) {
 	if a == nil || a.trail == nil || why != AuthFailed && (why != BadRequest || c.principal.Load() != nil) {
 		return
 	}
 	e := c.login("failed")
-	if c := (claimant)(nil); errors.As(err, &c) && c.Claimed() != "" && e.Principal.Name == "" {
-		e.Principal = protocol.Principal{Type: "User", Name: shortened(c.Claimed())}
+	if c := (claimedUserError)(nil); errors.As(err, &c) && c.Claimed() != "" && e.Principal.Name == "" {
+		e.Principal = protocol.Principal{Type: "User", Name: truncateName(c.Claimed())}
 	}
-	e.Why = shortened(err.Error())
+	e.Why = truncateName(err.Error())
 	a.trail.Take(e)
 }
 
-// claimant is an error of a login that knows as whom the client wanted to log in.
-type claimant interface {
+// claimedUserError is an authentication error that carries the user name that the client presented.
+type claimedUserError interface {
 	error
 	Claimed() string
 }
@@ -42,7 +42,7 @@ type claimant interface {
 func (c *conn) login(outcome string) AuditEvent {
 	p := c.peer()
 	e := AuditEvent{
-		Kind: AuditLogins, Outcome: outcome, ClientID: shortened(p.ClientID),
+		Kind: AuditLogins, Outcome: outcome, ClientID: truncateName(p.ClientID),
 		Asker: Asker{Principal: p.Principal, Client: p.Addr.Addr(), Listener: p.Listener},
 	}
 	if by := c.mechanism.Load(); by != nil {

@@ -10,14 +10,14 @@ import (
 	"kvorum/protocol"
 )
 
-// maxAuditNames is how many resources an event names: with names of at most
-// maxLoggedName bytes its line stays below 8 KiB, escapes included.
+// maxAuditNames is the maximum number of resources named in an event. With names of at most maxLoggedName bytes, the line stays below 8 KiB,
+// including escapes.
 const maxAuditNames = 10
 
-// AuditResource is something that a request is about.
+// AuditResource is a resource that a request refers to.
 type AuditResource struct{ Type, Name string }
 
-// AuditResources are those of a request: the first ones, and how many there are.
+// AuditResources holds the first maxAuditNames resources of a request and their total count.
 type AuditResources struct {
 	first [maxAuditNames]AuditResource
 	Count int
@@ -25,15 +25,15 @@ type AuditResources struct {
 
 func (n *AuditResources) add(kind, name string) {
 	if n.Count < maxAuditNames {
-		n.first[n.Count] = AuditResource{kind, shortened(name)}
+		n.first[n.Count] = AuditResource{kind, truncateName(name)}
 	}
 	n.Count++
 }
 
-// Named are the first ones.
+// Named returns the resources whose names were recorded.
 func (n *AuditResources) Named() []AuditResource { return n.first[:min(n.Count, maxAuditNames)] }
 
-// Without leaves resources out.
+// Without returns a copy that omits the named resources for which out returns true.
 func (n *AuditResources) Without(out func(AuditResource) bool) AuditResources {
 	kept := AuditResources{}
 	for _, r := range n.Named() {
@@ -46,7 +46,7 @@ func (n *AuditResources) Without(out func(AuditResource) bool) AuditResources {
 	return kept
 }
 
-// String has the first names as type:name, and how many more there are.
+// String formats the named resources as type:name, followed by the number of remaining resources.
 func (n *AuditResources) String() string {
 	var text strings.Builder
 	for i, r := range n.Named() {
@@ -61,24 +61,23 @@ func (n *AuditResources) String() string {
 	return text.String()
 }
 
-// addEach adds the name of each element of a list.
+// addEach adds the name of each element of list to n.
 func addEach[T any](n *AuditResources, kind string, list []T, name func(*T) string) {
 	for i := range list {
 		n.add(kind, name(&list[i]))
 	}
 }
 
-func pointed(name *string) string {
+func nameOrWildcard(name *string) string {
 	if name == nil {
 		return "*"
 	}
 	return *name
 }
 
-// changed are the resources that a request wants to change; ok is false for
-// requests that change nothing but records, offsets and membership of clients'
-// own, and for what nodes say to one another.
-func changed(body kmsg.Request) (n AuditResources, ok bool) {
+// changedResources returns the resources that a request would change. ok is false for inter-node requests, and for requests that change at most a
+// client's own records, offsets or group membership.
+func changedResources(body kmsg.Request) (n AuditResources, ok bool) {
 	switch r := body.(type) {
 	case *kmsg.CreateTopicsRequest:
 		addEach(&n, "topic", r.Topics, func(t *kmsg.CreateTopicsRequestTopic) string { return t.Topic })
@@ -120,13 +119,13 @@ func changed(body kmsg.Request) (n AuditResources, ok bool) {
 	return n, true
 }
 
-// subjects are what kvorum's own requests change, by their keys.
-var subjects = map[protocol.Key]string{
+// resourceTypes maps the API keys of kvorum-specific requests to the type of resource that they change.
+var resourceTypes = map[protocol.Key]string{
 	protocol.KeyRecoverQuorum: "recovery", protocol.KeyDeletedTopics: "topic", protocol.KeyRestoreTopic: "topic",
 	protocol.KeyRestoreUser: "user", protocol.KeySetAsideRecords: "set-aside-records",
 }
 
-// changedAccess is changed for who may do what, and for the nodes.
+// changedAccess is the part of changedResources that covers ACLs, quotas, credentials and cluster membership.
 func changedAccess(body kmsg.Request) (n AuditResources, ok bool) {
 	switch r := body.(type) {
 	case *kmsg.CreateACLsRequest:
@@ -135,18 +134,18 @@ func changedAccess(body kmsg.Request) (n AuditResources, ok bool) {
 		})
 	case *kmsg.DeleteACLsRequest:
 		addEach(&n, "acl", r.Filters, func(f *kmsg.DeleteACLsRequestFilter) string {
-			return pointed(f.Principal) + " on " + f.ResourceType.String() + " " + pointed(f.ResourceName)
+			return nameOrWildcard(f.Principal) + " on " + f.ResourceType.String() + " " + nameOrWildcard(f.ResourceName)
 		})
 	case *kmsg.AlterClientQuotasRequest:
 		for i := range r.Entries {
-			addEach(&n, "quota", r.Entries[i].Entity, func(e *kmsg.AlterClientQuotasRequestEntryEntity) string { return e.Type + " " + pointed(e.Name) })
+			addEach(&n, "quota", r.Entries[i].Entity, func(e *kmsg.AlterClientQuotasRequestEntryEntity) string { return e.Type + " " + nameOrWildcard(e.Name) })
 		}
 	case *kmsg.AlterUserSCRAMCredentialsRequest:
 		addEach(&n, "user", r.Deletions, func(d *kmsg.AlterUserSCRAMCredentialsRequestDeletion) string { return d.Name })
 		addEach(&n, "user", r.Upsertions, func(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion) string { return u.Name })
 	case *kmsg.CreateDelegationTokenRequest:
-		n.add("token", "of "+pointed(r.OwnerPrincipalName))
-	case *kmsg.RenewDelegationTokenRequest, *kmsg.ExpireDelegationTokenRequest: // what names the token is its secret
+		n.add("token", "of "+nameOrWildcard(r.OwnerPrincipalName))
+	case *kmsg.RenewDelegationTokenRequest, *kmsg.ExpireDelegationTokenRequest: // the token is identified by its HMAC, which is secret
 	case *kmsg.UpdateFeaturesRequest:
 		addEach(&n, "feature", r.FeatureUpdates, func(u *kmsg.UpdateFeaturesRequestFeatureUpdate) string { return u.Feature })
 	case *kmsg.UnregisterBrokerRequest:
@@ -163,7 +162,7 @@ func changedAccess(body kmsg.Request) (n AuditResources, ok bool) {
 		if r.Subject == "" {
 			return n, false
 		}
-		n.add(subjects[protocol.Key(r.Key())], r.Subject)
+		n.add(resourceTypes[protocol.Key(r.Key())], r.Subject)
 	default:
 		return n, false
 	}

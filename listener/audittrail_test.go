@@ -16,7 +16,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// trail keeps events.
+// trail is an AuditTrail that stores events in memory.
 type trail struct {
 	mu     sync.Mutex
 	events []AuditEvent
@@ -38,7 +38,7 @@ func (t *trail) Take(e AuditEvent) {
 	t.events = append(t.events, e)
 }
 
-// next waits for an event.
+// next waits for the next event and returns it.
 func (t *trail) next(tb testing.TB) AuditEvent {
 	tb.Helper()
 	for deadline := time.Now().Add(soon); ; time.Sleep(time.Millisecond) {
@@ -51,19 +51,19 @@ func (t *trail) next(tb testing.TB) AuditEvent {
 		}
 		t.mu.Unlock()
 		if time.Now().After(deadline) {
-			tb.Fatal("no event comes")
+			tb.Fatal("timed out waiting for an audit event")
 		}
 	}
 }
 
-// text is what a test compares of an event.
+// text formats the fields of an event that the tests compare.
 func (e *AuditEvent) text() string {
 	return strings.Join([]string{e.Outcome, e.What, e.Principal.String(), e.Resources.String(), e.Why}, " ")
 }
 
-// TestTrailNamesWhatWasTouched: an event names the topics that were written to and read from, by their
-// names where the request has ids, and of what was denied only that.
-func TestTrailNamesWhatWasTouched(t *testing.T) {
+// TestTrailNamesResources checks that an event names the topics that were produced to or fetched from, with topic IDs resolved to names. If part of a
+// request is denied, the event names only the denied resources.
+func TestTrailNamesResources(t *testing.T) {
 	orders, secret := kafka.UUID{15: 1}, kafka.UUID{15: 2}
 	names := func(id kafka.UUID) string { return map[kafka.UUID]string{orders: "orders", secret: "secret"}[id] }
 	denied, group := int16(errors.TopicAuthorizationFailed), int16(errors.GroupAuthorizationFailed)
@@ -73,15 +73,15 @@ func TestTrailNamesWhatWasTouched(t *testing.T) {
 		wants []AuditKind
 		req   kmsg.Request
 		resp  kmsg.Response
-		want  string // "": no event
+		want  string // empty if no event is expected
 	}{
-		{"a write without an answer", []AuditKind{AuditWrites}, &kmsg.ProduceRequest{Topics: []kmsg.ProduceRequestTopic{{TopicID: orders}, {Topic: "b"}}}, nil,
+		{"a write without a response", []AuditKind{AuditWrites}, &kmsg.ProduceRequest{Topics: []kmsg.ProduceRequestTopic{{TopicID: orders}, {Topic: "b"}}}, nil,
 			"ok Produce User:alice topic:orders,topic:b "},
-		{"a write that nobody wants to know of", nil, &kmsg.ProduceRequest{}, &kmsg.ProduceResponse{}, ""},
+		{"a write that the trail does not record", nil, &kmsg.ProduceRequest{}, &kmsg.ProduceResponse{}, ""},
 		{"a read", []AuditKind{AuditReads}, consumer, &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{TopicID: orders,
 			Partitions: make([]kmsg.FetchResponseTopicPartition, 2)}}}, "ok Fetch User:alice topic:orders "},
-		{"a broker's read", []AuditKind{AuditReads}, &kmsg.FetchRequest{ReplicaID: 1}, &kmsg.FetchResponse{}, ""},
-		{"a read that is denied in part", nil, consumer, &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{
+		{"a replica fetch", []AuditKind{AuditReads}, &kmsg.FetchRequest{ReplicaID: 1}, &kmsg.FetchResponse{}, ""},
+		{"a partly denied read", nil, consumer, &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{
 			{TopicID: orders, Partitions: make([]kmsg.FetchResponseTopicPartition, 2)},
 			{TopicID: secret, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: denied}, {ErrorCode: denied}}},
 		}}, "denied Fetch User:alice topic:secret TOPIC_AUTHORIZATION_FAILED"},
@@ -92,7 +92,7 @@ func TestTrailNamesWhatWasTouched(t *testing.T) {
 			"denied DescribeConfigs User:alice TOPIC:a TOPIC_AUTHORIZATION_FAILED"},
 		{"a change", []AuditKind{AuditChanges}, &kmsg.DeleteGroupsRequest{Groups: []string{"g"}}, &kmsg.DeleteGroupsResponse{},
 			"ok DeleteGroups User:alice group:g "},
-		{"a change that nobody wants to know of", nil, &kmsg.DeleteGroupsRequest{Groups: []string{"g"}}, &kmsg.DeleteGroupsResponse{}, ""},
+		{"a change that the trail does not record", nil, &kmsg.DeleteGroupsRequest{Groups: []string{"g"}}, &kmsg.DeleteGroupsResponse{}, ""},
 	} {
 		to := &trail{wants: c.wants}
 		a := NewAudit(slog.New(slog.DiscardHandler), true).To(to, names)
@@ -103,23 +103,23 @@ func TestTrailNamesWhatWasTouched(t *testing.T) {
 			got = to.events[0].text()
 		}
 		if got != c.want || len(to.events) > 1 {
-			t.Errorf("%s: %q in %d events, want %q", c.name, got, len(to.events), c.want)
+			t.Errorf("%s: got %q in %d events, want %q", c.name, got, len(to.events), c.want)
 		}
 	}
 }
 
-// claimed is an error of a login that says whose it was.
+// claimed is an authentication error that carries a user name.
 type claimed struct{ error }
 
 func (claimed) Claimed() string { return "mallory" }
 
-// TestTrailOfLogins: who cannot log in is always on the trail, who can only where that is wanted, and
-// who was not asked never.
-func TestTrailOfLogins(t *testing.T) {
+// TestTrailRecordsAuthentication checks that failed authentications are always recorded, successful ones only if the trail wants them, and anonymous
+// clients never.
+func TestTrailRecordsAuthentication(t *testing.T) {
 	to := &trail{wants: []AuditKind{AuditLogins}}
 	audit := func(c *Config) { c.Audit = NewAudit(slog.New(slog.DiscardHandler), false).To(to, nil) }
 	users := start(t, func(c *Config) { audit(c); c.Authenticate = func() Authenticator { return new(password) } }, bindEcho)
-	certified, authority := encrypted(t, audit, bindEcho)
+	certified, authority := startTLS(t, audit, bindEcho)
 	says := kmsg.NewPtrSASLAuthenticateRequest()
 	says.Version, says.SASLAuthBytes = 2, []byte("wrong")
 	for _, c := range []struct {
@@ -127,14 +127,14 @@ func TestTrailOfLogins(t *testing.T) {
 		does func()
 		want string
 	}{
-		{"a password", func() { dial(t, users).logsIn() }, "ok PLAIN User:alice  "},
-		{"a wrong one", func() { dial(t, users).send(says) }, "failed  :  wrong password"},
+		{"correct password", func() { dial(t, users).tryAuthenticate() }, "ok PLAIN User:alice  "},
+		{"wrong password", func() { dial(t, users).send(says) }, "failed  :  wrong password"},
 		{"none", func() { dial(t, users).send(heartbeat(1)) },
 			"failed  :  the client has not logged in, as it must here, and sends BrokerHeartbeat (security.protocol=SASL_PLAINTEXT)"},
 		{"a certificate", func() { dialTLS(t, certified, authority, "orders").served(soon) }, "ok TLS User:orders  "},
-		{"one without a rule", func() {
+		{"a certificate without a mapping rule", func() {
 			c := dialTLS(t, certified, authority, "nobody")
-			_, _ = c.Write(protocol.AppendRequest(nil, 1, nil, heartbeat(1))) // may fail as the answer will
+			_, _ = c.Write(protocol.AppendRequest(nil, 1, nil, heartbeat(1))) // may fail, because the server closes the connection
 		}, "failed TLS :  no rule for nobody"},
 		{"no certificate, and then one", func() {
 			dialTLS(t, certified, authority).served(soon)
@@ -143,19 +143,18 @@ func TestTrailOfLogins(t *testing.T) {
 	} {
 		c.does()
 		if e := to.next(t); e.text() != c.want || e.Kind != AuditLogins || !e.Client.IsLoopback() {
-			t.Errorf("%s: %q of %v, want %q", c.name, e.text(), e.Client, c.want)
+			t.Errorf("%s: got %q from %v, want %q", c.name, e.text(), e.Client, c.want)
 		}
 	}
 	c := &conn{l: users}
-	users.cfg.Audit.notLoggedIn(c, AuthFailed, claimed{stderrors.New("wrong password")})
+	users.cfg.Audit.authFailed(c, AuthFailed, claimed{stderrors.New("wrong password")})
 	if e := to.next(t); e.text() != "failed  User:mallory  wrong password" {
-		t.Errorf("a login that says whose it was: %q", e.text())
+		t.Errorf("failure with a claimed user name: got %q", e.text())
 	}
 }
 
-// TestDeniedWithoutAnAnswer: a client that wants no answer is sent away when it may not write, and that is
-// on the trail like any other.
-func TestDeniedWithoutAnAnswer(t *testing.T) {
+// TestDenialWithoutResponseIsAudited checks that an unauthorized Produce with acks=0 closes the connection and is recorded like any other denial.
+func TestDenialWithoutResponseIsAudited(t *testing.T) {
 	to := new(trail)
 	l := start(t, func(c *Config) {
 		onBroker(func(h *protocol.Handlers[Handler]) {

@@ -9,16 +9,15 @@ import (
 	"kvorum/protocol"
 )
 
-// pipes are connections without a kernel, for listeners in a bubble of synctest: its time
-// goes on only when everybody waits, so that a slow machine changes nothing. Whoever writes
-// waits for the reader.
+// pipes is a net.Listener with in-memory connections, for tests in a synctest bubble. The bubble's clock advances only when all goroutines are
+// blocked, so a slow machine does not affect the result. A write blocks until the peer reads.
 type pipes struct {
 	listener *Listener
 	accepted chan net.Conn
 	closed   chan struct{}
 }
 
-// startInBubble is start for a test in a bubble.
+// startInBubble is like start for a test in a synctest bubble.
 func startInBubble(t *testing.T, change func(*Config), bind func(*protocol.Handlers[Handler])) *pipes {
 	t.Helper()
 	p := &pipes{accepted: make(chan net.Conn), closed: make(chan struct{})}
@@ -48,18 +47,17 @@ func (p *pipes) dial(t *testing.T) *client {
 	return &client{t: t, Conn: near}
 }
 
-// unhurried is for what only a real network shows, and which takes times: try measures with
-// longer and longer ones, until it finds nothing wrong. A busy machine spoils the short ones
-// now and then, a fault of the listener spoils all.
-func unhurried(t *testing.T, shortest time.Duration, try func(unit time.Duration) error) {
+// retryWithLongerTimes runs a timing-dependent test that needs a real network. It calls try with a doubling time unit until try succeeds. A busy
+// machine occasionally fails the short units, but a bug in the listener fails all of them.
+func retryWithLongerTimes(t *testing.T, shortest time.Duration, try func(unit time.Duration) error) {
 	t.Helper()
 	for unit := shortest; ; unit *= 2 {
 		err := try(unit)
 		if err == nil {
 			return
 		}
-		if t.Logf("with %v: %v", unit, err); unit > 2*time.Second {
-			t.Fatal("so it is with longer times, too")
+		if t.Logf("time unit %v: %v", unit, err); unit > 2*time.Second {
+			t.Fatal("still failing with the longest time unit")
 		}
 	}
 }

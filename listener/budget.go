@@ -11,76 +11,70 @@ import (
 	"kvorum/protocol"
 )
 
-// Budget is the memory that the requests of a whole process may hold, in bytes:
-// one Budget is shared by every listener. It has two halves, and every request
-// takes from them in the same order, which is why waiting cannot deadlock:
-// first the bytes of its frame, before the body is read; then what decoding may
-// allocate (protocol.Checked.Cost), before it is decoded. Whoever holds the
-// second waits for no memory any more. Both are given back when the response
-// has been written, the first before if the handler needs the frame no more: a
-// Produce that waits for replicas, which may take as long as a replica is away, must
-// not keep the others out.
+// Budget limits the memory, in bytes, held by all requests of a process. All listeners share one Budget. It has two pools of equal size. A request
+// first acquires the size of its frame, before the body is read, and then the memory that decoding may allocate (protocol.Checked.Cost), before it is
+// decoded. Waiting cannot deadlock, because every request acquires in this order and a request that holds both waits for no more memory. Both are
+// released when the response has been written. A handler that no longer needs the frame can release it earlier, so that a Produce request that waits
+// for an unavailable replica does not block other requests.
 //
-// An eighth of each half is for small requests alone, so that heartbeats and
-// metadata fetches go on while large frames wait for each other. A frame that is larger
-// than its half waits until it is alone there: what Kafka's limits allow gets in,
-// however small the budget.
+// One eighth of each pool is reserved for small requests, so that heartbeats and metadata fetches proceed while large frames wait for each other. A
+// frame that is larger than its pool waits until it is the only large frame. Any request within Kafka's limits is therefore admitted, however small
+// the budget is.
 //
-// What connections send before they have logged in has a little budget of its own, and
-// most logins need none: strangers do not keep out those who are known.
+// Unauthenticated connections use a separate small pool, so they cannot starve authenticated clients. Most SASL frames are small enough not to need
+// it.
 type Budget struct {
 	frames, decoded pool
-	logins          lobby
+	preAuth         authPool
 }
 
-// Sizes in bytes.
+// These sizes are in bytes.
 const (
-	// DefaultBudget leaves room for one frame at Kafka's limit of 100 MiB, and for
-	// the values of any request that a cluster of 100,000 partitions sends.
+	// DefaultBudget fits one frame at Kafka's limit of 100 MiB, and the decoded form of any request that a cluster with 100,000 partitions sends.
 	DefaultBudget = 256 << 20
-	// MinBudget is the least that decodes what clients send every second.
+	// MinBudget is the smallest budget that can decode the requests that clients send routinely.
 	MinBudget = 16 << 20
-	// loginBudget is that of strangers: more than a dozen of the largest logins at once.
-	loginBudget = 16 * protocol.MaxFrameBeforeLogin
-	// smallFrame is what goes through the reserved eighth.
+	// authPoolSize is the memory for unauthenticated connections. It fits more than a dozen SASL frames of the maximum size.
+	authPoolSize = 16 * protocol.MaxFrameBeforeLogin
+	// smallFrame is the largest frame that can use the reserved eighth of the pool.
 	smallFrame = 64 << 10
 	smallCost  = 256 << 10
-	// besideCost is what a request costs that waits while the next ones of its connection go on: the
-	// goroutine, and what its handler holds.
-	besideCost = 16 << 10
-	// freeFrame is up to where strangers need no budget: a password, or a token without
-	// many groups. A connection costs twice as much, and there are only so many of those.
-	freeFrame = 8 << 10
+	// pipelinedRequestCost is the charge for a request that waits while later requests on its connection proceed. It covers the goroutine and the
+	// handler's state.
+	pipelinedRequestCost = 16 << 10
+	// unchargedAuthFrame is the largest frame that an unauthenticated connection can send without being charged. It fits a password, or a token without
+	// many groups. A connection itself costs twice as much, and the number of connections is limited.
+	unchargedAuthFrame = 8 << 10
 )
 
-// NewBudget makes a budget of so many bytes; it panics below MinBudget.
+// NewBudget returns a Budget of the given size. It panics if bytes is less than MinBudget.
 func NewBudget(bytes int64) *Budget {
 	if bytes < MinBudget {
-		panic(fmt.Sprintf("listener: a budget of %d bytes is below %d", bytes, MinBudget))
+		panic(fmt.Sprintf("listener: budget of %d bytes is below the minimum of %d", bytes, MinBudget))
 	}
-	return &Budget{frames: newPool(bytes/2, smallFrame), decoded: newPool(bytes/2, smallCost), logins: lobby{from: map[netip.Addr]int64{}}}
+	return &Budget{frames: newPool(bytes/2, smallFrame), decoded: newPool(bytes/2, smallCost), preAuth: authPool{from: map[netip.Addr]int64{}}}
 }
 
 // InUse returns the bytes held by frames and by decoded requests.
 func (b *Budget) InUse() (frames, decoded int64) {
-	return b.frames.used.Load() + b.logins.inUse(), b.decoded.used.Load()
+	return b.frames.used.Load() + b.preAuth.inUse(), b.decoded.used.Load()
 }
 
-// acquire waits for the bytes of a frame that a connection sends.
+// acquire blocks until memory is available for a frame of the given size from c.
 func (b *Budget) acquire(ctx context.Context, c *conn, bytes int64) (lease, error) {
 	switch {
 	case c.principal.Load() != nil:
 		return b.frames.acquire(ctx, bytes)
-	case bytes <= freeFrame:
+	case bytes <= unchargedAuthFrame:
 		return lease{}, nil
 	}
-	return b.logins.acquire(ctx, c.addr.Addr(), bytes, func() { c.endLogged(TooMany, errSlowLogin) })
+	return b.preAuth.acquire(ctx, c.addr.Addr(), bytes, func() { c.endLogged(TooMany, errSlowAuthFrame) })
 }
 
-// pool is one half.
+// pool is one half of a Budget.
 type pool struct {
-	limit        int64 // of one request at or below which it is small
-	max          int64 // what large requests have together
+	limit        int64 // largest request that counts as small
+	max          int64 // capacity shared by large requests
 	small, large *semaphore.Weighted
 	used         atomic.Int64
 }
@@ -90,32 +84,31 @@ func newPool(size, small int64) pool {
 	return pool{limit: small, max: large, small: semaphore.NewWeighted(size / 8), large: semaphore.NewWeighted(large)}
 }
 
-// lease is what one request holds of a pool, or of a lobby; the zero value is nothing.
+// lease is the memory that one request holds in a pool or in the authPool. The zero value holds nothing.
 type lease struct {
-	pool  *pool
-	lane  *semaphore.Weighted
-	n     int64
-	guest *guest
+	pool      *pool
+	sem       *semaphore.Weighted
+	n         int64
+	authFrame *authFrame
 }
 
-// acquire waits for n bytes, first come first served; for more than max, until it has
-// all of them. A small request goes where there is room, and waits only behind small
-// ones.
+// acquire blocks until n bytes are available, in FIFO order. If n exceeds max, it acquires max. A small request uses whichever semaphore has
+// capacity, and queues only behind other small requests.
 func (p *pool) acquire(ctx context.Context, n int64) (lease, error) {
 	if l, ok := p.try(n); ok {
 		return l, nil
 	}
-	lane := p.large
+	sem := p.large
 	if n = min(n, p.max); n <= p.limit {
-		lane = p.small
+		sem = p.small
 	}
-	if err := lane.Acquire(ctx, n); err != nil {
+	if err := sem.Acquire(ctx, n); err != nil {
 		return lease{}, err
 	}
-	return p.lease(lane, n), nil
+	return p.lease(sem, n), nil
 }
 
-// try is acquire for who does not wait.
+// try is like acquire but does not block.
 func (p *pool) try(n int64) (lease, bool) {
 	n = min(n, p.max)
 	if n <= p.limit && p.small.TryAcquire(n) {
@@ -127,39 +120,39 @@ func (p *pool) try(n int64) (lease, bool) {
 	return lease{}, false
 }
 
-// spare takes n bytes while less than half of the pool is in use, for what can do without.
-func (p *pool) spare(n int64) (lease, bool) {
-	if p.scarce() || !p.large.TryAcquire(n) {
+// tryOptional acquires n bytes only if at most half of the pool is in use. It is for callers that can proceed without the memory.
+func (p *pool) tryOptional(n int64) (lease, bool) {
+	if p.underPressure() || !p.large.TryAcquire(n) {
 		return lease{}, false
 	}
 	return p.lease(p.large, n), true
 }
 
-// scarce reports whether more than half of the pool is in use.
-func (p *pool) scarce() bool { return p.used.Load() > p.max/2 }
+// underPressure reports whether more than half of the pool is in use.
+func (p *pool) underPressure() bool { return p.used.Load() > p.max/2 }
 
-func (p *pool) lease(lane *semaphore.Weighted, n int64) lease {
+func (p *pool) lease(sem *semaphore.Weighted, n int64) lease {
 	p.used.Add(n)
-	return lease{pool: p, lane: lane, n: n}
+	return lease{pool: p, sem: sem, n: n}
 }
 
-// read says that all of the frame is there.
-func (l *lease) read() {
-	if l.guest != nil {
-		l.guest.deliver()
+// markReceived records that the whole frame has arrived.
+func (l *lease) markReceived() {
+	if l.authFrame != nil {
+		l.authFrame.markReceived()
 	}
 }
 
-// release gives the bytes back; a second time does nothing.
+// release returns the bytes to their pool. It is idempotent.
 func (l *lease) release() {
-	if l.guest != nil {
-		l.guest.leave()
-		l.guest = nil
+	if l.authFrame != nil {
+		l.authFrame.release()
+		l.authFrame = nil
 	}
 	if l.pool == nil {
 		return
 	}
 	l.pool.used.Add(-l.n)
-	l.lane.Release(l.n)
+	l.sem.Release(l.n)
 	l.pool = nil
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestBudgetLanes(t *testing.T) {
+func TestBudgetReservesSmallRequests(t *testing.T) {
 	b := NewBudget(MinBudget)
 	p := &b.frames
 	ctx := context.Background()
@@ -18,10 +18,10 @@ func TestBudgetLanes(t *testing.T) {
 
 	whole, ok := take(ctx, p.max)
 	if !ok {
-		t.Fatal("the largest request does not get in")
+		t.Fatal("the largest request was not admitted")
 	}
 	if _, ok := take(done, smallFrame+1); ok {
-		t.Error("a second large request got in")
+		t.Error("a second large request was admitted")
 	}
 	var small []lease
 	for {
@@ -32,31 +32,31 @@ func TestBudgetLanes(t *testing.T) {
 		small = append(small, l)
 	}
 	if want := MinBudget / 2 / 8 / smallFrame; len(small) != want {
-		t.Errorf("%d small requests beside a large one, not %d", len(small), want)
+		t.Errorf("got %d small requests alongside a large one, want %d", len(small), want)
 	}
 	whole.release()
 	l, ok := take(done, smallFrame)
 	if !ok {
-		t.Fatal("a small request waits though there is room")
+		t.Fatal("a small request blocked although memory is available")
 	}
 	small = append(small, l)
 	if _, ok := take(done, p.max); ok {
-		t.Error("more than the budget got in")
+		t.Error("more than the budget was admitted")
 	}
 	for _, l := range small {
 		l.release()
 	}
 	if frames, decoded := b.InUse(); frames != 0 || decoded != 0 {
-		t.Errorf("%d, %d bytes are left", frames, decoded)
+		t.Errorf("%d frame bytes and %d decoded bytes still in use, want 0", frames, decoded)
 	}
 	again, ok := take(ctx, p.max)
 	if !ok {
-		t.Fatal("bytes were lost")
+		t.Fatal("the budget leaked bytes")
 	}
 	again.release()
 	defer func() {
 		if recover() == nil {
-			t.Error("a budget below the least was taken")
+			t.Error("NewBudget accepted a size below MinBudget")
 		}
 	}()
 	NewBudget(MinBudget - 1)

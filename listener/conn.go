@@ -15,48 +15,48 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// conn is one connection. Its life:
+// conn is one client connection. It has this lifecycle:
 //
-//	opened ──(TLS)──(Authenticator)──▶ authenticated ──▶ ended (once, with a Reason)
-//	   └──────── PLAINTEXT: begins here ────┘
+//	opened ──(TLS)──(Authenticator)──▶ authenticated ──▶ closed (once, with a Reason)
+//	   └──────── PLAINTEXT: starts here ────┘
 //
-// Before it is authenticated, frames are at most MaxLoginBytes, only ApiVersions and
-// SASL are answered, and all of it must be over within AuthTimeout.
+// Until the connection is authenticated, frames are limited to MaxLoginBytes and only ApiVersions and SASL requests are served. Authentication must
+// complete within AuthTimeout.
 type conn struct {
-	l      *Listener
-	sock   net.Conn  // a *tls.Conn where under is not nil
-	under  *underTLS // the socket under TLS, nil without it
-	id     ConnID
-	addr   netip.AddrPort
-	opened time.Time
-	in     inbox
-	turns  turns
+	l          *Listener
+	sock       net.Conn   // a *tls.Conn if under is not nil
+	under      *tlsSocket // the socket underneath TLS; nil without TLS
+	id         ConnID
+	addr       netip.AddrPort
+	opened     time.Time
+	in         readBuffer
+	dispatcher dispatcher
 
-	cancel context.CancelFunc // ends its requests
+	cancel context.CancelFunc // cancels the connection's requests
 
 	session   session
-	late      *time.Timer            // ends a connection without login; nil on PLAINTEXT
-	mechanism atomic.Pointer[string] // by which the client logs in, once that is known
-	bare      atomic.Bool            // the client logs in by bare tokens, and what comes next is one
-	refused   atomic.Pointer[error]  // why a login has failed whose client has a last word
+	authTimer *time.Timer            // closes the connection after AuthTimeout; nil on PLAINTEXT
+	mechanism atomic.Pointer[string] // authentication mechanism, once it is known
+	bare      atomic.Bool            // the next frame is a raw SASL token without a request header
+	refused   atomic.Pointer[error]  // authentication failure that the client has yet to acknowledge
 	principal atomic.Pointer[protocol.Principal]
-	clientID  atomic.Pointer[string] // of the last request
-	active    atomic.Int64           // nanoseconds from opened to the last answer, as the wall clock may be set
-	reason    atomic.Uint32          // why it ended; the first reason stays
-	out       []byte                 // reused for encoding; of who writes
-	before    earlier                // of whose turn it is
+	clientID  atomic.Pointer[string] // from the latest request
+	active    atomic.Int64           // nanoseconds from opened to the latest response; relative, because the wall clock can jump
+	reason    atomic.Uint32          // close Reason; the first one is kept
+	out       []byte                 // reusable encoding buffer, owned by the goroutine that writes
+	before    prevRequest            // owned by the goroutine that holds the turn
 
-	// A connection whose client has a quota is read no frame ahead: what waits
-	// while it is muted would hold budget that others need.
+	// limited is true if the client has a quota. No frame is read ahead then, because a frame that waits while the connection is muted would hold budget
+	// that other connections need.
 	limited atomic.Bool
 }
 
-// newConn makes a connection and the context of its requests.
+// newConn returns a connection and the context for its requests.
 func newConn(ctx context.Context, l *Listener, sock net.Conn) (*conn, context.Context) {
 	if tcp, ok := sock.(*net.TCPConn); ok {
 		sock = newSocket(tcp)
 	}
-	c := &conn{l: l, sock: sock, id: ConnID(lastConn.Add(1)), opened: time.Now(), turns: newTurns()}
+	c := &conn{l: l, sock: sock, id: ConnID(lastConn.Add(1)), opened: time.Now(), dispatcher: newDispatcher()}
 	c.in.at = c.opened
 	if tcp, ok := sock.RemoteAddr().(*net.TCPAddr); ok {
 		a := tcp.AddrPort()
@@ -64,7 +64,7 @@ func newConn(ctx context.Context, l *Listener, sock net.Conn) (*conn, context.Co
 	}
 	ctx, c.cancel = context.WithCancel(ctx)
 	if l.cfg.TLS != nil {
-		c.under = &underTLS{Conn: sock}
+		c.under = &tlsSocket{Conn: sock}
 		c.sock = tls.Server(c.under, l.cfg.TLS.Config())
 	}
 	switch {
@@ -76,22 +76,22 @@ func newConn(ctx context.Context, l *Listener, sock net.Conn) (*conn, context.Co
 	return c, ctx
 }
 
-// serve runs the connection to its end.
+// serve runs the connection until it is closed.
 func (c *conn) serve(ctx context.Context) {
 	if c.l.cfg.Events.Opened != nil {
 		c.l.cfg.Events.Opened(c.peer())
 	}
-	if c.shakeHands(ctx) {
+	if c.handshakeTLS(ctx) {
 		c.work(ctx)
-		c.turns.others.Wait()
+		c.dispatcher.workers.Wait()
 	}
-	c.end(Closed) // where there is no other reason: the listener drains
+	c.end(Closed) // if no reason is set yet, the listener is draining
 	if c.l.cfg.Events.Closed != nil {
 		c.l.cfg.Events.Closed(c.peer(), Reason(c.reason.Load()))
 	}
 }
 
-// end closes the connection; only the first reason counts.
+// end closes the connection. Only the first reason is recorded.
 func (c *conn) end(why Reason) {
 	if !c.reason.CompareAndSwap(0, uint32(why)) {
 		return
@@ -100,19 +100,19 @@ func (c *conn) end(why Reason) {
 	if c.under != nil {
 		c.under.end()
 	}
-	_ = c.sock.Close() // its reader and writer see it
+	_ = c.sock.Close() // unblocks the reader and the writer
 }
 
-// endLogged ends the connection and says why, unless that is everyday life.
+// endLogged closes the connection and logs the reason. Routine closes are logged at debug level.
 func (c *conn) endLogged(why Reason, err error) {
 	if c.reason.Load() != 0 {
 		return
 	}
-	if refused := c.refused.Load(); refused != nil && why.ByPeer() { // many clients leave without their last word
+	if refused := c.refused.Load(); refused != nil && why.ByPeer() { // many clients disconnect without acknowledging the failure
 		why, err = AuthFailed, *refused
 	}
 	c.end(why)
-	c.l.cfg.Audit.notLoggedIn(c, why, err)
+	c.l.cfg.Audit.authFailed(c, why, err)
 	if why == PeerClosed || why == Idle || why == SessionOver {
 		c.l.cfg.Log.Debug("connection closed", "client", c.addr, "conn", c.id, "reason", why.String())
 		return
@@ -126,14 +126,13 @@ func (c *conn) peer() Peer {
 	if id := c.clientID.Load(); id != nil {
 		p.ClientID = *id
 	}
-	if who := c.principal.Load(); who != nil {
-		p.Principal = *who
+	if current := c.principal.Load(); current != nil {
+		p.Principal = *current
 	}
 	return p
 }
 
-// answer takes one frame from the check to the written response, and returns how
-// long the connection is to be muted then.
+// answer validates a frame, handles it and writes the response. It returns how long the connection must be muted afterwards.
 func (c *conn) answer(x *exchange, f *frame) (mute time.Duration) {
 	if f.bare {
 		c.answerToken(x, f)
@@ -150,37 +149,37 @@ func (c *conn) answer(x *exchange, f *frame) (mute time.Duration) {
 		return 0
 	}
 	if isLogin(checked.Key) {
-		x.awaitAhead() // its time runs from when those before the new login have their answers
+		x.awaitAhead() // the re-authentication timeout starts once all earlier requests have their responses
 	}
 	handler, err := c.handler(&checked, f)
 	switch {
-	case err == errSessionOver:
-		x.hangUp(SessionOver, err)
+	case err == errSessionExpired:
+		x.closeAfterPending(SessionOver, err)
 		return 0
 	case err != nil:
-		x.hangUp(BadRequest, err)
+		x.closeAfterPending(BadRequest, err)
 		return 0
 	}
 	decoded := &c.l.cfg.Budget.decoded
 	cost := int64(checked.Cost)
 	if cost > decoded.max {
-		x.hangUp(BadRequest, errors.New(errors.InvalidRequest, "decoding %s would take %d bytes, the budget has %d", checked.Key, cost, decoded.max))
+		x.closeAfterPending(BadRequest, errors.New(errors.InvalidRequest, "decoding %s would take %d bytes, the budget has %d", checked.Key, cost, decoded.max))
 		return 0
 	}
 	var free bool
 	if f.decoded, free = decoded.try(cost); !free {
-		x.readOn()
+		x.handOffRead()
 		if f.decoded, err = decoded.acquire(x.Context, cost); err != nil {
-			return 0 // the connection ended meanwhile
+			return 0 // the connection was closed while waiting
 		}
 	}
 	defer f.decoded.release()
 	return c.handle(x, f, &checked, handler)
 }
 
-// handler finds who answers. What is not bound on this listener, or not allowed
-// before authentication, has none: the connection is closed, as Apache does. A session counts
-// that was open when the request came, however long it has waited for earlier ones.
+// handler returns the handler for a request. It returns an error if the API is not bound on this listener or is not allowed before authentication,
+// and the caller then closes the connection, as Apache Kafka does. A request is accepted if the session was valid when it arrived, however long it
+// waited for earlier requests.
 func (c *conn) handler(r *protocol.Checked, f *frame) (Handler, error) {
 	if c.session.auth != nil {
 		if login, err := c.admit(r.Key, f.at.Add(-f.unread), time.Now()); err != nil {
@@ -193,50 +192,50 @@ func (c *conn) handler(r *protocol.Checked, f *frame) (Handler, error) {
 	case r.Key == protocol.KeyAPIVersions:
 		return c.apiVersions, nil
 	case c.session.auth != nil && isLogin(r.Key):
-		return needless, nil
+		return rejectReauthentication, nil
 	case isLogin(r.Key):
-		return c.needlessHere, nil
+		return c.rejectSASL, nil
 	}
 	return c.l.cfg.Handlers.Lookup(r.Key, r.Version)
 }
 
-// handle decodes, calls the handler and writes; it returns the time of silence.
+// handle decodes the request, calls the handler and writes the response. It returns the throttle time.
 func (c *conn) handle(x *exchange, f *frame, checked *protocol.Checked, handler Handler) time.Duration {
 	body, err := checked.Decode()
 	if err != nil {
-		x.hangUp(BadRequest, err)
+		x.closeAfterPending(BadRequest, err)
 		return 0
 	}
 	r := &Request{Request: body, Client: c.addr, Listener: c.l.cfg.Name, Conn: c.id, Received: f.at, frame: f, quotas: c.l.cfg.Quotas, exchange: x}
 	size := len(f.bytes) + 4
-	if who := c.principal.Load(); who != nil {
-		r.Principal = *who
+	if current := c.principal.Load(); current != nil {
+		r.Principal = *current
 	}
 	c.clientID.Store(body.ClientID)
 	before := c.before
 	c.before.key = r.Key
 	c.limited.Store(r.quotas.limited(r.Principal.Name, r.clientID()))
-	x.awaitLeave(r)
+	x.awaitBlockers(r)
 	r.began = time.Now()
-	queued := r.began.Sub(later(f.at, before.free)) - x.held
+	queued := r.began.Sub(later(f.at, before.unmuted)) - x.held
 	resp, err := c.call(x, r, handler)
 	ended := time.Now()
-	if byWish[r.Key] {
+	if waitsByDesign[r.Key] {
 		r.Parked(ended.Sub(r.began))
 	}
 	r.charge(size, ended)
-	r.announce(&resp)
+	r.setThrottleTime(&resp)
 	if resp.raw != nil && resp.raw.Size() > readAhead {
-		x.readOn() // the client may send more before it takes all of this
+		x.handOffRead() // the client may send more requests before it has read this response
 	}
-	if f.again {
-		f.release() // the answer has nothing of the records, and may wait for others
+	if f.pooled {
+		f.release() // the response does not refer to the records, and may have to wait for earlier responses
 	}
 	held := x.held
 	x.awaitAhead()
 	held = x.held - held
 	if r.throttle <= 0 {
-		x.willRest()
+		x.markIdle()
 	}
 	written := 0
 	if err == nil || resp.body != nil {
@@ -244,34 +243,34 @@ func (c *conn) handle(x *exchange, f *frame, checked *protocol.Checked, handler 
 	}
 	defer resp.Release()
 	if err != nil {
-		c.l.cfg.Audit.unanswered(r.asker(), r.Request, err)
+		c.l.cfg.Audit.auditWithoutResponse(r.requester(), r.Request, err)
 		c.endLogged(c.failure(err), err)
 		return 0
 	}
 	handled := ended.Sub(r.began)
-	c.tell(x, r, before.key, &Served{
+	c.recordServed(x, r, before.key, &Served{
 		Key: r.Key, Version: r.Version, RequestBytes: size, ResponseBytes: written,
-		Behind: before.heldUp(f) + x.held, Waited: queued, Handled: handled, Wrote: time.Since(ended) - held, Throttled: r.throttle,
+		Behind: before.queueDelay(f) + x.held, Waited: queued, Handled: handled, Wrote: time.Since(ended) - held, Throttled: r.throttle,
 		Remote: min(r.remote, handled), Parked: min(r.parked, handled), Response: resp.Message(),
 	})
 	return r.throttle
 }
 
-// tell tells the log, the audit and the metrics of an answered request; before is what came before it.
-func (c *conn) tell(x *exchange, r *Request, before protocol.Key, served *Served) {
-	c.slow(r, served, before)
+// recordServed reports a completed request to the slow request log, the audit and the metrics. before is the API key of the preceding request.
+func (c *conn) recordServed(x *exchange, r *Request, before protocol.Key, served *Served) {
+	c.logIfSlow(r, served, before)
 	if served.Behind > served.Total() && x.answered == nil {
-		c.before.key = before // who comes next has waited for that one, too
+		c.before.key = before // the next request was delayed by that earlier request too
 	}
 	if !r.audited {
-		c.l.cfg.Audit.Answered(r.asker(), r.Request, served.Response)
+		c.l.cfg.Audit.Answered(r.requester(), r.Request, served.Response)
 	}
 	if c.l.cfg.Events.Served != nil {
 		c.l.cfg.Events.Served(*served)
 	}
 }
 
-// call gives the request to its handler, within the time that one may take.
+// call runs the handler with a deadline of RequestTimeout.
 func (c *conn) call(x *exchange, r *Request, handler Handler) (Response, error) {
 	x.deadline = time.Now().Add(c.l.cfg.RequestTimeout)
 	defer x.end()
@@ -281,44 +280,44 @@ func (c *conn) call(x *exchange, r *Request, handler Handler) (Response, error) 
 	return handler(x, r)
 }
 
-// respond encodes and writes; it returns the bytes of the response frame.
+// respond encodes and writes the response. It returns the size of the response frame.
 func (c *conn) respond(r *Request, resp *Response) int {
 	switch {
 	case resp.silent:
 		return 0
 	case resp.body != nil:
 		if resp.body.Key() != int16(r.Key) {
-			panic("listener: the handler of " + r.Key.String() + " answered " + protocol.Key(resp.body.Key()).String())
+			panic("listener: handler for " + r.Key.String() + " returned a response for " + protocol.Key(resp.body.Key()).String())
 		}
 		resp.body.SetVersion(r.Version)
 		return c.write(protocol.AppendResponse(c.out[:0], r.CorrelationID, resp.body))
 	}
 	if resp.raw == nil {
-		panic("listener: the handler of " + r.Key.String() + " answered nothing")
+		panic("listener: handler for " + r.Key.String() + " returned no response")
 	}
 	return c.writeBody(r, resp.raw)
 }
 
-// apiVersions is the listener's own answer. Whom the client means counts once it has logged in.
+// apiVersions handles ApiVersions in the listener itself. The cluster and node that the client expects are checked only after it has authenticated.
 func (c *conn) apiVersions(_ context.Context, r *Request) (Response, error) {
 	req, features := r.Body.(*kmsg.ApiVersionsRequest), c.l.cfg.Features()
 	if c.session.auth != nil && !c.session.open {
 		features.ClusterID = ""
 	}
-	if features.MeantForAnother(req) { // the client begins anew, and comes back for ever where the way here is wrong
-		c.l.report(c, BadRequest, errAnotherNode, "a client has reached another node than it means: look at the proxies and port maps on its way",
-			"client", c.addr, "means_cluster", shortened(*req.ClusterID), "means_node", req.NodeID, "cluster", features.ClusterID, "node", features.NodeID)
+	if features.MeantForAnother(req) { // the client rebootstraps, and loops forever if it is misrouted
+		c.l.report(c, BadRequest, errWrongNode, "client reached a different node than it expected; check the proxies and port mappings in between",
+			"client", c.addr, "means_cluster", truncateName(*req.ClusterID), "means_node", req.NodeID, "cluster", features.ClusterID, "node", features.NodeID)
 	}
 	return Reply(c.l.cfg.Handlers.APIVersions(req, features)), nil
 }
 
-var errAnotherNode = errors.New(errors.RebootstrapRequired, "the client means another node")
+var errWrongNode = errors.New(errors.RebootstrapRequired, "client expected a different node")
 
-// answerToken gives the authenticator a bare token. Its answer is one as well, and a login that
-// fails has none, as with Apache.
+// answerToken passes a raw SASL token to the authenticator and writes a raw token in response. As in Apache Kafka, a failed authentication gets no
+// response.
 func (c *conn) answerToken(x *exchange, f *frame) {
 	if c.session.open {
-		c.endLogged(BadRequest, errors.New(errors.IllegalSASLState, "the client has not waited for the end of its login"))
+		c.endLogged(BadRequest, errors.New(errors.IllegalSASLState, "client sent a SASL token after authentication had completed"))
 		return
 	}
 	body := kmsg.NewPtrSASLAuthenticateRequest()
@@ -334,7 +333,7 @@ func (c *conn) answerToken(x *exchange, f *frame) {
 	}
 	token := resp.body.(*kmsg.SASLAuthenticateResponse).SASLAuthBytes
 	if m := c.mechanism.Load(); len(token) == 0 && m != nil && *m == "GSSAPI" {
-		return // a login by Kerberos ends with the client's word
+		return // a Kerberos exchange ends with the client's message
 	}
 	c.write(append(binary.BigEndian.AppendUint32(c.out[:0], uint32(len(token))), token...))
 }

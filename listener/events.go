@@ -15,27 +15,27 @@ import (
 	"kvorum/protocol"
 )
 
-// Reason says why a connection ended. Who ended it matters: a peer that closed
-// or reset its connections is gone, one that we closed may be alive and well.
+// Reason is why a connection was closed. It matters which side closed it. A peer that closed or reset its connections is gone, but a peer that this
+// node disconnected may still be healthy.
 type Reason uint8
 
-// The reasons. PeerClosed and PeerReset are the peer's doing, all others ours.
+// These are the close reasons. The peer initiates PeerClosed and PeerReset, and this node initiates all others.
 const (
 	PeerClosed    Reason = iota + 1 // FIN: the peer closed the connection or exited
 	PeerReset                       // RST, or a broken pipe while writing
-	PeerLost                        // the network gave up (keepalive, host unreachable)
+	PeerLost                        // network failure (keepalive timeout, host unreachable)
 	Idle                            // no request for Config.IdleTimeout
-	SlowFrame                       // a frame that had begun did not end in time
-	SlowReader                      // a response was not taken in time
+	SlowFrame                       // timed out reading the rest of a frame
+	SlowReader                      // the peer did not read a response in time
 	AuthTimedOut                    // not authenticated within Config.AuthTimeout
-	AuthFailed                      // the authenticator said no
-	BadRequest                      // a frame, API, version or body that we do not serve
-	HandlerFailed                   // a handler had no answer
+	AuthFailed                      // the authenticator rejected the client
+	BadRequest                      // invalid or unsupported frame, API, version or body
+	HandlerFailed                   // a handler returned an error instead of a response
 	Closed                          // the listener was closed
-	TooMany                         // it made room for others: Config.Slots
-	TooManyFromIP                   // Slots.SetPerIP
-	TooFast                         // the connection quota of its address
-	SessionOver                     // the client has not logged in again in time
+	TooMany                         // evicted to free capacity for other connections (Config.Slots)
+	TooManyFromIP                   // per-IP connection limit reached (Slots.SetPerIP)
+	TooFast                         // per-IP connection rate quota exceeded
+	SessionOver                     // the session expired without re-authentication
 )
 
 var reasons = [...]string{"", "peer-closed", "peer-reset", "peer-lost", "idle", "slow-frame", "slow-reader",
@@ -45,12 +45,10 @@ var reasons = [...]string{"", "peer-closed", "peer-reset", "peer-lost", "idle", 
 // String returns the reason as a metric label.
 func (r Reason) String() string { return reasons[r] }
 
-// ByPeer reports whether the peer ended the connection: proof that the process
-// at its other end let go of it.
+// ByPeer reports whether the peer closed the connection, which proves that the remote process has released it.
 func (r Reason) ByPeer() bool { return r == PeerClosed || r == PeerReset }
 
-// Peer is one connection as events see it. ClientID and Principal are those of
-// its last request, empty before the first.
+// Peer describes a connection to the event hooks. ClientID and Principal come from its latest request and are empty before the first one.
 type Peer struct {
 	Conn      ConnID
 	Addr      netip.AddrPort
@@ -59,43 +57,40 @@ type Peer struct {
 	Principal protocol.Principal
 }
 
-// Served is one answered request as metrics see it.
+// Served describes a completed request for metrics.
 type Served struct {
 	Key           protocol.Key
 	Version       int16
-	RequestBytes  int // with the length prefix
+	RequestBytes  int // including the length prefix
 	ResponseBytes int
-	// Behind is for how long the request was there while earlier ones of its
-	// connection were answered. As with Apache, which reads none before its turn, it
-	// is in no other time.
+	// Behind is how long the request waited while earlier requests on its connection were handled. It is not part of any other duration, which matches
+	// Apache Kafka, where a request is not read until its turn.
 	Behind time.Duration
-	// Waited is from the frame's last byte, or the request's turn, to the handler,
-	// Handled the handler's own time, Wrote the writing of the response.
+	// Waited is the time from the last byte of the frame, or from the request's turn, until the handler was called. Handled is the time in the handler,
+	// and Wrote is the time spent writing the response.
 	Waited, Handled, Wrote time.Duration
-	// Remote is the part of Handled for which the handler waited for others, and
-	// Parked the part of that for which the request itself wanted to wait.
+	// Remote is the part of Handled that the handler spent waiting for other nodes or clients. Parked is the part of Remote that the request itself
+	// asked for, as in a long poll.
 	Remote, Parked time.Duration
-	// Throttled is how long the connection is muted after it, by its quotas.
+	// Throttled is how long quotas mute the connection after the request.
 	Throttled time.Duration
-	// Response is what was answered, nil where that was nothing, or a body that was
-	// encoded already and came without it. It is not to be kept.
+	// Response is the response message. It is nil if there was no response, or if the handler returned a pre-encoded body without its message. Hooks
+	// must not retain it.
 	Response kmsg.Response
 }
 
-// Total is the time from the request's turn to the response's last byte.
+// Total returns the time from the request's turn to the last byte of the response.
 func (s *Served) Total() time.Duration { return s.Waited + s.Handled + s.Wrote }
 
-// Events are hooks; each may be nil. They run on the connection's goroutine, so
-// they must be quick and must not call the listener.
+// Events holds optional hooks. They run on the connection's goroutine, so they must return quickly and must not call the listener.
 type Events struct {
 	Opened  func(Peer)
 	Closed  func(Peer, Reason)
-	Refused func(netip.AddrPort, Reason) // before a connection was opened
+	Refused func(netip.AddrPort, Reason) // called for a connection that is rejected before it is opened
 	Served  func(Served)
 }
 
-// ioReason reads what an error of the socket means; timeout is what our own
-// deadline stands for.
+// ioReason maps a socket error to a Reason. It returns timeout if the listener's own deadline expired.
 func ioReason(err error, timeout Reason) Reason {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -108,9 +103,8 @@ func ioReason(err error, timeout Reason) Reason {
 	return PeerLost
 }
 
-// gate lets through at most linesPerSecond log lines that peers cause, so that
-// a hostile one cannot fill the log, and counts the rest.
-type gate struct {
+// logLimiter limits peer-triggered log lines to linesPerSecond, so that a hostile peer cannot flood the log. It counts the lines that it drops.
+type logLimiter struct {
 	mu      sync.Mutex
 	second  int64
 	passed  int
@@ -119,7 +113,7 @@ type gate struct {
 
 const linesPerSecond = 10
 
-func (g *gate) info(log *slog.Logger, msg string, args ...any) {
+func (g *logLimiter) info(log *slog.Logger, msg string, args ...any) {
 	g.mu.Lock()
 	if now := time.Now().Unix(); now != g.second {
 		g.second, g.passed = now, 0

@@ -8,14 +8,12 @@ import (
 	"time"
 )
 
-// TestFlood is 10,000 connections that announce 2 GiB each. It fails when memory
-// grows by more than 128 MiB, and prints another client's p99 before and during
-// the flood: with both sides in one process on a busy 2-core machine, 0.08-0.15 ms
-// became 0.17-0.79 ms in four runs (2.2 to 5.4 times). It takes seconds and many file descriptors, so it runs
-// with KVORUM_SOAK=1 only.
+// TestFlood opens 10,000 connections that each announce a 2 GiB frame. It fails if memory grows by more than 128 MiB, and logs another client's p99
+// latency before and during the flood. With both sides in one process on a busy 2-core machine, the p99 rose from 0.08-0.15 ms to 0.17-0.79 ms in
+// four runs (2.2 to 5.4 times). The test takes seconds and needs many file descriptors, so it runs only with KVORUM_SOAK=1.
 func TestFlood(t *testing.T) {
 	if os.Getenv("KVORUM_SOAK") == "" {
-		t.Skip("runs with KVORUM_SOAK=1")
+		t.Skip("set KVORUM_SOAK=1 to run this test")
 	}
 	l := start(t, func(c *Config) { c.MaxConnections = 20_000 }, bindEcho)
 	honest := dial(t, l)
@@ -46,7 +44,7 @@ func TestFlood(t *testing.T) {
 			_, _ = sock.Write(hostile)
 			defer func() { _ = sock.Close() }()
 			if n%100 == 99 {
-				time.Sleep(10 * time.Millisecond) // one process is both sides: leave the other a turn
+				time.Sleep(10 * time.Millisecond) // client and server share the process, so let the server run
 			}
 		}
 	}()

@@ -5,31 +5,27 @@ import (
 	"sync"
 )
 
-// Frames of Produce requests are used again: at 600 MB/s their garbage would
-// have the collector run many times a second. They come in sizes of powers of
-// two, so at most half of one is waste, and the pools hold no more than was read
-// at once, which the Budget bounds; two collections without use empty them.
+// Buffers for Produce frames are reused, because at 600 MB/s the garbage would trigger the collector many times per second. Buffer sizes are powers
+// of two, so at most half of a buffer is wasted. The pools hold no more than was being read concurrently, which the Budget limits, and two garbage
+// collections without use empty them.
 const (
-	minFrameBits = 12 // smaller frames are not worth it
-	maxFrameBits = 24 // larger ones are rare; a producer's limit is 1 MiB by default
-	// firstChunk is how much is allocated before any of the body has come where
-	// no used frame is at hand; a larger body doubles from there, so that
-	// announcing bytes costs nothing but budget.
+	minFrameBits = 12 // smaller frames are not worth pooling
+	maxFrameBits = 24 // larger frames are rare; the default producer limit is 1 MiB
+	// firstChunk is the initial allocation for a body if no pooled buffer is available. The buffer doubles as data arrives, so a client that only
+	// announces a large frame consumes budget but little memory.
 	firstChunk = 64 << 10
 )
 
 var framePools [maxFrameBits - minFrameBits + 1]sync.Pool
 
-// frameClass is the pool of frames that hold size bytes; ok is false where there
-// is none.
+// frameClass returns the index of the pool for frames of the given size. ok is false if the size is too large to pool.
 func frameClass(size int) (class int, ok bool) {
 	class = max(bits.Len(uint(size-1)), minFrameBits) - minFrameBits
 	return class, class < len(framePools)
 }
 
-// takeFrame returns an empty buffer for a frame of size bytes: a used one that
-// holds all of it, or a new one to begin with.
-func takeFrame(size int) []byte {
+// getFrame returns an empty buffer for a frame of the given size. It is either a pooled buffer that fits the whole frame or a new initial chunk.
+func getFrame(size int) []byte {
 	class, ok := frameClass(size)
 	if !ok {
 		return make([]byte, 0, firstChunk)
@@ -40,9 +36,8 @@ func takeFrame(size int) []byte {
 	return make([]byte, 0, min(1<<(class+minFrameBits), firstChunk))
 }
 
-// giveFrame takes a frame back that nobody reads any more. The box that came with
-// it is lost, which costs 24 bytes for each frame.
-func giveFrame(b []byte) {
+// putFrame returns a buffer that is no longer in use to its pool. The pointer that wraps the slice is not reused, which costs 24 bytes per frame.
+func putFrame(b []byte) {
 	size := cap(b)
 	class, ok := frameClass(size)
 	if ok && size == 1<<(class+minFrameBits) {
@@ -50,7 +45,7 @@ func giveFrame(b []byte) {
 	}
 }
 
-// grow returns b with room for more of a frame of size bytes.
+// grow returns a copy of b with more capacity, for a frame of the given total size.
 func grow(b []byte, size int) []byte {
 	want := min(2*cap(b), 1<<bits.Len(uint(size-1)))
 	return append(make([]byte, 0, want), b...)

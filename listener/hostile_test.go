@@ -17,7 +17,7 @@ import (
 	"kvorum/protocol"
 )
 
-// announce is the beginning of a frame of so many bytes.
+// announce returns the start of a frame that declares the given size.
 func announce(size uint32, key protocol.Key, version uint16) []byte {
 	b := binary.BigEndian.AppendUint32(nil, size)
 	b = binary.BigEndian.AppendUint16(b, uint16(key))
@@ -32,8 +32,8 @@ func heap() uint64 {
 	return m.HeapAlloc + m.StackInuse
 }
 
-// A thousand connections announce 2 GiB each, and a thousand announce the most
-// that CreateTopics may have: neither costs memory, and others are served.
+// TestAnnouncedBytesAreNotAllocated opens 1,000 connections that announce 2 GiB each and 1,000 that announce the largest allowed CreateTopics.
+// Neither may allocate that memory, and other clients must still be served.
 func TestAnnouncedBytesAreNotAllocated(t *testing.T) {
 	l := start(t, func(c *Config) { c.FrameTimeout = time.Minute }, func(h *protocol.Handlers[Handler]) {
 		bindEcho(h)
@@ -46,7 +46,7 @@ func TestAnnouncedBytesAreNotAllocated(t *testing.T) {
 			c.sendBytes(first)
 		}
 		if after := heap(); after > before+128<<20 {
-			t.Errorf("%d MiB grew to %d", before>>20, after>>20)
+			t.Errorf("heap grew from %d MiB to %d MiB", before>>20, after>>20)
 		}
 		c := dial(t, l)
 		for range 10 {
@@ -56,7 +56,7 @@ func TestAnnouncedBytesAreNotAllocated(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	go func() { <-time.After(100 * time.Millisecond); cancel() }() // waiters for budget are dropped
+	go func() { <-time.After(100 * time.Millisecond); cancel() }() // drops the connections that wait for budget
 	if err := l.Close(ctx); err != nil && !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
@@ -74,21 +74,21 @@ func TestBadFramesClose(t *testing.T) {
 	cut = cut[:len(cut)-4]
 	binary.BigEndian.PutUint32(cut, uint32(len(cut)-4))
 	for name, frame := range map[string][]byte{
-		"negative length":     announce(0x80000000, 63, 2),
-		"length 0":            {0, 0, 0, 0},
-		"length 7":            {0, 0, 0, 7},
-		"above the limit":     announce(protocol.DefaultMaxFrame+1, 63, 2),
-		"unknown key, large":  announce(protocol.MaxFrameBeforeLogin+1, 999, 0),
-		"not bound, large":    announce(protocol.MaxFrameBeforeLogin+1, 19, 7),
-		"unknown key":         announce(8, 999, 0),
-		"own key":             announce(8, 20000, 0),
-		"not bound":           protocol.AppendRequest(nil, 1, nil, kmsg.NewPtrAllocateProducerIDsRequest()),
-		"a broker's API":      protocol.AppendRequest(nil, 1, nil, kmsg.NewPtrMetadataRequest()),
-		"unknown version":     old,
-		"body ends too early": cut,
-		"4 billion tags":      tags,
-		"an HTTP request":     []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n"),
-		"a TLS hello":         []byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03abcdefgh"),
+		"negative length":    announce(0x80000000, 63, 2),
+		"length 0":           {0, 0, 0, 0},
+		"length 7":           {0, 0, 0, 7},
+		"above the limit":    announce(protocol.DefaultMaxFrame+1, 63, 2),
+		"unknown key, large": announce(protocol.MaxFrameBeforeLogin+1, 999, 0),
+		"not bound, large":   announce(protocol.MaxFrameBeforeLogin+1, 19, 7),
+		"unknown key":        announce(8, 999, 0),
+		"own key":            announce(8, 20000, 0),
+		"not bound":          protocol.AppendRequest(nil, 1, nil, kmsg.NewPtrAllocateProducerIDsRequest()),
+		"broker API":         protocol.AppendRequest(nil, 1, nil, kmsg.NewPtrMetadataRequest()),
+		"unknown version":    old,
+		"truncated body":     cut,
+		"4 billion tags":     tags,
+		"HTTP request":       []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n"),
+		"TLS ClientHello":    []byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03abcdefgh"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			var ends *closes
@@ -101,8 +101,7 @@ func TestBadFramesClose(t *testing.T) {
 	}
 }
 
-// TestLargestRequest: socket.request.max.bytes is the limit, below Kafka's default and
-// above it.
+// TestLargestRequest checks that socket.request.max.bytes is enforced both below and above Kafka's default.
 func TestLargestRequest(t *testing.T) {
 	for _, size := range []int64{protocol.DefaultMaxFrame - 1, protocol.DefaultMaxFrame + 1} {
 		var ends *closes
@@ -116,7 +115,7 @@ func TestLargestRequest(t *testing.T) {
 		if err := c.Close(); err != nil {
 			t.Fatal(err)
 		}
-		ends.want(t, PeerClosed) // and not before
+		ends.want(t, PeerClosed) // the listener did not close it first
 	}
 }
 
@@ -140,7 +139,7 @@ func testIdle(t *testing.T) {
 	var ends *closes
 	l := startInBubble(t, func(c *Config) { ends = watch(c) }, func(h *protocol.Handlers[Handler]) {
 		h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
-			time.Sleep(2*DefaultIdleTimeout + time.Second) // a parked request is not idle
+			time.Sleep(2*DefaultIdleTimeout + time.Second) // a connection with a waiting request is not idle
 			return echo(ctx, r)
 		})
 	})
@@ -151,13 +150,13 @@ func testIdle(t *testing.T) {
 	c.ended()
 	ends.want(t, Idle)
 	if idle := time.Since(answered); idle != DefaultIdleTimeout {
-		t.Errorf("the connection ended %v after its last answer", idle)
+		t.Errorf("connection closed %v after its last response, want the idle timeout", idle)
 	}
 }
 
 func TestSlowReader(t *testing.T) {
 	var ends *closes
-	body := make([]byte, 1<<20-100) // a MiB would have a second more
+	body := make([]byte, 1<<20-100) // a full MiB would get an extra second
 	l := start(t, func(c *Config) { ends = watch(c); c.WriteTimeout = 50 * time.Millisecond }, func(h *protocol.Handlers[Handler]) {
 		h.Bind(1, func(context.Context, *Request) (Response, error) {
 			return RawReply(&protocol.Body{Bytes: body}, nil), nil
@@ -175,7 +174,7 @@ func TestSlowReader(t *testing.T) {
 	ends.want(t, SlowReader)
 }
 
-// password is an Authenticator that knows one user.
+// password is an Authenticator that accepts only the user alice.
 type password struct{ shaken bool }
 
 func (p *password) Step(_ context.Context, r *Request) (Response, *Login, error) {
@@ -189,7 +188,7 @@ func (p *password) Step(_ context.Context, r *Request) (Response, *Login, error)
 		}
 		return Reply(r.Response()), nil, errors.New("wrong password")
 	}
-	panic("only SASL comes here")
+	panic("Step received a request that is not a SASL request")
 }
 
 func TestAuthentication(t *testing.T) { synctest.Test(t, testAuthentication) }
@@ -221,19 +220,19 @@ func testAuthentication(t *testing.T) {
 	ends.want(t, AuthTimedOut)
 
 	wrong := l.dial(t)
-	wrong.shakes(0)
-	wrong.says("mallory", 0)
+	wrong.saslHandshake(0)
+	wrong.saslAuthenticate("mallory", 0)
 	wrong.ended()
 	ends.want(t, AuthFailed)
 
 	good := l.dial(t)
 	good.send(kmsg.NewPtrApiVersionsRequest())
 	good.receive(kmsg.NewPtrApiVersionsResponse())
-	good.shakes(0)
-	good.says("alice", 0)
+	good.saslHandshake(0)
+	good.saslAuthenticate("alice", 0)
 	good.send(heartbeat(1))
 	good.receive(newHeartbeatResponse())
-	time.Sleep(2 * DefaultAuthTimeout) // it no longer counts
+	time.Sleep(2 * DefaultAuthTimeout) // the timeout no longer applies
 	good.send(heartbeat(1))
 	good.receive(newHeartbeatResponse())
 	if who.String() != "User:alice" {
@@ -241,8 +240,8 @@ func testAuthentication(t *testing.T) {
 	}
 }
 
-// TestBareTokens: after SaslHandshake version 0 clients log in without the headers of requests,
-// as kafka-python does before 2.1 and sarama before 1.41.
+// TestBareTokens checks that after SaslHandshake version 0 a client can authenticate with raw tokens that have no request header, as kafka-python
+// before 2.1 and sarama before 1.41 do.
 func TestBareTokens(t *testing.T) {
 	l := start(t, func(c *Config) {
 		c.AuthTimeout = time.Minute
@@ -252,7 +251,7 @@ func TestBareTokens(t *testing.T) {
 	shake.Mechanism = "PLAIN"
 	for token, right := range map[string]bool{
 		"\x00\x00\x00\x05alice": true, "\x00\x00\x00\x03bob": false, "\x00\x00\x00\x00": false,
-		"\x00\x01\x86\xa0alice" + strings.Repeat(" ", 99_995): true, // a ticket with many groups is as long
+		"\x00\x01\x86\xa0alice" + strings.Repeat(" ", 99_995): true, // the size of a Kerberos ticket with many groups
 	} {
 		c := dial(t, l)
 		c.send(shake)
@@ -263,12 +262,12 @@ func TestBareTokens(t *testing.T) {
 			continue
 		}
 		if answer, err := c.frame(); err != nil || len(answer) != 0 {
-			t.Fatalf("the answer is %q, %v", answer, err)
+			t.Fatalf("got response %q, %v; want an empty token", answer, err)
 		}
 		c.send(heartbeat(1))
 		c.receive(newHeartbeatResponse())
 	}
-	shake.Mechanism = "GSSAPI" // its last word is the client's, and no shorter than the header of a request
+	shake.Mechanism = "GSSAPI" // the client sends the last token, which is at least as long as a request header
 	c := dial(t, l)
 	c.send(shake)
 	c.receive(shake.ResponseKind())
@@ -277,7 +276,7 @@ func TestBareTokens(t *testing.T) {
 	c.receive(newHeartbeatResponse())
 }
 
-// FuzzConnection: whatever bytes come, the listener neither panics nor hangs.
+// FuzzConnection checks that no input makes the listener panic or hang.
 func FuzzConnection(f *testing.F) {
 	f.Add(protocol.AppendRequest(nil, 1, nil, heartbeat(1)))
 	f.Add(announce(0x7fffffff, 19, 7))
@@ -285,7 +284,7 @@ func FuzzConnection(f *testing.F) {
 	l := start(f, nil, bindEcho)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		c := dial(t, l)
-		_, _ = c.Write(data) // the other side may have closed already
+		_, _ = c.Write(data) // the server may have closed the connection already
 		_ = c.Conn.(*net.TCPConn).CloseWrite()
 		for {
 			if _, err := c.frame(); err != nil {

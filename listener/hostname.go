@@ -11,30 +11,29 @@ import (
 	"time"
 )
 
-// hostnameTimeout bounds how long the name servers are waited for.
+// hostnameTimeout limits the DNS lookups for the host name.
 const hostnameTimeout = 5 * time.Second
 
-// resolver is what answers for names and addresses (net.Resolver).
+// resolver is the subset of net.Resolver that this package uses.
 type resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 	LookupAddr(ctx context.Context, addr string) ([]string, error)
 }
 
-// Hostname is the name by which others reach this machine where the configuration
-// gives none: its full one (InetAddress.getLocalHost().getCanonicalHostName()).
+// Hostname returns the fully qualified name of this machine, which is advertised if the configuration specifies no host. It corresponds to
+// InetAddress.getLocalHost().getCanonicalHostName() in Java.
 func Hostname() (string, error) {
 	short, err := os.Hostname()
 	if err != nil {
-		return "", fmt.Errorf("find this machine's host name: %w: set advertised.listeners", err)
+		return "", fmt.Errorf("get the host name of this machine: %w; set advertised.listeners", err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), hostnameTimeout)
 	defer cancel()
 	return fullName(ctx, net.DefaultResolver, short), nil
 }
 
-// fullName completes a host name by what its address is called. As in Java an address
-// without a name stands for itself; unlike there, nobody is sent to localhost because
-// the machine's hosts file has it at the same address.
+// fullName qualifies a short host name by a reverse lookup of its address. As in Java, it returns the address itself if the address has no name.
+// Unlike Java, it does not return localhost just because the hosts file maps localhost to the same address.
 func fullName(ctx context.Context, from resolver, short string) string {
 	if strings.Contains(short, ".") {
 		return short

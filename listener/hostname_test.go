@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// hosts is a resolver that knows one machine.
+// hosts is a fake resolver for a single machine.
 type hosts struct {
 	addresses []string
 	names     []string
@@ -38,24 +38,24 @@ func TestFullName(t *testing.T) {
 		hosts       hosts
 		want        string
 	}{
-		{"the name servers know it", "kafka1", hosts{[]string{"fd00::7", "10.0.0.7"}, []string{"kafka1.example.com."}}, "kafka1.example.com"},
+		{"resolved by DNS", "kafka1", hosts{[]string{"fd00::7", "10.0.0.7"}, []string{"kafka1.example.com."}}, "kafka1.example.com"},
 		{"a pod's hosts file", "kafka-0", hosts{[]string{"10.0.0.7"}, []string{"kafka-0.kafka.default.svc.cluster.local", "kafka-0"}},
 			"kafka-0.kafka.default.svc.cluster.local"},
 		{"a container's hosts file", "3f2a", hosts{[]string{"172.17.0.2"}, []string{"3f2a"}}, "3f2a"},
 		{"a hosts file with all names at one address", "vm", hosts{[]string{"127.0.0.1"}, []string{"localhost", "vm"}}, "vm"},
-		{"a hosts file with another name alone", "vm", hosts{[]string{"127.0.0.1"}, []string{"localhost"}}, "vm"},
-		{"an address by another name", "kafka1", hosts{[]string{"10.0.0.7"}, []string{"ip-10-0-0-7.internal."}}, "ip-10-0-0-7.internal"},
+		{"a hosts file with only another name", "vm", hosts{[]string{"127.0.0.1"}, []string{"localhost"}}, "vm"},
+		{"an address with a different name", "kafka1", hosts{[]string{"10.0.0.7"}, []string{"ip-10-0-0-7.internal."}}, "ip-10-0-0-7.internal"},
 		{"an address without a name", "kafka1", hosts{[]string{"10.0.0.7"}, nil}, "10.0.0.7"},
-		{"nobody knows it", "kafka1", hosts{}, "kafka1"},
-		{"full already", "kafka1.example.com", hosts{}, "kafka1.example.com"},
+		{"unresolvable", "kafka1", hosts{}, "kafka1"},
+		{"already fully qualified", "kafka1.example.com", hosts{}, "kafka1.example.com"},
 	} {
 		if got := fullName(t.Context(), c.hosts, c.short); got != c.want {
-			t.Errorf("%s: %s, want %s", c.name, got, c.want)
+			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
 }
 
-// knownHosts is a resolver that knows some hosts.
+// knownHosts is a fake resolver that maps host names to addresses.
 type knownHosts map[string][]string
 
 func (n knownHosts) LookupNetIP(ctx context.Context, _, host string) ([]netip.Addr, error) {
@@ -66,7 +66,7 @@ func (knownHosts) LookupAddr(context.Context, string) ([]string, error) {
 	return nil, errors.New("no such host")
 }
 
-// A limit of a host holds for its address; one that nobody knows is an error with its name.
+// TestAddressesOfHosts checks that a host's limit applies to its address, and that the error for an unresolvable host names it.
 func TestAddressesOfHosts(t *testing.T) {
 	known := knownHosts{"both": {"2001:db8::1", "::ffff:10.0.0.1"}, "six": {"2001:db8::2", "2001:db8::3"}}
 	got, err := addresses(t.Context(), known, map[string]int{"both": 1, "six": 2, "10.0.0.2": 3, "::1": 4})
@@ -75,10 +75,10 @@ func TestAddressesOfHosts(t *testing.T) {
 		want[netip.MustParseAddr(text)] = limit
 	}
 	if err != nil || !maps.Equal(got, want) {
-		t.Errorf("%v, %v; want %v", got, err, want)
+		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
 	if _, err := addresses(t.Context(), known, map[string]int{"both": 1, "nobody": 2}); err == nil ||
-		!strings.Contains(err.Error(), "find the address of nobody") {
-		t.Errorf("a host that is not known: %v", err)
+		!strings.Contains(err.Error(), "resolve nobody") {
+		t.Errorf("unresolvable host: got %v", err)
 	}
 }

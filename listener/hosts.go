@@ -13,17 +13,15 @@ import (
 )
 
 const (
-	// hostsTimeout bounds how long the name servers are waited for, all names together:
-	// two attempts of a resolver.
+	// hostsTimeout limits the total time for resolving all names. It allows for two resolver attempts.
 	hostsTimeout = 10 * time.Second
-	// hostsAtOnce is how many names are asked for at a time.
-	hostsAtOnce = 16
+	// maxConcurrentLookups is the number of names that are resolved in parallel.
+	maxConcurrentLookups = 16
 )
 
-// Addresses are the limits of hosts (max.connections.per.ip.overrides) by their
-// addresses. As with Apache's brokers a name stands for one address, of IPv4 where it has
-// both, for as long as the configuration stays as it is. The error names a host that is
-// not known; there are no limits then.
+// Addresses resolves the hosts in max.connections.per.ip.overrides and returns their limits by address. As in Apache Kafka, a name resolves to a
+// single address, preferably IPv4, and is not resolved again until the configuration changes. If a host cannot be resolved, Addresses returns no
+// limits and an error that names the host.
 func Addresses(ctx context.Context, hosts map[string]int) (map[netip.Addr]int, error) {
 	return addresses(ctx, net.DefaultResolver, hosts)
 }
@@ -34,12 +32,12 @@ func addresses(ctx context.Context, from resolver, hosts map[string]int) (map[ne
 	names := slices.Sorted(maps.Keys(hosts))
 	found := make([]netip.Addr, len(names))
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(hostsAtOnce)
+	group.SetLimit(maxConcurrentLookups)
 	for i, name := range names {
 		group.Go(func() error {
 			var err error
 			if found[i], err = addressOf(ctx, from, name); err != nil {
-				return fmt.Errorf("max.connections.per.ip.overrides: find the address of %s: %w", name, err)
+				return fmt.Errorf("max.connections.per.ip.overrides: resolve %s: %w", name, err)
 			}
 			return nil
 		})
@@ -54,7 +52,7 @@ func addresses(ctx context.Context, from resolver, hosts map[string]int) (map[ne
 	return limits, nil
 }
 
-// addressOf is what a name stands for (InetAddress.getByName).
+// addressOf resolves host to a single address, like InetAddress.getByName in Java.
 func addressOf(ctx context.Context, from resolver, host string) (netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip.Unmap(), nil
@@ -64,12 +62,12 @@ func addressOf(ctx context.Context, from resolver, host string) (netip.Addr, err
 		return netip.Addr{}, err
 	}
 	if len(known) == 0 {
-		return netip.Addr{}, fmt.Errorf("the name has none")
+		return netip.Addr{}, fmt.Errorf("no addresses found")
 	}
 	return preferred(known), nil
 }
 
-// preferred is the first address of IPv4, else the first.
+// preferred returns the first IPv4 address, or the first address if none is IPv4.
 func preferred(known []netip.Addr) netip.Addr {
 	return known[max(0, slices.IndexFunc(known, func(a netip.Addr) bool { return a.Unmap().Is4() }))].Unmap()
 }

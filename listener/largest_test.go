@@ -14,27 +14,27 @@ import (
 
 func answerEmpty(_ context.Context, r *Request) (Response, error) { return Reply(r.Response()), nil }
 
-// enlarge fills a message as a large cluster would: most topics, groups or members, with
-// ten partitions each, and a list of one for each of those.
-func enlarge(v reflect.Value, most int) {
+// enlarge fills a message as a large cluster would. Top-level lists, such as topics, groups or members, get count elements. Each element has ten
+// partitions, and deeper lists have one element.
+func enlarge(v reflect.Value, count int) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		enlarge(v.Elem(), most)
+		enlarge(v.Elem(), count)
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if f := v.Type().Field(i); f.IsExported() && f.Name != "Version" && f.Name != "UnknownTags" {
-				enlarge(v.Field(i), most)
+				enlarge(v.Field(i), count)
 			}
 		}
 	case reflect.Slice:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
-			v.SetBytes(bytes.Repeat([]byte{7}, 512)) // an assignment, a batch
+			v.SetBytes(bytes.Repeat([]byte{7}, 512)) // an assignment or a record batch
 			return
 		}
-		v.Set(reflect.MakeSlice(v.Type(), most, most))
+		v.Set(reflect.MakeSlice(v.Type(), count, count))
 		within := 10
-		if most <= within {
+		if count <= within {
 			within = 1
 		}
 		for i := range v.Len() {
@@ -45,8 +45,8 @@ func enlarge(v reflect.Value, most int) {
 	}
 }
 
-// Every API takes what a cluster of 100,000 partitions, and a group of 10,000 members,
-// sends in one request: Kafka has no limit below socket.request.max.bytes.
+// TestLargeRequestsOfEachAPI checks that every API accepts the request that a cluster with 100,000 partitions or a group with 10,000 members would
+// send. Kafka has no limit below socket.request.max.bytes.
 func TestLargeRequestsOfEachAPI(t *testing.T) {
 	listeners := map[protocol.ListenerSet]*Listener{}
 	for _, kind := range []protocol.ListenerSet{protocol.Broker | protocol.InterBroker, protocol.Controller} {
@@ -63,7 +63,7 @@ func TestLargeRequestsOfEachAPI(t *testing.T) {
 			req := protocol.NewRequest(key)
 			members := 10_000
 			if key == protocol.Key(kmsg.StreamsGroupHeartbeat) {
-				members = 500 // parts of one application's topology
+				members = 500 // elements of one application's topology
 			}
 			enlarge(reflect.ValueOf(req).Elem(), members)
 			req.SetVersion(api.Max)
@@ -80,7 +80,7 @@ func TestLargeRequestsOfEachAPI(t *testing.T) {
 			}
 			if _, err := c.frame(); err != nil {
 				checked, checkErr := protocol.Check(frame[4:])
-				t.Errorf("%s of %d bytes, which cost %d to decode: %v %v", key, len(frame), checked.Cost, err, checkErr)
+				t.Errorf("%s of %d bytes with decoding cost %d: %v %v", key, len(frame), checked.Cost, err, checkErr)
 				c = dial(t, l)
 			}
 		}

@@ -19,10 +19,10 @@ func all(*Request) bool { return true }
 
 func none(*Request) bool { return false }
 
-// number is the broker id of a heartbeat.
+// number returns the broker ID of a heartbeat request.
 func number(r *Request) int32 { return r.Body.(*kmsg.BrokerHeartbeatRequest).BrokerID }
 
-// burst sends heartbeats with these ids at once.
+// burst sends heartbeats with the given IDs in one write.
 func (c *client) burst(ids ...int32) {
 	c.t.Helper()
 	var all []byte
@@ -32,13 +32,13 @@ func (c *client) burst(ids ...int32) {
 	c.sendBytes(all)
 }
 
-// TestLoginBehindASlowRequest: clients log in again while requests are under way, and have all the time for
-// it once those are answered.
-func TestLoginBehindASlowRequest(t *testing.T) {
+// TestReauthenticationBehindSlowRequest checks that a client can re-authenticate while requests are in flight, and that its timeout starts only after
+// their responses.
+func TestReauthenticationBehindSlowRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const life = time.Minute
 		l := startInBubble(t, func(c *Config) {
-			c.Authenticate = func() Authenticator { return &visitor{life: life} }
+			c.Authenticate = func() Authenticator { return &expiringAuth{life: life} }
 		}, func(h *protocol.Handlers[Handler]) {
 			h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
 				r.LetNext(all)
@@ -47,21 +47,21 @@ func TestLoginBehindASlowRequest(t *testing.T) {
 			})
 		})
 		c := l.dial(t)
-		c.shakes(errors.None)
-		c.says("alice", errors.None)
+		c.saslHandshake(errors.None)
+		c.saslAuthenticate("alice", errors.None)
 		time.Sleep(life * 9 / 10)
 		c.sendBytes(protocol.AppendRequest(protocol.AppendRequest(nil, 1, nil, heartbeat(1)), 2, nil, shake()))
 		if first, second := c.receive(newHeartbeatResponse()), c.receive(shake().ResponseKind()); first != 1 || second != 2 {
-			t.Errorf("requests 1 and 2 are answered as %d and %d", first, second)
+			t.Errorf("got correlation IDs %d and %d, want 1 and 2", first, second)
 		}
-		c.says("alice", errors.None)
-		c.beats()
+		c.saslAuthenticate("alice", errors.None)
+		c.checkHeartbeat()
 	})
 }
 
-// TestAnswersBeforeARequestThatIsTooLarge: a producer that is not told of records that were taken sends them again, and
-// the large request behind them.
-func TestAnswersBeforeARequestThatIsTooLarge(t *testing.T) {
+// TestResponsesPrecedeCloseForOversizedRequest checks that earlier requests get their responses before an oversized request closes the connection.
+// Otherwise the producer would resend records that were already accepted, followed by the oversized request again.
+func TestResponsesPrecedeCloseForOversizedRequest(t *testing.T) {
 	for _, overlap := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			var ends *closes
@@ -77,7 +77,7 @@ func TestAnswersBeforeARequestThatIsTooLarge(t *testing.T) {
 			c := l.dial(t)
 			c.sendBytes(append(protocol.AppendRequest(nil, 1, nil, heartbeat(1)), announce(protocol.DefaultMaxFrame+1, 63, 2)...))
 			if got := c.receive(newHeartbeatResponse()); got != 1 {
-				t.Errorf("request 1 is answered as %d", got)
+				t.Errorf("got correlation ID %d, want 1", got)
 			}
 			c.ended()
 			ends.want(t, BadRequest)
@@ -85,8 +85,8 @@ func TestAnswersBeforeARequestThatIsTooLarge(t *testing.T) {
 	}
 }
 
-// TestClientsThatLeaveAreSeen, whatever the second request of their connection waits for.
-func TestClientsThatLeaveAreSeen(t *testing.T) {
+// TestDisconnectIsDetected checks that a disconnect is detected whatever the second request on the connection is waiting for.
+func TestDisconnectIsDetected(t *testing.T) {
 	type handler = func(ctx context.Context, r *Request)
 	lasts := func(which func(*Request) bool) handler {
 		return func(ctx context.Context, r *Request) {
@@ -95,9 +95,9 @@ func TestClientsThatLeaveAreSeen(t *testing.T) {
 		}
 	}
 	for name, handlers := range map[string][2]handler{
-		"for the answer to the first": {lasts(all), func(context.Context, *Request) {}},
-		"until it may begin":          {lasts(none), func(context.Context, *Request) {}},
-		"while the first has the client silent": {func(_ context.Context, r *Request) {
+		"waiting for the first response": {lasts(all), func(context.Context, *Request) {}},
+		"waiting to start":               {lasts(none), func(context.Context, *Request) {}},
+		"waiting while the first request is throttled": {func(_ context.Context, r *Request) {
 			r.LetNext(all)
 			time.Sleep(time.Second)
 			r.Throttle(time.Minute)
@@ -116,19 +116,19 @@ func TestClientsThatLeaveAreSeen(t *testing.T) {
 				})
 				c := l.dial(t)
 				c.burst(0, 1)
-				go c.frame() // takes the first answer, if there is one
+				go c.frame() // reads the first response, if any
 				time.Sleep(3 * time.Second)
 				_ = c.Close()
 				if synctest.Wait(); l.listener.Connections() != 0 {
-					t.Error("the connection is there after its client has gone")
+					t.Error("the connection is still open after the client disconnected")
 				}
 			})
 		})
 	}
 }
 
-// TestWhoWaitsForAnswersHoldsNoFrame: records that are in the log are not kept for the answer to earlier ones.
-func TestWhoWaitsForAnswersHoldsNoFrame(t *testing.T) {
+// TestPendingResponseHoldsNoFrame checks that a handled Produce request releases its frame while it waits for an earlier response.
+func TestPendingResponseHoldsNoFrame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var budget *Budget
 		l := startInBubble(t, func(c *Config) {
@@ -149,7 +149,7 @@ func TestWhoWaitsForAnswersHoldsNoFrame(t *testing.T) {
 		c.send(produce(2, 1_000_000))
 		synctest.Wait()
 		if frames, _ := budget.InUse(); frames != 0 {
-			t.Errorf("%d bytes of records are held", frames)
+			t.Errorf("%d bytes of records are still held, want 0", frames)
 		}
 		for range 2 {
 			c.receive(produce(1, 1).ResponseKind())
@@ -157,9 +157,9 @@ func TestWhoWaitsForAnswersHoldsNoFrame(t *testing.T) {
 	})
 }
 
-// TestOneAtATimeWhereMemoryIsScarce: requests that wait beside others of their connection do not take what
-// those need that they wait for, as the fetches of replicas.
-func TestOneAtATimeWhereMemoryIsScarce(t *testing.T) {
+// TestNoPipeliningUnderMemoryPressure checks that pipelined requests do not take the memory needed by the requests that they wait for, such as
+// replica fetches.
+func TestNoPipeliningUnderMemoryPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var budget *Budget
 		var begun []int32
@@ -178,18 +178,18 @@ func TestOneAtATimeWhereMemoryIsScarce(t *testing.T) {
 		c := l.dial(t)
 		c.burst(0, 1, 2)
 		if synctest.Wait(); !slices.Equal(begun, []int32{0}) {
-			t.Errorf("requests %v have begun", begun)
+			t.Errorf("requests %v have started, want only 0", begun)
 		}
 		others.release()
-		time.Sleep(time.Second) // the second lets the third begin
+		time.Sleep(time.Second) // the second request lets the third start
 		for range 3 {
 			c.receive(newHeartbeatResponse())
 		}
 	})
 }
 
-// TestRequestsUnderWayHaveALimit: the requests of all connections together that wait beside others.
-func TestRequestsUnderWayHaveALimit(t *testing.T) {
+// TestPipelinedRequestsHaveGlobalLimit checks the limit on pipelined requests across all connections.
+func TestPipelinedRequestsHaveGlobalLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var budget *Budget
 		var begun atomic.Int64
@@ -202,18 +202,18 @@ func TestRequestsUnderWayHaveALimit(t *testing.T) {
 			})
 		})
 		var burst []byte
-		for i := range int32(maxUnderWay) {
+		for i := range int32(maxInFlight) {
 			burst = protocol.AppendRequest(burst, i, nil, heartbeat(i))
 		}
 		const clients = 20
 		for range clients {
 			c := l.dial(t)
-			go c.Write(burst) // not all of it is read
+			go c.Write(burst) // the listener does not read all of it
 		}
 		synctest.Wait()
-		most := budget.decoded.max/2/besideCost + 2*clients // each has one, and may have looked at the same time as others
+		most := budget.decoded.max/2/pipelinedRequestCost + 2*clients // each client has one request anyway, and may have raced with others on the check
 		if n := begun.Load(); n <= clients || n > most {
-			t.Errorf("%d requests are under way, want %d at most", n, most)
+			t.Errorf("%d requests are in flight, want at most %d", n, most)
 		}
 	})
 }

@@ -1,13 +1,9 @@
-// Package listener is where Kafka's clients and nodes connect: it accepts,
-// bounds and charges frames, hands decoded requests to bound handlers in the order
-// of their connection, and writes the answers in order. Controllers and brokers
-// use it alike; it stands between the sockets and package protocol, and answers
-// ApiVersions itself from what is bound.
+// Package listener accepts connections from Kafka clients and other nodes. It limits frame sizes, charges frames to a memory budget, passes decoded
+// requests to the bound handlers in connection order, and writes the responses in the same order. Both controllers and brokers use it. It sits
+// between the sockets and package protocol, and handles ApiVersions itself based on the bound handlers.
 //
-// One goroutine reads a request of a connection, checks, decodes and handles it and
-// writes the answer. Where a request waits for more than a moment another one reads on, one
-// frame ahead, so that it also notices a peer that goes away meanwhile (turns.go).
-// All end before Listener.Close returns.
+// One goroutine reads, validates, decodes and handles a request and writes the response. If a request blocks, a second goroutine reads one frame
+// ahead, which also detects a peer that disconnects in the meantime (see dispatch.go). All goroutines exit before Listener.Close returns.
 package listener
 
 import (
@@ -24,101 +20,88 @@ import (
 	"kvorum/protocol"
 )
 
-// Config says what one listener is and what it allows. Zero durations and
-// counts take the defaults below.
+// Config configures one listener and its limits. Zero durations and counts select the defaults below.
 type Config struct {
 	Name string // Kafka's listener name, for example CONTROLLER
-	Addr string // host:port to bind; port 0 takes a free one
+	Addr string // host:port to bind; port 0 selects a free port
 
 	Handlers *protocol.Handlers[Handler]
-	// Intercept stands before every handler, for tests that make requests fail; nil
-	// outside of them.
+	// Intercept wraps every handler so that tests can inject failures. It is nil in production.
 	Intercept Interceptor
-	// Features is asked for each ApiVersions; nil announces none.
+	// Features is called for every ApiVersions request. If it is nil, no features are advertised.
 	Features func() protocol.Features
-	// Authenticate makes the Authenticator of a new connection. Where it is nil a
-	// connection begins authenticated: as whom TLS says, or as User:ANONYMOUS.
+	// Authenticate returns the Authenticator for a new connection. If it is nil, the listener does not use SASL, and the principal comes from TLS or is
+	// User:ANONYMOUS.
 	Authenticate func() Authenticator
-	// TLS is nil on listeners that speak none.
+	// TLS is nil if the listener does not use TLS.
 	TLS TLS
-	// Listen binds; nil is TCP.
+	// Listen binds the address. If it is nil, TCP is used.
 	Listen func(ctx context.Context, network, address string) (net.Listener, error)
 
 	Budget *Budget // shared by the process; required
 
-	// MaxConnections bounds what idle connections hold, about 16 KiB each. Who comes
-	// when there are as many waits until one of them ends.
+	// MaxConnections limits the memory held by idle connections, about 16 KiB each. At the limit, a new connection waits until another one closes.
 	MaxConnections int
-	// Slots bound the connections of several listeners together, and those from one
-	// address; nil bounds none.
+	// Slots limits the total connections of several listeners, and the connections per IP address. Nil means no limit.
 	Slots *Slots
-	// Privileged is set on the listener that brokers use where clients have others:
-	// Slots do not keep its connections waiting, but make room for them.
+	// Privileged marks the inter-broker listener if clients use other listeners. Its connections never wait for Slots. Connections on other listeners
+	// are closed instead.
 	Privileged bool
-	// MaxConnectionRate is max.connection.creation.rate of this listener alone, in
-	// connections a second: beyond it accepting waits. 0 is no limit.
+	// MaxConnectionRate is the listener-level max.connection.creation.rate, in connections per second. Above this rate, accepting is delayed. 0 means no
+	// limit.
 	MaxConnectionRate float64
-	// Quotas are the client quotas of the node, shared by its listeners; nil
-	// limits nobody.
+	// Quotas holds the client quotas of the node, which all its listeners share. Nil means no quotas.
 	Quotas *Quotas
-	// IdleTimeout is connections.max.idle.ms; a parked request is not idle.
+	// IdleTimeout is connections.max.idle.ms. A connection with a waiting request is not idle.
 	IdleTimeout time.Duration
-	// FrameTimeout is how long a frame may take once its first byte has come, a
-	// second more for each MiB. It bounds how long a peer holds budget for bytes
-	// that it does not send. While less than half of the budget is in use, each MiB
-	// may take as long.
+	// FrameTimeout is the time allowed for a frame after its first byte has arrived, plus one second per MiB. It limits how long a peer can hold budget
+	// for bytes that it does not send. While less than half of the budget is in use, each MiB is allowed the full FrameTimeout.
 	FrameTimeout time.Duration
-	// WriteTimeout is how long a peer may take nothing of a response.
+	// WriteTimeout is how long writing a response may make no progress.
 	WriteTimeout time.Duration
-	// AuthTimeout bounds the whole of authentication, with all that it waits for.
+	// AuthTimeout limits the total time for authentication, including all waits.
 	AuthTimeout time.Duration
-	// RequestTimeout ends a request's context, so that no handler holds budget
-	// for ever.
+	// RequestTimeout is the deadline of a request's context, so that no handler holds budget forever.
 	RequestTimeout time.Duration
 
-	// MaxRequestBytes is the largest request that a known client may send, MaxLoginBytes the
-	// largest before that.
-	MaxRequestBytes int64 // 0 is protocol.DefaultMaxFrame
-	MaxLoginBytes   int64 // 0 is protocol.MaxFrameBeforeLogin
-	// SlowRequest is from when on a request is logged as slow; 0 logs none.
+	// MaxRequestBytes is the maximum request size for an authenticated client. MaxLoginBytes is the maximum before authentication.
+	MaxRequestBytes int64 // 0 means protocol.DefaultMaxFrame
+	MaxLoginBytes   int64 // 0 means protocol.MaxFrameBeforeLogin
+	// SlowRequest is the latency at which a request is logged as slow. 0 disables the slow request log.
 	SlowRequest time.Duration
-	// Audit takes the requests that change something and those that are denied;
-	// nil takes none.
+	// Audit records requests that change the cluster and requests that are denied. Nil disables auditing.
 	Audit *Audit
 
 	Events Events
-	Log    *slog.Logger // nil is slog.Default
+	Log    *slog.Logger // nil means slog.Default
 }
 
-// The defaults, and why they are so.
+// These are the default limits and timeouts.
 const (
-	// DefaultMaxConnections keeps idle connections below 160 MiB.
+	// DefaultMaxConnections keeps the memory of idle connections below 160 MiB.
 	DefaultMaxConnections = 10_000
-	// leastConnections lets clients in, few, where hardly any descriptors are allowed.
-	leastConnections = 32
-	// DefaultIdleTimeout is Kafka's connections.max.idle.ms.
+	// minConnections admits a few clients even if the file descriptor limit is very low.
+	minConnections = 32
+	// DefaultIdleTimeout is Kafka's default for connections.max.idle.ms.
 	DefaultIdleTimeout = 10 * time.Minute
-	// DefaultFrameTimeout and DefaultWriteTimeout are request.timeout.ms of a
-	// Kafka client: it gives up by then.
+	// DefaultFrameTimeout and DefaultWriteTimeout equal a Kafka client's default request.timeout.ms, after which the client gives up anyway.
 	DefaultFrameTimeout = 30 * time.Second
 	DefaultWriteTimeout = 30 * time.Second
-	// DefaultAuthTimeout is 10 s: three round trips and a slow password hash.
+	// DefaultAuthTimeout allows for three round trips and a slow password hash.
 	DefaultAuthTimeout = 10 * time.Second
-	// DefaultRequestTimeout is beyond every time limit that a request can name
-	// (max.poll and rebalance time-outs are 5 minutes by default).
+	// DefaultRequestTimeout is longer than the timeouts that requests specify (the max.poll and rebalance timeouts default to 5 minutes).
 	DefaultRequestTimeout = 10 * time.Minute
 )
 
-// MostConnections bounds what one of a role's listeners may take, whatever max.connections
-// says: what idle connections hold of memory, and of the descriptors that the process
-// may have (0: not known). A role's listeners share an eighth of these: connections come
-// from outside, and files that cannot be opened for them would stop the node.
+// MostConnections returns the connection limit for each of a role's listeners, regardless of max.connections. It bounds the memory and file
+// descriptors that idle connections hold. descriptors is the file descriptor limit of the process, or 0 if unknown. The listeners of a role share one
+// eighth of that limit, because clients control the number of connections, and the node would stop if they left it unable to open files.
 func MostConnections(descriptors uint64, listeners int) int {
 	if descriptors == 0 {
 		return DefaultMaxConnections
 	}
 	share := descriptors / 8 / uint64(max(1, listeners))
-	return int(min(max(share, leastConnections), DefaultMaxConnections))
+	return int(min(max(share, minConnections), DefaultMaxConnections))
 }
 
 func (c *Config) withDefaults() {
@@ -162,48 +145,48 @@ func (c *Config) withDefaults() {
 func (c *Config) validate() error {
 	switch {
 	case c.Name == "":
-		return errors.New("listener without a name")
+		return errors.New("listener has no name")
 	case c.Handlers == nil:
 		return fmt.Errorf("listener %s has no handlers", c.Name)
 	case c.Budget == nil:
 		return fmt.Errorf("listener %s has no budget", c.Name)
 	case c.MaxConnections < 1:
-		return fmt.Errorf("listener %s allows %d connections: at least 1", c.Name, c.MaxConnections)
+		return fmt.Errorf("listener %s: connection limit is %d, must be at least 1", c.Name, c.MaxConnections)
 	case min(c.IdleTimeout, c.FrameTimeout, c.WriteTimeout, c.AuthTimeout, c.RequestTimeout) < 0:
 		return fmt.Errorf("listener %s has a negative timeout", c.Name)
 	}
 	return nil
 }
 
-// Listener is a bound listener. Serve starts it, Close ends it.
+// Listener is a bound listener. Serve starts it and Close stops it.
 type Listener struct {
 	cfg  Config
 	sock net.Listener
 
-	draining chan struct{}  // closed when no further request is taken
-	running  sync.WaitGroup // the accept loop and every connection
-	gate     gate
-	slow     gate          // of the lines about slow requests
-	misfits  [misfits]gate // of those about clients that speak something else
-	repeats  repeats       // of those about connections that ended
+	draining         chan struct{}  // closed when the listener stops accepting requests
+	running          sync.WaitGroup // the accept loop and every connection
+	logLimiter       logLimiter
+	slowLimiter      logLimiter                   // for slow request lines
+	mismatchLimiters [numMismatchKinds]logLimiter // for protocol mismatch lines, one per kind
+	logDedup         logDedup                     // for closed connection lines
 
-	mu        sync.Mutex
-	state     state
-	cancel    context.CancelFunc // drops every request; set by Serve
-	conns     map[*conn]struct{}
-	strangers int // of conns
-	held      int // connections that came too soon, and are closed after a while
-	limits    Limits
+	mu              sync.Mutex
+	state           state
+	cancel          context.CancelFunc // cancels every request; set by Serve
+	conns           map[*conn]struct{}
+	unauthenticated int // number of conns that have not authenticated
+	held            int // connections over the rate quota that are waiting to be closed
+	limits          Limits
 }
 
-// Limits are those of Config's keys that may change while a listener serves. None is
-// above what its Config may have; connections that are open stay so.
+// Limits holds the Config fields that can change while the listener is serving. They are subject to the same bounds as in Config. Lowering a limit
+// does not close open connections.
 type Limits struct {
 	MaxConnections    int
 	MaxConnectionRate float64
 }
 
-// SetLimits changes the limits; the next connection is judged by them.
+// SetLimits changes the limits. They apply from the next connection on.
 func (l *Listener) SetLimits(limits Limits) {
 	l.mu.Lock()
 	l.limits = limits
@@ -221,8 +204,7 @@ const (
 
 var lastConn atomic.Uint64
 
-// New binds the address, but accepts nothing before Serve: as in Apache, a
-// node's ports are taken before it is ready.
+// New binds the address but accepts no connections until Serve is called. As in Apache Kafka, a node binds its ports before it is ready.
 func New(ctx context.Context, cfg Config) (*Listener, error) {
 	cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -239,18 +221,18 @@ func New(ctx context.Context, cfg Config) (*Listener, error) {
 	return l, nil
 }
 
-// Addr is the bound address.
+// Addr returns the bound address.
 func (l *Listener) Addr() net.Addr { return l.sock.Addr() }
 
-// Connections is the number of open connections.
+// Connections returns the number of open connections.
 func (l *Listener) Connections() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.conns)
 }
 
-// Serve starts to accept; it returns at once. It may be called once. ctx is the
-// parent of every request's context; it is Close that ends the listener.
+// Serve starts accepting connections and returns immediately. It must be called at most once. ctx is the parent of every request's context. Canceling
+// it does not stop the listener; Close does.
 func (l *Listener) Serve(ctx context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -266,10 +248,8 @@ func (l *Listener) Serve(ctx context.Context) {
 	go l.accept(ctx)
 }
 
-// Close stops accepting, lets requests that are being handled finish and their
-// answers go out, and closes every connection. When ctx ends first, requests
-// are dropped and ctx's error is returned. Nothing of the listener runs after
-// Close has returned.
+// Close stops accepting connections, waits for in-flight requests to finish and their responses to be written, and closes every connection. If ctx is
+// done first, Close drops the remaining requests and returns the context's error. No goroutine of the listener is running when Close returns.
 func (l *Listener) Close(ctx context.Context) error {
 	l.mu.Lock()
 	if l.state == closed {
@@ -284,7 +264,7 @@ func (l *Listener) Close(ctx context.Context) error {
 		c.stopReading()
 	}
 	l.mu.Unlock()
-	// From here on the connections end by themselves, or are made to.
+	// The connections now finish on their own, or are dropped when ctx is done.
 	stop := context.AfterFunc(ctx, l.drop)
 	l.running.Wait()
 	stop()
@@ -298,7 +278,7 @@ func (l *Listener) Close(ctx context.Context) error {
 	return nil
 }
 
-// drop ends every request and connection now.
+// drop immediately cancels every request and closes every connection.
 func (l *Listener) drop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -308,9 +288,8 @@ func (l *Listener) drop() {
 	}
 }
 
-// accept takes connections until the socket is closed. While there are too many it
-// holds the next one, and others wait in the kernel's queue. When the process is out
-// of file descriptors it waits a little and goes on.
+// accept accepts connections until the socket is closed. At the connection limit it holds one accepted connection, and the others wait in the
+// kernel's backlog. If the process runs out of file descriptors, accept backs off and retries.
 func (l *Listener) accept(ctx context.Context) {
 	defer l.running.Done()
 	wait := time.Duration(0)
@@ -326,7 +305,7 @@ func (l *Listener) accept(ctx context.Context) {
 			}
 			l.pause(pause)
 			if !l.awaitSlot() {
-				_ = sock.Close() // nothing was promised
+				_ = sock.Close() // the connection was never served
 				return
 			}
 			if !l.open(ctx, sock) {
@@ -338,14 +317,14 @@ func (l *Listener) accept(ctx context.Context) {
 			return
 		}
 		wait = min(max(2*wait, 5*time.Millisecond), time.Second)
-		l.gate.info(l.cfg.Log, "accept failed", "err", err, "retry_in", wait)
+		l.logLimiter.info(l.cfg.Log, "accept failed", "err", err, "retry_in", wait)
 		if !l.pause(wait) {
 			return
 		}
 	}
 }
 
-// uncount takes a connection out of the rates that accept has counted it in.
+// uncount removes a connection from the connection rates in which accept recorded it.
 func (l *Listener) uncount(own *quota.Meter) {
 	now := time.Now()
 	l.cfg.Slots.uncount(l.cfg.Privileged, now)
@@ -360,7 +339,7 @@ func (l *Listener) rateBound() float64 {
 	return l.limits.MaxConnectionRate
 }
 
-// pause waits; false when the listener drains.
+// pause sleeps for wait. It returns false if the listener starts draining first.
 func (l *Listener) pause(wait time.Duration) bool {
 	if wait <= 0 {
 		return true
@@ -375,14 +354,13 @@ func (l *Listener) pause(wait time.Duration) bool {
 	}
 }
 
-// open admits a connection, for which a slot is taken, or closes it: at once, or where
-// its address connects too often after the time for which that is so. False for the last:
-// such a connection counts in no rate, or its address would keep others waiting
-// (ConnectionQuotas.recordIpConnectionMaybeThrottle).
+// open admits or rejects a connection for which a slot has been reserved. If the client's IP address exceeds its connection rate quota, open closes
+// the connection after the throttle time and returns false. Such a connection must not count toward any connection rate, or its address would delay
+// other clients (ConnectionQuotas.recordIpConnectionMaybeThrottle).
 func (l *Listener) open(ctx context.Context, sock net.Conn) (counts bool) {
 	c, ctx := newConn(ctx, l, sock)
 	if wait := l.cfg.Quotas.connect(c.addr.Addr(), time.Now()); wait > 0 {
-		l.cfg.Slots.giveBack()
+		l.cfg.Slots.unreserve()
 		l.hold(c, wait)
 		return false
 	}
@@ -398,10 +376,9 @@ func (l *Listener) open(ctx context.Context, sock net.Conn) (counts bool) {
 	return true
 }
 
-// hold closes a connection that came too soon, after a while: that slows its address
-// down. As with Apache it has no slot meanwhile (ConnectionQuotas.inc), or such an address
-// would keep others out. As many may be held as there may be connections, so that files
-// are left for others; the rest is closed at once.
+// hold closes a connection that exceeds the rate quota after a delay, which slows down its IP address. As in Apache Kafka (ConnectionQuotas.inc), the
+// connection occupies no slot during the delay, so the address cannot lock out other clients. To conserve file descriptors, at most MaxConnections
+// are held, and the rest are closed immediately.
 func (l *Listener) hold(c *conn, wait time.Duration) {
 	l.mu.Lock()
 	held := l.state != closed && l.held < l.limits.MaxConnections
@@ -426,7 +403,7 @@ func (l *Listener) hold(c *conn, wait time.Duration) {
 
 func (l *Listener) refuse(c *conn, why Reason) {
 	c.cancel()
-	_ = c.sock.Close() // nothing was promised
+	_ = c.sock.Close() // the connection was never served
 	if l.cfg.Events.Refused != nil {
 		l.cfg.Events.Refused(c.addr, why)
 	}
@@ -437,21 +414,21 @@ func (l *Listener) admit(c *conn) (Reason, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.state == closed {
-		l.cfg.Slots.giveBack()
+		l.cfg.Slots.unreserve()
 		return Closed, false
 	}
 	if !l.cfg.Slots.enter(c) {
 		return TooManyFromIP, false
 	}
 	l.conns[c] = struct{}{}
-	l.expect(c)
+	l.trackUnauthenticated(c)
 	l.running.Add(1)
 	return 0, true
 }
 
 func (l *Listener) forget(c *conn) {
 	if c.principal.Load() == nil {
-		l.parted(c)
+		l.untrackUnauthenticated(c)
 	}
 	l.mu.Lock()
 	delete(l.conns, c)

@@ -22,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) { testleak.Main(m) }
 
-// start runs a controller's listener on loopback with the given handlers.
+// start runs a controller listener on loopback with the given handlers.
 func start(t testing.TB, change func(*Config), bind func(*protocol.Handlers[Handler])) *Listener {
 	t.Helper()
 	h := protocol.NewHandlers[Handler](protocol.Controller)
@@ -48,16 +48,16 @@ func start(t testing.TB, change func(*Config), bind func(*protocol.Handlers[Hand
 			t.Error(err)
 		}
 		if frames, decoded := cfg.Budget.InUse(); frames != 0 || decoded != 0 {
-			t.Errorf("closed with %d and %d bytes of the budget in use", frames, decoded)
+			t.Errorf("after Close, %d frame bytes and %d decoded bytes are still in use", frames, decoded)
 		}
 		if n := l.Connections(); n != 0 {
-			t.Errorf("closed with %d connections", n)
+			t.Errorf("after Close, %d connections are still open", n)
 		}
 	})
 	return l
 }
 
-// client is a raw connection.
+// client is a raw connection to a listener.
 type client struct {
 	t testing.TB
 	net.Conn
@@ -117,7 +117,7 @@ func (c *client) receive(resp kmsg.Response) int32 {
 func (c *client) ended() {
 	c.t.Helper()
 	if n, err := io.Copy(io.Discard, c); n != 0 || stderrors.Is(err, os.ErrDeadlineExceeded) {
-		c.t.Fatalf("%d bytes instead of the end, %v", n, err)
+		c.t.Fatalf("read %d bytes (%v), want the connection to be closed", n, err)
 	}
 }
 
@@ -133,7 +133,7 @@ func newHeartbeatResponse() *kmsg.BrokerHeartbeatResponse {
 	return r
 }
 
-// echo answers a heartbeat with its broker id as the throttle time.
+// echo responds to a heartbeat with its broker ID as the throttle time.
 func echo(_ context.Context, r *Request) (Response, error) {
 	resp := r.Response().(*kmsg.BrokerHeartbeatResponse)
 	resp.ThrottleMillis = r.Body.(*kmsg.BrokerHeartbeatRequest).BrokerID
@@ -142,7 +142,7 @@ func echo(_ context.Context, r *Request) (Response, error) {
 
 func bindEcho(h *protocol.Handlers[Handler]) { h.Bind(63, echo) }
 
-// closes collects the reasons for which connections ended.
+// closes collects the close reasons of connections.
 type closes struct {
 	ch chan Reason
 }
@@ -158,10 +158,10 @@ func (c *closes) want(t testing.TB, want Reason) {
 	select {
 	case why := <-c.ch:
 		if why != want {
-			t.Errorf("the connection ended as %s, not %s", why, want)
+			t.Errorf("got close reason %s, want %s", why, want)
 		}
 	case <-time.After(soon):
-		t.Errorf("no connection ended, %s was due", want)
+		t.Errorf("timed out waiting for a connection to close with reason %s", want)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestRequestAndItsContext(t *testing.T) {
 	}
 }
 
-// A pipelined burst is answered in order, however long each takes.
+// TestPipelineKeepsOrder checks that pipelined requests get their responses in order, however long each takes.
 func TestPipelineKeepsOrder(t *testing.T) {
 	l := start(t, nil, func(h *protocol.Handlers[Handler]) {
 		h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
@@ -205,12 +205,12 @@ func TestPipelineKeepsOrder(t *testing.T) {
 	for i := range int32(n) {
 		resp := newHeartbeatResponse()
 		if id := c.receive(resp); id != i || resp.ThrottleMillis != i {
-			t.Fatalf("answer %d: correlation id %d, %+v", i, id, resp)
+			t.Fatalf("response %d: correlation ID %d, %+v", i, id, resp)
 		}
 	}
 }
 
-// A parked request holds up its own connection only, and ends with it.
+// TestParkedRequest checks that a waiting request blocks only its own connection and is canceled when that connection closes.
 func TestParkedRequest(t *testing.T) {
 	parked := make(chan struct{}, 1)
 	ended := make(chan error, 1)
@@ -238,7 +238,7 @@ func TestParkedRequest(t *testing.T) {
 	ends.want(t, PeerClosed)
 }
 
-func TestPeerResetIsTold(t *testing.T) {
+func TestPeerResetIsReported(t *testing.T) {
 	var ends *closes
 	l := start(t, func(c *Config) { ends = watch(c) }, bindEcho)
 	c := dial(t, l)
@@ -248,7 +248,7 @@ func TestPeerResetIsTold(t *testing.T) {
 	_ = c.Close()
 	ends.want(t, PeerReset)
 	if !PeerReset.ByPeer() || !PeerClosed.ByPeer() || Idle.ByPeer() || PeerLost.ByPeer() {
-		t.Error("who ended a connection is mixed up")
+		t.Error("ByPeer misclassifies a close reason")
 	}
 }
 
@@ -261,14 +261,14 @@ func TestTheNextRequestIsAnsweredAfterOneWithoutReply(t *testing.T) {
 	c.send(kmsg.NewPtrAllocateProducerIDsRequest())
 	sent := c.send(heartbeat(3))
 	if id := c.receive(newHeartbeatResponse()); id != sent {
-		t.Errorf("answer to %d instead of %d", id, sent)
+		t.Errorf("got correlation ID %d, want %d", id, sent)
 	}
 }
 
 func TestHandlerErrorCloses(t *testing.T) {
 	var ends *closes
 	l := start(t, func(c *Config) { ends = watch(c) }, func(h *protocol.Handlers[Handler]) {
-		h.Bind(63, func(context.Context, *Request) (Response, error) { return Response{}, stderrors.New("no answer") })
+		h.Bind(63, func(context.Context, *Request) (Response, error) { return Response{}, stderrors.New("handler failed") })
 	})
 	c := dial(t, l)
 	c.send(heartbeat(1))
@@ -291,15 +291,15 @@ func TestAPIVersions(t *testing.T) {
 	if len(resp.ApiKeys) != 4 || resp.ApiKeys[3].ApiKey != 63 || resp.FinalizedFeaturesEpoch != 5 || resp.FinalizedFeatures[0].MaxVersionLevel != 21 {
 		t.Errorf("%+v", resp)
 	}
-	// A client that means another node is told so, and the connection lives.
+	// A client that expects a different node gets an error, and the connection stays open.
 	cluster := "here"
 	req.Version, req.ClusterID, req.NodeID = 5, &cluster, 4
 	c.send(req)
-	astray := req.ResponseKind().(*kmsg.ApiVersionsResponse)
-	if c.receive(astray); astray.ErrorCode != int16(errors.RebootstrapRequired) || len(astray.ApiKeys) != 0 {
-		t.Errorf("for another node: %+v", astray)
+	misrouted := req.ResponseKind().(*kmsg.ApiVersionsResponse)
+	if c.receive(misrouted); misrouted.ErrorCode != int16(errors.RebootstrapRequired) || len(misrouted.ApiKeys) != 0 {
+		t.Errorf("request for a different node: got %+v", misrouted)
 	}
-	// So it does where a version does not exist yet: that gets the fallback.
+	// An unknown version gets the fallback response, and the connection also stays open.
 	frame := protocol.AppendRequest(nil, 77, nil, req)
 	frame[7] = 42
 	c.sendBytes(frame)
@@ -312,7 +312,7 @@ func TestAPIVersions(t *testing.T) {
 	c.receive(newHeartbeatResponse())
 }
 
-// franz-go negotiates versions and gets its answer.
+// TestFranzGo checks that franz-go negotiates versions and receives a response.
 func TestFranzGo(t *testing.T) {
 	l := start(t, nil, bindEcho)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(l.Addr().String()))
@@ -350,7 +350,7 @@ func TestCloseDrains(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := net.Dial("tcp", l.Addr().String()); err == nil {
-		t.Error("a closed listener accepts")
+		t.Error("the listener accepted a connection after Close")
 	}
 }
 
@@ -374,8 +374,8 @@ func TestCloseDropsWhenTimeIsUp(t *testing.T) {
 	c.ended()
 }
 
-// A peer that goes away while the listener drains is not waited for.
-func TestCloseWithoutThoseWhoLeave(t *testing.T) {
+// TestCloseSkipsDisconnectedPeers checks that Close does not wait for the request of a peer that disconnects during draining.
+func TestCloseSkipsDisconnectedPeers(t *testing.T) {
 	began := make(chan struct{})
 	l := start(t, nil, func(h *protocol.Handlers[Handler]) {
 		h.Bind(63, func(ctx context.Context, _ *Request) (Response, error) {
@@ -392,7 +392,7 @@ func TestCloseWithoutThoseWhoLeave(t *testing.T) {
 	closed := make(chan error, 1)
 	go func() { closed <- l.Close(ctx) }()
 	<-l.draining
-	l.Connections() // Close has told all of them by now
+	l.Connections() // takes the lock, so Close has notified every connection by now
 	c.Close()
 	if err := <-closed; err != nil {
 		t.Error(err)
@@ -408,7 +408,7 @@ func TestCloseBeforeServe(t *testing.T) {
 	if err := l.Close(context.Background()); err != nil {
 		t.Error(err)
 	}
-	l.Serve(context.Background()) // too late: nothing happens
+	l.Serve(context.Background()) // does nothing after Close
 }
 
 func TestConfigErrors(t *testing.T) {
@@ -422,7 +422,7 @@ func TestConfigErrors(t *testing.T) {
 		"address":  {Name: "A", Addr: "127.0.0.1:99999", Handlers: h, Budget: NewBudget(MinBudget)},
 	} {
 		if _, err := New(context.Background(), cfg); err == nil {
-			t.Errorf("%s: no error", name)
+			t.Errorf("%s: got no error", name)
 		}
 	}
 }
@@ -440,7 +440,7 @@ func TestEventsServed(t *testing.T) {
 		c.send(heartbeat(1))
 		c.receive(newHeartbeatResponse())
 	}
-	// The third event follows its response; a fourth answer comes after it.
+	// Each event fires after its response, so a fourth response guarantees the third event.
 	c.send(heartbeat(1))
 	c.receive(newHeartbeatResponse())
 	mu.Lock()
@@ -464,13 +464,13 @@ func BenchmarkRoundTrip(b *testing.B) {
 	}
 }
 
-func TestMostConnections(t *testing.T) {
+func TestConnectionLimitFromFileDescriptors(t *testing.T) {
 	for _, tc := range []struct {
 		descriptors uint64
 		listeners   int
 		want        int
 	}{
-		{0, 1, 10_000}, // not known
+		{0, 1, 10_000}, // unknown limit
 		{1 << 20, 2, 10_000},
 		{1024, 1, 128},
 		{1024, 2, 64},
@@ -478,7 +478,7 @@ func TestMostConnections(t *testing.T) {
 		{100, 3, 32},
 	} {
 		if got := MostConnections(tc.descriptors, tc.listeners); got != tc.want {
-			t.Errorf("%d listeners with %d descriptors: %d connections each, want %d", tc.listeners, tc.descriptors, got, tc.want)
+			t.Errorf("%d listeners with %d file descriptors: got %d connections each, want %d", tc.listeners, tc.descriptors, got, tc.want)
 		}
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"kvorum/protocol"
 )
 
-// handle does one step.
+// handle executes the step for one request.
 func (p *pipeline) handle(ctx context.Context, r *Request, leases *atomic.Int32) (Response, error) {
 	i := int(number(r))
 	s := &p.steps[i]
 	p.begin(i, r.exchange.conn.isDraining() || ctx.Err() != nil)
 	time.Sleep(s.work)
 	if s.lets > 0 {
-		r.LetNext(func(next *Request) bool { return s.letsBegin(int(number(next))) })
+		r.LetNext(func(next *Request) bool { return s.allowsStart(int(number(next))) })
 	}
 	if s.watches {
 		select {
@@ -28,7 +28,7 @@ func (p *pipeline) handle(ctx context.Context, r *Request, leases *atomic.Int32)
 	} else {
 		time.Sleep(s.wait)
 	}
-	r.Throttle(s.silence)
+	r.Throttle(s.throttle)
 	p.end(i)
 	switch s.result {
 	case isSilent:
@@ -42,25 +42,25 @@ func (p *pipeline) handle(ctx context.Context, r *Request, leases *atomic.Int32)
 	return Reply(r.Response()), nil
 }
 
-func (s *step) letsBegin(next int) bool { return s.lets > 0 && next%s.lets != 0 }
+func (s *step) allowsStart(next int) bool { return s.lets > 0 && next%s.lets != 0 }
 
-// begin checks that a request may begin. No silence is kept where the connection is about to end.
+// begin checks that request i is allowed to start. Throttling is not enforced if the connection is about to close.
 func (p *pipeline) begin(i int, ending bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if i != p.begun {
-		p.t.Errorf("%s: request %d begins, it is the turn of %d", p.name, i, p.begun)
+		p.t.Errorf("%s: request %d started, want %d", p.name, i, p.begun)
 	}
 	for earlier := range p.running {
-		if !p.steps[earlier].letsBegin(i) || p.limited {
-			p.t.Errorf("%s: request %d begins while %d is under way, which does not let it", p.name, i, earlier)
+		if !p.steps[earlier].allowsStart(i) || p.limited {
+			p.t.Errorf("%s: request %d started while %d is in flight and does not allow it", p.name, i, earlier)
 		}
 	}
-	if len(p.running) >= maxUnderWay {
-		p.t.Errorf("%s: request %d begins while %d are under way", p.name, i, len(p.running))
+	if len(p.running) >= maxInFlight {
+		p.t.Errorf("%s: request %d started with %d already in flight", p.name, i, len(p.running))
 	}
 	if early := time.Until(p.quiet); early > 0 && !ending {
-		p.t.Errorf("%s: request %d begins %v too early for the silence before it", p.name, i, early)
+		p.t.Errorf("%s: request %d started %v before the end of the throttle time", p.name, i, early)
 	}
 	p.begun++
 	p.running[i] = true
@@ -70,12 +70,12 @@ func (p *pipeline) end(i int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.running, i)
-	if s := &p.steps[i]; s.lets == 0 && s.silence > 0 {
-		p.quiet = time.Now().Add(s.silence)
+	if s := &p.steps[i]; s.lets == 0 && s.throttle > 0 {
+		p.quiet = time.Now().Add(s.throttle)
 	}
 }
 
-// write sends all requests, in pieces that have nothing to do with where one ends.
+// write sends all requests, in chunks that are not aligned with request boundaries.
 func (p *pipeline) write(conn net.Conn) {
 	var all []byte
 	for i := range p.steps {
@@ -86,14 +86,14 @@ func (p *pipeline) write(conn net.Conn) {
 	for len(all) > 0 {
 		n := min(len(all), p.piece())
 		if _, err := conn.Write(all[:n]); err != nil {
-			return // it is over
+			return // the connection is closed
 		}
 		all = all[n:]
 		time.Sleep(p.pause())
 	}
 }
 
-// read takes the answers, which have to be in order, until it leaves or the connection ends.
+// read receives the responses and checks their order, until the client disconnects or the connection is closed.
 func (p *pipeline) read(conn net.Conn) {
 	defer conn.Close()
 	last := -1
@@ -111,17 +111,17 @@ func (p *pipeline) read(conn net.Conn) {
 			next++
 		}
 		if got := int(binary.BigEndian.Uint32(head[4:])); got != next {
-			p.t.Errorf("%s: request %d is answered, it is the turn of %d", p.name, got, next)
+			p.t.Errorf("%s: got the response to request %d, want %d", p.name, got, next)
 		}
 		last = next
 		p.answered++
 	}
 }
 
-// check looks for what was lost, once all is over.
+// check verifies at the end of the run that no request or response was lost.
 func (p *pipeline) check(drained, dropped bool) {
 	if len(p.running) > 0 {
-		p.t.Errorf("%s: %d requests are under way", p.name, len(p.running))
+		p.t.Errorf("%s: %d requests are still in flight", p.name, len(p.running))
 	}
 	if p.answered == p.leave || dropped {
 		return
@@ -137,9 +137,9 @@ func (p *pipeline) check(drained, dropped bool) {
 		}
 	}
 	if p.answered != want {
-		p.t.Errorf("%s: %d answers have come to %d requests that had begun, want %d", p.name, p.answered, p.begun, want)
+		p.t.Errorf("%s: got %d responses to %d started requests, want %d", p.name, p.answered, p.begun, want)
 	}
 	if !drained && !failed && p.begun != len(p.steps) {
-		p.t.Errorf("%s: %d of %d requests have begun", p.name, p.begun, len(p.steps))
+		p.t.Errorf("%s: only %d of %d requests started", p.name, p.begun, len(p.steps))
 	}
 }

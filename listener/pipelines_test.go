@@ -18,9 +18,8 @@ import (
 	"kvorum/protocol"
 )
 
-// TestPipelines: whatever handlers and clients do, requests begin in order and where those before let them,
-// answers come in order, none is lost, and nothing is left of the connections. KVORUM_SEEDS=N plays N
-// seeds from KVORUM_SEED on.
+// TestPipelines runs random handler and client behavior. Requests must start in order and only if earlier requests allow it, responses must arrive in
+// order, none may be lost, and connections must not leak. KVORUM_SEEDS=N runs N seeds, starting at KVORUM_SEED.
 func TestPipelines(t *testing.T) {
 	first, n := testseeds.Asked(t, 100)
 	for seed := first; seed < first+n && !t.Failed(); seed++ {
@@ -37,10 +36,10 @@ func playPipelines(t *testing.T, seed uint64) {
 		p := newPipeline(t, random, fmt.Sprint("client-", i))
 		lines[p.name] = p
 	}
-	var leases atomic.Int32 // of answers that hold something
+	var leases atomic.Int32 // responses that have not been released
 	var secret *tls.Config
 	l := startInBubble(t, func(c *Config) {
-		c.Quotas = quotas(t, brief, "client-id=client-2 request_percentage 1e9") // never too much, but a quota
+		c.Quotas = quotas(t, brief, "client-id=client-2 request_percentage 1e9") // a quota that is never exceeded
 		if random.IntN(10) == 0 {
 			authority := testcert.New(t, "authority")
 			c.TLS = certified{&tls.Config{Certificates: []tls.Certificate{authority.Issue(t, pkix.Name{CommonName: "broker"}, time.Hour)}}}
@@ -75,39 +74,39 @@ func playPipelines(t *testing.T, seed uint64) {
 		p.check(drains, drops)
 	}
 	if n := leases.Load(); n != 0 {
-		t.Errorf("%d answers are not released", n)
+		t.Errorf("%d responses were not released", n)
 	}
 }
 
-// pipeline is a client that does not wait for answers before it sends more, and what is done for it.
+// pipeline models a client that sends requests without waiting for responses, and the handler's behavior for each request.
 type pipeline struct {
 	t     *testing.T
 	name  string
 	steps []step
-	leave int // after how many answers it hangs up; -1: after all
-	// limited clients have a quota, by which they have one request at a time.
+	leave int // number of responses after which the client disconnects; -1 means after all
+	// limited is true if the client has a quota, which restricts it to one request at a time.
 	limited bool
 
-	dice   sync.Mutex
-	random *rand.Rand
-	slow   bool
+	randomMu sync.Mutex
+	random   *rand.Rand
+	slow     bool
 
 	mu       sync.Mutex
 	begun    int
 	running  map[int]bool
-	quiet    time.Time // until when no request may begin
+	quiet    time.Time // no request may start before this time
 	answered int
 }
 
-// step is what is done for one request.
+// step is the handler's behavior for one request.
 type step struct {
-	work    time.Duration // before others may begin
-	lets    int           // lets those begin whose number it does not divide; 0: none
-	wait    time.Duration
-	watches bool // the wait ends with the client
-	silence time.Duration
-	result  result
-	padding int // bytes that the request has on top
+	work     time.Duration // time before later requests may start
+	lets     int           // allows requests whose number is not a multiple of this value; 0 allows none
+	wait     time.Duration
+	watches  bool // the wait ends if the client disconnects
+	throttle time.Duration
+	result   result
+	padding  int // extra bytes in the request
 }
 
 type result uint8
@@ -119,11 +118,11 @@ const (
 	fails
 )
 
-var errPlanned = errors.New("fails as it was planned")
+var errPlanned = errors.New("planned failure")
 
 func newPipeline(t *testing.T, random *rand.Rand, name string) *pipeline {
 	p := &pipeline{t: t, name: name, leave: -1, running: map[int]bool{}, steps: make([]step, 1+random.IntN(50)), limited: name == "client-2"}
-	some := func(one int, most int) int { // one of so many times, up to so much
+	some := func(one int, most int) int { // returns 1 to most with probability 1/one, otherwise 0
 		if random.IntN(one) > 0 {
 			return 0
 		}
@@ -136,7 +135,7 @@ func newPipeline(t *testing.T, random *rand.Rand, name string) *pipeline {
 			lets: []int{0, 1, 2, 5, 1000, 1000, 1000}[random.IntN(7)], watches: random.IntN(2) == 0, padding: some(20, 2*readAhead),
 		}
 		if !calm {
-			s.silence = time.Duration(some(10, 500)) * time.Millisecond
+			s.throttle = time.Duration(some(10, 500)) * time.Millisecond
 			s.result = result(some(6, int(isSilent)))
 		}
 		if fickle && random.IntN(len(p.steps)) == 0 {
@@ -145,7 +144,7 @@ func newPipeline(t *testing.T, random *rand.Rand, name string) *pipeline {
 		p.steps[i] = s
 	}
 	if last := &p.steps[len(p.steps)-1]; last.result == isSilent {
-		last.result = replies // by which the client knows that all is done
+		last.result = replies // the last response tells the client that the run is complete
 	}
 	if random.IntN(4) == 0 {
 		p.leave = random.IntN(len(p.steps))
@@ -154,19 +153,19 @@ func newPipeline(t *testing.T, random *rand.Rand, name string) *pipeline {
 	return p
 }
 
-// pause is for how long the client does nothing.
+// pause returns a random client delay.
 func (p *pipeline) pause() time.Duration {
-	p.dice.Lock()
-	defer p.dice.Unlock()
+	p.randomMu.Lock()
+	defer p.randomMu.Unlock()
 	if !p.slow || p.random.IntN(4) > 0 {
 		return 0
 	}
 	return time.Duration(p.random.IntN(200)) * time.Millisecond
 }
 
-// piece is how many bytes it sends at once.
+// piece returns a random size for the next write.
 func (p *pipeline) piece() int {
-	p.dice.Lock()
-	defer p.dice.Unlock()
+	p.randomMu.Lock()
+	defer p.randomMu.Unlock()
 	return 1 + p.random.IntN([]int{60, 1000, 200_000}[p.random.IntN(3)])
 }

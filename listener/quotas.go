@@ -9,23 +9,23 @@ import (
 	"kvorum/listener/quota"
 )
 
-// Quotas are the client quotas that the listeners of a node share. It is safe for
-// concurrent use; who has no quota waits for nobody. A nil *Quotas limits nobody.
+// Quotas holds the client quotas that the listeners of a node share. It is safe for concurrent use, and clients without a quota never take its lock.
+// A nil *Quotas enforces nothing.
 type Quotas struct {
-	limits atomic.Pointer[quota.Limits] // those in force
+	limits atomic.Pointer[quota.Limits] // the current limits
 
-	mu    sync.Mutex // held for a moment
+	mu    sync.Mutex // held only briefly
 	rates *quota.Quotas
 }
 
-// NewQuotas makes quotas without limits.
+// NewQuotas returns a Quotas with no limits.
 func NewQuotas(w quota.Window) *Quotas {
 	q := &Quotas{rates: quota.New(w)}
 	q.limits.Store(&quota.Limits{})
 	return q
 }
 
-// Publish puts other limits into force; what was used stays recorded.
+// Publish replaces the limits. Recorded usage is kept.
 func (q *Quotas) Publish(l *quota.Limits) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -33,12 +33,12 @@ func (q *Quotas) Publish(l *quota.Limits) {
 	q.limits.Store(l)
 }
 
-// limited reports whether a client has a quota for which it may be muted.
+// limited reports whether the client has any quota that can mute its connection.
 func (q *Quotas) limited(user, client string) bool {
 	return q != nil && q.limits.Load().HasAny(user, client)
 }
 
-// record is quota.Quotas.Record.
+// record calls quota.Quotas.Record under the lock if the client has a quota of this kind.
 func (q *Quotas) record(kind quota.Kind, user, client string, value float64, now time.Time) time.Duration {
 	if q == nil || !q.limits.Load().Has(kind, user, client) {
 		return 0
@@ -48,7 +48,7 @@ func (q *Quotas) record(kind quota.Kind, user, client string, value float64, now
 	return q.rates.Record(kind, user, client, value, now)
 }
 
-// undo is quota.Quotas.Undo.
+// undo calls quota.Quotas.Undo under the lock if the client has a quota of this kind.
 func (q *Quotas) undo(kind quota.Kind, user, client string, value float64, now time.Time) {
 	if q == nil || !q.limits.Load().Has(kind, user, client) {
 		return
@@ -58,8 +58,8 @@ func (q *Quotas) undo(kind quota.Kind, user, client string, value float64, now t
 	q.rates.Undo(kind, user, client, value, now)
 }
 
-// most is quota.Quotas.Most.
-func (q *Quotas) most(kind quota.Kind, user, client string) (most float64, ok bool) {
+// maxPerWindow calls quota.Quotas.Most under the lock if the client has a quota of this kind.
+func (q *Quotas) maxPerWindow(kind quota.Kind, user, client string) (limit float64, ok bool) {
 	if q == nil || !q.limits.Load().Has(kind, user, client) {
 		return 0, false
 	}
@@ -68,7 +68,7 @@ func (q *Quotas) most(kind quota.Kind, user, client string) (most float64, ok bo
 	return q.rates.Most(kind, user, client)
 }
 
-// connect is quota.Quotas.Connect.
+// connect calls quota.Quotas.Connect under the lock if the IP address has a quota.
 func (q *Quotas) connect(ip netip.Addr, now time.Time) time.Duration {
 	if q == nil || !q.limits.Load().HasIP(ip) {
 		return 0

@@ -12,61 +12,59 @@ import (
 	"kvorum/protocol"
 )
 
-// frame is one request as it came, without its length prefix. Its bytes are
-// charged to the budget until nobody reads them any more.
+// frame is the raw bytes of one request, without the length prefix. The bytes are charged to the budget until they are no longer in use.
 type frame struct {
 	bytes  []byte
-	at     time.Time     // when its last byte had come
-	unread time.Duration // for how long it had been there before it was read
+	at     time.Time     // when the last byte arrived
+	unread time.Duration // how long the frame waited before it was read
 	charge lease
-	// decoded is charged for what decoding may allocate, by the server.
+	// decoded is the charge for the memory that decoding may allocate. The goroutine that handles the request acquires it.
 	decoded lease
-	again   bool // bytes are used again: a Produce request
-	bare    bool // bytes are a token of a login, without the header of a request
+	pooled  bool // bytes is a pooled buffer (Produce requests only)
+	bare    bool // bytes is a raw SASL token without a request header
 }
 
-// release gives back what the frame holds: when its response is out, or before, when
-// its handler says so.
+// release frees the frame's buffer and budget. It is called after the response is written, or earlier at the handler's request.
 func (f *frame) release() {
 	if f.bytes == nil {
 		return
 	}
-	if f.again {
-		giveFrame(f.bytes)
+	if f.pooled {
+		putFrame(f.bytes)
 	}
 	f.bytes = nil
 	f.charge.release()
 }
 
-// prefix is what a request begins with: the length and the fixed header.
+// prefix is the size of the length field and the fixed header at the start of a request.
 const prefix = 4 + protocol.MinFrame
 
-// inbox is what has come of a connection and is not taken yet: most requests are there with
-// one read. It is the reader's own.
-type inbox struct {
+// readBuffer holds bytes that were read from a connection but not yet consumed. Most requests arrive in a single read. Only the reading goroutine
+// uses it.
+type readBuffer struct {
 	bytes    [1 << 10]byte
 	from, to int
-	at       time.Time     // when the last of it was read
-	unread   time.Duration // for how long it had been there then
-	until    time.Time     // the deadline of the next read
+	at       time.Time     // time of the latest read
+	unread   time.Duration // how long the data had waited before that read
+	until    time.Time     // deadline for the next read
 }
 
-func (in *inbox) rest() []byte { return in.bytes[in.from:in.to] }
+func (in *readBuffer) rest() []byte { return in.bytes[in.from:in.to] }
 
-// take takes so many bytes out, which stay until the next read.
-func (in *inbox) take(n int) []byte {
+// take consumes n bytes. The returned slice is valid until the next read.
+func (in *readBuffer) take(n int) []byte {
 	taken := in.bytes[in.from : in.from+n]
 	in.from += n
 	return taken
 }
 
-// hasFrame reports whether all of the next frame is there.
-func (in *inbox) hasFrame() bool {
+// hasFrame reports whether the buffer holds the whole next frame.
+func (in *readBuffer) hasFrame() bool {
 	rest := in.rest()
 	return len(rest) >= 4 && int64(len(rest)-4) >= int64(int32(binary.BigEndian.Uint32(rest)))
 }
 
-// fill reads until so many bytes are there.
+// fill reads until the buffer holds at least n bytes.
 func (c *conn) fill(n int) error {
 	in := &c.in
 	if in.to-in.from >= n {
@@ -78,11 +76,11 @@ func (c *conn) fill(n int) error {
 	return err
 }
 
-// awaitEnd ends the connection when its peer does. It returns when the server has ended
-// it, or when the peer sends more, as then it is there.
+// awaitEnd closes the connection when the peer closes it. It also returns if this node closes the connection, or if the peer sends more data, which
+// shows that it is still connected.
 func (c *conn) awaitEnd() {
-	for range 2 { // the first may be interrupted by stopReading
-		_ = c.sock.SetReadDeadline(time.Time{}) // fails on a closed socket, as the read will
+	for range 2 { // stopReading may interrupt the first read
+		_ = c.sock.SetReadDeadline(time.Time{}) // if the socket is closed, the read reports it
 		_, err := c.sock.Read(c.in.bytes[:])
 		if err == nil {
 			return
@@ -94,7 +92,7 @@ func (c *conn) awaitEnd() {
 	}
 }
 
-// readFrame reads the next frame; nil when the listener drains.
+// readFrame reads the next frame. It returns nil if the listener is draining.
 func (c *conn) readFrame(ctx context.Context) (*frame, Reason, error) {
 	in := &c.in
 	if c.isDraining() {
@@ -109,10 +107,10 @@ func (c *conn) readFrame(ctx context.Context) (*frame, Reason, error) {
 		}
 	}
 	if err := c.fill(4); err != nil {
-		return c.cut(err)
+		return c.incompleteFrame(err)
 	}
 	size := int64(int32(binary.BigEndian.Uint32(in.rest())))
-	if c.bare.Load() && !c.awaitTurn(ctx) { // the token before may have been the last one
+	if c.bare.Load() && !c.awaitTurn(ctx) { // the previous token may have been the last one
 		return nil, 0, nil
 	}
 	if c.bare.Load() {
@@ -122,11 +120,11 @@ func (c *conn) readFrame(ctx context.Context) (*frame, Reason, error) {
 		return nil, BadRequest, fmt.Errorf("a request of %d bytes", size)
 	}
 	if err := c.fill(prefix); err != nil {
-		return c.cut(err)
+		return c.incompleteFrame(err)
 	}
 	head := in.rest()[:prefix]
 	if limit := c.frameLimit(head[4:]); size > limit {
-		if err := c.speaksOther(head); err != nil {
+		if err := c.detectOtherProtocol(head); err != nil {
 			return nil, BadRequest, err
 		}
 		key := protocol.Key(binary.BigEndian.Uint16(head[4:]))
@@ -135,53 +133,51 @@ func (c *conn) readFrame(ctx context.Context) (*frame, Reason, error) {
 	return c.readBody(ctx, size)
 }
 
-// receive waits for more of the next frame, which is not there as a whole: for its first bytes
-// as long as a connection may be idle. Nothing is there then when the listener drains.
+// receive is called when the next frame is not fully buffered. It waits for the frame's first bytes until the idle timeout. If the listener is
+// draining, it returns with an empty buffer.
 func (c *conn) receive() (Reason, error) {
 	in := &c.in
-	// Where the request before had to wait, this one may have been there for a while.
-	asked := time.Now()
-	held := max(asked.Sub(in.at), in.unread) > worthAsking
+	// If the previous request was slow, this one may have been waiting in the socket buffer.
+	started := time.Now()
+	held := max(started.Sub(in.at), in.unread) > queueDelayThreshold
 	if in.from == in.to {
 		if why, err := c.awaitFirst(); err != nil || in.to == 0 {
 			return why, err
 		}
 	}
 	in.at, in.unread = time.Now(), 0
-	if held && in.at.Sub(asked) < worthAsking { // else it was waited for, and has just come
+	if held && in.at.Sub(started) < queueDelayThreshold { // otherwise the read blocked, so the data has only just arrived
 		in.unread = c.sinceData()
 	}
 	return 0, nil
 }
 
-// readToken reads what clients log in with after SaslHandshake version 0: a length and a token,
-// without the header of a request.
+// readToken reads a raw SASL token, which clients send after SaslHandshake version 0. It has a length prefix but no request header.
 func (c *conn) readToken(ctx context.Context, size int64) (*frame, Reason, error) {
-	if most := c.l.cfg.MaxLoginBytes; size < 0 || size > most {
-		return nil, BadRequest, fmt.Errorf("a token of %d bytes to log in with, at most %d are taken", size, most)
+	if limit := c.l.cfg.MaxLoginBytes; size < 0 || size > limit {
+		return nil, BadRequest, fmt.Errorf("a token of %d bytes to log in with, at most %d are taken", size, limit)
 	}
 	charge, err := c.l.cfg.Budget.acquire(ctx, c, size)
 	if err != nil {
-		return nil, 0, nil // the connection ended
+		return nil, 0, nil // the connection was closed
 	}
 	token := make([]byte, size)
 	c.in.take(4)
 	if _, err := io.ReadFull(c.sock, token[copy(token, c.in.take(min(len(c.in.rest()), int(size)))):]); err != nil {
 		charge.release()
-		return c.cut(err)
+		return c.incompleteFrame(err)
 	}
-	charge.read()
+	charge.markReceived()
 	return &frame{bytes: token, at: time.Now(), charge: charge, bare: true}, 0, nil
 }
 
-// awaitFirst waits for the first bytes of a frame. A connection is idle only
-// while no request of it is being answered.
+// awaitFirst waits for the first bytes of a frame. A connection counts as idle only while it has no request in flight.
 func (c *conn) awaitFirst() (Reason, error) {
 	in := &c.in
 	in.from, in.to = 0, 0
 	for first := true; ; first = false {
 		deadline, why := c.waitDeadline()
-		// An earlier deadline may stay, as it is looked at again then: most requests need no new one.
+		// An earlier deadline can stay in place, because it is rechecked when it fires. Most requests therefore set no new deadline.
 		if keep := first && !in.until.IsZero() && !in.until.After(deadline); !keep && !c.readBy(deadline) {
 			return 0, nil
 		}
@@ -202,18 +198,18 @@ func (c *conn) awaitFirst() (Reason, error) {
 	}
 }
 
-// waitDeadline is until when the peer may say nothing, and what it is if it does.
+// waitDeadline returns the time by which the peer must send something, and the close reason if it does not.
 func (c *conn) waitDeadline() (time.Time, Reason) {
 	if c.principal.Load() == nil {
 		return c.opened.Add(c.l.cfg.AuthTimeout), AuthTimedOut
 	}
-	if c.turns.busy() {
+	if c.dispatcher.busy() {
 		return time.Now().Add(c.l.cfg.IdleTimeout), Idle
 	}
 	return c.opened.Add(time.Duration(c.active.Load()) + c.l.cfg.IdleTimeout), Idle
 }
 
-// frameDeadline is until when a frame of so many bytes must have come.
+// frameDeadline returns the time by which a frame of the given size must have arrived.
 func (c *conn) frameDeadline(bytes int64) time.Time {
 	deadline := time.Now().Add(c.l.cfg.FrameTimeout + perMiB(bytes))
 	if auth := c.opened.Add(c.l.cfg.AuthTimeout); c.principal.Load() == nil && auth.Before(deadline) {
@@ -222,24 +218,23 @@ func (c *conn) frameDeadline(bytes int64) time.Time {
 	return deadline
 }
 
-// readStep is how much of a large frame must come within FrameTimeout.
+// readStep is the amount of a large frame that must arrive within FrameTimeout.
 const readStep = 1 << 20
 
-// stepDeadline is until when the next readStep of a frame must have come, where whole
-// is the deadline of all of it. That one holds only while others may wait for the
-// memory: a slow network is no fault.
+// stepDeadline returns the time by which the next readStep of a frame must have arrived. whole is the deadline for the entire frame. It is enforced
+// only while other requests may be waiting for the memory, because a slow network alone is not an error.
 func (c *conn) stepDeadline(whole time.Time) time.Time {
-	if next := c.frameDeadline(0); next.After(whole) && !c.l.cfg.Budget.frames.scarce() {
+	if next := c.frameDeadline(0); next.After(whole) && !c.l.cfg.Budget.frames.underPressure() {
 		return next
 	}
 	return whole
 }
 
-// perMiB is the time that large frames get on top.
+// perMiB returns the extra time allowed for a large frame.
 func perMiB(bytes int64) time.Duration { return time.Duration(bytes>>20) * time.Second }
 
-// cut is a frame that ended before its end.
-func (c *conn) cut(err error) (*frame, Reason, error) {
+// incompleteFrame returns the result of readFrame for a frame that was interrupted by err.
+func (c *conn) incompleteFrame(err error) (*frame, Reason, error) {
 	if c.isDraining() {
 		return nil, 0, nil
 	}
@@ -250,7 +245,7 @@ func (c *conn) cut(err error) (*frame, Reason, error) {
 	return nil, why, err
 }
 
-// frameLimit is the largest request that is taken now.
+// frameLimit returns the maximum size that is currently accepted for a request with this header.
 func (c *conn) frameLimit(header []byte) int64 {
 	key, version := binary.BigEndian.Uint16(header), binary.BigEndian.Uint16(header[2:])
 	if c.principal.Load() != nil && c.l.cfg.Handlers.Serves(protocol.Key(key), int16(version)) {
@@ -259,12 +254,11 @@ func (c *conn) frameLimit(header []byte) int64 {
 	return c.l.cfg.MaxLoginBytes
 }
 
-// readBody charges the frame and reads the rest of it. Nothing is read ahead where the client
-// has a quota, and where half of the budget is in use, so that what connections read ahead
-// cannot keep out those that would be answered.
+// readBody charges the frame to the budget and reads the rest of it. It does not read ahead if the client has a quota or if half of the budget is in
+// use, so that read-ahead frames cannot starve requests that are ready to be handled.
 func (c *conn) readBody(ctx context.Context, size int64) (*frame, Reason, error) {
 	began := time.Now()
-	if !c.turns.mine && (c.limited.Load() || c.l.cfg.Budget.frames.scarce()) {
+	if !c.dispatcher.hasTurn && (c.limited.Load() || c.l.cfg.Budget.frames.underPressure()) {
 		if !c.awaitTurn(ctx) {
 			return nil, 0, nil
 		}
@@ -272,16 +266,16 @@ func (c *conn) readBody(ctx context.Context, size int64) (*frame, Reason, error)
 	waited := time.Since(began)
 	charge, err := c.l.cfg.Budget.acquire(ctx, c, size)
 	if err != nil {
-		return nil, 0, nil // the connection ended
+		return nil, 0, nil // the connection was closed
 	}
 	f := &frame{at: c.in.at, unread: c.in.unread, charge: charge}
 	whole := c.in.hasFrame()
 	c.in.take(4)
 	begun := c.in.take(min(len(c.in.rest()), int(size)))
-	f.again = isProduce(begun)
+	f.pooled = isProduce(begun)
 	if f.bytes, err = c.readBytes(begun, int(size)); err != nil {
 		charge.release()
-		return c.cut(err)
+		return c.incompleteFrame(err)
 	}
 	if f.bytes == nil {
 		charge.release()
@@ -291,21 +285,21 @@ func (c *conn) readBody(ctx context.Context, size int64) (*frame, Reason, error)
 		f.at = time.Now()
 		f.unread += waited
 	}
-	charge.read()
+	charge.markReceived()
 	return f, 0, nil
 }
 
-// isProduce reports whether a frame carries records of a client.
+// isProduce reports whether header belongs to a Produce request.
 func isProduce(header []byte) bool {
 	return protocol.Key(binary.BigEndian.Uint16(header)) == protocol.KeyProduce
 }
 
-// readBytes reads a frame that has begun; nil when the listener drains.
+// readBytes reads the rest of a frame that starts with begun. It returns nil if the listener is draining.
 func (c *conn) readBytes(begun []byte, size int) ([]byte, error) {
 	produce := isProduce(begun)
 	var body []byte
 	if produce {
-		body = append(takeFrame(size), begun...)
+		body = append(getFrame(size), begun...)
 	} else {
 		body = append(make([]byte, 0, min(size, firstChunk)), begun...)
 	}
@@ -330,16 +324,16 @@ func (c *conn) readBytes(begun []byte, size int) ([]byte, error) {
 		}
 		old := body
 		if body = grow(old, size); produce {
-			giveFrame(old)
+			putFrame(old)
 		}
 	}
 }
 
-// readBy sets the deadline of the next reads; false when the listener drains.
-// Close sets draining before it ends the deadline, so one of the two is seen.
+// readBy sets the read deadline. It returns false if the listener is draining. Close sets draining before it expires the deadline, so the reader
+// observes at least one of the two.
 func (c *conn) readBy(deadline time.Time) bool {
 	c.in.until = deadline
-	_ = c.sock.SetReadDeadline(deadline) // fails on a closed socket, as the read will
+	_ = c.sock.SetReadDeadline(deadline) // if the socket is closed, the read reports it
 	return !c.isDraining()
 }
 
@@ -352,7 +346,7 @@ func (c *conn) isDraining() bool {
 	}
 }
 
-// stopReading makes the reader return; requests that were taken are answered.
+// stopReading makes the reader return. Requests that were already accepted still get their responses.
 func (c *conn) stopReading() {
 	_ = c.sock.SetReadDeadline(time.Unix(1, 0))
 }

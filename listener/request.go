@@ -10,136 +10,124 @@ import (
 	"kvorum/protocol"
 )
 
-// Handler answers one request. It runs on the goroutine of its connection and
-// may block for as long as it likes (a long poll, a reply that waits for its
-// records to commit): other connections go on, and later requests of the same
-// connection wait, as Kafka mutes a channel with a request in flight, unless
-// the handler lets them begin (Request.LetNext).
+// Handler handles one request. It runs on the connection's goroutine and may block for as long as it needs, for example in a long poll or while
+// records commit. Other connections are not affected. Later requests on the same connection wait, just as Kafka mutes a channel with a request in
+// flight, unless the handler calls Request.LetNext.
 //
-// ctx ends when the connection does, or after Config.RequestTimeout. It says
-// that nobody waits for the answer, not that the request is to be undone. A handler
-// that waits has to look at its Done: only then is the end of the connection watched for.
-// Request.Briefly does without that.
+// ctx is canceled when the connection closes or after Config.RequestTimeout. Cancellation means that no client is waiting for the response, not that
+// the request must be rolled back. A handler that blocks must call ctx.Done, because the listener watches for a disconnect only after that call.
+// Request.Briefly avoids this cost for short waits.
 //
-// An error means that there is no answer: it is logged and the connection is
-// closed. What a client should be told is an error code in the response.
+// If a handler returns an error, the listener logs it and closes the connection. Errors meant for the client belong in the error codes of the
+// response.
 type Handler func(ctx context.Context, r *Request) (Response, error)
 
-// Interceptor gets a request in the place of its handler, next, which it may call or
-// not. What it returns counts as the handler's.
+// Interceptor is called instead of a request's handler, next, and may or may not call it. Its result is treated as the handler's result.
 type Interceptor func(ctx context.Context, r *Request, next Handler) (Response, error)
 
-// ConnID numbers the connections of a process from 1.
+// ConnID identifies a connection within a process. IDs start at 1.
 type ConnID uint64
 
-// Request is a decoded request and where it came from. Its Body holds pieces of
-// the frame: the byte strings of the body are not copied. A handler may keep
-// them, as the listener uses neither again, but not those of a Produce request:
-// its frame is used again for another once the handler has returned, so that
-// records at full speed do not become garbage at full speed: its response has
-// nothing of them.
+// Request is a decoded request and its origin. The byte slices in Body point into the frame and are not copied. A handler may retain them, except for
+// a Produce request. A Produce frame is reused as soon as the handler returns, so that high throughput does not create garbage at the same rate. A
+// Produce response must therefore not refer to the request's bytes.
 type Request struct {
 	*protocol.Request
 	Principal protocol.Principal
 	Client    netip.AddrPort
 	Listener  string // Config.Name
 	Conn      ConnID
-	Received  time.Time // when the last byte of the frame had come
+	Received  time.Time // when the last byte of the frame arrived
 
 	exchange *exchange
 	frame    *frame
-	quotas   *Quotas   // nil limits nothing
-	began    time.Time // when its handler was called
+	quotas   *Quotas   // nil means no quotas
+	began    time.Time // when the handler was called
 	throttle time.Duration
 	exempt   bool
-	timed    bool // the request quota knows of it
+	timed    bool // already charged to the request quota
 	audited  bool
 	remote   time.Duration
 	parked   time.Duration
 }
 
-// ReleaseFrame says that the handler reads the byte strings of Body no more, before it
-// waits for others: the frame's memory is free for other requests from then on.
+// ReleaseFrame frees the frame's memory for other requests. A handler calls it before a long wait, and must not read the byte slices in Body
+// afterwards.
 func (r *Request) ReleaseFrame() {
 	if r.frame != nil {
 		r.frame.release()
 	}
 }
 
-// LetNext lets the next requests of the connection begin while this one waits for others: what it does
-// has its place before all that they do, as records have that are in the log and not on all replicas
-// yet. which says of one whether it may. Answers are written in order all the same. It is
-// for the handler's own goroutine. A client with a quota, which may have to be silent after this
-// request, has one at a time, and so has every client while the memory for decoded requests is scarce.
+// LetNext allows later requests on the connection to start while this request waits. The caller's effects must already be ordered before theirs, as
+// they are for records that are appended to the log but not yet replicated. The which function reports whether a given request may start. Responses
+// are still written in order.
+//
+// LetNext must be called on the handler's goroutine. It has no effect if the client has a quota, because the connection may have to be muted after
+// this request, or while the memory for decoded requests is low.
 func (r *Request) LetNext(which func(next *Request) bool) {
 	if r.exchange != nil {
 		r.exchange.letNext(which)
 	}
 }
 
-// briefWait is for how long a request may wait without anybody who sees its client go: as long as a consumer's Fetch does
-// by default (fetch.max.wait.ms). Apache's nodes see none go that waits.
+// briefWait is how long a request may wait without disconnect detection. It equals the default fetch.max.wait.ms of a consumer. Apache Kafka does not
+// detect a disconnect during any wait.
 const briefWait = 500 * time.Millisecond
 
-// Briefly is ctx for a wait that ends by itself, after most. Where that is brief no other goroutine has to read the
-// connection meanwhile, and the next request is read after the answer.
-func (r *Request) Briefly(ctx context.Context, most time.Duration) context.Context {
-	if x, ok := ctx.(*exchange); ok && most <= briefWait {
+// Briefly returns the context to use for a wait that ends on its own within maxWait. If the wait is short, no second goroutine has to read the
+// connection, and the next request is read after the response.
+func (r *Request) Briefly(ctx context.Context, maxWait time.Duration) context.Context {
+	if x, ok := ctx.(*exchange); ok && maxWait <= briefWait {
 		return x.Context
 	}
 	return ctx
 }
 
-// asker is who the audit names.
-func (r *Request) asker() Asker {
+// requester returns the sender of the request for the audit.
+func (r *Request) requester() Asker {
 	return Asker{Principal: r.Principal, Client: r.Client.Addr(), Listener: r.Listener}
 }
 
-// Waited says that the handler has waited for others for so long: replicas, the
-// controllers, other members.
+// Waited records that the handler spent d waiting for replicas, the controller or other group members.
 func (r *Request) Waited(d time.Duration) { r.remote += d }
 
-// AuditedByController says that the active controller has answered all of the request,
-// and so audits it: this node's audit says nothing.
+// AuditedByController records that the active controller handled the entire request and audits it, so this node does not.
 func (r *Request) AuditedByController() { r.audited = true }
 
-// Parked says the same of a wait that the request itself has asked for, as a
-// Fetch does for records that are not there yet.
+// Parked is like Waited for a wait that the request itself asked for, such as a Fetch that waits for new records.
 func (r *Request) Parked(d time.Duration) {
 	r.remote += d
 	r.parked += d
 }
 
-// Response is a handler's answer: a message to encode, or a body that is encoded
-// already, or nothing.
+// Response is the result of a handler. It holds a message to encode, a pre-encoded body, or nothing.
 type Response struct {
 	body    kmsg.Response
 	raw     *protocol.Body
-	of      kmsg.Response // what raw was encoded from; for the metrics
+	of      kmsg.Response // the message that raw was encoded from, for metrics
 	release func()
 	silent  bool
 }
 
-// Reply answers with a message; its version becomes the request's.
+// Reply returns a Response that sends body, encoded with the version of the request.
 func Reply(body kmsg.Response) Response { return Response{body: body} }
 
-// RawReply answers with a body that is encoded for the request's version. Its
-// large sources write themselves into the connection, so that a plain TCP one
-// gets them from the file without a copy. release (or nil) is called once, when
-// the bytes have been written or never will be: until then body and sources must
-// not change. A source that fails, or is not as long as it said, ends the
-// connection, as the response has begun.
+// RawReply returns a Response that sends a body that is already encoded for the version of the request. Large sources write directly to the
+// connection, so a plaintext TCP connection sends them from the file without a copy. If release is not nil, it is called once, after the bytes have
+// been written or the write has been abandoned. The body and its sources must not change until then. If a source fails or has the wrong length, the
+// connection is closed, because the response is already partly sent.
 func RawReply(body *protocol.Body, release func()) Response {
 	return Response{raw: body, release: release}
 }
 
-// Of says what message a body was encoded from, so that its errors are counted.
+// Of attaches the message that a raw body was encoded from, so that its error codes are counted.
 func (r Response) Of(body kmsg.Response) Response {
 	r.of = body
 	return r
 }
 
-// Message is what the response says, nil where nobody knows.
+// Message returns the response message, or nil if it is unknown.
 func (r *Response) Message() kmsg.Response {
 	if r.body != nil {
 		return r.body
@@ -147,10 +135,10 @@ func (r *Response) Message() kmsg.Response {
 	return r.of
 }
 
-// NoReply answers nothing, as Produce with acks=0 wants it.
+// NoReply returns a Response that sends nothing, as required for Produce with acks=0.
 func NoReply() Response { return Response{silent: true} }
 
-// Release gives back what the response holds, which has been written or never will be.
+// Release frees the resources of a response that has been written or abandoned.
 func (r *Response) Release() {
 	if r.release != nil {
 		r.release()

@@ -10,60 +10,59 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Authenticator logs the client of one connection in, and again when its session nears its end
-// (KIP-368). Step gets SaslHandshake and SaslAuthenticate requests, nothing else. It returns a
-// Login once it knows one, and until then the connection may send only these and ApiVersions, in
-// frames of at most Config.MaxLoginBytes, within Config.AuthTimeout. An error closes the connection after
-// the response, if there is one, has been sent.
+// Authenticator authenticates the client of one connection, and re-authenticates it before its session expires (KIP-368). Step receives only
+// SaslHandshake and SaslAuthenticate requests, and returns a Login when the result is known. Until then the client may send only those requests and
+// ApiVersions, in frames of at most Config.MaxLoginBytes and within Config.AuthTimeout. If Step returns an error, the listener sends the response, if
+// any, and closes the connection.
 type Authenticator interface {
 	Step(ctx context.Context, r *Request) (Response, *Login, error)
 }
 
-// Login is what became of a login.
+// Login is the result of an authentication.
 type Login struct {
 	Principal protocol.Principal
-	// Ends is when the client has to have logged in again; zero: never.
+	// Ends is when the session expires unless the client re-authenticates. Zero means never.
 	Ends time.Time
-	// Refused is set alone: the answer says that the login has failed, and the client has a last
-	// word before it is told why not and the connection is closed, as OAUTHBEARER has it.
+	// Refused is set, without the other fields, if the response reports a failure that the client must acknowledge, as in OAUTHBEARER. The client then
+	// receives the error and the connection is closed.
 	Refused error
 }
 
-// session is what a connection knows of the login of its client. The server's own.
+// session is the SASL state of a connection. Only the goroutine that handles requests uses it.
 //
-//	logging in ──▶ open ──(its end)──▶ over
-//	     ▲           │                  │
-//	     └───────────┴──SaslHandshake───┘
+//	authenticating ──▶ open ──(expiry)──▶ expired
+//	      ▲             │                    │
+//	      └─────────────┴───SaslHandshake────┘
 //
-// Those before a new login have their answers before it begins, and nothing begins beside it.
+// Re-authentication starts only after all earlier requests have their responses, and no other request runs concurrently with it.
 type session struct {
-	auth  Authenticator // nil where clients do not log in
-	open  bool          // the client has logged in, and is not about to do so again
-	ends  time.Time     // zero: never
-	again time.Time     // when the client began to log in again; zero: it has not yet
+	auth  Authenticator // nil if the listener does not use SASL
+	open  bool          // the client is authenticated and is not re-authenticating
+	ends  time.Time     // session expiry; zero means never
+	again time.Time     // start of the latest re-authentication; zero if there has been none
 }
 
-// leastLogin is the least time from one login to the next on a connection, as with Apache.
-const leastLogin = time.Second
+// minReauthInterval is the minimum time between re-authentications on a connection, as in Apache Kafka.
+const minReauthInterval = time.Second
 
-var errSessionOver = errors.New(errors.SASLAuthenticationFailed, "the session is over, and the client has not logged in again")
+var errSessionExpired = errors.New(errors.SASLAuthenticationFailed, "SASL session expired and the client did not re-authenticate")
 
-// admit says whether a request that came at a time is part of a login, or may not be answered at
-// all, where clients log in.
+// admit checks a request on a SASL listener against the session state. came is when the request arrived. admit reports whether the request is part of
+// authentication, and returns an error if it must not be served.
 func (c *conn) admit(key protocol.Key, came, now time.Time) (login bool, err error) {
 	s := &c.session
 	switch {
 	case !s.open && !s.again.IsZero() && now.Sub(s.again) > c.l.cfg.AuthTimeout:
-		return false, errSessionOver
+		return false, errSessionExpired
 	case !s.open && !isLogin(key) && key != protocol.KeyAPIVersions:
-		return false, c.misfit(withoutLogin, "has not logged in, as it must here, and sends "+key.String())
+		return false, c.mismatch(withoutSASL, "has not logged in, as it must here, and sends "+key.String())
 	case !s.open:
 		return isLogin(key), nil
-	case key == protocol.KeySASLHandshake && !s.ends.IsZero() && now.Sub(s.again) >= leastLogin:
+	case key == protocol.KeySASLHandshake && !s.ends.IsZero() && now.Sub(s.again) >= minReauthInterval:
 		s.open, s.again = false, now
 		return true, nil
 	case !s.ends.IsZero() && came.After(s.ends):
-		return false, errSessionOver
+		return false, errSessionExpired
 	}
 	return false, nil
 }
@@ -72,10 +71,10 @@ func isLogin(key protocol.Key) bool {
 	return key == protocol.KeySASLHandshake || key == protocol.KeySASLAuthenticate
 }
 
-// authenticate gives a SASL request to the authenticator.
+// authenticate passes a SASL request to the authenticator.
 func (c *conn) authenticate(ctx context.Context, r *Request) (Response, error) {
 	if shake, ok := r.Body.(*kmsg.SASLHandshakeRequest); ok {
-		mechanism := shortened(shake.Mechanism)
+		mechanism := truncateName(shake.Mechanism)
 		c.mechanism.Store(&mechanism)
 	}
 	resp, login, err := c.session.auth.Step(ctx, r)
@@ -84,7 +83,7 @@ func (c *conn) authenticate(ctx context.Context, r *Request) (Response, error) {
 	case login != nil && login.Refused != nil:
 		c.refused.Store(&login.Refused)
 	case login != nil:
-		c.identify(&login.Principal)
+		c.setPrincipal(&login.Principal)
 		c.session.open, c.session.ends = true, login.Ends
 		c.bare.Store(false)
 	case r.Key == protocol.KeySASLHandshake && r.Version == 0:
@@ -93,15 +92,15 @@ func (c *conn) authenticate(ctx context.Context, r *Request) (Response, error) {
 	return resp, err
 }
 
-// needlessHere answers who wants to log in where nobody can, as Apache does: a client that is only
-// hung up on tries again for ever, and does not say why.
-func (c *conn) needlessHere(ctx context.Context, r *Request) (Response, error) {
-	resp, _ := needless(ctx, r) // it has no error
-	return resp, c.misfit(needlessLogin, "wants to log in, which nobody can here")
+// rejectSASL responds to a SASL request on a listener that does not use SASL, as Apache Kafka does. If the connection were simply closed, the client
+// would retry forever without reporting a reason.
+func (c *conn) rejectSASL(ctx context.Context, r *Request) (Response, error) {
+	resp, _ := rejectReauthentication(ctx, r) // never returns an error
+	return resp, c.mismatch(unexpectedSASL, "attempted SASL authentication, but this listener does not use SASL")
 }
 
-// needless answers who has logged in and does so again, though the session has no end or has
-// just begun (KafkaApis.handleSaslHandshakeRequest).
-func needless(_ context.Context, r *Request) (Response, error) {
+// rejectReauthentication responds to a SASL request from an authenticated client whose session does not expire or has only just started
+// (KafkaApis.handleSaslHandshakeRequest).
+func rejectReauthentication(_ context.Context, r *Request) (Response, error) {
 	return Reply(protocol.Failure(r.Request, errors.New(errors.IllegalSASLState, "%s request received after successful authentication", r.Key))), nil
 }

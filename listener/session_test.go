@@ -12,13 +12,13 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// visitor is an Authenticator whose logins end after a while; 0: never.
-type visitor struct {
+// expiringAuth is an Authenticator whose sessions expire after life, or never if life is 0.
+type expiringAuth struct {
 	password
 	life time.Duration
 }
 
-func (v *visitor) Step(ctx context.Context, r *Request) (Response, *Login, error) {
+func (v *expiringAuth) Step(ctx context.Context, r *Request) (Response, *Login, error) {
 	resp, login, err := v.password.Step(ctx, r)
 	if login != nil && v.life > 0 {
 		login.Ends = time.Now().Add(v.life)
@@ -32,38 +32,38 @@ func shake() *kmsg.SASLHandshakeRequest {
 	return r
 }
 
-func say(name string) *kmsg.SASLAuthenticateRequest {
+func saslAuthRequest(name string) *kmsg.SASLAuthenticateRequest {
 	r := kmsg.NewPtrSASLAuthenticateRequest()
 	r.Version, r.SASLAuthBytes = 2, []byte(name)
 	return r
 }
 
-// shakes sends a SaslHandshake and wants its answer to be this code.
-func (c *client) shakes(want errors.Code) {
+// saslHandshake sends a SaslHandshake request and checks the error code of the response.
+func (c *client) saslHandshake(want errors.Code) {
 	c.t.Helper()
 	c.send(shake())
 	resp := shake().ResponseKind().(*kmsg.SASLHandshakeResponse)
 	if c.receive(resp); resp.ErrorCode != int16(want) {
-		c.t.Errorf("SaslHandshake is answered by %d, not %s", resp.ErrorCode, want)
+		c.t.Errorf("SaslHandshake: got error code %d, want %s", resp.ErrorCode, want)
 	}
 }
 
-func (c *client) says(name string, want errors.Code) {
+func (c *client) saslAuthenticate(name string, want errors.Code) {
 	c.t.Helper()
-	c.send(say(name))
-	resp := say("").ResponseKind().(*kmsg.SASLAuthenticateResponse)
+	c.send(saslAuthRequest(name))
+	resp := saslAuthRequest("").ResponseKind().(*kmsg.SASLAuthenticateResponse)
 	if c.receive(resp); resp.ErrorCode != int16(want) {
-		c.t.Errorf("SaslAuthenticate is answered by %d, not %s", resp.ErrorCode, want)
+		c.t.Errorf("SaslAuthenticate: got error code %d, want %s", resp.ErrorCode, want)
 	}
 }
 
-func (c *client) beats() {
+func (c *client) checkHeartbeat() {
 	c.t.Helper()
 	c.send(heartbeat(1))
 	c.receive(newHeartbeatResponse())
 }
 
-// TestSessions: who logs in again on the connection goes on, and who does not is sent away.
+// TestSessions checks that a client that re-authenticates keeps its connection, and that a client that does not is disconnected.
 func TestSessions(t *testing.T) { synctest.Test(t, testSessions) }
 
 func testSessions(t *testing.T) {
@@ -71,46 +71,46 @@ func testSessions(t *testing.T) {
 	var ends *closes
 	l := startInBubble(t, func(c *Config) {
 		ends = watch(c)
-		c.Authenticate = func() Authenticator { return &visitor{life: life} }
+		c.Authenticate = func() Authenticator { return &expiringAuth{life: life} }
 	}, bindEcho)
 	begin := func() *client {
 		c := l.dial(t)
-		c.shakes(errors.None)
-		c.says("alice", errors.None)
+		c.saslHandshake(errors.None)
+		c.saslAuthenticate("alice", errors.None)
 		return c
 	}
 
 	steady := begin()
 	for range 3 {
 		time.Sleep(life * 9 / 10)
-		before, again := steady.next+1, steady.next+2 // the first has no answer yet: a pipe holds none
+		before, again := steady.next+1, steady.next+2 // one write, because an unbuffered pipe cannot hold the first response
 		steady.next = again
 		steady.sendBytes(protocol.AppendRequest(protocol.AppendRequest(nil, before, nil, heartbeat(1)), again, nil, shake()))
 		if first, second := steady.receive(newHeartbeatResponse()), steady.receive(shake().ResponseKind()); first != before || second != again {
-			t.Errorf("requests %d and %d are answered as %d and %d", before, again, first, second)
+			t.Errorf("sent correlation IDs %d and %d, got %d and %d", before, again, first, second)
 		}
-		steady.says("alice", errors.None)
+		steady.saslAuthenticate("alice", errors.None)
 	}
 	time.Sleep(life + time.Second)
-	steady.shakes(errors.None) // late, but a login
-	steady.says("alice", errors.None)
-	steady.beats()
+	steady.saslHandshake(errors.None) // re-authentication is allowed after expiry
+	steady.saslAuthenticate("alice", errors.None)
+	steady.checkHeartbeat()
 
 	for _, c := range []struct {
 		name   string
 		breaks func(c *client)
 		want   Reason
 	}{
-		{"no new login", func(c *client) { time.Sleep(life + time.Second); c.send(heartbeat(1)) }, SessionOver},
-		{"a request in the middle of one", func(c *client) { c.shakes(errors.None); c.send(heartbeat(1)) }, BadRequest},
-		{"a login that takes too long", func(c *client) {
-			c.shakes(errors.None)
+		{"no re-authentication", func(c *client) { time.Sleep(life + time.Second); c.send(heartbeat(1)) }, SessionOver},
+		{"request during re-authentication", func(c *client) { c.saslHandshake(errors.None); c.send(heartbeat(1)) }, BadRequest},
+		{"re-authentication times out", func(c *client) {
+			c.saslHandshake(errors.None)
 			time.Sleep(DefaultAuthTimeout + time.Second)
-			c.send(say("alice"))
+			c.send(saslAuthRequest("alice"))
 		}, SessionOver},
-		{"somebody else's", func(c *client) {
-			c.shakes(errors.None)
-			c.says("mallory", errors.None) // the test's Authenticator fails it without a code
+		{"re-authentication as another user", func(c *client) {
+			c.saslHandshake(errors.None)
+			c.saslAuthenticate("mallory", errors.None) // the test Authenticator fails without setting an error code
 		}, AuthFailed},
 	} {
 		t.Log(c.name)
@@ -121,64 +121,63 @@ func testSessions(t *testing.T) {
 	}
 }
 
-// TestNeedlessLogins are refused, and the connection goes on.
-func TestNeedlessLogins(t *testing.T) { synctest.Test(t, testNeedless) }
+// TestUnnecessaryReauthentication checks that the requests are rejected and the connection stays open.
+func TestUnnecessaryReauthentication(t *testing.T) { synctest.Test(t, testUnnecessaryReauthentication) }
 
-func testNeedless(t *testing.T) {
+func testUnnecessaryReauthentication(t *testing.T) {
 	for _, life := range []time.Duration{0, time.Minute} {
 		l := startInBubble(t, func(c *Config) {
-			c.Authenticate = func() Authenticator { return &visitor{life: life} }
+			c.Authenticate = func() Authenticator { return &expiringAuth{life: life} }
 		}, bindEcho)
 		c := l.dial(t)
-		c.shakes(errors.None)
-		c.says("alice", errors.None)
+		c.saslHandshake(errors.None)
+		c.saslAuthenticate("alice", errors.None)
 		if life > 0 {
-			c.shakes(errors.None)
-			c.says("alice", errors.None)
+			c.saslHandshake(errors.None)
+			c.saslAuthenticate("alice", errors.None)
 		}
-		c.shakes(errors.IllegalSASLState) // without an end, or twice in a second
-		c.says("alice", errors.IllegalSASLState)
-		c.beats()
+		c.saslHandshake(errors.IllegalSASLState) // the session does not expire, or this is the second attempt within a second
+		c.saslAuthenticate("alice", errors.IllegalSASLState)
+		c.checkHeartbeat()
 	}
 }
 
-// TestWhatCameInTime is answered, however long earlier requests took.
-func TestWhatCameInTime(t *testing.T) {
+// TestRequestBeforeExpiryIsServed checks that a request that arrived before the session expired is served, however long earlier requests took.
+func TestRequestBeforeExpiryIsServed(t *testing.T) {
 	end := time.Now()
 	c := conn{l: &Listener{}, session: session{auth: new(password), open: true, ends: end}}
-	for after, want := range map[time.Duration]error{-time.Millisecond: nil, time.Millisecond: errSessionOver} {
+	for after, want := range map[time.Duration]error{-time.Millisecond: nil, time.Millisecond: errSessionExpired} {
 		if _, err := c.admit(63, end.Add(after), end.Add(time.Hour)); err != want {
-			t.Errorf("what came %v after the end: %v, want %v", after, err, want)
+			t.Errorf("request that arrived %v after expiry: got %v, want %v", after, err, want)
 		}
 	}
 }
 
-// TestLastWords: a client may leave without its last word, and is not told why it is refused
-// before that. The reason is that of its login all the same.
-func TestLastWords(t *testing.T) {
+// TestUnacknowledgedAuthFailure checks that the close reason is AuthFailed whether or not the client acknowledges the failure before it disconnects.
+func TestUnacknowledgedAuthFailure(t *testing.T) {
 	var ends *closes
 	l := start(t, func(c *Config) {
 		ends = watch(c)
 		c.AuthTimeout = time.Minute
-		c.Authenticate = func() Authenticator { return reluctant{} }
+		c.Authenticate = func() Authenticator { return ackRequiredAuth{} }
 	}, nil)
 	for _, leaves := range []bool{true, false} {
 		c := dial(t, l)
-		c.shakes(errors.None)
+		c.saslHandshake(errors.None)
 		if leaves {
 			c.Close()
 		} else {
-			c.says("", errors.None)
+			c.saslAuthenticate("", errors.None)
 			c.ended()
 		}
 		ends.want(t, AuthFailed)
 	}
 }
 
-// reluctant is an Authenticator that gives every client a last word.
-type reluctant struct{}
+// ackRequiredAuth is an Authenticator that fails every client and waits for it to acknowledge the failure.
+type ackRequiredAuth struct{}
 
-func (reluctant) Step(_ context.Context, r *Request) (Response, *Login, error) {
+func (ackRequiredAuth) Step(_ context.Context, r *Request) (Response, *Login, error) {
 	if r.Key == protocol.KeySASLHandshake {
 		return Reply(r.Response()), &Login{Refused: errors.SASLAuthenticationFailed.Err()}, nil
 	}

@@ -13,37 +13,35 @@ import (
 	"kvorum/listener/quota"
 )
 
-// errRoom is why a connection ends though nothing is wrong with it.
-var errRoom = errors.New("there are more connections than max.connections allows, and this one was idle the longest")
+// errEvictedIdle is the close error for a healthy connection that is evicted to enforce max.connections.
+var errEvictedIdle = errors.New("max.connections exceeded, and this connection was idle the longest")
 
-// Slots are max.connections, max.connections.per.ip and max.connection.creation.rate of a
-// node's role, for all its listeners together, as Apache's ConnectionQuotas has them: a connection waits for a
-// slot, except on the privileged listener. Where more are open than may be, because of
-// that or because the limit was lowered, those of other listeners end that have been idle
-// the longest. Make it with NewSlots; it is safe for concurrent use.
+// Slots enforces max.connections, max.connections.per.ip and max.connection.creation.rate across all listeners of a node's role, like
+// ConnectionQuotas in Apache Kafka. A new connection waits for a free slot, except on the privileged listener. If privileged connections or a lowered
+// limit push the total over the limit, the longest-idle connections on other listeners are closed. Create a Slots with NewSlots. It is safe for
+// concurrent use.
 type Slots struct {
-	mu      sync.Mutex
-	most    int
-	perIP   int
-	own     map[netip.Addr]int // the addresses with a limit of their own
-	taken   int                // by connections that have not entered yet
-	conns   map[*conn]struct{}
-	fromIPs map[netip.Addr]int // bounded by len(conns)
-	rate    quota.Meter        // of new connections
-	changed chan struct{}      // closed when somebody who waits should look again
+	mu        sync.Mutex
+	limit     int
+	perIP     int
+	overrides map[netip.Addr]int // per-IP overrides
+	reserved  int                // slots reserved for connections that have not entered yet
+	conns     map[*conn]struct{}
+	fromIPs   map[netip.Addr]int // bounded by len(conns)
+	rate      quota.Meter        // connection creation rate
+	changed   chan struct{}      // closed to make waiters check again
 }
 
-// NewSlots returns slots without a bound.
+// NewSlots returns a Slots with no limits.
 func NewSlots() *Slots {
 	return &Slots{
-		most: math.MaxInt, perIP: math.MaxInt,
+		limit: math.MaxInt, perIP: math.MaxInt,
 		conns: make(map[*conn]struct{}), fromIPs: make(map[netip.Addr]int), changed: make(chan struct{}),
 		rate: quota.Meter{Window: quota.DefaultWindow},
 	}
 }
 
-// SlotsOf returns slots with the limits of a configuration. The error names a host in it
-// that is not known.
+// SlotsOf returns a Slots with the limits in c. It returns an error if a host in c cannot be resolved.
 func SlotsOf(ctx context.Context, c *config.Connections) (*Slots, error) {
 	addresses, err := Addresses(ctx, c.Hosts)
 	if err != nil {
@@ -57,41 +55,39 @@ func SlotsOf(ctx context.Context, c *config.Connections) (*Slots, error) {
 	return s, nil
 }
 
-// SetMost changes how many connections there may be (max.connections).
+// SetMost sets the maximum number of connections (max.connections).
 func (s *Slots) SetMost(connections int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.most = connections
+	s.limit = connections
 	s.trim()
 	s.wake()
 }
 
-// SetPerIP changes how many connections one address may have (max.connections.per.ip);
-// those that are open stay so.
+// SetPerIP sets the maximum number of connections per IP address (max.connections.per.ip). It does not close open connections.
 func (s *Slots) SetPerIP(connections int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.perIP = connections
 }
 
-// SetAddresses changes the limits of single addresses (max.connections.per.ip.overrides),
-// which win over SetPerIP's. The map is not to be changed any more.
-func (s *Slots) SetAddresses(own map[netip.Addr]int) {
+// SetAddresses sets the limits for individual addresses (max.connections.per.ip.overrides), which take precedence over SetPerIP. The caller must not
+// modify the map afterwards.
+func (s *Slots) SetAddresses(overrides map[netip.Addr]int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.own = own
+	s.overrides = overrides
 }
 
-// SetRate changes how many connections a second are accepted
-// (max.connection.creation.rate); 0 is no limit.
+// SetRate sets the number of connections accepted per second (max.connection.creation.rate). 0 means no limit.
 func (s *Slots) SetRate(perSecond float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rate.Bound = perSecond
 }
 
-// pause counts a connection that has come, and returns how long it is to wait so that
-// they are not too many a second. A privileged listener's neither count nor wait.
+// pause records a new connection and returns how long it must wait to stay within the connection rate. Connections on a privileged listener are
+// neither recorded nor delayed.
 func (s *Slots) pause(privileged bool, now time.Time) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +97,7 @@ func (s *Slots) pause(privileged bool, now time.Time) time.Duration {
 	return s.rate.Record(1, now)
 }
 
-// uncount takes back what pause has counted.
+// uncount reverses the effect of pause on the rate.
 func (s *Slots) uncount(privileged bool, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,7 +106,7 @@ func (s *Slots) uncount(privileged bool, now time.Time) {
 	}
 }
 
-// wake has those who wait look again; under mu.
+// wake makes all waiters check again. The caller must hold mu.
 func (s *Slots) wake() {
 	close(s.changed)
 	s.changed = make(chan struct{})
@@ -122,37 +118,36 @@ func (s *Slots) notify() {
 	s.wake()
 }
 
-// take takes a slot for a connection that is to enter, or returns what to wait for.
-func (s *Slots) take(privileged bool) (wait <-chan struct{}) {
+// reserve reserves a slot for a new connection and returns nil. If no slot is free, it returns a channel to wait on.
+func (s *Slots) reserve(privileged bool) (wait <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.taken+len(s.conns) >= s.most && !privileged {
+	if s.reserved+len(s.conns) >= s.limit && !privileged {
 		return s.changed
 	}
-	s.taken++
+	s.reserved++
 	return nil
 }
 
-// giveBack frees a slot that was taken, for a connection that does not enter.
-func (s *Slots) giveBack() {
+// unreserve frees a reserved slot whose connection was rejected.
+func (s *Slots) unreserve() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.taken--
+	s.reserved--
 	s.wake()
 }
 
-// enter puts a connection into the slot that was taken for it; false, and the slot is
-// free, where its address has as many as it may have.
+// enter assigns a connection to its reserved slot. If the connection's IP address is at its limit, enter frees the slot and returns false.
 func (s *Slots) enter(c *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.taken--
+	s.reserved--
 	ip := c.addr.Addr()
-	most, ok := s.own[ip]
+	limit, ok := s.overrides[ip]
 	if !ok {
-		most = s.perIP
+		limit = s.perIP
 	}
-	if s.fromIPs[ip] >= most {
+	if s.fromIPs[ip] >= limit {
 		s.wake()
 		return false
 	}
@@ -173,38 +168,36 @@ func (s *Slots) leave(c *conn) {
 	s.wake()
 }
 
-// trim ends connections until there are no more than may be, as
-// Processor.closeExcessConnections does: not those of a privileged listener, and first
-// those that have been idle the longest. One that has ended and is not gone yet has made
-// its room already. Under mu.
+// trim closes connections until the total is within the limit, like Processor.closeExcessConnections. It skips privileged listeners and closes the
+// longest-idle connections first. A connection that is closed but not yet removed counts as already evicted. The caller must hold mu.
 func (s *Slots) trim() {
-	excess := len(s.conns) - s.most
+	excess := len(s.conns) - s.limit
 	if excess <= 0 {
 		return
 	}
-	var open []use
+	var open []connActivity
 	for c := range s.conns {
 		if c.reason.Load() != 0 {
 			excess--
 		} else if !c.l.cfg.Privileged {
-			open = append(open, use{c, c.turns.busy(), c.opened.Add(time.Duration(c.active.Load()))})
+			open = append(open, connActivity{c, c.dispatcher.busy(), c.opened.Add(time.Duration(c.active.Load()))})
 		}
 	}
-	slices.SortFunc(open, use.compare)
+	slices.SortFunc(open, connActivity.compare)
 	for _, u := range open[:min(max(excess, 0), len(open))] {
-		u.conn.endLogged(TooMany, errRoom)
+		u.conn.endLogged(TooMany, errEvictedIdle)
 	}
 }
 
-// use is what a connection was doing at a moment.
-type use struct {
+// connActivity is a snapshot of a connection's activity.
+type connActivity struct {
 	conn *conn
-	busy bool // with a request
+	busy bool // a request is in flight
 	last time.Time
 }
 
-// compare orders idle connections before busy ones, and the older last answer first.
-func (u use) compare(other use) int {
+// compare orders idle connections before busy ones, and then by the time of the last response, oldest first.
+func (u connActivity) compare(other connActivity) int {
 	if u.busy != other.busy {
 		if other.busy {
 			return -1
@@ -214,23 +207,23 @@ func (u use) compare(other use) int {
 	return u.last.Compare(other.last)
 }
 
-// awaitSlot waits until there may be one more connection, and has strangers make room for
-// it; false when the listener drains.
+// awaitSlot blocks until a slot is available, and evicts unauthenticated connections to free one. It returns false if the listener is draining.
 func (l *Listener) awaitSlot() bool {
-	for told := false; ; told = true {
+	for logged := false; ; logged = true {
 		wait := l.takeSlot()
 		if wait == nil {
 			return true
 		}
-		if !told {
+		if !logged {
 			l.mu.Lock()
-			open, strangers := len(l.conns), l.strangers
+			open, unauthenticated := len(l.conns), l.unauthenticated
 			l.mu.Unlock()
-			l.gate.info(l.cfg.Log, "new connections wait until others end or log in: there are as many as max.connections, "+
-				"or the file descriptors of this process (ulimit -n), allow", "connections", open, "not_logged_in", strangers)
+			l.logLimiter.info(l.cfg.Log, "connection limit reached (max.connections or ulimit -n); new connections wait until others close or authenticate",
+				"connections",
+				open, "not_logged_in", unauthenticated)
 		}
 		var again <-chan time.Time
-		if later := l.cfg.Slots.makeRoom(l, time.Now()); later > 0 {
+		if later := l.cfg.Slots.evictUnauthenticated(l, time.Now()); later > 0 {
 			again = time.After(later)
 		}
 		select {
@@ -242,18 +235,18 @@ func (l *Listener) awaitSlot() bool {
 	}
 }
 
-// takeSlot is Slots.take within the listener's own limit. The channel is fetched before
-// the limit is looked at, so that no change is missed.
+// takeSlot calls Slots.reserve if the listener is within its own limits. It fetches the channel before it checks the limits, so that no change is
+// missed.
 func (l *Listener) takeSlot() (wait <-chan struct{}) {
 	s := l.cfg.Slots
 	s.mu.Lock()
 	changed := s.changed
 	s.mu.Unlock()
 	l.mu.Lock()
-	full := len(l.conns) >= l.limits.MaxConnections || l.strangers >= mostStrangers(l.limits.MaxConnections)
+	full := len(l.conns) >= l.limits.MaxConnections || l.unauthenticated >= maxUnauthenticated(l.limits.MaxConnections)
 	l.mu.Unlock()
 	if full {
 		return changed
 	}
-	return s.take(l.cfg.Privileged)
+	return s.reserve(l.cfg.Privileged)
 }

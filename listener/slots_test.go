@@ -8,7 +8,7 @@ import (
 	"kvorum/protocol"
 )
 
-// served reports whether a request is answered within a while.
+// served reports whether a request gets its response within the given time.
 func (c *client) served(within time.Duration) bool {
 	c.send(heartbeat(1))
 	_ = c.SetReadDeadline(time.Now().Add(within))
@@ -18,43 +18,42 @@ func (c *client) served(within time.Duration) bool {
 
 const soon, never = 20 * time.Second, 200 * time.Millisecond
 
-// Who comes when all slots are taken waits until one is free, or until there are more.
+// TestConnectionsWaitForASlot checks that a connection over the limit waits until a slot is freed or the limit is raised.
 func TestConnectionsWaitForASlot(t *testing.T) {
 	l := start(t, func(c *Config) { c.MaxConnections = 2 }, bindEcho)
 	first, second := dial(t, l), dial(t, l)
 	if !first.served(soon) || !second.served(soon) {
-		t.Fatal("connections within the limit are not served")
+		t.Fatal("connections within the limit were not served")
 	}
 	third := dial(t, l)
 	if third.served(never) {
-		t.Fatal("a connection beyond the limit is served")
+		t.Fatal("a connection over the limit was served")
 	}
-	fourth := dial(t, l) // comes after the third for certain
+	fourth := dial(t, l) // queued behind the third
 	_ = first.Close()
 	_ = third.SetReadDeadline(time.Now().Add(soon))
 	if _, err := third.frame(); err != nil {
-		t.Fatal("a slot is free, and nobody gets it:", err)
+		t.Fatal("the freed slot was not given to the waiting connection:", err)
 	}
 	if fourth.served(never) {
-		t.Fatal("a slot was given twice")
+		t.Fatal("one slot was given to two connections")
 	}
 	l.SetLimits(Limits{MaxConnections: 3})
 	_ = fourth.SetReadDeadline(time.Now().Add(soon))
 	if _, err := fourth.frame(); err != nil {
-		t.Fatal("there are more slots, and nobody gets them:", err)
+		t.Fatal("the added slot was not given to the waiting connection:", err)
 	}
-	dial(t, l) // waits while the listener closes
+	dial(t, l) // still waiting when the listener closes
 }
 
-// rested waits until no connection is with a request: each counts as busy for a moment
-// after its client has the answer.
-func rested(t *testing.T, l *Listener) {
+// awaitIdle waits until no connection has a request in flight. A connection counts as busy briefly after its client has received the response.
+func awaitIdle(t *testing.T, l *Listener) {
 	t.Helper()
 	busy := func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for c := range l.conns {
-			if c.turns.busy() {
+			if c.dispatcher.busy() {
 				return true
 			}
 		}
@@ -62,13 +61,12 @@ func rested(t *testing.T, l *Listener) {
 	}
 	for deadline := time.Now().Add(soon); busy(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("a connection stays busy after its answer")
+			t.Fatal("timed out waiting for a connection to become idle")
 		}
 	}
 }
 
-// Listeners share the slots of their broker. The one of the brokers takes them from
-// the others: the client that has said nothing for the longest time has to go.
+// TestBrokersTakeSlots checks that listeners share slots, and that a connection to the inter-broker listener evicts the longest-idle client.
 func TestBrokersTakeSlots(t *testing.T) {
 	slots := NewSlots()
 	slots.SetMost(2)
@@ -78,23 +76,23 @@ func TestBrokersTakeSlots(t *testing.T) {
 	idle, active := dial(t, clients), dial(t, clients)
 	for _, c := range []*client{idle, active, active} {
 		if !c.served(soon) {
-			t.Fatal("connections within the limit are not served")
+			t.Fatal("connections within the limit were not served")
 		}
-		rested(t, clients)
+		awaitIdle(t, clients)
 	}
 	broker := dial(t, brokers)
 	if !broker.served(soon) {
-		t.Fatal("a broker waits for clients")
+		t.Fatal("a broker connection had to wait for a slot")
 	}
 	idle.ended()
 	ends.want(t, TooMany)
 	if !active.served(soon) || dial(t, clients).served(never) {
-		t.Error("the wrong client had to go, or another one came")
+		t.Error("the wrong client was evicted, or an extra client was admitted")
 	}
 }
 
-// A client that has to go and whose request is still at work makes room for one broker,
-// not for the next one as well.
+// TestEachBrokerTakesItsOwnSlot checks that an evicted client whose request is still running counts as freeing one slot only, so the next broker
+// evicts another client.
 func TestEachBrokerTakesItsOwnSlot(t *testing.T) {
 	slots := NewSlots()
 	slots.SetMost(2)
@@ -115,7 +113,7 @@ func TestEachBrokerTakesItsOwnSlot(t *testing.T) {
 	}
 	for range busy {
 		if !dial(t, brokers).served(soon) {
-			t.Fatal("a broker waits for clients")
+			t.Fatal("a broker connection had to wait for a slot")
 		}
 	}
 	for _, c := range busy {
@@ -123,8 +121,7 @@ func TestEachBrokerTakesItsOwnSlot(t *testing.T) {
 	}
 }
 
-// Fewer connections than there are: those of clients end that have been idle the longest,
-// and no other ones.
+// TestLowerLimitEndsIdleConnections checks that lowering the limit closes the longest-idle client connections and no others.
 func TestLowerLimitEndsIdleConnections(t *testing.T) {
 	slots := NewSlots()
 	clients := start(t, func(c *Config) { c.Slots = slots }, bindEcho)
@@ -133,21 +130,21 @@ func TestLowerLimitEndsIdleConnections(t *testing.T) {
 	open := []*client{dial(t, clients), dial(t, clients), dial(t, clients), dial(t, clients)}
 	for _, c := range append(append([]*client{broker}, open...), open[0]) { // the second and third have been idle the longest
 		if !c.served(soon) {
-			t.Fatal("a connection is not served")
+			t.Fatal("a connection was not served")
 		}
-		rested(t, clients)
+		awaitIdle(t, clients)
 	}
 	slots.SetMost(3)
 	open[1].ended()
 	open[2].ended()
 	for _, c := range []*client{broker, open[0], open[3]} {
 		if !c.served(soon) {
-			t.Error("a connection ended that there is room for")
+			t.Error("a connection within the limit was closed")
 		}
 	}
 }
 
-// A small budget takes in what Kafka's limits allow.
+// TestLargeFrameInSmallBudget checks that a small budget still admits a request within Kafka's limits.
 func TestLargeFrameInSmallBudget(t *testing.T) {
 	l := start(t, func(c *Config) { onBroker(bindProduce)(c); c.Budget = NewBudget(MinBudget) }, nil)
 	c := dial(t, l)

@@ -6,20 +6,17 @@ import (
 	"kvorum/protocol"
 )
 
-// byWish are the requests whose handlers wait because the request says so: for the
-// other members of a group. What their handlers do themselves is little beside it.
-var byWish = map[protocol.Key]bool{11: true /* JoinGroup */, 14: true /* SyncGroup */}
+// waitsByDesign is the set of APIs whose handlers wait for the other members of a group because the request asks them to. Their own processing time
+// is negligible in comparison.
+var waitsByDesign = map[protocol.Key]bool{11: true /* JoinGroup */, 14: true /* SyncGroup */}
 
-// slow writes a line about a request that took Config.SlowRequest or longer, so
-// that an operator sees who waits for what. The time for which a handler was
-// parked by the request's own will (a Fetch that waits for records, a JoinGroup
-// for the other members) is no slowness and is not counted; that for which others had to
-// wait behind it on their connection is.
+// logIfSlow logs a request that took Config.SlowRequest or longer, so that an operator can see which client waits for what. Time that the request
+// itself asked to wait does not count, such as a Fetch waiting for records or a JoinGroup waiting for other members. Time spent queued behind another
+// request on the connection does count.
 //
-// The line says who asked for what, the time of each stage and the sizes; never
-// anything of a body, which may be a secret. It goes through a gate, as everything
-// that peers can cause to be logged.
-func (c *conn) slow(r *Request, s *Served, before protocol.Key) {
+// The line includes the client, the API, the time in each stage and the sizes. It includes nothing from the body, which may be secret. It is rate
+// limited, like every line that peers can trigger.
+func (c *conn) logIfSlow(r *Request, s *Served, before protocol.Key) {
 	took := s.Behind + s.Total() - s.Parked
 	if c.l.cfg.SlowRequest <= 0 || took < c.l.cfg.SlowRequest {
 		return
@@ -28,20 +25,20 @@ func (c *conn) slow(r *Request, s *Served, before protocol.Key) {
 	if s.Behind > 0 {
 		behind = []any{"behind", before.String(), "behind_ms", ms(s.Behind)}
 	}
-	c.l.slow.info(c.l.cfg.Log, "slow request", append([]any{"api", s.Key.String(), "version", s.Version, "client_id", shortened(r.clientID()),
+	c.l.slowLimiter.info(c.l.cfg.Log, "slow request", append([]any{"api", s.Key.String(), "version", s.Version, "client_id", truncateName(r.clientID()),
 		"principal", r.Principal.String(), "client", r.Client, "conn", c.id, "correlation_id", r.CorrelationID, "took_ms", ms(took),
 		"total_ms", ms(s.Behind + s.Total()), "queue_ms", ms(s.Waited), "local_ms", ms(s.Handled - s.Remote), "remote_ms", ms(s.Remote),
 		"parked_ms", ms(s.Parked),
 		"send_ms", ms(s.Wrote), "throttle_ms", ms(s.Throttled), "request_bytes", s.RequestBytes, "response_bytes", s.ResponseBytes}, behind...)...)
 }
 
-// ms is a time in milliseconds with three digits behind the point.
+// ms converts d to milliseconds with three decimal places.
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// maxLoggedName is how much of a name that a peer has chosen goes into a line.
+// maxLoggedName is the maximum number of bytes logged for a name that the peer chose.
 const maxLoggedName = 128
 
-func shortened(name string) string {
+func truncateName(name string) string {
 	if len(name) <= maxLoggedName {
 		return name
 	}

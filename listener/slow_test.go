@@ -15,8 +15,8 @@ import (
 	"kvorum/protocol"
 )
 
-// Who took too long is told once, with the stages and without the contents; time
-// that the request asked for is not slow, and a flood of slow ones is cut.
+// TestSlowRequests checks that a slow request is logged once, with its stages and without its contents. Time that the request asked to wait does not
+// count, and a flood of slow requests is rate limited.
 func TestSlowRequests(t *testing.T) {
 	var out bytes.Buffer
 	l := &Listener{cfg: Config{Name: "PLAINTEXT", SlowRequest: time.Second, Log: slog.New(slog.NewTextHandler(&out, nil))}}
@@ -27,49 +27,49 @@ func TestSlowRequests(t *testing.T) {
 	r := &Request{Request: &protocol.Request{Header: protocol.Header{ClientID: &id}, Body: body}, Principal: protocol.Anonymous}
 	quick := Served{Key: 51, Handled: 900 * time.Millisecond, Wrote: 99 * time.Millisecond}
 	long := Served{Key: protocol.KeyProduce, Handled: time.Hour, Remote: time.Hour, Parked: time.Hour}
-	c.slow(r, &quick, 0)
-	c.slow(r, &long, 0)
+	c.logIfSlow(r, &quick, 0)
+	c.logIfSlow(r, &long, 0)
 	if out.Len() > 0 {
-		t.Fatalf("not slow, but told: %s", out.String())
+		t.Fatalf("a request that is not slow was logged: %s", out.String())
 	}
 	slow := Served{Key: 51, Version: 0, Waited: 100 * time.Millisecond, Handled: 1900 * time.Millisecond, Remote: 400 * time.Millisecond,
 		Wrote: time.Millisecond, RequestBytes: 77, ResponseBytes: 20}
-	c.slow(r, &slow, 0)
+	c.logIfSlow(r, &slow, 0)
 	for _, want := range []string{"slow request", "api=AlterUserScramCredentials", "principal=User:ANONYMOUS", "conn=7", "took_ms=2001",
 		"queue_ms=100", "local_ms=1500", "remote_ms=400", "send_ms=1 ", "request_bytes=77", "response_bytes=20"} {
 		if !strings.Contains(out.String(), want) {
-			t.Errorf("no %q in %s", want, out.String())
+			t.Errorf("missing %q in %s", want, out.String())
 		}
 	}
 	if strings.Contains(out.String(), "secret") || out.Len() > 1000 {
-		t.Errorf("%d bytes: %s", out.Len(), out.String())
+		t.Errorf("line of %d bytes is too long or contains the secret: %s", out.Len(), out.String())
 	}
 	for range 1000 {
-		c.slow(r, &slow, 0)
+		c.logIfSlow(r, &slow, 0)
 	}
 	if lines := strings.Count(out.String(), "\n"); lines > 10*linesPerSecond {
-		t.Errorf("%d lines", lines)
+		t.Errorf("got %d lines, want them rate limited", lines)
 	}
 	l.cfg.SlowRequest = 0
 	out.Reset()
-	if c.slow(r, &slow, 0); out.Len() > 0 {
-		t.Errorf("switched off, but told: %s", out.String())
+	if c.logIfSlow(r, &slow, 0); out.Len() > 0 {
+		t.Errorf("a request was logged with the slow request log disabled: %s", out.String())
 	}
 }
 
-// What waits while a quota has its connection silent is not slow.
+// TestThrottledIsNotSlow checks that waiting on a connection muted by a quota does not make a request slow.
 func TestThrottledIsNotSlow(t *testing.T) {
-	unhurried(t, 200*time.Millisecond, func(silence time.Duration) error { return throttledIsNotSlow(t, silence) })
+	retryWithLongerTimes(t, 200*time.Millisecond, func(throttle time.Duration) error { return throttledIsNotSlow(t, throttle) })
 }
 
-func throttledIsNotSlow(t *testing.T, silence time.Duration) error {
+func throttledIsNotSlow(t *testing.T, throttle time.Duration) error {
 	var out bytes.Buffer
 	l := start(t, func(c *Config) {
-		c.SlowRequest, c.Log = silence*3/4, slog.New(slog.NewTextHandler(&out, nil))
+		c.SlowRequest, c.Log = throttle*3/4, slog.New(slog.NewTextHandler(&out, nil))
 	}, func(h *protocol.Handlers[Handler]) {
 		bindEcho(h)
 		h.Bind(1, func(_ context.Context, r *Request) (Response, error) {
-			r.Throttle(silence)
+			r.Throttle(throttle)
 			return Reply(r.Response()), nil
 		})
 	})
@@ -86,7 +86,7 @@ func throttledIsNotSlow(t *testing.T, silence time.Duration) error {
 	c.receive(newHeartbeatResponse())
 	closeNow(t, l)
 	if strings.Contains(out.String(), "slow request") {
-		return fmt.Errorf("throttled clients are told as slow: %s", out.String())
+		return fmt.Errorf("throttled requests were logged as slow: %s", out.String())
 	}
 	return nil
 }
@@ -100,19 +100,18 @@ func closeNow(t *testing.T, l *Listener) {
 	}
 }
 
-// Whatever waits behind a long Fetch on its connection is slow, also what the listener
-// has not read yet, and the line names the Fetch. For the metrics it has not waited:
-// dashboards would take that for a broker without handlers.
+// TestSlowBehindAFetch checks that requests queued behind a long Fetch are logged as slow, even if the listener has not read them yet, and that the
+// line names the Fetch. The delay must not count as queue time in the metrics, where it would suggest that the broker has run out of handlers.
 func TestSlowBehindAFetch(t *testing.T) {
-	unhurried(t, 600*time.Millisecond, func(long time.Duration) error { return slowBehindAFetch(t, long, 1) })
+	retryWithLongerTimes(t, 600*time.Millisecond, func(long time.Duration) error { return slowBehindAFetch(t, long, 1) })
 }
 
-// TestHalfReadBehindAFetch: so is a request whose first bytes came with the Fetch.
+// TestHalfReadBehindAFetch checks the same for a request whose first bytes were read together with the Fetch.
 func TestHalfReadBehindAFetch(t *testing.T) {
-	unhurried(t, 600*time.Millisecond, func(long time.Duration) error { return slowBehindAFetch(t, long, 1<<20) })
+	retryWithLongerTimes(t, 600*time.Millisecond, func(long time.Duration) error { return slowBehindAFetch(t, long, 1<<20) })
 }
 
-func slowBehindAFetch(t *testing.T, long time.Duration, atOnce int) error {
+func slowBehindAFetch(t *testing.T, long time.Duration, writeSize int) error {
 	var out bytes.Buffer
 	served := make(chan Served, 10)
 	l := start(t, func(c *Config) {
@@ -127,8 +126,8 @@ func slowBehindAFetch(t *testing.T, long time.Duration, atOnce int) error {
 		})
 	})
 	c := dial(t, l)
-	name := strings.Repeat("n", len(inbox{}.bytes)*2/3)
-	w := bufio.NewWriterSize(c, atOnce) // an error comes back from Flush
+	name := strings.Repeat("n", len(readBuffer{}.bytes)*2/3)
+	w := bufio.NewWriterSize(c, writeSize) // Flush returns any error
 	_, _ = w.Write(protocol.AppendRequest(nil, 1, &name, fetchRequest(17)))
 	for range 4 {
 		_, _ = w.Write(protocol.AppendRequest(nil, 1, &name, heartbeat(1)))
@@ -142,17 +141,17 @@ func slowBehindAFetch(t *testing.T, long time.Duration, atOnce int) error {
 	for range 4 {
 		c.receive(newHeartbeatResponse())
 	}
-	c.send(heartbeat(1)) // behind nothing
+	c.send(heartbeat(1)) // not queued behind anything
 	c.receive(newHeartbeatResponse())
 	closeNow(t, l)
 	if n := strings.Count(out.String(), "api=BrokerHeartbeat"); n != 4 || strings.Count(out.String(), "behind=Fetch behind_ms=") != 4 ||
 		strings.Contains(out.String(), "api=Fetch") {
-		return fmt.Errorf("%d of 4 requests were told: %s", n, out.String())
+		return fmt.Errorf("%d requests were logged, want 4: %s", n, out.String())
 	}
 	for i := range 6 {
 		s := <-served
 		if behind := i > 0 && i < 5; behind != (s.Behind > long/2) || s.Waited > long/2 {
-			return fmt.Errorf("request %d: behind others for %v, waited %v", i, s.Behind, s.Waited)
+			return fmt.Errorf("request %d: Behind = %v, Waited = %v", i, s.Behind, s.Waited)
 		}
 	}
 	return nil

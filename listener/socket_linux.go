@@ -10,32 +10,32 @@ import (
 	"unsafe"
 )
 
-// socket is a TCP connection that reads, and begins to write, without telling Go's scheduler of a system
-// call. None of these waits in the kernel, and for those that may Go wakes a thread that looks after
-// them: with each request, on a node that is not busy. One goroutine reads at a time, and one writes.
+// socket is a TCP connection that uses raw system calls for reads and for the first attempt at a write, which bypasses the Go scheduler. These calls
+// never block in the kernel. For an ordinary system call the runtime wakes a monitor thread, which on a mostly idle node would happen for every
+// request. At most one goroutine may read and one may write at a time.
 type socket struct {
 	*net.TCPConn
 	raw     syscall.RawConn
 	in, out transfer
-	read    func(fd uintptr) (done bool) // in.once; made here, for each costs memory
+	read    func(fd uintptr) (done bool) // wraps in.once; created once because each closure allocates
 	write   func(fd uintptr)
 }
 
-// transfer is one call of a socket.
+// transfer holds the buffer and result of one system call.
 type transfer struct {
 	bytes []byte
 	n     int
 	errno syscall.Errno
 }
 
-// moveAtOnce is the most that one such call moves. Nothing can stop the goroutine meanwhile, and with it the world for
-// the garbage collector: a megabyte into new memory takes milliseconds. Beside its copy Go's own care costs nothing.
-const moveAtOnce = writeChunk
+// maxRawTransfer is the maximum size of one raw system call. The goroutine cannot be preempted during the call, so it delays the garbage collector's
+// stop-the-world phase, and copying a megabyte into fresh memory takes milliseconds. For larger copies the runtime's overhead is negligible.
+const maxRawTransfer = writeChunk
 
 func newSocket(tcp *net.TCPConn) net.Conn {
 	raw, err := tcp.SyscallConn()
 	if err != nil {
-		return tcp // it is closed
+		return tcp // already closed
 	}
 	s := &socket{TCPConn: tcp, raw: raw}
 	s.read = func(fd uintptr) bool { return s.in.once(syscall.SYS_READ, fd) }
@@ -43,7 +43,7 @@ func newSocket(tcp *net.TCPConn) net.Conn {
 	return s
 }
 
-// once moves what can be moved at once; false where that is nothing.
+// once transfers as many bytes as it can without blocking. It returns false if the call would block.
 func (t *transfer) once(call, fd uintptr) bool {
 	for {
 		n, _, errno := syscall.RawSyscall(call, fd, uintptr(unsafe.Pointer(unsafe.SliceData(t.bytes))), uintptr(len(t.bytes)))
@@ -62,7 +62,7 @@ func (t *transfer) once(call, fd uintptr) bool {
 
 // Read implements net.Conn.
 func (s *socket) Read(p []byte) (int, error) {
-	if len(p) == 0 || len(p) > moveAtOnce {
+	if len(p) == 0 || len(p) > maxRawTransfer {
 		return s.TCPConn.Read(p)
 	}
 	s.in = transfer{bytes: p}
@@ -79,14 +79,14 @@ func (s *socket) Read(p []byte) (int, error) {
 	return s.in.n, nil
 }
 
-// writeNow writes what the kernel takes at once, whatever the deadline, and nothing of much. An error shows with the
-// next Write.
+// writeNow writes as much of p as the kernel accepts without blocking, ignoring the deadline. It writes nothing if p exceeds maxRawTransfer. Any
+// error is reported by the next Write.
 func (s *socket) writeNow(p []byte) int {
-	if len(p) == 0 || len(p) > moveAtOnce {
+	if len(p) == 0 || len(p) > maxRawTransfer {
 		return 0
 	}
 	s.out = transfer{bytes: p}
-	_ = s.raw.Control(s.write) // fails on a closed socket, as the write will
+	_ = s.raw.Control(s.write) // if the socket is closed, the next write reports it
 	s.out.bytes = nil
 	return s.out.n
 }

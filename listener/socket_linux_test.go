@@ -4,14 +4,14 @@ package listener
 
 import "testing"
 
-// TestLargeMovesDoNotHoldUpTheWorld: a goroutine that reads or writes much in a call of which Go does not know keeps the
-// garbage collector, and everybody with it, waiting for milliseconds.
-func TestLargeMovesDoNotHoldUpTheWorld(t *testing.T) {
+// TestLargeTransfersAvoidRawSyscalls checks the size limit for raw system calls. A large raw transfer would stall the garbage collector, and with it
+// every goroutine, for milliseconds.
+func TestLargeTransfersAvoidRawSyscalls(t *testing.T) {
 	near, far := socketPair(t)
 	sock := near.(*socket)
 	much := make([]byte, 1<<20)
-	if n := sock.writeNow(much); n > moveAtOnce {
-		t.Errorf("%d bytes are written at once", n)
+	if n := sock.writeNow(much); n > maxRawTransfer {
+		t.Errorf("one raw call wrote %d bytes", n)
 	}
 	sent := make(chan error, 1)
 	go func() {
@@ -23,8 +23,8 @@ func TestLargeMovesDoNotHoldUpTheWorld(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if left = left[n:]; sock.in.n > moveAtOnce {
-			t.Fatalf("%d bytes are read at once", sock.in.n)
+		if left = left[n:]; sock.in.n > maxRawTransfer {
+			t.Fatalf("one raw call read %d bytes", sock.in.n)
 		}
 	}
 	if err := <-sent; err != nil {

@@ -4,6 +4,6 @@ package listener
 
 import "net"
 
-// newSocket changes nothing here. The race detector learns from Go's own system calls alone that what comes over a
-// socket comes after what was sent.
+// newSocket returns tcp unchanged. Race builds need this because the race detector learns that a receive happens after the matching send only from
+// the standard library's own system calls.
 func newSocket(tcp *net.TCPConn) net.Conn { return tcp }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// socketPair is a connection as the listener has it, and its peer.
+// socketPair returns the listener's side of a TCP connection and its peer.
 func socketPair(t *testing.T) (sock, far net.Conn) {
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -32,19 +32,19 @@ func socketPair(t *testing.T) (sock, far net.Conn) {
 	return sock, far
 }
 
-// TestSocketsTakeTheRestLater: what the kernel does not take at once is written when the peer has read, and once only;
-// and an answer is written after the deadline of an earlier one.
-func TestSocketsTakeTheRestLater(t *testing.T) {
+// TestSocketCompletesPartialWrites checks that bytes that the kernel does not accept immediately are written exactly once after the peer reads, and
+// that an expired deadline from an earlier response does not fail the write.
+func TestSocketCompletesPartialWrites(t *testing.T) {
 	sock, far := socketPair(t)
 	_ = sock.SetWriteDeadline(time.Unix(1, 0))
-	sent := make([]byte, 16<<20) // more than both ends of a connection hold
+	sent := make([]byte, 16<<20) // more than the socket buffers of both ends
 	_, _ = rand.Read(sent)
 	written := make(chan error, 1)
 	go func() {
-		to := taker{sock, time.Minute}
+		to := deadlineWriter{sock, time.Minute}
 		for piece := range slices.Chunk(sent[:12<<20], writeChunk-1) {
 			if n, err := to.Write(piece); err != nil || n != len(piece) {
-				written <- fmt.Errorf("%d of %d bytes are written: %w", n, len(piece), err)
+				written <- fmt.Errorf("wrote %d of %d bytes: %w", n, len(piece), err)
 				return
 			}
 		}
@@ -53,7 +53,7 @@ func TestSocketsTakeTheRestLater(t *testing.T) {
 	}()
 	got := make([]byte, len(sent))
 	if _, err := io.ReadFull(far, got); err != nil || !bytes.Equal(got, sent) {
-		t.Errorf("the peer has read something else: %v", err)
+		t.Errorf("the peer read different bytes: %v", err)
 	}
 	if err := <-written; err != nil {
 		t.Error(err)
@@ -62,6 +62,6 @@ func TestSocketsTakeTheRestLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, err := sock.Read(got); n != 0 || ioReason(err, Idle) != PeerClosed {
-		t.Errorf("after the peer has gone %d bytes are read: %v", n, err)
+		t.Errorf("read after the peer closed: got %d bytes, %v", n, err)
 	}
 }

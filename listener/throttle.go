@@ -13,37 +13,31 @@ import (
 	"kvorum/protocol"
 )
 
-// Client quotas, as KafkaApis and RequestHandlerHelper enforce them: the bytes of
-// a Produce request and the time that any request took are recorded here, those
-// of a Fetch response by its handler (FetchMost, ThrottleFetch). The longest time
-// of silence goes into the response and the connection is muted for it: nothing
-// more of it is handled.
+// This file enforces client quotas like KafkaApis and RequestHandlerHelper. The listener records the bytes of Produce requests and the processing
+// time of all requests. The Fetch handler records the bytes of its response (FetchMost, ThrottleFetch). The longest throttle time is reported in the
+// response, and the connection is muted for that time, so none of its requests are handled.
 //
-// The time of a request is that of its handler without what it waited for others
-// (Request.Waited, Request.Parked). Apache adds that of its network threads; here
-// nobody can tell the writing of a response from the wait for its reader.
+// The processing time is the time in the handler minus the time spent waiting (Request.Waited, Request.Parked). Apache Kafka also adds network thread
+// time. kvorum does not, because it cannot separate writing a response from waiting for the client to read it.
 
-// keyFetch and keyShareFetch are the requests whose encoded body is known to begin with
-// the throttle time.
+// keyFetch and keyShareFetch are the APIs whose pre-encoded response is known to start with the throttle time.
 const (
 	keyFetch      protocol.Key = 1
 	keyShareFetch protocol.Key = 78
 )
 
-// FetchMost is the most bytes of records that a response to a consumer may have
-// by its quota, math.MaxInt32 where it has none.
+// FetchMost returns the maximum record bytes that the consumer's quota allows in one response, or math.MaxInt32 if it has no quota.
 func (r *Request) FetchMost() int {
-	most, ok := r.quotas.most(quota.Fetch, r.Principal.Name, r.clientID())
-	if !ok || most > math.MaxInt32 {
+	limit, ok := r.quotas.maxPerWindow(quota.Fetch, r.Principal.Name, r.clientID())
+	if !ok || limit > math.MaxInt32 {
 		return math.MaxInt32
 	}
-	return int(most)
+	return int(limit)
 }
 
-// ThrottleFetch records that a consumer is about to get so many bytes, and the time
-// that it took to find them. If it returns a time, the consumer has had too much of
-// either: the handler must answer without records, as if there were none yet, and the
-// bytes do not count.
+// ThrottleFetch records the bytes that a consumer is about to receive and the time it took to find them. If it returns a positive duration, the
+// consumer has exceeded one of the two quotas. The bytes are then not counted, and the handler must respond without records, as if none were
+// available yet.
 func (r *Request) ThrottleFetch(bytes int) time.Duration {
 	now := time.Now()
 	wait := max(r.quotas.record(quota.Fetch, r.Principal.Name, r.clientID(), float64(bytes), now), r.chargeTime(now))
@@ -54,18 +48,16 @@ func (r *Request) ThrottleFetch(bytes int) time.Duration {
 	return wait
 }
 
-// ChargeFetch records that a consumer gets so many bytes, and mutes it for as long as that was
-// too much. It is for records that are its own already, so that it cannot be told to come again.
+// ChargeFetch records the bytes that a consumer receives and throttles it if they exceed its quota. It is for records that the consumer has already
+// acquired, which cannot be withheld until a later fetch.
 func (r *Request) ChargeFetch(bytes int) {
 	r.Throttle(r.quotas.record(quota.Fetch, r.Principal.Name, r.clientID(), float64(bytes), time.Now()))
 }
 
-// Throttle mutes the connection for at least so long once the request is
-// answered, and tells the client so.
+// Throttle mutes the connection for at least wait after the response, and reports that time to the client.
 func (r *Request) Throttle(wait time.Duration) { r.throttle = max(r.throttle, wait) }
 
-// Exempt frees a request from the request quota: those of other nodes, which
-// must not be slowed (sendResponseExemptThrottle).
+// Exempt exempts the request from the request quota. It is for inter-node requests, which must not be throttled (sendResponseExemptThrottle).
 func (r *Request) Exempt() { r.exempt = true }
 
 func (r *Request) clientID() string {
@@ -75,8 +67,8 @@ func (r *Request) clientID() string {
 	return *r.ClientID
 }
 
-// Delay has a client wait for its answer that could not log in. The request holds no budget
-// meanwhile, and its byte strings are not to be read any more.
+// Delay delays the response to a failed authentication by d. It first releases the request's budget, so the caller must not read the request's byte
+// slices afterwards.
 func (r *Request) Delay(ctx context.Context, d time.Duration) {
 	r.ReleaseFrame()
 	if r.frame != nil {
@@ -85,7 +77,7 @@ func (r *Request) Delay(ctx context.Context, d time.Duration) {
 	clock.Rest(ctx, d)
 }
 
-// charge records what a request has used whose handler has returned.
+// charge records the quota usage of a request after its handler has returned.
 func (r *Request) charge(frameBytes int, now time.Time) {
 	if r.quotas == nil {
 		return
@@ -93,14 +85,13 @@ func (r *Request) charge(frameBytes int, now time.Time) {
 	if r.Key == protocol.KeyProduce {
 		r.Throttle(r.quotas.record(quota.Produce, r.Principal.Name, r.clientID(), float64(frameBytes), now))
 		if produce, ok := r.Body.(*kmsg.ProduceRequest); ok && produce.Acks == 0 {
-			return // there is no response to say it in
+			return // there is no response to carry the throttle time
 		}
 	}
 	r.Throttle(r.chargeTime(now))
 }
 
-// chargeTime records the time that the handler was at work until now, once, and
-// returns how long the client must be silent for it.
+// chargeTime records the handler's processing time up to now, at most once per request, and returns the resulting throttle time.
 func (r *Request) chargeTime(now time.Time) time.Duration {
 	if r.exempt || r.timed {
 		return 0
@@ -110,8 +101,8 @@ func (r *Request) chargeTime(now time.Time) time.Duration {
 	return r.quotas.record(quota.RequestTime, r.Principal.Name, r.clientID(), 100*busy.Seconds(), now)
 }
 
-// announce puts the throttle time into a response that has a place for it.
-func (r *Request) announce(resp *Response) {
+// setThrottleTime stores the throttle time in the response if it has a field for it.
+func (r *Request) setThrottleTime(resp *Response) {
 	ms := int32(min(r.throttle.Milliseconds(), math.MaxInt32))
 	if ms == 0 {
 		return
@@ -126,9 +117,8 @@ func (r *Request) announce(resp *Response) {
 	}
 }
 
-// mute lets nothing more of the connection be handled for the time that its
-// client must be silent, at most for as long as a connection may be idle. It ends
-// with the connection, when the client has left, and when the listener drains.
+// mute blocks request handling on the connection for the throttle time, but no longer than the idle timeout. It returns early if the connection
+// closes, the client disconnects or the listener drains.
 func (c *conn) mute(ctx context.Context, wait time.Duration) {
 	if wait = min(wait, c.l.cfg.IdleTimeout); wait <= 0 {
 		return
@@ -138,7 +128,7 @@ func (c *conn) mute(ctx context.Context, wait time.Duration) {
 	select {
 	case <-timer.C:
 	case <-ctx.Done():
-	case <-c.turns.left:
+	case <-c.dispatcher.peerClosed:
 	case <-c.l.draining:
 	}
 }

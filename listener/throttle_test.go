@@ -18,14 +18,13 @@ import (
 	"kvorum/protocol"
 )
 
-// brief forgets what was used within little more than a second, lasting remembers all of a
-// test, however slow the machine is.
+// brief is a window of just over a second. lasting is a window that covers a whole test, however slow the machine is.
 var (
 	brief   = quota.Window{Samples: 11, Length: 100 * time.Millisecond}
 	lasting = quota.Window{Samples: 10_001, Length: 100 * time.Millisecond}
 )
 
-// quotas have one line for each quota: "user=ANONYMOUS producer_byte_rate 10".
+// quotas builds Quotas from one line per quota, such as "user=ANONYMOUS producer_byte_rate 10".
 func quotas(t testing.TB, w quota.Window, lines ...string) *Quotas {
 	t.Helper()
 	d := image.NewDelta(image.Empty())
@@ -46,18 +45,18 @@ func quotas(t testing.TB, w quota.Window, lines ...string) *Quotas {
 	return q
 }
 
-// until waits for a condition.
+// until waits for ok to return true.
 func until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(20 * time.Second); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("never: " + what)
+			t.Fatal("timed out waiting until " + what)
 		}
 	}
 }
 
-// A producer beyond its quota is told how long to be silent and is not served for
-// as long, and what it has sent meanwhile holds no budget.
+// TestProduceQuotaMutes checks that a producer over its quota receives a throttle time and is muted for that long, and that its pending requests hold
+// no budget.
 func TestProduceQuotaMutes(t *testing.T) {
 	var calls atomic.Int32
 	var budget *Budget
@@ -79,14 +78,14 @@ func TestProduceQuotaMutes(t *testing.T) {
 	}
 	c.send(produce(1, 100))
 	if ms := answer(); ms != 0 {
-		t.Errorf("within the quota: %d ms", ms)
+		t.Errorf("within the quota: got a throttle time of %d ms, want 0", ms)
 	}
 	c.send(produce(2, 1_000_000))
 	c.send(produce(3, 1_000_000))
 	if ms := answer(); ms < 900_000 {
-		t.Errorf("a thousand times the quota: %d ms", ms)
+		t.Errorf("at 1000 times the quota: got a throttle time of only %d ms", ms)
 	}
-	until(t, "the budget of a muted connection is free", func() bool {
+	until(t, "the muted connection holds no budget", func() bool {
 		frames, decoded := budget.InUse()
 		return frames == 0 && decoded == 0
 	})
@@ -96,11 +95,11 @@ func TestProduceQuotaMutes(t *testing.T) {
 		t.Error(err)
 	}
 	if n := calls.Load(); n != 2 {
-		t.Errorf("%d requests were handled", n)
+		t.Errorf("%d requests were handled, want 2", n)
 	}
 }
 
-// Silence ends: a client that is throttled for a moment is served afterwards.
+// TestMuteEnds checks that a throttled client is served again after the throttle time.
 func TestMuteEnds(t *testing.T) {
 	l := start(t, func(c *Config) {
 		onBroker(func(h *protocol.Handlers[Handler]) {
@@ -120,19 +119,18 @@ func TestMuteEnds(t *testing.T) {
 		resp := kmsg.NewPtrProduceResponse()
 		resp.Version = 9
 		if c.receive(resp); i == 0 && resp.ThrottleMillis == 0 {
-			t.Error("110 kB at once passed a quota of 100 kB/s")
+			t.Error("a 110 kB request was not throttled by a quota of 100 kB/s")
 		}
 	}
 }
 
-// A consumer beyond its quota gets no records and the time of silence, in a body
-// that was encoded already.
+// TestFetchQuota checks that a consumer over its quota gets no records, and that the throttle time is set in a pre-encoded body.
 func TestFetchQuota(t *testing.T) {
 	limited := func(c *Config) { c.Quotas = quotas(t, lasting, "client-id=raw consumer_byte_rate 1") }
 	l := start(t, limited, func(h *protocol.Handlers[Handler]) {
 		h.Bind(1, func(_ context.Context, r *Request) (Response, error) {
-			if most := r.FetchMost(); most != 1000 { // in all of the window
-				t.Errorf("%d bytes may be fetched", most)
+			if most := r.FetchMost(); most != 1000 { // the quota for the whole window
+				t.Errorf("got a fetch limit of %d bytes, want 1000", most)
 			}
 			resp := r.Response().(*kmsg.FetchResponse)
 			if r.ThrottleFetch(900) == 0 {
@@ -154,12 +152,12 @@ func TestFetchQuota(t *testing.T) {
 		}
 	}
 	if (&Request{Request: &protocol.Request{}}).FetchMost() != math.MaxInt32 {
-		t.Error("a bound without quotas")
+		t.Error("fetch size is limited without quotas")
 	}
 }
 
-// The request quota counts the time of handlers, those of Produce and Fetch too, but
-// not for how long they wait for others, nor the requests of other nodes.
+// TestRequestQuota checks that the request quota counts handler time, including for Produce and Fetch, but not time spent waiting and not inter-node
+// requests.
 func TestRequestQuota(t *testing.T) {
 	works := func(*Request) {}
 	waits := func(r *Request) { r.Waited(time.Hour) }
@@ -172,13 +170,13 @@ func TestRequestQuota(t *testing.T) {
 		does func(*Request)
 		want bool
 	}{
-		{"a handler's time", heartbeat(1), works, true},
-		{"another node's", heartbeat(1), (*Request).Exempt, false},
+		{"handler time", heartbeat(1), works, true},
+		{"an inter-node request", heartbeat(1), (*Request).Exempt, false},
 		{"a Fetch that reads", fetch, func(r *Request) { r.ThrottleFetch(0) }, true},
 		{"a Fetch that waits", fetch, waits, false},
 		{"a Produce that writes", record, works, true},
 		{"a Produce that waits", record, waits, false},
-		{"a Produce without an answer", silent, works, false},
+		{"a Produce with acks=0", silent, works, false},
 	} {
 		handle := func(_ context.Context, r *Request) (Response, error) {
 			time.Sleep(2 * time.Millisecond)
@@ -199,18 +197,17 @@ func TestRequestQuota(t *testing.T) {
 		c.send(tc.send)
 		resp := tc.send.ResponseKind()
 		c.receive(resp)
-		told, _ := resp.(kmsg.ThrottleResponse).Throttle()
-		if s := <-served; (s.Throttled > 0) != tc.want || (told > 0) != tc.want || s.Throttled > 100*time.Millisecond {
-			t.Errorf("%s: %v, and the client was told %d ms", tc.name, s.Throttled, told)
+		reported, _ := resp.(kmsg.ThrottleResponse).Throttle()
+		if s := <-served; (s.Throttled > 0) != tc.want || (reported > 0) != tc.want || s.Throttled > 100*time.Millisecond {
+			t.Errorf("%s: throttled for %v, response reports %d ms", tc.name, s.Throttled, reported)
 		}
 	}
 }
 
-// oneConnection allows a thousandth of a connection a second, and half as many more: one
-// within the time that lasting remembers.
+// oneConnection is a quota of 0.0015 connections per second, which allows one connection within the lasting window.
 const oneConnection = "ip=127.0.0.1 connection_creation_rate 0.0015"
 
-// An address that connects too often is held and let go.
+// TestConnectionQuota checks that a connection from an address over its rate quota is delayed and then closed.
 func TestConnectionQuota(t *testing.T) {
 	refused := make(chan Reason, 10)
 	l := start(t, func(c *Config) {
@@ -226,19 +223,18 @@ func TestConnectionQuota(t *testing.T) {
 	}
 }
 
-// Who is held because his address connects too often takes no slot: others connect
-// meanwhile.
+// TestHeldConnectionsTakeNoSlot checks that connections delayed by the rate quota occupy no slot, so other clients can connect.
 func TestHeldConnectionsTakeNoSlot(t *testing.T) {
 	slots := NewSlots()
 	slots.SetMost(2)
-	minutes := quota.Window{Samples: 101, Length: time.Minute} // for one of which they are held
+	minutes := quota.Window{Samples: 101, Length: time.Minute} // connections are held for one sample
 	l := start(t, func(c *Config) {
 		c.Slots, c.Quotas = slots, quotas(t, minutes, "ip=127.0.0.1 connection_creation_rate 0.0002")
 	}, bindEcho)
 	other := start(t, func(c *Config) { c.Slots = slots }, bindEcho)
 	first := dial(t, l)
 	if !first.served(soon) {
-		t.Fatal("a connection within the quota is not served")
+		t.Fatal("a connection within the quota was not served")
 	}
 	for range 5 {
 		dial(t, l)
@@ -249,7 +245,7 @@ func TestHeldConnectionsTakeNoSlot(t *testing.T) {
 		return l.held == 5
 	})
 	if !dial(t, other).served(soon) {
-		t.Error("a connection waits for those that are held")
+		t.Error("a connection had to wait for held connections")
 	}
 }
 
@@ -269,8 +265,7 @@ func TestLimitOfOneAddress(t *testing.T) {
 	}
 }
 
-// Accepting waits where connections come faster than they may, to one listener or to all;
-// other brokers do not wait for clients.
+// TestConnectionRate checks that accepting is delayed above the listener-level or broker-level connection rate, except for inter-broker connections.
 func TestConnectionRate(t *testing.T) {
 	slots := NewSlots()
 	slots.SetRate(2)
@@ -280,14 +275,14 @@ func TestConnectionRate(t *testing.T) {
 	} {
 		l := start(t, set, bindEcho)
 		began := time.Now()
-		for range 22 { // 20 in the first window; the others wait
+		for range 22 { // 20 fit in the first window, and the rest wait
 			c := dial(t, l)
 			c.send(heartbeat(1))
 			c.receive(newHeartbeatResponse())
 			_ = c.Close()
 		}
 		if time.Since(began) < 100*time.Millisecond {
-			t.Errorf("%s: 22 connections at once passed a rate of 2 a second", name)
+			t.Errorf("%s: a burst of 22 connections was not delayed by a rate of 2 per second", name)
 		}
 	}
 	now := time.Now()
@@ -295,12 +290,12 @@ func TestConnectionRate(t *testing.T) {
 		slots.pause(false, now)
 	}
 	if slots.pause(true, now) != 0 || slots.pause(false, now) == 0 {
-		t.Error("a broker waits for clients, or a client does not")
+		t.Error("a broker connection was delayed, or a client connection was not")
 	}
 }
 
-// Who is let go because his address connects too often does not count in the rate of all:
-// others would wait for him.
+// TestHeldConnectionsCountInNoRate checks that connections rejected by a per-IP quota do not count toward the overall rate, which would delay other
+// clients.
 func TestHeldConnectionsCountInNoRate(t *testing.T) {
 	const rate = 0.25
 	slots := NewSlots()
@@ -315,7 +310,7 @@ func TestHeldConnectionsCountInNoRate(t *testing.T) {
 				set(c)
 			}, bindEcho)
 			var clients []*client
-			for range 50 { // more than two at once wait for a second each: the last ones for longer than a client does
+			for range 50 { // if counted, each after the second would wait 1 s, and the last ones would time out
 				clients = append(clients, dial(t, l))
 			}
 			for _, c := range clients[1:] {
@@ -325,8 +320,7 @@ func TestHeldConnectionsCountInNoRate(t *testing.T) {
 	}
 }
 
-// Limits that change while a listener serves hold for the next connection, whichever
-// listener it comes to; the open ones stay.
+// TestLimitsChangeWhileServing checks that changed limits apply to the next connection on any listener and leave open connections alone.
 func TestLimitsChangeWhileServing(t *testing.T) {
 	refused := make(chan Reason, 10)
 	slots := NewSlots()
@@ -350,7 +344,7 @@ func TestLimitsChangeWhileServing(t *testing.T) {
 		set()
 		dial(t, other).ended()
 		if why := <-refused; why != TooManyFromIP {
-			t.Errorf("with one connection for %s: %v", name, why)
+			t.Errorf("with a limit of one connection for %s: got reason %v", name, why)
 		}
 		exchange(first)
 	}

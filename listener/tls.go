@@ -11,79 +11,77 @@ import (
 	"kvorum/protocol"
 )
 
-// TLS is what a listener needs to speak it.
+// TLS provides the TLS configuration and principal mapping for a listener.
 type TLS interface {
-	// Config is that of the next connection. It is not changed any more.
+	// Config returns the configuration for the next connection. The result is never modified.
 	Config() *tls.Config
-	// Principal says who is at the other end, by the certificate that was shown. An error
-	// ends the connection.
+	// Principal returns the principal for the peer's certificate. An error closes the connection.
 	Principal(*tls.ConnectionState) (protocol.Principal, error)
 }
 
-// underTLS is a socket under TLS, which takes leave of a peer with a message. One that takes
-// nothing would hold that up, and with it whoever ends the connection.
-type underTLS struct {
+// tlsSocket is the socket underneath a TLS connection. Closing a TLS connection sends a close_notify alert, so a peer that does not read could block
+// the goroutine that closes it. tlsSocket prevents this by shortening the write deadline.
+type tlsSocket struct {
 	net.Conn
 	mu    sync.Mutex
-	ended bool // only what the kernel takes at once is sent then
+	ended bool // if set, only data that the kernel accepts immediately is sent
 }
 
-// farewell is how long a message may take with which a connection ends.
-const farewell = time.Millisecond
+// closeNotifyTimeout is the time allowed for sending the close_notify alert.
+const closeNotifyTimeout = time.Millisecond
 
-// end holds for writes that are under way, too: the reader answers when the peer changes its
-// keys, and the farewell waits for that.
-func (u *underTLS) end() {
+// end shortens the write deadline, also for writes in progress. The reader may be writing a response to the peer's key update, and the close_notify
+// alert has to wait for that write.
+func (u *tlsSocket) end() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.ended = true
-	_ = u.Conn.SetWriteDeadline(time.Now().Add(farewell)) // fails on a closed socket, as the write will
+	_ = u.Conn.SetWriteDeadline(time.Now().Add(closeNotifyTimeout)) // if the socket is closed, the write reports it
 }
 
 // SetWriteDeadline implements net.Conn.
-func (u *underTLS) SetWriteDeadline(at time.Time) error {
+func (u *tlsSocket) SetWriteDeadline(at time.Time) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.ended {
-		at = time.Now().Add(farewell)
+		at = time.Now().Add(closeNotifyTimeout)
 	}
 	return u.Conn.SetWriteDeadline(at)
 }
 
-// shakeHands makes a connection secure, where its listener speaks TLS, and learns who the
-// client is. Where it fails, or the listener drains, it returns false.
-func (c *conn) shakeHands(ctx context.Context) bool {
-	over, ok := c.sock.(*tls.Conn)
+// handshakeTLS performs the TLS handshake if the listener uses TLS, and sets the principal unless SASL follows. It returns false if the handshake
+// fails or the listener is draining.
+func (c *conn) handshakeTLS(ctx context.Context) bool {
+	tlsConn, ok := c.sock.(*tls.Conn)
 	if !ok {
 		return true
 	}
 	deadline := c.opened.Add(c.l.cfg.AuthTimeout)
-	_ = over.SetWriteDeadline(deadline) // fails on a closed socket, as the handshake will
+	_ = tlsConn.SetWriteDeadline(deadline) // if the socket is closed, the handshake reports it
 	if !c.readBy(deadline) {
 		return false
 	}
-	if err := over.HandshakeContext(ctx); err != nil {
+	if err := tlsConn.HandshakeContext(ctx); err != nil {
 		if !c.isDraining() {
 			c.endLogged(handshakeReason(err), c.handshakeError(err))
 		}
 		return false
 	}
 	if c.session.auth != nil {
-		return true // SASL says who it is
+		return true // SASL determines the principal
 	}
-	state := over.ConnectionState()
-	c.mechanism.Store(&overTLS)
-	who, err := c.l.cfg.TLS.Principal(&state)
+	state := tlsConn.ConnectionState()
+	c.mechanism.Store(&tlsMechanism)
+	principal, err := c.l.cfg.TLS.Principal(&state)
 	if err != nil {
 		c.endLogged(AuthFailed, err)
 		return false
 	}
-	c.identify(&who)
+	c.setPrincipal(&principal)
 	return true
 }
 
-// handshakeReason reads what a failed handshake means: the network's fault, or a client's
-// that does not fit.
+// handshakeReason classifies a failed handshake as either a network problem or an authentication failure.
 func handshakeReason(err error) Reason {
 	if why := ioReason(err, AuthTimedOut); why != PeerLost {
 		return why
@@ -91,10 +89,10 @@ func handshakeReason(err error) Reason {
 	return AuthFailed
 }
 
-// handshakeError says what is most often behind an error that Go words for those who know TLS.
+// handshakeError replaces the low-level record header error of crypto/tls with its usual cause, a client that does not use TLS.
 func (c *conn) handshakeError(err error) error {
 	if plain := (tls.RecordHeaderError{}); stderrors.As(err, &plain) {
-		return c.misfit(withoutTLS, "speaks no TLS, which this listener does")
+		return c.mismatch(withoutTLS, "speaks no TLS, which this listener does")
 	}
 	return err
 }

@@ -20,7 +20,7 @@ import (
 	"kvorum/protocol"
 )
 
-// certified is a TLS that names clients by their certificates.
+// certified is a TLS that uses the common name of the client certificate as the principal.
 type certified struct{ config *tls.Config }
 
 func (c certified) Config() *tls.Config { return c.config }
@@ -36,20 +36,20 @@ func (c certified) Principal(state *tls.ConnectionState) (protocol.Principal, er
 	return protocol.Principal{Type: "User", Name: name}, nil
 }
 
-// text is a log that may be read while it is written.
-type text struct {
+// logBuffer is a log destination that is safe to read while it is written.
+type logBuffer struct {
 	mu  sync.Mutex
 	all bytes.Buffer
 }
 
-func (l *text) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.all.Write(p)
 }
 
-// await waits until the log says something.
-func (l *text) await(t *testing.T, want string) {
+// await waits until the log contains want.
+func (l *logBuffer) await(t *testing.T, want string) {
 	t.Helper()
 	for deadline := time.Now().Add(soon); ; time.Sleep(time.Millisecond) {
 		l.mu.Lock()
@@ -59,13 +59,13 @@ func (l *text) await(t *testing.T, want string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the log does not say %q:\n%s", want, got)
+			t.Fatalf("log does not contain %q:\n%s", want, got)
 		}
 	}
 }
 
-// encrypted is a listener that may see certificates, and how its clients begin.
-func encrypted(t *testing.T, change func(*Config), bind func(*protocol.Handlers[Handler])) (*Listener, *testcert.Authority) {
+// startTLS starts a TLS listener with optional client certificates, and returns it with its CA.
+func startTLS(t *testing.T, change func(*Config), bind func(*protocol.Handlers[Handler])) (*Listener, *testcert.Authority) {
 	t.Helper()
 	authority := testcert.New(t, "authority")
 	server := &tls.Config{
@@ -80,7 +80,7 @@ func encrypted(t *testing.T, change func(*Config), bind func(*protocol.Handlers[
 	}, bind), authority
 }
 
-// dialTLS connects with a certificate of an authority for each name.
+// dialTLS connects with one certificate from the CA for each name.
 func dialTLS(t *testing.T, l *Listener, authority *testcert.Authority, names ...string) *client {
 	t.Helper()
 	config := &tls.Config{RootCAs: authority.Pool(), ServerName: "localhost"}
@@ -92,9 +92,9 @@ func dialTLS(t *testing.T, l *Listener, authority *testcert.Authority, names ...
 	return c
 }
 
-func TestClientsOfTLSAreNamedByTheirCertificates(t *testing.T) {
+func TestPrincipalFromClientCertificate(t *testing.T) {
 	who := make(chan string, 1)
-	l, authority := encrypted(t, nil, func(h *protocol.Handlers[Handler]) {
+	l, authority := startTLS(t, nil, func(h *protocol.Handlers[Handler]) {
 		h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
 			who <- r.Principal.Name
 			return echo(ctx, r)
@@ -102,23 +102,23 @@ func TestClientsOfTLSAreNamedByTheirCertificates(t *testing.T) {
 	})
 	for _, names := range [][]string{nil, {"orders"}} {
 		if !dialTLS(t, l, authority, names...).served(soon) {
-			t.Fatalf("a client with certificates for %v is not served", names)
+			t.Fatalf("client with certificates for %v was not served", names)
 		}
 		if got, want := <-who, strings.Join(append(names, "ANONYMOUS")[:1], ""); got != want {
-			t.Errorf("a client with certificates for %v is %s", names, got)
+			t.Errorf("client with certificates for %v: got principal %s", names, got)
 		}
 	}
 }
 
-// TestHandshakesThatFail: the log says in plain words why.
+// TestHandshakesThatFail checks that the log explains why a handshake failed.
 func TestHandshakesThatFail(t *testing.T) {
-	log := new(text)
+	log := new(logBuffer)
 	var ends *closes
-	l, authority := encrypted(t, func(c *Config) { c.Log = slog.New(slog.NewTextHandler(log, nil)); ends = watch(c) }, bindEcho)
+	l, authority := startTLS(t, func(c *Config) { c.Log = slog.New(slog.NewTextHandler(log, nil)); ends = watch(c) }, bindEcho)
 	plain := start(t, func(c *Config) { c.Log = slog.New(slog.NewTextHandler(log, nil)) }, bindEcho)
-	stranger := dial(t, l)
+	untrusted := dial(t, l)
 	foreign := testcert.New(t, "another authority").Issue(t, pkix.Name{CommonName: "orders"}, time.Hour)
-	stranger.Conn = tls.Client(stranger.Conn, &tls.Config{
+	untrusted.Conn = tls.Client(untrusted.Conn, &tls.Config{
 		RootCAs: authority.Pool(), ServerName: "localhost",
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &foreign, nil },
 	})
@@ -126,17 +126,17 @@ func TestHandshakesThatFail(t *testing.T) {
 		name   string
 		client *client
 		want   string
-		why    Reason // 0: on the other listener
+		why    Reason // 0 if the client connects to the plaintext listener
 	}{
 		{"plaintext to TLS", dial(t, l), "the client speaks no TLS, which this listener does (security.protocol=SSL)", AuthFailed},
 		{"TLS to plaintext", dialTLS(t, plain, authority), "the client speaks TLS, which this listener does not (security.protocol=PLAINTEXT)", 0},
-		{"the certificate of a stranger", stranger, "certificate signed by unknown authority", AuthFailed},
-		{"a certificate without a rule", dialTLS(t, l, authority, "nobody"), "no rule for nobody", AuthFailed},
+		{"a certificate from an untrusted CA", untrusted, "certificate signed by unknown authority", AuthFailed},
+		{"a certificate without a mapping rule", dialTLS(t, l, authority, "nobody"), "no rule for nobody", AuthFailed},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			_, _ = c.client.Write(protocol.AppendRequest(nil, 1, nil, heartbeat(1))) // may fail as the answer will
+			_, _ = c.client.Write(protocol.AppendRequest(nil, 1, nil, heartbeat(1))) // may fail, because the server closes the connection
 			if _, err := c.client.frame(); err == nil {
-				t.Error("it is served")
+				t.Error("the client was served")
 			}
 			log.await(t, c.want)
 			if c.why != 0 {
@@ -146,43 +146,42 @@ func TestHandshakesThatFail(t *testing.T) {
 	}
 }
 
-// TestSlowHandshake: who begins and does not go on has no more time than for a login.
+// TestSlowHandshake checks that a stalled TLS handshake is closed after AuthTimeout.
 func TestSlowHandshake(t *testing.T) {
 	var ends *closes
-	l, _ := encrypted(t, func(c *Config) { c.AuthTimeout = 50 * time.Millisecond; ends = watch(c) }, bindEcho)
+	l, _ := startTLS(t, func(c *Config) { c.AuthTimeout = 50 * time.Millisecond; ends = watch(c) }, bindEcho)
 	c := dial(t, l)
 	c.sendBytes([]byte{0x16, 0x03, 0x01})
 	c.ended()
 	ends.want(t, AuthTimedOut)
 }
 
-// TestFarewellOfTLS: a connection that the listener ends has a proper end for the client,
-// also when the listener closes.
-func TestFarewellOfTLS(t *testing.T) {
-	unhurried(t, 200*time.Millisecond, func(idle time.Duration) error { return farewellOfTLS(t, idle) })
+// TestTLSCloseNotify checks that the client sees a clean TLS shutdown when the listener closes the connection.
+func TestTLSCloseNotify(t *testing.T) {
+	retryWithLongerTimes(t, 200*time.Millisecond, func(idle time.Duration) error { return checkCloseNotify(t, idle) })
 }
 
-func farewellOfTLS(t *testing.T, idle time.Duration) error {
+func checkCloseNotify(t *testing.T, idle time.Duration) error {
 	var ends *closes
-	l, authority := encrypted(t, func(c *Config) { c.IdleTimeout = idle; ends = watch(c) }, bindEcho)
+	l, authority := startTLS(t, func(c *Config) { c.IdleTimeout = idle; ends = watch(c) }, bindEcho)
 	c := dialTLS(t, l, authority)
-	_, _ = c.Write(protocol.AppendRequest(nil, 1, nil, heartbeat(1))) // may fail as the answer will
+	_, _ = c.Write(protocol.AppendRequest(nil, 1, nil, heartbeat(1))) // if this fails, so does the read below
 	if _, err := c.frame(); err != nil {
-		return fmt.Errorf("the connection was idle before its first request: %w", err)
+		return fmt.Errorf("connection hit the idle timeout before its first request: %w", err)
 	}
-	if _, err := c.frame(); err != io.EOF { // an end without farewell is io.ErrUnexpectedEOF
-		return fmt.Errorf("an idle connection ends with %w", err)
+	if _, err := c.frame(); err != io.EOF { // a close without close_notify is io.ErrUnexpectedEOF
+		return fmt.Errorf("idle connection closed with %w, want EOF", err)
 	}
 	ends.want(t, Idle)
 	return nil
 }
 
-// TestNobodyWaitsForAFarewell: a client that takes nothing does not hold up who ends its
-// connection, neither by the farewell nor by what is being written to it.
-func TestNobodyWaitsForAFarewell(t *testing.T) {
-	ours, theirs := net.Pipe() // without a buffer: each write waits for its reader
+// TestTLSCloseDoesNotBlock checks that a client that does not read cannot block the goroutine that closes its connection, through either the
+// close_notify alert or a write in progress.
+func TestTLSCloseDoesNotBlock(t *testing.T) {
+	ours, theirs := net.Pipe() // unbuffered, so each write blocks until it is read
 	defer theirs.Close()
-	under := &underTLS{Conn: ours}
+	under := &tlsSocket{Conn: ours}
 	written := make(chan error, 1)
 	go func() {
 		_, err := under.Write([]byte("new keys"))
@@ -190,12 +189,12 @@ func TestNobodyWaitsForAFarewell(t *testing.T) {
 	}()
 	under.end()
 	if err := <-written; !stderrors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("a write that was under way ends with %v", err)
+		t.Errorf("write in progress: got %v, want a timeout", err)
 	}
 	if err := under.SetWriteDeadline(time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := under.Write([]byte("farewell")); !stderrors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("a write to a client that takes nothing ends with %v", err)
+		t.Errorf("write to a client that does not read: got %v, want a timeout", err)
 	}
 }

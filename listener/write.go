@@ -13,23 +13,22 @@ import (
 const (
 	// maxReuse is the largest encoding buffer that an idle connection keeps.
 	maxReuse = 16 << 10
-	// writeChunk is how much of a response is gathered for one write.
+	// writeChunk is the amount of a response that is buffered for one write.
 	writeChunk = 64 << 10
-	// smallSource is up to where a source is copied into the chunk: one write of
-	// all of it is cheaper than a system call for each piece, and makes one packet.
+	// smallSource is the largest source that is copied into the chunk. One combined write is cheaper than a system call per piece, and produces a single
+	// packet.
 	smallSource = 16 << 10
 )
 
-// chunks are buffers for responses that are gathered from pieces.
+// chunks pools the buffers for responses that are assembled from pieces.
 var chunks = sync.Pool{New: func() any { b := make([]byte, 0, writeChunk); return &b }}
 
-// errSource is a source that did not give what it said.
-var errSource = errors.New("the records of the response could not be read")
+// errSource means that a source failed or did not supply the length that it declared.
+var errSource = errors.New("failed to read the records for the response")
 
-// write sends a whole frame within the deadline and returns its size; a failure
-// ends the connection.
+// write sends a whole frame and returns its size. It closes the connection if the write fails or times out.
 func (c *conn) write(frame []byte) int {
-	_, err := c.taker().Write(frame)
+	_, err := c.deadlineWriter().Write(frame)
 	if c.out = frame[:0]; cap(frame) > maxReuse {
 		c.out = nil
 	}
@@ -39,11 +38,11 @@ func (c *conn) write(frame []byte) int {
 	return len(frame)
 }
 
-// writeBody sends the header of the response to r and the body after it.
+// writeBody sends the response header for r followed by body, and returns the size of the frame.
 func (c *conn) writeBody(r *Request, body *protocol.Body) int {
 	size := body.Size()
 	chunk := chunks.Get().(*[]byte)
-	w := bodyWriter{sock: c.taker(), buf: protocol.AppendResponseHead((*chunk)[:0], r.Request, size)}
+	w := bodyWriter{sock: c.deadlineWriter(), buf: protocol.AppendResponseHead((*chunk)[:0], r.Request, size)}
 	size += len(w.buf)
 	err := w.body(body)
 	if cap(w.buf) == writeChunk {
@@ -56,10 +55,10 @@ func (c *conn) writeBody(r *Request, body *protocol.Body) int {
 	return size
 }
 
-// bodyWriter gathers what is small and lets what is large write itself.
+// bodyWriter buffers small pieces and lets large sources write directly to the socket.
 type bodyWriter struct {
 	sock io.Writer
-	buf  []byte // not written yet; never grows beyond writeChunk
+	buf  []byte // unwritten bytes; never grows beyond writeChunk
 }
 
 func (w *bodyWriter) body(b *protocol.Body) error {
@@ -106,7 +105,7 @@ func (w *bodyWriter) source(s protocol.Source) error {
 	}
 	n, err := s.WriteTo(w.sock)
 	if err == nil && n != int64(want) {
-		err = fmt.Errorf("%w: %d of %d bytes", errSource, n, want)
+		err = fmt.Errorf("%w: got %d of %d bytes", errSource, n, want)
 	}
 	return err
 }
@@ -123,7 +122,7 @@ func (w *bodyWriter) small(s protocol.Source, want int) error {
 		return fmt.Errorf("%w: %w", errSource, err)
 	}
 	if n := len(buf) - before; n != want {
-		return fmt.Errorf("%w: %d of %d bytes", errSource, n, want)
+		return fmt.Errorf("%w: got %d of %d bytes", errSource, n, want)
 	}
 	w.buf = buf
 	return nil
@@ -138,8 +137,7 @@ func (w *bodyWriter) flush() error {
 	return err
 }
 
-// writeReason reads what an error while writing means. The end of a file, or a
-// failing disk, is our side's: a socket has neither.
+// writeReason maps a write error to a Reason. An unexpected end of file or an I/O error comes from the local disk, not from the socket.
 func writeReason(err error) Reason {
 	if errors.Is(err, errSource) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.EIO) {
 		return HandlerFailed

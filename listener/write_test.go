@@ -18,12 +18,12 @@ import (
 	"kvorum/protocol"
 )
 
-// fileSource is a piece of a file, as a log's records are.
+// fileSource is a section of a file, like the records of a log segment.
 type fileSource struct {
 	f      *os.File
 	at, n  int64
-	direct *atomic.Int64 // bytes that went to a TCP connection itself
-	short  int64         // so many bytes are not written
+	direct *atomic.Int64 // bytes written directly to a TCP connection
+	short  int64         // number of bytes to omit
 }
 
 func (s fileSource) Len() int { return int(s.n) }
@@ -64,9 +64,8 @@ func fetchRequest(version int16) *kmsg.FetchRequest {
 	return req
 }
 
-// A response of bytes and of pieces of a file, small and large, arrives as if it
-// had been encoded whole; large pieces go to the connection itself, and what the
-// response holds is given back once.
+// TestRawReply checks that a response made of bytes and of small and large file sections equals the fully encoded response. Large sections must be
+// written directly to the connection, and each response must be released.
 func TestRawReply(t *testing.T) {
 	f, data := testFile(t, 4<<20)
 	var direct, released atomic.Int64
@@ -106,20 +105,20 @@ func TestRawReply(t *testing.T) {
 		id := c.receive(resp)
 		whole := <-want
 		if got := resp.AppendTo(nil); id != sent || !bytes.Equal(got, whole.AppendTo(nil)) {
-			t.Fatalf("response %d to %d differs", id, sent)
+			t.Fatalf("response %d to request %d differs from the encoded message", id, sent)
 		}
 	}
 	if direct.Load() == 0 {
-		t.Error("nothing went to the connection itself")
+		t.Error("no source was written directly to the connection")
 	}
-	c.send(fetchRequest(12)) // its answer comes after the 60th was released
+	c.send(fetchRequest(12)) // this response comes after the 60th has been released
 	c.receive(&kmsg.FetchResponse{Version: 12})
 	if n := released.Load(); n < 60 {
 		t.Errorf("%d of 60 responses were released", n)
 	}
 }
 
-// Bytes beyond what is gathered for one write are sent all the same.
+// TestRawReplyLongBytes checks bodies around and above the size of the write buffer.
 func TestRawReplyLongBytes(t *testing.T) {
 	for _, size := range []int{0, writeChunk - 1, writeChunk, writeChunk + 1, 1 << 20} {
 		f, data := testFile(t, size+1)
@@ -133,12 +132,12 @@ func TestRawReplyLongBytes(t *testing.T) {
 		c := dial(t, l)
 		c.send(fetchRequest(4))
 		if frame, err := c.frame(); err != nil || !bytes.Equal(frame[4:], data) {
-			t.Errorf("%d bytes: %d came, %v", size, len(frame), err)
+			t.Errorf("body of %d bytes: received %d, %v", size, len(frame), err)
 		}
 	}
 }
 
-// A source that fails or ends early ends the connection: its length was said.
+// TestFailingSource checks that a source that fails or is too short closes the connection, because the frame length has already been sent.
 func TestFailingSource(t *testing.T) {
 	f, _ := testFile(t, 100<<10)
 	for _, n := range []int64{100, 100 << 10} {
@@ -152,13 +151,13 @@ func TestFailingSource(t *testing.T) {
 		c := dial(t, l)
 		c.send(fetchRequest(4))
 		if _, err := c.frame(); !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-			t.Errorf("%d bytes: %v", n, err)
+			t.Errorf("source of %d bytes: got %v, want EOF", n, err)
 		}
 		ends.want(t, HandlerFailed)
 	}
 }
 
-// produce is a request with one partition of so many bytes, all alike.
+// produce returns a request for one partition with size bytes of the value fill.
 func produce(fill byte, size int) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks = 9, 1
@@ -173,14 +172,14 @@ func onBroker(bind func(*protocol.Handlers[Handler])) func(*Config) {
 	}
 }
 
-// Frames are used again, but never while somebody reads them: pipelined requests
-// of two connections, of every class of size.
-func TestFramesAreUsedAgain(t *testing.T) {
+// TestFramesAreReused checks that a frame buffer is never reused while it is being read, with pipelined requests of every size class on two
+// connections.
+func TestFramesAreReused(t *testing.T) {
 	l := start(t, onBroker(func(h *protocol.Handlers[Handler]) {
 		h.BindVersions(protocol.KeyProduce, 3, 13, func(_ context.Context, r *Request) (Response, error) {
 			records := r.Body.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records
 			if n := bytes.Count(records, records[:1]); n != len(records) {
-				t.Errorf("%d of %d bytes are of this request", n, len(records))
+				t.Errorf("only %d of %d bytes belong to this request", n, len(records))
 			}
 			resp := kmsg.NewPtrProduceResponse()
 			resp.ThrottleMillis = int32(len(records))
@@ -199,17 +198,17 @@ func TestFramesAreUsedAgain(t *testing.T) {
 				resp := kmsg.NewPtrProduceResponse()
 				resp.Version = 9
 				if c.receive(resp); resp.ThrottleMillis < int32(size) {
-					t.Fatalf("an answer of %d for %d bytes", resp.ThrottleMillis, size)
+					t.Fatalf("handler saw %d bytes, want at least %d", resp.ThrottleMillis, size)
 				}
 			}
 		}
 	}
 }
 
-// Requests that wait for others, and what their clients have sent behind them, leave
-// room for those that wait for nobody.
-func TestParkedFramesMakeRoom(t *testing.T) {
-	const parked, size = 20, 1 << 20 // seven fit in
+// TestWaitingRequestsFreeTheirFrames checks that requests waiting for replicas, and the requests queued behind them, leave memory for requests that
+// can proceed.
+func TestWaitingRequestsFreeTheirFrames(t *testing.T) {
+	const parked, size = 20, 1 << 20 // seven fit in the budget
 	waiting, replicas := make(chan struct{}, parked), make(chan struct{})
 	bind := onBroker(func(h *protocol.Handlers[Handler]) {
 		h.BindVersions(protocol.KeyProduce, 3, 13, func(_ context.Context, r *Request) (Response, error) {

@@ -9,15 +9,15 @@ import (
 	"path/filepath"
 )
 
-// file is one that rotates: when it is full it is called path.1, the one before path.2, and so on.
-// It is open only while something is written, so that others may move it or mount its disk.
+// file is a rotating file. When it is full, it is renamed to path.1, the previous path.1 to path.2, and so on. It is open only during a write, so
+// that other programs can move it or mount its disk.
 type file struct {
-	path  string
-	most  int64 // bytes
-	count int   // files, the one at path included
+	path     string
+	maxBytes int64 // maximum size of one file
+	count    int   // number of files to keep, including the current one
 }
 
-// write appends whole lines; it returns those that are still to be written.
+// write appends complete lines. On error it returns the lines that were not written.
 func (f *file) write(lines []byte) (rest []byte, err error) {
 	for len(lines) > 0 {
 		n, err := f.append(lines)
@@ -29,7 +29,7 @@ func (f *file) write(lines []byte) (rest []byte, err error) {
 	return nil, nil
 }
 
-// append writes as many lines as have room, and begins a new file if that is none.
+// append writes as many lines as fit in the file. If none fits, it rotates the file instead.
 func (f *file) append(lines []byte) (n int, err error) {
 	if err := os.MkdirAll(filepath.Dir(f.path), 0o750); err != nil {
 		return 0, err
@@ -44,35 +44,35 @@ func (f *file) append(lines []byte) (n int, err error) {
 		return 0, err
 	}
 	size := stat.Size()
-	n = fitting(lines, f.most-size)
+	n = fitting(lines, f.maxBytes-size)
 	if n == 0 && size > 0 {
 		return 0, f.rotate()
 	}
 	if n == 0 {
 		n = bytes.IndexByte(lines, '\n') + 1
 	}
-	if cutShort(to, size) {
+	if endsMidLine(to, size) {
 		if _, err := to.WriteString("\n"); err != nil {
 			return 0, err
 		}
 	}
 	if _, err := to.Write(lines[:n]); err != nil {
-		_ = to.Truncate(size) // the disk may have taken a part; what stays of it is ended by the next write
+		_ = to.Truncate(size) // remove a partial write; if that fails, the next write terminates the partial line
 		return 0, err
 	}
 	return n, nil
 }
 
-// fitting is the length of the lines that have room.
-func fitting(lines []byte, room int64) int {
-	return bytes.LastIndexByte(lines[:max(0, min(int64(len(lines)), room))], '\n') + 1
+// fitting returns the total length of the complete lines that fit in space bytes.
+func fitting(lines []byte, space int64) int {
+	return bytes.LastIndexByte(lines[:max(0, min(int64(len(lines)), space))], '\n') + 1
 }
 
-// cutShort reports whether the last line has no end, as a power cut may leave it.
-func cutShort(f *os.File, size int64) bool {
+// endsMidLine reports whether the last line lacks its newline, which can happen after a power loss.
+func endsMidLine(f *os.File, size int64) bool {
 	last := []byte{'\n'}
 	if size > 0 {
-		_, _ = f.ReadAt(last, size-1) // what cannot be read is no reason not to write
+		_, _ = f.ReadAt(last, size-1) // a read error must not prevent the write
 	}
 	return last[0] != '\n'
 }
@@ -84,7 +84,7 @@ func (f *file) numbered(n int) string {
 	return fmt.Sprintf("%s.%d", f.path, n)
 }
 
-// rotate moves every file one further, and removes those that are too many.
+// rotate increments the number of every file and removes the files beyond count.
 func (f *file) rotate() error {
 	for n := f.count - 1; ; n++ {
 		if err := os.Remove(f.numbered(n)); errors.Is(err, fs.ErrNotExist) {

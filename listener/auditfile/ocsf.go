@@ -11,7 +11,7 @@ import (
 	"kvorum/protocol"
 )
 
-// event is a line: one of OCSF's classes Authentication (3002) and API Activity (6003).
+// event is one line of the trail, in the OCSF class Authentication (3002) or API Activity (6003).
 type event struct {
 	Metadata   metadata `json:"metadata"`
 	Category   int      `json:"category_uid"`
@@ -23,17 +23,17 @@ type event struct {
 	StatusCode string   `json:"status_code"`
 	Detail     string   `json:"status_detail,omitempty"`
 	Time       int64    `json:"time"`
-	Start      int64    `json:"start_time,omitempty"` // where the event stands for several
+	Start      int64    `json:"start_time,omitempty"` // set if the line aggregates several events
 	End        int64    `json:"end_time,omitempty"`
 	Count      int      `json:"count"`
 
-	User       *user  `json:"user,omitempty"` // of logins
+	User       *user  `json:"user,omitempty"` // authentication events only
 	Protocol   string `json:"auth_protocol,omitempty"`
 	ProtocolID int    `json:"auth_protocol_id,omitempty"`
 	LogonType  int    `json:"logon_type_id,omitempty"`
 
 	Actor     *actor     `json:"actor,omitempty"`
-	API       *api       `json:"api,omitempty"` // of requests
+	API       *api       `json:"api,omitempty"` // API events only
 	Resources []resource `json:"resources,omitempty"`
 
 	Source      endpoint  `json:"src_endpoint"`
@@ -42,7 +42,7 @@ type event struct {
 }
 
 type metadata struct {
-	Version string  `json:"version"` // of OCSF
+	Version string  `json:"version"` // OCSF version
 	Product product `json:"product"`
 }
 
@@ -53,7 +53,7 @@ type product struct {
 
 type user struct {
 	Name string `json:"name"`
-	UID  string `json:"uid,omitempty"` // the principal as ACLs have it
+	UID  string `json:"uid,omitempty"` // the principal as written in ACLs
 	Type int    `json:"type_id"`
 }
 
@@ -83,18 +83,18 @@ type resource struct {
 
 type endpoint struct {
 	IP       string   `json:"ip,omitempty"`
-	Brokers  []string `json:"intermediate_ips,omitempty"` // that have forwarded the request
+	Brokers  []string `json:"intermediate_ips,omitempty"` // brokers that forwarded the request
 	Node     string   `json:"uid,omitempty"`
 	Listener string   `json:"svc_name,omitempty"`
 }
 
-// unmapped is what OCSF has no place for.
+// unmapped holds the fields that OCSF does not define.
 type unmapped struct {
-	Resources int  `json:"resources,omitempty"` // how many there are, where not all are named
+	Resources int  `json:"resources,omitempty"` // total count, if not all resources are named
 	Token     bool `json:"delegation_token,omitempty"`
 }
 
-// The numbers of OCSF.
+// These constants are defined by OCSF.
 const (
 	version                        = "1.2.0"
 	categoryIdentity, classLogin   = 3, 3002
@@ -107,13 +107,13 @@ const (
 	unknownUser, userType          = 0, 1
 )
 
-// format writes the events of a node.
+// format encodes the events of one node.
 type format struct{ node string }
 
 func newFormat(node kafka.NodeID) format { return format{strconv.Itoa(int(node))} }
 
-// line appends an event and a line end.
-func (f format) line(dst []byte, e *listener.AuditEvent, at *times) []byte {
+// line appends the event to dst as JSON, followed by a newline.
+func (f format) line(dst []byte, e *listener.AuditEvent, at *occurrences) []byte {
 	out := event{
 		Metadata: metadata{version, product{"kvorum", "kvorum"}}, Severity: informational, Status: success, StatusCode: e.Outcome,
 		Time: at.first.UnixMilli(), Count: at.count,
@@ -141,7 +141,7 @@ func (f format) line(dst []byte, e *listener.AuditEvent, at *times) []byte {
 	encoder := json.NewEncoder(text)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(&out); err != nil {
-		panic("auditfile: " + err.Error()) // it is made of texts and numbers
+		panic("auditfile: " + err.Error()) // unreachable: the event has only strings and numbers
 	}
 	return text.Bytes()
 }
@@ -192,7 +192,7 @@ func userOf(p protocol.Principal) *user {
 	return &user{Name: p.Name, UID: p.String(), Type: userType}
 }
 
-// activity is what an API does, by its name.
+// activity derives the OCSF activity ID from the name of an API.
 func activity(api string) int {
 	for _, verb := range []struct {
 		word string

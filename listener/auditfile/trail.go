@@ -1,11 +1,10 @@
-// Package auditfile keeps the audit in a file: who did what, from where, allowed or not, one event
-// a line in JSON, as the Open Cybersecurity Schema Framework has it. Others may take the lines
-// instead, as who writes them to a topic.
+// Package auditfile writes the audit trail to a file, as one JSON event per line in the Open Cybersecurity Schema Framework (OCSF). Each event
+// records the principal, the client address, the operation and the outcome. The lines can also go to another destination, such as a topic.
 //
-//	requests ─▶ Take: equal events are one with a count ─▶ (every second) ─▶ the file, which rotates
+//	requests ─▶ Take (aggregates identical events) ─▶ (every second) ─▶ rotating file
 //
-// No request waits for the disk. What cannot be written is kept for a while, in bounds; what is left out
-// is counted, and the log says why.
+// Requests never wait for the disk. A bounded number of events is kept in memory while writes fail. Dropped events are counted, and the write error
+// is logged.
 package auditfile
 
 import (
@@ -20,40 +19,38 @@ import (
 	"kvorum/listener"
 )
 
-// interval is how often events are written, and over what time equal ones are one.
+// interval is how often events are written. Identical events within one interval are aggregated.
 const interval = time.Second
 
-// lane bounds the different events of a sort, so that none can keep the others out of the file:
-// neither of one interval, nor, as files rotate, of all that is kept.
-type lane struct {
-	most int // at once
-	each int // in every interval, in the long run
-	room int // now
+// eventClass is a token bucket that limits the distinct events of one class. No class can then crowd out the others, either within an interval or,
+// through rotation, across all retained files.
+type eventClass struct {
+	burst  int // maximum number of tokens
+	refill int // tokens added per interval
+	tokens int // tokens available
 
-	events map[listener.AuditEvent]*times
+	events map[listener.AuditEvent]*occurrences
 }
 
-// times is how often an event was, and when.
-type times struct {
+// occurrences records how often and when an event occurred.
+type occurrences struct {
 	count       int
 	first, last time.Time
 }
 
-// The lanes. A line has some 600 bytes, so that a flood of what strangers can cause needs
-// five hours to fill ten files of 100 MiB.
+// These are the event classes. A line is about 600 bytes, so a flood from unauthenticated clients takes five hours to fill ten files of 100 MiB.
 const (
-	refused = iota // denied requests and failed logins: anybody can cause them
-	changes        // of the cluster: the controllers' mutation quota bounds them
+	refused = iota // denied requests and failed authentications, which any client can cause
+	changes        // cluster changes, which the controller mutation quota limits
 	other
-	lanes
+	classes
 )
 
-// Put appends whole lines somewhere. It returns those that are still to be written; without an
-// error they only have to wait.
+// Put appends complete lines to a destination and returns the lines that it has not written. If err is nil, those lines only need to be retried
+// later.
 type Put func(lines []byte) (rest []byte, err error)
 
-// Trail is the way of events to the file, or to a topic. It implements listener.AuditTrail. A nil
-// one takes nothing.
+// Trail delivers audit events to a file or a topic. It implements listener.AuditTrail. A nil Trail records nothing.
 type Trail struct {
 	cfg     config.Audit
 	put     Put
@@ -61,49 +58,48 @@ type Trail struct {
 	format  format
 	log     *slog.Logger
 
-	mu    sync.Mutex // held for a moment
-	lanes [lanes]lane
+	mu      sync.Mutex // held only briefly
+	classes [classes]eventClass
 
-	failing              atomic.Bool // the newest write
-	told                 time.Time   // when the log last said so; run's own
+	failing              atomic.Bool // the latest write failed
+	lastLogged           time.Time   // when the failure was last logged; owned by run
 	written, flood, lost atomic.Uint64
 
 	stop, ended chan struct{}
 }
 
-// Open begins to write to the file that the settings name, which is made with the first event;
-// nil if they name none.
+// Open returns a Trail that writes to the configured file, or nil if no file is configured. The file is created with the first event.
 func Open(cfg *config.Audit, node kafka.NodeID, log *slog.Logger) *Trail {
 	if cfg.File == "" {
 		return nil
 	}
-	to := &file{path: cfg.File, most: cfg.MaxBytes, count: cfg.Files}
-	return begin(cfg, node, to.write, ofFile, log.With("file", cfg.File))
+	to := &file{path: cfg.File, maxBytes: cfg.MaxBytes, count: cfg.Files}
+	return newTrail(cfg, node, to.write, fileMetrics, log.With("file", cfg.File))
 }
 
-// OpenTopic begins to write by put to the topic that the settings name; nil if they name none.
+// OpenTopic returns a Trail that writes to the configured topic through put, or nil if no topic is configured.
 func OpenTopic(cfg *config.Audit, node kafka.NodeID, put Put, log *slog.Logger) *Trail {
 	if cfg.Topic == "" {
 		return nil
 	}
-	return begin(cfg, node, put, ofTopic, log.With("topic", cfg.Topic))
+	return newTrail(cfg, node, put, topicMetrics, log.With("topic", cfg.Topic))
 }
 
-func begin(cfg *config.Audit, node kafka.NodeID, put Put, by *metrics, log *slog.Logger) *Trail {
+func newTrail(cfg *config.Audit, node kafka.NodeID, put Put, by *metrics, log *slog.Logger) *Trail {
 	t := &Trail{
 		cfg: *cfg, put: put, metrics: by, format: newFormat(node),
 		log: log.With("component", "audit"), stop: make(chan struct{}), ended: make(chan struct{}),
-		lanes: [lanes]lane{refused: {most: 1000, each: 100}, changes: {most: 5000, each: 5000}, other: {most: 1000, each: 1000}},
+		classes: [classes]eventClass{refused: {burst: 1000, refill: 100}, changes: {burst: 5000, refill: 5000}, other: {burst: 1000, refill: 1000}},
 	}
-	for i := range t.lanes {
-		t.lanes[i].room = t.lanes[i].most
-		t.lanes[i].events = map[listener.AuditEvent]*times{}
+	for i := range t.classes {
+		t.classes[i].tokens = t.classes[i].burst
+		t.classes[i].events = map[listener.AuditEvent]*occurrences{}
 	}
 	go t.run()
 	return t
 }
 
-// Close writes what is left. Nobody may Take any more.
+// Close writes the remaining events. Take must not be called afterwards.
 func (t *Trail) Close() {
 	if t == nil {
 		return
@@ -138,13 +134,13 @@ func (t *Trail) Take(e listener.AuditEvent) {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	l := &t.lanes[laneOf(&e)]
+	l := &t.classes[classOf(&e)]
 	if known := l.events[e]; known != nil {
 		known.count++
 		known.last = now
 		return
 	}
-	if l.room == 0 {
+	if l.tokens == 0 {
 		if t.failing.Load() {
 			t.lost.Add(1)
 		} else {
@@ -152,11 +148,11 @@ func (t *Trail) Take(e listener.AuditEvent) {
 		}
 		return
 	}
-	l.room--
-	l.events[e] = &times{count: 1, first: now, last: now}
+	l.tokens--
+	l.events[e] = &occurrences{count: 1, first: now, last: now}
 }
 
-func laneOf(e *listener.AuditEvent) int {
+func classOf(e *listener.AuditEvent) int {
 	switch {
 	case e.Refused():
 		return refused
@@ -166,8 +162,8 @@ func laneOf(e *listener.AuditEvent) int {
 	return other
 }
 
-// excludes reports whether the settings leave out what was allowed. It takes topics out of the
-// event that are not to be named. Who waits for records names none again and again.
+// excludes reports whether the configuration omits an allowed event. It also removes excluded topics from the event. Events without topics are
+// omitted, because an idle consumer's long polls would produce them continuously.
 func (t *Trail) excludes(e *listener.AuditEvent) bool {
 	if slices.Contains(t.cfg.ExcludedPrincipals, e.Principal.String()) {
 		return true
@@ -181,12 +177,12 @@ func (t *Trail) excludes(e *listener.AuditEvent) bool {
 	return e.Resources.Count == 0
 }
 
-// run writes until Close.
+// run writes events until Close is called.
 func (t *Trail) run() {
 	defer close(t.ended)
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	var lines []byte // that could not be written yet
+	var lines []byte // not yet written
 	for {
 		select {
 		case <-tick.C:
@@ -200,8 +196,7 @@ func (t *Trail) run() {
 	}
 }
 
-// write writes lines, or where there are none the events since the last ones. It returns what it
-// could not write.
+// write retries lines, or writes the newly collected events if lines is empty. It returns the lines that it could not write.
 func (t *Trail) write(lines []byte) (rest []byte) {
 	if len(lines) == 0 {
 		lines = t.collect()
@@ -209,37 +204,37 @@ func (t *Trail) write(lines []byte) (rest []byte) {
 	rest, err := t.put(lines)
 	if err == nil {
 		if t.failing.Swap(false) {
-			t.log.Info("audit events are written again", "lost", t.lost.Load())
+			t.log.Info("audit writes have recovered", "lost", t.lost.Load())
 		}
 		return rest
 	}
-	if !t.failing.Swap(true) || time.Since(t.told) >= time.Minute {
-		t.told = time.Now()
-		t.log.Error("audit events cannot be written; requests go on, and some events are kept in memory", "error", err, "lost", t.lost.Load())
+	if !t.failing.Swap(true) || time.Since(t.lastLogged) >= time.Minute {
+		t.lastLogged = time.Now()
+		t.log.Error("failed to write audit events; requests continue, and a limited number of events is buffered in memory", "error", err, "lost", t.lost.Load())
 	}
 	return rest
 }
 
-// collect takes the events of the last interval, as lines in the order of their times.
+// collect removes the events of the last interval and returns them as lines in chronological order.
 func (t *Trail) collect() (lines []byte) {
 	type event struct {
 		listener.AuditEvent
-		*times
+		*occurrences
 	}
 	var all []event
 	t.mu.Lock()
-	for i := range t.lanes {
-		l := &t.lanes[i]
+	for i := range t.classes {
+		l := &t.classes[i]
 		for e, at := range l.events {
 			all = append(all, event{e, at})
 		}
 		clear(l.events)
-		l.room = min(l.most, l.room+l.each)
+		l.tokens = min(l.burst, l.tokens+l.refill)
 	}
 	t.mu.Unlock()
 	slices.SortFunc(all, func(a, b event) int { return a.first.Compare(b.first) })
 	for i := range all {
-		lines = t.format.line(lines, &all[i].AuditEvent, all[i].times)
+		lines = t.format.line(lines, &all[i].AuditEvent, all[i].occurrences)
 		t.written.Add(uint64(all[i].count))
 	}
 	return lines

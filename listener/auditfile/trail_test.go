@@ -23,25 +23,25 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// soon is for what takes a moment on a slow machine.
+// soon is a generous timeout for a slow machine.
 const soon = 20 * time.Second
 
-// settings are those of a file in a directory of the test's own.
+// settings returns an audit configuration with a file in a temporary directory.
 func settings(t *testing.T) *config.Audit {
 	t.Helper()
 	return &config.Audit{File: filepath.Join(t.TempDir(), "logs", "audit.jsonl"), MaxBytes: 1 << 20, Files: 3, Management: true}
 }
 
-func by(user string) listener.Asker {
+func requester(user string) listener.Asker {
 	return listener.Asker{Principal: protocol.Principal{Type: "User", Name: user}, Client: netip.MustParseAddr("10.0.0.1"), Listener: "CLIENTS"}
 }
 
-// denied is an event of somebody who reads no topic.
+// denied returns a denied Fetch event for user.
 func denied(user string) listener.AuditEvent {
-	return listener.AuditEvent{Outcome: "denied", What: "Fetch", Asker: by(user), Why: "TOPIC_AUTHORIZATION_FAILED"}
+	return listener.AuditEvent{Outcome: "denied", What: "Fetch", Asker: requester(user), Why: "TOPIC_AUTHORIZATION_FAILED"}
 }
 
-// lines reads the events of a file.
+// lines reads the events in a file.
 func lines(t *testing.T, path string) (all []map[string]any) {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -58,18 +58,18 @@ func lines(t *testing.T, path string) (all []map[string]any) {
 	return all
 }
 
-// TestEqualEventsAreOne, with a count; what the settings leave out is not there, unless it was denied.
-func TestEqualEventsAreOne(t *testing.T) {
+// TestIdenticalEventsAreAggregated also checks that excluded events are omitted unless they were denied.
+func TestIdenticalEventsAreAggregated(t *testing.T) {
 	cfg := settings(t)
 	cfg.Produces, cfg.ExcludedPrincipals = true, []string{"User:CN=monitor,O=ops"}
 	trail := Open(cfg, 7, slog.New(slog.DiscardHandler))
 	monitor := "CN=monitor,O=ops"
 	for range 1000 {
 		trail.Take(denied("mallory"))
-		trail.Take(listener.AuditEvent{Kind: listener.AuditChanges, Outcome: "ok", What: "DeleteTopics", Asker: by(monitor)})
+		trail.Take(listener.AuditEvent{Kind: listener.AuditChanges, Outcome: "ok", What: "DeleteTopics", Asker: requester(monitor)})
 	}
 	trail.Take(denied(monitor))
-	trail.Take(listener.AuditEvent{Kind: listener.AuditReads, Outcome: "ok", What: "Fetch", Asker: by("waiting")})
+	trail.Take(listener.AuditEvent{Kind: listener.AuditReads, Outcome: "ok", What: "Fetch", Asker: requester("waiting")})
 	trail.Close()
 	count := map[string]float64{}
 	for _, e := range lines(t, cfg.File) {
@@ -77,11 +77,11 @@ func TestEqualEventsAreOne(t *testing.T) {
 		count[user["uid"].(string)] += e["count"].(float64)
 	}
 	if len(count) != 2 || count["User:mallory"] != 1000 || count["User:"+monitor] != 1 {
-		t.Errorf("the file has %v", count)
+		t.Errorf("unexpected counts in the file: %v", count)
 	}
 }
 
-// TestFloods: strangers can fill neither the memory nor the file, and keep no change out of it.
+// TestFloods checks that a flood of denials fills neither memory nor the file, and does not crowd out a change.
 func TestFloods(t *testing.T) {
 	cfg := settings(t)
 	trail := Open(cfg, 7, slog.New(slog.DiscardHandler))
@@ -89,21 +89,21 @@ func TestFloods(t *testing.T) {
 	for i := range flood {
 		trail.Take(denied(fmt.Sprint("mallory", i)))
 	}
-	trail.Take(listener.AuditEvent{Kind: listener.AuditChanges, Outcome: "ok", What: "DeleteTopics", Asker: by("alice")})
+	trail.Take(listener.AuditEvent{Kind: listener.AuditChanges, Outcome: "ok", What: "DeleteTopics", Asker: requester("alice")})
 	trail.Close()
 	all := lines(t, cfg.File)
 	last := all[len(all)-1]["api"].(map[string]any)["operation"]
 	if left := int(trail.flood.Load()); len(all)+left != flood+1 || len(all) > flood/10 || last != "DeleteTopics" {
-		t.Errorf("%d lines, %d events were left out, the last is %v", len(all), left, last)
+		t.Errorf("got %d lines and %d dropped events, last operation %v", len(all), left, last)
 	}
 }
 
-// TestFullDisk: who asks does not wait for it, the log says so, and what is in memory is written when
-// there is room again.
+// TestFullDisk checks that a full disk does not block requests, that the failure is logged, and that buffered events are written once there is space
+// again.
 func TestFullDisk(t *testing.T) {
 	full := "/dev/full"
 	if _, err := os.Stat(full); err != nil {
-		t.Skip("this system has no disk that is always full: ", err)
+		t.Skip("this system has no /dev/full: ", err)
 	}
 	cfg := settings(t)
 	if err := os.MkdirAll(filepath.Dir(cfg.File), 0o755); err != nil {
@@ -112,34 +112,34 @@ func TestFullDisk(t *testing.T) {
 	if err := os.Symlink(full, cfg.File); err != nil {
 		t.Fatal(err)
 	}
-	log := new(said)
+	log := new(logBuffer)
 	trail := Open(cfg, 7, slog.New(slog.NewTextHandler(log, nil)))
 	trail.Take(denied("mallory"))
-	await(t, "the failure", func() bool { return trail.failing.Load() })
+	await(t, "the write failure", func() bool { return trail.failing.Load() })
 	for i := range 5000 {
 		trail.Take(denied(fmt.Sprint("mallory", i)))
 	}
 	if trail.lost.Load() == 0 {
-		t.Error("all events of a flood are kept in memory")
+		t.Error("no events were dropped during a flood")
 	}
 	if err := os.Remove(cfg.File); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "room", func() bool { return !trail.failing.Load() })
+	await(t, "recovery", func() bool { return !trail.failing.Load() })
 	trail.Close()
 	first := lines(t, cfg.File)[0]["actor"].(map[string]any)["user"].(map[string]any)["name"]
-	if text := log.String(); first != "mallory" || strings.Count(text, "audit events cannot be written") != 1 ||
-		!strings.Contains(text, "no space left on device") || !strings.Contains(text, "audit events are written again") {
-		t.Errorf("the first event is of %v, and the log says:\n%s", first, text)
+	if text := log.String(); first != "mallory" || strings.Count(text, "failed to write audit events") != 1 ||
+		!strings.Contains(text, "no space left on device") || !strings.Contains(text, "audit writes have recovered") {
+		t.Errorf("first event is from %v; log:\n%s", first, text)
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(trail)
 	if metrics, err := registry.Gather(); err != nil || len(metrics) != 3 {
-		t.Errorf("the metrics are %v: %v", metrics, err)
+		t.Errorf("got metrics %v: %v", metrics, err)
 	}
 }
 
-// TestTrails: a topic has what the file has, also where it is late.
+// TestTrails checks that the topic receives the same events as the file, even if its write is deferred.
 func TestTrails(t *testing.T) {
 	cfg, log := settings(t), slog.New(slog.DiscardHandler)
 	cfg.Topic = "audit"
@@ -154,26 +154,26 @@ func TestTrails(t *testing.T) {
 	}
 	all := Trails{Open(cfg, 7, log), nil, OpenTopic(cfg, 7, put, log)}
 	if !all.Wants(listener.AuditChanges) || all.Wants(listener.AuditWrites) {
-		t.Error("the trails do not want what the settings say")
+		t.Error("Wants does not match the configuration")
 	}
 	all.Take(denied("mallory"))
-	await(t, "the first try", func() bool { return tries.Load() > 0 })
+	await(t, "the first attempt", func() bool { return tries.Load() > 0 })
 	all.Close()
 	if text := topic.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "User:mallory") || len(lines(t, cfg.File)) != 1 {
-		t.Errorf("the topic has %q, the file %v", text, lines(t, cfg.File))
+		t.Errorf("topic contains %q, file contains %v", text, lines(t, cfg.File))
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(all)
 	if metrics, err := registry.Gather(); err != nil || len(metrics) != 6 {
-		t.Errorf("the metrics are %v: %v", metrics, err)
+		t.Errorf("got metrics %v: %v", metrics, err)
 	}
 }
 
-func await(t *testing.T, what string, there func() bool) {
+func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(soon); !there(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(soon); !done(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s does not come", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"kvorum/listener"
 )
 
-// Trails are all ways of a node's events. None waits for another, and some may be nil.
+// Trails sends a node's events to several independent trails. Elements may be nil.
 type Trails []*Trail
 
 // Wants implements listener.AuditTrail.
@@ -23,7 +23,7 @@ func (all Trails) Take(e listener.AuditEvent) {
 	}
 }
 
-// Close writes what is left. Nobody may Take any more.
+// Close writes the remaining events. Take must not be called afterwards.
 func (all Trails) Close() {
 	for _, t := range all {
 		t.Close()

@@ -10,16 +10,15 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// maxCode is above every code of Kafka's table; what is beyond it, or below -1,
-// is counted as UNKNOWN_SERVER_ERROR.
+// maxCode is greater than every Kafka error code. Codes above it or below -1 are counted as UNKNOWN_SERVER_ERROR.
 const maxCode = 160
 
-// codes counts the error codes of one API's responses, NONE included, as Apache's
-// AbstractResponse.errorCounts does: each that a response holds.
+// codes counts the error codes in the responses of one API. Like AbstractResponse.errorCounts in Apache Kafka, it counts every code in a response,
+// including NONE.
 type codes struct {
 	of     *protocol.Codes
-	each   func(int64)                // add, made once: counting allocates nothing
-	counts [maxCode + 2]atomic.Uint64 // at code+1
+	each   func(int64)                // the add method, bound once so that counting does not allocate
+	counts [maxCode + 2]atomic.Uint64 // indexed by code+1
 }
 
 func newCodes(resp kmsg.Response) *codes {
@@ -35,5 +34,5 @@ func (c *codes) add(code int64) {
 	c.counts[code+1].Add(1)
 }
 
-// count counts what a response says. It allocates nothing.
+// count records the error codes in resp. It does not allocate.
 func (c *codes) count(resp kmsg.Response) { c.of.Each(reflect.ValueOf(resp).Elem(), c.each) }

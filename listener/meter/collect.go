@@ -11,34 +11,33 @@ import (
 	"kvorum/protocol/errors"
 )
 
-func (m *Meter) refusedBy(_ netip.AddrPort, why listener.Reason) { m.refused[why].Add(1) }
+func (m *Meter) recordRefused(_ netip.AddrPort, why listener.Reason) { m.refused[why].Add(1) }
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("kafka_"+name, help, labels, nil)
 }
 
-// kafka.network:type=RequestMetrics and kafka.server:type=socket-server-metrics.
+// These metrics correspond to kafka.network:type=RequestMetrics and kafka.server:type=socket-server-metrics.
 var (
-	descRequests      = desc("request_requests_total", "Requests that were answered.", "request", "version")
-	descErrors        = desc("request_errors_total", "Error codes in answers, NONE included.", "request", "error")
-	descRequestBytes  = desc("request_request_bytes_total", "Bytes of requests.", "request")
-	descResponseBytes = desc("request_response_bytes_total", "Bytes of answers.", "request")
-	descTotal         = desc("request_total_time_seconds", "Time from the last byte of a request to the last byte of its answer.", "request")
-	descQueue         = desc("request_request_queue_time_seconds", "Time before the handler.", "request")
-	descLocal         = desc("request_local_time_seconds", "Time that the handler was at work.", "request")
-	descRemote        = desc("request_remote_time_seconds", "Time that the handler waited for others.", "request")
-	descThrottle      = desc("request_throttle_time_seconds", "Time for which the client was told to be silent.", "request")
-	descSend          = desc("request_response_send_time_seconds", "Time of encoding and writing the answer.", "request")
+	descRequests      = desc("request_requests_total", "Completed requests.", "request", "version")
+	descErrors        = desc("request_errors_total", "Error codes in responses, including NONE.", "request", "error")
+	descRequestBytes  = desc("request_request_bytes_total", "Total size of requests in bytes.", "request")
+	descResponseBytes = desc("request_response_bytes_total", "Total size of responses in bytes.", "request")
+	descTotal         = desc("request_total_time_seconds", "Request latency, from the last byte of the request to the last byte of the response.", "request")
+	descQueue         = desc("request_request_queue_time_seconds", "Time a request waited before it was handled.", "request")
+	descLocal         = desc("request_local_time_seconds", "Time spent processing a request locally.", "request")
+	descRemote        = desc("request_remote_time_seconds", "Time a request waited for replicas, the controller, group members or new records.", "request")
+	descThrottle      = desc("request_throttle_time_seconds", "Time a client was throttled by quotas.", "request")
+	descSend          = desc("request_response_send_time_seconds", "Time spent encoding and sending the response.", "request")
 
 	descOpen    = desc("socket_server_connection_count", "Open connections.")
-	descOpened  = desc("socket_server_connection_creation_total", "Connections that were opened.")
-	descClosed  = desc("socket_server_connection_close_total", "Connections that have ended, by why.", "reason")
+	descOpened  = desc("socket_server_connection_creation_total", "Connections opened.")
+	descClosed  = desc("socket_server_connection_close_total", "Connections closed, by reason.", "reason")
 	descRefused = prometheus.NewDesc("kvorum_listener_refused_connections_total",
-		"Connections that were closed before they were served, by the limit that did it.", []string{"reason"}, nil)
+		"Connections rejected before they were served, by the limit that rejected them.", []string{"reason"}, nil)
 )
 
-// Describe implements prometheus.Collector. The metrics are unchecked: none is
-// announced before it is collected.
+// Describe implements prometheus.Collector. It sends no descriptors, which makes the collector unchecked.
 func (m *Meter) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.

@@ -1,10 +1,8 @@
-// Package meter counts what the listeners of a node serve: Kafka's RequestMetrics
-// and socket-server-metrics. One Meter stands behind all listeners of a process,
-// which tell it by their events; Prometheus reads it when it scrapes.
+// Package meter implements Kafka's RequestMetrics and socket-server-metrics for the listeners of a node. All listeners of a process report to one
+// Meter through their event hooks, and Prometheus reads it on each scrape.
 //
-// Counting is atomic additions and allocates nothing. What it can hold is bounded
-// by the table of APIs and by Kafka's table of errors: no name that a peer chooses
-// becomes a label.
+// Counting uses atomic additions and does not allocate. The number of series is bounded by the API table and Kafka's error codes, because no
+// peer-supplied name becomes a label.
 package meter
 
 import (
@@ -16,14 +14,13 @@ import (
 	"kvorum/protocol"
 )
 
-// maxKey is above every key of Kafka's in the API table, and maxOwn is how many of
-// kvorum's own there may be.
+// maxKey is greater than every Kafka API key, and maxOwn is the maximum number of kvorum-specific APIs.
 const (
 	maxKey = 128
 	maxOwn = 16
 )
 
-// slot is the place of a key in Meter.apis, and keyOf the way back.
+// slot returns the index of an API key in Meter.apis. keyOf is its inverse.
 func slot(k protocol.Key) int {
 	if k >= protocol.FirstOwnKey {
 		return maxKey + int(k-protocol.FirstOwnKey)
@@ -38,23 +35,23 @@ func keyOf(slot int) protocol.Key {
 	return protocol.Key(slot)
 }
 
-// maxVersion is above every version of the API table.
+// maxVersion is greater than every version in the API table.
 const maxVersion = 24
 
-// Meter counts. Make it with New; it is safe for concurrent use.
+// Meter collects request and connection metrics. Create it with New. It is safe for concurrent use.
 type Meter struct {
 	apis [maxKey + maxOwn]atomic.Pointer[api]
-	mu   sync.Mutex // of making an api
+	mu   sync.Mutex // serializes the creation of apis entries
 
 	opened  atomic.Uint64
 	closed  [maxReason]atomic.Uint64
 	refused [maxReason]atomic.Uint64
 }
 
-// maxReason is above every listener.Reason.
+// maxReason is greater than every listener.Reason.
 const maxReason = 32
 
-// api is what one API has served.
+// api holds the metrics of one API.
 type api struct {
 	versions                          [maxVersion]atomic.Uint64
 	codes                             atomic.Pointer[codes]
@@ -63,15 +60,15 @@ type api struct {
 	throttle                          histogram.Times
 }
 
-// New returns a Meter that has counted nothing.
+// New returns an empty Meter.
 func New() *Meter { return &Meter{} }
 
-// Events are the hooks that a listener is given.
+// Events returns the hooks to install in a listener.
 func (m *Meter) Events() listener.Events {
 	return listener.Events{
 		Opened:  func(listener.Peer) { m.opened.Add(1) },
 		Closed:  func(_ listener.Peer, why listener.Reason) { m.closed[why].Add(1) },
-		Refused: m.refusedBy,
+		Refused: m.recordRefused,
 		Served:  m.served,
 	}
 }
@@ -91,14 +88,14 @@ func (m *Meter) served(s listener.Served) {
 		return
 	}
 	c := a.codes.Load()
-	if c == nil { // two that come at once make the same plan; one is kept
+	if c == nil { // concurrent callers build identical values, and only one is kept
 		a.codes.CompareAndSwap(nil, newCodes(s.Response))
 		c = a.codes.Load()
 	}
 	c.count(s.Response)
 }
 
-// api finds or makes the counters of an API.
+// api returns the metrics of an API, and creates them on first use.
 func (m *Meter) api(k protocol.Key) *api {
 	if a := m.apis[slot(k)].Load(); a != nil {
 		return a

@@ -23,7 +23,7 @@ var nowhere netip.AddrPort
 
 func TestMain(m *testing.M) { testleak.Main(m) }
 
-// scrape is what Prometheus would read.
+// scrape returns the text that Prometheus would read from c.
 func scrape(t testing.TB, c prometheus.Collector) string {
 	t.Helper()
 	registry := prometheus.NewRegistry()
@@ -41,16 +41,16 @@ func expect(t *testing.T, text string, lines ...string) {
 	t.Helper()
 	for _, want := range lines {
 		if !strings.Contains(text, want+"\n") {
-			t.Errorf("no line %q in\n%s", want, text)
+			t.Errorf("missing line %q in\n%s", want, text)
 		}
 	}
 }
 
-// Every API and version of the table has a place.
+// TestTableFits checks that every API and version in the API table fits in the Meter's arrays.
 func TestTableFits(t *testing.T) {
 	for api := range protocol.APIs {
 		if api.Key >= maxKey || api.Max >= maxVersion {
-			t.Errorf("%s %d v%d has no place", api.Name, api.Key, api.Max)
+			t.Errorf("%s (key %d, v%d) does not fit", api.Name, api.Key, api.Max)
 		}
 	}
 	for k := protocol.FirstOwnKey; ; k++ {
@@ -58,15 +58,15 @@ func TestTableFits(t *testing.T) {
 			break
 		}
 		if s := slot(k); s < maxKey || s >= maxKey+maxOwn || keyOf(s) != k {
-			t.Errorf("%s has slot %d, which is %d's", k, s, keyOf(s))
+			t.Errorf("%s has slot %d, which maps to key %d", k, s, keyOf(s))
 		}
 	}
 	if last := listener.TooFast; int(last) >= maxReason {
-		t.Error("no place for the reason", last)
+		t.Error("close reason does not fit:", last)
 	}
 }
 
-func TestWhatIsCounted(t *testing.T) {
+func TestRecordedMetrics(t *testing.T) {
 	m := New()
 	res := kmsg.NewPtrMetadataResponse()
 	res.Topics = []kmsg.MetadataResponseTopic{
@@ -80,7 +80,7 @@ func TestWhatIsCounted(t *testing.T) {
 	m.served(listener.Served{Key: protocol.KeyProduce, Version: 9, Handled: -1})
 	m.closed[listener.Idle].Add(1)
 	m.opened.Add(3)
-	m.refusedBy(nowhere, listener.TooMany)
+	m.recordRefused(nowhere, listener.TooMany)
 	expect(t, scrape(t, m),
 		`kafka_request_requests_total{request="Metadata",version="12"} 1`,
 		`kafka_request_requests_total{request="Produce",version="9"} 1`,
@@ -104,8 +104,8 @@ func TestWhatIsCounted(t *testing.T) {
 	)
 }
 
-// A client of other people's is counted through a real listener.
-func TestBehindAListener(t *testing.T) {
+// TestCountsThroughListener counts the requests of a franz-go client on a real listener.
+func TestCountsThroughListener(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	m := New()
@@ -148,7 +148,7 @@ func BenchmarkServed(b *testing.B) {
 	}
 }
 
-// TestServedAllocatesNothing holds the benchmark's claim.
+// TestServedAllocatesNothing checks that recording a request does not allocate.
 func TestServedAllocatesNothing(t *testing.T) {
 	m := New()
 	var res kmsg.Response = &kmsg.ProduceResponse{Topics: []kmsg.ProduceResponseTopic{{Partitions: make([]kmsg.ProduceResponseTopicPartition, 3)}}}
@@ -156,6 +156,6 @@ func TestServedAllocatesNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() {
 		served(listener.Served{Key: protocol.KeyProduce, Version: 9, Response: res})
 	}); n != 0 {
-		t.Errorf("%v allocations for a request", n)
+		t.Errorf("got %v allocations per request, want 0", n)
 	}
 }

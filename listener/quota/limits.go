@@ -6,42 +6,40 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Kind is what a quota limits.
+// Kind is the resource that a quota limits.
 type Kind uint8
 
-// The kinds of client quotas, by user and client id.
+// These are the kinds of quotas that apply to users and client IDs.
 const (
-	Produce     Kind = iota // bytes of Produce requests a second
-	Fetch                   // bytes of Fetch responses to consumers a second
-	RequestTime             // percent of one processor's time
-	Mutations               // partitions created and deleted a second
+	Produce     Kind = iota // Produce request bytes per second
+	Fetch                   // consumer Fetch response bytes per second
+	RequestTime             // percent of one CPU's time
+	Mutations               // partitions created or deleted per second
 	kinds
 )
 
-// keys are the names of the kinds in ClientQuotaRecords.
+// keys maps each kind to its key in a ClientQuotaRecord.
 var keys = [kinds]string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}
 
-// connectionKey is the quota of an address.
+// connectionKey is the key of the per-IP connection quota.
 const connectionKey = "connection_creation_rate"
 
-// Limits are the quotas of all entities at one time. It does not change.
+// Limits is an immutable snapshot of the quotas of all entities.
 type Limits struct {
 	kinds [kinds]table
 	ips   map[netip.Addr]float64
-	ip    *float64 // of every other address
+	ip    *float64 // default for all other addresses
 }
 
-// table has the quotas of one kind, by who they are given to.
+// table holds the quotas of one kind by entity.
 type table struct {
 	pairs map[pair]float64
 }
 
-// pair is an entity of a user and a client id, each of which may be a name, the
-// default of its type, or absent.
+// pair is a quota entity with a user and a client ID. Each part is a name, the default, or absent.
 type pair struct{ user, client image.QuotaName }
 
-// FromImage reads the quotas of an image. Entities that name an address besides
-// a user or a client id mean nothing, as in Apache, and are left out.
+// FromImage returns the quotas in a metadata image. As in Apache Kafka, entities that combine an IP address with a user or client ID are ignored.
 func FromImage(im *image.Image) *Limits {
 	l := &Limits{ips: map[netip.Addr]float64{}}
 	for q := range im.ClientQuotas() {
@@ -64,7 +62,7 @@ func FromImage(im *image.Image) *Limits {
 	return l
 }
 
-// OfAddresses has the connection rates of an image alone.
+// OfAddresses returns only the per-IP connection quotas in a metadata image.
 func OfAddresses(im *image.Image) *Limits {
 	l := FromImage(im)
 	return &Limits{ips: l.ips, ip: l.ip}
@@ -84,11 +82,9 @@ func (l *Limits) addIP(q *image.ClientQuota) {
 	}
 }
 
-// find returns the quota that holds for a client, and who shares it: clients with
-// the same owner have one rate together. The order is that of Apache's
-// DefaultQuotaCallback: a user's own quotas before those of client ids alone, a
-// name before the default of its type. A client without an id has none of those that
-// are given to ids, their defaults included.
+// find returns the quota that applies to a client, and its owner. Clients with the same owner share one rate. The precedence follows
+// DefaultQuotaCallback in Apache Kafka: user quotas come before client ID quotas, and a name comes before the default. Quotas with a client ID part,
+// even the default, do not apply to a client without an ID.
 func (l *Limits) find(kind Kind, user, client string) (bound float64, o owner, ok bool) {
 	t := &l.kinds[kind]
 	if len(t.pairs) == 0 {
@@ -119,13 +115,13 @@ func (l *Limits) find(kind Kind, user, client string) (bound float64, o owner, o
 	return 0, owner{}, false
 }
 
-// Has reports whether a client has a quota of a kind.
+// Has reports whether a client has a quota of the given kind.
 func (l *Limits) Has(kind Kind, user, client string) bool {
 	_, _, ok := l.find(kind, user, client)
 	return ok
 }
 
-// HasAny reports whether a client has a quota for which it may be muted.
+// HasAny reports whether a client has any quota that can mute its connection.
 func (l *Limits) HasAny(user, client string) bool {
 	for kind := range kinds {
 		if l.Has(kind, user, client) {
@@ -135,13 +131,13 @@ func (l *Limits) HasAny(user, client string) bool {
 	return false
 }
 
-// HasIP reports whether an address has a connection rate.
+// HasIP reports whether an address has a connection rate quota.
 func (l *Limits) HasIP(ip netip.Addr) bool {
 	_, ok := l.findIP(ip)
 	return ok
 }
 
-// findIP returns the connection rate of an address.
+// findIP returns the connection rate quota of an address.
 func (l *Limits) findIP(ip netip.Addr) (bound float64, ok bool) {
 	if bound, ok = l.ips[ip]; ok {
 		return bound, true
@@ -152,10 +148,10 @@ func (l *Limits) findIP(ip netip.Addr) (bound float64, ok bool) {
 	return 0, false
 }
 
-// owner is who shares one rate.
+// owner identifies the clients that share one rate.
 type owner struct {
 	kind             Kind
 	byUser, byClient bool
 	user, client     string
-	ip               netip.Addr // of connections; the rest is empty then
+	ip               netip.Addr // set for connection quotas, in which case the other fields are empty
 }

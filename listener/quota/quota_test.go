@@ -18,8 +18,8 @@ import (
 
 var start = time.UnixMilli(1_700_000_000_000)
 
-// TestRatesAreApaches compares every measure with those of Apache's own classes.
-func TestRatesAreApaches(t *testing.T) {
+// TestRatesMatchApacheKafka compares every measurement with values recorded from Apache Kafka's classes.
+func TestRatesMatchApacheKafka(t *testing.T) {
 	f, err := os.Open("testdata/rates.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -47,16 +47,16 @@ func TestRatesAreApaches(t *testing.T) {
 		b.spend(w, 500, value, now)
 		got, gotWindow := r.measure(w, now)
 		if math.Abs(got-want) > 1e-6 || gotWindow != window || math.Abs(b.refill(w, 500, now)-tokens) > 1e-6 {
-			t.Fatalf("%q: rate %v over %d, %v tokens", scan.Text(), got, gotWindow, b.tokens)
+			t.Fatalf("%q: got rate %v over %d ms and %v tokens", scan.Text(), got, gotWindow, b.tokens)
 		}
 		lines++
 	}
 	if lines < 400 {
-		t.Errorf("only %d lines", lines)
+		t.Errorf("compared only %d lines, want at least 400", lines)
 	}
 }
 
-// part is one part of an entity: type=name, or type= for the default.
+// part parses one part of an entity, either type=name or type= for the default.
 func part(text string) record.QuotaEntity {
 	kind, name, _ := strings.Cut(text, "=")
 	e := record.QuotaEntity{EntityType: kind}
@@ -66,7 +66,7 @@ func part(text string) record.QuotaEntity {
 	return e
 }
 
-// limits builds an image of quotas "user=a client-id=b: key 5" and reads it.
+// limits builds Limits from lines such as "user=a client-id=b: key 5".
 func limits(t testing.TB, lines ...string) *Limits {
 	t.Helper()
 	d := image.NewDelta(image.Empty())
@@ -86,7 +86,7 @@ func limits(t testing.TB, lines ...string) *Limits {
 	return FromImage(d.Apply(image.Position{}))
 }
 
-// Each quota that is taken away uncovers the next of Kafka's order.
+// TestPrecedence checks that removing a quota selects the next one in Kafka's order of precedence.
 func TestPrecedence(t *testing.T) {
 	lines := []string{
 		"user=u client-id=c: producer_byte_rate 1", "user=u client-id=: producer_byte_rate 2", "user=u: producer_byte_rate 3",
@@ -102,56 +102,56 @@ func TestPrecedence(t *testing.T) {
 		l := limits(t, lines[i:]...)
 		bound, o, ok := l.find(Produce, "u", "c")
 		if !ok || bound != float64(i+1) || o != owners[i] {
-			t.Errorf("of %v: %v for %+v", lines[i:], bound, o)
+			t.Errorf("with %v: got bound %v for %+v", lines[i:], bound, o)
 		}
 		if _, _, ok := l.find(Fetch, "u", "c"); ok {
-			t.Error("a quota of another kind was found")
+			t.Error("found a quota of a different kind")
 		}
 	}
 	for i, want := range []float64{3, 3, 3, 6, 6, 6, 0, 0} {
 		if bound, _, ok := limits(t, lines[i:]...).find(Produce, "u", ""); bound != want || ok != (want > 0) {
-			t.Errorf("of %v a client without an id has %v", lines[i:], bound)
+			t.Errorf("with %v: got bound %v for a client without an ID", lines[i:], bound)
 		}
 	}
 	l := limits(t, lines[0], lines[2], lines[6])
 	for client, want := range map[[2]string]float64{{"u", "c"}: 1, {"u", "d"}: 3, {"v", "c"}: 7, {"v", "d"}: 0} {
 		if bound, _, _ := l.find(Produce, client[0], client[1]); bound != want {
-			t.Errorf("%v: %v, want %v", client, bound, want)
+			t.Errorf("%v: got %v, want %v", client, bound, want)
 		}
 	}
 }
 
-// Who shares a quota shares its rate, and nobody else does.
-func TestWhoSharesAQuota(t *testing.T) {
+// TestQuotaSharing checks that clients share a rate exactly if they share a quota.
+func TestQuotaSharing(t *testing.T) {
 	q := New(DefaultWindow)
 	q.Publish(limits(t, "user=u: consumer_byte_rate 100", "client-id=: consumer_byte_rate 100"))
 	if wait := q.Record(Fetch, "u", "c", 900, start); wait != 0 {
-		t.Error("within the quota:", wait)
+		t.Error("throttled within the quota:", wait)
 	}
 	if wait := q.Record(Fetch, "u", "d", 900, start); wait == 0 {
-		t.Error("another client id of the same user is not held")
+		t.Error("another client ID of the same user was not throttled")
 	}
 	if wait := q.Record(Fetch, "v", "c", 900, start); wait != 0 {
-		t.Error("another user is held:", wait)
+		t.Error("another user was throttled:", wait)
 	}
 	if wait := q.Record(Fetch, "w", "c", 900, start); wait == 0 {
-		t.Error("the same client id of no user with a quota is not held")
+		t.Error("the same client ID of another user without a user quota was not throttled")
 	}
 	if wait := q.Record(Produce, "u", "c", 1e9, start); wait != 0 {
-		t.Error("no quota, but held:", wait)
+		t.Error("throttled without a quota:", wait)
 	}
-	if most, ok := q.Most(Fetch, "u", "x"); !ok || most != 1000 {
-		t.Error(most, ok)
+	if limit, ok := q.Most(Fetch, "u", "x"); !ok || limit != 1000 {
+		t.Error(limit, ok)
 	}
 	if _, ok := q.Most(Produce, "u", "x"); ok {
-		t.Error("there is no quota")
+		t.Error("got a limit for a kind without a quota")
 	}
 	if len(q.owners) != 2 {
-		t.Errorf("%d rates are kept", len(q.owners))
+		t.Errorf("%d rates are tracked, want 2", len(q.owners))
 	}
 }
 
-// Kafka's example: 10 times the quota in one go is paid off by silence.
+// TestThrottleTimes follows Kafka's example of a single burst at 10 times the quota.
 func TestThrottleTimes(t *testing.T) {
 	q := New(DefaultWindow)
 	q.Publish(limits(t, "user=: producer_byte_rate 100", "user=: request_percentage 10", "user=: controller_mutation_rate 2"))
@@ -160,12 +160,12 @@ func TestThrottleTimes(t *testing.T) {
 	}
 	q.Undo(Produce, "u", "", 10_000, start)
 	if wait := q.Record(Produce, "u", "", 1000, start); wait != 0 {
-		t.Error("what was undone counts:", wait)
+		t.Error("undone usage still counts:", wait)
 	}
 	if wait := q.Record(RequestTime, "u", "", 100_000, start); wait != time.Second {
 		t.Error("request time:", wait)
 	}
-	// 22 tokens: a strict request gets what it asks for as long as there are any.
+	// The bucket holds 22 tokens. A strict request is granted in full as long as any are left.
 	if wait, ok := q.Mutate("u", "", 26, true, start); wait != 0 || !ok {
 		t.Error(wait, ok)
 	}
@@ -186,19 +186,19 @@ func TestConnections(t *testing.T) {
 	q.Publish(limits(t, "ip=127.0.0.1: connection_creation_rate 1", "ip=: connection_creation_rate 2"))
 	for range 10 {
 		if wait := q.Connect(home, start); wait != 0 {
-			t.Error("within the quota:", wait)
+			t.Error("throttled within the quota:", wait)
 		}
 	}
 	for range 3 {
 		if wait := q.Connect(home, start); wait != time.Second {
-			t.Error("beyond it:", wait)
+			t.Error("wrong throttle time over the quota:", wait)
 		}
 	}
 	if wait := q.Connect(away, start); wait != 0 {
-		t.Error("another address:", wait)
+		t.Error("another address was throttled:", wait)
 	}
 	if wait := q.Connect(home, start.Add(12*time.Second)); wait != 0 {
-		t.Error("what was refused counts:", wait)
+		t.Error("rejected connections still count:", wait)
 	}
 	m := Meter{Window: DefaultWindow, Bound: 1}
 	for i := range 12 {
@@ -208,8 +208,8 @@ func TestConnections(t *testing.T) {
 	}
 }
 
-// Whoever keeps silent for the time that he is told stays near his quota.
-func TestSilencePays(t *testing.T) {
+// TestThrottledClientStaysNearQuota checks that a client that honors its throttle times stays close to its quota.
+func TestThrottledClientStaysNearQuota(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := Window{Samples: rapid.IntRange(2, 12).Draw(t, "samples"), Length: time.Duration(rapid.IntRange(100, 2000).Draw(t, "length")) * time.Millisecond}
 		bound := rapid.Float64Range(1, 1e6).Draw(t, "bound")
@@ -222,19 +222,17 @@ func TestSilencePays(t *testing.T) {
 			total += value
 			now += r.throttle(w, bound, now).Milliseconds()
 		}
-		// Over all the time the client had no more than twice its rate and what one
-		// window lets through: a window that slides by samples forgets a whole one at
-		// once.
+		// In total, the client may use at most twice its quota plus one window's allowance, because a sliding window drops a whole sample at a time.
 		if seconds := float64(now-began)/1000 + float64(w.Samples)*w.Length.Seconds(); total > 2*bound*seconds+3*bound {
-			t.Fatalf("%v in %v s at a bound of %v", total, seconds, bound)
+			t.Fatalf("used %v in %v s with a bound of %v", total, seconds, bound)
 		}
 		if len(r.samples) > w.Samples+1 {
-			t.Fatalf("%d samples", len(r.samples))
+			t.Fatalf("too many samples: %d", len(r.samples))
 		}
 	})
 }
 
-// A peer that invents client ids does not grow what is kept.
+// TestOwnersAreBounded checks that a peer cannot grow the tracked state by inventing client IDs.
 func TestOwnersAreBounded(t *testing.T) {
 	q := New(DefaultWindow)
 	q.Publish(limits(t, "client-id=: producer_byte_rate 100"))
@@ -242,13 +240,13 @@ func TestOwnersAreBounded(t *testing.T) {
 		q.Record(Produce, "u", fmt.Sprint(i), 1, start)
 	}
 	if len(q.owners) > maxOwners {
-		t.Errorf("%d rates are kept", len(q.owners))
+		t.Errorf("%d rates are tracked, more than the limit", len(q.owners))
 	}
 	for i := range 100 {
 		q.Record(Produce, "u", fmt.Sprint("later", i), 1, start.Add(time.Hour))
 	}
 	if len(q.owners) > maxOwners/2 {
-		t.Errorf("%d rates are kept though all but a few are idle", len(q.owners))
+		t.Errorf("%d rates are tracked although almost all are idle", len(q.owners))
 	}
 }
 

@@ -1,10 +1,8 @@
-// Package quota is Kafka's client quotas: how much each user, client id and
-// address may send, fetch, ask and connect, and how long it must be silent when
-// it did more. Limits come from the image of the metadata log, package listener
-// records what happens and mutes connections for the time that it is told.
+// Package quota implements Kafka's client quotas. It limits produce bytes, fetch bytes, request time, partition mutations and new connections per
+// user, client ID or IP address, and computes the throttle time when a limit is exceeded. The limits come from the metadata image. Package listener
+// records the usage and mutes connections for the returned time.
 //
-// The rates are those of Apache Kafka (ClientQuotaManager, Rate, TokenBucket,
-// ConnectionQuotas). Nothing here reads a clock.
+// Rates are computed as in Apache Kafka (ClientQuotaManager, Rate, TokenBucket, ConnectionQuotas). The package never reads a clock.
 package quota
 
 import (
@@ -14,44 +12,41 @@ import (
 	"kvorum/internal/clock"
 )
 
-// Quotas keeps the rates of all clients that have a quota. It is a value without a
-// lock: the active controller's loop owns one, listener.Quotas is one for many users.
+// Quotas tracks the usage of all clients that have a quota. It is not safe for concurrent use. The active controller's event loop owns one, and
+// listener.Quotas wraps one in a lock.
 type Quotas struct {
 	window Window
 	limits *Limits
 
-	steady clock.Steady // rates do not see that a wall clock is set
+	steady clock.Steady // shields the rates from wall clock jumps
 	owners map[owner]*usage
-	swept  int // entries that were left by the last sweep
+	swept  int // number of entries after the last sweep
 }
 
-// usage is what one owner has used.
+// usage is the recorded usage of one owner.
 type usage struct {
 	rate   rate
 	bucket bucket
 }
 
-// maxOwners bounds the rates that are kept: a peer may invent client ids where
-// there is a default quota for them. At 400 bytes each they take 6 MiB. Who is
-// idle for a whole window is forgotten first, which changes nothing; beyond that
-// any is, and starts again from nothing.
+// maxOwners limits the number of tracked rates, because a peer can invent client IDs if there is a default client ID quota. At 400 bytes each they
+// use 6 MiB. Owners that have been idle for a whole window are evicted first, which has no effect on throttling. After that, arbitrary owners are
+// evicted and their usage restarts from zero.
 const maxOwners = 16 << 10
 
-// New makes quotas without limits.
+// New returns a Quotas with no limits.
 func New(w Window) *Quotas {
 	if w.Samples < 1 || w.Length < time.Millisecond {
-		panic("quota: a window without samples or without length")
+		panic("quota: window needs at least one sample of at least 1ms")
 	}
 	return &Quotas{window: w, limits: &Limits{}, owners: map[owner]*usage{}}
 }
 
-// Publish puts other limits into force; what was used stays recorded.
+// Publish replaces the limits. Recorded usage is kept.
 func (q *Quotas) Publish(l *Limits) { q.limits = l }
 
-// Record adds value to what a client has used and returns how long it must be
-// silent, 0 where it is within its quota or has none. For RequestTime value is
-// in percent of a second, and the time is at most one sample's length, as
-// Apache's ClientRequestQuotaManager has it.
+// Record adds value to a client's usage and returns its throttle time, which is 0 if the client is within its quota or has none. For RequestTime,
+// value is in percent of a second and the throttle time is capped at one sample length, as in Apache Kafka's ClientRequestQuotaManager.
 func (q *Quotas) Record(kind Kind, user, client string, value float64, now time.Time) time.Duration {
 	bound, o, ok := q.limits.find(kind, user, client)
 	if !ok {
@@ -67,8 +62,7 @@ func (q *Quotas) Record(kind Kind, user, client string, value float64, now time.
 	return wait
 }
 
-// Undo takes back a value that was recorded: that of a Fetch response that is
-// not sent because it was too much (unrecordQuotaSensor).
+// Undo subtracts a recorded value, for a Fetch response that exceeded the quota and is therefore not sent (unrecordQuotaSensor).
 func (q *Quotas) Undo(kind Kind, user, client string, value float64, now time.Time) {
 	if _, o, ok := q.limits.find(kind, user, client); ok {
 		nowMs := q.steady.Ms(now)
@@ -76,19 +70,16 @@ func (q *Quotas) Undo(kind Kind, user, client string, value float64, now time.Ti
 	}
 }
 
-// Most is what a client may use within one window without being throttled; ok is
-// false where it has no quota. A Fetch is bounded by it, so that no response is
-// larger than what could ever be sent (getMaxValueInQuotaWindow).
-func (q *Quotas) Most(kind Kind, user, client string) (most float64, ok bool) {
+// Most returns how much a client may use in one window without being throttled. ok is false if the client has no quota. Fetch responses are capped at
+// this size, because a larger one could never be sent (getMaxValueInQuotaWindow).
+func (q *Quotas) Most(kind Kind, user, client string) (limit float64, ok bool) {
 	bound, _, ok := q.limits.find(kind, user, client)
 	return bound * float64(q.window.Samples-1) * q.window.Length.Seconds(), ok
 }
 
-// Mutate asks for partitions to be created or deleted (KIP-599). Where strict is
-// set (CreateTopics v6, DeleteTopics v5 and CreatePartitions v3, and later) a
-// client without tokens gets none and THROTTLING_QUOTA_EXCEEDED is its answer:
-// allowed is false. Otherwise they are spent, and wait is how long the client
-// must be silent.
+// Mutate charges the creation or deletion of partitions to the controller mutation quota (KIP-599). strict applies from CreateTopics v6, DeleteTopics
+// v5 and CreatePartitions v3. In strict mode, if the client has no tokens, allowed is false and the caller responds with THROTTLING_QUOTA_EXCEEDED.
+// Otherwise the tokens are spent. wait is the throttle time.
 func (q *Quotas) Mutate(user, client string, partitions int, strict bool, now time.Time) (wait time.Duration, allowed bool) {
 	bound, o, ok := q.limits.find(Mutations, user, client)
 	if !ok {
@@ -106,9 +97,8 @@ func (q *Quotas) Mutate(user, client string, partitions int, strict bool, now ti
 	return b.throttle(q.window, bound, nowMs), true
 }
 
-// Connect records a new connection from an address. It returns 0 where it may
-// stay, else how long it is held, at most the length of a sample, before it is
-// closed.
+// Connect records a new connection from ip. It returns 0 if the connection is within the quota. Otherwise it returns how long to hold the connection
+// before closing it, at most one sample length.
 func (q *Quotas) Connect(ip netip.Addr, now time.Time) time.Duration {
 	bound, ok := q.limits.findIP(ip)
 	if !ok {
@@ -119,12 +109,12 @@ func (q *Quotas) Connect(ip netip.Addr, now time.Time) time.Duration {
 	r.record(q.window, 1, nowMs)
 	wait := r.throttle(q.window, bound, nowMs)
 	if wait > 0 {
-		r.record(q.window, -1, nowMs) // what is refused does not count
+		r.record(q.window, -1, nowMs) // rejected connections do not count
 	}
 	return min(wait, q.window.Length)
 }
 
-// usage finds or makes the entry of an owner.
+// usage returns the entry for an owner, and creates it if necessary.
 func (q *Quotas) usage(o owner, nowMs int64) *usage {
 	if u, ok := q.owners[o]; ok {
 		return u
@@ -137,8 +127,8 @@ func (q *Quotas) usage(o owner, nowMs int64) *usage {
 	return u
 }
 
-// sweep forgets who is idle, and half of all if hardly anybody is: it looks at
-// every entry, so it must not be due again at once.
+// sweep evicts idle owners, and then arbitrary owners until at most half of maxOwners remain. It scans every entry, so it must free enough that the
+// next sweep is not due immediately.
 func (q *Quotas) sweep(nowMs int64) {
 	for o, u := range q.owners {
 		if u.idle(q.window, nowMs) {
@@ -154,34 +144,30 @@ func (q *Quotas) sweep(nowMs int64) {
 	q.swept = len(q.owners)
 }
 
-// idle reports whether forgetting the entry changes nothing.
+// idle reports whether the entry can be evicted without affecting throttling.
 func (u *usage) idle(w Window, nowMs int64) bool {
 	return u.rate.idle(w, nowMs) && nowMs-u.bucket.updatedMs >= w.spanMs() && u.bucket.tokens >= 0
 }
 
-// Meter is one rate with a bound of its own: the connections of a listener, or what
-// brokers replicate. The
-// zero value is not usable; it is not safe for concurrent use.
+// Meter is a single rate with its own bound, such as the connection rate of a listener or the replication rate of a broker. The zero value is not
+// usable. A Meter is not safe for concurrent use.
 type Meter struct {
 	Window Window
-	Bound  float64 // a second
+	Bound  float64 // per second
 	steady clock.Steady
 	rate   rate
 }
 
-// SimpleMeter is a Meter whose window begins with the first event, so that there is no
-// burst (ReplicationQuotaManager's SimpleRate).
+// SimpleMeter returns a Meter whose window starts at the first event, so it allows no initial burst (SimpleRate in ReplicationQuotaManager).
 func SimpleMeter(w Window) Meter { return Meter{Window: w, rate: rate{simple: true}} }
 
-// Record adds value and returns the time to wait until the rate is within the
-// bound again, at most the length of a sample (ConnectionQuotas).
+// Record adds value and returns the time until the rate is within the bound again, at most one sample length (ConnectionQuotas).
 func (m *Meter) Record(value float64, now time.Time) time.Duration {
 	m.rate.record(m.Window, value, m.steady.Ms(now))
 	return m.Wait(now)
 }
 
-// Wait is the time until the rate is within the bound, at most the length of a
-// sample.
+// Wait returns the time until the rate is within the bound, at most one sample length.
 func (m *Meter) Wait(now time.Time) time.Duration {
 	return min(m.rate.throttle(m.Window, m.Bound, m.steady.Ms(now)), m.Window.Length)
 }

@@ -5,27 +5,26 @@ import (
 	"time"
 )
 
-// Window says over what time a rate is measured: so many samples of one length.
+// Window is the period over which a rate is measured, as a number of samples of equal length.
 type Window struct {
 	Samples int           // quota.window.num, at least 1
 	Length  time.Duration // quota.window.size.seconds
 }
 
-// DefaultWindow is Kafka's: 11 samples of a second, of which one is under way.
+// DefaultWindow is Kafka's default of 11 one-second samples, including the current one.
 var DefaultWindow = Window{Samples: 11, Length: time.Second}
 
 func (w Window) lengthMs() int64 { return w.Length.Milliseconds() }
 
-// span is the time after which nothing of an event is left.
+// spanMs returns the time after which an event no longer affects the rate.
 func (w Window) spanMs() int64 { return int64(w.Samples) * w.lengthMs() }
 
-// rate is a sum over a window that slides by samples, as Rate and SampledStat of
-// Apache Kafka reckon it. The zero value has no events.
+// rate is a sum over a window that slides one sample at a time, computed like Rate and SampledStat in Apache Kafka. The zero value has no events.
 type rate struct {
-	// simple is a window that begins with the first event (SimpleRate): what is sent
-	// at full speed is above the bound after one sample, and not after all of them.
+	// simple makes the window start at the first event (SimpleRate). A client that sends at full speed then exceeds the bound after one sample instead
+	// of after the whole window.
 	simple  bool
-	samples []sample // at most Window.Samples+1: the oldest still overlaps
+	samples []sample // at most Window.Samples+1, because the oldest still overlaps the window
 	current int
 }
 
@@ -34,8 +33,7 @@ type sample struct {
 	sum             float64
 }
 
-// record adds value. Time may stand still between two calls, and is taken as
-// standing still where it goes back.
+// record adds value. Consecutive calls may have the same time, and a time that goes backward is treated as unchanged.
 func (r *rate) record(w Window, value float64, nowMs int64) {
 	if len(r.samples) == 0 {
 		r.samples = append(r.samples, sample{startMs: nowMs, lastMs: nowMs})
@@ -48,8 +46,7 @@ func (r *rate) record(w Window, value float64, nowMs int64) {
 	s.lastMs = max(nowMs, s.lastMs)
 }
 
-// advance begins another sample, in the place of the oldest where there are as
-// many as may be.
+// advance starts a new sample. If the ring is full, it replaces the oldest.
 func (r *rate) advance(w Window, nowMs int64) {
 	r.current = (r.current + 1) % (w.Samples + 1)
 	fresh := sample{startMs: nowMs, lastMs: nowMs}
@@ -60,9 +57,8 @@ func (r *rate) advance(w Window, nowMs int64) {
 	r.samples[r.current] = fresh
 }
 
-// measure is the rate per second, and the time in ms over which it is taken: at
-// least all samples but one, however few there are, so that the first events of
-// a client do not look like a flood; with simple, at least one.
+// measure returns the rate per second and the window in milliseconds over which it was measured. The window covers at least Samples-1 samples, even
+// if fewer exist, so that a client's first events do not look like a burst. If simple is set, it covers at least one sample.
 func (r *rate) measure(w Window, nowMs int64) (perSecond float64, windowMs int64) {
 	if len(r.samples) == 0 {
 		r.samples = append(r.samples, sample{startMs: nowMs, lastMs: nowMs})
@@ -79,15 +75,14 @@ func (r *rate) measure(w Window, nowMs int64) (perSecond float64, windowMs int64
 	windowMs = max(nowMs-oldest, 0)
 	if r.simple {
 		windowMs = max(windowMs, w.lengthMs())
-	} else if full, least := windowMs/w.lengthMs(), int64(w.Samples-1); full < least {
-		windowMs += (least - full) * w.lengthMs()
+	} else if full, minFull := windowMs/w.lengthMs(), int64(w.Samples-1); full < minFull {
+		windowMs += (minFull - full) * w.lengthMs()
 	}
 	windowMs = max(windowMs, 1)
 	return sum * 1000 / float64(windowMs), windowMs
 }
 
-// throttle is how long a client must be silent until its rate is within bound
-// again (QuotaUtils.throttleTime); 0 where it is.
+// throttle returns the time until the rate is within bound again, or 0 if it already is (QuotaUtils.throttleTime).
 func (r *rate) throttle(w Window, bound float64, nowMs int64) time.Duration {
 	perSecond, windowMs := r.measure(w, nowMs)
 	if perSecond <= bound {
@@ -96,7 +91,7 @@ func (r *rate) throttle(w Window, bound float64, nowMs int64) time.Duration {
 	return milliseconds((perSecond - bound) / bound * float64(windowMs))
 }
 
-// idle reports whether nothing of the events is left at nowMs.
+// idle reports whether all samples have expired at nowMs.
 func (r *rate) idle(w Window, nowMs int64) bool {
 	for i := range r.samples {
 		if nowMs-r.samples[i].lastMs < w.spanMs() {
@@ -106,23 +101,22 @@ func (r *rate) idle(w Window, nowMs int64) bool {
 	return true
 }
 
-// milliseconds rounds, and stays within what a response can say.
+// milliseconds rounds ms to a duration that fits in the throttle time field of a response.
 func milliseconds(ms float64) time.Duration {
-	if !(ms < math.MaxInt32) { // a bound of 0 makes it infinite
+	if !(ms < math.MaxInt32) { // infinite if the bound is 0
 		return math.MaxInt32 * time.Millisecond
 	}
 	return time.Duration(math.Floor(ms+0.5)) * time.Millisecond
 }
 
-// bucket are the tokens of a client that spends them now and then in large sums
-// (TokenBucket of Apache Kafka, KIP-599): it fills at bound tokens a second up to
-// what a whole window brings, and may fall below nothing. The zero value is full.
+// bucket is a token bucket for bursty usage (TokenBucket in Apache Kafka, KIP-599). It refills at bound tokens per second, up to the amount for a
+// whole window, and its balance can go negative. The zero value is full.
 type bucket struct {
 	tokens    float64
 	updatedMs int64
 }
 
-// refill brings the tokens up to nowMs.
+// refill adds the tokens accrued up to nowMs and returns the balance.
 func (b *bucket) refill(w Window, bound float64, nowMs int64) float64 {
 	burst := bound * float64(w.Samples) * w.Length.Seconds()
 	b.tokens = min(burst, b.tokens+bound*float64(max(nowMs-b.updatedMs, 0))/1000)
@@ -130,13 +124,13 @@ func (b *bucket) refill(w Window, bound float64, nowMs int64) float64 {
 	return b.tokens
 }
 
-// spend takes tokens, also more than there are.
+// spend subtracts tokens, even if the balance goes negative.
 func (b *bucket) spend(w Window, bound, tokens float64, nowMs int64) {
 	b.refill(w, bound, nowMs)
 	b.tokens = min(b.tokens-tokens, bound*float64(w.Samples)*w.Length.Seconds())
 }
 
-// throttle is the time until there are tokens again.
+// throttle returns the time until the balance is no longer negative.
 func (b *bucket) throttle(w Window, bound float64, nowMs int64) time.Duration {
 	if b.refill(w, bound, nowMs) >= 0 {
 		return 0

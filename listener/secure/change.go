@@ -12,8 +12,8 @@ import (
 	"kvorum/security/principal"
 )
 
-// Renew goes over to other stores, and reads those in use again. New connections see what has changed;
-// where the stores are of no use, the ones before stay.
+// Renew switches to the stores in next, or reloads the current ones. New connections use the result. If the stores are invalid, the previous ones
+// stay in use.
 func (s *Server) Renew(next *config.TLS) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -22,21 +22,20 @@ func (s *Server) Renew(next *config.TLS) error {
 		return err
 	}
 	if m.from != s.current.Load().from {
-		if err := m.ended(); err != nil {
+		if err := m.checkExpiry(); err != nil {
 			return err
 		}
-		s.take(m)
+		s.activate(m)
 	}
 	s.settings = next
 	return nil
 }
 
-// with is a server that only reads stores, those of other settings.
+// with returns a Server that is used only to load the stores of the given settings.
 func (s *Server) with(settings *config.TLS) *Server { return &Server{name: s.name, settings: settings} }
 
-// Check says why a listener cannot go over to other stores, nil if it can, by the rules of Apache's
-// SslFactory. nodes says that brokers reach each other there: then those that have the new stores must
-// get in where the ones before are in use, and the other way round.
+// Check validates a change of stores by the rules of SslFactory in Apache Kafka. If nodes is true, this is the inter-broker listener, and brokers
+// with the old and the new stores must accept each other's certificates.
 func (s *Server) Check(next *config.TLS, nodes bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -45,7 +44,7 @@ func (s *Server) Check(next *config.TLS, nodes bool) error {
 	}
 	m, err := s.with(next).open()
 	if err == nil {
-		err = m.ended()
+		err = m.checkExpiry()
 	}
 	if err != nil {
 		return config.RefusedStores("%s", err)
@@ -54,31 +53,31 @@ func (s *Server) Check(next *config.TLS, nodes bool) error {
 		return config.RefusedStores("Cannot add SSL truststore to an existing listener for which no truststore was configured.")
 	}
 	now := s.current.Load()
-	if err := keepsNames(now.config.Certificates, m.config.Certificates, next); err != nil || !nodes {
+	if err := checkNames(now.config.Certificates, m.config.Certificates, next); err != nil || !nodes {
 		return err
 	}
-	if err := now.admits(m); err != nil {
-		return config.RefusedStores("the other brokers would not let this one in, as they trust what was set before: %s", err)
+	if err := now.verifyPeer(m); err != nil {
+		return config.RefusedStores("the other brokers would reject the new certificate, because their truststore does not trust it: %s", err)
 	}
-	if err := m.admits(now); err != nil {
-		return config.RefusedStores("this broker would not let the others in, which show certificates as it has now: %s", err)
+	if err := m.verifyPeer(now); err != nil {
+		return config.RefusedStores("the new truststore would reject the other brokers, whose certificates are like this broker's current one: %s", err)
 	}
 	return nil
 }
 
-// keepsNames refuses certificates that have other names than those in use, where they may not.
-func keepsNames(now, next []tls.Certificate, may *config.TLS) error {
-	if len(now) != len(next) && !(may.OtherSubject && may.FewerNames) {
+// checkNames rejects new certificates that change the subject or drop alternative names, unless the settings allow it.
+func checkNames(now, next []tls.Certificate, settings *config.TLS) error {
+	if len(now) != len(next) && !(settings.OtherSubject && settings.FewerNames) {
 		return config.RefusedStores("Keystore entries do not match, existing store contains %d entries, new store contains %d entries", len(now), len(next))
 	}
 	for i := range min(len(now), len(next)) {
 		was, is := subject(now[i].Leaf), subject(next[i].Leaf)
-		if !may.OtherSubject && !strings.EqualFold(was, is) {
+		if !settings.OtherSubject && !strings.EqualFold(was, is) {
 			return config.RefusedStores("Keystore DistinguishedName does not match:  existing={DN=%s}, new={DN=%s}; "+
 				"ssl.allow.dn.changes=true in server.properties allows it", was, is)
 		}
 		had, has := names(now[i].Leaf), names(next[i].Leaf)
-		if !may.FewerNames && slices.ContainsFunc(had, func(name string) bool { return !slices.Contains(has, name) }) {
+		if !settings.FewerNames && slices.ContainsFunc(had, func(name string) bool { return !slices.Contains(has, name) }) {
 			return config.RefusedStores("Keystore SubjectAltNames do not match:  existing={SAN=%s}, new={SAN=%s}; "+
 				"ssl.allow.san.changes=true in server.properties allows it", had, has)
 		}
@@ -94,7 +93,7 @@ func subject(c *x509.Certificate) string {
 	return text
 }
 
-// names are the alternative names of a certificate.
+// names returns the subject alternative names of a certificate.
 func names(c *x509.Certificate) []string {
 	out := slices.Concat(c.DNSNames, c.EmailAddresses)
 	for _, ip := range c.IPAddresses {
@@ -106,26 +105,25 @@ func names(c *x509.Certificate) []string {
 	return out
 }
 
-// admits says why a node that shows the certificates of other stores would not get in where these are
-// in use.
-func (m *material) admits(other *material) error {
+// verifyPeer returns an error if a node that uses m would reject the certificates of other.
+func (m *material) verifyPeer(other *material) error {
 	uses := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	if m.config.ClientAuth == tls.RequireAndVerifyClientCert {
 		uses = append(uses, x509.ExtKeyUsageClientAuth)
 	}
 	for _, pair := range other.config.Certificates {
-		above := x509.NewCertPool()
+		intermediates := x509.NewCertPool()
 		for _, raw := range pair.Certificate[1:] {
-			if c, err := x509.ParseCertificate(raw); err == nil { // which stores has done before
-				above.AddCert(c)
+			if c, err := x509.ParseCertificate(raw); err == nil { // package stores has already parsed it successfully
+				intermediates.AddCert(c)
 			}
 		}
 		at := time.Now()
 		if at.After(pair.Leaf.NotAfter) {
-			at = pair.Leaf.NotAfter // it is over, and about to be replaced
+			at = pair.Leaf.NotAfter // it has expired and is about to be replaced
 		}
 		for _, use := range uses {
-			options := x509.VerifyOptions{Roots: m.config.ClientCAs, Intermediates: above, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{use}}
+			options := x509.VerifyOptions{Roots: m.config.ClientCAs, Intermediates: intermediates, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{use}}
 			if _, err := pair.Leaf.Verify(options); err != nil {
 				return err
 			}
@@ -134,8 +132,8 @@ func (m *material) admits(other *material) error {
 	return nil
 }
 
-// Listener is the name of the listener that they belong to.
+// Listener returns the name of the listener.
 func (l *Logins) Listener() string { return l.name }
 
-// SetPasswords gives PLAIN other users. Who is connected stays so.
+// SetPasswords replaces the users of the PLAIN mechanism. Open connections are not affected.
 func (l *Logins) SetPasswords(users map[string]string) { l.passwords.Store(&users) }

@@ -13,9 +13,8 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// TestStoresThatAreSet for a listener that is open: what fits comes into use, and what does not is
-// refused in the words of Apache's brokers.
-func TestStoresThatAreSet(t *testing.T) {
+// TestCheckStoreChange checks that valid dynamic store changes are accepted and invalid ones are rejected with Apache Kafka's messages.
+func TestCheckStoreChange(t *testing.T) {
 	authority, other := testcert.New(t, "authority"), testcert.New(t, "other")
 	f, dir := newFiles(t, authority, time.Hour), t.TempDir()
 	s, files := f.open(t), 0
@@ -37,41 +36,40 @@ func TestStoresThatAreSet(t *testing.T) {
 		nodes  bool
 		want   string
 	}{
-		{"nothing new", func(*config.TLS) {}, true, ""},
+		{"no change", func(*config.TLS) {}, true, ""},
 		{"the same names", func(n *config.TLS) { n.Keys.File = issued(authority, "Broker", time.Hour) }, true, ""},
 		{"another subject", func(n *config.TLS) { n.Keys.File = issued(authority, "another", time.Hour) }, false,
 			"Keystore DistinguishedName does not match:  existing={DN=CN=broker}, new={DN=CN=another}"},
-		{"one that may be another", func(n *config.TLS) { n.Keys.File, n.OtherSubject = issued(authority, "another", time.Hour), true }, true, ""},
+		{"another subject, allowed", func(n *config.TLS) { n.Keys.File, n.OtherSubject = issued(authority, "another", time.Hour), true }, true, ""},
 		{"fewer names", func(n *config.TLS) { n.Keys.File = nameless }, false,
 			"Keystore SubjectAltNames do not match:  existing={SAN=[localhost 127.0.0.1]}, new={SAN=[]}"},
-		{"names that may be fewer", func(n *config.TLS) { n.Keys.File, n.FewerNames = nameless, true }, false, ""},
-		{"no file", func(n *config.TLS) { n.Keys.File += ".gone" }, false, "ssl.keystore.location: stat "},
-		{"one that has ended", func(n *config.TLS) { n.Keys.File = issued(authority, "broker", -time.Hour) }, false, "the new certificate has ended on"},
-		{"an authority that clients know", func(n *config.TLS) { n.Keys.File = issued(other, "broker", time.Hour) }, false, ""},
-		{"an authority that brokers do not know", func(n *config.TLS) { n.Keys.File = issued(other, "broker", time.Hour) }, true,
-			"the other brokers would not let this one in"},
-		{"brokers that are trusted no more", func(n *config.TLS) { n.Trusted.File = file(other.PEM()) }, true, "this broker would not let the others in"},
-		{"both authorities", func(n *config.TLS) { n.Trusted.File = file(append(authority.PEM(), other.PEM()...)) }, true, ""},
+		{"fewer names, allowed", func(n *config.TLS) { n.Keys.File, n.FewerNames = nameless, true }, false, ""},
+		{"missing file", func(n *config.TLS) { n.Keys.File += ".gone" }, false, "ssl.keystore.location: stat "},
+		{"expired certificate", func(n *config.TLS) { n.Keys.File = issued(authority, "broker", -time.Hour) }, false, "the new certificate expired on"},
+		{"another CA on a client listener", func(n *config.TLS) { n.Keys.File = issued(other, "broker", time.Hour) }, false, ""},
+		{"another CA on the inter-broker listener", func(n *config.TLS) { n.Keys.File = issued(other, "broker", time.Hour) }, true,
+			"the other brokers would reject the new certificate"},
+		{"truststore without the brokers' CA", func(n *config.TLS) { n.Trusted.File = file(other.PEM()) }, true, "the new truststore would reject the other brokers"},
+		{"truststore with both CAs", func(n *config.TLS) { n.Trusted.File = file(append(authority.PEM(), other.PEM()...)) }, true, ""},
 	} {
 		next := *f.listener.TLS
 		c.change(&next)
 		err := s.Check(&next, c.nodes)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) || !strings.HasPrefix(err.Error(), refused)) {
-			t.Errorf("%s: %v, want %q", c.what, err, c.want)
+			t.Errorf("%s: got %v, want %q", c.what, err, c.want)
 		}
 	}
 	if s.Config() != first {
-		t.Error("what was only asked about is in use")
+		t.Error("Check changed the active configuration")
 	}
 	f.listener.TLS.Trusted = config.Store{}
 	if err := f.open(t).Check(&config.TLS{Keys: f.listener.TLS.Keys, Trusted: config.Store{File: f.trust}}, false); err == nil ||
 		!strings.Contains(err.Error(), "Cannot add SSL truststore to an existing listener") {
-		t.Errorf("a trust store where there was none: %v", err)
+		t.Errorf("adding a truststore: got %v", err)
 	}
 }
 
-// TestRenew: new stores are in use at once, and those in use are read again at once; what is of no use
-// changes nothing.
+// TestRenew checks that Renew immediately activates new stores or reloads the current ones, and that invalid stores change nothing.
 func TestRenew(t *testing.T) {
 	authority := testcert.New(t, "authority")
 	f := newFiles(t, authority, time.Hour)
@@ -83,36 +81,36 @@ func TestRenew(t *testing.T) {
 
 	write(t, f.keys, issue("the same file", time.Hour))
 	if err := s.Renew(f.listener.TLS); err != nil || shown() != "the same file" {
-		t.Errorf("%s is shown, %v", shown(), err)
+		t.Errorf("serving certificate %s, %v", shown(), err)
 	}
 	next := *f.listener.TLS
 	next.Keys.File = f.keys + ".next"
 	write(t, next.Keys.File, issue("another file", time.Hour))
 	if err := s.Renew(&next); err != nil || shown() != "another file" {
-		t.Errorf("%s is shown, %v", shown(), err)
+		t.Errorf("serving certificate %s, %v", shown(), err)
 	}
-	write(t, f.keys, issue("one that has ended", -time.Hour))
+	write(t, f.keys, issue("expired", -time.Hour))
 	if err := s.Renew(f.listener.TLS); err == nil || shown() != "another file" {
-		t.Errorf("%s is shown, %v", shown(), err)
+		t.Errorf("serving certificate %s, %v", shown(), err)
 	}
 	write(t, next.Keys.File, issue("that file again", time.Hour))
-	if s.look([32]byte{}); shown() != "that file again" {
-		t.Errorf("%s is shown: the file in use is not looked at", shown())
+	if s.poll([32]byte{}); shown() != "that file again" {
+		t.Errorf("serving certificate %s; the current file was not polled", shown())
 	}
 	inline := next
 	pem := string(issue("the settings", time.Hour))
 	inline.Keys = config.Store{Key: pem, PEM: pem}
 	if err := s.Renew(&inline); err != nil || shown() != "the settings" || s.Config().ClientAuth != tls.RequireAndVerifyClientCert {
-		t.Errorf("%s is shown, %v", shown(), err)
+		t.Errorf("serving certificate %s, %v", shown(), err)
 	}
 }
 
-// TestPasswordsChange: who logs in from now on goes by them.
+// TestPasswordsChange checks that new authentications use the changed passwords.
 func TestPasswordsChange(t *testing.T) {
 	all := logins(t, nil, nil)
 	all.SetPasswords(map[string]string{"ops": "changed"})
 	for password, right := range map[string]bool{"secret": false, "changed": true} {
-		if _, in, err := enter(all.New(), user("ops", password)); (err == nil && in != nil) != right {
+		if _, in, err := authenticate(all.New(), user("ops", password)); (err == nil && in != nil) != right {
 			t.Errorf("%s: %+v, %v", password, in, err)
 		}
 	}

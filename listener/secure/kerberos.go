@@ -17,14 +17,14 @@ import (
 	"kvorum/security/principal"
 )
 
-// service is what a listener is to clients of Kerberos: who has a ticket for it gets in.
+// service is the Kerberos service of a listener. It accepts clients that have a ticket for it.
 type service struct {
 	name   kerberos.Name
 	keytab string
 	rules  principal.LocalRules
 }
 
-// openService makes sure that the service has keys, and that its rules can be read.
+// openService checks that the keytab has keys for the service and parses the mapping rules.
 func openService(k *config.Kerberos) (*service, error) {
 	realms, err := client.Realms()
 	if err != nil {
@@ -43,56 +43,55 @@ func openService(k *config.Kerberos) (*service, error) {
 	return s, nil
 }
 
-// warnOfHost says that clients look for another service than this one: for that of the host which is
-// advertised. An address and a short name may stand for the whole one.
-func (s *service) warnOfHost(advertised string, log *slog.Logger) {
-	own, there := "", strings.ToLower(advertised)
+// warnOnHostMismatch logs a warning if the service principal does not match the advertised host, from which clients derive the service that they
+// request. An IP address or a short name may resolve to the full name and causes no warning.
+func (s *service) warnOnHostMismatch(advertised string, log *slog.Logger) {
+	own, host := "", strings.ToLower(advertised)
 	if len(s.name.Parts) > 1 {
 		own = strings.ToLower(s.name.Parts[1])
 	}
-	if there == "" || net.ParseIP(there) != nil || own == there || strings.HasPrefix(own, there+".") || strings.HasPrefix(there, own+".") {
+	if host == "" || net.ParseIP(host) != nil || own == host || strings.HasPrefix(own, host+".") || strings.HasPrefix(host, own+".") {
 		return
 	}
-	log.Warn("clients ask Kerberos for the service of the host in advertised.listeners, which this listener is not by its principal",
+	log.Warn("host in the Kerberos service principal does not match advertised.listeners; clients request tickets for the advertised host",
 		"host", advertised, "principal", s.name.String())
 }
 
-// accept takes the first message of a client. The keys are read for each: the file is small, and
-// new ones are in use at once.
-func (s *service) accept(said []byte) (answer []byte, c *kerberos.Context, err error) {
+// accept handles a client's first token. It reads the keytab every time, because the file is small and new keys then take effect immediately.
+func (s *service) accept(message []byte) (answer []byte, c *kerberos.Context, err error) {
 	keys, err := client.KeysOf(s.keytab, s.name)
 	if err != nil {
 		return nil, nil, err
 	}
 	now := time.Now()
-	a := kerberos.Acceptor{Keys: keys, Random: rand.Reader, First: func(proof []byte) bool { return heard.first(proof, now) }}
-	return a.Accept(said, now)
+	a := kerberos.Acceptor{Keys: keys, Random: rand.Reader, First: func(proof []byte) bool { return replays.first(proof, now) }}
+	return a.Accept(message, now)
 }
 
-// user is what a client is called.
+// user maps a Kerberos principal to a user name.
 func (s *service) user(of kerberos.Name) (string, error) { return s.rules.Name(of.Parts, of.Realm) }
 
-// proofs are those with which clients have logged in lately, so that nobody who has read one on
-// the way can say it again. The first of the two maps fills, the other is what it was before.
-type proofs struct {
+// replayCache holds recent authenticators, so that an eavesdropper cannot replay them. New entries go into the first map, and the second is the
+// previous generation.
+type replayCache struct {
 	mu    sync.Mutex
 	lists [2]map[[sha256.Size]byte]struct{}
-	since time.Time // when the first one was begun
+	since time.Time // when the first map was created
 }
 
-// heard is for all listeners of this process: their services may have the same keys.
-var heard proofs
+// replays is shared by all listeners of the process, because their services may have the same keys.
+var replays replayCache
 
-// maxProofs bounds each map, to some 20 MB. Beyond some 400 logins a second the oldest proofs are
-// forgotten before they are of no use.
-const maxProofs = 250_000
+// maxReplayEntries limits each map to about 20 MB. Above about 400 authentications per second, the oldest authenticators are evicted while they are
+// still valid.
+const maxReplayEntries = 250_000
 
-// first reports whether a proof has not been heard while it was good, and remembers it.
-func (p *proofs) first(proof []byte, now time.Time) bool {
+// first records an authenticator and reports whether it is new within its validity period.
+func (p *replayCache) first(proof []byte, now time.Time) bool {
 	sum := sha256.Sum256(proof)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.lists[0] == nil || len(p.lists[0]) >= maxProofs || now.Sub(p.since) > 2*kerberos.Skew {
+	if p.lists[0] == nil || len(p.lists[0]) >= maxReplayEntries || now.Sub(p.since) > 2*kerberos.Skew {
 		p.lists[0], p.lists[1], p.since = map[[sha256.Size]byte]struct{}{}, p.lists[0], now
 	}
 	for _, list := range p.lists {

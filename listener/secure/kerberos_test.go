@@ -17,18 +17,18 @@ import (
 	client "kvorum/security/login"
 )
 
-// to is a client who logs in to a host.
-type to struct {
+// fixedHost is a SASL mechanism that always authenticates to the same host.
+type fixedHost struct {
 	franz.Mechanism
 	host string
 }
 
 // Authenticate implements sasl.Mechanism.
-func (c to) Authenticate(ctx context.Context, _ string) (franz.Session, []byte, error) {
+func (c fixedHost) Authenticate(ctx context.Context, _ string) (franz.Session, []byte, error) {
 	return c.Mechanism.Authenticate(ctx, c.host)
 }
 
-// withTickets is a client of Kerberos.
+// withTickets returns a Kerberos client for principal.
 func withTickets(t *testing.T, kdc *testkdc.KDC, principal string) franz.Mechanism {
 	t.Helper()
 	options := map[string]string{"keyTab": kdc.Keytab(principal), "principal": principal}
@@ -36,12 +36,12 @@ func withTickets(t *testing.T, kdc *testkdc.KDC, principal string) franz.Mechani
 	if err != nil {
 		t.Fatal(err)
 	}
-	return to{m, "broker1"}
+	return fixedHost{m, "broker1"}
 }
 
-// TestKerberosLogsIn: clients are called by the rules, a new key is in use at once, and who does
-// not get in hears nothing of the reason.
-func TestKerberosLogsIn(t *testing.T) {
+// TestKerberosAuthentication checks that principals are mapped by the rules, that a new key takes effect immediately, and that a rejected client is
+// not told the reason.
+func TestKerberosAuthentication(t *testing.T) {
 	kdc := testkdc.New(t, time.Hour)
 	t.Setenv("KAFKA_OPTS", "")
 	t.Setenv("KRB5_CONFIG", kdc.Config)
@@ -58,12 +58,12 @@ func TestKerberosLogsIn(t *testing.T) {
 		{orders, "orders", ""}, {orders, "orders", ""}, {withTickets(t, kdc, "kafka/broker2"), "kafka-broker2", ""},
 		{withTickets(t, kdc, "admin"), "", "no rule of sasl.kerberos.principal.to.local.rules is for the principal admin@TEST.REALM"},
 	} {
-		answer, in, err := enter(all.New(), c.as)
+		answer, in, err := authenticate(all.New(), c.as)
 		if c.want == "" && (err != nil || in.Principal.Name != c.user || !in.Ends.IsZero()) {
-			t.Errorf("%s gets in as %+v, %v", c.user, in, err)
+			t.Errorf("%s authenticated as %+v, %v", c.user, in, err)
 		}
 		if c.want != "" {
-			shut(t, answer.ErrorMessage, err, c.want)
+			checkRejected(t, answer.ErrorMessage, err, c.want)
 		}
 	}
 	next, err := os.ReadFile(kdc.Keytab("kafka/broker1"))
@@ -71,29 +71,29 @@ func TestKerberosLogsIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	late := withTickets(t, kdc, "orders")
-	answer, _, err := enter(all.New(), late)
+	answer, _, err := authenticate(all.New(), late)
 	if answer == nil {
 		t.Fatal(err)
 	}
-	shut(t, answer.ErrorMessage, err, `the client's ticket is for "kafka/broker1@TEST.REALM"`)
+	checkRejected(t, answer.ErrorMessage, err, `the client's ticket is for "kafka/broker1@TEST.REALM"`)
 	if err := os.WriteFile(keytab, next, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, in, err := enter(all.New(), late); err != nil || in.Principal.Name != "orders" {
+	if _, in, err := authenticate(all.New(), late); err != nil || in.Principal.Name != "orders" {
 		t.Errorf("with the new key: %+v, %v", in, err)
 	}
 }
 
-// shut checks what the log and the client hear of a login that failed.
-func shut(t *testing.T, told *string, err error, want string) {
+// checkRejected checks the logged error and the client's error message for a failed authentication.
+func checkRejected(t *testing.T, clientMessage *string, err error, want string) {
 	t.Helper()
 	const all = "Authentication failed during authentication due to invalid credentials with SASL mechanism GSSAPI"
-	if err == nil || !strings.Contains(err.Error(), want) || told == nil || *told != all {
-		t.Errorf("the log has %v, want %q in it; the client hears %v", err, want, told)
+	if err == nil || !strings.Contains(err.Error(), want) || clientMessage == nil || *clientMessage != all {
+		t.Errorf("logged error is %v, want it to contain %q; client received %v", err, want, clientMessage)
 	}
 }
 
-// TestServicesWithoutKeys do not start.
+// TestServicesWithoutKeys checks that an invalid Kerberos configuration fails at startup.
 func TestServicesWithoutKeys(t *testing.T) {
 	kdc := testkdc.New(t, time.Hour)
 	t.Setenv("KAFKA_OPTS", "")
@@ -101,19 +101,18 @@ func TestServicesWithoutKeys(t *testing.T) {
 	keytab := kdc.Keytab("kafka/broker1")
 	for want, k := range map[string]config.Kerberos{
 		"it has no key of AES for kafka/broker2@TEST.REALM; there are kafka/broker1@TEST.REALM": {Principal: "kafka/broker2", KeyTab: keytab},
-		"sasl.kerberos.principal.to.local.rules: \"X\": it is neither DEFAULT nor":              {Principal: "kafka/broker1", KeyTab: keytab, Rules: []string{"X"}},
+		"sasl.kerberos.principal.to.local.rules: \"X\": invalid rule: expected DEFAULT or":      {Principal: "kafka/broker1", KeyTab: keytab, Rules: []string{"X"}},
 		"read the keys of kafka/broker1@TEST.REALM: open /gone":                                 {Principal: "kafka/broker1", KeyTab: "/gone"},
-		`"kafka/" is no principal of Kerberos`:                                                  {Principal: "kafka/", KeyTab: keytab},
+		`invalid Kerberos principal "kafka/"`:                                                   {Principal: "kafka/", KeyTab: keytab},
 	} {
 		if _, err := openService(&k); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("the error is %v, want %q in it", err, want)
+			t.Errorf("got error %v, want it to contain %q", err, want)
 		}
 	}
 }
 
-// TestServicesOfOtherHosts: who has the principal of another host than the one that clients are sent to
-// is warned.
-func TestServicesOfOtherHosts(t *testing.T) {
+// TestServiceHostMismatchWarns checks the warning for a service principal whose host differs from the advertised host.
+func TestServiceHostMismatchWarns(t *testing.T) {
 	for _, c := range []struct {
 		principal, advertised string
 		warns                 bool
@@ -127,16 +126,16 @@ func TestServicesOfOtherHosts(t *testing.T) {
 			t.Fatal(err)
 		}
 		var log strings.Builder
-		(&service{name: name}).warnOfHost(c.advertised, slog.New(slog.NewTextHandler(&log, nil)))
+		(&service{name: name}).warnOnHostMismatch(c.advertised, slog.New(slog.NewTextHandler(&log, nil)))
 		if strings.Contains(log.String(), "principal="+c.principal+"@REALM") != c.warns {
-			t.Errorf("%+v: the log has %q", c, log.String())
+			t.Errorf("%+v: unexpected log output %q", c, log.String())
 		}
 	}
 }
 
-// TestProofsAreHeardOnce for as long as they are good.
-func TestProofsAreHeardOnce(t *testing.T) {
-	var p proofs
+// TestReplayCache checks that an authenticator is accepted only once while it is valid.
+func TestReplayCache(t *testing.T) {
+	var p replayCache
 	now := time.Now()
 	for _, c := range []struct {
 		after time.Duration
@@ -147,7 +146,7 @@ func TestProofsAreHeardOnce(t *testing.T) {
 		{3 * kerberos.Skew, "c", false}, {5 * kerberos.Skew, "d", true}, {5 * kerberos.Skew, "b", true},
 	} {
 		if got := p.first([]byte(c.proof), now.Add(c.after)); got != c.first {
-			t.Errorf("%s after %v: for the first time %t, want %t", c.proof, c.after, got, c.first)
+			t.Errorf("%s after %v: first = %t, want %t", c.proof, c.after, got, c.first)
 		}
 	}
 }

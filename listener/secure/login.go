@@ -22,43 +22,42 @@ import (
 	"kvorum/security/sasl"
 )
 
-// Known is what a node knows of those who log in.
+// Known gives access to the node's credential data.
 type Known struct {
-	// Image is the newest one, which has the users and the delegation tokens.
+	// Image returns the latest metadata image, which holds the SCRAM users and delegation tokens.
 	Image func() *image.Image
-	// Cluster is the cluster's id, which strangers do not know.
+	// Cluster is the cluster ID, which unauthenticated clients do not know.
 	Cluster string
-	// Old reports whether Image is too old to let a user in; nil: it never is.
+	// Old reports whether Image is too stale to authenticate user. If Old is nil, the image is never stale.
 	Old func(user string) bool
 }
 
-// errOld is of a login by an image that is too old. The client gets no answer: many take one for the
-// end, while without it they try again, and other brokers.
-var errOld = stderrors.New("the users and tokens that this broker knows are too old, as it hears from no controller " +
+// errStaleMetadata means that the metadata image is too stale to authenticate a user. The client gets no response. Many clients treat an error
+// response as fatal, whereas after a disconnect they retry, also on other brokers.
+var errStaleMetadata = stderrors.New("the users and tokens that this broker knows are too old, as it hears from no controller " +
 	"(kvorum.serve.without.quorum.logins.max.ms)")
 
-// Logins are how clients of one listener log in. Make them with OpenLogins; they are safe for
-// concurrent use.
+// Logins holds the SASL mechanisms of one listener. Create it with OpenLogins. It is safe for concurrent use.
 type Logins struct {
-	name      string // of the listener
+	name      string // listener name
 	settings  *config.SASL
-	passwords atomic.Pointer[map[string]string] // of PLAIN's users
+	passwords atomic.Pointer[map[string]string] // PLAIN users
 	known     Known
 	tokens    tokens
-	provider  *provider // of OAuth; nil without
-	service   *service  // of Kerberos; nil without
+	provider  *provider // nil without OAuth
+	service   *service  // nil without Kerberos
 }
 
-// OpenLogins makes the logins of a listener with SASL.
+// OpenLogins returns the Logins for a SASL listener.
 func OpenLogins(l *config.Listener, known Known, log *slog.Logger) (*Logins, error) {
 	logins := &Logins{name: l.Name, settings: l.SASL, known: known}
 	logins.SetPasswords(l.SASL.Passwords)
 	var err error
 	if l.SASL.Kerberos != nil {
 		if logins.service, err = openService(l.SASL.Kerberos); err != nil {
-			return nil, fmt.Errorf("listener %s: logins by GSSAPI (Kerberos): %w", l.Name, err)
+			return nil, fmt.Errorf("listener %s: configure GSSAPI (Kerberos): %w", l.Name, err)
 		}
-		logins.service.warnOfHost(l.Advertised.Host, log.With("listener", l.Name))
+		logins.service.warnOnHostMismatch(l.Advertised.Host, log.With("listener", l.Name))
 	}
 	if l.SASL.OAuth == nil {
 		return logins, nil
@@ -69,42 +68,42 @@ func OpenLogins(l *config.Listener, known Known, log *slog.Logger) (*Logins, err
 	return logins, nil
 }
 
-// Watch keeps what logins are checked with up to date until ctx ends.
+// Watch refreshes the OAuth provider's signing keys until ctx is done.
 func (l *Logins) Watch(ctx context.Context) {
 	if l.provider != nil {
 		l.provider.watch(ctx)
 	}
 }
 
-// New makes the Authenticator of a connection.
-func (l *Logins) New() listener.Authenticator { return &login{Logins: l} }
+// New returns the Authenticator for a new connection.
+func (l *Logins) New() listener.Authenticator { return &authenticator{Logins: l} }
 
-// login is that of one connection: first the client names a mechanism, then both sides talk
-// by it (SaslServerAuthenticator).
-type login struct {
+// authenticator holds the SASL state of one connection (SaslServerAuthenticator). The client first selects a mechanism, and both sides then exchange
+// its tokens.
+type authenticator struct {
 	*Logins
-	mechanism string              // of the first login; a new one is by the same
-	exchange  sasl.Exchange       // nil where no login is under way
-	who       *protocol.Principal // nil before the first login
+	mechanism string              // from the first authentication; re-authentication must use the same
+	exchange  sasl.Exchange       // nil unless an authentication is in progress
+	identity  *protocol.Principal // nil until the first authentication succeeds
 }
 
 // Step implements listener.Authenticator.
-func (l *login) Step(ctx context.Context, r *listener.Request) (listener.Response, *listener.Login, error) {
+func (l *authenticator) Step(ctx context.Context, r *listener.Request) (listener.Response, *listener.Login, error) {
 	if req, ok := r.Body.(*kmsg.SASLHandshakeRequest); ok {
-		resp, err := l.shake(req)
+		resp, err := l.handshake(req)
 		if err != nil {
 			r.Delay(ctx, l.settings.FailureDelay)
 		}
 		return listener.Reply(resp), nil, err
 	}
-	req, resp := r.Body.(*kmsg.SASLAuthenticateRequest), &kmsg.SASLAuthenticateResponse{ErrorMessage: new(string)} // as Apache, never null
+	req, resp := r.Body.(*kmsg.SASLAuthenticateRequest), &kmsg.SASLAuthenticateResponse{ErrorMessage: new(string)} // never null, as in Apache Kafka
 	if l.exchange == nil {
 		resp.ErrorCode = int16(errors.IllegalSASLState)
 		return listener.Reply(resp), nil, stderrors.New("SaslAuthenticate before SaslHandshake")
 	}
-	answer, who, err := l.exchange.Next(req.SASLAuthBytes)
-	if err == nil && who != nil {
-		err = l.same(who)
+	answer, identity, err := l.exchange.Next(req.SASLAuthBytes)
+	if err == nil && identity != nil {
+		err = l.checkSamePrincipal(identity)
 	}
 	if last := (*sasl.LastWord)(nil); stderrors.As(err, &last) {
 		resp.SASLAuthBytes = answer
@@ -112,63 +111,64 @@ func (l *login) Step(ctx context.Context, r *listener.Request) (listener.Respons
 	}
 	if err != nil {
 		r.Delay(ctx, l.settings.FailureDelay)
-		return l.refuse(resp, err), nil, fmt.Errorf("login by %s: %w", l.mechanism, err)
+		return l.failureResponse(resp, err), nil, fmt.Errorf("login by %s: %w", l.mechanism, err)
 	}
 	resp.SASLAuthBytes = append([]byte{}, answer...) // never null
-	if who == nil {
+	if identity == nil {
 		return listener.Reply(resp), nil, nil
 	}
-	in, life := l.enter(who, time.Now())
+	in, life := l.startSession(identity, time.Now())
 	resp.SessionLifetimeMillis = life.Milliseconds()
 	return listener.Reply(resp), in, nil
 }
 
-// refuse is the answer to a login that has failed, if it has one.
-func (l *login) refuse(resp *kmsg.SASLAuthenticateResponse, err error) listener.Response {
-	if stderrors.Is(err, errOld) {
+// failureResponse returns the response to a failed authentication. It is empty for errStaleMetadata.
+func (l *authenticator) failureResponse(resp *kmsg.SASLAuthenticateResponse, err error) listener.Response {
+	if stderrors.Is(err, errStaleMetadata) {
 		return listener.Response{}
 	}
-	text := l.failure(err)
+	text := l.failureMessage(err)
 	resp.ErrorCode, resp.ErrorMessage = int16(errors.SASLAuthenticationFailed), &text
 	return listener.Reply(resp)
 }
 
-// failure is what a client is told: who guesses, no more than by Apache.
-func (l *login) failure(err error) string {
+// failureMessage returns the error message for the client. It reveals no more to a password guesser than Apache Kafka does.
+func (l *authenticator) failureMessage(err error) string {
 	if refusal := (*sasl.Refusal)(nil); stderrors.As(err, &refusal) {
 		return refusal.Error()
 	}
 	during := "authentication"
-	if l.who != nil {
+	if l.identity != nil {
 		during = "re-authentication"
 	}
 	return "Authentication failed during " + during + " due to invalid credentials with SASL mechanism " + l.mechanism
 }
 
-// same refuses a client that logs in again as somebody else.
-func (l *login) same(who *sasl.Identity) error {
-	if l.who != nil && l.who.Name != who.User {
-		return sasl.Refuse("Cannot change principals during re-authentication from User.%s: User.%s", l.who.Name, who.User)
+// checkSamePrincipal rejects re-authentication as a different user.
+func (l *authenticator) checkSamePrincipal(identity *sasl.Identity) error {
+	if l.identity != nil && l.identity.Name != identity.User {
+		return sasl.Refuse("Cannot change principals during re-authentication from User.%s: User.%s", l.identity.Name, identity.User)
 	}
 	return nil
 }
 
-// enter lets a client in, for as long as both sessions and its credential last; 0 is for ever.
-func (l *login) enter(who *sasl.Identity, now time.Time) (in *listener.Login, life time.Duration) {
+// startSession starts a session that lasts for the configured lifetime or until the credential expires, whichever is shorter. A lifetime of 0 means
+// that the session never expires.
+func (l *authenticator) startSession(identity *sasl.Identity, now time.Time) (in *listener.Login, life time.Duration) {
 	life = l.settings.Sessions[l.mechanism]
-	if left := who.Ends.Sub(now); !who.Ends.IsZero() && (life == 0 || left < life) {
+	if left := identity.Ends.Sub(now); !identity.Ends.IsZero() && (life == 0 || left < life) {
 		life = left
 	}
-	in = &listener.Login{Principal: protocol.Principal{Type: "User", Name: who.User, TokenAuthenticated: who.Token}}
+	in = &listener.Login{Principal: protocol.Principal{Type: "User", Name: identity.User, TokenAuthenticated: identity.Token}}
 	if life > 0 {
 		in.Ends = now.Add(life)
 	}
-	l.who, l.exchange = &in.Principal, nil
+	l.identity, l.exchange = &in.Principal, nil
 	return in, life
 }
 
-// shake takes the mechanism that the client wants.
-func (l *login) shake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHandshakeResponse, error) {
+// handshake handles the client's choice of mechanism.
+func (l *authenticator) handshake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHandshakeResponse, error) {
 	resp := &kmsg.SASLHandshakeResponse{SupportedMechanisms: l.settings.Mechanisms}
 	switch {
 	case l.exchange != nil:
@@ -177,7 +177,7 @@ func (l *login) shake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHandshakeRespon
 	case !slices.Contains(l.settings.Mechanisms, req.Mechanism):
 		resp.ErrorCode = int16(errors.UnsupportedSASLMechanism)
 		return resp, fmt.Errorf("the client wants to log in by %q, which is not among sasl.enabled.mechanisms", req.Mechanism)
-	case l.who != nil && req.Mechanism != l.mechanism:
+	case l.identity != nil && req.Mechanism != l.mechanism:
 		l.exchange = sasl.Refuse("SASL mechanism '%s' requested by client is not supported for re-authentication of mechanism '%s'",
 			req.Mechanism, l.mechanism)
 	default:
@@ -186,7 +186,7 @@ func (l *login) shake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHandshakeRespon
 	return resp, nil
 }
 
-// begin begins a login by a mechanism that config has checked.
+// begin starts an exchange for a mechanism that package config has validated.
 func (l *Logins) begin(mechanism string) sasl.Exchange {
 	kind, hash := image.ScramSHA256, sha256.New
 	switch mechanism {
@@ -204,7 +204,7 @@ func (l *Logins) begin(mechanism string) sasl.Exchange {
 	}}
 }
 
-// find is the credential of a user or a token, nil where there is none.
+// find returns the SCRAM credential of a user or delegation token, or nil if there is none.
 func (l *Logins) find(name string, token bool, kind image.ScramMechanism) (c *sasl.Credential, err error) {
 	user := name
 	if token {
@@ -216,7 +216,7 @@ func (l *Logins) find(name string, token bool, kind image.ScramMechanism) (c *sa
 		user = c.Of.User
 	}
 	if l.known.Old != nil && l.known.Old(user) {
-		return nil, errOld
+		return nil, errStaleMetadata
 	}
 	return c, err
 }

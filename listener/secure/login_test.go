@@ -23,7 +23,7 @@ import (
 	"kvorum/security"
 )
 
-// step gives a request to an authenticator.
+// step passes a request to an authenticator.
 func step(a listener.Authenticator, version int16, body kmsg.Request) (kmsg.Response, *listener.Login, error) {
 	body.SetVersion(version)
 	resp, in, err := a.Step(context.Background(), &listener.Request{Request: &protocol.Request{Body: body}})
@@ -36,13 +36,13 @@ func handshake(mechanism string) *kmsg.SASLHandshakeRequest {
 	return r
 }
 
-func token(said []byte) *kmsg.SASLAuthenticateRequest {
+func token(message []byte) *kmsg.SASLAuthenticateRequest {
 	r := kmsg.NewPtrSASLAuthenticateRequest()
-	r.SASLAuthBytes = said
+	r.SASLAuthBytes = message
 	return r
 }
 
-// logins are those of a listener with a user of PLAIN.
+// logins returns the Logins of a listener with PLAIN users and the given metadata records.
 func logins(t *testing.T, records []record.Message, change func(*config.SASL)) *Logins {
 	t.Helper()
 	im, err := image.Fold(image.Empty(), 0, 1, 1, records)
@@ -61,19 +61,19 @@ func logins(t *testing.T, records []record.Message, change func(*config.SASL)) *
 	return l
 }
 
-// enter logs a client in, and returns what the last answer says.
-func enter(a listener.Authenticator, client franz.Mechanism) (*kmsg.SASLAuthenticateResponse, *listener.Login, error) {
+// authenticate runs a client's SASL exchange and returns the last response.
+func authenticate(a listener.Authenticator, client franz.Mechanism) (*kmsg.SASLAuthenticateResponse, *listener.Login, error) {
 	if _, _, err := step(a, 1, handshake(client.Name())); err != nil {
 		return nil, nil, err
 	}
-	session, said, err := client.Authenticate(context.Background(), "")
+	session, message, err := client.Authenticate(context.Background(), "")
 	for err == nil {
-		resp, in, failed := step(a, 2, token(said))
+		resp, in, failed := step(a, 2, token(message))
 		answer := resp.(*kmsg.SASLAuthenticateResponse)
 		if failed != nil || in != nil {
 			return answer, in, failed
 		}
-		_, said, err = session.Challenge(answer.SASLAuthBytes)
+		_, message, err = session.Challenge(answer.SASLAuthBytes)
 	}
 	return nil, nil, err
 }
@@ -82,9 +82,9 @@ func user(name, password string) franz.Mechanism {
 	return plain.Auth{User: name, Pass: password}.AsMechanism()
 }
 
-// TestNobodyIsNobodyEverywhere: as with users who exist, the salt of one who does not is the same
-// with each broker, and another one by another mechanism.
-func TestNobodyIsNobodyEverywhere(t *testing.T) {
+// TestUnknownUserSaltIsConsistent checks that the salt for an unknown user is the same on every broker and differs between mechanisms, as it does for
+// real users.
+func TestUnknownUserSaltIsConsistent(t *testing.T) {
 	salt := func(mechanism string) string {
 		answer, _, err := logins(t, nil, nil).begin(mechanism).Next([]byte("n,,n=nobody,r=theirs"))
 		if err != nil {
@@ -95,54 +95,54 @@ func TestNobodyIsNobodyEverywhere(t *testing.T) {
 	}
 	one, another := salt(config.ScramSHA512), salt(config.ScramSHA512)
 	if one != another || one == salt(config.ScramSHA256) {
-		t.Error("the salts tell that there is no such user")
+		t.Error("the salts reveal that the user does not exist")
 	}
 }
 
-// TestMistakesOfLogins end the connection, and the log says why.
-func TestMistakesOfLogins(t *testing.T) {
+// TestAuthenticationErrors checks that invalid exchanges fail with an error that gives the reason.
+func TestAuthenticationErrors(t *testing.T) {
 	all := logins(t, nil, func(s *config.SASL) { s.Mechanisms = []string{config.Plain, config.ScramSHA512} })
 	for _, c := range []struct {
 		name  string
 		steps func(a listener.Authenticator) error
 		want  string
 	}{
-		{"a token first", func(a listener.Authenticator) error { _, _, err := step(a, 1, token(nil)); return err }, "before SaslHandshake"},
-		{"a mechanism that is off", func(a listener.Authenticator) error { _, _, err := step(a, 1, handshake("SCRAM-SHA-256")); return err },
+		{"a token before the handshake", func(a listener.Authenticator) error { _, _, err := step(a, 1, token(nil)); return err }, "before SaslHandshake"},
+		{"a disabled mechanism", func(a listener.Authenticator) error { _, _, err := step(a, 1, handshake("SCRAM-SHA-256")); return err },
 			`by "SCRAM-SHA-256", which is not among sasl.enabled.mechanisms`},
 		{"two handshakes", func(a listener.Authenticator) error {
 			_, _, first := step(a, 1, handshake("PLAIN"))
 			_, _, second := step(a, 1, handshake("PLAIN"))
 			return errors.Join(first, second)
 		}, "a second SaslHandshake"},
-		{"a wrong password", func(a listener.Authenticator) error { _, _, err := enter(a, user("ops", "hunter2")); return err },
+		{"a wrong password", func(a listener.Authenticator) error { _, _, err := authenticate(a, user("ops", "hunter2")); return err },
 			"login by PLAIN: Authentication failed: Invalid username or password"},
 	} {
 		err := c.steps(all.New())
 		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: the error is %v, want %q in it", c.name, err, c.want)
+			t.Errorf("%s: got error %v, want it to contain %q", c.name, err, c.want)
 		}
 		if who := interface{ Claimed() string }(nil); c.name == "a wrong password" && (!errors.As(err, &who) || who.Claimed() != "ops") {
-			t.Errorf("%v does not say who it was", err)
+			t.Errorf("error %v does not carry the claimed user name", err)
 		}
 	}
 }
 
-// TestFailedLoginsWait: who guesses passwords or mechanisms has to be patient.
-func TestFailedLoginsWait(t *testing.T) {
+// TestFailedAuthenticationIsDelayed checks that a wrong password or mechanism is answered only after the failure delay.
+func TestFailedAuthenticationIsDelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := logins(t, nil, func(s *config.SASL) { s.FailureDelay, s.Mechanisms = time.Minute, []string{config.Plain} })
 		for _, client := range []franz.Mechanism{user("ops", "wrong"), scram.Auth{User: "ops", Pass: "secret"}.AsSha256Mechanism()} {
 			began := time.Now()
-			if _, _, err := enter(all.New(), client); err == nil || time.Since(began) != time.Minute {
-				t.Errorf("by %s: %v after %v", client.Name(), err, time.Since(began))
+			if _, _, err := authenticate(all.New(), client); err == nil || time.Since(began) != time.Minute {
+				t.Errorf("%s: got %v after %v", client.Name(), err, time.Since(began))
 			}
 		}
 	})
 }
 
-// TestNewLogins on the same connection are by the same user and mechanism, and begin a new session.
-func TestNewLogins(t *testing.T) {
+// TestReauthentication checks that re-authentication requires the same user and mechanism, and starts a new session.
+func TestReauthentication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := logins(t, nil, func(s *config.SASL) { s.Sessions = map[string]time.Duration{config.Plain: time.Hour} })
 		for _, c := range []struct {
@@ -156,14 +156,14 @@ func TestNewLogins(t *testing.T) {
 				"SASL mechanism 'SCRAM-SHA-256' requested by client is not supported for re-authentication of mechanism 'PLAIN'"},
 		} {
 			a := all.New()
-			if _, _, err := enter(a, user("ops", "secret")); err != nil {
+			if _, _, err := authenticate(a, user("ops", "secret")); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(50 * time.Minute)
-			answer, in, err := enter(a, c.again)
+			answer, in, err := authenticate(a, c.again)
 			if c.want != "" {
 				if err == nil || answer.ErrorMessage == nil || *answer.ErrorMessage != c.want {
-					t.Errorf("the answer is %+v (%v), want %s", answer, err, c.want)
+					t.Errorf("got response %+v (%v), want %s", answer, err, c.want)
 				}
 				continue
 			}
@@ -174,8 +174,8 @@ func TestNewLogins(t *testing.T) {
 	})
 }
 
-// TestTokensLogIn: by a delegation token comes in its owner, until the token ends.
-func TestTokensLogIn(t *testing.T) {
+// TestDelegationTokenAuthentication checks that a token authenticates its owner until it expires.
+func TestDelegationTokenAuthentication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		secret := []byte("the cluster's")
 		tokenOf := func(id string, left time.Duration) record.Message {
@@ -203,10 +203,10 @@ func TestTokensLogIn(t *testing.T) {
 			password := base64.StdEncoding.EncodeToString(image.TokenHMAC([]byte(c.secret), c.id))
 			auth := scram.Auth{User: c.id, Pass: password, IsToken: true}
 			for _, client := range []franz.Mechanism{auth.AsSha512Mechanism(), auth.AsSha256Mechanism(), auth.AsSha512Mechanism()} {
-				answer, in, err := enter(c.at.New(), client)
+				answer, in, err := authenticate(c.at.New(), client)
 				if c.want != "" {
 					if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(*answer.ErrorMessage, c.want) {
-						t.Errorf("%s: %v, want %q in it", c.id, err, c.want)
+						t.Errorf("%s: got error %v, want it to contain %q", c.id, err, c.want)
 					}
 					continue
 				}
@@ -217,14 +217,14 @@ func TestTokensLogIn(t *testing.T) {
 			}
 		}
 		auth := scram.Auth{User: "good", Pass: base64.StdEncoding.EncodeToString(image.TokenHMAC(secret, "good"))}
-		if _, _, err := enter(all.New(), auth.AsSha256Mechanism()); err == nil {
-			t.Error("a token logs in as a user")
+		if _, _, err := authenticate(all.New(), auth.AsSha256Mechanism()); err == nil {
+			t.Error("a token was accepted as a regular SCRAM user")
 		}
 	})
 }
 
-// TestUsersOfScram: those whose stored password is too weak stay out, as with Apache.
-func TestUsersOfScram(t *testing.T) {
+// TestScramRejectsLowIterations checks that a stored credential with too few iterations is rejected, as in Apache Kafka.
+func TestScramRejectsLowIterations(t *testing.T) {
 	c, err := security.ScramFromPassword("ops", image.ScramSHA256, "secret", []byte("salt"), 4096)
 	if err != nil {
 		t.Fatal(err)
@@ -233,16 +233,16 @@ func TestUsersOfScram(t *testing.T) {
 		all := logins(t, []record.Message{{Record: &record.UserScramCredentialRecord{
 			Name: "ops", Mechanism: int8(image.ScramSHA256), Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: iterations,
 		}}}, nil)
-		_, in, err := enter(all.New(), scram.Auth{User: "ops", Pass: "secret"}.AsSha256Mechanism())
+		_, in, err := authenticate(all.New(), scram.Auth{User: "ops", Pass: "secret"}.AsSha256Mechanism())
 		if want == "" && (err != nil || in.Principal.Name != "ops" || !in.Ends.IsZero()) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%d iterations: %+v, %v", iterations, in, err)
 		}
 	}
 }
 
-// TestOldImages let nobody in but whom the node names. The client is not told that it is somebody
-// who is known, and not that it is nobody.
-func TestOldImages(t *testing.T) {
+// TestStaleImageRejectsUsers checks that a stale image authenticates only the users that the node exempts. Other clients get no response, whether or
+// not the user exists.
+func TestStaleImageRejectsUsers(t *testing.T) {
 	var users []record.Message
 	for _, name := range []string{"ops", "root"} {
 		c, err := security.ScramFromPassword(name, image.ScramSHA256, "secret", []byte("salt"), 4096)
@@ -260,19 +260,19 @@ func TestOldImages(t *testing.T) {
 		if _, _, err := step(a, 1, handshake(client.Name())); err != nil {
 			t.Fatal(err)
 		}
-		session, said, err := client.Authenticate(t.Context(), "")
+		session, message, err := client.Authenticate(t.Context(), "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		first, _, err := step(a, 2, token(said))
+		first, _, err := step(a, 2, token(message))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, said, err = session.Challenge(first.(*kmsg.SASLAuthenticateResponse).SASLAuthBytes); err != nil {
+		if _, message, err = session.Challenge(first.(*kmsg.SASLAuthenticateResponse).SASLAuthBytes); err != nil {
 			t.Fatal(err)
 		}
-		answer, login, err := step(a, 2, token(said))
-		if (login != nil) != in || (answer != nil) != in || errors.Is(err, errOld) == in {
+		answer, login, err := step(a, 2, token(message))
+		if (login != nil) != in || (answer != nil) != in || errors.Is(err, errStaleMetadata) == in {
 			t.Errorf("%s: %+v, %+v, %v", name, answer, login, err)
 		}
 	}

@@ -19,45 +19,42 @@ import (
 )
 
 const (
-	// leastPause is from one time that they are read to the next, however many strangers come with
-	// keys that nobody has.
-	leastPause = time.Second
-	// patience is how long a login waits for keys that are read anew.
-	patience = 3 * time.Second
+	// minRefreshInterval is the minimum time between two fetches of the JWKS, however many clients present tokens with unknown keys.
+	minRefreshInterval = time.Second
+	// refreshWaitTimeout is how long an authentication waits for the JWKS to be refreshed.
+	refreshWaitTimeout = 3 * time.Second
 )
 
-// provider is an OAuth provider whose tokens let clients in. One loop, watch, reads its keys; the
-// last good ones stay in use while it cannot.
+// provider validates the tokens of an OAuth provider. The watch loop fetches its JWKS. If a fetch fails, the last good keys stay in use.
 type provider struct {
 	settings *config.OAuth
 	log      *slog.Logger
-	file     string // where the keys are, or
-	far      *client.Provider
+	file     string // path of the JWKS; if empty, remote fetches it
+	remote   *client.Provider
 	keys     atomic.Pointer[jwt.Keys]
 
-	asked chan struct{} // has room for one: a login needs newer keys
-	mu    sync.Mutex
-	read  chan struct{} // closed when they have been read the next time, or could not be
+	refreshRequested chan struct{} // capacity 1; an authentication needs fresh keys
+	mu               sync.Mutex
+	refreshed        chan struct{} // closed when the next fetch completes or fails
 }
 
-// openProvider reads the keys where they are in a file. Those of a provider that cannot be reached
-// are no reason not to start.
+// openProvider returns a provider and loads the JWKS if it is a file. A remote JWKS is fetched later, so an unreachable provider does not prevent
+// startup.
 func openProvider(o *config.OAuth, log *slog.Logger) (*provider, error) {
-	p := &provider{settings: o, log: log, asked: make(chan struct{}, 1), read: make(chan struct{})}
+	p := &provider{settings: o, log: log, refreshRequested: make(chan struct{}, 1), refreshed: make(chan struct{})}
 	if o.Keys == "" {
-		log.Warn("clients log in by OAUTHBEARER with tokens that nobody has signed: whoever connects may call himself anything " +
-			"(kvorum.sasl.oauthbearer.unsecured)")
+		log.Warn("OAUTHBEARER accepts unsigned tokens, so any client can authenticate as any user (kvorum.sasl.oauthbearer.unsecured)")
 		return p, nil
 	}
 	if p.file = client.FileOf(o.Keys); p.file != "" {
-		return p, p.renew(context.Background())
+		return p, p.refresh(context.Background())
 	}
 	var err error
-	p.far, err = client.ReachProvider(o.Keys, o.TLS)
+	p.remote, err = client.ReachProvider(o.Keys, o.TLS)
 	return p, err
 }
 
-// check says whose a token is.
+// check validates a token and returns its identity.
 func (p *provider) check(token string) (sasl.Identity, error) {
 	if p.settings.Keys == "" {
 		return identity(jwt.Unsigned(token, p.settings, time.Now()))
@@ -67,7 +64,7 @@ func (p *provider) check(token string) (sasl.Identity, error) {
 			return who, err
 		}
 	}
-	keys := p.newer()
+	keys := p.awaitRefresh()
 	if keys == nil {
 		return sasl.Identity{}, errors.New("the keys of the OAuth provider could not be read yet")
 	}
@@ -81,26 +78,26 @@ func identity(subject string, ends time.Time, err error) (sasl.Identity, error) 
 	return sasl.Identity{User: subject, Ends: ends}, nil
 }
 
-// newer waits until the keys have been read once more, for as long as a login may wait. They are nil
-// where they never could be read.
-func (p *provider) newer() *jwt.Keys {
+// awaitRefresh requests a fetch of the JWKS, waits up to refreshWaitTimeout and returns the current keys. It returns nil if no fetch has ever
+// succeeded.
+func (p *provider) awaitRefresh() *jwt.Keys {
 	p.mu.Lock()
-	read := p.read
+	refreshed := p.refreshed
 	p.mu.Unlock()
 	select {
-	case p.asked <- struct{}{}:
-	default: // somebody else has asked
+	case p.refreshRequested <- struct{}{}:
+	default: // a refresh is already requested
 	}
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(refreshWaitTimeout)
 	defer timer.Stop()
 	select {
-	case <-read:
+	case <-refreshed:
 	case <-timer.C:
 	}
 	return p.keys.Load()
 }
 
-// watch reads the keys when it is time, and when a login needs newer ones, until ctx ends.
+// watch fetches the JWKS periodically and on request, until ctx is done.
 func (p *provider) watch(ctx context.Context) {
 	if p.settings.Keys == "" {
 		return
@@ -116,32 +113,32 @@ func (p *provider) watch(ctx context.Context) {
 			timer.Stop()
 			return
 		case <-timer.C:
-		case <-p.asked:
+		case <-p.refreshRequested:
 			timer.Stop()
 		}
 		select {
-		case <-p.asked: // who has asked until now is served by what comes
+		case <-p.refreshRequested: // the following fetch satisfies all requests so far
 		default:
 		}
-		err := p.renew(ctx)
+		err := p.refresh(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		pause, backoff = p.after(err, backoff)
-		if !clock.Rest(ctx, leastPause) {
+		pause, backoff = p.nextDelay(err, backoff)
+		if !clock.Rest(ctx, minRefreshInterval) {
 			return
 		}
 	}
 }
 
-// after is the pause after a read. backoff is the one after the last failure, 0 after a success: the
-// first failure is logged, and the end of it.
-func (p *provider) after(err error, backoff time.Duration) (pause, next time.Duration) {
+// nextDelay returns the delay before the next fetch and the new backoff. backoff is the delay after the previous failure, or 0 after a success. Only
+// the first failure and the recovery are logged.
+func (p *provider) nextDelay(err error, backoff time.Duration) (pause, next time.Duration) {
 	switch {
 	case err == nil && backoff > 0:
-		p.log.Info("the keys of the OAuth provider can be read again")
+		p.log.Info("fetching the OAuth provider's JWKS has recovered")
 	case err != nil && backoff == 0:
-		p.log.Warn("the keys of the OAuth provider cannot be read; those from before stay in use", "err", err)
+		p.log.Warn("failed to fetch the OAuth provider's JWKS; keeping the previous keys", "err", err)
 	}
 	if err == nil {
 		return p.interval(), 0
@@ -150,21 +147,21 @@ func (p *provider) after(err error, backoff time.Duration) (pause, next time.Dur
 	return next, next
 }
 
-// interval is how often the keys are read.
+// interval returns the time between periodic fetches.
 func (p *provider) interval() time.Duration {
 	if p.file != "" {
-		return min(p.settings.Refresh, lookEvery)
+		return min(p.settings.Refresh, pollInterval)
 	}
 	return p.settings.Refresh
 }
 
-// renew reads the keys, and tells the logins that wait for them.
-func (p *provider) renew(ctx context.Context) error {
+// refresh fetches the JWKS and wakes the authentications that wait for it.
+func (p *provider) refresh(ctx context.Context) error {
 	defer func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		close(p.read)
-		p.read = make(chan struct{})
+		close(p.refreshed)
+		p.refreshed = make(chan struct{})
 	}()
 	text, err := p.fetch(ctx)
 	if err != nil {
@@ -178,7 +175,7 @@ func (p *provider) renew(ctx context.Context) error {
 	return nil
 }
 
-// fetch reads what the provider's address has.
+// fetch returns the raw JWKS from the file or URL.
 func (p *provider) fetch(ctx context.Context) ([]byte, error) {
 	if p.file != "" {
 		return os.ReadFile(p.file)
@@ -187,9 +184,9 @@ func (p *provider) fetch(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	status, text, err := p.far.Ask(req)
+	status, text, err := p.remote.Ask(req)
 	if err == nil && status != http.StatusOK {
-		err = fmt.Errorf("%s answers %d", req.URL.Redacted(), status)
+		err = fmt.Errorf("%s returned HTTP status %d", req.URL.Redacted(), status)
 	}
 	return text, err
 }

@@ -1,6 +1,5 @@
-// Package secure keeps strangers out of a listener. Its TLS reads key and trust stores, reads
-// them again when they have changed, and says who a client is by the certificate that it
-// shows; its logins are those by passwords, delegation tokens, OAuth and Kerberos.
+// Package secure implements TLS and SASL authentication for a listener. Server loads the keystore and truststore, reloads them when they change, and
+// maps client certificates to principals. Logins authenticates clients by password, delegation token, OAuth or Kerberos.
 package secure
 
 import (
@@ -22,34 +21,34 @@ import (
 	"kvorum/security/stores"
 )
 
-// lookEvery is how often the files are read, to see whether they have changed. Kubernetes
-// exchanges a directory, which no watch of a file would notice.
-const lookEvery = 10 * time.Second
+// pollInterval is how often the files are checked for changes. Polling is necessary because Kubernetes swaps the whole directory, which a file watch
+// would miss.
+const pollInterval = 10 * time.Second
 
-// soon is how long before the end of a certificate the log begins to warn, once a day.
-const soon = 30 * 24 * time.Hour
+// expiryWarningPeriod is how long before a certificate expires the daily warnings start.
+const expiryWarningPeriod = 30 * 24 * time.Hour
 
-// Server is the TLS of one listener. Make it with Open; it is safe for concurrent use.
+// Server holds the TLS configuration of one listener. Create it with Open. It is safe for concurrent use.
 type Server struct {
-	name    string // of the listener, for errors
-	host    string // where others look for it; empty where nobody checks that, or where it is not set
+	name    string // listener name, for errors
+	host    string // advertised host; empty if unset or if hostname verification is disabled
 	rules   principal.Rules
 	log     *slog.Logger
 	current atomic.Pointer[material]
 
-	mu       sync.Mutex // held by who looks at the stores, or for other ones
-	settings *config.TLS
-	unread   int // how many times in a row the files could not be read
+	mu           sync.Mutex // held while the stores are reloaded or replaced
+	settings     *config.TLS
+	readFailures int // consecutive failures to read the files
 }
 
-// material is what stores gave at one time. It is not changed.
+// material is an immutable snapshot of the loaded stores.
 type material struct {
 	config *tls.Config
-	ends   time.Time         // of the first certificate that ends
-	from   [sha256.Size]byte // what the stores held
+	ends   time.Time         // earliest certificate expiry
+	from   [sha256.Size]byte // hash of the store contents
 }
 
-// Open reads the stores of a listener.
+// Open loads the keystore and truststore of a listener.
 func Open(l *config.Listener, log *slog.Logger) (*Server, error) {
 	s := &Server{name: l.Name, settings: l.TLS, log: log.With("component", "tls", "listener", l.Name)}
 	var err error
@@ -64,10 +63,10 @@ func Open(l *config.Listener, log *slog.Logger) (*Server, error) {
 	if !l.TLS.AnyHost {
 		s.host = l.Advertised.Host
 	}
-	s.warnOfHost()
+	s.warnOnHostMismatch()
 	if l.TLS.ClientAuth != config.NoClientAuth && !l.TLS.Trusted.Set() {
-		s.log.Warn("clients get in with a certificate of any authority that this machine trusts, public ones too; " +
-			"name your own with ssl.truststore.location")
+		s.log.Warn("no truststore is configured, so client certificates from any CA that this machine trusts are accepted, including public CAs; set " +
+			"ssl.truststore.location")
 	}
 	return s, nil
 }
@@ -75,10 +74,10 @@ func Open(l *config.Listener, log *slog.Logger) (*Server, error) {
 // Config implements listener.TLS.
 func (s *Server) Config() *tls.Config { return s.current.Load().config }
 
-// Listener is the name of the listener that it belongs to.
+// Listener returns the name of the listener.
 func (s *Server) Listener() string { return s.name }
 
-// Ends is when the first of the certificates that are in use ends.
+// Ends returns the earliest expiry time of the certificates in use.
 func (s *Server) Ends() time.Time { return s.current.Load().ends }
 
 // Principal implements listener.TLS.
@@ -98,8 +97,7 @@ func (s *Server) Principal(state *tls.ConnectionState) (protocol.Principal, erro
 	return protocol.Principal{Type: "User", Name: name}, nil
 }
 
-// Self is what this node is called at listeners that have the same rules, by the certificate that it
-// shows there.
+// Self returns the principal that this node's own certificate maps to on listeners with the same mapping rules.
 func Self(l *config.Listener) (protocol.Principal, error) {
 	s, err := Open(l, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -108,78 +106,79 @@ func Self(l *config.Listener) (protocol.Principal, error) {
 	return s.Principal(&tls.ConnectionState{PeerCertificates: []*x509.Certificate{s.Config().Certificates[0].Leaf}})
 }
 
-// Watch takes over what the files hold whenever that has changed and fits together. New
-// connections see it; those that are open go on. It returns when ctx ends.
+// Watch reloads the stores whenever the files change and are valid. New connections use the new certificates, and open connections are not affected.
+// Watch returns when ctx is done.
 func (s *Server) Watch(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	told, warned := "", time.Time{}
-	refused := s.current.Load().from
+	lastWarning, warned := "", time.Time{}
+	rejected := s.current.Load().from
 	for {
 		now := time.Now()
-		if text := warning(s.Ends(), now); text != "" && (text != told || now.Sub(warned) >= 24*time.Hour) {
-			s.log.Warn(text+"; replace it in its file, which is read again by itself", "ends", s.Ends())
-			told, warned = text, now
+		if text := expiryWarning(s.Ends(), now); text != "" && (text != lastWarning || now.Sub(warned) >= 24*time.Hour) {
+			s.log.Warn(text+"; replace the file, which is reloaded automatically", "ends", s.Ends())
+			lastWarning, warned = text, now
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		refused = s.look(refused)
+		rejected = s.poll(rejected)
 	}
 }
 
-// warning is what there is to say of a certificate that ends at a time, "" where that is far.
-func warning(ends, now time.Time) string {
+// expiryWarning returns the warning for a certificate that expires at ends, or "" if none is due yet.
+func expiryWarning(ends, now time.Time) string {
 	switch {
 	case ends.Before(now):
-		return "a certificate has ended, and who looks at it does not connect"
-	case ends.Before(now.Add(soon)):
-		return "a certificate ends soon"
+		return "TLS certificate has expired, and clients that verify it cannot connect"
+	case ends.Before(now.Add(expiryWarningPeriod)):
+		return "TLS certificate expires soon"
 	}
 	return ""
 }
 
-// look reads the files once. What is no use is told once: refused is what that was.
-func (s *Server) look(refused [sha256.Size]byte) [sha256.Size]byte {
+// poll checks the files once and reloads them if they changed. rejected is the hash of the last invalid contents, so that they are logged only once.
+// poll returns its new value.
+func (s *Server) poll(rejected [sha256.Size]byte) [sha256.Size]byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	keys, trusted, err := s.read()
 	if err != nil {
-		if s.unread++; s.unread == 2 { // before that it may be a file that is being exchanged
-			s.log.Warn("certificates cannot be read again; the ones before stay in use", "err", err)
+		if s.readFailures++; s.readFailures == 2 { // a single failure may be a file that is being replaced
+			s.log.Warn("failed to reload TLS certificates; keeping the previous ones", "err", err)
 		}
-		return refused
+		return rejected
 	}
-	s.unread = 0
+	s.readFailures = 0
 	from := fingerprint(keys, trusted)
-	if from == s.current.Load().from || from == refused {
-		return refused
+	if from == s.current.Load().from || from == rejected {
+		return rejected
 	}
 	m, err := s.load(keys, trusted)
 	if err == nil {
-		err = m.ended()
+		err = m.checkExpiry()
 	}
 	if err != nil {
-		s.log.Warn("changed certificates are not taken; the ones before stay in use", "err", err)
+		s.log.Warn("rejected changed TLS certificates; keeping the previous ones", "err", err)
 		return from
 	}
-	s.take(m)
-	return refused
+	s.activate(m)
+	return rejected
 }
 
-// take puts stores into use.
-func (s *Server) take(m *material) {
+// activate makes m the configuration for new connections.
+func (s *Server) activate(m *material) {
 	s.current.Store(m)
-	s.log.Info("changed certificates are in use for new connections", "end", m.ends)
-	s.warnOfHost()
+	s.log.Info("reloaded TLS certificates for new connections", "end", m.ends)
+	s.warnOnHostMismatch()
 }
 
-// ended is an error where a certificate is over that is to come into use.
-func (m *material) ended() error {
+// checkExpiry returns an error if a certificate in m has already expired.
+func (m *material) checkExpiry() error {
 	if m.ends.Before(time.Now()) {
-		return fmt.Errorf("the new certificate has ended on %s", m.ends.Format(time.DateTime))
+		return fmt.Errorf("the new certificate expired on %s", m.ends.Format(time.DateTime))
 	}
 	return nil
 }
@@ -193,9 +192,9 @@ func (s *Server) open() (*material, error) {
 	return s.load(keys, trusted)
 }
 
-// warnOfHost says that no certificate is for the host at which clients and other nodes look for this
-// listener. They say so as well, each in its own way, or only that a handshake has failed.
-func (s *Server) warnOfHost() {
+// warnOnHostMismatch logs a warning if no certificate is valid for the advertised host. Clients and other nodes also report this, but inconsistently
+// and sometimes only as a failed handshake.
+func (s *Server) warnOnHostMismatch() {
 	if s.host == "" {
 		return
 	}
@@ -205,14 +204,14 @@ func (s *Server) warnOfHost() {
 			return
 		}
 	}
-	s.log.Warn("the certificate is not for the host in advertised.listeners, and whoever checks that does not connect",
+	s.log.Warn("TLS certificate does not match the host in advertised.listeners; clients that verify the hostname cannot connect",
 		"host", s.host, "err", err)
 }
 
-// maxStore bounds a store, in bytes: one with a thousand certificates has 2 MiB.
+// maxStore is the maximum size of a store in bytes. A store with 1,000 certificates is about 2 MiB.
 const maxStore = 16 << 20
 
-// read reads both stores, from their files or the settings; what is none is empty.
+// read returns the contents of both stores, from their files or from inline configs. An unset store is empty.
 func (s *Server) read() (keys, trusted []byte, err error) {
 	for _, f := range []struct {
 		into  *[]byte
@@ -225,7 +224,7 @@ func (s *Server) read() (keys, trusted []byte, err error) {
 		}
 		info, err := os.Stat(f.store.File)
 		if err == nil && info.Size() > maxStore {
-			err = fmt.Errorf("%s has %d bytes, which is no store", f.store.File, info.Size())
+			err = fmt.Errorf("%s is too large for a keystore or truststore (%d bytes)", f.store.File, info.Size())
 		}
 		if err == nil {
 			*f.into, err = os.ReadFile(f.store.File)
@@ -242,13 +241,13 @@ func fingerprint(keys, trusted []byte) [sha256.Size]byte {
 	return sha256.Sum256(append(a[:], b[:]...))
 }
 
-// load makes the settings of TLS from what the stores hold.
+// load builds the TLS configuration from the contents of the stores.
 func (s *Server) load(keys, trusted []byte) (*material, error) {
 	pairs, err := s.pairs(keys)
 	if err != nil {
 		return nil, err
 	}
-	pool, err := s.authorities(trusted)
+	pool, err := s.clientCAs(trusted)
 	if err != nil {
 		return nil, err
 	}
@@ -282,8 +281,8 @@ func (s *Server) pairs(content []byte) (pairs []tls.Certificate, err error) {
 	return pairs, nil
 }
 
-// authorities are those that sign the certificates of clients; nil are the system's.
-func (s *Server) authorities(content []byte) (*x509.CertPool, error) {
+// clientCAs returns the CAs for verifying client certificates. A nil pool means the system CAs.
+func (s *Server) clientCAs(content []byte) (*x509.CertPool, error) {
 	from, store := "ssl.truststore.location="+s.settings.Trusted.File, s.settings.Trusted
 	if !store.Set() {
 		return nil, nil

@@ -17,7 +17,7 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// files are the stores of a listener, and its log.
+// files holds the store files and the log of a listener.
 type files struct {
 	listener    config.Listener
 	keys, trust string
@@ -60,35 +60,35 @@ func TestPrincipals(t *testing.T) {
 		return &tls.ConnectionState{PeerCertificates: []*x509.Certificate{authority.Issue(t, subject, time.Hour).Leaf}}
 	}
 	if who, err := s.Principal(state(pkix.Name{CommonName: "orders", Organization: []string{"shop"}})); err != nil || who.Name != "orders" {
-		t.Errorf("the client is %v, %v", who, err)
+		t.Errorf("got principal %v, %v", who, err)
 	}
 	_, err := s.Principal(state(pkix.Name{Organization: []string{"shop"}}))
 	if err == nil || !strings.Contains(err.Error(), `no rule for the certificate of "O=shop"`) || !strings.HasSuffix(err.Error(), " RULE:CN=([^,]*).*/$1/") {
-		t.Errorf("without a rule: %v", err)
+		t.Errorf("without a matching rule: got %v", err)
 	}
 	if who, err := s.Principal(&tls.ConnectionState{}); err != nil || who.Name != "ANONYMOUS" {
-		t.Errorf("without a certificate the client is %v, %v", who, err)
+		t.Errorf("without a certificate: got principal %v, %v", who, err)
 	}
 }
 
-// TestAnybodysAuthority: who wants certificates of clients, and does not say whose, is warned.
-func TestAnybodysAuthority(t *testing.T) {
-	const warning = "any authority that this machine trusts"
+// TestClientAuthWithoutTruststoreWarns checks the warning for a listener that requests client certificates and has no truststore.
+func TestClientAuthWithoutTruststoreWarns(t *testing.T) {
+	const warning = "any CA that this machine trusts"
 	f := newFiles(t, testcert.New(t, "authority"), time.Hour)
 	f.open(t)
 	if strings.Contains(f.log.String(), warning) {
-		t.Error("there is a trust store, and a warning")
+		t.Error("got a warning although a truststore is configured")
 	}
 	f.listener.TLS.Trusted = config.Store{}
 	f.open(t)
 	if !strings.Contains(f.log.String(), warning) {
-		t.Errorf("no warning: %s", &f.log)
+		t.Errorf("missing warning in log: %s", &f.log)
 	}
 }
 
-// TestAnotherHost: who has a certificate that is not for the advertised host is warned, unless nobody
-// checks it.
-func TestAnotherHost(t *testing.T) {
+// TestCertificateHostMismatchWarns checks the warning for a certificate that does not match the advertised host, unless hostname verification is
+// disabled.
+func TestCertificateHostMismatchWarns(t *testing.T) {
 	f := newFiles(t, testcert.New(t, "authority"), time.Hour)
 	for _, c := range []struct {
 		host    string
@@ -98,79 +98,78 @@ func TestAnotherHost(t *testing.T) {
 		f.log.Reset()
 		f.listener.Advertised.Host, f.listener.TLS.AnyHost = c.host, c.anyHost
 		f.open(t)
-		if strings.Contains(f.log.String(), "not for the host in advertised.listeners") != c.warns {
+		if strings.Contains(f.log.String(), "does not match the host in advertised.listeners") != c.warns {
 			t.Errorf("%+v: %s", c, &f.log)
 		}
 	}
 }
 
-// TestChangedFiles: what has changed and fits is taken; what does not is told once, and
-// what was before stays.
+// TestChangedFiles checks that valid changes are loaded. An invalid change is logged once, and the previous certificates stay in use.
 func TestChangedFiles(t *testing.T) {
 	authority := testcert.New(t, "authority")
 	f := newFiles(t, authority, time.Hour)
 	s := f.open(t)
 	var refused [sha256.Size]byte
 	first := s.Config()
-	if refused = s.look(refused); s.Config() != first {
-		t.Fatal("files that have not changed are taken again")
+	if refused = s.poll(refused); s.Config() != first {
+		t.Fatal("unchanged files were reloaded")
 	}
 	pair := testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "broker"}, 2*time.Hour))
 	for what, content := range map[string][]byte{
-		"half a file": pair[:len(pair)/2], "nothing": nil, "an authority for a key": authority.PEM(),
+		"a truncated file": pair[:len(pair)/2], "nothing": nil, "a CA certificate instead of a key": authority.PEM(),
 		"the certificate of another key": append(pair[:bytes.Index(pair, []byte("-----BEGIN CERT"))], authority.PEM()...),
-		"one that has ended":             testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "broker"}, -time.Hour)),
+		"an expired certificate":         testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "broker"}, -time.Hour)),
 	} {
 		write(t, f.keys, content)
 		f.log.Reset()
 		for range 3 {
-			refused = s.look(refused)
+			refused = s.poll(refused)
 		}
-		if s.Config() != first || strings.Count(f.log.String(), "changed certificates are not taken") != 1 {
-			t.Errorf("%s is taken, or not told once: %s", what, f.log.String())
+		if s.Config() != first || strings.Count(f.log.String(), "rejected changed TLS certificates") != 1 {
+			t.Errorf("%s was loaded, or was not logged exactly once: %s", what, f.log.String())
 		}
 	}
 	if err := os.Remove(f.keys); err != nil {
 		t.Fatal(err)
 	}
 	f.log.Reset()
-	for looks, told := range []int{0, 1, 1} { // the first may have come while the file was exchanged
-		if refused = s.look(refused); s.Config() != first || strings.Count(f.log.String(), "cannot be read again") != told {
-			t.Errorf("a missing file is taken, or not told once, at look %d: %s", looks, f.log.String())
+	for polls, warnings := range []int{0, 1, 1} { // the first failure may be a file that is being replaced
+		if refused = s.poll(refused); s.Config() != first || strings.Count(f.log.String(), "failed to reload TLS certificates") != warnings {
+			t.Errorf("missing file: configuration changed or wrong number of warnings at poll %d: %s", polls, f.log.String())
 		}
 	}
 	write(t, f.keys, testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "broker"}, 2*time.Hour)))
-	if s.look(refused); s.Config() == first || time.Until(s.Ends()) < time.Hour {
-		t.Errorf("the new certificate is not taken: %s", f.log.String())
+	if s.poll(refused); s.Config() == first || time.Until(s.Ends()) < time.Hour {
+		t.Errorf("the new certificate was not loaded: %s", f.log.String())
 	}
 }
 
 func TestWarnings(t *testing.T) {
 	now := time.Now()
-	for left, want := range map[time.Duration]string{31 * 24 * time.Hour: "", 29 * 24 * time.Hour: "ends soon", -time.Second: "has ended"} {
-		if got := warning(now.Add(left), now); !strings.Contains(got, want) || want == "" && got != "" {
-			t.Errorf("%v before the end it says %q, want %q", left, got, want)
+	for left, want := range map[time.Duration]string{31 * 24 * time.Hour: "", 29 * 24 * time.Hour: "expires soon", -time.Second: "has expired"} {
+		if got := expiryWarning(now.Add(left), now); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%v before expiry: got %q, want %q", left, got, want)
 		}
 	}
 }
 
-// TestStoresThatCannotBeUsed: the error names the listener, the key and the file.
-func TestStoresThatCannotBeUsed(t *testing.T) {
+// TestInvalidStores checks that the error names the listener, the config and the file.
+func TestInvalidStores(t *testing.T) {
 	f := newFiles(t, testcert.New(t, "authority"), time.Hour)
 	for _, c := range []struct {
 		change func(*config.TLS)
 		want   string
 	}{
 		{func(s *config.TLS) { s.Keys.File += ".gone" }, "listener CLIENTS: ssl.keystore.location: "},
-		{func(s *config.TLS) { s.Keys.File = f.trust }, "listener CLIENTS: ssl.keystore.location=" + f.trust + ": there is no private key in it"},
-		{func(s *config.TLS) { s.Keys = config.Store{Key: "k", PEM: "c"} }, "listener CLIENTS: ssl.keystore.key: there is no private key in it"},
-		{func(s *config.TLS) { s.Trusted = config.Store{PEM: "c"} }, "listener CLIENTS: ssl.truststore.certificates: this is neither PEM"},
+		{func(s *config.TLS) { s.Keys.File = f.trust }, "listener CLIENTS: ssl.keystore.location=" + f.trust + ": no private key found"},
+		{func(s *config.TLS) { s.Keys = config.Store{Key: "k", PEM: "c"} }, "listener CLIENTS: ssl.keystore.key: no private key found"},
+		{func(s *config.TLS) { s.Trusted = config.Store{PEM: "c"} }, "listener CLIENTS: ssl.truststore.certificates: unrecognized store format"},
 		{func(s *config.TLS) { s.Principals = "RULE:a" }, "ssl.principal.mapping.rules: "},
 	} {
 		settings := *f.listener.TLS
 		c.change(&settings)
 		if _, err := Open(&config.Listener{Name: "CLIENTS", TLS: &settings}, slog.New(slog.DiscardHandler)); err == nil || !strings.HasPrefix(err.Error(), c.want) {
-			t.Errorf("the error is %v, want %s...", err, c.want)
+			t.Errorf("got error %v, want prefix %s", err, c.want)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"kvorum/security/sasl"
 )
 
-// tokens are what the passwords of delegation tokens are checked with. To derive it takes a
-// millisecond or two, so that it is kept for the next of a token's many logins.
+// tokens caches the SCRAM credentials of delegation tokens. Deriving one takes a millisecond or two, and a token is typically used for many
+// authentications.
 type tokens struct {
 	mu      sync.Mutex
 	derived map[tokenLogin]*image.ScramCredential
@@ -25,13 +25,13 @@ type tokenLogin struct {
 	mechanism image.ScramMechanism
 }
 
-// maxDerived is how many are kept, some 200 bytes each; then all are derived anew.
+// maxDerived is the size of the cache, at about 200 bytes per entry. A full cache is cleared.
 const maxDerived = 10_000
 
-// token is the credential of a delegation token (KIP-48): its name is the token's id, its
-// password the HMAC, and who comes in by it is the owner.
+// token returns the SCRAM credential of a delegation token (KIP-48). The user name is the token ID and the password is its HMAC. A client that
+// authenticates with a token acts as the token's owner.
 func (l *Logins) token(id string, mechanism image.ScramMechanism, now time.Time) (*sasl.Credential, error) {
-	if l.settings.TokenSecret == "" { // anybody could make the HMACs of an empty one
+	if l.settings.TokenSecret == "" { // any client could compute the HMACs for an empty secret
 		return nil, errors.New("delegation.token.secret.key is not set on this node, and no delegation token lets anybody in")
 	}
 	t := l.known.Image().DelegationToken(id)
@@ -53,7 +53,7 @@ func (l *Logins) token(id string, mechanism image.ScramMechanism, now time.Time)
 	return credential(c, sasl.Identity{User: owner, Token: true, Ends: ends}), nil
 }
 
-// credential derives that of a token, or returns the one that was derived before.
+// credential returns the cached credential of a token, or derives it.
 func (t *tokens) credential(of tokenLogin, secret []byte) (*image.ScramCredential, error) {
 	t.mu.Lock()
 	known := t.derived[of]

@@ -14,25 +14,25 @@ import (
 	"kvorum/protocol"
 )
 
-// halves is a connection that is read from one pipe and written to another, so that one can end alone.
-type halves struct {
+// splitConn is a connection with a separate pipe for each direction, so that it can be half-closed.
+type splitConn struct {
 	net.Conn
 	out net.Conn
 }
 
-func (h halves) Write(b []byte) (int, error) { return h.out.Write(b) }
-func (h halves) Close() error                { return errors.Join(h.Conn.Close(), h.out.Close()) }
+func (h splitConn) Write(b []byte) (int, error) { return h.out.Write(b) }
+func (h splitConn) Close() error                { return errors.Join(h.Conn.Close(), h.out.Close()) }
 
-// dialHalves returns the side that a client writes to, and the one that it reads.
-func (p *pipes) dialHalves(t *testing.T) (requests, answers *client) {
+// dialSplit returns the client's write side and read side of a splitConn.
+func (p *pipes) dialSplit(t *testing.T) (requests, answers *client) {
 	to, in := net.Pipe()
 	from, out := net.Pipe()
 	t.Cleanup(func() { _, _ = to.Close(), from.Close() })
-	p.accepted <- halves{in, out}
+	p.accepted <- splitConn{in, out}
 	return &client{t: t, Conn: to}, &client{t: t, Conn: from}
 }
 
-// startBroker starts a broker's listener in a bubble, with one handler.
+// startBroker starts a broker listener with one handler in a synctest bubble.
 func startBroker(t *testing.T, key int16, handler Handler) (p *pipes, ends *closes) {
 	p = startInBubble(t, func(c *Config) {
 		ends = watch(c)
@@ -48,31 +48,32 @@ func produceOf(acks int16, bytes int) *kmsg.ProduceRequest {
 	}}
 }
 
-// TestWritesAreAnsweredAfterTheClientHasShutItsSide, also those that wait or are so large that the next is read meanwhile.
-func TestWritesAreAnsweredAfterTheClientHasShutItsSide(t *testing.T) {
+// TestWritesAreAnsweredAfterHalfClose checks that a write request gets its response after the client has half-closed the connection. This includes
+// requests that block and requests large enough to trigger read-ahead.
+func TestWritesAreAnsweredAfterHalfClose(t *testing.T) {
 	for name, req := range map[string]kmsg.Request{
-		"waits": produceOf(-1, 10), "lets the next begin": produceOf(-1, 10), "large": produceOf(1, 2*readAhead),
-		"offsets": &kmsg.OffsetCommitRequest{Version: 8}, "offsets of a transaction": &kmsg.TxnOffsetCommitRequest{Version: 3},
-		"end of a transaction": &kmsg.EndTxnRequest{Version: 3}, "acknowledgements": &kmsg.ShareAcknowledgeRequest{Version: 1},
+		"waits": produceOf(-1, 10), "pipelined": produceOf(-1, 10), "large": produceOf(1, 2*readAhead),
+		"offsets": &kmsg.OffsetCommitRequest{Version: 8}, "transactional offsets": &kmsg.TxnOffsetCommitRequest{Version: 3},
+		"end of transaction": &kmsg.EndTxnRequest{Version: 3}, "acknowledgements": &kmsg.ShareAcknowledgeRequest{Version: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p, ends := startBroker(t, req.Key(), func(ctx context.Context, r *Request) (Response, error) {
 					switch name {
-					case "lets the next begin":
+					case "pipelined":
 						r.LetNext(func(*Request) bool { return true })
 					case "large":
 					default:
 						_ = ctx.Done()
 					}
-					time.Sleep(time.Second) // in a bubble: until the end of the client's side has been read
+					time.Sleep(time.Second) // in a bubble, this waits until the listener has read the EOF
 					return Reply(r.Response()), nil
 				})
-				requests, answers := p.dialHalves(t)
+				requests, answers := p.dialSplit(t)
 				requests.send(req)
 				_ = requests.Close()
 				if _, err := answers.frame(); err != nil {
-					t.Errorf("no answer: %v", err)
+					t.Errorf("no response: %v", err)
 				}
 				ends.want(t, PeerClosed)
 			})
@@ -80,7 +81,8 @@ func TestWritesAreAnsweredAfterTheClientHasShutItsSide(t *testing.T) {
 	}
 }
 
-// TestRecordsWithoutAcksOutliveTheirConnection while they wait for the budget.
+// TestRecordsWithoutAcksOutliveTheirConnection checks that a Produce with acks=0 is still handled if the client disconnects while the request waits
+// for budget.
 func TestRecordsWithoutAcksOutliveTheirConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var taken atomic.Bool
@@ -103,13 +105,13 @@ func TestRecordsWithoutAcksOutliveTheirConnection(t *testing.T) {
 			all[i].release()
 		}
 		if ends.want(t, PeerClosed); !taken.Load() {
-			t.Error("the records are lost")
+			t.Error("the records were lost")
 		}
 	})
 }
 
-// TestNoSilenceIsKeptForAProducerThatHasLeft: its connection would hold a place for nothing.
-func TestNoSilenceIsKeptForAProducerThatHasLeft(t *testing.T) {
+// TestThrottleEndsWhenProducerDisconnects checks that a throttled connection does not keep its slot after the producer has disconnected.
+func TestThrottleEndsWhenProducerDisconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, ends := startBroker(t, 0, func(_ context.Context, r *Request) (Response, error) {
 			r.Throttle(time.Hour)

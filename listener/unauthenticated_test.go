@@ -13,8 +13,8 @@ import (
 	"kvorum/protocol"
 )
 
-// logsIn begins connections as a client does that knows the password; false if it is sent away.
-func (c *client) logsIn() bool {
+// tryAuthenticate authenticates with the correct password. It returns false if the server closes the connection.
+func (c *client) tryAuthenticate() bool {
 	shake := kmsg.NewPtrSASLHandshakeRequest()
 	shake.Version, shake.Mechanism = 1, "PLAIN"
 	says := kmsg.NewPtrSASLAuthenticateRequest()
@@ -31,12 +31,12 @@ func (c *client) logsIn() bool {
 	return true
 }
 
-// TestStrangersMakeRoom: half-open logins hold no more than half of the connections, and none for
-// longer than a moment when somebody else wants it.
-func TestStrangersMakeRoom(t *testing.T) { synctest.Test(t, testStrangersMakeRoom) }
+// TestUnauthenticatedAreEvicted checks that unauthenticated connections hold at most half of the slots, and are evicted quickly if another client is
+// waiting.
+func TestUnauthenticatedAreEvicted(t *testing.T) { synctest.Test(t, testUnauthenticatedAreEvicted) }
 
-func testStrangersMakeRoom(t *testing.T) {
-	const connections, strangers = 100, 1000
+func testUnauthenticatedAreEvicted(t *testing.T) {
+	const connections, stalled = 100, 1000
 	most, now := 0, 0
 	var mu sync.Mutex
 	count := func(by int) {
@@ -52,33 +52,33 @@ func testStrangersMakeRoom(t *testing.T) {
 		c.Events.Closed = func(Peer, Reason) { count(-1) }
 	}, bindEcho)
 	known := l.dial(t)
-	if !known.logsIn() {
-		t.Fatal("nobody can log in")
+	if !known.tryAuthenticate() {
+		t.Fatal("authentication failed on an idle listener")
 	}
-	for range strangers {
+	for range stalled {
 		go func() { l.dial(t) }()
 	}
 	synctest.Wait()
 	began := time.Now()
-	for !l.dial(t).logsIn() { // waits behind all of them
-		t.Log("a client has to try again")
+	for !l.dial(t).tryAuthenticate() { // queued behind all of them
+		t.Log("client was evicted, retrying")
 	}
-	if took := time.Since(began); took > strangers/(connections/2)*2*courtesy {
-		t.Errorf("strangers keep a client out for %v", took)
+	if took := time.Since(began); took > stalled/(connections/2)*2*authGracePeriod {
+		t.Errorf("unauthenticated connections delayed a client for %v", took)
 	}
 	mu.Lock()
 	seen := most
 	mu.Unlock()
 	if seen > 1+connections/2+1 {
-		t.Errorf("%d of %d connections were strangers'", seen, connections)
+		t.Errorf("%d of %d connections were open, want about half at most", seen, connections)
 	}
 	known.send(heartbeat(1))
 	known.receive(newHeartbeatResponse())
 }
 
-// TestHalfOpenHandshakes: some thousand connections that begin TLS and go no further keep nobody out.
+// TestHalfOpenHandshakes checks that thousands of stalled TLS handshakes do not lock out other clients.
 func TestHalfOpenHandshakes(t *testing.T) {
-	l, authority := encrypted(t, func(c *Config) { c.MaxConnections, c.AuthTimeout = 2000, time.Minute }, bindEcho)
+	l, authority := startTLS(t, func(c *Config) { c.MaxConnections, c.AuthTimeout = 2000, time.Minute }, bindEcho)
 	for i := range 2000 {
 		if c := dial(t, l); i%2 == 0 {
 			c.sendBytes([]byte{0x16, 0x03, 0x01})
@@ -90,24 +90,24 @@ func TestHalfOpenHandshakes(t *testing.T) {
 	c.receive(newHeartbeatResponse())
 }
 
-// TestLoginsHoldNoBudget: neither what strangers announce nor a failed login that waits for its
-// answer keeps memory from others, and AuthTimeout holds for who waits for memory, too.
-func TestLoginsHoldNoBudget(t *testing.T) { synctest.Test(t, testLoginsHoldNoBudget) }
+// TestAuthenticationHoldsNoBudget checks that neither frames announced by unauthenticated clients nor delayed authentication failures hold memory
+// that others need. AuthTimeout also applies to clients that wait for memory.
+func TestAuthenticationHoldsNoBudget(t *testing.T) { synctest.Test(t, testAuthenticationHoldsNoBudget) }
 
-// refusing is an Authenticator that nobody gets by, after a while.
-type refusing struct{}
+// rejectingAuth is an Authenticator that rejects every client after a delay.
+type rejectingAuth struct{}
 
-func (refusing) Step(ctx context.Context, r *Request) (Response, *Login, error) {
+func (rejectingAuth) Step(ctx context.Context, r *Request) (Response, *Login, error) {
 	r.Delay(ctx, DefaultAuthTimeout/2)
-	return Reply(r.Response()), nil, errors.New("nobody gets in")
+	return Reply(r.Response()), nil, errors.New("all clients are rejected")
 }
 
-func testLoginsHoldNoBudget(t *testing.T) {
+func testAuthenticationHoldsNoBudget(t *testing.T) {
 	var ends *closes
 	budget := NewBudget(MinBudget)
 	l := startInBubble(t, func(c *Config) {
 		ends, c.Budget = watch(c), budget
-		c.Authenticate = func() Authenticator { return refusing{} }
+		c.Authenticate = func() Authenticator { return rejectingAuth{} }
 	}, bindEcho)
 	large := kmsg.NewPtrSASLAuthenticateRequest()
 	large.Version, large.SASLAuthBytes = 2, make([]byte, 100<<10)
@@ -117,33 +117,33 @@ func testLoginsHoldNoBudget(t *testing.T) {
 	}
 	synctest.Wait()
 	if frames, decoded := budget.InUse(); frames != 0 || decoded != 0 {
-		t.Errorf("failed logins hold %d and %d bytes while they wait", frames, decoded)
+		t.Errorf("failed authentications hold %d frame bytes and %d decoded bytes during the delay, want 0", frames, decoded)
 	}
 	for _, c := range wrong {
 		c.receive(large.ResponseKind())
 		ends.want(t, AuthFailed)
 	}
 
-	const many = 50 // more than may hold such frames at one time
+	const many = 50 // more frames than the pool can hold
 	for range many {
 		l.dial(t).sendBytes(announce(protocol.MaxFrameBeforeLogin, protocol.KeySASLAuthenticate, 2))
 	}
 	synctest.Wait()
-	if frames, _ := budget.InUse(); frames > loginBudget {
-		t.Errorf("strangers hold %d bytes", frames)
+	if frames, _ := budget.InUse(); frames > authPoolSize {
+		t.Errorf("unauthenticated connections hold %d bytes, more than the pool size", frames)
 	}
 	small := l.dial(t)
 	small.send(kmsg.NewPtrApiVersionsRequest())
 	small.receive(kmsg.NewPtrApiVersionsResponse())
 	began := time.Now()
-	const atOnce = loginBudget / protocol.MaxFrameBeforeLogin
-	for range many - atOnce { // they make room for the others
+	const capacity = authPoolSize / protocol.MaxFrameBeforeLogin
+	for range many - capacity { // these are evicted for the others
 		ends.want(t, TooMany)
 	}
-	for range atOnce + 1 {
+	for range capacity + 1 {
 		ends.want(t, AuthTimedOut)
 	}
 	if took := time.Since(began); took > DefaultAuthTimeout {
-		t.Errorf("strangers stay for %v", took)
+		t.Errorf("unauthenticated connections stayed open for %v", took)
 	}
 }

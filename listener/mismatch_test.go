@@ -15,10 +15,9 @@ import (
 	"kvorum/protocol"
 )
 
-// TestMisfitsAreNamed: whoever has given a client the wrong port or settings reads in the log what is
-// wrong, once for each client, however often that tries.
-func TestMisfitsAreNamed(t *testing.T) {
-	log := new(text)
+// TestProtocolMismatchIsLogged checks that the log explains a wrong port or security setting, once per client however often it retries.
+func TestProtocolMismatchIsLogged(t *testing.T) {
+	log := new(logBuffer)
 	logged := func(c *Config) { c.Log = slog.New(slog.NewTextHandler(log, nil)) }
 	open := start(t, logged, bindEcho)
 	closed := start(t, func(c *Config) { logged(c); c.Authenticate = func() Authenticator { return new(password) } }, bindEcho)
@@ -30,7 +29,7 @@ func TestMisfitsAreNamed(t *testing.T) {
 		says []byte
 		want string
 	}{
-		{open, shake, "the client wants to log in, which nobody can here (security.protocol=PLAINTEXT)"},
+		{open, shake, "the client attempted SASL authentication, but this listener does not use SASL (security.protocol=PLAINTEXT)"},
 		{open, []byte("GET /metrics HTTP/1.1\r\n\r\n"), "the client speaks HTTP"},
 		{open, hello, "the client speaks TLS, which this listener does not (security.protocol=PLAINTEXT)"},
 		{closed, hello, "the client speaks TLS, which this listener does not (security.protocol=SASL_PLAINTEXT)"},
@@ -47,14 +46,15 @@ func TestMisfitsAreNamed(t *testing.T) {
 		log.await(t, c.want)
 		log.mu.Lock()
 		if n := strings.Count(log.all.String(), c.want); n != 1 {
-			t.Errorf("%d lines say %q", n, c.want)
+			t.Errorf("got %d lines with %q, want 1", n, c.want)
 		}
 		log.mu.Unlock()
 	}
 }
 
-// TestNeedlessLoginIsAnswered as by Apache, before the connection ends: Java's clients give up then.
-func TestNeedlessLoginIsAnswered(t *testing.T) {
+// TestSASLOnPlaintextGetsResponse checks that the client gets an error response before the connection closes, as from Apache Kafka. The Java client
+// then stops retrying.
+func TestSASLOnPlaintextGetsResponse(t *testing.T) {
 	var ends *closes
 	client := dial(t, start(t, func(c *Config) { ends = watch(c) }, bindEcho))
 	client.send(kmsg.NewPtrSASLHandshakeRequest())
@@ -66,15 +66,15 @@ func TestNeedlessLoginIsAnswered(t *testing.T) {
 	ends.want(t, BadRequest)
 }
 
-// TestEqualLinesComeOnceAMinute, with the number of those that were left out.
-func TestEqualLinesComeOnceAMinute(t *testing.T) {
-	var r repeats
+// TestRepeatedLinesAreLoggedOncePerMinute also checks the count of suppressed lines.
+func TestRepeatedLinesAreLoggedOncePerMinute(t *testing.T) {
+	var r logDedup
 	one, other := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
 	now := time.Now()
-	due := func(from netip.Addr, err error, want bool, leftOut int) {
+	due := func(from netip.Addr, err error, want bool, suppressed int) {
 		t.Helper()
-		if n, due := r.due(from, AuthFailed, err.Error(), now); due != want || n != leftOut {
-			t.Errorf("%v from %v: %v, %d were left out", err, from, due, n)
+		if n, due := r.due(from, AuthFailed, err.Error(), now); due != want || n != suppressed {
+			t.Errorf("%v from %v: got due = %v with %d suppressed", err, from, due, n)
 		}
 	}
 	expired := func(second int) error { return fmt.Errorf("the certificate has expired: it is 03:35:%d", second) }
@@ -83,12 +83,12 @@ func TestEqualLinesComeOnceAMinute(t *testing.T) {
 	due(one, expired(3), false, 0)
 	due(one, errors.New("another error"), true, 0)
 	due(other, expired(4), true, 0)
-	now = now.Add(repeatPause)
+	now = now.Add(dedupInterval)
 	due(one, expired(5), true, 2)
-	for i := range 3 * maxRepeats {
+	for i := range 3 * maxDedupEntries {
 		due(netip.AddrFrom4([4]byte{11, 0, byte(i >> 8), byte(i)}), expired(6), true, 0)
 	}
-	if len(r.seen) > maxRepeats {
-		t.Errorf("%d lines are remembered", len(r.seen))
+	if len(r.seen) > maxDedupEntries {
+		t.Errorf("%d entries are retained, more than the limit", len(r.seen))
 	}
 }

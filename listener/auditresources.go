@@ -10,37 +10,37 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// nameFields are the fields that name what a message, or an element of it, is about, with the
-// type of that. Where one is empty the next counts.
+// nameFields lists the fields that name the resource of a message or of one of its elements, with the resource type. The first non-empty field is
+// used.
 var nameFields = []struct{ field, kind string }{
 	{"Topic", "topic"}, {"TopicID", "topic"}, {"Group", "group"}, {"TransactionalID", "transactional-id"},
 	{"ResourceName", "resource"}, {"CoordinatorKey", "coordinator"}, {"Key", "coordinator"},
 }
 
-// touched are the resources of a request that changes nothing. If some of them were denied, those
-// are, as far as the response tells which.
-func (a *Audit) touched(req kmsg.Request, resp kmsg.Response, denied bool) (n AuditResources) {
-	t := touching{audit: a, denied: denied, found: &n}
+// accessedResources returns the resources of a request that does not change the cluster. If denied is true, it returns only the denied resources,
+// provided that the response identifies them.
+func (a *Audit) accessedResources(req kmsg.Request, resp kmsg.Response, denied bool) (n AuditResources) {
+	t := resourceCollector{audit: a, denied: denied, found: &n}
 	if resp != nil {
-		t.look(reflect.ValueOf(resp).Elem(), AuditResource{})
+		t.walk(reflect.ValueOf(resp).Elem(), AuditResource{})
 	}
 	if n.Count == 0 {
-		t.denied = false // now by the request, which has no errors
-		t.look(reflect.ValueOf(req).Elem(), AuditResource{})
+		t.denied = false // fall back to the request, which has no error codes
+		t.walk(reflect.ValueOf(req).Elem(), AuditResource{})
 	}
 	return n
 }
 
-// touching looks for names in a message.
-type touching struct {
+// resourceCollector collects the resource names in a message.
+type resourceCollector struct {
 	audit  *Audit
-	denied bool // only what has the error of one that was denied
+	denied bool // collect only resources that have an authorization error
 	last   AuditResource
 	found  *AuditResources
 }
 
-// look goes through a struct, which is of a resource, and the lists in it.
-func (t *touching) look(v reflect.Value, of AuditResource) {
+// walk visits the struct v, which belongs to the resource of, and recurses into its slices.
+func (t *resourceCollector) walk(v reflect.Value, of AuditResource) {
 	if own := t.name(v); own.Name != "" {
 		if of = own; !t.denied {
 			t.found.add(of.Type, of.Name)
@@ -48,20 +48,20 @@ func (t *touching) look(v reflect.Value, of AuditResource) {
 		}
 	}
 	if code := v.FieldByName("ErrorCode"); t.denied && code.IsValid() && denials[errors.Code(code.Int())] && of.Name != "" && of != t.last {
-		t.last = of // its other partitions are no more news
+		t.last = of // report a topic once, not once per partition
 		t.found.add(of.Type, of.Name)
 	}
 	for i := range v.NumField() {
 		if list := v.Field(i); list.Kind() == reflect.Slice && list.Type().Elem().Kind() == reflect.Struct {
 			for j := range list.Len() {
-				t.look(list.Index(j), of)
+				t.walk(list.Index(j), of)
 			}
 		}
 	}
 }
 
-// name is what a struct names.
-func (t *touching) name(v reflect.Value) (r AuditResource) {
+// name returns the resource that the struct v names, or the zero value if it names none.
+func (t *resourceCollector) name(v reflect.Value) (r AuditResource) {
 	for _, named := range nameFields {
 		f := v.FieldByName(named.field)
 		if !f.IsValid() {

@@ -12,9 +12,9 @@ import (
 	"kvorum/protocol"
 )
 
-// TestIdleWhenTheClockIsSet: a wall clock that is set back an hour after a connection's
-// last answer does not keep the connection for another one.
-func TestIdleWhenTheClockIsSet(t *testing.T) {
+// TestIdleTimeoutIgnoresClockJump checks that setting the wall clock back by an hour after the last response does not keep an idle connection open
+// for another hour.
+func TestIdleTimeoutIgnoresClockJump(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "clock")
 	set := func(by time.Duration) {
 		if err := jump.Set(path, by); err != nil {
@@ -25,14 +25,14 @@ func TestIdleWhenTheClockIsSet(t *testing.T) {
 	if err := jump.Follow(path); err != nil {
 		t.Fatal(err)
 	}
-	unhurried(t, 50*time.Millisecond, func(idle time.Duration) error {
+	retryWithLongerTimes(t, 50*time.Millisecond, func(idle time.Duration) error {
 		set(time.Hour)
 		var ends *closes
 		l := start(t, func(c *Config) { ends = watch(c); c.IdleTimeout = idle }, bindEcho)
 		c := dial(t, l)
 		_, _ = c.Write(protocol.AppendRequest(nil, 1, nil, heartbeat(1)))
 		if _, err := c.frame(); err != nil {
-			return fmt.Errorf("the connection was idle before its first request: %w", err)
+			return fmt.Errorf("connection hit the idle timeout before its first request: %w", err)
 		}
 		set(0)
 		c.ended()

@@ -14,41 +14,41 @@ import (
 	"kvorum/protocol"
 )
 
-// A response may take any time as long as its reader takes something.
-func TestSlowNetworkTakesResponses(t *testing.T) {
+// TestSlowNetworkReceivesResponses checks that a response may take any amount of time as long as the reader makes progress.
+func TestSlowNetworkReceivesResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		var reading sync.WaitGroup
 		defer reading.Wait()
 		defer far.Close()
-		to := taker{near, DefaultWriteTimeout}
+		to := deadlineWriter{near, DefaultWriteTimeout}
 		reading.Go(func() {
 			for range 20 {
 				time.Sleep(DefaultWriteTimeout - time.Second)
-				_, _ = io.ReadFull(far, make([]byte, takeStep))
+				_, _ = io.ReadFull(far, make([]byte, writeStep))
 			}
 		})
 		began := time.Now()
-		if n, err := to.Write(make([]byte, 20*takeStep)); err != nil || time.Since(began) < 19*(DefaultWriteTimeout-time.Second) {
-			t.Errorf("%d bytes in %v: %v", n, time.Since(began), err)
+		if n, err := to.Write(make([]byte, 20*writeStep)); err != nil || time.Since(began) < 19*(DefaultWriteTimeout-time.Second) {
+			t.Errorf("wrote %d bytes in %v: %v", n, time.Since(began), err)
 		}
 		began = time.Now()
-		if _, err := to.Write(make([]byte, takeStep)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != DefaultWriteTimeout {
-			t.Errorf("nobody reads: %v after %v", err, time.Since(began))
+		if _, err := to.Write(make([]byte, writeStep)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != DefaultWriteTimeout {
+			t.Errorf("without a reader: got %v after %v, want a timeout", err, time.Since(began))
 		}
 	})
 }
 
-// So may a request, unless others wait for the memory that it has.
+// TestSlowNetworkSendsRequests checks that a request may take any amount of time as long as it makes progress, unless memory is low.
 func TestSlowNetworkSendsRequests(t *testing.T) {
-	for _, scarce := range []bool{false, true} {
+	for _, underPressure := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			near, far := net.Pipe()
 			var sending sync.WaitGroup
 			defer sending.Wait()
 			defer far.Close()
 			budget := NewBudget(MinBudget)
-			if scarce {
+			if underPressure {
 				held, err := budget.frames.acquire(context.Background(), budget.frames.max)
 				if err != nil {
 					t.Fatal(err)
@@ -66,14 +66,14 @@ func TestSlowNetworkSendsRequests(t *testing.T) {
 				}
 			})
 			body, err := c.readBytes(make([]byte, protocol.MinFrame), size)
-			if scarce {
+			if underPressure {
 				if !errors.Is(err, os.ErrDeadlineExceeded) {
-					t.Errorf("others wait: %d bytes, %v", len(body), err)
+					t.Errorf("under memory pressure: got %d bytes, %v; want a timeout", len(body), err)
 				}
 				return
 			}
 			if err != nil || len(body) != size {
-				t.Errorf("%d bytes, %v", len(body), err)
+				t.Errorf("got %d bytes, %v", len(body), err)
 			}
 		})
 	}

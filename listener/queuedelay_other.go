@@ -7,4 +7,4 @@ import (
 	"time"
 )
 
-func silence(syscall.Conn) time.Duration { return 0 }
+func sinceLastReceive(syscall.Conn) time.Duration { return 0 }

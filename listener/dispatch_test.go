@@ -12,9 +12,9 @@ import (
 	"kvorum/protocol"
 )
 
-// TestTurnsKeepOrder: some of a burst wait, by which the goroutines of the connection change
-// places; none is overtaken, and no two are handled at once.
-func TestTurnsKeepOrder(t *testing.T) {
+// TestReadHandOffKeepsOrder sends a burst in which some requests block, so that the connection's goroutines swap roles. Requests must be handled in
+// order and one at a time.
+func TestReadHandOffKeepsOrder(t *testing.T) {
 	var handled atomic.Int32
 	tick := make(chan struct{})
 	l := start(t, nil, func(h *protocol.Handlers[Handler]) {
@@ -27,7 +27,7 @@ func TestTurnsKeepOrder(t *testing.T) {
 				}
 			}
 			if !handled.CompareAndSwap(id, id+1) {
-				t.Errorf("request %d is handled out of turn", id)
+				t.Errorf("request %d was handled out of order", id)
 			}
 			return echo(ctx, r)
 		})
@@ -44,14 +44,14 @@ func TestTurnsKeepOrder(t *testing.T) {
 			tick <- struct{}{}
 		}
 		if id := c.receive(newHeartbeatResponse()); id != i {
-			t.Fatalf("answer %d has the correlation id %d", i, id)
+			t.Fatalf("response %d has correlation ID %d", i, id)
 		}
 	}
 }
 
-// TestWhoWaitsIsWatched: as long as no request waits a connection has one goroutine, and the
-// first that does has the second one see the client go.
-func TestWhoWaitsIsWatched(t *testing.T) {
+// TestBlockedRequestDetectsDisconnect checks that a connection uses one goroutine until a request blocks, and that the second goroutine then detects
+// a disconnect.
+func TestBlockedRequestDetectsDisconnect(t *testing.T) {
 	waiting := make(chan struct{}, 1)
 	var ends *closes
 	l := start(t, func(c *Config) { ends = watch(c) }, func(h *protocol.Handlers[Handler]) {
@@ -63,11 +63,11 @@ func TestWhoWaitsIsWatched(t *testing.T) {
 			return Response{}, ctx.Err()
 		})
 	})
-	resting := func() (n int32) {
+	idle := func() (n int32) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for c := range l.conns {
-			n += c.turns.resting.Load()
+			n += c.dispatcher.idle.Load()
 		}
 		return n
 	}
@@ -76,8 +76,8 @@ func TestWhoWaitsIsWatched(t *testing.T) {
 		c.send(heartbeat(1))
 		c.receive(newHeartbeatResponse())
 	}
-	if resting() > 0 {
-		t.Error("a request that does not wait had a second goroutine")
+	if idle() > 0 {
+		t.Error("a request that does not block started a second goroutine")
 	}
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Version = 7
@@ -87,14 +87,13 @@ func TestWhoWaitsIsWatched(t *testing.T) {
 	ends.want(t, PeerClosed)
 }
 
-// TestBriefWaitsAreNotWatched: a request that waits briefly needs no second goroutine, and its wait ends with the
-// connection all the same.
+// TestBriefWaitsAreNotWatched checks that a short wait needs no second goroutine and is still canceled when the connection closes.
 func TestBriefWaitsAreNotWatched(t *testing.T) {
 	waiting := make(chan *exchange, 1)
 	l := start(t, nil, func(h *protocol.Handlers[Handler]) {
 		h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
 			if r.Briefly(ctx, briefWait+1) != ctx {
-				t.Error("nobody watches a long wait")
+				t.Error("a long wait has no disconnect detection")
 			}
 			briefly := r.Briefly(ctx, briefWait).Done()
 			if r.Body.(*kmsg.BrokerHeartbeatRequest).BrokerID == 0 {
@@ -111,32 +110,32 @@ func TestBriefWaitsAreNotWatched(t *testing.T) {
 	c.send(heartbeat(1))
 	x := <-waiting
 	x.mu.Lock()
-	if x.another {
-		t.Error("another goroutine reads meanwhile")
+	if x.handedOff {
+		t.Error("a second goroutine is reading during a short wait")
 	}
 	x.mu.Unlock()
 	x.conn.end(TooMany)
 	c.ended()
 }
 
-// TestLetNext: requests that are let begin while others wait are answered in order, those that are not
-// begin when those before have their answers, and no more than maxUnderWay are under way.
+// TestLetNext checks that pipelined requests get their responses in order, that a request that is not allowed to start waits for the earlier
+// responses, and that at most maxInFlight requests are in flight.
 func TestLetNext(t *testing.T) {
 	var begun, done atomic.Int32
 	gates := map[int32]chan struct{}{}
-	const n = 3 * maxUnderWay
+	const n = 3 * maxInFlight
 	for i := range int32(n) {
 		gates[i] = make(chan struct{})
 	}
-	// Of those that wait, each lets begin whose id is not a multiple of 10.
+	// Each waiting request allows any request whose ID is not a multiple of 10 to start.
 	l := start(t, nil, func(h *protocol.Handlers[Handler]) {
 		h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
 			id := r.Body.(*kmsg.BrokerHeartbeatRequest).BrokerID
 			if !begun.CompareAndSwap(id, id+1) {
-				t.Errorf("request %d begins out of turn", id)
+				t.Errorf("request %d started out of order", id)
 			}
 			if id%10 == 0 && done.Load() != id {
-				t.Errorf("request %d begins when %d are done", id, done.Load())
+				t.Errorf("request %d started with only %d completed", id, done.Load())
 			}
 			r.LetNext(func(next *Request) bool { return next.Body.(*kmsg.BrokerHeartbeatRequest).BrokerID%10 != 0 })
 			<-gates[id]
@@ -154,21 +153,21 @@ func TestLetNext(t *testing.T) {
 		last := min(first+9, n-1)
 		for deadline := time.Now().Add(soon); begun.Load() != last+1; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
-				t.Fatalf("%d have begun, want %d", begun.Load(), last+1)
+				t.Fatalf("%d requests have started, want %d", begun.Load(), last+1)
 			}
 		}
-		for i := last; i >= first; i-- { // the last one is done first
+		for i := last; i >= first; i-- { // complete them in reverse order
 			close(gates[i])
 		}
 		for i := first; i <= last; i++ {
 			if id := c.receive(newHeartbeatResponse()); id != i {
-				t.Fatalf("answer %d has the correlation id %d", i, id)
+				t.Fatalf("response %d has correlation ID %d", i, id)
 			}
 		}
 	}
 }
 
-// TestLetNextHasALimit: no more than maxUnderWay requests are under way, and all end with their client.
+// TestLetNextHasALimit checks that at most maxInFlight requests are in flight, and that all are canceled when the client disconnects.
 func TestLetNextHasALimit(t *testing.T) {
 	var open, most atomic.Int32
 	gate := make(chan struct{})
@@ -179,7 +178,7 @@ func TestLetNextHasALimit(t *testing.T) {
 			}
 			defer open.Add(-1)
 			r.LetNext(func(*Request) bool { return true })
-			if id := r.Body.(*kmsg.BrokerHeartbeatRequest).BrokerID; id < 2*maxUnderWay {
+			if id := r.Body.(*kmsg.BrokerHeartbeatRequest).BrokerID; id < 2*maxInFlight {
 				<-gate
 				return echo(ctx, r)
 			}
@@ -198,34 +197,34 @@ func TestLetNextHasALimit(t *testing.T) {
 	wait := func(n int32) {
 		for deadline := time.Now().Add(soon); open.Load() != n; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
-				t.Fatalf("%d are under way, want %d", open.Load(), n)
+				t.Fatalf("%d requests are in flight, want %d", open.Load(), n)
 			}
 		}
 	}
-	send(0, 2*maxUnderWay)
-	wait(maxUnderWay)
+	send(0, 2*maxInFlight)
+	wait(maxInFlight)
 	close(gate)
-	for i := range int32(2 * maxUnderWay) {
+	for i := range int32(2 * maxInFlight) {
 		if id := c.receive(newHeartbeatResponse()); id != i {
-			t.Fatalf("answer %d has the correlation id %d", i, id)
+			t.Fatalf("response %d has correlation ID %d", i, id)
 		}
 	}
-	if most.Load() > maxUnderWay {
-		t.Errorf("%d were under way, at most %d may", most.Load(), maxUnderWay)
+	if most.Load() > maxInFlight {
+		t.Errorf("%d requests were in flight, want at most %d", most.Load(), maxInFlight)
 	}
-	send(2*maxUnderWay, 2*maxUnderWay+5)
+	send(2*maxInFlight, 2*maxInFlight+5)
 	wait(5)
 	_ = c.Close()
 	wait(0)
 }
 
-// TestContextOfARequest: it is a context like others, whether somebody has waited or not.
+// TestContextOfARequest checks that an exchange behaves like any other context, whether or not Done has been called.
 func TestContextOfARequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		connection, end := context.WithCancel(context.WithValue(t.Context(), t, "value"))
 		defer end()
 		fresh := func() *exchange {
-			return &exchange{Context: connection, another: true, deadline: time.Now().Add(time.Minute)}
+			return &exchange{Context: connection, handedOff: true, deadline: time.Now().Add(time.Minute)}
 		}
 		answered, waited, late := fresh(), fresh(), fresh()
 		child, cancel := context.WithCancel(waited)
@@ -238,15 +237,15 @@ func TestContextOfARequest(t *testing.T) {
 		<-answered.Done()
 		<-child.Done()
 		if answered.Err() != context.Canceled || waited.Err() != context.Canceled {
-			t.Errorf("after the answer: %v, %v", answered.Err(), waited.Err())
+			t.Errorf("after the response: got %v, %v", answered.Err(), waited.Err())
 		}
 		time.Sleep(time.Minute)
 		if err := late.Err(); err != context.DeadlineExceeded || context.Cause(late) != err {
-			t.Errorf("after its time: %v, because of %v", err, context.Cause(late))
+			t.Errorf("after the deadline: got %v with cause %v", err, context.Cause(late))
 		}
 		gone := fresh()
 		if end(); gone.Err() != context.Canceled {
-			t.Errorf("after the connection: %v", gone.Err())
+			t.Errorf("after the connection closed: got %v", gone.Err())
 		}
 		<-gone.Done()
 	})
