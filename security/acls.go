@@ -11,8 +11,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// The codes of ResourceType, PatternType, AclOperation and AclPermissionType
-// that the rules speak of.
+// These are the ResourceType, PatternType, AclOperation and AclPermissionType codes that the rules use.
 const (
 	resourceToken int8 = 6
 	resourceUser  int8 = 7
@@ -34,27 +33,25 @@ const (
 	opAlterConfigs    int8 = 11
 )
 
-// wildcard names every resource of a type, or every host.
+// wildcard matches every resource of a type, or every host.
 const wildcard = "*"
 
-// ACLs are the entries of one image, kept so that a question looks only at those
-// that may speak of it. A value is immutable: any number of readers may share it, and
-// Next makes another one at the cost of what has changed. Make the first with NewACLs.
+// ACLs indexes the ACLs of one metadata image, so that an authorization check examines only those that can apply. A value is immutable and can be
+// shared by any number of readers. Next derives a new value at a cost proportional to the change. Create the first one with NewACLs.
 type ACLs struct {
 	count  int
 	shards *[shards]map[key][]entry
-	// prefixes are the lengths of the prefixed patterns of a resource type, ascending, and
-	// marks has a bit for each of the patterns: most lengths need no look into the maps.
-	prefixes map[int8][]prefix
-	marks    *marks
+	// prefixes lists the lengths of the prefixed patterns of each resource type, in ascending order. prefixFilter has a bit for each such pattern, which
+	// avoids the map lookup for most lengths.
+	prefixes     map[int8][]prefix
+	prefixFilter *prefixFilter
 }
 
-// shards is into how many maps the entries are divided: a change copies one of them.
+// shards is the number of maps that hold the entries. A change copies only the maps that it touches.
 const shards = 256
 
-// key is where entries are found, each in two places: those for a pattern, everybody's first and
-// the others in the order of their principals, and those of a principal for a resource type,
-// which have ofPrincipal in the place of the pattern's type.
+// key locates a list of entries. Each ACL is indexed twice. One key is its resource pattern, whose list has the User:* entries first and the rest
+// sorted by principal. The other key is its principal and resource type, with ofPrincipal as the pattern type.
 type key struct {
 	resourceType, patternType int8
 	name                      string
@@ -66,14 +63,14 @@ func keysOf(acl *image.ACL) [2]key {
 	return [2]key{{acl.ResourceType, acl.PatternType, acl.ResourceName}, {acl.ResourceType, ofPrincipal, acl.Principal}}
 }
 
-// prefix is how many patterns there are of one length.
+// prefix counts the prefixed patterns of one length.
 type prefix struct{ length, patterns int }
 
-// entry is an ACL as questions need it.
+// entry is an ACL with precomputed fields for matching.
 type entry struct {
 	*image.ACL
-	covers uint32       // a bit for the code of each operation that it speaks of
-	from   netip.Prefix // the addresses of its host, not valid for the wildcard
+	covers uint32       // bitmask of the operation codes that the ACL applies to
+	from   netip.Prefix // address range of the ACL's host; invalid for the wildcard
 }
 
 func newEntry(acl *image.ACL) entry {
@@ -88,16 +85,16 @@ func newEntry(acl *image.ACL) entry {
 	return e
 }
 
-// implied: who may use or change a resource may see it. Only what is allowed implies;
-// who may not read may still describe.
+// implied maps an operation to the describe operation that it implies. Only ALLOW ACLs imply operations, so a principal that is denied READ may still
+// be allowed DESCRIBE.
 var implied = map[int8]uint32{
 	opRead: 1 << opDescribe, opWrite: 1 << opDescribe, opDelete: 1 << opDescribe, opAlter: 1 << opDescribe,
 	opAlterConfigs: 1 << opDescribeConfigs,
 }
 
-// NewACLs takes the entries of an image.
+// NewACLs indexes the ACLs of an image.
 func NewACLs(all iter.Seq[*image.ACL]) ACLs {
-	none := ACLs{shards: new([shards]map[key][]entry), prefixes: map[int8][]prefix{}, marks: new(marks)}
+	none := ACLs{shards: new([shards]map[key][]entry), prefixes: map[int8][]prefix{}, prefixFilter: new(prefixFilter)}
 	for i := range none.shards {
 		none.shards[i] = map[key][]entry{}
 	}
@@ -110,65 +107,65 @@ func NewACLs(all iter.Seq[*image.ACL]) ACLs {
 	})
 }
 
-// Next is the entries after a change of the image.
+// Next returns the index with the given changes applied.
 func (a ACLs) Next(changes iter.Seq[image.Change[image.ACL]]) ACLs {
 	next := a
-	gone, come := map[kafka.UUID]bool{}, map[key][]entry{} // come has each key that changes
+	removed, additions := map[kafka.UUID]bool{}, map[key][]entry{} // additions has an element for every affected key
 	for c := range changes {
 		if c.Old != nil {
 			next.count--
-			gone[c.Old.ID] = true
+			removed[c.Old.ID] = true
 			for _, k := range keysOf(c.Old) {
-				come[k] = slices.Clip(come[k]) // now it is there, if only with nil
+				additions[k] = slices.Clip(additions[k]) // creates the map element, possibly with a nil value
 			}
 		}
 		if c.New != nil {
 			next.count++
 			for _, k := range keysOf(c.New) {
-				come[k] = append(come[k], newEntry(c.New))
+				additions[k] = append(additions[k], newEntry(c.New))
 			}
 		}
 	}
-	if len(come) > 0 {
-		next.change(gone, come)
+	if len(additions) > 0 {
+		next.apply(removed, additions)
 	}
 	return next
 }
 
-// change takes entries out and adds others, in copies of what it touches.
-func (a *ACLs) change(gone map[kafka.UUID]bool, come map[key][]entry) {
-	all, marked, own := *a.shards, *a.marks, [shards]bool{}
-	a.prefixes, a.marks = maps.Clone(a.prefixes), &marked
-	for k, added := range come {
-		var on []entry
+// apply removes and adds entries. It copies every structure that it modifies.
+func (a *ACLs) apply(removed map[kafka.UUID]bool, additions map[key][]entry) {
+	all, filter, own := *a.shards, *a.prefixFilter, [shards]bool{}
+	a.prefixes, a.prefixFilter = maps.Clone(a.prefixes), &filter
+	for k, added := range additions {
+		var entries []entry
 		for _, e := range a.at(k) {
-			if !gone[e.ID] {
-				on = append(on, e)
+			if !removed[e.ID] {
+				entries = append(entries, e)
 			}
 		}
-		on = append(on, added...)
-		slices.SortStableFunc(on, compareEntries)
+		entries = append(entries, added...)
+		slices.SortStableFunc(entries, compareEntries)
 		i := emptyHash.with(k.name).shard()
 		if !own[i] {
 			all[i], own[i] = maps.Clone(all[i]), true
 		}
-		a.put(all[i], k, on)
+		a.put(all[i], k, entries)
 	}
 	a.shards = &all
 }
 
-// put gives a key of a map that may be written to its entries.
-func (a *ACLs) put(shard map[key][]entry, k key, on []entry) {
+// put sets the entries for k in a shard that the caller has copied.
+func (a *ACLs) put(shard map[key][]entry, k key, entries []entry) {
 	_, had := shard[k]
-	if len(on) > 0 {
-		shard[k] = on
+	if len(entries) > 0 {
+		shard[k] = entries
 	} else {
 		delete(shard, k)
 	}
-	if k.patternType != patternPrefixed || had == (len(on) > 0) {
+	if k.patternType != patternPrefixed || had == (len(entries) > 0) {
 		return
 	}
-	a.marks.set(emptyHash.with(k.name)) // that of a pattern which is gone costs little
+	a.prefixFilter.set(emptyHash.with(k.name)) // bits of removed patterns stay set, which only costs an extra lookup
 	all, length := slices.Clone(a.prefixes[k.resourceType]), len(k.name)
 	i, known := slices.BinarySearchFunc(all, length, func(p prefix, length int) int { return p.length - length })
 	if !known {
@@ -185,41 +182,40 @@ func (a *ACLs) put(shard map[key][]entry, k key, on []entry) {
 	a.prefixes[k.resourceType] = all
 }
 
-// Len is the number of entries.
+// Len returns the number of ACLs.
 func (a ACLs) Len() int { return a.count }
 
-// at returns the entries of a key, nil if there are none.
+// at returns the entries for k, or nil if there are none.
 func (a *ACLs) at(k key) []entry { return a.shards[emptyHash.with(k.name).shard()][k] }
 
-// each calls f with the entries of each pattern that fits the name of a resource, until f
-// has seen enough. Apache's search does not find the wildcard for a name that itself begins
-// with an asterisk, such as a group "*x", so that a denial of "*" leaves a gap there
-// (StandardAuthorizerData.checkSection); here the wildcard is every name.
-func (a *ACLs) each(resourceType int8, name string, f func(on []entry) (enough bool)) {
+// each calls f with the entries of every pattern that matches the resource name, until f returns true. The wildcard matches every name. This differs
+// from Apache Kafka, whose search misses the wildcard for a name that starts with an asterisk, such as the group "*x", so that a DENY on "*" does not
+// cover it (StandardAuthorizerData.checkSection).
+func (a *ACLs) each(resourceType int8, name string, f func(entries []entry) (stop bool)) {
 	if name != wildcard {
-		if on := a.at(key{resourceType, patternLiteral, wildcard}); on != nil && f(on) {
+		if entries := a.at(key{resourceType, patternLiteral, wildcard}); entries != nil && f(entries) {
 			return
 		}
 	}
-	h, n := emptyHash, 0 // of the first n bytes: the name is hashed once
+	h, n := emptyHash, 0 // h is the hash of the first n bytes, so the name is hashed only once
 	for _, p := range a.prefixes[resourceType] {
 		if p.length > len(name) {
 			break
 		}
 		h, n = h.with(name[n:p.length]), p.length
-		if !a.marks.has(h) {
+		if !a.prefixFilter.has(h) {
 			continue
 		}
-		if on := a.shards[h.shard()][key{resourceType, patternPrefixed, name[:n]}]; on != nil && f(on) {
+		if entries := a.shards[h.shard()][key{resourceType, patternPrefixed, name[:n]}]; entries != nil && f(entries) {
 			return
 		}
 	}
-	if on := a.shards[h.with(name[n:]).shard()][key{resourceType, patternLiteral, name}]; on != nil {
-		f(on)
+	if entries := a.shards[h.with(name[n:]).shard()][key{resourceType, patternLiteral, name}]; entries != nil {
+		f(entries)
 	}
 }
 
-// compareEntries orders the entries for a pattern.
+// compareEntries orders the entries of a pattern, with User:* first and the rest by principal.
 func compareEntries(a, b entry) int {
 	if first := a.Principal == everyone; first != (b.Principal == everyone) {
 		if first {
@@ -230,27 +226,27 @@ func compareEntries(a, b entry) int {
 	return strings.Compare(a.Principal, b.Principal)
 }
 
-// of are the parts of the entries for a pattern that are everybody's, and a principal's.
-func of(on []entry, principal string) [2][]entry {
+// entriesFor returns the User:* entries and the principal's own entries from the sorted entries of a pattern.
+func entriesFor(entries []entry, principal string) [2][]entry {
 	own := 0
-	for own < len(on) && on[own].Principal == everyone {
+	for own < len(entries) && entries[own].Principal == everyone {
 		own++
 	}
-	low, high := own, len(on)
+	low, high := own, len(entries)
 	for low < high {
-		if middle := (low + high) / 2; on[middle].Principal < principal {
+		if middle := (low + high) / 2; entries[middle].Principal < principal {
 			low = middle + 1
 		} else {
 			high = middle
 		}
 	}
-	for high < len(on) && on[high].Principal == principal {
+	for high < len(entries) && entries[high].Principal == principal {
 		high++
 	}
-	return [2][]entry{on[:own], on[low:high]}
+	return [2][]entry{entries[:own], entries[low:high]}
 }
 
-// nameHash is FNV-1a of a name, which can be continued.
+// nameHash is an incremental FNV-1a hash of a name.
 type nameHash uint32
 
 const emptyHash nameHash = 2166136261
@@ -264,8 +260,8 @@ func (h nameHash) with(text string) nameHash {
 
 func (h nameHash) shard() int { return int(h % shards) }
 
-// marks are the hashes of names, some of which are others'.
-type marks [1 << 10]uint64
+// prefixFilter is a bitset of name hashes. Lookups can return false positives.
+type prefixFilter [1 << 10]uint64
 
-func (m *marks) set(h nameHash)      { m[h>>6%(1<<10)] |= 1 << (h % 64) }
-func (m *marks) has(h nameHash) bool { return m[h>>6%(1<<10)]>>(h%64)&1 != 0 }
+func (m *prefixFilter) set(h nameHash)      { m[h>>6%(1<<10)] |= 1 << (h % 64) }
+func (m *prefixFilter) has(h nameHash) bool { return m[h>>6%(1<<10)]>>(h%64)&1 != 0 }

@@ -12,17 +12,16 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// saltBytes is the length of a salt that is drawn here.
+// saltBytes is the length of a generated salt.
 const saltBytes = 24
 
-// ParseAddScram reads the argument of "storage format --add-scram" (KIP-900):
+// ParseAddScram parses the argument of "storage format --add-scram" (KIP-900):
 //
 //	SCRAM-SHA-256=[name=alice,password=secret,iterations=8192,salt="base64"]
 //
-// with saltedpassword="base64" in place of password, iterations and salt
-// optional (but salt is needed with saltedpassword). random is where a missing
-// salt is drawn from. Texts are those of Apache's ScramParser; beyond it, an
-// empty name, and a password beside a salted one, are refused.
+// saltedpassword="base64" can replace password, and then requires salt. Otherwise iterations and salt are optional, and a missing salt is read from
+// random. The error messages match Apache Kafka's ScramParser. Unlike that parser, ParseAddScram also rejects an empty name and a password combined
+// with a salted password.
 func ParseAddScram(arg string, random io.Reader) (image.ScramCredential, error) {
 	var none image.ScramCredential
 	m, values, err := splitAddScram(arg)
@@ -66,7 +65,7 @@ func ParseAddScram(arg string, random io.Reader) (image.ScramCredential, error) 
 	if salt == nil {
 		salt = make([]byte, saltBytes)
 		if _, err := io.ReadFull(random, salt); err != nil {
-			return none, fmt.Errorf("draw a salt for %s: %w", name, err)
+			return none, fmt.Errorf("generate a salt for %s: %w", name, err)
 		}
 	}
 	if salted != nil {
@@ -75,7 +74,7 @@ func ParseAddScram(arg string, random io.Reader) (image.ScramCredential, error) 
 	return ScramFromPassword(name, m, password, salt, iterations)
 }
 
-// splitAddScram takes the argument apart; of equal keys the last one counts.
+// splitAddScram splits the argument into the mechanism and its values. If a key is repeated, the last value wins.
 func splitAddScram(arg string) (image.ScramMechanism, map[string]string, error) {
 	arg = strings.TrimSpace(arg)
 	name, list, ok := strings.Cut(arg, "=")
@@ -97,7 +96,7 @@ func splitAddScram(arg string) (image.ScramMechanism, map[string]string, error) 
 		return 0, nil, addScramError("Expected configuration string to end with ]")
 	}
 	components := strings.Split(list[1:len(list)-1], ",")
-	for len(components) > 1 && components[len(components)-1] == "" { // as Java splits
+	for len(components) > 1 && components[len(components)-1] == "" { // Java's String.split drops trailing empty strings
 		components = components[:len(components)-1]
 	}
 	values := make(map[string]string, len(components))
@@ -114,8 +113,7 @@ func splitAddScram(arg string) (image.ScramMechanism, map[string]string, error) 
 	return m, values, nil
 }
 
-// addScramBytes takes a base64 value; padding may be left off. Nil means that
-// it was not given.
+// addScramBytes removes and decodes a base64 value, with optional padding. It returns nil if the key is absent.
 func addScramBytes(take func(string) (string, bool), key, shown string) ([]byte, error) {
 	text, ok := take(key)
 	if !ok {
@@ -154,7 +152,7 @@ func checkAddScramIterations(n int, m image.ScramMechanism) error {
 	return nil
 }
 
-// addScramError is an error in Apache's words, which begin with a capital.
+// addScramError returns an error with Apache Kafka's wording, which is capitalized.
 func addScramError(format string, args ...any) error {
 	return fmt.Errorf(format, args...)
 }

@@ -13,7 +13,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// cases reads a file of one JSON object a line.
+// cases reads a file with one JSON object per line.
 func cases[T any](t testing.TB, name string) []T {
 	t.Helper()
 	f, err := os.Open("testdata/" + name)
@@ -39,7 +39,7 @@ func cases[T any](t testing.TB, name string) []T {
 	return all
 }
 
-type world struct {
+type scenario struct {
 	Super         string
 	Allow         bool
 	ACLs          [][]any
@@ -48,7 +48,7 @@ type world struct {
 
 func code(v any) int8 { return int8(v.(float64)) }
 
-func (w world) entries() []*image.ACL {
+func (w scenario) entries() []*image.ACL {
 	var entries []*image.ACL
 	for i, a := range w.ACLs {
 		entries = append(entries, &image.ACL{
@@ -59,22 +59,22 @@ func (w world) entries() []*image.ACL {
 	return entries
 }
 
-func (w world) rules() Rules {
+func (w scenario) rules() Rules {
 	return NewRules(strings.Split(w.Super, ";"), w.Allow)
 }
 
-// TestAuthorizeIsApaches replays what Apache's authorizer decided.
-func TestAuthorizeIsApaches(t *testing.T) {
+// TestAuthorizeMatchesApacheKafka replays decisions recorded from Apache Kafka's authorizer.
+func TestAuthorizeMatchesApacheKafka(t *testing.T) {
 	yes, no := 0, 0
-	for i, w := range cases[world](t, "apache-authorizer.txt") {
+	for i, w := range cases[scenario](t, "apache-authorizer.txt") {
 		acls, rules := NewACLs(slices.Values(w.entries())), w.rules()
 		for _, c := range w.Checks {
 			q := Question{Principal: c[0].(string), Host: c[1].(string), Operation: code(c[2]), ResourceType: code(c[3]), Resource: c[4].(string)}
 			if len(q.Resource) > 1 && q.Resource[0] == '*' {
-				continue // see ACLs.on
+				continue // a deliberate difference; see ACLs.each
 			}
 			if got := rules.Authorize(acls, q); got.Allowed != c[5].(bool) {
-				t.Errorf("world %d, %+v: got %+v\n%+v", i, q, got, w)
+				t.Errorf("scenario %d, %+v: got %+v\n%+v", i, q, got, w)
 			}
 		}
 		for _, c := range w.Types {
@@ -86,7 +86,7 @@ func TestAuthorizeIsApaches(t *testing.T) {
 				no++
 			}
 			if got := rules.AuthorizeByResourceType(acls, q); got != want {
-				t.Errorf("world %d, by type %+v: got %v\n%+v", i, q, got, w)
+				t.Errorf("scenario %d, by type %+v: got %v\n%+v", i, q, got, w)
 			}
 		}
 	}
@@ -95,8 +95,8 @@ func TestAuthorizeIsApaches(t *testing.T) {
 	}
 }
 
-// TestAddScramIsApaches replays what Apache's parser made of arguments.
-func TestAddScramIsApaches(t *testing.T) {
+// TestAddScramMatchesApacheKafka replays results recorded from Apache Kafka's parser.
+func TestAddScramMatchesApacheKafka(t *testing.T) {
 	stricter := map[string]string{
 		`SCRAM-SHA-256=[name=,password=a]`: "You must supply 'name' to add-scram",
 	}
@@ -117,7 +117,7 @@ func TestAddScramIsApaches(t *testing.T) {
 		if strings.Contains(c.Arg, `,password="mT0`) || strings.Contains(c.Arg, `,password=x]`) && strings.Contains(c.Arg, "saltedpassword") {
 			want = "You must supply only one of 'password' or 'saltedpassword' to add-scram"
 		}
-		if c.Error == "Empty key" { // a Java exception that escapes
+		if c.Error == "Empty key" { // an uncaught Java exception
 			want = "the password of alice is empty"
 			if strings.Contains(c.Arg, "name=a,password") {
 				want = "the password of a is empty"
@@ -139,7 +139,7 @@ func TestAddScramIsApaches(t *testing.T) {
 		}
 		if c.Salt == nil {
 			if string(got.Salt) != strings.Repeat("s", saltBytes) {
-				t.Errorf("%s: salt %q was not drawn", c.Arg, got.Salt)
+				t.Errorf("%s: salt %q was not read from the random source", c.Arg, got.Salt)
 			}
 		} else if !bytes.Equal(got.Salt, c.Salt) || !bytes.Equal(got.StoredKey, c.Stored) || !bytes.Equal(got.ServerKey, c.Server) {
 			t.Errorf("%s: got %+v", c.Arg, got)

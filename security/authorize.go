@@ -6,17 +6,16 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// everyone is the principal of entries that are meant for all principals, of whatever
-// type.
+// everyone is the wildcard principal. It matches all principals of any type.
 const everyone = "User:*"
 
-// Rules are the authorizer's settings.
+// Rules holds the authorizer's configuration.
 type Rules struct {
 	superUsers map[string]struct{}
 	everyone   bool
 }
 
-// NewRules takes super.users ("User:name") and allow.everyone.if.no.acl.found.
+// NewRules returns the Rules for super.users ("User:name") and allow.everyone.if.no.acl.found.
 func NewRules(superUsers []string, allowEveryoneIfNoACLFound bool) Rules {
 	r := Rules{superUsers: make(map[string]struct{}, len(superUsers)), everyone: allowEveryoneIfNoACLFound}
 	for _, user := range superUsers {
@@ -25,45 +24,42 @@ func NewRules(superUsers []string, allowEveryoneIfNoACLFound bool) Rules {
 	return r
 }
 
-// SuperUser reports whether a principal may do everything.
+// SuperUser reports whether principal is a super user.
 func (r Rules) SuperUser(principal string) bool {
 	_, ok := r.superUsers[principal]
 	return ok
 }
 
-// Question asks whether a principal may do an operation. The numbers are
-// Kafka's codes.
+// Question is an authorization request for one operation on one resource. The numeric fields are Kafka's codes.
 type Question struct {
 	Principal    string // type:name
-	Host         string // the client's address, without port, in any spelling
+	Host         string // client IP address in any notation, without a port
 	Operation    int8
 	ResourceType int8
 	Resource     string // a name, not a pattern
-	// Secured says that the client came over TLS or has logged in: what makes a node of the
-	// cluster is not for everybody there, whatever allow.everyone.if.no.acl.found says.
+	// Secured is true if the client connected with TLS or SASL. allow.everyone.if.no.acl.found does not grant CLUSTER_ACTION to such a client.
 	Secured bool
 }
 
-// Answer is a decision and what it rests on, for the audit line.
+// Answer is an authorization decision and its basis, for the audit log.
 type Answer struct {
 	Allowed bool
-	// By is the entry that decided; nil where none did.
+	// By is the ACL that decided, or nil if none did.
 	By *image.ACL
-	// SuperUser: no entry was looked at.
+	// SuperUser is true if the principal is a super user, in which case no ACL was checked.
 	SuperUser bool
 }
 
-// asked is a question while it is answered.
-type asked struct {
+// query is a Question that is being evaluated.
+type query struct {
 	Question
-	address netip.Addr // Host, once it was needed
+	address netip.Addr // Host, parsed on first use
 	parsed  bool
 }
 
-// from reports whether an entry is meant for the client's host. It compares addresses and
-// not, as Apache, texts: an entry for ::1 holds for the client that Java calls
-// 0:0:0:0:0:0:0:1.
-func (q *asked) from(e *entry) bool {
+// matchesHost reports whether an entry applies to the client's host. It compares addresses, whereas Apache Kafka compares strings. An ACL for ::1
+// therefore matches the client that Java formats as 0:0:0:0:0:0:0:1.
+func (q *query) matchesHost(e *entry) bool {
 	if e.Host == wildcard || e.Host == q.Host {
 		return true
 	}
@@ -77,24 +73,22 @@ func (q *asked) from(e *entry) bool {
 	return e.from.Contains(q.address)
 }
 
-// Authorize decides as StandardAuthorizer does: super users may do everything;
-// one entry that denies outweighs all that allow; where no entry speaks of the
-// resource at all, allow.everyone.if.no.acl.found decides; else it is no.
+// Authorize decides like StandardAuthorizer. Super users are always allowed. A matching DENY overrides every ALLOW. If no ACL exists for the
+// resource, allow.everyone.if.no.acl.found decides. Otherwise the request is denied unless an ALLOW matches.
 //
-// With Apache that setting also lets everybody act as others, super users included; here it
-// does not (forOthers).
+// In Apache Kafka that config also lets every principal impersonate others, including super users. In kvorum it does not (see allowsImpersonation).
 func (r Rules) Authorize(acls ACLs, q Question) Answer {
 	if r.SuperUser(q.Principal) {
 		return Answer{Allowed: true, SuperUser: true}
 	}
-	a, answer, found := asked{Question: q}, Answer{}, false
-	acls.each(q.ResourceType, q.Resource, func(on []entry) bool {
+	a, answer, found := query{Question: q}, Answer{}, false
+	acls.each(q.ResourceType, q.Resource, func(entries []entry) bool {
 		found = true
-		for _, theirs := range of(on, q.Principal) {
-			for i := range theirs {
-				e := &theirs[i]
+		for _, applicable := range entriesFor(entries, q.Principal) {
+			for i := range applicable {
+				e := &applicable[i]
 				switch {
-				case e.covers>>uint(q.Operation)&1 == 0 || !a.from(e):
+				case e.covers>>uint(q.Operation)&1 == 0 || !a.matchesHost(e):
 				case e.PermissionType == permissionDeny:
 					answer = Answer{By: e.ACL}
 					return true
@@ -106,41 +100,38 @@ func (r Rules) Authorize(acls ACLs, q Question) Answer {
 		return false
 	})
 	if !found {
-		answer.Allowed = r.everyone && !q.forOthers()
+		answer.Allowed = r.everyone && !q.allowsImpersonation()
 	}
 	return answer
 }
 
-// forOthers reports whether a question is about what lets its principal act as somebody else.
-// Who came over TLS or has logged in and may do CLUSTER_ACTION is a node of the cluster, and sends
-// requests in the name of others. Who may make delegation tokens for another user, or see his,
-// logs in by them as that user.
-func (q *Question) forOthers() bool {
+// allowsImpersonation reports whether the requested permission would let the principal act as another user. On a TLS or SASL listener, a principal
+// with CLUSTER_ACTION counts as a cluster node and can forward requests on behalf of others. A principal that can create or describe another user's
+// delegation tokens can authenticate as that user.
+func (q *Question) allowsImpersonation() bool {
 	return q.Secured && q.Operation == opClusterAction || q.ResourceType == resourceToken || q.ResourceType == resourceUser
 }
 
-// AuthorizeByResourceType decides whether a principal may do an operation on
-// some resource of a type, as InitProducerId asks for an idempotent producer
-// (Authorizer.authorizeByResourceType). Operations imply nothing here.
+// AuthorizeByResourceType reports whether the principal may perform the operation on at least one resource of the type
+// (Authorizer.authorizeByResourceType). InitProducerId uses it for idempotent producers. Implied operations are not considered.
 func (r Rules) AuthorizeByResourceType(acls ACLs, q Question) bool {
-	// A name that nobody uses lets super users, allow.everyone... and entries
-	// for all names decide first.
+	// Check a placeholder name first, which covers super users, allow.everyone.if.no.acl.found and wildcard ACLs.
 	q.Resource = "hardcode"
 	if r.Authorize(acls, q).Allowed {
 		return true
 	}
-	a := asked{Question: q}
-	theirs := [...][]entry{acls.at(key{q.ResourceType, ofPrincipal, q.Principal}), acls.at(key{q.ResourceType, ofPrincipal, everyone})}
-	for _, list := range theirs {
+	a := query{Question: q}
+	applicable := [...][]entry{acls.at(key{q.ResourceType, ofPrincipal, q.Principal}), acls.at(key{q.ResourceType, ofPrincipal, everyone})}
+	for _, list := range applicable {
 		for i := range list {
-			if e := &list[i]; e.PermissionType == permissionDeny && e.every() && a.speaksOfItself(e) {
+			if e := &list[i]; e.PermissionType == permissionDeny && e.isWildcard() && a.matchesExactly(e) {
 				return false
 			}
 		}
 	}
-	for _, list := range theirs {
+	for _, list := range applicable {
 		for i := range list {
-			if e := &list[i]; e.PermissionType != permissionDeny && a.speaksOfItself(e) && !acls.dominated(e, &a) {
+			if e := &list[i]; e.PermissionType != permissionDeny && a.matchesExactly(e) && !acls.dominated(e, &a) {
 				return true
 			}
 		}
@@ -148,28 +139,29 @@ func (r Rules) AuthorizeByResourceType(acls ACLs, q Question) bool {
 	return false
 }
 
-// every reports whether an entry is for all resources of its type.
-func (e *entry) every() bool { return e.PatternType == patternLiteral && e.ResourceName == wildcard }
-
-// speaksOfItself reports whether an entry is for the client's host and names the
-// operation, or all.
-func (q *asked) speaksOfItself(e *entry) bool {
-	return (e.Operation == q.Operation || e.Operation == opAll) && q.from(e)
+// isWildcard reports whether the entry applies to all resources of its type.
+func (e *entry) isWildcard() bool {
+	return e.PatternType == patternLiteral && e.ResourceName == wildcard
 }
 
-// dominated reports whether everything that an entry allows is denied. A
-// wildcard that allows is not weighed against prefixes, as in Apache.
-func (a *ACLs) dominated(allow *entry, q *asked) (denied bool) {
-	if allow.every() {
+// matchesExactly reports whether the entry matches the client's host and names either the requested operation or ALL.
+func (q *query) matchesExactly(e *entry) bool {
+	return (e.Operation == q.Operation || e.Operation == opAll) && q.matchesHost(e)
+}
+
+// dominated reports whether a DENY covers everything that the allow entry grants. As in Apache Kafka, a wildcard ALLOW is not checked against
+// prefixed DENY ACLs.
+func (a *ACLs) dominated(allow *entry, q *query) (denied bool) {
+	if allow.isWildcard() {
 		return false
 	}
-	a.each(allow.ResourceType, allow.ResourceName, func(on []entry) bool {
-		if on[0].PatternType == patternLiteral && allow.PatternType != patternLiteral {
-			return false // one name of many
+	a.each(allow.ResourceType, allow.ResourceName, func(entries []entry) bool {
+		if entries[0].PatternType == patternLiteral && allow.PatternType != patternLiteral {
+			return false // a literal name cannot cover a whole prefix
 		}
-		for _, theirs := range of(on, q.Principal) {
-			for i := range theirs {
-				denied = denied || theirs[i].PermissionType == permissionDeny && q.speaksOfItself(&theirs[i])
+		for _, applicable := range entriesFor(entries, q.Principal) {
+			for i := range applicable {
+				denied = denied || applicable[i].PermissionType == permissionDeny && q.matchesExactly(&applicable[i])
 			}
 		}
 		return denied

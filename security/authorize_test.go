@@ -12,21 +12,20 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// plainly answers by looking at every entry, with the rules written out the
-// long way: the oracle for Authorize.
-func plainly(r Rules, entries []*image.ACL, q Question) bool {
+// referenceAuthorize is a naive oracle for Authorize that scans every ACL.
+func referenceAuthorize(r Rules, entries []*image.ACL, q Question) bool {
 	if _, super := r.superUsers[q.Principal]; super {
 		return true
 	}
 	implied := map[int8][]int8{8: {8, 3, 4, 6, 7}, 10: {10, 11}}
-	spoken, allowed := false, false
+	hasACL, allowed := false, false
 	for _, e := range entries {
 		literal := e.PatternType == 3 && (e.ResourceName == q.Resource || e.ResourceName == "*")
 		prefixed := e.PatternType == 4 && strings.HasPrefix(q.Resource, e.ResourceName)
 		if e.ResourceType != q.ResourceType || !literal && !prefixed {
 			continue
 		}
-		spoken = true
+		hasACL = true
 		who := e.Principal == "User:*" || e.Principal == q.Principal
 		where := e.Host == "*" || e.Host == q.Host
 		if !who || !where {
@@ -39,7 +38,7 @@ func plainly(r Rules, entries []*image.ACL, q Question) bool {
 			allowed = true
 		}
 	}
-	return allowed || !spoken && r.everyone
+	return allowed || !hasACL && r.everyone
 }
 
 func drawEntry(t *rapid.T, id int) *image.ACL {
@@ -56,9 +55,8 @@ func drawName(t *rapid.T) string {
 	return rapid.StringMatching(`\*|[ab*]{1,4}`).Draw(t, "name")
 }
 
-// TestAuthorizeAgainstThePlainRules also takes the entries through changes, as
-// publishers do, and looks that the values from before are as they were.
-func TestAuthorizeAgainstThePlainRules(t *testing.T) {
+// TestAuthorizeMatchesReference compares Authorize with the oracle while ACLs are added and removed, and checks that earlier snapshots do not change.
+func TestAuthorizeMatchesReference(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rules := NewRules([]string{"User:root"}, rapid.Bool().Draw(t, "everyone"))
 		var entries []*image.ACL
@@ -79,7 +77,7 @@ func TestAuthorizeAgainstThePlainRules(t *testing.T) {
 			}
 			acls = acls.Next(slices.Values(changes))
 			if acls.Len() != len(entries) || frozen.Len() != len(before) {
-				t.Fatalf("%d entries of %d, %d before of %d", acls.Len(), len(entries), frozen.Len(), len(before))
+				t.Fatalf("got %d ACLs, want %d; previous snapshot has %d, want %d", acls.Len(), len(entries), frozen.Len(), len(before))
 			}
 			for range 8 {
 				q := Question{
@@ -88,22 +86,21 @@ func TestAuthorizeAgainstThePlainRules(t *testing.T) {
 					Operation: rapid.SampledFrom([]int8{3, 4, 6, 7, 8, 10, 11}).Draw(t, "what"), ResourceType: 2, Resource: drawName(t),
 				}
 				answer := rules.Authorize(acls, q)
-				if want := plainly(rules, entries, q); answer.Allowed != want {
-					t.Fatalf("%+v: %+v, plainly %v", q, answer, want)
+				if want := referenceAuthorize(rules, entries, q); answer.Allowed != want {
+					t.Fatalf("%+v: got %+v, want %v", q, answer, want)
 				}
 				if answer.By != nil && !slices.Contains(entries, answer.By) {
-					t.Fatalf("%+v: decided by %+v, which is no entry", q, answer.By)
+					t.Fatalf("%+v: decided by %+v, which is not a current ACL", q, answer.By)
 				}
-				if got, want := rules.Authorize(frozen, q).Allowed, plainly(rules, before, q); got != want {
-					t.Fatalf("%+v on the entries before the change: %v, plainly %v", q, got, want)
+				if got, want := rules.Authorize(frozen, q).Allowed, referenceAuthorize(rules, before, q); got != want {
+					t.Fatalf("%+v on the previous snapshot: got %v, want %v", q, got, want)
 				}
 			}
 		}
 	})
 }
 
-// TestHostsAreAddresses: an entry holds for its address in whichever spelling it
-// was given, and in whichever the client's is.
+// TestHostsAreAddresses checks that an ACL matches its address regardless of the notation of either side.
 func TestHostsAreAddresses(t *testing.T) {
 	for _, c := range []struct {
 		entry, client string
@@ -127,8 +124,7 @@ func TestHostsAreAddresses(t *testing.T) {
 	}
 }
 
-// TestRangesOfHosts: an entry for a range holds for the addresses in it (KIP-1276), whatever
-// version of the metadata it was written at.
+// TestRangesOfHosts checks that an ACL with a CIDR range matches the addresses in it (KIP-1276), regardless of the metadata version that wrote it.
 func TestRangesOfHosts(t *testing.T) {
 	allow := func(id byte, host string, permission int8) *image.ACL {
 		return &image.ACL{ID: kafka.UUID{id}, ResourceType: 2, ResourceName: "t", PatternType: 3, Principal: "User:a", Host: host, Operation: 3,
@@ -140,17 +136,17 @@ func TestRangesOfHosts(t *testing.T) {
 	} {
 		q := Question{Principal: "User:a", Host: host, Operation: 3, ResourceType: 2, Resource: "t"}
 		if got := NewRules(nil, true).Authorize(acls, q).Allowed; got != want {
-			t.Errorf("from %s: %t", host, got)
+			t.Errorf("from %s: allowed = %t", host, got)
 		}
 		if got := NewRules(nil, false).AuthorizeByResourceType(acls, q); got != want {
-			t.Errorf("from %s, any topic: %t", host, got)
+			t.Errorf("from %s, any topic: allowed = %t", host, got)
 		}
 	}
 }
 
-// TestNobodyBecomesANodeByDefault: with TLS or a login allow.everyone.if.no.acl.found gives
-// all but CLUSTER_ACTION, which takes an entry or a super user.
-func TestNobodyBecomesANodeByDefault(t *testing.T) {
+// TestClusterActionNotAllowedByDefault checks that on a TLS or SASL listener allow.everyone.if.no.acl.found does not grant CLUSTER_ACTION, which
+// requires an ACL or a super user.
+func TestClusterActionNotAllowedByDefault(t *testing.T) {
 	none := NewACLs(slices.Values([]*image.ACL(nil)))
 	some := NewACLs(slices.Values([]*image.ACL{{ID: kafka.UUID{1}, ResourceType: 4, ResourceName: "kafka-cluster", PatternType: 3,
 		Principal: "User:broker", Host: "*", Operation: 9, PermissionType: 3}}))
@@ -166,14 +162,14 @@ func TestNobodyBecomesANodeByDefault(t *testing.T) {
 	} {
 		q := Question{Principal: c.who, Host: "::1", Operation: c.operation, ResourceType: 4, Resource: "kafka-cluster", Secured: c.secured}
 		if got := NewRules([]string{"User:root"}, true).Authorize(c.acls, q).Allowed; got != c.want {
-			t.Errorf("%+v with %d entries: %t", q, c.acls.Len(), got)
+			t.Errorf("%+v with %d ACLs: allowed = %t", q, c.acls.Len(), got)
 		}
 	}
 }
 
-// TestNobodyActsForOthersByDefault: tokens of other users take an entry or a super user, as who has one
-// logs in as its owner.
-func TestNobodyActsForOthersByDefault(t *testing.T) {
+// TestImpersonationNotAllowedByDefault checks that access to another user's tokens requires an ACL or a super user, because a token authenticates as
+// its owner.
+func TestImpersonationNotAllowedByDefault(t *testing.T) {
 	none := NewACLs(slices.Values([]*image.ACL(nil)))
 	some := NewACLs(slices.Values([]*image.ACL{
 		{ID: kafka.UUID{1}, ResourceType: 7, ResourceName: "User:root", PatternType: 3, Principal: "User:a", Host: "*", Operation: 13, PermissionType: 3},
@@ -186,7 +182,7 @@ func TestNobodyActsForOthersByDefault(t *testing.T) {
 		q := Question{Principal: "User:a", Host: "::1", Operation: c.operation, ResourceType: c.kind, Resource: c.name}
 		rules := NewRules([]string{"User:root"}, true)
 		if rules.Authorize(none, q).Allowed || !rules.Authorize(some, q).Allowed {
-			t.Errorf("%+v: %t without an entry, %t with one", q, rules.Authorize(none, q).Allowed, rules.Authorize(some, q).Allowed)
+			t.Errorf("%+v: allowed = %t without an ACL and %t with one", q, rules.Authorize(none, q).Allowed, rules.Authorize(some, q).Allowed)
 		}
 		if q.Principal = "User:root"; !rules.Authorize(none, q).Allowed {
 			t.Errorf("%+v: not allowed", q)
@@ -194,7 +190,7 @@ func TestNobodyActsForOthersByDefault(t *testing.T) {
 	}
 }
 
-// manyACLs are 10,000 entries of 1,000 principals, as many teams on one cluster have them.
+// manyACLs returns 10,000 ACLs for 1,000 principals, as on a cluster shared by many teams.
 func manyACLs() ACLs {
 	var entries []*image.ACL
 	add := func(user int, kind, pattern int8, name string, operation int8) {
@@ -216,15 +212,15 @@ func manyACLs() ACLs {
 	return NewACLs(slices.Values(entries))
 }
 
-// questions are of one principal: by name, by prefix, on what all use, and denied.
-func questions(acls ACLs) map[string]func(Rules) bool {
-	ask := func(kind int8, name string, operation int8) func(Rules) bool {
+// sampleChecks returns checks for one principal that match by name, by prefix and on a shared topic, a denied check, and a check by resource type.
+func sampleChecks(acls ACLs) map[string]func(Rules) bool {
+	check := func(kind int8, name string, operation int8) func(Rules) bool {
 		q := Question{Principal: "User:team-500", Host: "10.1.2.3", Operation: operation, ResourceType: kind, Resource: name}
 		return func(r Rules) bool { return r.Authorize(acls, q).Allowed }
 	}
-	others := ask(2, "orders-501-1", 3)
+	others := check(2, "orders-501-1", 3)
 	return map[string]func(Rules) bool{
-		"by name": ask(2, "orders-500-1", 8), "by prefix": ask(2, "xxxxteam-500-clicks", 4), "shared": ask(2, "shared", 3),
+		"by name": check(2, "orders-500-1", 8), "by prefix": check(2, "xxxxteam-500-clicks", 4), "shared": check(2, "shared", 3),
 		"denied": func(r Rules) bool { return !others(r) },
 		"any topic": func(r Rules) bool {
 			return r.AuthorizeByResourceType(acls, Question{Principal: "User:team-500", Host: "10.1.2.3", Operation: 4, ResourceType: 2})
@@ -232,33 +228,33 @@ func questions(acls ACLs) map[string]func(Rules) bool {
 	}
 }
 
-// TestQuestionsAllocateNothing: a Fetch asks one for each of its partitions.
-func TestQuestionsAllocateNothing(t *testing.T) {
+// TestAuthorizeAllocatesNothing matters because a Fetch authorizes each of its partitions.
+func TestAuthorizeAllocatesNothing(t *testing.T) {
 	rules := NewRules([]string{"User:root"}, false)
-	for name, ask := range questions(manyACLs()) {
-		if !ask(rules) {
-			t.Errorf("%s: the answer is wrong", name)
+	for name, check := range sampleChecks(manyACLs()) {
+		if !check(rules) {
+			t.Errorf("%s: wrong decision", name)
 		}
-		if n := testing.AllocsPerRun(100, func() { ask(rules) }); n != 0 {
-			t.Errorf("%s: %v allocations", name, n)
+		if n := testing.AllocsPerRun(100, func() { check(rules) }); n != 0 {
+			t.Errorf("%s: got %v allocations, want 0", name, n)
 		}
 	}
 }
 
-// BenchmarkAuthorize asks with 10,000 entries of 1,000 principals.
+// BenchmarkAuthorize authorizes against 10,000 ACLs for 1,000 principals.
 func BenchmarkAuthorize(b *testing.B) {
 	rules := NewRules([]string{"User:root"}, false)
-	for name, ask := range questions(manyACLs()) {
+	for name, check := range sampleChecks(manyACLs()) {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				ask(rules)
+				check(rules)
 			}
 		})
 	}
 }
 
-// BenchmarkNextACLs adds one entry to 10,000.
+// BenchmarkNextACLs adds one ACL to 10,000.
 func BenchmarkNextACLs(b *testing.B) {
 	acls := manyACLs()
 	change := slices.Values([]image.Change[image.ACL]{{New: &image.ACL{ID: kafka.UUID{99, 99}, ResourceType: 2, ResourceName: "new",

@@ -1,8 +1,6 @@
-// Package security says who may do what: the rules of Apache's
-// StandardAuthorizer over the access control entries of an image, and
-// the credentials that SCRAM derives from a password.
+// Package security implements authorization and SCRAM credentials. It applies the rules of Apache Kafka's StandardAuthorizer to the ACLs in a
+// metadata image, and derives SCRAM credentials from passwords.
 //
-// Brokers and controllers ask it for every request; what a broker forwards the
-// controllers decide, for the client that sent it. All of it is pure: an answer
-// follows from the entries, the rules and the question.
+// Brokers and controllers call it for every request. A forwarded request is authorized by the controller, for the client that originally sent it.
+// Authorization is a pure function of the ACLs, the rules and the request.
 package security

@@ -11,15 +11,13 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Iterations that Kafka takes (ScramMechanism.minIterations,
-// ScramControlManager.MAX_ITERATIONS).
+// These are the iteration counts that Kafka accepts (ScramMechanism.minIterations, ScramControlManager.MAX_ITERATIONS).
 const (
 	MinScramIterations = 4096
 	MaxScramIterations = 16384
 )
 
-// ScramMechanismName is the SASL name of a mechanism, empty for a number that
-// is none.
+// ScramMechanismName returns the SASL name of a mechanism, or "" if it is unknown.
 func ScramMechanismName(m image.ScramMechanism) string {
 	switch m {
 	case image.ScramSHA256:
@@ -38,13 +36,12 @@ func scramHash(m image.ScramMechanism) (func() hash.Hash, error) {
 	case image.ScramSHA512:
 		return sha512.New, nil
 	default:
-		return nil, fmt.Errorf("there is no SCRAM mechanism %d", m)
+		return nil, fmt.Errorf("unknown SCRAM mechanism %d", m)
 	}
 }
 
-// ScramFromPassword derives the credential that is stored for a user (RFC
-// 5802). As in Kafka the password is taken as UTF-8 without further
-// normalization. Salt is kept, not copied.
+// ScramFromPassword derives the stored credential for a user (RFC 5802). As in Kafka, the password is used as UTF-8 without normalization. The result
+// retains salt without copying it.
 func ScramFromPassword(user string, m image.ScramMechanism, password string, salt []byte, iterations int) (image.ScramCredential, error) {
 	newHash, err := scramHash(m)
 	if err != nil {
@@ -63,8 +60,7 @@ func ScramFromPassword(user string, m image.ScramMechanism, password string, sal
 	return ScramFromSalted(user, m, salted, salt, iterations)
 }
 
-// ScramFromSalted is ScramFromPassword for a password that was salted
-// elsewhere, as AlterUserScramCredentials carries it.
+// ScramFromSalted is like ScramFromPassword for an already salted password, as sent in AlterUserScramCredentials.
 func ScramFromSalted(user string, m image.ScramMechanism, salted, salt []byte, iterations int) (image.ScramCredential, error) {
 	newHash, err := scramHash(m)
 	if err != nil {
@@ -77,14 +73,14 @@ func ScramFromSalted(user string, m image.ScramMechanism, salted, salt []byte, i
 		return image.ScramCredential{}, err
 	}
 	stored := newHash()
-	stored.Write(keyed(newHash, salted, "Client Key"))
+	stored.Write(hmacSum(newHash, salted, "Client Key"))
 	return image.ScramCredential{
 		User: user, Mechanism: m, Salt: salt, Iterations: int32(iterations),
-		StoredKey: stored.Sum(nil), ServerKey: keyed(newHash, salted, "Server Key"),
+		StoredKey: stored.Sum(nil), ServerKey: hmacSum(newHash, salted, "Server Key"),
 	}, nil
 }
 
-func keyed(newHash func() hash.Hash, key []byte, text string) []byte {
+func hmacSum(newHash func() hash.Hash, key []byte, text string) []byte {
 	h := hmac.New(newHash, key)
 	h.Write([]byte(text))
 	return h.Sum(nil)
@@ -92,7 +88,7 @@ func keyed(newHash func() hash.Hash, key []byte, text string) []byte {
 
 func checkIterations(n int) error {
 	if n < MinScramIterations || n > MaxScramIterations {
-		return fmt.Errorf("%d iterations are not between %d and %d", n, MinScramIterations, MaxScramIterations)
+		return fmt.Errorf("invalid iteration count %d: must be between %d and %d", n, MinScramIterations, MaxScramIterations)
 	}
 	return nil
 }

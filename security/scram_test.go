@@ -10,7 +10,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// TestScramAgainstAnotherLibrary derives what xdg-go/scram derives.
+// TestScramAgainstAnotherLibrary compares derived credentials with xdg-go/scram.
 func TestScramAgainstAnotherLibrary(t *testing.T) {
 	salt := []byte("0123456789abcdef")
 	for mechanism, hash := range map[image.ScramMechanism]scram.HashGeneratorFcn{image.ScramSHA256: scram.SHA256, image.ScramSHA512: scram.SHA512} {
@@ -29,17 +29,17 @@ func TestScramAgainstAnotherLibrary(t *testing.T) {
 	}
 }
 
-func TestScramRefuses(t *testing.T) {
+func TestScramRejectsInvalidInput(t *testing.T) {
 	for _, c := range []struct {
 		mechanism  image.ScramMechanism
 		password   string
 		iterations int
 		want       string
 	}{
-		{3, "p", 4096, "there is no SCRAM mechanism 3"},
+		{3, "p", 4096, "unknown SCRAM mechanism 3"},
 		{image.ScramSHA256, "", 4096, "the password of u is empty"},
-		{image.ScramSHA256, "p", 4095, "4095 iterations are not between 4096 and 16384"},
-		{image.ScramSHA512, "p", 16385, "16385 iterations are not between 4096 and 16384"},
+		{image.ScramSHA256, "p", 4095, "invalid iteration count 4095: must be between 4096 and 16384"},
+		{image.ScramSHA512, "p", 16385, "invalid iteration count 16385: must be between 4096 and 16384"},
 	} {
 		if _, err := ScramFromPassword("u", c.mechanism, c.password, nil, c.iterations); err == nil || err.Error() != c.want {
 			t.Errorf("%+v: %v", c, err)
@@ -47,7 +47,7 @@ func TestScramRefuses(t *testing.T) {
 	}
 }
 
-// FuzzParseAddScram: no argument panics, and what is accepted can be stored.
+// FuzzParseAddScram checks that no argument causes a panic and that every accepted credential is valid.
 func FuzzParseAddScram(f *testing.F) {
 	f.Add(`SCRAM-SHA-256=[name=alice,password=secret,iterations=4096,salt="MWx2NHBkbnc0ZndxN25vdGN4bTB5Y2k3"]`)
 	f.Add(`SCRAM-SHA-512=[name="a",saltedpassword="abcd",salt=abcd]`)
@@ -58,7 +58,7 @@ func FuzzParseAddScram(f *testing.F) {
 		}
 		if c.User == "" || ScramMechanismName(c.Mechanism) == "" || c.Iterations < MinScramIterations || c.Iterations > MaxScramIterations ||
 			len(c.StoredKey) == 0 || len(c.StoredKey) != len(c.ServerKey) {
-			t.Fatalf("%q became %+v", arg, c)
+			t.Fatalf("%q parsed as invalid credential %+v", arg, c)
 		}
 	})
 }

@@ -1,5 +1,4 @@
-// Package authority makes authorities and what they sign: certificates by which nodes and
-// clients know each other.
+// Package authority creates certificate authorities (CAs) and issues the certificates with which nodes and clients authenticate each other.
 package authority
 
 import (
@@ -18,9 +17,9 @@ import (
 	"kvorum/security/stores"
 )
 
-// early is how long a certificate is valid before it is made: clocks go apart, and one that
-// was set to local time by up to 14 hours.
-const early = 24 * time.Hour
+// backdate is how long before its creation a certificate becomes valid. It allows for clock skew, which can reach 14 hours if a clock is mistakenly
+// set to local time.
+const backdate = 24 * time.Hour
 
 // Pair is a private key and its certificate.
 type Pair struct {
@@ -28,16 +27,16 @@ type Pair struct {
 	Key         crypto.Signer
 }
 
-// New makes an authority. It signs no other authorities.
+// New creates a self-signed CA that cannot sign intermediate CAs.
 func New(name string, now time.Time, life time.Duration) (*Pair, error) {
 	return sign(&x509.Certificate{
-		Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-early), NotAfter: now.Add(life),
+		Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-backdate), NotAfter: now.Add(life),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
 	}, nil)
 }
 
-// Issue makes a certificate for a server that is found at hosts, which are names and addresses,
-// and connects to others like it; or for a client where there are none.
+// Issue creates a certificate for a server with the given host names and IP addresses. The certificate is also valid for client authentication, so
+// that nodes can connect to each other. If hosts is empty, Issue creates a client-only certificate.
 func (a *Pair) Issue(name string, hosts []string, now time.Time, life time.Duration) (*Pair, error) {
 	c := &x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
@@ -55,10 +54,10 @@ func (a *Pair) Issue(name string, hosts []string, now time.Time, life time.Durat
 	return a.certify(c, now, life)
 }
 
-// Renew makes a certificate with a new key that says what an earlier one of this authority says.
+// Renew issues a certificate with a new key and the same identity as an earlier certificate from this CA.
 func (a *Pair) Renew(earlier *x509.Certificate, now time.Time, life time.Duration) (*Pair, error) {
 	if !a.Signed(earlier) {
-		return nil, fmt.Errorf("the certificate of %s was signed by %s, not by %s", earlier.Subject, earlier.Issuer, a.Certificate.Subject)
+		return nil, fmt.Errorf("certificate %s was signed by %s, not by %s", earlier.Subject, earlier.Issuer, a.Certificate.Subject)
 	}
 	return a.certify(&x509.Certificate{
 		RawSubject: earlier.RawSubject, DNSNames: earlier.DNSNames, IPAddresses: earlier.IPAddresses,
@@ -66,43 +65,42 @@ func (a *Pair) Renew(earlier *x509.Certificate, now time.Time, life time.Duratio
 	}, now, life)
 }
 
-// Signed reports whether a certificate is of this authority.
+// Signed reports whether c was signed by this CA.
 func (a *Pair) Signed(c *x509.Certificate) bool { return c.CheckSignatureFrom(a.Certificate) == nil }
 
-// certify signs a certificate, which ends with the authority where that is earlier: nobody would
-// take it after that.
+// certify signs a certificate. It caps the expiry at the CA's own, after which the certificate would be rejected anyway.
 func (a *Pair) certify(c *x509.Certificate, now time.Time, life time.Duration) (*Pair, error) {
 	if !now.Before(a.Certificate.NotAfter) {
-		return nil, fmt.Errorf("the authority %s has ended on %s; make another one", a.Certificate.Subject, a.Certificate.NotAfter.Format(time.DateOnly))
+		return nil, fmt.Errorf("CA %s expired on %s; create a new one", a.Certificate.Subject, a.Certificate.NotAfter.Format(time.DateOnly))
 	}
-	c.NotBefore, c.NotAfter = now.Add(-early), now.Add(life)
+	c.NotBefore, c.NotAfter = now.Add(-backdate), now.Add(life)
 	if c.NotAfter.After(a.Certificate.NotAfter) {
 		c.NotAfter = a.Certificate.NotAfter
 	}
 	return sign(c, a)
 }
 
-// sign makes a key and a certificate of it; with nobody else to sign it, it signs itself.
+// sign generates a key and a certificate for it. If by is nil, the certificate is self-signed.
 func sign(c *x509.Certificate, by *Pair) (*Pair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make a private key: %w", err)
+		return nil, fmt.Errorf("generate private key: %w", err)
 	}
 	if by == nil {
 		by = &Pair{c, key}
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, by.Certificate, key.Public(), by.Key)
 	if err != nil {
-		return nil, fmt.Errorf("sign a certificate: %w", err)
+		return nil, fmt.Errorf("sign certificate: %w", err)
 	}
 	signed, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("read the certificate that was just signed: %w", err)
+		return nil, fmt.Errorf("parse signed certificate: %w", err)
 	}
 	return &Pair{signed, key}, nil
 }
 
-// Read reads a pair from PEM; both arguments may be the same text.
+// Read parses a Pair from PEM. Both arguments may be the same text.
 func Read(key, certificate []byte) (*Pair, error) {
 	pairs, err := stores.Inline(string(key), string(certificate), "")
 	if err != nil {
@@ -110,21 +108,21 @@ func Read(key, certificate []byte) (*Pair, error) {
 	}
 	signer, ok := pairs[0].PrivateKey.(crypto.Signer)
 	if !ok {
-		return nil, errors.New("the private key cannot sign")
+		return nil, errors.New("private key does not support signing")
 	}
 	return &Pair{pairs[0].Leaf, signer}, nil
 }
 
-// CertificatePEM is the certificate alone, which is no secret.
+// CertificatePEM returns the PEM-encoded certificate, without the private key.
 func (a *Pair) CertificatePEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.Certificate.Raw})
 }
 
-// KeyPEM is the private key.
+// KeyPEM returns the PEM-encoded private key.
 func (a *Pair) KeyPEM() ([]byte, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(a.Key)
 	if err != nil {
-		return nil, fmt.Errorf("write the private key: %w", err)
+		return nil, fmt.Errorf("encode private key: %w", err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
 }

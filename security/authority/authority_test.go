@@ -24,13 +24,12 @@ func must(t *testing.T) func(*Pair, error) *Pair {
 	}
 }
 
-// TestWhoIsTaken: a certificate is good at its hosts, for its use, for its time, and for those
-// who trust its authority.
-func TestWhoIsTaken(t *testing.T) {
+// TestCertificateValidity checks that a certificate is valid only for its hosts, its usage and its lifetime, and only if its CA is trusted.
+func TestCertificateValidity(t *testing.T) {
 	a, other := must(t)(New("ours", now, 3650*day)), must(t)(New("ours", now, 3650*day))
 	node := must(t)(a.Issue("node-1", []string{"10.0.0.1", "::ffff:10.0.0.2", "node1.example"}, now, 365*day))
 	client := must(t)(a.Issue("orders", nil, now, 365*day))
-	strange := must(t)(client.Issue("node-2", []string{"10.0.0.1"}, now, 365*day))
+	signedByClient := must(t)(client.Issue("node-2", []string{"10.0.0.1"}, now, 365*day))
 	asServer, asClient := x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth
 	for _, c := range []struct {
 		what  string
@@ -39,7 +38,7 @@ func TestWhoIsTaken(t *testing.T) {
 		host  string
 		as    x509.ExtKeyUsage
 		at    time.Time
-		taken bool
+		valid bool
 	}{
 		{"a node by its address", node, a, "10.0.0.1", asServer, now, true},
 		{"a node by its second address", node, a, "10.0.0.2", asServer, now, true},
@@ -48,8 +47,8 @@ func TestWhoIsTaken(t *testing.T) {
 		{"a node that connects to others", node, a, "", asClient, now, true},
 		{"a client", client, a, "", asClient, now, true},
 		{"a client that poses as a node", client, a, "", asServer, now, false},
-		{"one whom a client has certified", strange, a, "10.0.0.1", asServer, now, false},
-		{"another authority of that name", node, other, "10.0.0.1", asServer, now, false},
+		{"a certificate signed by a client", signedByClient, a, "10.0.0.1", asServer, now, false},
+		{"another CA with the same name", node, other, "10.0.0.1", asServer, now, false},
 		{"a clock that is behind", client, a, "", asClient, now.Add(-14 * time.Hour), true},
 		{"the last day", client, a, "", asClient, now.Add(364 * day), true},
 		{"the day after", client, a, "", asClient, now.Add(366 * day), false},
@@ -60,14 +59,13 @@ func TestWhoIsTaken(t *testing.T) {
 		_, err := c.who.Certificate.Verify(x509.VerifyOptions{
 			Roots: trusted, Intermediates: between, DNSName: c.host, KeyUsages: []x509.ExtKeyUsage{c.as}, CurrentTime: c.at,
 		})
-		if (err == nil) != c.taken {
-			t.Errorf("%s: %v, want it taken: %v", c.what, err, c.taken)
+		if (err == nil) != c.valid {
+			t.Errorf("%s: got %v, want valid = %v", c.what, err, c.valid)
 		}
 	}
 }
 
-// TestRenew: the next certificate has a key of its own and everything else of the one before; it
-// never outlives its authority.
+// TestRenew checks that a renewed certificate has a new key, keeps its identity, and does not outlive its CA.
 func TestRenew(t *testing.T) {
 	a := must(t)(New("ours", now, 400*day))
 	first := must(t)(a.Issue("node-1", []string{"10.0.0.1", "node1.example"}, now, 365*day))
@@ -76,23 +74,23 @@ func TestRenew(t *testing.T) {
 	c, was := next.Certificate, first.Certificate
 	if c.Subject.String() != was.Subject.String() || !slices.Equal(c.DNSNames, was.DNSNames) || !c.IPAddresses[0].Equal(was.IPAddresses[0]) ||
 		!slices.Equal(c.ExtKeyUsage, was.ExtKeyUsage) || c.SerialNumber.Cmp(was.SerialNumber) == 0 || !c.NotAfter.Equal(a.Certificate.NotAfter) {
-		t.Errorf("after %+v comes %+v", was, c)
+		t.Errorf("renewing %+v produced %+v", was, c)
 	}
 	if public, ok := next.Key.Public().(interface{ Equal(crypto.PublicKey) bool }); ok && public.Equal(first.Key.Public()) {
-		t.Error("the key is the same")
+		t.Error("the key was reused")
 	}
 	other := must(t)(New("another", now, 400*day))
 	for want, renew := range map[string]func() (*Pair, error){
 		"was signed by CN=ours, not by CN=another": func() (*Pair, error) { return other.Renew(was, later, day) },
-		"the authority CN=ours has ended on":       func() (*Pair, error) { return a.Renew(was, now.Add(401*day), day) },
+		"CA CN=ours expired on":                    func() (*Pair, error) { return a.Renew(was, now.Add(401*day), day) },
 	} {
 		if _, err := renew(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("the error is %v, want %q in it", err, want)
+			t.Errorf("got error %v, want it to contain %q", err, want)
 		}
 	}
 }
 
-// TestRead: what is written is read again, key and certificate in one text or in two.
+// TestRead checks that a key and certificate round-trip, from one text or from two.
 func TestRead(t *testing.T) {
 	a := must(t)(New("ours", now, day))
 	key, err := a.KeyPEM()
@@ -106,6 +104,6 @@ func TestRead(t *testing.T) {
 		}
 	}
 	if _, err := Read(key, must(t)(New("another", now, day)).CertificatePEM()); err == nil {
-		t.Error("the key of another certificate is taken")
+		t.Error("a key that does not match the certificate was accepted")
 	}
 }

@@ -8,15 +8,14 @@ import (
 	"strings"
 )
 
-// File is what a file of such lines holds: the logins of each of its sections, as in
+// File is a parsed JAAS configuration file. It maps each section to its login modules, as in
 //
 //	KafkaServer {
 //	  org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="s";
 //	};
 type File map[string][]Login
 
-// ParseFile reads the text of a file that -Djava.security.auth.login.config names. No error has
-// anything of the text in it but names.
+// ParseFile parses the JAAS file that -Djava.security.auth.login.config names. Errors include only names from the text, never values.
 func ParseFile(text string) (File, error) {
 	tokens, err := split(text)
 	if err != nil {
@@ -25,20 +24,20 @@ func ParseFile(text string) (File, error) {
 	file := File{}
 	for tokens = braces(tokens); len(tokens) > 0; {
 		if len(tokens) == 1 || !tokens[1].is('{') {
-			return nil, fmt.Errorf("after %s stands no { of a section", tokens[0].name())
+			return nil, fmt.Errorf("expected { after %s", tokens[0].name())
 		}
 		section, end := tokens[0].text, slices.IndexFunc(tokens, func(t token) bool { return t.is('}') })
 		if end < 0 || end+1 == len(tokens) || !tokens[end+1].is(';') {
-			return nil, fmt.Errorf("the section %s does not end with };", tokens[0].name())
+			return nil, fmt.Errorf("section %s does not end with };", tokens[0].name())
 		}
 		for inside := tokens[2:end]; len(inside) > 0; {
 			length := 1 + slices.IndexFunc(inside, func(t token) bool { return t.is(';') })
 			if length == 0 {
-				return nil, fmt.Errorf("the section %s: %w", tokens[0].name(), errNoSemicolon)
+				return nil, fmt.Errorf("section %s: %w", tokens[0].name(), errNoSemicolon)
 			}
 			one, err := login(inside[:length])
 			if err != nil {
-				return nil, fmt.Errorf("the section %s: %w", tokens[0].name(), err)
+				return nil, fmt.Errorf("section %s: %w", tokens[0].name(), err)
 			}
 			file[section], inside = append(file[section], one), inside[length:]
 		}
@@ -47,9 +46,9 @@ func ParseFile(text string) (File, error) {
 	return file, nil
 }
 
-var errNoSemicolon = errors.New("a login does not end with a semicolon")
+var errNoSemicolon = errors.New("missing semicolon after a login module entry")
 
-// braces makes signs of the braces in words: no value without quotes has one in a file.
+// braces splits the braces in unquoted words into separate tokens. In a file, an unquoted value cannot contain a brace.
 func braces(tokens []token) []token {
 	var out []token
 	for _, t := range tokens {
@@ -59,7 +58,7 @@ func braces(tokens []token) []token {
 			case i < 0:
 				out, t.text = append(out, t), ""
 			case i == 0:
-				out, t.text = append(out, token{t.text[:1], sign}), t.text[1:]
+				out, t.text = append(out, token{t.text[:1], punctuation}), t.text[1:]
 			default:
 				out, t.text = append(out, token{t.text[:i], word}), t.text[i:]
 			}
@@ -71,10 +70,10 @@ func braces(tokens []token) []token {
 	return out
 }
 
-// quoting is what quotes want to be written before some characters.
+// quoting escapes the characters that are special inside quotes.
 var quoting = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `\r`)
 
-// Line is the login as Parse reads it, secrets and all.
+// Line formats the entry in the syntax that Parse accepts. The result includes secrets.
 func (l Login) Line() string {
 	var b strings.Builder
 	b.WriteString(l.Module + " required")
@@ -84,20 +83,19 @@ func (l Login) Line() string {
 	return b.String() + ";"
 }
 
-// Option is the value of a system property in the options of a Java process (KAFKA_OPTS), as
-// in -Dname=value; "" where it is not set.
+// Option returns the value of the system property -Dname=value in Java options such as KAFKA_OPTS, or "" if it is not set.
 func Option(options, name string) string {
 	value := ""
 	for option := range strings.FieldsSeq(options) {
 		if v, ok := strings.CutPrefix(option, "-D"+name+"="); ok {
-			value = v // the last one counts
+			value = v // the last value wins
 		}
 	}
 	return value
 }
 
-// FileOf is the path of the JAAS file that the options of a Java process name; "" for none.
-// Java also takes it as a URL, and with another = for a file that replaces all others.
+// FileOf returns the path of the JAAS file in the Java options, or "" if there is none. Like Java, it accepts a file: URL and the == form that
+// overrides all other files.
 func FileOf(options string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(Option(options, "java.security.auth.login.config"), "="), "file:")
 }

@@ -14,13 +14,13 @@ func TestParseFile(t *testing.T) {
 		{"Client {\n  " + digest + " required\n  username=\"kafka\"\n  password=\"s;}\";\n};\n", "map[Client:[{" + digest + " map[password:s;} username:kafka]}]]"},
 		{"a.KafkaServer{M required a=b;N optional;};// the end\nClient{};Other{M required;};",
 			"map[Other:[{M map[]}] a.KafkaServer:[{M map[a:b]} {N map[]}]]"},
-		{"Client", "after Client stands no {"},
-		{"Client M required;", "after Client stands no {"},
-		{"Client { M required;", "the section Client does not end with };"},
-		{"Client { M required; }", "the section Client does not end with };"},
-		{"Client { M required password=secret };", "the section Client: a login does not end with a semicolon"},
-		{"Client { M password=secret; };", "the section Client: after M stands none of required"},
-		{`Client { M required password="secret };`, "a value in quotes has no end"},
+		{"Client", "expected { after Client"},
+		{"Client M required;", "expected { after Client"},
+		{"Client { M required;", "section Client does not end with };"},
+		{"Client { M required; }", "section Client does not end with };"},
+		{"Client { M required password=secret };", "section Client: missing semicolon after a login module entry"},
+		{"Client { M password=secret; };", "section Client: missing control flag after M: expected required"},
+		{`Client { M required password="secret };`, "unterminated quoted value"},
 	} {
 		file, err := ParseFile(c.text)
 		got := fmt.Sprint(map[string][]Login(file))
@@ -28,17 +28,17 @@ func TestParseFile(t *testing.T) {
 			got = err.Error()
 		}
 		if !strings.HasPrefix(got, c.want) || strings.Contains(got, "secret") {
-			t.Errorf("%q is read as %q, want %q", c.text, got, c.want)
+			t.Errorf("%q: got %q, want %q", c.text, got, c.want)
 		}
 	}
 }
 
-// TestLine: what is written is read as it was.
+// TestLine checks that Line and Parse round-trip.
 func TestLine(t *testing.T) {
 	want := Login{Module: "a.PlainLoginModule", Options: map[string]string{"username": "a", "password": "\"\\\n; '}", "user_b": ""}}
 	got, err := Parse(want.Line())
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%s is read as %v, %v", want.Line(), got, err)
+		t.Errorf("%s parsed as %v, %v", want.Line(), got, err)
 	}
 }
 
@@ -54,7 +54,7 @@ func TestFileOf(t *testing.T) {
 		"-Djava.security.auth.login.config=file:/etc/kafka/jaas.conf":                       "/etc/kafka/jaas.conf",
 	} {
 		if got := FileOf(options); got != want {
-			t.Errorf("%s names %q, want %q", options, got, want)
+			t.Errorf("%s: got %q, want %q", options, got, want)
 		}
 	}
 }

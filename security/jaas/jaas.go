@@ -1,8 +1,8 @@
-// Package jaas reads the lines by which Java programs log in, as in
+// Package jaas parses JAAS login module entries, such as
 //
 //	org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="s";
 //
-// which is how the settings of Kafka's nodes and clients hold names and passwords.
+// Kafka nodes and clients configure user names and passwords in this format.
 package jaas
 
 import (
@@ -11,14 +11,13 @@ import (
 	"strings"
 )
 
-// Login is one such line.
+// Login is one login module entry.
 type Login struct {
-	Module  string // the name of a Java class
+	Module  string // Java class name
 	Options map[string]string
 }
 
-// Parse reads the value of sasl.jaas.config, which has one login. No error has anything of
-// the text in it but names, as there are passwords.
+// Parse parses the value of sasl.jaas.config, which holds one entry. Errors include only names from the text, because values may be passwords.
 func Parse(text string) (Login, error) {
 	tokens, err := split(text)
 	if err != nil {
@@ -27,40 +26,40 @@ func Parse(text string) (Login, error) {
 	return login(tokens)
 }
 
-// login reads what one login is made of, its semicolon included.
+// login parses the tokens of one entry, including its semicolon.
 func login(tokens []token) (Login, error) {
 	switch {
 	case len(tokens) == 0:
-		return Login{}, errors.New("no login module is named")
+		return Login{}, errors.New("login module not specified")
 	case len(tokens) == 1 || !flags[strings.ToLower(tokens[1].text)]:
-		return Login{}, fmt.Errorf("after %s stands none of required, requisite, sufficient and optional", tokens[0].name())
+		return Login{}, fmt.Errorf("missing control flag after %s: expected required, requisite, sufficient or optional", tokens[0].name())
 	}
 	out, rest := Login{Module: tokens[0].text, Options: map[string]string{}}, tokens[2:]
 	last := ""
 	for len(rest) > 0 && !rest[0].is(';') {
 		noValue := len(rest) < 3 || !rest[1].is('=') || rest[2].is(';') || rest[2].is('=')
-		if noValue && last != "" { // what stands here may be the rest of a password
-			return Login{}, fmt.Errorf("after the value of %s an option has no value; one with other characters than letters and digits needs quotes", last)
+		if noValue && last != "" { // this token may be the rest of a password, so the error must not include it
+			return Login{}, fmt.Errorf("the option after %s has no value; quote values that contain characters other than letters and digits", last)
 		}
 		if noValue {
-			return Login{}, fmt.Errorf("there is no value for %s; one with other characters than letters and digits needs quotes", rest[0].name())
+			return Login{}, fmt.Errorf("missing value for %s; quote values that contain characters other than letters and digits", rest[0].name())
 		}
 		last = rest[0].name()
 		out.Options[rest[0].text], rest = rest[2].text, rest[3:]
 	}
 	switch len(rest) {
 	case 0:
-		return Login{}, errors.New("the line does not end with a semicolon")
+		return Login{}, errors.New("missing semicolon at the end of the entry")
 	case 1:
 		return out, nil
 	}
-	return Login{}, errors.New("there is more than one login module")
+	return Login{}, errors.New("only one login module is allowed")
 }
 
-// flags say what a failed login means where there are several modules.
+// flags is the set of JAAS control flags, which define how the results of several modules combine.
 var flags = map[string]bool{"required": true, "requisite": true, "sufficient": true, "optional": true}
 
-// token is a word, what stood in quotes, or a sign: = or ;.
+// token is an unquoted word, a quoted string, or a punctuation character such as = or ;.
 type token struct {
 	text string
 	kind kind
@@ -71,24 +70,23 @@ type kind uint8
 const (
 	word kind = iota
 	quoted
-	sign
+	punctuation
 )
 
-func (t token) is(c byte) bool { return t.kind == sign && t.text[0] == c }
+func (t token) is(c byte) bool { return t.kind == punctuation && t.text[0] == c }
 
-// name is a token for an error: what is quoted may be a password.
+// name returns the token for use in an error. It hides quoted strings, which may be passwords.
 func (t token) name() string {
 	if t.kind == word {
 		return t.text
 	}
-	return "a name"
+	return "a quoted string"
 }
 
-// space is what Java's StreamTokenizer passes over.
+// space reports whether Java's StreamTokenizer treats r as white space.
 func space(r rune) bool { return r <= ' ' }
 
-// split takes a text apart as Java's StreamTokenizer does, and takes more than that in words
-// without quotes.
+// split tokenizes text like Java's StreamTokenizer, but allows more characters in unquoted words.
 func split(text string) ([]token, error) {
 	var out []token
 	for {
@@ -101,7 +99,7 @@ func split(text string) ([]token, error) {
 		case strings.HasPrefix(text, "/*"):
 			_, text, _ = strings.Cut(text, "*/")
 		case text[0] == '=' || text[0] == ';':
-			out, text = append(out, token{text[:1], sign}), text[1:]
+			out, text = append(out, token{text[:1], punctuation}), text[1:]
 		case text[0] == '"' || text[0] == '\'':
 			value, rest, err := unquote(text)
 			if err != nil {
@@ -118,11 +116,10 @@ func split(text string) ([]token, error) {
 	}
 }
 
-// escapes are those of C that Java knows besides octal numbers; any other character stands
-// for itself.
+// escapes holds the C escape sequences that Java supports in addition to octal numbers. Any other escaped character stands for itself.
 var escapes = map[byte]byte{'a': 7, 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t', 'v': '\v'}
 
-// unquote reads what stands in the quotes with which a text begins.
+// unquote parses the quoted string at the start of text.
 func unquote(text string) (value, rest string, err error) {
 	var out strings.Builder
 	for i := 1; i < len(text); i++ {
@@ -130,23 +127,23 @@ func unquote(text string) (value, rest string, err error) {
 		case c == text[0]:
 			return out.String(), text[i+1:], nil
 		case c == '\n' || c == '\r':
-			return "", "", errNoEnd
+			return "", "", errUnterminated
 		case c != '\\':
 			out.WriteByte(c)
 		case i+1 == len(text):
-			return "", "", errNoEnd
+			return "", "", errUnterminated
 		default:
 			escaped, length := escape(text[i+1:])
 			out.WriteString(escaped)
 			i += length
 		}
 	}
-	return "", "", errNoEnd
+	return "", "", errUnterminated
 }
 
-var errNoEnd = errors.New("a value in quotes has no end")
+var errUnterminated = errors.New("unterminated quoted value")
 
-// escape reads what follows a backslash: at most three octal digits, up to 377, or one byte.
+// escape parses the sequence after a backslash, which is either one byte or up to three octal digits with a value of at most 377.
 func escape(text string) (value string, length int) {
 	n := 0
 	for length < 3 && length < len(text) && text[length] >= '0' && text[length] <= '7' && n*8 < 256 {

@@ -12,21 +12,21 @@ import (
 	"kvorum/security/sasl"
 )
 
-// claims are what a token says, by name.
+// claims holds the JWT claims of a token by name.
 type claims map[string]any
 
-// claimed checks what a token says whose signature is right.
-func claimed(payload []byte, rules *config.OAuth, now time.Time) (subject string, ends time.Time, err error) {
+// validateClaims validates the payload of a token whose signature has been verified.
+func validateClaims(payload []byte, rules *config.OAuth, now time.Time) (subject string, ends time.Time, err error) {
 	var c claims
 	if err := json.Unmarshal(payload, &c); err != nil {
 		return "", ends, fmt.Errorf("what it says is no JSON: %w", err)
 	}
-	ends, err = c.life(rules.ClockSkew, now)
+	ends, err = c.expiry(rules.ClockSkew, now)
 	if err == nil {
-		err = c.audience(rules)
+		err = c.checkIssuerAndAudience(rules)
 	}
 	if err == nil {
-		err = c.scope(rules.Scope)
+		err = c.checkScope(rules.Scope)
 	}
 	subject, _ = c[rules.Subject].(string)
 	if subject = strings.TrimSpace(subject); err == nil && subject == "" {
@@ -35,9 +35,8 @@ func claimed(payload []byte, rules *config.OAuth, now time.Time) (subject string
 	return subject, ends, err
 }
 
-// life is until when a token holds. One that has ended holds on while the provider's clock may say
-// otherwise.
-func (c claims) life(skew time.Duration, now time.Time) (ends time.Time, err error) {
+// expiry checks the time claims and returns when the token expires. A token that has just expired remains valid within the allowed clock skew.
+func (c claims) expiry(skew time.Duration, now time.Time) (ends time.Time, err error) {
 	ends, ok := c.time("exp")
 	if !ok {
 		return ends, errors.New("it has no end (exp)")
@@ -57,17 +56,17 @@ func (c claims) life(skew time.Duration, now time.Time) (ends time.Time, err err
 	return ends, nil
 }
 
-// latest is the last time that a token may name, in seconds since 1970: the end of the year 9999.
-const latest = 253402300799
+// maxTimestamp is the latest supported time in a claim, the end of the year 9999, in Unix seconds.
+const maxTimestamp = 253402300799
 
-// time is a claim that is a time; false where it is none.
+// time returns a claim as a time, and false if it is missing or not a valid time.
 func (c claims) time(name string) (time.Time, bool) {
 	seconds, ok := c[name].(float64)
-	return time.UnixMilli(int64(min(seconds, latest) * 1000)).UTC(), ok && seconds >= 0
+	return time.UnixMilli(int64(min(seconds, maxTimestamp) * 1000)).UTC(), ok && seconds >= 0
 }
 
-// texts is a claim that is a text, or a list of them.
-func (c claims) texts(name string) []string {
+// stringList returns a claim that is either a string or a list of strings.
+func (c claims) stringList(name string) []string {
 	switch v := c[name].(type) {
 	case string:
 		return []string{v}
@@ -82,13 +81,12 @@ func (c claims) texts(name string) []string {
 	return nil
 }
 
-// audience checks who has made the token and for whom: one that names somebody is not for those who
-// expect nobody.
-func (c claims) audience(rules *config.OAuth) error {
+// checkIssuerAndAudience validates the iss and aud claims. A token that has an audience is rejected if no expected audience is configured.
+func (c claims) checkIssuerAndAudience(rules *config.OAuth) error {
 	if issuer, _ := c["iss"].(string); rules.Issuer != "" && issuer != rules.Issuer {
 		return fmt.Errorf("it is from %.200q (iss), not from sasl.oauthbearer.expected.issuer", issuer)
 	}
-	named := c.texts("aud")
+	named := c.stringList("aud")
 	expected := func(one string) bool { return slices.Contains(rules.Audience, one) }
 	switch {
 	case len(rules.Audience) == 0 && len(named) > 0:
@@ -99,10 +97,10 @@ func (c claims) audience(rules *config.OAuth) error {
 	return nil
 }
 
-// scope refuses a scope with empty or repeated parts.
-func (c claims) scope(name string) error {
+// checkScope rejects a scope with empty or duplicate values.
+func (c claims) checkScope(name string) error {
 	seen := map[string]bool{}
-	for _, part := range c.texts(name) {
+	for _, part := range c.stringList(name) {
 		if part = strings.TrimSpace(part); part == "" || seen[part] {
 			return fmt.Errorf("a part of its scope (%s) is empty or there twice", name)
 		}

@@ -1,5 +1,5 @@
-// Package jwt says whose the tokens of an OAuth provider are: JSON web tokens that one of its
-// keys has signed, by the rules of Apache's brokers (BrokerJwtValidator).
+// Package jwt validates the JSON Web Tokens of an OAuth provider against its signing keys and returns their subject. It follows the rules of Apache
+// Kafka's BrokerJwtValidator.
 package jwt
 
 import (
@@ -18,24 +18,22 @@ import (
 	"kvorum/config"
 )
 
-// Keys are those with which a provider signs. They are not changed.
+// Keys is an immutable set of a provider's public signing keys.
 type Keys []jose.JSONWebKey
 
-// maxKeys bounds those of a set, as a token that does not name its key is tried with each;
-// providers have a handful.
+// maxKeys limits the size of a JWKS, because a token without a key ID is tried against every key. Providers typically have only a few.
 const maxKeys = 100
 
-// leastRSA is the least length of an RSA key in bits (RFC 7518, 3.3).
-const leastRSA = 2048
+// minRSABits is the minimum size of an RSA key (RFC 7518, 3.3).
+const minRSABits = 2048
 
-// ParseKeys reads a set of keys (RFC 7517). Those that signatures are not checked with, or not
-// here, are passed over.
+// ParseKeys parses a JWKS (RFC 7517). It skips keys that are unsupported or not meant for signature verification.
 func ParseKeys(text []byte) (Keys, error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if err := json.Unmarshal(text, &set); err != nil {
-		return nil, fmt.Errorf("it is no set of JSON web keys: %w", err)
+		return nil, fmt.Errorf("invalid JWKS: %w", err)
 	}
 	var keys Keys
 	for _, raw := range set.Keys {
@@ -43,35 +41,35 @@ func ParseKeys(text []byte) (Keys, error) {
 		if err := key.UnmarshalJSON(raw); err != nil || key.Use != "" && key.Use != "sig" {
 			continue
 		}
-		if key = key.Public(); !key.Valid() { // a key that both sides know is no public one
+		if key = key.Public(); !key.Valid() { // a symmetric key has no public part
 			continue
 		}
-		if long, ok := key.Key.(*rsa.PublicKey); ok && long.N.BitLen() < leastRSA {
+		if rsaKey, ok := key.Key.(*rsa.PublicKey); ok && rsaKey.N.BitLen() < minRSABits {
 			continue
 		}
 		keys = append(keys, key)
 	}
 	switch {
 	case len(keys) == 0:
-		return nil, errors.New("none of its keys can check signatures")
+		return nil, errors.New("JWKS has no usable signature verification key")
 	case len(keys) > maxKeys:
-		return nil, fmt.Errorf("it has %d keys, more than %d", len(keys), maxKeys)
+		return nil, fmt.Errorf("JWKS has %d keys, which exceeds the limit of %d", len(keys), maxKeys)
 	}
 	return keys, nil
 }
 
-// ErrUnknownKey is a token that none of the keys may have signed: the provider may have new ones.
+// ErrUnknownKey means that no key in the set matches the token. The provider may have rotated its keys.
 var ErrUnknownKey = errors.New("its key is not among those of the provider")
 
-// curves are the algorithms that go with a curve, by its bits.
+// curves maps the bit size of a curve to its algorithm.
 var curves = map[int]jose.SignatureAlgorithm{256: jose.ES256, 384: jose.ES384, 521: jose.ES512}
 
 var algorithms = []jose.SignatureAlgorithm{
 	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
 }
 
-// fits reports whether a key may have signed by an algorithm.
-func fits(key *jose.JSONWebKey, algorithm jose.SignatureAlgorithm) bool {
+// supportsAlgorithm reports whether key can be used with algorithm.
+func supportsAlgorithm(key *jose.JSONWebKey, algorithm jose.SignatureAlgorithm) bool {
 	if key.Algorithm != "" && key.Algorithm != string(algorithm) {
 		return false
 	}
@@ -86,8 +84,7 @@ func fits(key *jose.JSONWebKey, algorithm jose.SignatureAlgorithm) bool {
 	return false
 }
 
-// Check says whose a token is, and until when it holds. A key of the provider's that has no name may
-// be the one that the token names, as for Apache's brokers.
+// Check validates a token and returns its subject and expiry time. As in Apache Kafka, a key without a key ID matches any key ID in the token.
 func (keys Keys) Check(token string, rules *config.OAuth, now time.Time) (subject string, ends time.Time, err error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
@@ -96,11 +93,11 @@ func (keys Keys) Check(token string, rules *config.OAuth, now time.Time) (subjec
 	header, tried := &signed.Signatures[0].Protected, false
 	for i := range keys {
 		key := &keys[i]
-		if header.KeyID != "" && key.KeyID != "" && header.KeyID != key.KeyID || !fits(key, jose.SignatureAlgorithm(header.Algorithm)) {
+		if header.KeyID != "" && key.KeyID != "" && header.KeyID != key.KeyID || !supportsAlgorithm(key, jose.SignatureAlgorithm(header.Algorithm)) {
 			continue
 		}
 		if payload, err := signed.Verify(key.Key); err == nil {
-			return claimed(payload, rules, now)
+			return validateClaims(payload, rules, now)
 		}
 		tried = true
 	}
@@ -110,7 +107,7 @@ func (keys Keys) Check(token string, rules *config.OAuth, now time.Time) (subjec
 	return "", ends, errors.New("its signature is wrong")
 }
 
-// Unsigned is Check for a token that nobody has signed.
+// Unsigned is like Check for an unsigned token.
 func Unsigned(token string, rules *config.OAuth, now time.Time) (subject string, ends time.Time, err error) {
 	parts := strings.SplitN(token, ".", 4)
 	if len(parts) != 3 || parts[2] != "" {
@@ -120,5 +117,5 @@ func Unsigned(token string, rules *config.OAuth, now time.Time) (subject string,
 	if err != nil {
 		return "", ends, fmt.Errorf("it cannot be read: %w", err)
 	}
-	return claimed(payload, rules, now)
+	return validateClaims(payload, rules, now)
 }

@@ -18,18 +18,17 @@ import (
 
 const realm = "TEST.REALM"
 
-// other is another implementation of Kerberos (gokrb5): a KDC and a client, orders, who has a
-// ticket for the service.
-type other struct {
+// gokrb5Peer uses gokrb5 as an independent KDC and as the client "orders", which has a ticket for the service.
+type gokrb5Peer struct {
 	*testing.T
 	keytab  *keytab.Keytab
 	ticket  messages.Ticket
 	session types.EncryptionKey
 }
 
-func newOther(t *testing.T, etype EType, life time.Duration) *other {
+func newGokrb5Peer(t *testing.T, etype EType, life time.Duration) *gokrb5Peer {
 	t.Helper()
-	o := &other{T: t, keytab: keytab.New()}
+	o := &gokrb5Peer{T: t, keytab: keytab.New()}
 	now := time.Now().UTC()
 	for _, service := range []string{"kafka/broker1", "kafka/broker2"} {
 		o.must(o.keytab.AddEntry(service, realm, "secret of "+service, now, 3, int32(etype)))
@@ -41,15 +40,15 @@ func newOther(t *testing.T, etype EType, life time.Duration) *other {
 	return o
 }
 
-func (o *other) must(err error) {
+func (o *gokrb5Peer) must(err error) {
 	o.Helper()
 	if err != nil {
 		o.Fatal(err)
 	}
 }
 
-// keys are those of a service, by way of a file.
-func (o *other) keys(service string) Keytab {
+// keys returns the keys of a service after a round trip through the keytab format.
+func (o *gokrb5Peer) keys(service string) Keytab {
 	o.Helper()
 	file, err := o.keytab.Marshal()
 	o.must(err)
@@ -60,13 +59,13 @@ func (o *other) keys(service string) Keytab {
 	return own
 }
 
-// acceptor is the service with such keys, which remembers nothing.
-func (o *other) acceptor(service string) *Acceptor {
+// acceptor returns an Acceptor for service that has no replay cache.
+func (o *gokrb5Peer) acceptor(service string) *Acceptor {
 	return &Acceptor{Keys: o.keys(service), First: func([]byte) bool { return true }, Random: rand.Reader}
 }
 
-// login is what the client says first.
-func (o *other) login(flags uint32, change func(*types.Authenticator)) []byte {
+// login returns the client's initial token.
+func (o *gokrb5Peer) login(flags uint32, change func(*types.Authenticator)) []byte {
 	o.Helper()
 	proof, err := types.NewAuthenticator(realm, types.NewPrincipalName(1, "orders"))
 	o.must(err)
@@ -81,52 +80,52 @@ func (o *other) login(flags uint32, change func(*types.Authenticator)) []byte {
 	o.must(err)
 	text, err := request.Marshal()
 	o.must(err)
-	return framed(requestToken, text)
+	return framed(apReqTokenID, text)
 }
 
-// talk has both sides sign something.
-func (o *other) talk(c *Context, key types.EncryptionKey, flags byte) {
+// exchangeWrapTokens checks that each side can verify a token signed by the other.
+func (o *gokrb5Peer) exchangeWrapTokens(c *Context, key types.EncryptionKey, flags byte) {
 	o.Helper()
-	var said gssapi.WrapToken
-	o.must(said.Unmarshal(c.Sign([]byte("offer")), true))
-	if ok, err := said.Verify(key, keyusage.GSSAPI_ACCEPTOR_SEAL); !ok || string(said.Payload) != "offer" {
-		o.Errorf("the service says %q: %v", said.Payload, err)
+	var payload gssapi.WrapToken
+	o.must(payload.Unmarshal(c.Sign([]byte("offer")), true))
+	if ok, err := payload.Verify(key, keyusage.GSSAPI_ACCEPTOR_SEAL); !ok || string(payload.Payload) != "offer" {
+		o.Errorf("service token: got %q, %v", payload.Payload, err)
 	}
 	answer := gssapi.WrapToken{Flags: flags, EC: uint16(suites[c.key.etype].sum), Payload: []byte("choice")}
 	o.must(answer.SetCheckSum(key, keyusage.GSSAPI_INITIATOR_SEAL))
 	token, err := answer.Marshal()
 	o.must(err)
 	if text, err := c.Check(token); err != nil || string(text) != "choice" {
-		o.Errorf("the client says %q: %v", text, err)
+		o.Errorf("client token: got %q, %v", text, err)
 	}
-	turned := append(bytes.Clone(token[:headerLength]), token[len(token)-5:]...)
-	turned = append(turned, token[headerLength:len(token)-5]...)
-	binary.BigEndian.PutUint16(turned[6:], 5)
-	if text, err := c.Check(turned); err != nil || string(text) != "choice" {
-		o.Errorf("with its end first, the client says %q: %v", text, err)
+	rotated := append(bytes.Clone(token[:headerLength]), token[len(token)-5:]...)
+	rotated = append(rotated, token[headerLength:len(token)-5]...)
+	binary.BigEndian.PutUint16(rotated[6:], 5)
+	if text, err := c.Check(rotated); err != nil || string(text) != "choice" {
+		o.Errorf("rotated client token: got %q, %v", text, err)
 	}
 	token[headerLength] ^= 1
 	if _, err := c.Check(token); err == nil {
-		o.Error("a changed text is taken")
+		o.Error("a modified token was accepted")
 	}
 }
 
-// TestAccept lets clients of gokrb5 in, by each kind of encryption, and talks with them: by the
-// key of the session, and with those who want to know the service by a new one.
+// TestAccept authenticates gokrb5 clients with each encryption type and exchanges signed tokens. The tokens use the session key, or the acceptor
+// subkey after mutual authentication.
 func TestAccept(t *testing.T) {
-	for _, etype := range []EType{17, 18, 19} { // gokrb5 gives 20 keys that are too short
-		o := newOther(t, etype, time.Hour)
+	for _, etype := range []EType{17, 18, 19} { // gokrb5 generates keys that are too short for type 20
+		o := newGokrb5Peer(t, etype, time.Hour)
 		answer, c, err := o.acceptor("kafka/broker1").Accept(o.login(48, nil), time.Now())
 		if err != nil || answer != nil || c.Client.String() != "orders@"+realm {
 			t.Fatalf("%s: %x, %+v, %v", etype, answer, c, err)
 		}
-		o.talk(c, o.session, 0)
+		o.exchangeWrapTokens(c, o.session, 0)
 
-		answer, c, err = o.acceptor("kafka/broker1").Accept(o.login(48|wantsMutual, nil), time.Now())
+		answer, c, err = o.acceptor("kafka/broker1").Accept(o.login(48|flagMutual, nil), time.Now())
 		o.must(err)
-		inside, ok := unframed(answerToken, answer)
+		inside, ok := unframed(apRepTokenID, answer)
 		if !ok {
-			t.Fatalf("%s: the answer is %x", etype, answer)
+			t.Fatalf("%s: response %x is not an AP-REP", etype, answer)
 		}
 		var reply messages.APRep
 		o.must(reply.Unmarshal(inside))
@@ -134,13 +133,13 @@ func TestAccept(t *testing.T) {
 		o.must(err)
 		var content messages.EncAPRepPart
 		o.must(content.Unmarshal(text))
-		o.talk(c, content.Subkey, withNewKey)
+		o.exchangeWrapTokens(c, content.Subkey, flagAcceptorSubkey)
 	}
 }
 
-// TestOpen lets this package's own client in.
+// TestOpen authenticates this package's own client.
 func TestOpen(t *testing.T) {
-	o := newOther(t, 18, time.Hour)
+	o := newGokrb5Peer(t, 18, time.Hour)
 	text, err := o.ticket.Marshal()
 	o.must(err)
 	session, err := NewKey(EType(o.session.KeyType), o.session.KeyValue)
@@ -152,25 +151,25 @@ func TestOpen(t *testing.T) {
 	client, err := opening.Confirm(answer)
 	o.must(err)
 	for _, sides := range [][2]*Context{{client, service}, {service, client}} {
-		if said, err := sides[1].Check(sides[0].Sign([]byte("word"))); err != nil || string(said) != "word" {
-			t.Errorf("one side hears %q: %v", said, err)
+		if payload, err := sides[1].Check(sides[0].Sign([]byte("word"))); err != nil || string(payload) != "word" {
+			t.Errorf("got payload %q, %v", payload, err)
 		}
 	}
 	if _, err := client.Check(client.Sign([]byte("word"))); err == nil {
-		t.Error("a client takes its own words for those of the service")
+		t.Error("the client accepted its own token as the service's")
 	}
 	_, later := mine.Open(time.Now().Add(time.Second), rand.Reader)
-	if _, err := later.Confirm(answer); err == nil || !strings.Contains(err.Error(), "the server is not kafka/broker1@TEST.REALM") {
-		t.Errorf("the answer to another login: %v", err)
+	if _, err := later.Confirm(answer); err == nil || !strings.Contains(err.Error(), "server failed to authenticate as kafka/broker1@TEST.REALM") {
+		t.Errorf("AP-REP for a different request: got %v", err)
 	}
 	if _, err := opening.Confirm([]byte("hello")); err == nil {
-		t.Error("anything is an answer")
+		t.Error("garbage was accepted as an AP-REP")
 	}
 }
 
-// TestWhoIsNotLetIn: the log says why.
-func TestWhoIsNotLetIn(t *testing.T) {
-	o, over := newOther(t, 18, time.Hour), newOther(t, 18, -10*time.Minute)
+// TestAcceptRejects checks the error for each kind of invalid token.
+func TestAcceptRejects(t *testing.T) {
+	o, over := newGokrb5Peer(t, 18, time.Hour), newGokrb5Peer(t, 18, -10*time.Minute)
 	of := func(change func(*types.Authenticator)) []byte { return o.login(48, change) }
 	for _, c := range []struct {
 		name, service string
@@ -179,24 +178,24 @@ func TestWhoIsNotLetIn(t *testing.T) {
 	}{
 		{"another service", "kafka/broker2", of(nil), `the client's ticket is for "kafka/broker1@TEST.REALM", version 3 of its key ` +
 			"(aes256-cts-hmac-sha1-96), and this service has kafka/broker2@TEST.REALM (version 3, aes256-cts-hmac-sha1-96): the principal has to be"},
-		{"a ticket that has ended", "kafka/broker1", over.login(48, nil), "the ticket of orders@TEST.REALM has ended on 20"},
+		{"an expired ticket", "kafka/broker1", over.login(48, nil), "the ticket of orders@TEST.REALM has ended on 20"},
 		{"another client's ticket", "kafka/broker1", of(func(a *types.Authenticator) { a.CName = types.NewPrincipalName(1, "admin") }),
 			"not the client's own"},
 		{"another realm", "kafka/broker1", of(func(a *types.Authenticator) { a.CRealm = "OTHER" }), "not the client's own"},
-		{"a clock", "kafka/broker1", of(func(a *types.Authenticator) { a.CTime = a.CTime.Add(-time.Hour) }),
+		{"clock skew", "kafka/broker1", of(func(a *types.Authenticator) { a.CTime = a.CTime.Add(-time.Hour) }),
 			"the clocks of this machine and that of orders@TEST.REALM are 1h"},
-		{"no wishes", "kafka/broker1", of(func(a *types.Authenticator) { a.Cksum = types.Checksum{} }), "does not say what it wants"},
-		{"something else", "kafka/broker1", []byte("GET / HTTP/1.1"), "does not begin as Kerberos does"},
+		{"no GSS-API checksum", "kafka/broker1", of(func(a *types.Authenticator) { a.Cksum = types.Checksum{} }), "does not say what it wants"},
+		{"not Kerberos", "kafka/broker1", []byte("GET / HTTP/1.1"), "does not begin as Kerberos does"},
 		{"nothing", "kafka/broker1", nil, "does not begin as Kerberos does"},
 	} {
 		if _, _, err := o.acceptor(c.service).Accept(c.token, time.Now()); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, want %q in it", c.name, err, c.want)
+			t.Errorf("%s: got error %v, want it to contain %q", c.name, err, c.want)
 		}
 	}
 	once := o.acceptor("kafka/broker1")
 	once.First = func([]byte) bool { return false }
 	if _, _, err := once.Accept(of(nil), time.Now()); err == nil || !strings.Contains(err.Error(), "says once more") {
-		t.Errorf("a login that was read on the way: %v", err)
+		t.Errorf("replayed authenticator: got %v", err)
 	}
 }
 
@@ -206,13 +205,13 @@ func FuzzAccept(f *testing.F) {
 		f.Fatal(err)
 	}
 	mine := &Ticket{Client: Name{[]string{"a"}, realm}, key: key, text: encode(putMessage(1, at(0, putNumber(5)), at(1, putText(realm)),
-		at(2, putParts(3, Name{Parts: []string{"b"}})), at(3, putSealed(key, ofTicket, []byte("x"), rand.Reader))))}
+		at(2, putParts(3, Name{Parts: []string{"b"}})), at(3, putSealed(key, usageTicket, []byte("x"), rand.Reader))))}
 	token, _ := mine.Open(time.Now(), rand.Reader)
 	f.Add(token)
 	a := &Acceptor{Keys: Keytab{{EType: 18, Key: key}}, First: func([]byte) bool { return true }, Random: rand.Reader}
 	f.Fuzz(func(t *testing.T, token []byte) {
 		if _, _, err := a.Accept(token, time.Now()); err == nil {
-			t.Error("somebody is let in")
+			t.Error("an invalid token was accepted")
 		}
 	})
 }

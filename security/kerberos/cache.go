@@ -8,38 +8,37 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 )
 
-// ParseCache reads a file of tickets, as kinit writes it, and returns the one that grants all
-// others. No error has a key in it.
+// ParseCache parses a credential cache file, as written by kinit, and returns its TGT. Errors never contain key material.
 func ParseCache(file []byte) (*Ticket, error) {
 	s := cryptobyte.String(file)
 	var format uint16
 	var head cryptobyte.String
 	if !s.ReadUint16(&format) || format != 0x0503 && format != 0x0504 || format == 0x0504 && !s.ReadUint16LengthPrefixed(&head) {
-		return nil, errors.New("it is no file of Kerberos tickets")
+		return nil, errors.New("not a Kerberos credential cache")
 	}
 	var client Name
 	if !cachedName(&s, &client) {
-		return nil, errCutCache
+		return nil, errTruncatedCache
 	}
 	for !s.Empty() {
 		t, ok := cachedTicket(&s, format == 0x0503)
 		if !ok {
-			return nil, errCutCache
+			return nil, errTruncatedCache
 		}
 		if t.Grants() != client.Realm {
 			continue
 		}
 		if t.key.value == nil {
-			return nil, fmt.Errorf("the ticket of %s has a key of %s, and only AES is supported", client, t.key.etype)
+			return nil, fmt.Errorf("TGT for %s has a session key of type %s, but only AES is supported", client, t.key.etype)
 		}
 		return t, nil
 	}
-	return nil, fmt.Errorf("there is no ticket of %s that grants others: get one with kinit", client)
+	return nil, fmt.Errorf("no TGT found for %s; run kinit", client)
 }
 
-var errCutCache = errors.New("it is no complete file of Kerberos tickets")
+var errTruncatedCache = errors.New("truncated Kerberos credential cache")
 
-// cachedTicket reads one ticket; twice says that the kind of its key stands there two times.
+// cachedTicket reads one credential. If twice is true, the encryption type is stored twice, as in version 3 of the format.
 func cachedTicket(s *cryptobyte.String, twice bool) (*Ticket, bool) {
 	t := &Ticket{}
 	var etype uint16
@@ -49,7 +48,7 @@ func cachedTicket(s *cryptobyte.String, twice bool) (*Ticket, bool) {
 		!counted(s, &value) {
 		return nil, false
 	}
-	const before, after = 4 + 4, 4 + 1 + 4 // the other times; until when it can be renewed, whose key it is, flags
+	const before, after = 4 + 4, 4 + 1 + 4 // authtime and starttime; renew_till, is_skey and flags
 	if !s.Skip(before) || !s.ReadUint32(&ends) || !s.Skip(after) || !cachedList(s) || !cachedList(s) ||
 		!counted(s, &ticket) || !counted(s, &second) {
 		return nil, false
@@ -62,7 +61,7 @@ func cachedTicket(s *cryptobyte.String, twice bool) (*Ticket, bool) {
 	return t, true
 }
 
-// cachedList passes over addresses and the like: a kind and a text each.
+// cachedList skips a list of addresses or authorization data. Each element has a type and a byte string.
 func cachedList(s *cryptobyte.String) bool {
 	var count uint32
 	if !s.ReadUint32(&count) {
@@ -93,7 +92,7 @@ func cachedName(s *cryptobyte.String, out *Name) bool {
 	return true
 }
 
-// counted reads a text behind its length.
+// counted reads a length-prefixed byte string.
 func counted(s *cryptobyte.String, out *[]byte) bool {
 	var length uint32
 	return s.ReadUint32(&length) && s.ReadBytes(out, int(length))

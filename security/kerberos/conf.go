@@ -2,24 +2,23 @@ package kerberos
 
 import "strings"
 
-// Config is what krb5.conf says of realms.
+// Config holds the realm settings from krb5.conf.
 type Config struct {
-	// DefaultRealm is the realm of names that have none.
+	// DefaultRealm is the realm for principals that do not specify one.
 	DefaultRealm string
-	// NoDNS says that KDCs are not to be looked for in DNS.
+	// NoDNS disables the lookup of KDCs in DNS.
 	NoDNS bool
 
 	kdcs    map[string][]string
 	domains map[string]string
 }
 
-// ParseConfig reads the text of a krb5.conf whose includes have been put into their places. As with
-// MIT's library the first value counts where there are several, and what is not known is passed
-// over.
+// ParseConfig parses a krb5.conf whose includes have already been expanded. As in MIT Kerberos, the first of several values wins and unknown settings
+// are ignored.
 func ParseConfig(text string) Config {
 	c := Config{kdcs: map[string][]string{}, domains: map[string]string{}}
 	section, dns := "", ""
-	var inside []string // the names before the braces that are open
+	var inside []string // names of the open brace blocks
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		name, value, _ := strings.Cut(line, "=")
@@ -46,11 +45,10 @@ func ParseConfig(text string) Config {
 	return c
 }
 
-// KDCs are the addresses of those of a realm, each HOST or HOST:PORT. Where there are none, DNS may
-// know them.
+// KDCs returns the configured KDC addresses of a realm, as HOST or HOST:PORT. If there are none, the caller can try DNS.
 func (c Config) KDCs(realm string) []string { return c.kdcs[realm] }
 
-// RealmOf is the realm of a host, "" where no line says it; then the KDCs may know.
+// RealmOf returns the realm that [domain_realm] maps host to. It returns "" if there is no mapping, in which case the KDC may return a referral.
 func (c Config) RealmOf(host string) string {
 	for rest := strings.ToLower(host); rest != ""; {
 		if realm := c.domains[rest]; realm != "" {

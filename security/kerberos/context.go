@@ -12,52 +12,51 @@ import (
 	"golang.org/x/crypto/cryptobyte/asn1"
 )
 
-// Context is what a client and a service have in common after a login: a secret that signs what
-// they say from now on.
+// Context is an established GSS-API security context. It holds the key with which the client and the service sign their messages.
 type Context struct {
-	// Client is who has logged in, and Ends when its ticket does.
+	// Client is the authenticated principal, and Ends is when its ticket expires.
 	Client Name
 	Ends   time.Time
 
 	key      Key
-	accepted bool  // this is the side of the service
-	renewed  bool  // the key is one that the service has made for this login
-	next     int64 // the number of what is said next
+	accepted bool  // this side is the acceptor (the service)
+	subkey   bool  // key is an acceptor subkey
+	next     int64 // sequence number of the next message
 }
 
-// The first bytes of what is signed (RFC 4121, 4.2.6.2): a header, the text, its checksum.
+// These constants describe a Wrap token (RFC 4121, 4.2.6.2), which consists of a header, the payload and a checksum.
 const (
 	headerLength = 16
 
-	fromService  = 1
-	withNewKey   = 4
-	signedToken  = 0x0504
-	fillerOfSign = 0xff
+	flagSentByAcceptor = 1
+	flagAcceptorSubkey = 4
+	wrapTokenID        = 0x0504
+	wrapFiller         = 0xff
 )
 
-// header begins what one of the sides says. The lengths in it are not signed.
+// header returns the token header for one side. Its length fields are zero, because they are not signed.
 func (c *Context) header(accepted bool, number int64) []byte {
 	flags := byte(0)
 	if accepted {
-		flags |= fromService
+		flags |= flagSentByAcceptor
 	}
-	if c.renewed {
-		flags |= withNewKey
+	if c.subkey {
+		flags |= flagAcceptorSubkey
 	}
-	out := append(binary.BigEndian.AppendUint16(nil, signedToken), flags, fillerOfSign, 0, 0, 0, 0)
+	out := append(binary.BigEndian.AppendUint16(nil, wrapTokenID), flags, wrapFiller, 0, 0, 0, 0)
 	return binary.BigEndian.AppendUint64(out, uint64(number))
 }
 
-// signature is the checksum of what one of the sides says.
+// signature returns the checksum of a message from one side.
 func (c *Context) signature(accepted bool, text, header []byte) []byte {
-	u := ofInitiator
+	u := usageInitiatorSeal
 	if accepted {
-		u = ofAcceptor
+		u = usageAcceptorSeal
 	}
 	return c.key.sign(u, toSign, slices.Concat(text, header))
 }
 
-// Sign says something, which everybody can read (GSS_Wrap without confidentiality).
+// Sign wraps text with integrity protection but without encryption (GSS_Wrap without confidentiality).
 func (c *Context) Sign(text []byte) []byte {
 	header := c.header(c.accepted, c.next)
 	c.next++
@@ -68,8 +67,8 @@ func (c *Context) Sign(text []byte) []byte {
 
 var errSignature = errors.New("what the other side says is not signed as it has to be")
 
-// Check reads what the other side has signed. Numbers are not looked at: a login has one such
-// message from each side, and some clients do not count.
+// Check verifies a Wrap token from the peer and returns its payload. It ignores sequence numbers, because each side sends only one such token and
+// some clients do not set them.
 func (c *Context) Check(token []byte) (text []byte, err error) {
 	length := suites[c.key.etype].sum
 	if len(token) < headerLength+length {
@@ -80,8 +79,8 @@ func (c *Context) Check(token []byte) (text []byte, err error) {
 	if !bytes.Equal(token[:4], header[:4]) || int(binary.BigEndian.Uint16(token[4:])) != length {
 		return nil, errSignature
 	}
-	turned := int(binary.BigEndian.Uint16(token[6:])) % len(body) // Windows has the checksum first
-	body = slices.Concat(body[turned:], body[:turned])
+	rotation := int(binary.BigEndian.Uint16(token[6:])) % len(body) // Windows rotates the checksum to the front
+	body = slices.Concat(body[rotation:], body[:rotation])
 	text = body[:len(body)-length]
 	if !hmac.Equal(body[len(text):], c.signature(!c.accepted, text, header)) {
 		return nil, errSignature
@@ -89,11 +88,11 @@ func (c *Context) Check(token []byte) (text []byte, err error) {
 	return text, nil
 }
 
-// The first messages of a login have a frame, which names Kerberos and says what is inside.
+// Context establishment tokens have a GSS-API frame with the Kerberos OID and one of these token IDs.
 const (
-	requestToken = 0x0100
-	answerToken  = 0x0200
-	errorToken   = 0x0300
+	apReqTokenID = 0x0100
+	apRepTokenID = 0x0200
+	errorTokenID = 0x0300
 )
 
 var mechanism = []byte{0x2a, 0x86, 0x48, 0x86, 0xf7, 0x12, 0x01, 0x02, 0x02}
@@ -103,7 +102,7 @@ func framed(kind uint16, text []byte) []byte {
 		putRaw(binary.BigEndian.AppendUint16(nil, kind)), putRaw(text)))
 }
 
-// unframed is what such a message has inside, if it is of that kind.
+// unframed returns the contents of a framed token if it has the given token ID.
 func unframed(kind uint16, token []byte) (inside cryptobyte.String, ok bool) {
 	var named cryptobyte.String
 	var is uint16

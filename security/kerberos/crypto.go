@@ -17,20 +17,20 @@ import (
 	"kvorum/internal/invariant"
 )
 
-// EType is a kind of encryption, by its number.
+// EType is a Kerberos encryption type number.
 type EType int32
 
-// etypes are those that are spoken, in the order in which a KDC is asked for them.
+// etypes lists the supported encryption types in the order of preference sent to the KDC.
 var etypes = []EType{18, 17, 20, 19}
 
-// suite is what is done by a kind of encryption.
+// suite holds the parameters of an encryption type.
 type suite struct {
-	key     int // the length of keys in bytes
-	check   int // that of the keys for checksums
-	sum     int // that of checksums
+	key     int // key length in bytes
+	check   int // checksum key length in bytes
+	sum     int // checksum length in bytes
 	sumType int32
 	hash    func() hash.Hash
-	sha2    bool // RFC 8009, else RFC 3962
+	sha2    bool // RFC 8009 if true, otherwise RFC 3962
 }
 
 var suites = map[EType]suite{
@@ -45,7 +45,7 @@ var etypeNames = map[EType]string{
 	17: "aes128-cts-hmac-sha1-96", 18: "aes256-cts-hmac-sha1-96", 19: "aes128-cts-hmac-sha256-128", 20: "aes256-cts-hmac-sha384-192",
 }
 
-// String is the name by which kadmin and krb5.conf know it.
+// String returns the name used by kadmin and krb5.conf.
 func (e EType) String() string {
 	if name := etypeNames[e]; name != "" {
 		return name
@@ -53,53 +53,53 @@ func (e EType) String() string {
 	return fmt.Sprintf("encryption type %d", int32(e))
 }
 
-// Key is a secret that two sides share. Make it with NewKey; it is not to be logged.
+// Key is a Kerberos secret key. Create it with NewKey. Its value must not be logged.
 type Key struct {
 	etype EType
 	value []byte
 }
 
-// NewKey makes a key, if it is one of AES.
+// NewKey returns a Key, or an error if the encryption type is not AES or the length is wrong.
 func NewKey(e EType, value []byte) (Key, error) {
 	s, known := suites[e]
 	switch {
 	case !known:
-		return Key{}, fmt.Errorf("%s is not supported; AES is", e)
+		return Key{}, fmt.Errorf("unsupported encryption type %s: only AES is supported", e)
 	case len(value) != s.key:
-		return Key{}, fmt.Errorf("a key of %s has %d bytes, not %d", e, s.key, len(value))
+		return Key{}, fmt.Errorf("%s key must be %d bytes, got %d", e, s.key, len(value))
 	}
 	return Key{e, value}, nil
 }
 
-// String hides the key from those who print what has one.
-func (k Key) String() string { return "a key of " + k.etype.String() }
+// String omits the key material, so that printing a value that contains a Key is safe.
+func (k Key) String() string { return "redacted key of type " + k.etype.String() }
 
-// usage is what a key is used for: each has keys of its own (RFC 4120, 7.5.1; RFC 4121, 2).
+// usage is a key usage number. Each usage derives its own keys (RFC 4120, 7.5.1; RFC 4121, 2).
 type usage uint32
 
 const (
-	ofTimestamp     usage = 1
-	ofTicket        usage = 2
-	ofFirstReply    usage = 3
-	ofQuestion      usage = 6
-	ofQuestioner    usage = 7
-	ofReply         usage = 8
-	ofAuthenticator usage = 11
-	ofConfirmation  usage = 12
-	ofAcceptor      usage = 22
-	ofInitiator     usage = 24
+	usageTimestamp           usage = 1
+	usageTicket              usage = 2
+	usageASRep               usage = 3
+	usageTGSReqChecksum      usage = 6
+	usageTGSReqAuthenticator usage = 7
+	usageTGSRep              usage = 8
+	usageAPReqAuthenticator  usage = 11
+	usageAPRep               usage = 12
+	usageAcceptorSeal        usage = 22
+	usageInitiatorSeal       usage = 24
 )
 
-// purpose is the last byte of what a key is derived with.
+// purpose is the last byte of the key derivation constant.
 type purpose byte
 
 const (
 	toEncrypt purpose = 0xaa
-	toProtect purpose = 0x55 // what is encrypted
+	toProtect purpose = 0x55 // integrity of encrypted data
 	toSign    purpose = 0x99
 )
 
-// derive makes the key for one use.
+// derive returns the derived key for one usage and purpose.
 func (k Key) derive(u usage, p purpose) []byte {
 	s := suites[k.etype]
 	size, constant := s.check, append(binary.BigEndian.AppendUint32(nil, uint32(u)), byte(p))
@@ -113,7 +113,7 @@ func (k Key) derive(u usage, p purpose) []byte {
 	}
 	var out []byte
 	block := blocks(k.value)
-	for next := fold(constant, aes.BlockSize); len(out) < size; {
+	for next := nfold(constant, aes.BlockSize); len(out) < size; {
 		block.Encrypt(next, next)
 		out = append(out, next...)
 	}
@@ -122,16 +122,16 @@ func (k Key) derive(u usage, p purpose) []byte {
 
 func blocks(key []byte) cipher.Block {
 	block, err := aes.NewCipher(key)
-	invariant.Check(err == nil, "a key is of AES: %v", err)
+	invariant.Check(err == nil, "invalid AES key: %v", err)
 	return block
 }
 
-// fold makes a text as long as is wanted (n-fold of RFC 3961, 5.1): copies of it, each turned 13
-// bits more to the right, are cut into pieces of that length and added up, the carry at the end.
-func fold(text []byte, size int) []byte {
+// nfold stretches or shrinks text to size bytes (n-fold in RFC 3961, 5.1). It concatenates copies of text, each rotated right by 13 more bits, splits
+// them into pieces of that size, and adds the pieces with end-around carry.
+func nfold(text []byte, size int) []byte {
 	sums := make([]int, size)
 	for at := 0; at == 0 || at%len(text) != 0 || at%size != 0; at++ {
-		sums[at%size] += int(turned(text, 13*(at/len(text)), at%len(text)))
+		sums[at%size] += int(rotatedByte(text, 13*(at/len(text)), at%len(text)))
 	}
 	carry := 0
 	for again := true; again; again = carry > 0 {
@@ -147,14 +147,14 @@ func fold(text []byte, size int) []byte {
 	return out
 }
 
-// turned is a byte of a text that has been turned to the right by some bits.
-func turned(text []byte, bits, at int) byte {
-	whole := 8 * len(text)
-	from := ((8*at-bits)%whole + whole) % whole
+// rotatedByte returns the byte at index at after rotating text right by the given number of bits.
+func rotatedByte(text []byte, bits, at int) byte {
+	totalBits := 8 * len(text)
+	from := ((8*at-bits)%totalBits + totalBits) % totalBits
 	return text[from/8]<<(from%8) | text[(from/8+1)%len(text)]>>(8-from%8)
 }
 
-// sign is the checksum of a text.
+// sign returns the checksum of text.
 func (k Key) sign(u usage, p purpose, text []byte) []byte {
 	s := suites[k.etype]
 	mac := hmac.New(s.hash, k.derive(u, p))
@@ -162,61 +162,62 @@ func (k Key) sign(u usage, p purpose, text []byte) []byte {
 	return mac.Sum(nil)[:s.sum]
 }
 
-// protected is what the checksum of an encrypted text is about: the text, or what became of it.
-func (k Key) protected(plain, encrypted []byte) []byte {
+// integrityInput returns the data that the checksum of an encrypted message covers. This is the ciphertext for RFC 8009 and the plaintext for RFC
+// 3962.
+func (k Key) integrityInput(plain, encrypted []byte) []byte {
 	if suites[k.etype].sha2 {
 		return append(make([]byte, aes.BlockSize), encrypted...)
 	}
 	return plain
 }
 
-// seal encrypts a text, so that it cannot be changed either.
+// seal encrypts text and appends an integrity checksum.
 func (k Key) seal(u usage, text []byte, random io.Reader) []byte {
-	plain := append(draw(random, aes.BlockSize), text...)
+	plain := append(randomBytes(random, aes.BlockSize), text...)
 	encrypted := encrypt(k.derive(u, toEncrypt), plain)
-	return append(encrypted, k.sign(u, toProtect, k.protected(plain, encrypted))...)
+	return append(encrypted, k.sign(u, toProtect, k.integrityInput(plain, encrypted))...)
 }
 
 var errSealed = errors.New("it was encrypted with another key, or changed")
 
-// unseal is the way back.
+// unseal verifies and decrypts the output of seal.
 func (k Key) unseal(u usage, sealed []byte) ([]byte, error) {
 	end := len(sealed) - suites[k.etype].sum
 	if end < aes.BlockSize {
 		return nil, errSealed
 	}
 	plain := decrypt(k.derive(u, toEncrypt), sealed[:end])
-	if !hmac.Equal(sealed[end:], k.sign(u, toProtect, k.protected(plain, sealed[:end]))) {
+	if !hmac.Equal(sealed[end:], k.sign(u, toProtect, k.integrityInput(plain, sealed[:end]))) {
 		return nil, errSealed
 	}
 	return plain[aes.BlockSize:], nil
 }
 
-// draw is so many random bytes.
-func draw(random io.Reader, size int) []byte {
+// randomBytes returns size random bytes.
+func randomBytes(random io.Reader, size int) []byte {
 	out := make([]byte, size)
 	_, err := io.ReadFull(random, out)
-	invariant.Check(err == nil, "there is randomness: %v", err)
+	invariant.Check(err == nil, "failed to read random bytes: %v", err)
 	return out
 }
 
-// drawNumber is a random number that every implementation reads, as some take the highest bits for a sign.
-func drawNumber(random io.Reader) int64 {
-	return int64(binary.BigEndian.Uint32(draw(random, 4)) >> 2)
+// randomNumber returns a 30-bit random number, because some implementations treat the high bits as a sign.
+func randomNumber(random io.Reader) int64 {
+	return int64(binary.BigEndian.Uint32(randomBytes(random, 4)) >> 2)
 }
 
-// encrypt is AES in CBC mode, whose last two blocks change their places, so that the result can
-// be cut to the length of the text (RFC 3962, 5). That is a block at least.
+// encrypt applies AES-CBC with ciphertext stealing (RFC 3962, 5). It swaps the last two blocks so that the result can be truncated to the length of
+// text, which must be at least one block.
 func encrypt(key, text []byte) []byte {
-	out := whole(text)
+	out := padToBlock(text)
 	cipher.NewCBCEncrypter(blocks(key), make([]byte, aes.BlockSize)).CryptBlocks(out, out)
 	swapLast(out)
 	return out[:len(text)]
 }
 
-// decrypt is the way back. What was cut off is in the last block, where the text had zeros.
+// decrypt reverses encrypt. It recovers the truncated bytes from the last block, where the plaintext was padded with zeros.
 func decrypt(key, encrypted []byte) []byte {
-	out, block := whole(encrypted), blocks(key)
+	out, block := padToBlock(encrypted), blocks(key)
 	if missing := len(out) - len(encrypted); missing > 0 {
 		last := make([]byte, aes.BlockSize)
 		block.Decrypt(last, out[len(out)-2*aes.BlockSize:len(out)-aes.BlockSize])
@@ -227,8 +228,8 @@ func decrypt(key, encrypted []byte) []byte {
 	return out[:len(encrypted)]
 }
 
-// whole is a copy with zeros up to the end of its last block.
-func whole(text []byte) []byte {
+// padToBlock returns a copy of text that is padded with zeros to a whole number of blocks.
+func padToBlock(text []byte) []byte {
 	out := make([]byte, (len(text)+aes.BlockSize-1)/aes.BlockSize*aes.BlockSize)
 	copy(out, text)
 	return out

@@ -15,8 +15,8 @@ func unhex(t *testing.T, text string) []byte {
 	return out
 }
 
-// TestFold has the examples of RFC 3961, appendix A.1.
-func TestFold(t *testing.T) {
+// TestNFold uses the test vectors in RFC 3961, appendix A.1.
+func TestNFold(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"012345", "be072631276b1955"},
 		{"password", "78a07b6caf85fa"},
@@ -26,16 +26,16 @@ func TestFold(t *testing.T) {
 		{"Q", "518a54a215a8452a518a54a215a8452a518a54a215"},
 		{"ba", "fb25d531ae8974499f52fd92ea9857c4ba24cf297e"},
 	} {
-		if got := hex.EncodeToString(fold([]byte(c.text), len(c.want)/2)); got != c.want {
-			t.Errorf("%q folds to %s, want %s", c.text, got, c.want)
+		if got := hex.EncodeToString(nfold([]byte(c.text), len(c.want)/2)); got != c.want {
+			t.Errorf("nfold(%q) = %s, want %s", c.text, got, c.want)
 		}
 	}
 }
 
-// TestCutBlocks has the examples of RFC 3962, appendix B.
-func TestCutBlocks(t *testing.T) {
+// TestCiphertextStealing uses the test vectors in RFC 3962, appendix B.
+func TestCiphertextStealing(t *testing.T) {
 	key := []byte("chicken teriyaki")
-	const said = "I would like the General Gau's Chicken, please, and wonton soup."
+	const payload = "I would like the General Gau's Chicken, please, and wonton soup."
 	for length, want := range map[int]string{
 		17: "c6353568f2bf8cb4d8a580362da7ff7f97",
 		31: "fc00783e0efdb2c1d445d4c8eff7ed2297687268d6ecccc0c07b25e25ecfe5",
@@ -44,18 +44,18 @@ func TestCutBlocks(t *testing.T) {
 		48: "97687268d6ecccc0c07b25e25ecfe5849dad8bbb96c4cdc03bc103e1a194bbd839312523a78662d5be7fcbcc98ebf5a8",
 		64: "97687268d6ecccc0c07b25e25ecfe58439312523a78662d5be7fcbcc98ebf5a84807efe836ee89a526730dbc2f7bc8409dad8bbb96c4cdc03bc103e1a194bbd8",
 	} {
-		plain := []byte(said[:length])
+		plain := []byte(payload[:length])
 		encrypted := encrypt(key, plain)
 		if got := hex.EncodeToString(encrypted); got != want {
-			t.Errorf("%d bytes become %s, want %s", length, got, want)
+			t.Errorf("encrypt %d bytes: got %s, want %s", length, got, want)
 		}
 		if got := decrypt(key, encrypted); !bytes.Equal(got, plain) {
-			t.Errorf("%d bytes come back as %q", length, got)
+			t.Errorf("decrypt %d bytes: got %q", length, got)
 		}
 	}
 }
 
-// TestSeal has the examples of RFC 8009, appendix A, whose randomness is known.
+// TestSeal uses the test vectors in RFC 8009, appendix A, which specify the confounder.
 func TestSeal(t *testing.T) {
 	const six, sixteen = "000102030405", "000102030405060708090a0b0c0d0e0f"
 	of128, of256 := "3705d96080c17728a0e800eab6e0d23c", "6d404d37faf79f9df0d33568d320669800eb4836472ea8a026d16b7182460c52"
@@ -80,23 +80,23 @@ func TestSeal(t *testing.T) {
 		}
 		sealed := key.seal(2, unhex(t, c.plain), bytes.NewReader(unhex(t, c.random)))
 		if got := hex.EncodeToString(sealed); got != c.want {
-			t.Errorf("%s: %q becomes %s, want %s", c.etype, c.plain, got, c.want)
+			t.Errorf("%s: seal(%q) = %s, want %s", c.etype, c.plain, got, c.want)
 		}
 		if got, err := key.unseal(2, sealed); err != nil || hex.EncodeToString(got) != c.plain {
-			t.Errorf("%s: %q comes back as %x (%v)", c.etype, c.plain, got, err)
+			t.Errorf("%s: %q round-tripped to %x (%v)", c.etype, c.plain, got, err)
 		}
 		changed := append([]byte{sealed[0] ^ 1}, sealed[1:]...)
-		for name, spoilt := range map[string][]byte{"changed": changed, "cut": sealed[:len(sealed)-1], "short": sealed[:5], "empty": {}} {
-			if _, err := key.unseal(2, spoilt); err == nil {
-				t.Errorf("%s: %s, it is still taken", c.etype, name)
+		for name, corrupt := range map[string][]byte{"changed": changed, "cut": sealed[:len(sealed)-1], "short": sealed[:5], "empty": {}} {
+			if _, err := key.unseal(2, corrupt); err == nil {
+				t.Errorf("%s: %s ciphertext was accepted", c.etype, name)
 			}
 		}
 	}
 }
 
-// TestSign has the examples of checksums of RFC 8009.
+// TestSign uses the checksum test vectors in RFC 8009.
 func TestSign(t *testing.T) {
-	said := unhex(t, "000102030405060708090a0b0c0d0e0f1011121314")
+	payload := unhex(t, "000102030405060708090a0b0c0d0e0f1011121314")
 	for etype, c := range map[EType][2]string{
 		19: {"3705d96080c17728a0e800eab6e0d23c", "d78367186643d67b411cba9139fc1dee"},
 		20: {"6d404d37faf79f9df0d33568d320669800eb4836472ea8a026d16b7182460c52", "45ee791567eefca37f4ac1e0222de80d43c3bfa06699672a"},
@@ -105,8 +105,8 @@ func TestSign(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := hex.EncodeToString(key.sign(2, toSign, said)); got != c[1] {
-			t.Errorf("%s: the checksum is %s, want %s", etype, got, c[1])
+		if got := hex.EncodeToString(key.sign(2, toSign, payload)); got != c[1] {
+			t.Errorf("%s: got checksum %s, want %s", etype, got, c[1])
 		}
 	}
 }

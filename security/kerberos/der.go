@@ -11,14 +11,13 @@ import (
 	"golang.org/x/crypto/cryptobyte/asn1"
 )
 
-// Name is a principal: a user, or a service on a host.
+// Name is a Kerberos principal, which names a user or a service on a host.
 type Name struct {
 	Parts []string
 	Realm string
 }
 
-// ParseName reads a name as in kafka/broker1.example.com@EXAMPLE.COM. Where no realm stands there,
-// it is of the one that is given.
+// ParseName parses a principal such as kafka/broker1.example.com@EXAMPLE.COM. If text has no realm, it uses realm.
 func ParseName(text, realm string) (Name, error) {
 	if name, own, found := strings.Cut(text, "@"); found {
 		text, realm = name, own
@@ -26,14 +25,14 @@ func ParseName(text, realm string) (Name, error) {
 	parts := strings.Split(text, "/")
 	switch {
 	case slices.Contains(parts, ""):
-		return Name{}, fmt.Errorf("%q is no principal of Kerberos", text)
+		return Name{}, fmt.Errorf("invalid Kerberos principal %q", text)
 	case realm == "":
-		return Name{}, fmt.Errorf("the principal %s has no realm, and krb5.conf has no default_realm", text)
+		return Name{}, fmt.Errorf("principal %s has no realm, and krb5.conf has no default_realm", text)
 	}
 	return Name{parts, realm}, nil
 }
 
-// String writes the name as people do.
+// String formats the principal as name/host@REALM.
 func (n Name) String() string { return strings.Join(n.Parts, "/") + "@" + n.Realm }
 
 // Equal reports whether two names are the same principal.
@@ -41,15 +40,14 @@ func (n Name) Equal(other Name) bool {
 	return n.Realm == other.Realm && slices.Equal(n.Parts, other.Parts)
 }
 
-// The messages are ASN.1. Nearly all are a SEQUENCE whose fields have numbers, in a tag that says
-// which message it is.
+// Kerberos messages are ASN.1. Almost all are a SEQUENCE of numbered fields inside an application tag that identifies the message.
 func field(n uint8) asn1.Tag       { return asn1.Tag(n).ContextSpecific().Constructed() }
 func application(n uint8) asn1.Tag { return asn1.Tag(0x40 | n).Constructed() }
 
-// reader takes a value from the beginning of a text, and says whether it was there.
+// reader consumes a value from the start of its input and reports whether it succeeded.
 type reader func(*cryptobyte.String) bool
 
-// record reads fields in their order; what comes after them is passed over.
+// record reads a SEQUENCE with the given fields in order, and ignores any trailing fields.
 func record(fields ...reader) reader {
 	return func(s *cryptobyte.String) bool {
 		var inside cryptobyte.String
@@ -57,7 +55,7 @@ func record(fields ...reader) reader {
 	}
 }
 
-// message reads a record with a tag around it.
+// message reads a record inside an application tag.
 func message(n uint8, fields ...reader) reader { return within(application(n), record(fields...)) }
 
 func within(tag asn1.Tag, value reader) reader {
@@ -67,7 +65,7 @@ func within(tag asn1.Tag, value reader) reader {
 	}
 }
 
-// must reads a field of a record, and may one that need not be there.
+// must reads a required field of a record. may reads an optional one.
 func must(n uint8, value reader) reader { return within(field(n), value) }
 
 func may(n uint8, value reader) reader {
@@ -85,7 +83,7 @@ func exactly(want int64) reader {
 	return func(s *cryptobyte.String) bool { return s.ReadASN1Integer(&got) && got == want }
 }
 
-func words(out *string) reader {
+func generalString(out *string) reader {
 	return func(s *cryptobyte.String) bool {
 		var read cryptobyte.String
 		ok := s.ReadASN1(&read, asn1.GeneralString)
@@ -98,11 +96,11 @@ func octets(out *[]byte) reader {
 	return func(s *cryptobyte.String) bool { return s.ReadASN1Bytes(out, asn1.OCTET_STRING) }
 }
 
-func moment(out *time.Time) reader {
+func kerberosTime(out *time.Time) reader {
 	return func(s *cryptobyte.String) bool { return s.ReadASN1GeneralizedTime(out) }
 }
 
-// bits reads flags, of which there are 32 at least.
+// bits reads the first 32 bits of a flags field.
 func bits(out *uint32) reader {
 	return func(s *cryptobyte.String) bool {
 		var read cryptobyte.String
@@ -110,7 +108,7 @@ func bits(out *uint32) reader {
 	}
 }
 
-// parts reads a name, whose realm stands elsewhere.
+// parts reads a PrincipalName, which does not include the realm.
 func parts(out *Name) reader {
 	return record(must(0, anything), must(1, func(s *cryptobyte.String) bool {
 		var all cryptobyte.String
@@ -119,7 +117,7 @@ func parts(out *Name) reader {
 		}
 		for out.Parts = nil; !all.Empty(); {
 			var part string
-			if !words(&part)(&all) {
+			if !generalString(&part)(&all) {
 				return false
 			}
 			out.Parts = append(out.Parts, part)
@@ -128,7 +126,7 @@ func parts(out *Name) reader {
 	}))
 }
 
-// key reads one of AES; others are no use.
+// key reads an EncryptionKey. It fails for encryption types other than AES.
 func key(out *Key) reader {
 	return func(s *cryptobyte.String) bool {
 		var etype int32
@@ -142,10 +140,10 @@ func key(out *Key) reader {
 	}
 }
 
-// sealed is what only the owner of a key can read (EncryptedData).
+// sealed is an encrypted part of a message (EncryptedData).
 type sealed struct {
 	etype   int32
-	version int64 // of the key; 0 where that is not said
+	version int64 // key version number; 0 if absent
 	text    []byte
 }
 
@@ -160,14 +158,14 @@ func (e *sealed) open(k Key, u usage) ([]byte, error) {
 	return k.unseal(u, e.text)
 }
 
-// writer adds a value to a text; nil adds nothing.
+// writer appends an encoded value. A nil writer appends nothing.
 type writer = cryptobyte.BuilderContinuation
 
-// encode is what a writer writes.
+// encode returns the bytes that value writes.
 func encode(value writer) []byte {
 	b := cryptobyte.NewBuilder(nil)
 	value(b)
-	return b.BytesOrPanic() // it fails for times after the year 9999
+	return b.BytesOrPanic() // panics only for times after the year 9999
 }
 
 func put(tag asn1.Tag, values ...writer) writer {
@@ -182,7 +180,7 @@ func put(tag asn1.Tag, values ...writer) writer {
 	}
 }
 
-// putRecord writes a SEQUENCE, putMessage one with a tag around it, and at a field of one.
+// putRecord writes a SEQUENCE. putMessage writes one inside an application tag, and at writes a numbered field.
 func putRecord(values ...writer) writer { return put(asn1.SEQUENCE, values...) }
 
 func putMessage(n uint8, fields ...writer) writer { return put(application(n), putRecord(fields...)) }
@@ -201,11 +199,11 @@ func putBits(flags uint32) writer {
 	return put(asn1.BIT_STRING, func(b *cryptobyte.Builder) { b.AddUint8(0); b.AddUint32(flags) })
 }
 
-func putMoment(t time.Time) writer {
+func putTime(t time.Time) writer {
 	return func(b *cryptobyte.Builder) { b.AddASN1GeneralizedTime(t.UTC()) }
 }
 
-// putParts writes a name of a kind: 1 is a user, 2 who grants tickets, 3 a service on a host.
+// putParts writes a PrincipalName of the given name type: 1 for a user, 2 for the ticket-granting service, and 3 for a service on a host.
 func putParts(kind int64, n Name) writer {
 	all := make([]writer, len(n.Parts))
 	for i, part := range n.Parts {
@@ -218,10 +216,10 @@ func putKey(k Key) writer {
 	return putRecord(at(0, putNumber(int64(k.etype))), at(1, putOctets(k.value)))
 }
 
-// putSealed writes a text so that only the owner of a key can read it.
+// putSealed encrypts text with k and writes it as EncryptedData.
 func putSealed(k Key, u usage, text []byte, random io.Reader) writer {
 	return putRecord(at(0, putNumber(int64(k.etype))), at(2, putOctets(k.seal(u, text, random))))
 }
 
-// micros is the part of a second that the messages have in a field of its own.
+// micros returns the microseconds of t, which messages carry in a separate field.
 func micros(t time.Time) int64 { return int64(t.Nanosecond() / 1000) }

@@ -1,12 +1,11 @@
-// Package kerberos has both sides of a login by Kerberos: what clients and servers say to each
-// other (RFC 4121), what clients say to a KDC (RFC 4120), and the files that keys, tickets and
-// realms are in. It speaks of AES alone. Time, randomness and the network come in as arguments.
+// Package kerberos implements both sides of Kerberos authentication: the GSS-API exchange between client and service (RFC 4121), the client's
+// requests to the KDC (RFC 4120), and the keytab, credential cache and krb5.conf formats. It supports only the AES encryption types. The caller
+// supplies time, randomness and network I/O.
 //
-// A client has a key. By it, it asks the KDC of its realm for a first ticket (Key.Begin), by that
-// for one to a service (Ticket.Ask), and shows the service that one (Ticket.Open). A service has a
-// key as well, with which it reads the ticket (Acceptor.Accept). Then both know the same secret,
-// which signs what they say (Context).
+// A client uses its long-term key to request a ticket-granting ticket (TGT) from the KDC of its realm (Key.Begin). It uses the TGT to request a
+// service ticket (Ticket.Ask) and presents that ticket to the service (Ticket.Open). The service decrypts the ticket with its own key
+// (Acceptor.Accept). Both sides then share a session key that signs their messages (Context).
 //
-// The library gokrb5 is the other side in tests. As a server it does not prove itself to clients, which Java's and MIT's ask
-// for, and it takes the client's word for the realm.
+// The tests use gokrb5 as the peer. It is not used as the server, because it does not support mutual authentication, which the Java and MIT clients
+// require, and because it trusts the realm that the client states.
 package kerberos

@@ -10,7 +10,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/credentials"
 )
 
-// cacheFile writes tickets as kinit does, the first of them with an address and other data.
+// cacheFile builds a credential cache as kinit does. The first credential has an address and authorization data.
 func cacheFile(client Name, etype EType, services ...Name) []byte {
 	out := []byte{5, 4, 0, 12, 0, 1, 0, 8, 0, 0, 0, 0, 0, 0, 0, 0}
 	number := func(n int) { out = binary.BigEndian.AppendUint32(out, uint32(n)) }
@@ -35,7 +35,7 @@ func cacheFile(client Name, etype EType, services ...Name) []byte {
 		}
 		out = append(out, 0)
 		number(0)
-		for range 2 { // addresses, and data of the KDC
+		for range 2 { // addresses and authorization data
 			if i > 0 {
 				number(0)
 				continue
@@ -57,21 +57,21 @@ func TestCache(t *testing.T) {
 	var other credentials.CCache
 	if err := other.Unmarshal(file); err != nil || len(other.Credentials) != 3 ||
 		other.Credentials[2].Server.PrincipalName.PrincipalNameString() != "krbtgt/"+realm {
-		t.Fatalf("the file of this test is none of tickets: %v", err)
+		t.Fatalf("gokrb5 cannot parse the test's credential cache: %v", err)
 	}
 	got, err := ParseCache(file)
 	if err != nil || !got.Client.Equal(client) || !got.Service.Equal(grants) || !got.Ends.Equal(time.Unix(2000, 0)) ||
 		string(got.text) != "for "+grants.String() {
-		t.Errorf("the ticket is %+v, %v", got, err)
+		t.Errorf("got ticket %+v, %v", got, err)
 	}
 	for want, file := range map[string][]byte{
-		"get one with kinit":                  cacheFile(client, 18, elsewhere),
-		"has a key of arcfour-hmac, and only": cacheFile(client, 23, grants),
-		"it is no complete file":              file[:len(file)-1],
-		"it is no file of Kerberos tickets":   []byte("secret"),
+		"no TGT found for orders@TEST.REALM; run kinit":    cacheFile(client, 18, elsewhere),
+		"has a session key of type arcfour-hmac, but only": cacheFile(client, 23, grants),
+		"truncated Kerberos credential cache":              file[:len(file)-1],
+		"not a Kerberos credential cache":                  []byte("secret"),
 	} {
 		if _, err := ParseCache(file); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("the error is %v, want %q in it", err, want)
+			t.Errorf("got error %v, want it to contain %q", err, want)
 		}
 	}
 }
@@ -103,14 +103,14 @@ EXAMPLE.COM = {
 ; the end`)
 	if c.DefaultRealm != "EXAMPLE.COM" || !c.NoDNS || !slices.Equal(c.KDCs("EXAMPLE.COM"), []string{"kdc1.example.com", "kdc2.example.com:8888"}) ||
 		!slices.Equal(c.KDCs("OTHER"), []string{"10.0.0.1"}) || c.KDCs("NONE") != nil {
-		t.Errorf("it is read as %+v", c)
+		t.Errorf("unexpected config %+v", c)
 	}
 	for host, want := range map[string]string{
 		"broker1.example.com": "EXAMPLE.COM", "a.b.EXAMPLE.com": "EXAMPLE.COM", "example.com": "EXAMPLE.COM", "odd.example.com": "OTHER",
 		"example.org": "", "com": "", "": "",
 	} {
 		if got := c.RealmOf(host); got != want {
-			t.Errorf("%s is in the realm %q, want %q", host, got, want)
+			t.Errorf("%s: got realm %q, want %q", host, got, want)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func TestNames(t *testing.T) {
 	} {
 		got, err := ParseName(text, "DEFAULT")
 		if (err != nil) != (want == "") || err == nil && got.String() != want {
-			t.Errorf("%q is read as %s (%v), want %q", text, got, err, want)
+			t.Errorf("%q: got %s (%v), want %q", text, got, err, want)
 		}
 	}
 }

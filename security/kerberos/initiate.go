@@ -10,66 +10,65 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 )
 
-// Ticket is what lets a client into a service until it ends.
+// Ticket is a client's credential for a service. It is valid until Ends.
 type Ticket struct {
 	Client, Service Name
 	Ends            time.Time
 
-	key  Key    // of the session
-	text []byte // for the service alone
+	key  Key    // session key
+	text []byte // encoded ticket, which only the service can decrypt
 }
 
-// show is the ticket with the proof that it is the client's own (AP-REQ). sum is what the proof
-// is about.
-func (t *Ticket) show(u usage, options uint32, sumType int32, sum []byte, now time.Time, random io.Reader) []byte {
-	proof := encode(putMessage(2, at(0, putNumber(5)), at(1, putText(t.Client.Realm)), at(2, putParts(1, t.Client)),
-		at(3, putRecord(at(0, putNumber(int64(sumType))), at(1, putOctets(sum)))), at(4, putNumber(micros(now))), at(5, putMoment(now))))
+// apReq returns an AP-REQ with the ticket and a new authenticator that carries the checksum sum.
+func (t *Ticket) apReq(u usage, options uint32, sumType int32, sum []byte, now time.Time, random io.Reader) []byte {
+	authenticator := encode(putMessage(2, at(0, putNumber(5)), at(1, putText(t.Client.Realm)), at(2, putParts(1, t.Client)),
+		at(3, putRecord(at(0, putNumber(int64(sumType))), at(1, putOctets(sum)))), at(4, putNumber(micros(now))), at(5, putTime(now))))
 	return encode(putMessage(14, at(0, putNumber(5)), at(1, putNumber(14)), at(2, putBits(options)), at(3, putRaw(t.text)),
-		at(4, putSealed(t.key, u, proof, random))))
+		at(4, putSealed(t.key, u, authenticator, random))))
 }
 
-// Opening is a login that the service has still to answer.
+// Opening is a security context that is waiting for the service's AP-REP.
 type Opening struct {
 	ticket *Ticket
 	at     time.Time
 }
 
-// Open begins a login with the service of the ticket, which has to show that it is the one.
+// Open starts mutual authentication with the ticket's service and returns the initial token.
 func (t *Ticket) Open(now time.Time, random io.Reader) (token []byte, o *Opening) {
 	const mutualRequired = 1 << (31 - 2)
-	const wantsSignatures, wantsSecrecy = 32, 16 // Java's clients ask for both, and use neither
+	const flagIntegrity, flagConfidentiality = 32, 16 // the Java client requests both and uses neither
 	sum := append(binary.LittleEndian.AppendUint32(nil, 16), make([]byte, 16)...)
-	sum = binary.LittleEndian.AppendUint32(sum, wantsMutual|wantsSignatures|wantsSecrecy)
-	return framed(requestToken, t.show(ofAuthenticator, mutualRequired, gssChecksum, sum, now, random)), &Opening{t, now}
+	sum = binary.LittleEndian.AppendUint32(sum, flagMutual|flagIntegrity|flagConfidentiality)
+	return framed(apReqTokenID, t.apReq(usageAPReqAuthenticator, mutualRequired, gssChecksum, sum, now, random)), &Opening{t, now}
 }
 
-// Confirm takes the answer of the service.
+// Confirm verifies the service's AP-REP and returns the established context.
 func (o *Opening) Confirm(token []byte) (*Context, error) {
-	if s, ok := unframed(errorToken, token); ok {
-		if err := refusal(s); err != nil {
-			return nil, fmt.Errorf("%s does not take the ticket: %w", o.ticket.Service, err)
+	if s, ok := unframed(errorTokenID, token); ok {
+		if err := parseKRBError(s); err != nil {
+			return nil, fmt.Errorf("%s rejected the ticket: %w", o.ticket.Service, err)
 		}
 	}
 	var answer sealed
-	s, ok := unframed(answerToken, token)
+	s, ok := unframed(apRepTokenID, token)
 	if !ok || !message(15, must(0, exactly(5)), must(1, exactly(15)), must(2, answer.reader()))(&s) {
-		return nil, errors.New("the server does not answer as Kerberos does")
+		return nil, errors.New("server response is not a Kerberos AP-REP")
 	}
-	text, err := answer.open(o.ticket.key, ofConfirmation)
+	text, err := answer.open(o.ticket.key, usageAPRep)
 	if err != nil {
-		return nil, fmt.Errorf("the server is not %s: its answer cannot be read: %w", o.ticket.Service, err)
+		return nil, fmt.Errorf("server failed to authenticate as %s: decrypt AP-REP: %w", o.ticket.Service, err)
 	}
 	var then time.Time
 	var part int64
 	c := &Context{Client: o.ticket.Client, Ends: o.ticket.Ends, key: o.ticket.key}
-	renewed := Key{}
+	subkey := Key{}
 	s = cryptobyte.String(text)
-	if !message(27, must(0, moment(&then)), must(1, number(&part)), may(2, key(&renewed)))(&s) ||
+	if !message(27, must(0, kerberosTime(&then)), must(1, number(&part)), may(2, key(&subkey)))(&s) ||
 		then.Unix() != o.at.Unix() || part != micros(o.at) {
-		return nil, fmt.Errorf("the server is not %s: it answers another login", o.ticket.Service)
+		return nil, fmt.Errorf("server failed to authenticate as %s: AP-REP does not match the request", o.ticket.Service)
 	}
-	if renewed.value != nil {
-		c.key, c.renewed = renewed, true
+	if subkey.value != nil {
+		c.key, c.subkey = subkey, true
 	}
 	return c, nil
 }

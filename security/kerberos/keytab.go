@@ -12,19 +12,18 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// Keytab are the keys of principals.
+// Keytab holds the long-term keys of principals.
 type Keytab []Entry
 
-// Entry is one key of a principal. A new password is a new version, with a key of each kind.
+// Entry is one key of a principal. Each password change creates a new version, with one key per encryption type.
 type Entry struct {
 	Name    Name
 	Version uint32
 	EType   EType
-	Key     Key // empty where EType is not supported
+	Key     Key // empty if EType is not supported
 }
 
-// ParseKeytab reads a file of keys, as ktutil, kadmin and ktpass write them. No error has any of
-// them in it.
+// ParseKeytab parses a keytab file, as written by ktutil, kadmin or ktpass. Errors never contain key material.
 func ParseKeytab(file []byte) (Keytab, error) {
 	s := cryptobyte.String(file)
 	var format uint16
@@ -36,30 +35,30 @@ func ParseKeytab(file []byte) (Keytab, error) {
 		var length uint32
 		var text []byte
 		if !s.ReadUint32(&length) {
-			return nil, errCut
+			return nil, errTruncatedKeytab
 		}
-		if length == 0 { // a file may be larger than its keys
+		if length == 0 { // the file may have padding after its entries
 			break
 		}
 		if hole := -int32(length); hole > 0 {
 			if !s.Skip(int(hole)) {
-				return nil, errCut
+				return nil, errTruncatedKeytab
 			}
 			continue
 		}
 		if !s.ReadBytes(&text, int(length)) {
-			return nil, errCut
+			return nil, errTruncatedKeytab
 		}
 		entry, ok := parseEntry(text)
 		if !ok {
-			return nil, errCut
+			return nil, errTruncatedKeytab
 		}
 		out = append(out, entry)
 	}
 	return out, nil
 }
 
-var errCut = errors.New("it is no complete keytab")
+var errTruncatedKeytab = errors.New("it is no complete keytab")
 
 func parseEntry(text []byte) (Entry, bool) {
 	s := cryptobyte.String(text)
@@ -82,16 +81,15 @@ func parseEntry(text []byte) (Entry, bool) {
 	if !s.Skip(kindAndTime) || !s.ReadUint8(&short) || !s.ReadUint16(&etype) || !s.ReadUint16LengthPrefixed(&value) {
 		return e, false
 	}
-	if !s.ReadUint32(&e.Version) || e.Version == 0 { // in newer files behind the rest, as there are more than 255
+	if !s.ReadUint32(&e.Version) || e.Version == 0 { // recent files append a 32-bit version, because it can exceed 255
 		e.Version = uint32(short)
 	}
 	e.EType = EType(etype)
-	e.Key, _ = NewKey(e.EType, value) // keys of other kinds may stand beside good ones
+	e.Key, _ = NewKey(e.EType, value) // unsupported keys may appear alongside usable ones
 	return e, true
 }
 
-// Of are the keys of one principal that can be used, the newest first. Where there are none, the
-// error says which there are.
+// Of returns the usable keys of a principal, latest version first. If there are none, the error lists the keytab's entries.
 func (t Keytab) Of(name Name) (Keytab, error) {
 	own := slices.DeleteFunc(slices.Clone(t), func(e Entry) bool { return !e.Name.Equal(name) || e.Key.value == nil })
 	if len(own) == 0 {
@@ -101,7 +99,7 @@ func (t Keytab) Of(name Name) (Keytab, error) {
 	return own, nil
 }
 
-// String lists whose keys there are, and which.
+// String lists the principal, version and encryption type of each entry.
 func (t Keytab) String() string {
 	var all []string
 	for _, e := range t {

@@ -22,14 +22,14 @@ import (
 	"kvorum/security/jaas"
 )
 
-// getToken gets the token of a login.
-type getToken func(context.Context) (string, error)
+// tokenSource returns an access token.
+type tokenSource func(context.Context) (string, error)
 
-// bearer reads how a client logs in by OAUTHBEARER (OAuthBearerLoginCallbackHandler).
+// bearer builds the OAUTHBEARER mechanism from client properties (OAuthBearerLoginCallbackHandler).
 func bearer(p map[string]string) (sasl.Mechanism, error) {
 	const handler = "OAuthBearerLoginCallbackHandler"
 	if class := p["sasl.login.callback.handler.class"]; class != "" && !strings.HasSuffix(class, "."+handler) {
-		return nil, fmt.Errorf("sasl.login.callback.handler.class=%s: Java classes cannot be loaded here; %s is built in", class, handler)
+		return nil, fmt.Errorf("sasl.login.callback.handler.class=%s: Java classes cannot be loaded; only the built-in %s is supported", class, handler)
 	}
 	options := map[string]string{}
 	if text := p["sasl.jaas.config"]; text != "" {
@@ -39,7 +39,7 @@ func bearer(p map[string]string) (sasl.Mechanism, error) {
 		}
 		options = line.Options
 	}
-	get, err := tokens(p, options)
+	get, err := newTokenSource(p, options)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func bearer(p map[string]string) (sasl.Mechanism, error) {
 			extensions[name] = value
 		}
 	}
-	return byToken{oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
+	return bearerMechanism{oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
 		token, err := get(ctx)
 		if err != nil {
 			return oauth.Auth{}, fmt.Errorf("get a token for OAUTHBEARER: %w", err)
@@ -58,34 +58,33 @@ func bearer(p map[string]string) (sasl.Mechanism, error) {
 	})}, nil
 }
 
-// byToken is a login by a token, which says so where the server refuses that.
-type byToken struct{ sasl.Mechanism }
+// bearerMechanism is an OAUTHBEARER mechanism that returns a clear error if the server rejects the token.
+type bearerMechanism struct{ sasl.Mechanism }
 
 // Authenticate implements sasl.Mechanism.
-func (m byToken) Authenticate(ctx context.Context, host string) (sasl.Session, []byte, error) {
+func (m bearerMechanism) Authenticate(ctx context.Context, host string) (sasl.Session, []byte, error) {
 	s, first, err := m.Mechanism.Authenticate(ctx, host)
-	return tokenShown{s}, first, err
+	return bearerSession{s}, first, err
 }
 
-type tokenShown struct{ sasl.Session }
+type bearerSession struct{ sasl.Session }
 
-// Challenge implements sasl.Session. A server that does not take the token answers why, in JSON (RFC 7628, 3.2.2).
-func (s tokenShown) Challenge(answer []byte) (bool, []byte, error) {
+// Challenge implements sasl.Session. A server that rejects the token responds with a JSON error (RFC 7628, 3.2.2).
+func (s bearerSession) Challenge(answer []byte) (bool, []byte, error) {
 	if len(answer) > 0 {
-		return false, nil, fmt.Errorf("%w: it does not take the token, and its log says why: %.200q", kerr.SaslAuthenticationFailed, answer)
+		return false, nil, fmt.Errorf("%w: the server rejected the token; see its log for the reason: %.200q", kerr.SaslAuthenticationFailed, answer)
 	}
 	return s.Session.Challenge(answer)
 }
 
 const (
 	endpointKey = "sasl.oauthbearer.token.endpoint.url"
-	// ownClaim begins the options with what an unsigned token says.
-	ownClaim = "unsecuredLoginStringClaim_"
+	// unsecuredClaimPrefix is the prefix of the JAAS options that set the claims of an unsigned token.
+	unsecuredClaimPrefix = "unsecuredLoginStringClaim_"
 )
 
-// tokens is where tokens come from: a file, an OAuth provider, or, for brokers that are there for
-// development, the client itself.
-func tokens(p, options map[string]string) (getToken, error) {
+// newTokenSource selects the source of tokens. It is a file, an OAuth provider or, for development brokers, the client itself.
+func newTokenSource(p, options map[string]string) (tokenSource, error) {
 	address := p[endpointKey]
 	if file := FileOf(address); file != "" {
 		return func(context.Context) (string, error) {
@@ -93,11 +92,11 @@ func tokens(p, options map[string]string) (getToken, error) {
 			return strings.TrimSpace(string(text)), err
 		}, nil
 	}
-	if address == "" && options[ownClaim+"sub"] != "" {
+	if address == "" && options[unsecuredClaimPrefix+"sub"] != "" {
 		return func(context.Context) (string, error) { return unsigned(options, time.Now()), nil }, nil
 	}
 	if address == "" {
-		return nil, errors.New(endpointKey + " is not set; it is where your OAuth provider gives tokens, or the file:///PATH of one")
+		return nil, errors.New(endpointKey + " is not set; set it to your OAuth provider's token endpoint, or to the file:///PATH of a token")
 	}
 	c := &credentials{
 		address: address, id: cmp.Or(p["sasl.oauthbearer.client.credentials.client.id"], options["clientId"]),
@@ -118,19 +117,19 @@ func tokens(p, options map[string]string) (getToken, error) {
 	return c.get, nil
 }
 
-// unsigned makes a token that nobody has signed (OAuthBearerUnsecuredLoginCallbackHandler).
+// unsigned creates an unsigned token (OAuthBearerUnsecuredLoginCallbackHandler).
 func unsigned(options map[string]string, now time.Time) string {
 	claims := map[string]any{"iat": now.Unix(), "exp": now.Add(time.Hour).Unix()}
 	for option, value := range options {
-		if name, ok := strings.CutPrefix(option, ownClaim); ok {
+		if name, ok := strings.CutPrefix(option, unsecuredClaimPrefix); ok {
 			claims[name] = value
 		}
 	}
-	text, _ := json.Marshal(claims) // texts and numbers
+	text, _ := json.Marshal(claims) // cannot fail for strings and numbers
 	return base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`)) + "." + base64.RawURLEncoding.EncodeToString(text) + "."
 }
 
-// credentials get tokens from a provider by the grant of that name (RFC 6749, 4.4).
+// credentials obtains tokens with the client credentials grant (RFC 6749, 4.4).
 type credentials struct {
 	provider          *Provider
 	address           string
@@ -138,16 +137,16 @@ type credentials struct {
 
 	mu    sync.Mutex
 	token string
-	fresh time.Time // until when the token serves other logins, too
+	fresh time.Time // the token is reused until this time
 }
 
-// How often a provider is asked that has trouble, as by Apache's clients.
+// These are the retry settings for a failing provider. They match Apache Kafka's clients.
 const (
-	firstPause = 100 * time.Millisecond
-	lastTry    = 10 * time.Second
+	initialBackoff = 100 * time.Millisecond
+	maxRetryTime   = 10 * time.Second
 )
 
-// get returns a token with a fifth of its life left, or more.
+// get returns a token that has at least a fifth of its lifetime left.
 func (c *credentials) get(ctx context.Context) (string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,20 +154,20 @@ func (c *credentials) get(ctx context.Context) (string, error) {
 		return c.token, nil
 	}
 	began := time.Now()
-	for pause := firstPause; ; pause *= 2 {
-		token, life, err := c.ask(ctx)
+	for pause := initialBackoff; ; pause *= 2 {
+		token, life, err := c.request(ctx)
 		if err == nil {
 			c.token, c.fresh = token, time.Now().Add(life*4/5)
 			return token, nil
 		}
-		if final := (*Refusal)(nil); errors.As(err, &final) || time.Since(began)+pause > lastTry || !clock.Rest(ctx, pause) {
+		if final := (*Refusal)(nil); errors.As(err, &final) || time.Since(began)+pause > maxRetryTime || !clock.Rest(ctx, pause) {
 			return "", err
 		}
 	}
 }
 
-// ask asks for a token once.
-func (c *credentials) ask(ctx context.Context) (token string, life time.Duration, err error) {
+// request makes a single token request.
+func (c *credentials) request(ctx context.Context) (token string, life time.Duration, err error) {
 	form := url.Values{"grant_type": {"client_credentials"}}
 	if c.scope != "" {
 		form.Set("scope", c.scope)

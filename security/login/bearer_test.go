@@ -15,8 +15,8 @@ import (
 
 const bearerLine = "sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required "
 
-// said is the first message of a login by these properties, which are separated by |.
-func said(t *testing.T, properties string) (message string, again func() string, err error) {
+// firstMessage returns the first SASL message for the given |-separated properties.
+func firstMessage(t *testing.T, properties string) (message string, again func() string, err error) {
 	t.Helper()
 	p := map[string]string{"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "OAUTHBEARER"}
 	for _, line := range strings.Split(properties, "|") {
@@ -35,7 +35,7 @@ func said(t *testing.T, properties string) (message string, again func() string,
 	return message, func() string { message, _ := first(); return message }, err
 }
 
-// claimsOf is what a token says that a message has.
+// claimsOf returns the payload of the token in a SASL message.
 func claimsOf(message string) string {
 	_, token, _ := strings.Cut(message, "Bearer ")
 	parts := strings.Split(token, ".")
@@ -43,7 +43,7 @@ func claimsOf(message string) string {
 	return string(text)
 }
 
-// TestBearer: where a client's tokens come from, and what it says besides.
+// TestBearer checks each token source and the SASL extensions.
 func TestBearer(t *testing.T) {
 	p := testoauth.New(t, time.Hour)
 	file := filepath.Join(t.TempDir(), "token")
@@ -51,44 +51,44 @@ func TestBearer(t *testing.T) {
 		t.Fatal(err)
 	}
 	own := fmt.Sprintf("|"+bearerLine+`clientId="%s" clientSecret="%s"`, testoauth.Client, testoauth.Secret)
-	for _, c := range []struct{ properties, says, want string }{
+	for _, c := range []struct{ properties, wantClaim, want string }{
 		{"sasl.oauthbearer.token.endpoint.url=" + p.Tokens + own + ` extension_pool="p" ;`, `"sub":"orders"`, ""},
 		{"sasl.oauthbearer.token.endpoint.url=" + p.Tokens + own + ` scope="a b" ;`, `"scope":"a b"`, ""},
 		{fmt.Sprintf("sasl.oauthbearer.token.endpoint.url=%s|sasl.oauthbearer.scope=s|sasl.oauthbearer.client.credentials.client.id=%s|"+
 			"sasl.oauthbearer.client.credentials.client.secret=%s", p.Tokens, testoauth.Client, testoauth.Secret), `"scope":"s"`, ""},
 		{"sasl.login.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler|" +
 			bearerLine + `unsecuredLoginStringClaim_sub="ops";`, `"sub":"ops"`, ""},
-		{"sasl.login.callback.handler.class=com.acme.Handler", "", "Java classes cannot be loaded here"},
+		{"sasl.login.callback.handler.class=com.acme.Handler", "", "Java classes cannot be loaded;"},
 		{"", "", "sasl.oauthbearer.token.endpoint.url is not set"},
 		{"sasl.oauthbearer.token.endpoint.url=" + p.Tokens, "", "needs a clientId and a clientSecret"},
-		{"sasl.oauthbearer.token.endpoint.url=ftp://x" + own + ";", "", "ftp://x is no http: or https: address"},
-		{"sasl.oauthbearer.token.endpoint.url=https://x:hunter2@host:port" + own + ";", "", "token.endpoint.url: the address cannot be read"},
+		{"sasl.oauthbearer.token.endpoint.url=ftp://x" + own + ";", "", "ftp://x is not an http or https URL"},
+		{"sasl.oauthbearer.token.endpoint.url=https://x:hunter2@host:port" + own + ";", "", "token.endpoint.url: malformed URL"},
 		{"sasl.oauthbearer.token.endpoint.url=" + p.Tokens + "|" + bearerLine + `clientId="x" clientSecret="hunter2";`, "",
-			"answers 401 invalid_client nobody has this secret"},
-		{"sasl.oauthbearer.token.endpoint.url=" + p.Keys + own + ";", "", "answers 405"},
+			"returned HTTP status 401 invalid_client nobody has this secret"},
+		{"sasl.oauthbearer.token.endpoint.url=" + p.Keys + own + ";", "", "returned HTTP status 405"},
 		{"sasl.oauthbearer.token.endpoint.url=file:///gone", "", "get a token for OAUTHBEARER: open /gone"},
 	} {
-		message, _, err := said(t, c.properties)
-		if c.want == "" && (err != nil || !strings.Contains(claimsOf(message), c.says)) ||
+		message, _, err := firstMessage(t, c.properties)
+		if c.want == "" && (err != nil || !strings.Contains(claimsOf(message), c.wantClaim)) ||
 			c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2")) {
-			t.Errorf("%s: the token says %s (%v), want %q, %q", c.properties, claimsOf(message), err, c.says, c.want)
+			t.Errorf("%s: got claims %s (%v), want %q, %q", c.properties, claimsOf(message), err, c.wantClaim, c.want)
 		}
 		if strings.Contains(c.properties, "extension_") && !strings.Contains(message, "\x01pool=p\x01") {
-			t.Errorf("the extension is not in %q", message)
+			t.Errorf("extension is missing from %q", message)
 		}
 	}
-	if message, _, err := said(t, "sasl.oauthbearer.token.endpoint.url=file://"+file); err != nil || message != "n,,\x01auth=Bearer a.b.c\x01\x01" {
+	if message, _, err := firstMessage(t, "sasl.oauthbearer.token.endpoint.url=file://"+file); err != nil || message != "n,,\x01auth=Bearer a.b.c\x01\x01" {
 		t.Errorf("%q, %v", message, err)
 	}
 }
 
-// TestTokensAreUsedAgain while most of their life is left.
-func TestTokensAreUsedAgain(t *testing.T) {
+// TestTokensAreReused checks that a token is reused while enough of its lifetime remains.
+func TestTokensAreReused(t *testing.T) {
 	for life, same := range map[time.Duration]bool{time.Hour: true, 0: false} {
-		first, again, err := said(t, fmt.Sprintf("sasl.oauthbearer.token.endpoint.url=%s|"+bearerLine+`clientId="%s" clientSecret="%s";`,
+		first, again, err := firstMessage(t, fmt.Sprintf("sasl.oauthbearer.token.endpoint.url=%s|"+bearerLine+`clientId="%s" clientSecret="%s";`,
 			testoauth.New(t, life).Tokens, testoauth.Client, testoauth.Secret))
-		if err != nil || (again() == first) != same { // each has a signature of its own
-			t.Errorf("a token that lives for %v is used again: %t (%v)", life, !same, err)
+		if err != nil || (again() == first) != same { // every new token has a different signature
+			t.Errorf("token with lifetime %v: reused = %t (%v)", life, !same, err)
 		}
 	}
 }

@@ -12,24 +12,24 @@ import (
 	"time"
 )
 
-// Grant is what an OAuth provider gives.
+// Grant is the token response of an OAuth provider.
 type Grant struct {
-	// Access is the token for brokers, Life how long it holds, 0 where the provider does not say so.
+	// Access is the access token for brokers. Life is its lifetime, or 0 if the provider does not specify one.
 	Access string
 	Life   time.Duration
-	// Refresh gets the next one, and ID says who has logged in; each is empty where there is none.
+	// Refresh is the refresh token and ID is the ID token. Either may be empty.
 	Refresh, ID string
 }
 
-// Refusal is a provider's answer that will be the same the next time.
+// Refusal is a permanent error from the provider. Retrying does not help.
 type Refusal struct{ text string }
 
 func (r *Refusal) Error() string { return r.text }
 
-// longestLife bounds what a provider says of a token's life.
-const longestLife = 24 * time.Hour
+// maxTokenLifetime caps the token lifetime that a provider reports.
+const maxTokenLifetime = 24 * time.Hour
 
-// Grant asks the provider for a token once; as says to it who asks.
+// Grant makes a single token request. The as function adds the client's credentials to it.
 func (p *Provider) Grant(ctx context.Context, address string, form url.Values, as func(*http.Request)) (*Grant, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(form.Encode()))
 	if err != nil {
@@ -53,12 +53,12 @@ func (p *Provider) Grant(ctx context.Context, address string, form url.Values, a
 	seconds, _ := strconv.ParseFloat(answer.Expires.String(), 64)
 	switch {
 	case status == http.StatusTooManyRequests || status >= http.StatusInternalServerError:
-		return nil, fmt.Errorf("%s answers %d", req.URL.Redacted(), status)
+		return nil, fmt.Errorf("%s returned HTTP status %d", req.URL.Redacted(), status)
 	case status != http.StatusOK && status != http.StatusCreated:
-		return nil, &Refusal{fmt.Sprintf("%s answers %d %.100s %.200s", req.URL.Redacted(), status, answer.Error, answer.Why)}
+		return nil, &Refusal{fmt.Sprintf("%s returned HTTP status %d %.100s %.200s", req.URL.Redacted(), status, answer.Error, answer.Why)}
 	case unread != nil || answer.Access == "":
-		return nil, &Refusal{fmt.Sprintf("%s answers without an access_token", req.URL.Redacted())}
+		return nil, &Refusal{fmt.Sprintf("response from %s has no access_token", req.URL.Redacted())}
 	}
-	life := time.Duration(min(seconds, longestLife.Seconds()) * float64(time.Second))
+	life := time.Duration(min(seconds, maxTokenLifetime.Seconds()) * float64(time.Second))
 	return &Grant{Access: answer.Access, Life: life, Refresh: answer.Refresh, ID: answer.ID}, nil
 }

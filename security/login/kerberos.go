@@ -19,9 +19,8 @@ import (
 	"kvorum/security/kerberos"
 )
 
-// byKerberos reads how a client logs in by Kerberos. Without a line for that it has the tickets of
-// kinit.
-func byKerberos(p map[string]string) (sasl.Mechanism, error) {
+// kerberosFromProperties builds the GSSAPI mechanism from client properties. Without sasl.jaas.config it uses the ticket cache of kinit.
+func kerberosFromProperties(p map[string]string) (sasl.Mechanism, error) {
 	line := jaas.Login{Module: config.KerberosModule, Options: map[string]string{"useTicketCache": "true"}}
 	if text := p["sasl.jaas.config"]; text != "" {
 		var err error
@@ -36,21 +35,20 @@ func byKerberos(p map[string]string) (sasl.Mechanism, error) {
 	return mechanism, nil
 }
 
-// Kerberos is a login by Kerberos with a service, as Java programs have it: the line names a file
-// of keys, or wants the tickets of kinit.
+// Kerberos returns a GSSAPI mechanism for service. As in Java, the JAAS entry specifies either a keytab or the ticket cache of kinit.
 func Kerberos(line jaas.Login, service string) (sasl.Mechanism, error) {
 	if !strings.HasSuffix("."+line.Module, ".Krb5LoginModule") {
-		return nil, fmt.Errorf("%s is a Java class that cannot run here; %s logs in by Kerberos", line.Module, config.KerberosModule)
+		return nil, fmt.Errorf("login module %s is not supported; use %s for Kerberos", line.Module, config.KerberosModule)
 	}
 	realms, err := Realms()
 	if err != nil {
 		return nil, err
 	}
-	k := &byTickets{service: service, kdcs: kdcs{realms: realms, patience: kdcPatience}, tickets: map[string]ticket{}}
+	k := &gssapiMechanism{service: service, kdcs: kdcs{realms: realms, timeout: kdcTimeout}, tickets: map[string]ticket{}}
 	k.keytab = strings.TrimPrefix(line.Options["keyTab"], "FILE:")
 	switch principal := line.Options["principal"]; {
 	case k.keytab != "" && principal == "":
-		return nil, fmt.Errorf("beside keyTab there is no principal, as in %s", config.KerberosLine)
+		return nil, fmt.Errorf("keyTab requires a principal, as in %s", config.KerberosLine)
 	case k.keytab != "":
 		if k.client, err = kerberos.ParseName(principal, realms.DefaultRealm); err == nil {
 			_, err = KeysOf(k.keytab, k.client)
@@ -58,7 +56,7 @@ func Kerberos(line jaas.Login, service string) (sasl.Mechanism, error) {
 	case strings.EqualFold(line.Options["useTicketCache"], "true"):
 		k.cache, err = cacheFile(cmp.Or(line.Options["ticketCache"], os.Getenv("KRB5CCNAME")))
 	default:
-		err = fmt.Errorf("there is neither useTicketCache=true, for the tickets of kinit, nor a keyTab, as in %s", config.KerberosLine)
+		err = fmt.Errorf("set either useTicketCache=true, to use tickets from kinit, or keyTab, as in %s", config.KerberosLine)
 	}
 	if err != nil {
 		return nil, err
@@ -66,7 +64,7 @@ func Kerberos(line jaas.Login, service string) (sasl.Mechanism, error) {
 	return k, nil
 }
 
-// KeysOf reads the keys of a principal from a file of them.
+// KeysOf reads the keys of a principal from a keytab file.
 func KeysOf(file string, client kerberos.Name) (kerberos.Keytab, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -82,7 +80,7 @@ func KeysOf(file string, client kerberos.Name) (kerberos.Keytab, error) {
 	return all, nil
 }
 
-// cacheFile is where kinit puts tickets, by the name that it has for that.
+// cacheFile returns the path of the credential cache with the given name, in the syntax of KRB5CCNAME.
 func cacheFile(name string) (string, error) {
 	kind, path, typed := strings.Cut(name, ":")
 	switch {
@@ -93,41 +91,39 @@ func cacheFile(name string) (string, error) {
 	case kind == "FILE":
 		return path, nil
 	}
-	return "", fmt.Errorf("the tickets are in %s, and only files can be read: get them with KRB5CCNAME=FILE:/PATH kinit", name)
+	return "", fmt.Errorf("unsupported credential cache %s: only file caches can be read; run KRB5CCNAME=FILE:/PATH kinit", name)
 }
 
-// byTickets logs in with a service on any host, by tickets that it gets when they are needed. It is
-// safe for concurrent use.
-type byTickets struct {
+// gssapiMechanism authenticates to a service on any host, and obtains tickets on demand. It is safe for concurrent use.
+type gssapiMechanism struct {
 	service string
 	kdcs    kdcs
-	client  kerberos.Name // with a keytab
+	client  kerberos.Name // set if keytab is used
 	keytab  string
-	cache   string // else
+	cache   string // set if no keytab is used
 
-	// mu is not held while a KDC is asked: who has a ticket does not wait for who has none.
+	// mu is not held during a KDC request, so a connection that has a ticket never waits for one that has none.
 	mu      sync.Mutex
-	first   *kerberos.Ticket
-	tickets map[string]ticket // by host
+	tgt     *kerberos.Ticket
+	tickets map[string]ticket // withMechanism host
 }
 
-// ticket is one for a service. tried is when the first login by it began of those since the last one
-// that has succeeded; zero without any.
+// ticket is a cached service ticket. tried is the start of the first attempt with it since the last success, or zero if there has been none.
 type ticket struct {
 	*kerberos.Ticket
 	tried time.Time
 }
 
 // Name implements sasl.Mechanism.
-func (k *byTickets) Name() string { return config.GSSAPI }
+func (k *gssapiMechanism) Name() string { return config.GSSAPI }
 
-// Authenticate implements sasl.Mechanism. The host may have a port.
-func (k *byTickets) Authenticate(ctx context.Context, host string) (sasl.Session, []byte, error) {
+// Authenticate implements sasl.Mechanism. host may include a port.
+func (k *gssapiMechanism) Authenticate(ctx context.Context, host string) (sasl.Session, []byte, error) {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
 	host = strings.ToLower(host)
-	t, err := k.take(ctx, host)
+	t, err := k.serviceTicket(ctx, host)
 	if err != nil {
 		return nil, nil, fmt.Errorf("get a ticket for %s/%s: %w", k.service, host, err)
 	}
@@ -136,21 +132,21 @@ func (k *byTickets) Authenticate(ctx context.Context, host string) (sasl.Session
 }
 
 const (
-	// leastLife is what a ticket must have left to be of use.
-	leastLife = time.Minute
-	// undecided is for how long a login may be under way before it counts as one that has failed.
-	undecided = time.Second
+	// minTicketLifetime is the remaining lifetime below which a ticket is replaced.
+	minTicketLifetime = time.Minute
+	// attemptTimeout is how long an authentication attempt may be pending before it counts as failed.
+	attemptTimeout = time.Second
 )
 
-// take is a ticket for a login with the service on a host: the one that there is, unless a login by it
-// has failed, as the service may have got another key. While no KDC answers it is better than none.
-func (k *byTickets) take(ctx context.Context, host string) (*kerberos.Ticket, error) {
-	old, failed := k.known(host)
+// serviceTicket returns a ticket for the service on host. It reuses the cached ticket unless an attempt with it has failed, because the service key
+// may have changed. If no KDC is reachable, it falls back to the cached ticket.
+func (k *gssapiMechanism) serviceTicket(ctx context.Context, host string) (*kerberos.Ticket, error) {
+	old, failed := k.cached(host)
 	if old != nil && !failed {
 		return old, nil
 	}
 	if old != nil {
-		short, cancel := context.WithTimeout(ctx, k.kdcs.patience)
+		short, cancel := context.WithTimeout(ctx, k.kdcs.timeout)
 		defer cancel()
 		ctx = short
 	}
@@ -165,62 +161,62 @@ func (k *byTickets) take(ctx context.Context, host string) (*kerberos.Ticket, er
 	return nil, err
 }
 
-// known is the ticket for a host that there is, for a login that begins now; nil without one.
-func (k *byTickets) known(host string) (t *kerberos.Ticket, failed bool) {
+// cached returns the cached ticket for host, or nil, and records the start of an attempt. failed reports whether an earlier attempt counts as failed.
+func (k *gssapiMechanism) cached(host string) (t *kerberos.Ticket, failed bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	have, now := k.tickets[host], time.Now()
-	if have.Ticket == nil || have.Ends.Sub(now) < leastLife {
+	if have.Ticket == nil || have.Ends.Sub(now) < minTicketLifetime {
 		return nil, false
 	}
 	if have.tried.IsZero() {
 		have.tried = now
 		k.tickets[host] = have
 	}
-	return have.Ticket, now.Sub(have.tried) > undecided
+	return have.Ticket, now.Sub(have.tried) > attemptTimeout
 }
 
-func (k *byTickets) set(host string, t ticket) {
+func (k *gssapiMechanism) set(host string, t ticket) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.tickets[host] = t
 }
 
-// get asks for a new ticket, by the first one where that has not ended.
-func (k *byTickets) get(ctx context.Context, host string) (*kerberos.Ticket, error) {
+// get requests a new service ticket. It reuses the TGT unless that is about to expire.
+func (k *gssapiMechanism) get(ctx context.Context, host string) (*kerberos.Ticket, error) {
 	k.mu.Lock()
-	first := k.first
+	tgt := k.tgt
 	k.mu.Unlock()
-	if first == nil || time.Until(first.Ends) < leastLife {
+	if tgt == nil || time.Until(tgt.Ends) < minTicketLifetime {
 		var err error
-		if first, err = k.begin(ctx); err != nil {
+		if tgt, err = k.getTGT(ctx); err != nil {
 			return nil, err
 		}
-		k.begun(first)
+		k.setTGT(tgt)
 	}
-	t, err := k.follow(ctx, first, host)
+	t, err := k.followReferrals(ctx, tgt, host)
 	if refused := (*kerberos.Refusal)(nil); errors.As(err, &refused) {
-		k.begun(nil) // the KDC may not know it any more
+		k.setTGT(nil) // the KDC may no longer accept the TGT
 	}
 	return t, err
 }
 
-func (k *byTickets) begun(first *kerberos.Ticket) {
+func (k *gssapiMechanism) setTGT(tgt *kerberos.Ticket) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.first = first
+	k.tgt = tgt
 }
 
-// begin gets the first ticket, by the newest key that the KDC knows.
-func (k *byTickets) begin(ctx context.Context) (*kerberos.Ticket, error) {
+// getTGT reads the TGT from the credential cache, or requests it with the latest key that the KDC accepts.
+func (k *gssapiMechanism) getTGT(ctx context.Context) (*kerberos.Ticket, error) {
 	if k.keytab == "" {
 		text, err := os.ReadFile(k.cache)
 		if err != nil {
-			return nil, fmt.Errorf("%w; get tickets with kinit", err)
+			return nil, fmt.Errorf("%w; run kinit to get tickets", err)
 		}
 		t, err := kerberos.ParseCache(text)
-		if err == nil && time.Until(t.Ends) < leastLife {
-			err = fmt.Errorf("the ticket of %s has ended; get another with kinit", t.Client)
+		if err == nil && time.Until(t.Ends) < minTicketLifetime {
+			err = fmt.Errorf("TGT for %s has expired; run kinit", t.Client)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", k.cache, err)
@@ -230,7 +226,7 @@ func (k *byTickets) begin(ctx context.Context) (*kerberos.Ticket, error) {
 	keys, err := KeysOf(k.keytab, k.client)
 	for _, e := range keys {
 		var t *kerberos.Ticket
-		t, err = k.kdcs.ask(ctx, e.Key.Begin(k.client, time.Now(), rand.Reader))
+		t, err = k.kdcs.request(ctx, e.Key.Begin(k.client, time.Now(), rand.Reader))
 		refused := (*kerberos.Refusal)(nil)
 		if !errors.As(err, &refused) || refused.Code != kerberos.NoSuchEType && refused.Code != kerberos.WrongKey {
 			return t, err
@@ -239,55 +235,55 @@ func (k *byTickets) begin(ctx context.Context) (*kerberos.Ticket, error) {
 	return nil, err
 }
 
-// maxRealms is through how many realms the way to a service may go.
+// maxRealms limits the number of realms on the path to a service.
 const maxRealms = 8
 
-// follow gets a ticket for the host's service. Where it is in another realm, that of krb5.conf or
-// one that the KDCs name, the way goes through theirs.
-func (k *byTickets) follow(ctx context.Context, t *kerberos.Ticket, host string) (*kerberos.Ticket, error) {
+// followReferrals requests a ticket for the service on host. If krb5.conf or a KDC referral places the service in another realm, it obtains
+// cross-realm TGTs on the way.
+func (k *gssapiMechanism) followReferrals(ctx context.Context, t *kerberos.Ticket, host string) (*kerberos.Ticket, error) {
 	realm := k.kdcs.realms.RealmOf(host)
 	for range maxRealms {
 		wanted := []string{k.service, host}
 		if realm != "" && realm != t.Grants() {
 			wanted = kerberos.Grantor(realm)
 		} else {
-			realm = "" // from here on the KDCs know better
+			realm = "" // from here on, follow the KDCs' referrals
 		}
-		next, err := k.kdcs.ask(ctx, t.Ask(wanted, time.Now(), rand.Reader))
+		next, err := k.kdcs.request(ctx, t.Ask(wanted, time.Now(), rand.Reader))
 		if err != nil || next.Grants() == "" {
 			return next, err
 		}
 		t = next
 	}
-	return nil, fmt.Errorf("the KDCs send on to each other, the last one to %s", t.Grants())
+	return nil, fmt.Errorf("too many KDC referrals; the last was to realm %s", t.Grants())
 }
 
-// exchange is one login under way (RFC 4752): the server shows that it could read the ticket, and
-// offers to sign or encrypt what follows, which is left to TLS.
+// exchange is one SASL GSSAPI exchange (RFC 4752). The server proves that it decrypted the ticket and offers security layers. The client selects
+// none, and leaves integrity and encryption to TLS.
 type exchange struct {
 	opening *kerberos.Opening
-	context *kerberos.Context // nil until the server has answered
+	context *kerberos.Context // nil until the server has responded
 	chosen  bool
-	keep    func() // the ticket is good
+	keep    func() // marks the ticket as working
 }
 
 // Challenge implements sasl.Session.
-func (e *exchange) Challenge(said []byte) (done bool, answer []byte, err error) {
+func (e *exchange) Challenge(challenge []byte) (done bool, answer []byte, err error) {
 	switch {
 	case e.context == nil:
-		e.context, err = e.opening.Confirm(said)
+		e.context, err = e.opening.Confirm(challenge)
 		return false, []byte{}, err
 	case !e.chosen:
-		offer, err := e.context.Check(said)
+		offer, err := e.context.Check(challenge)
 		if err != nil {
 			return false, nil, err
 		}
-		const nothing = 1
-		if len(offer) < 4 || offer[0]&nothing == 0 {
-			return false, nil, errors.New("the server wants Kerberos to sign or encrypt all that follows, which is not done here: use TLS")
+		const noSecurityLayer = 1
+		if len(offer) < 4 || offer[0]&noSecurityLayer == 0 {
+			return false, nil, errors.New("server requires a GSSAPI security layer (integrity or encryption), which is not supported: use TLS")
 		}
 		e.chosen = true
-		return false, e.context.Sign([]byte{nothing, 0, 0, 0}), nil
+		return false, e.context.Sign([]byte{noSecurityLayer, 0, 0, 0}), nil
 	}
 	e.keep()
 	return true, nil, nil

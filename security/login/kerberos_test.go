@@ -19,14 +19,14 @@ import (
 	"kvorum/security/kerberos"
 )
 
-// use has this process know the realms of a KDC.
-func use(t *testing.T, kdc *testkdc.KDC) {
+// useKDC points this process at the krb5.conf of kdc.
+func useKDC(t *testing.T, kdc *testkdc.KDC) {
 	t.Helper()
 	t.Setenv("KAFKA_OPTS", "")
 	t.Setenv("KRB5_CONFIG", kdc.Config)
 }
 
-// orders is a client with a keytab.
+// orders returns a client that authenticates with a keytab.
 func orders(t *testing.T, kdc *testkdc.KDC) sasl.Mechanism {
 	t.Helper()
 	options := map[string]string{"useKeyTab": "true", "keyTab": kdc.Keytab("orders"), "principal": "orders"}
@@ -37,7 +37,7 @@ func orders(t *testing.T, kdc *testkdc.KDC) sasl.Mechanism {
 	return m
 }
 
-// service takes clients, and makes them an offer.
+// service is a GSSAPI server that offers the security layers in offer.
 type service struct {
 	*testing.T
 	keys  kerberos.Keytab
@@ -53,79 +53,79 @@ func newService(t *testing.T, file string) *service {
 	return &service{t, keys, 1}
 }
 
-// take logs a client in, up to its choice.
-func (s *service) take(m sasl.Mechanism) (session sasl.Session, choice []byte, err error) {
+// accept runs an exchange up to the client's choice of security layer.
+func (s *service) accept(m sasl.Mechanism) (session sasl.Session, choice []byte, err error) {
 	s.Helper()
-	session, said, err := m.Authenticate(context.Background(), "Broker1:9092")
+	session, message, err := m.Authenticate(context.Background(), "Broker1:9092")
 	if err != nil {
 		return nil, nil, err
 	}
 	a := kerberos.Acceptor{Keys: s.keys, Random: rand.Reader}
-	answer, c, err := a.Accept(said, time.Now())
+	answer, c, err := a.Accept(message, time.Now())
 	if err != nil {
 		s.Fatal(err)
 	}
-	if done, said, err := session.Challenge(answer); err != nil || done || len(said) != 0 {
-		s.Fatalf("the client answers %x, done %t, %v", said, done, err)
+	if done, message, err := session.Challenge(answer); err != nil || done || len(message) != 0 {
+		s.Fatalf("client responded with %x, done %t, %v", message, done, err)
 	}
-	_, said, err = session.Challenge(c.Sign([]byte{s.offer, 1, 0, 0}))
+	_, message, err = session.Challenge(c.Sign([]byte{s.offer, 1, 0, 0}))
 	if err != nil {
 		return nil, nil, err
 	}
-	choice, err = c.Check(said)
+	choice, err = c.Check(message)
 	return session, choice, err
 }
 
-// later has the logins that are under way count as failed ones.
-func later(m sasl.Mechanism) {
-	k := m.(*byTickets)
+// expireAttempts makes all pending attempts count as failed.
+func expireAttempts(m sasl.Mechanism) {
+	k := m.(*gssapiMechanism)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for host, t := range k.tickets {
 		if !t.tried.IsZero() {
-			t.tried = t.tried.Add(-2 * undecided)
+			t.tried = t.tried.Add(-2 * attemptTimeout)
 			k.tickets[host] = t
 		}
 	}
 }
 
-// TestTicketsServeAgain, for several logins at a time, too, unless one by them has failed.
-func TestTicketsServeAgain(t *testing.T) {
+// TestTicketsAreReused checks that a ticket is reused, also for concurrent attempts, unless an attempt with it has failed.
+func TestTicketsAreReused(t *testing.T) {
 	kdc := testkdc.New(t, time.Hour)
-	use(t, kdc)
+	useKDC(t, kdc)
 	s, m := newService(t, kdc.Keytab("kafka/broker1")), orders(t, kdc)
 	for i, c := range []struct {
-		succeeds, fails bool // neither: it is under way
-		given           int  // by the KDC until then: a first ticket, and those for the service
+		succeeds, fails bool // if both are false, the attempt stays pending
+		given           int  // tickets issued so far: the TGT plus the service tickets
 	}{{true, false, 2}, {false, false, 2}, {true, false, 2}, {false, true, 2}, {true, false, 3}, {true, false, 3}} {
-		session, choice, err := s.take(m)
+		session, choice, err := s.accept(m)
 		if err != nil || !bytes.Equal(choice, []byte{1, 0, 0, 0}) || kdc.Given() != c.given {
-			t.Fatalf("login %d: the client chooses %x (%v), the KDC has given %d tickets, want %d", i, choice, err, kdc.Given(), c.given)
+			t.Fatalf("attempt %d: client chose %x (%v); KDC issued %d tickets, want %d", i, choice, err, kdc.Given(), c.given)
 		}
 		if c.fails {
-			later(m)
+			expireAttempts(m)
 		}
 		if !c.succeeds {
 			continue
 		}
 		if done, _, err := session.Challenge(nil); !done || err != nil {
-			t.Fatalf("login %d does not end: %v", i, err)
+			t.Fatalf("attempt %d did not complete: %v", i, err)
 		}
 	}
 	s.offer = 6
-	if _, _, err := s.take(m); err == nil || !strings.Contains(err.Error(), "not done here: use TLS") {
-		t.Errorf("a server that wants to encrypt: %v", err)
+	if _, _, err := s.accept(m); err == nil || !strings.Contains(err.Error(), "not supported: use TLS") {
+		t.Errorf("server that requires a security layer: got %v", err)
 	}
 }
 
-// TestNobodyWaitsForOthers: while a KDC does not answer, who has a ticket gets in, and who has none asks
-// it at once, whoever else does.
-func TestNobodyWaitsForOthers(t *testing.T) {
+// TestHungKDCDoesNotBlockOthers checks that while the KDC hangs, a connection with a ticket still authenticates, and connections without one send
+// their requests concurrently.
+func TestHungKDCDoesNotBlockOthers(t *testing.T) {
 	kdc := testkdc.New(t, time.Hour)
-	use(t, kdc)
+	useKDC(t, kdc)
 	s, m := newService(t, kdc.Keytab("kafka/broker1")), orders(t, kdc)
-	m.(*byTickets).kdcs.patience = time.Hour
-	session, _, err := s.take(m)
+	m.(*gssapiMechanism).kdcs.timeout = time.Hour
+	session, _, err := s.accept(m)
 	if err == nil {
 		_, _, err = session.Challenge(nil)
 	}
@@ -138,56 +138,56 @@ func TestNobodyWaitsForOthers(t *testing.T) {
 	for _, host := range []string{"broker2", "broker3"} {
 		waiting.Go(func() {
 			if _, _, err := m.Authenticate(ctx, host); err == nil {
-				t.Errorf("there is a ticket for %s", host)
+				t.Errorf("got a ticket for %s from a hung KDC", host)
 			}
 		})
 	}
 	<-asked
 	<-asked
-	if _, _, err := s.take(m); err != nil {
+	if _, _, err := s.accept(m); err != nil {
 		t.Errorf("with a ticket: %v", err)
 	}
 	stop()
 	waiting.Wait()
 }
 
-// TestAnsweringKDCsAreAskedFirst, and then the others in their order.
-func TestAnsweringKDCsAreAskedFirst(t *testing.T) {
+// TestLastResponsiveKDCIsTriedFirst also checks that the other KDCs keep their order.
+func TestLastResponsiveKDCIsTriedFirst(t *testing.T) {
 	k := kdcs{realms: kerberos.ParseConfig("[realms]\nA = {\nkdc = one\nkdc = two\nkdc = three\n}")}
 	for last, want := range map[string]string{"": "one two three", "two": "two three one", "gone": "one two three"} {
-		k.served.Store("A", last)
-		if got, err := k.of(t.Context(), "A"); err != nil || strings.Join(got, " ") != want {
-			t.Errorf("after %q they are %q, %v, want %s", last, got, err, want)
+		k.lastGood.Store("A", last)
+		if got, err := k.addresses(t.Context(), "A"); err != nil || strings.Join(got, " ") != want {
+			t.Errorf("after %q responded: got %q, %v; want %s", last, got, err, want)
 		}
 	}
 }
 
-// TestWithoutKDC: who has a ticket does without, also where a login has failed.
+// TestWithoutKDC checks that a client with a ticket works without the KDC, even after a failed attempt.
 func TestWithoutKDC(t *testing.T) {
 	kdc := testkdc.New(t, time.Hour)
-	use(t, kdc)
+	useKDC(t, kdc)
 	s, m := newService(t, kdc.Keytab("kafka/broker1")), orders(t, kdc)
 	for range 3 {
-		if _, _, err := s.take(m); err != nil {
+		if _, _, err := s.accept(m); err != nil {
 			t.Fatal(err)
 		}
-		later(m)
+		expireAttempts(m)
 		kdc.Stop()
 	}
-	if _, _, err := orders(t, kdc).Authenticate(t.Context(), "broker1"); err == nil || !strings.Contains(err.Error(), "no KDC of TEST.REALM answers") {
-		t.Errorf("a client without tickets: %v", err)
+	if _, _, err := orders(t, kdc).Authenticate(t.Context(), "broker1"); err == nil || !strings.Contains(err.Error(), "no KDC for realm TEST.REALM is reachable") {
+		t.Errorf("client without tickets: got %v", err)
 	}
 }
 
-// TestTicketsThatEnd are replaced.
-func TestTicketsThatEnd(t *testing.T) {
-	kdc := testkdc.New(t, leastLife)
-	use(t, kdc)
+// TestExpiringTicketsAreReplaced checks that tickets close to expiry are requested again.
+func TestExpiringTicketsAreReplaced(t *testing.T) {
+	kdc := testkdc.New(t, minTicketLifetime)
+	useKDC(t, kdc)
 	s, m := newService(t, kdc.Keytab("kafka/broker1")), orders(t, kdc)
 	for _, given := range []int{2, 4} {
-		session, _, err := s.take(m)
+		session, _, err := s.accept(m)
 		if err != nil || kdc.Given() != given {
-			t.Fatalf("%v, the KDC has given %d tickets, want %d", err, kdc.Given(), given)
+			t.Fatalf("%v; KDC issued %d tickets, want %d", err, kdc.Given(), given)
 		}
 		if _, _, err := session.Challenge(nil); err != nil {
 			t.Fatal(err)
@@ -195,36 +195,36 @@ func TestTicketsThatEnd(t *testing.T) {
 	}
 }
 
-// TestWithoutTickets: what is wrong is said, and no key with it.
+// TestWithoutTickets checks the error for each way of failing to get a ticket.
 func TestWithoutTickets(t *testing.T) {
 	kdc := testkdc.New(t, time.Hour)
-	use(t, kdc)
+	useKDC(t, kdc)
 	known, old := kdc.Keytab("orders"), kdc.Keytab("admin")
 	kdc.Keytab("admin")
 	for _, c := range []struct{ line, want string }{
-		{`ScramLoginModule required username=a password=b;`, "sasl.jaas.config: ScramLoginModule is a Java class that cannot run here"},
-		{`Krb5LoginModule required;`, "there is neither useTicketCache=true, for the tickets of kinit, nor a keyTab"},
-		{`Krb5LoginModule required useKeyTab=true keyTab="/k";`, "beside keyTab there is no principal"},
+		{`ScramLoginModule required username=a password=b;`, "sasl.jaas.config: login module ScramLoginModule is not supported"},
+		{`Krb5LoginModule required;`, "set either useTicketCache=true, to use tickets from kinit, or keyTab"},
+		{`Krb5LoginModule required useKeyTab=true keyTab="/k";`, "keyTab requires a principal"},
 		{`Krb5LoginModule required keyTab="/gone" principal=orders;`, "read the keys of orders@TEST.REALM: open /gone"},
 		{`Krb5LoginModule required keyTab="` + known + `" principal=admin;`,
 			"it has no key of AES for admin@TEST.REALM; there are orders@TEST.REALM (version 1,"},
-		{`Krb5LoginModule required keyTab="` + old + `" principal=admin;`, "the client's key is not the one that it has; write a new keytab (error 24 of Kerberos"},
+		{`Krb5LoginModule required keyTab="` + old + `" principal=admin;`, "client key does not match the key in the KDC; export a new keytab (Kerberos error 24"},
 		{`Krb5LoginModule required keyTab="` + known + `" principal=orders;`,
-			"get a ticket for kafka/broker1: it does not know the service; make it by this name, or"},
-		{`Krb5LoginModule required useTicketCache=true ticketCache="/gone";`, "open /gone: no such file or directory; get tickets with kinit"},
-		{`Krb5LoginModule required useTicketCache=true ticketCache="KCM:0";`, "the tickets are in KCM:0, and only files can be read"},
+			"get a ticket for kafka/broker1: service not found in the Kerberos database; create the principal, or"},
+		{`Krb5LoginModule required useTicketCache=true ticketCache="/gone";`, "open /gone: no such file or directory; run kinit to get tickets"},
+		{`Krb5LoginModule required useTicketCache=true ticketCache="KCM:0";`, "unsupported credential cache KCM:0: only file caches can be read"},
 	} {
 		s, err := FromProperties(map[string]string{"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "GSSAPI", "sasl.jaas.config": c.line})
 		if err == nil {
 			_, _, err = s.SASL().Authenticate(t.Context(), "broker1")
 		}
 		if err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: the error is %v, want %q in it", c.line, err, c.want)
+			t.Errorf("%s: got error %v, want it to contain %q", c.line, err, c.want)
 		}
 	}
 }
 
-// TestRealms: files may name others, as those of distributions do.
+// TestRealms checks the include and includedir directives that Linux distributions use.
 func TestRealms(t *testing.T) {
 	dir := t.TempDir()
 	more := filepath.Join(dir, "more.d")
@@ -244,15 +244,15 @@ func TestRealms(t *testing.T) {
 	t.Setenv("KRB5_CONFIG", "/gone")
 	t.Setenv("KAFKA_OPTS", "-Xmx1G -Djava.security.krb5.conf="+filepath.Join(dir, "krb5.conf"))
 	if c, err := Realms(); err != nil || c.DefaultRealm != "FIRST" || len(c.KDCs("A")) != 1 {
-		t.Errorf("the realms are %+v, %v", c, err)
+		t.Errorf("got config %+v, %v", c, err)
 	}
 	t.Setenv("KAFKA_OPTS", "")
 	for file, want := range map[string]string{
-		"/gone": "read the realms of Kerberos: open /gone", filepath.Join(dir, "loop"): "too many files name each other",
+		"/gone": "read Kerberos configuration: open /gone", filepath.Join(dir, "loop"): "includes are nested too deeply",
 	} {
 		t.Setenv("KRB5_CONFIG", file)
 		if _, err := Realms(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: the error is %v, want %q in it", file, err, want)
+			t.Errorf("%s: got error %v, want it to contain %q", file, err, want)
 		}
 	}
 }

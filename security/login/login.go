@@ -1,6 +1,5 @@
-// Package login says how a client gets into a closed cluster: by TLS, and by a name and a
-// password, a token or Kerberos, from the properties that Apache's own tools take
-// (--command-config).
+// Package login configures how a client connects to a secured cluster, with TLS and with SASL authentication by password, token or Kerberos. It reads
+// the same client properties as Apache Kafka's tools (--command-config).
 package login
 
 import (
@@ -20,18 +19,17 @@ import (
 	"kvorum/security/stores"
 )
 
-// Settings are how a client connects; those of PLAINTEXT may be nil. They are not changed.
+// Settings holds a client's immutable connection settings. A nil *Settings means PLAINTEXT.
 type Settings struct {
 	tls *tls.Config // nil without TLS
-	// anyName leaves the name in the server's certificate unchecked, as an empty
-	// ssl.endpoint.identification.algorithm does.
-	anyName bool
-	sasl    sasl.Mechanism
-	// renewed looks at the files anew, nil where that is not wanted (Lasting).
-	renewed *renewed
+	// skipHostnameCheck disables hostname verification, as an empty ssl.endpoint.identification.algorithm does.
+	skipHostnameCheck bool
+	sasl              sasl.Mechanism
+	// reloader reloads the certificate files. It is nil unless the Settings come from Lasting.
+	reloader *reloader
 }
 
-// SASL is the login itself; nil where there is none.
+// SASL returns the SASL mechanism, or nil if SASL is not used.
 func (s *Settings) SASL() sasl.Mechanism {
 	if s == nil {
 		return nil
@@ -39,47 +37,46 @@ func (s *Settings) SASL() sasl.Mechanism {
 	return s.sasl
 }
 
-// TLS is how a connection to a host begins, nil where it begins without.
+// TLS returns the TLS configuration for a connection to host, or nil if TLS is not used.
 func (s *Settings) TLS(host string) *tls.Config {
 	if s == nil || s.tls == nil {
 		return nil
 	}
-	c := s.renewed.current(s.tls).Clone()
+	c := s.reloader.current(s.tls).Clone()
 	c.ServerName = host
-	// Go checks no common name. Many certificates of brokers have their host there and
-	// nowhere else, and Java takes them.
+	// Go ignores the common name. Many broker certificates have their host name only there, and Java accepts them, so VerifyConnection does the
+	// verification instead.
 	c.InsecureSkipVerify = true
 	c.VerifyConnection = func(state tls.ConnectionState) error { return s.verify(&state, host, c.RootCAs) }
 	return c
 }
 
-// verify checks a server's certificate: who has signed it, and whether it is the host's.
+// verify checks the chain and the host name of a server's certificate.
 func (s *Settings) verify(state *tls.ConnectionState, host string, roots *x509.CertPool) error {
-	leaf, above := state.PeerCertificates[0], x509.NewCertPool()
+	leaf, intermediates := state.PeerCertificates[0], x509.NewCertPool()
 	for _, c := range state.PeerCertificates[1:] {
-		above.AddCert(c)
+		intermediates.AddCert(c)
 	}
-	if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: above}); err != nil {
+	if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates}); err != nil {
 		return fmt.Errorf("the certificate of %s is not trusted (ssl.truststore.location): %w", host, err)
 	}
-	if err := ForHost(leaf, host); err != nil && !s.anyName {
-		return fmt.Errorf("the certificate of %s is another host's: %w", host, err)
+	if err := ForHost(leaf, host); err != nil && !s.skipHostnameCheck {
+		return fmt.Errorf("the certificate of %s does not match the host name: %w", host, err)
 	}
 	return nil
 }
 
-// ForHost says why a certificate is not a host's, nil where it is: by its common name, too, if it has
-// no other names.
+// ForHost returns an error if c is not valid for host. It falls back to the common name if the certificate has no DNS names.
 func ForHost(c *x509.Certificate, host string) error {
 	err := c.VerifyHostname(host)
-	if err != nil && len(c.DNSNames) == 0 { // an address is never in a common name
+	if err != nil && len(c.DNSNames) == 0 { // an IP address never matches the common name
 		err = (&x509.Certificate{DNSNames: []string{c.Subject.CommonName}}).VerifyHostname(host)
 	}
 	return err
 }
 
-// FromProperties reads a client's properties. What they ask for and is not done here is an
-// error, so that no connection is less safe than it was meant to be. No secret is in one.
+// FromProperties parses a client's properties. An unsupported setting is an error, so that no connection is less secure than intended. Errors never
+// contain secrets.
 func FromProperties(properties map[string]string) (*Settings, error) {
 	protocol, err := Protocol(properties)
 	if err != nil {
@@ -87,11 +84,11 @@ func FromProperties(properties map[string]string) (*Settings, error) {
 	}
 	p := make(map[string]string, len(properties))
 	for key, value := range properties {
-		p[key] = strings.TrimSpace(value) // as Kafka does, passwords too
+		p[key] = strings.TrimSpace(value) // Kafka trims all values, including passwords
 	}
 	s := &Settings{}
 	if protocol == kafka.SSL || protocol == kafka.SASLSSL {
-		if err = s.secure(p); err != nil {
+		if err = s.configureTLS(p); err != nil {
 			return nil, err
 		}
 	}
@@ -101,24 +98,24 @@ func FromProperties(properties map[string]string) (*Settings, error) {
 	return s, err
 }
 
-// Protocol is security.protocol of a client's properties, PLAINTEXT where it is not set.
+// Protocol returns the security.protocol in a client's properties. The default is PLAINTEXT.
 func Protocol(p map[string]string) (kafka.SecurityProtocol, error) {
 	name := strings.ToUpper(strings.TrimSpace(p["security.protocol"]))
 	protocol, known := kafka.ParseSecurityProtocol(name)
 	if !known && name != "" {
-		return 0, fmt.Errorf("security.protocol=%s is none of PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL", name)
+		return 0, fmt.Errorf("invalid security.protocol=%s: must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", name)
 	}
 	return protocol, nil
 }
 
-// secure reads the ssl.* properties.
-func (s *Settings) secure(p map[string]string) error {
+// configureTLS applies the ssl.* properties.
+func (s *Settings) configureTLS(p map[string]string) error {
 	s.tls = &tls.Config{MinVersion: tls.VersionTLS12}
 	if versions := p["ssl.enabled.protocols"]; versions != "" && !strings.Contains(versions, "TLSv1.2") {
 		s.tls.MinVersion = tls.VersionTLS13
 	}
 	check, set := p["ssl.endpoint.identification.algorithm"]
-	s.anyName = set && strings.TrimSpace(check) == ""
+	s.skipHostnameCheck = set && strings.TrimSpace(check) == ""
 	trusted, from, err := content(p, "ssl.truststore.location", "ssl.truststore.certificates")
 	if err != nil {
 		return err
@@ -149,7 +146,8 @@ func (s *Settings) secure(p map[string]string) error {
 	return nil
 }
 
-// content is what a file has or a property itself, nil where neither is set, and which it was.
+// content returns the contents of a store from its file property or its inline property, and a description of the source. It returns nil if neither
+// is set.
 func content(p map[string]string, file, inline string) (text []byte, from string, err error) {
 	switch {
 	case p[file] != "" && p[inline] != "":
@@ -166,7 +164,7 @@ func content(p map[string]string, file, inline string) (text []byte, from string
 	return text, file + "=" + p[file], err
 }
 
-// mechanism reads the sasl.* properties.
+// mechanism builds the SASL mechanism from the sasl.* properties.
 func mechanism(p map[string]string) (sasl.Mechanism, error) {
 	name, mechanisms := strings.TrimSpace(p["sasl.mechanism"]), config.SASLMechanisms()
 	switch {
@@ -177,12 +175,12 @@ func mechanism(p map[string]string) (sasl.Mechanism, error) {
 	}
 	switch name {
 	case "", config.GSSAPI:
-		return byKerberos(p)
+		return kerberosFromProperties(p)
 	case config.OAuthBearer:
 		return bearer(p)
 	}
 	if p["sasl.jaas.config"] == "" {
-		return nil, fmt.Errorf("sasl.jaas.config is not set; it has the name and the password, as in " +
+		return nil, fmt.Errorf("sasl.jaas.config is not set; it must provide the username and password, as in " +
 			`org.apache.kafka.common.security.scram.ScramLoginModule required username="NAME" password="PASSWORD";`)
 	}
 	line, err := jaas.Parse(p["sasl.jaas.config"])
@@ -193,5 +191,5 @@ func mechanism(p map[string]string) (sasl.Mechanism, error) {
 	if user == "" || password == "" {
 		return nil, fmt.Errorf("sasl.jaas.config: %s needs a username and a password", line.Module)
 	}
-	return byPassword(name, scram.Auth{User: user, Pass: password, IsToken: strings.EqualFold(line.Options["tokenauth"], "true")})
+	return newPasswordMechanism(name, scram.Auth{User: user, Pass: password, IsToken: strings.EqualFold(line.Options["tokenauth"], "true")})
 }

@@ -13,33 +13,33 @@ import (
 	"kvorum/security/principal"
 )
 
-// byName is a login by a password of one's own.
-type byName struct {
+// passwordMechanism is a SASL mechanism that authenticates a user with a password.
+type passwordMechanism struct {
 	sasl.Mechanism
 	user string
 }
 
-// Names are those by which a cluster may know who connects by s. Its rules for certificates, tickets and tokens have the last
-// word. A delegation token does not tell whose it is: there is none for it.
+// Names returns the likely user names of a client that connects with s. The cluster's mapping rules for certificates, tickets and tokens determine
+// the actual name. Names returns nil for a delegation token, which does not reveal its owner.
 func (s *Settings) Names(ctx context.Context) []string {
 	if s == nil {
 		return nil
 	}
 	switch m := s.sasl.(type) {
 	case nil:
-		return s.certified()
-	case byName:
+		return s.certificateNames()
+	case passwordMechanism:
 		return []string{m.user}
-	case *byTickets:
+	case *gssapiMechanism:
 		return m.names()
-	case byToken:
+	case bearerMechanism:
 		return m.names(ctx)
 	}
 	return nil
 }
 
-// certified are the subject of the certificate that is shown, and its common name.
-func (s *Settings) certified() []string {
+// certificateNames returns the common name and the subject of the client certificate.
+func (s *Settings) certificateNames() []string {
 	if s.tls == nil || len(s.tls.Certificates) == 0 {
 		return nil
 	}
@@ -54,8 +54,8 @@ func (s *Settings) certified() []string {
 	return names
 }
 
-// names are the first part of the principal whose tickets these are, and all of them.
-func (k *byTickets) names() []string {
+// names returns the client principal's first component and its full name without the realm.
+func (k *gssapiMechanism) names() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, t := range k.tickets {
@@ -64,22 +64,22 @@ func (k *byTickets) names() []string {
 	return nil
 }
 
-// names are what the token says of its user, in the claims that brokers take for that.
-func (m byToken) names(ctx context.Context) []string {
+// names returns the token claims that brokers commonly use as the user name.
+func (m bearerMechanism) names(ctx context.Context) []string {
 	_, first, err := m.Authenticate(ctx, "")
 	parts := strings.Split(string(first), ".")
 	if err != nil || len(parts) != 3 {
 		return nil
 	}
 	payload, _ := base64.RawURLEncoding.DecodeString(parts[1])
-	var said struct {
+	var claims struct {
 		Subject string `json:"sub"`
 		Name    string `json:"preferred_username"`
 		Client  string `json:"client_id"`
 		Mail    string `json:"email"`
 	}
-	if json.Unmarshal(payload, &said) != nil {
+	if json.Unmarshal(payload, &claims) != nil {
 		return nil
 	}
-	return slices.DeleteFunc([]string{said.Subject, said.Name, said.Client, said.Mail}, func(name string) bool { return name == "" })
+	return slices.DeleteFunc([]string{claims.Subject, claims.Name, claims.Client, claims.Mail}, func(name string) bool { return name == "" })
 }

@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/testkdc"
 )
 
-// TestNames: who prunes a cluster's users is told by them, whatever the login.
+// TestNames checks the names for each kind of authentication. A tool that prunes users relies on them to recognize its own user.
 func TestNames(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "ci.pem")
 	pair := testcert.New(t, "authority").Issue(t, pkix.Name{CommonName: "ci", Organization: []string{"shop"}}, time.Hour)
@@ -38,16 +38,16 @@ func TestNames(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := s.Names(t.Context()); !slices.Equal(got, c.want) {
-			t.Errorf("%v: %q, want %q", c.properties, got, c.want)
+			t.Errorf("%v: got %q, want %q", c.properties, got, c.want)
 		}
 	}
 	kdc := testkdc.New(t, time.Hour)
-	use(t, kdc)
+	useKDC(t, kdc)
 	s, m := newService(t, kdc.Keytab("kafka/broker1")), orders(t, kdc)
-	if _, _, err := s.take(m); err != nil {
+	if _, _, err := s.accept(m); err != nil {
 		t.Fatal(err)
 	}
 	if got := (&Settings{sasl: m}).Names(t.Context()); !slices.Contains(got, "orders") {
-		t.Errorf("by Kerberos: %q", got)
+		t.Errorf("Kerberos: got %q", got)
 	}
 }

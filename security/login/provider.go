@@ -11,40 +11,39 @@ import (
 )
 
 const (
-	// maxAnswer bounds what an OAuth provider answers, in bytes; the keys of the large ones have 10 KiB.
-	maxAnswer = 1 << 20
-	// answerTime is how long it may take.
-	answerTime = 10 * time.Second
+	// maxResponseBytes limits the size of an OAuth provider's response. The JWKS of a large provider is about 10 KiB.
+	maxResponseBytes = 1 << 20
+	// requestTimeout limits one request to the provider.
+	requestTimeout = 10 * time.Second
 )
 
-// Provider is the way to an OAuth provider, for its keys and its tokens.
+// Provider is an HTTP client for an OAuth provider's JWKS and token endpoints.
 type Provider struct{ client http.Client }
 
-// ReachProvider makes the way to an address. Its TLS is that of the ssl.* options that stand in the
-// line by which Java programs log in.
+// ReachProvider returns a Provider for a URL. It configures TLS from the ssl.* options of the JAAS entry.
 func ReachProvider(address string, options map[string]string) (*Provider, error) {
 	at, err := url.Parse(address)
-	if err != nil { // it has all of the address in it, which may have a password
-		return nil, errors.New("the address cannot be read")
+	if err != nil { // err contains the whole URL, which may include a password
+		return nil, errors.New("malformed URL")
 	}
 	if at.Host == "" || at.Scheme != "https" && at.Scheme != "http" {
-		return nil, fmt.Errorf("%s is no http: or https: address", at.Redacted())
+		return nil, fmt.Errorf("%s is not an http or https URL", at.Redacted())
 	}
 	secured := &Settings{}
-	if err := secured.secure(options); err != nil {
+	if err := secured.configureTLS(options); err != nil {
 		return nil, err
 	}
 	return &Provider{http.Client{
-		Timeout: answerTime,
-		// A connection is used once: there may be an hour until the next request.
+		Timeout: requestTimeout,
+		// Connections are not reused, because the next request may be an hour away.
 		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secured.TLS(at.Hostname()), DisableKeepAlives: true},
 		CheckRedirect: func(to *http.Request, _ []*http.Request) error {
-			return fmt.Errorf("it is at %s now; write that into the settings", to.URL.Redacted())
+			return fmt.Errorf("redirected to %s; configure that URL instead", to.URL.Redacted())
 		},
 	}}, nil
 }
 
-// Ask sends a request, and returns the answer's status and all of its body.
+// Ask sends a request and returns the status and the whole body of the response.
 func (p *Provider) Ask(req *http.Request) (status int, body []byte, err error) {
 	req.Header.Set("Accept", "application/json")
 	resp, err := p.client.Do(req)
@@ -52,14 +51,14 @@ func (p *Provider) Ask(req *http.Request) (status int, body []byte, err error) {
 		return 0, nil, err
 	}
 	defer resp.Body.Close()
-	body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
-	if err == nil && len(body) > maxAnswer {
-		err = fmt.Errorf("%s answers with more than %d bytes", req.URL.Redacted(), maxAnswer)
+	body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
+	if err == nil && len(body) > maxResponseBytes {
+		err = fmt.Errorf("response from %s exceeds the limit of %d bytes", req.URL.Redacted(), maxResponseBytes)
 	}
 	return resp.StatusCode, body, err
 }
 
-// FileOf is the path of a file: URL, empty for any other address.
+// FileOf returns the path of a file: URL, or "" for any other URL.
 func FileOf(address string) string {
 	if scheme, path, _ := strings.Cut(address, ":"); strings.EqualFold(scheme, "file") {
 		if at, err := url.Parse(address); err == nil && at.Path != "" {

@@ -14,33 +14,33 @@ import (
 	"kvorum/security/kerberos"
 )
 
-// systemRealms is where a machine's realms of Kerberos are.
+// systemRealms is the system-wide Kerberos configuration file.
 const systemRealms = "/etc/krb5.conf"
 
-// Realms reads krb5.conf: the file that Kafka's Java options name, as scripts of Apache's have
-// them, or that of MIT's variable, or the machine's own, which need not be there.
+// Realms reads krb5.conf. It uses the file named in KAFKA_OPTS, as Apache Kafka's scripts do, or else KRB5_CONFIG, or else the system file. Only the
+// system file may be missing.
 func Realms() (kerberos.Config, error) {
 	files := cmp.Or(jaas.Option(os.Getenv("KAFKA_OPTS"), "java.security.krb5.conf"), os.Getenv("KRB5_CONFIG"))
 	var text strings.Builder
 	for _, file := range filepath.SplitList(cmp.Or(files, systemRealms)) {
 		err := include(&text, file, 0)
 		if err != nil && (files != "" || !errors.Is(err, fs.ErrNotExist)) {
-			return kerberos.Config{}, fmt.Errorf("read the realms of Kerberos: %w", err)
+			return kerberos.Config{}, fmt.Errorf("read Kerberos configuration: %w", err)
 		}
 	}
 	return kerberos.ParseConfig(text.String()), nil
 }
 
-// maxIncludes is how deep files may name other files; distributions do so once.
+// maxIncludes limits the nesting depth of includes. Linux distributions use one level.
 const maxIncludes = 8
 
-// included are the files of a directory that count.
+// included matches the file names that includedir loads.
 var included = regexp.MustCompile(`^[A-Za-z0-9_-]+$|^[^.].*\.conf$`)
 
-// include adds the text of a file, and of those that it names in place of their names.
+// include appends the contents of file to text, and expands its include and includedir directives in place.
 func include(text *strings.Builder, file string, depth int) error {
 	if depth > maxIncludes {
-		return fmt.Errorf("%s: too many files name each other", file)
+		return fmt.Errorf("%s: includes are nested too deeply", file)
 	}
 	content, err := os.ReadFile(file)
 	if err != nil {
@@ -52,7 +52,7 @@ func include(text *strings.Builder, file string, depth int) error {
 		case len(words) == 2 && words[0] == "include":
 			names = words[1:]
 		case len(words) == 2 && words[0] == "includedir":
-			entries, _ := os.ReadDir(words[1]) // many have none
+			entries, _ := os.ReadDir(words[1]) // the directory often does not exist
 			for _, e := range entries {
 				if included.MatchString(e.Name()) {
 					names = append(names, filepath.Join(words[1], e.Name()))

@@ -19,17 +19,16 @@ import (
 	"kvorum/security/login"
 )
 
-// Secrets are what one login is told by from others. Only the browser and this program know them.
+// Secrets holds the random values that bind the steps of one login together. Only the browser and this program know them.
 type Secrets struct {
 	State, Nonce string
-	// Verifier has 43 characters or more (RFC 7636, 4.1).
+	// Verifier is the PKCE code verifier, at least 43 characters long (RFC 7636, 4.1).
 	Verifier string
 }
 
-// Begin is the address to which a browser goes to log in; it comes to back from there, an address that the provider
-// has to know.
+// Begin returns the authorization URL to send the browser to. back is the redirect URI, which must be registered with the provider.
 func (p *Provider) Begin(ctx context.Context, back string, s Secrets) (string, error) {
-	m, err := p.about(ctx, false)
+	m, err := p.getMetadata(ctx, false)
 	if err != nil {
 		return "", err
 	}
@@ -53,17 +52,17 @@ func (p *Provider) Begin(ctx context.Context, back string, s Secrets) (string, e
 	return at.String(), nil
 }
 
-// End takes the code with which a browser has come back, and returns what the provider gives for it and who that is.
+// End exchanges the authorization code for tokens, and returns them with the user's name.
 func (p *Provider) End(ctx context.Context, back, code string, s Secrets) (g *login.Grant, user string, err error) {
 	g, err = p.grant(ctx, url.Values{"grant_type": {"authorization_code"}, "code": {code}, "redirect_uri": {back}, "code_verifier": {s.Verifier}})
 	if err != nil {
 		return nil, "", err
 	}
-	user, err = p.who(ctx, g.ID, s.Nonce)
+	user, err = p.verifyIDToken(ctx, g.ID, s.Nonce)
 	return g, user, err
 }
 
-// Refresh gets the next token, and that by which the one after it comes.
+// Refresh exchanges a refresh token for a new access token and the next refresh token.
 func (p *Provider) Refresh(ctx context.Context, refresh string) (*login.Grant, error) {
 	g, err := p.grant(ctx, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {refresh}})
 	if err != nil {
@@ -74,11 +73,11 @@ func (p *Provider) Refresh(ctx context.Context, refresh string) (*login.Grant, e
 }
 
 func (p *Provider) grant(ctx context.Context, form url.Values) (*login.Grant, error) {
-	m, err := p.about(ctx, false)
+	m, err := p.getMetadata(ctx, false)
 	if err != nil {
 		return nil, err
 	}
-	way, err := p.reach(m.Token)
+	client, err := p.newClient(m.Token)
 	if err != nil {
 		return nil, err
 	}
@@ -90,46 +89,46 @@ func (p *Provider) grant(ctx context.Context, form url.Values) (*login.Grant, er
 	if s.Secret != "" && inForm {
 		form.Set("client_secret", s.Secret)
 	}
-	return way.Grant(ctx, m.Token, form, func(r *http.Request) {
+	return client.Grant(ctx, m.Token, form, func(r *http.Request) {
 		if s.Secret != "" && !inForm {
 			r.SetBasicAuth(url.QueryEscape(s.Client), url.QueryEscape(s.Secret)) // RFC 6749, 2.3.1
 		}
 	})
 }
 
-// clockSkew is how far the provider's clock may be from this one, as for Kafka's brokers.
+// clockSkew is the allowed skew from the provider's clock. It matches the default of Kafka brokers.
 const clockSkew = 30 * time.Second
 
-// who checks that an ID token is the answer to this login, and returns what people call the user.
-func (p *Provider) who(ctx context.Context, token, nonce string) (string, error) {
+// verifyIDToken checks that the ID token is valid and belongs to this login, and returns the user's display name.
+func (p *Provider) verifyIDToken(ctx context.Context, token, nonce string) (string, error) {
 	if token == "" {
-		return "", errors.New("the provider does not say who has logged in: it gives no id_token")
+		return "", errors.New("provider returned no id_token, so the user cannot be identified")
 	}
 	rules := &config.OAuth{Issuer: p.settings.Issuer, Audience: []string{p.settings.Client}, ClockSkew: clockSkew, Subject: "sub"}
-	m, err := p.about(ctx, false)
+	m, err := p.getMetadata(ctx, false)
 	if err != nil {
 		return "", err
 	}
 	subject, _, err := m.keys.Check(token, rules, time.Now())
 	if errors.Is(err, jwt.ErrUnknownKey) {
-		if m, err = p.about(ctx, true); err == nil {
+		if m, err = p.getMetadata(ctx, true); err == nil {
 			subject, _, err = m.keys.Check(token, rules, time.Now())
 		}
 	}
 	if err != nil {
-		return "", fmt.Errorf("the provider's id_token is not taken, which has to be from %s, for %s: %w", p.settings.Issuer, p.settings.Client, err)
+		return "", fmt.Errorf("invalid id_token (expected issuer %s and audience %s): %w", p.settings.Issuer, p.settings.Client, err)
 	}
-	var said struct {
+	var claims struct {
 		Nonce string `json:"nonce"`
 		Name  string `json:"preferred_username"`
 		Mail  string `json:"email"`
 	}
-	payload, err := base64.RawURLEncoding.DecodeString(strings.Split(token, ".")[1]) // Check has seen that it has three parts
+	payload, err := base64.RawURLEncoding.DecodeString(strings.Split(token, ".")[1]) // Check has verified that there are three parts
 	if err == nil {
-		err = json.Unmarshal(payload, &said)
+		err = json.Unmarshal(payload, &claims)
 	}
-	if err != nil || said.Nonce != nonce {
-		return "", errors.New("the provider's id_token is for another login: begin anew")
+	if err != nil || claims.Nonce != nonce {
+		return "", errors.New("id_token belongs to another login attempt (nonce mismatch); log in again")
 	}
-	return cmp.Or(said.Name, said.Mail, subject), nil
+	return cmp.Or(claims.Name, claims.Mail, subject), nil
 }

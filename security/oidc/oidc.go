@@ -1,5 +1,5 @@
-// Package oidc has people log in by an OpenID Connect provider: their browser goes there and comes back with a code
-// (authorization code, with PKCE), for which the provider gives tokens. What those allow is for the brokers to decide.
+// Package oidc logs users in through an OpenID Connect provider, with the authorization code flow and PKCE. The browser visits the provider and
+// returns with a code, which is exchanged for tokens. The brokers decide what those tokens are authorized to do.
 package oidc
 
 import (
@@ -18,28 +18,28 @@ import (
 	"kvorum/security/login"
 )
 
-// Settings are by whom people log in, and as what program.
+// Settings identifies the provider and this application's registration with it.
 type Settings struct {
-	// Issuer is the provider's address, as it stands in its tokens.
+	// Issuer is the provider's URL, as it appears in the iss claim of its tokens.
 	Issuer string
-	// Client is the program's name there, Secret its password; "" for a public client.
+	// Client is the client ID. Secret is the client secret, or "" for a public client.
 	Client, Secret string
-	// Scope is what is asked for, separated by spaces, beside openid.
+	// Scope lists the scopes to request in addition to openid, separated by spaces.
 	Scope string
-	// Trusted is a file with the authorities of the provider's certificate, "" for those of the machine.
+	// Trusted is a file with the CAs for the provider's certificate, or "" to use the system CAs.
 	Trusted string
 }
 
-// Provider is the way to a provider. It is safe for concurrent use.
+// Provider is a client for one OpenID Connect provider. It is safe for concurrent use.
 type Provider struct {
 	settings Settings
 
-	mu    sync.Mutex
-	known *metadata
-	until time.Time // known is asked for anew then
+	mu     sync.Mutex
+	cached *metadata
+	until  time.Time // when the cached metadata expires
 }
 
-// metadata is what a provider says of itself (OpenID Connect Discovery, 3).
+// metadata is the provider's discovery document (OpenID Connect Discovery, 3).
 type metadata struct {
 	Issuer        string   `json:"issuer"`
 	Authorization string   `json:"authorization_endpoint"`
@@ -51,26 +51,26 @@ type metadata struct {
 }
 
 const (
-	// knownFor is for how long a provider is what it has said; keys that are not known are asked for at once.
-	knownFor = time.Hour
-	// silentFor is after how long a provider is asked again that has not answered that: each login would wait for it.
-	silentFor = time.Minute
+	// metadataTTL is how long the metadata is cached. An unknown signing key triggers an immediate refresh.
+	metadataTTL = time.Hour
+	// retryBackoff is the time before a failed refresh is retried. Without it, every login would wait for the unavailable provider.
+	retryBackoff = time.Minute
 )
 
-// New checks the settings. The provider is not asked before somebody logs in.
+// New validates the settings. It does not contact the provider until the first login.
 func New(s Settings) (*Provider, error) {
 	if s.Client == "" {
-		return nil, errors.New("the name that this program has at the provider is missing (client id)")
+		return nil, errors.New("OIDC client ID is missing")
 	}
-	if err := safe(s.Issuer); err != nil {
+	if err := checkURL(s.Issuer); err != nil {
 		return nil, err
 	}
 	p := &Provider{settings: s}
-	_, err := p.reach(s.Issuer)
+	_, err := p.newClient(s.Issuer)
 	return p, err
 }
 
-// Name is the provider's host, for people.
+// Name returns the provider's host name, for display.
 func (p *Provider) Name() string {
 	at, err := url.Parse(p.settings.Issuer)
 	if err != nil {
@@ -79,19 +79,19 @@ func (p *Provider) Name() string {
 	return at.Host
 }
 
-// safe refuses addresses to which tokens and secrets would go in clear.
-func safe(address string) error {
+// checkURL rejects URLs to which tokens and secrets would be sent unencrypted.
+func checkURL(address string) error {
 	at, err := url.Parse(address)
 	if err != nil || at.Host == "" || at.Scheme != "https" && at.Scheme != "http" {
-		return errors.New("the provider has no https: address")
+		return errors.New("provider URL is not a valid https URL")
 	}
 	if ip, err := netip.ParseAddr(at.Hostname()); at.Scheme == "http" && at.Hostname() != "localhost" && (err != nil || !ip.IsLoopback()) {
-		return fmt.Errorf("tokens would go to %s in clear: the provider needs an https: address, unless it is on this machine", at.Redacted())
+		return fmt.Errorf("tokens would be sent to %s unencrypted: use an https URL, unless the provider is on this machine", at.Redacted())
 	}
 	return nil
 }
 
-func (p *Provider) reach(address string) (*login.Provider, error) {
+func (p *Provider) newClient(address string) (*login.Provider, error) {
 	options := map[string]string{}
 	if p.settings.Trusted != "" {
 		options["ssl.truststore.location"] = p.settings.Trusted
@@ -99,9 +99,9 @@ func (p *Provider) reach(address string) (*login.Provider, error) {
 	return login.ReachProvider(address, options)
 }
 
-// read gets what is at an address of the provider.
+// read returns the body of a GET request to the provider.
 func (p *Provider) read(ctx context.Context, address string) ([]byte, error) {
-	way, err := p.reach(address)
+	client, err := p.newClient(address)
 	if err != nil {
 		return nil, err
 	}
@@ -109,30 +109,31 @@ func (p *Provider) read(ctx context.Context, address string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	status, text, err := way.Ask(req)
+	status, text, err := client.Ask(req)
 	if err == nil && status != http.StatusOK {
-		err = fmt.Errorf("%s answers %d", req.URL.Redacted(), status)
+		err = fmt.Errorf("%s returned HTTP status %d", req.URL.Redacted(), status)
 	}
 	return text, err
 }
 
-// about is what the provider says of itself. While it does not answer, what it has said before counts.
-func (p *Provider) about(ctx context.Context, anew bool) (*metadata, error) {
+// getMetadata returns the provider's metadata, and refreshes it if it has expired or force is true. If the refresh fails, it returns the cached
+// metadata.
+func (p *Provider) getMetadata(ctx context.Context, force bool) (*metadata, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.known != nil && !anew && time.Now().Before(p.until) {
-		return p.known, nil
+	if p.cached != nil && !force && time.Now().Before(p.until) {
+		return p.cached, nil
 	}
 	m, err := p.discover(ctx)
 	switch {
 	case err == nil:
-		p.known, p.until = m, time.Now().Add(knownFor)
-	case p.known == nil:
-		return nil, fmt.Errorf("the provider of logins cannot be used: %w", err)
+		p.cached, p.until = m, time.Now().Add(metadataTTL)
+	case p.cached == nil:
+		return nil, fmt.Errorf("OIDC discovery failed: %w", err)
 	default:
-		p.until = time.Now().Add(silentFor)
+		p.until = time.Now().Add(retryBackoff)
 	}
-	return p.known, nil
+	return p.cached, nil
 }
 
 func (p *Provider) discover(ctx context.Context) (*metadata, error) {
@@ -143,12 +144,12 @@ func (p *Provider) discover(ctx context.Context) (*metadata, error) {
 	}
 	m := &metadata{}
 	if err := json.Unmarshal(text, m); err != nil {
-		return nil, fmt.Errorf("%s does not answer as OpenID Connect has it: %w", address, err)
+		return nil, fmt.Errorf("%s is not a valid OpenID Connect discovery document: %w", address, err)
 	}
 	if m.Issuer != p.settings.Issuer {
-		return nil, fmt.Errorf("%s calls itself %.200q: write that as the issuer", address, m.Issuer)
+		return nil, fmt.Errorf("%s reports the issuer %.200q; configure that as the issuer", address, m.Issuer)
 	}
-	if err := errors.Join(safe(m.Authorization), safe(m.Token), safe(m.Keys)); err != nil {
+	if err := errors.Join(checkURL(m.Authorization), checkURL(m.Token), checkURL(m.Keys)); err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
 	if text, err = p.read(ctx, m.Keys); err == nil {

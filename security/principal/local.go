@@ -8,21 +8,20 @@ import (
 	"strings"
 )
 
-// LocalRules are sasl.kerberos.principal.to.local.rules, which make the names of users from
-// principals of Kerberos. Make them with ParseLocalRules.
+// LocalRules holds sasl.kerberos.principal.to.local.rules, which map Kerberos principals to user names. Create it with ParseLocalRules.
 type LocalRules []localRule
 
-// localRule is for principals with so many parts. Without any it is DEFAULT: it takes the first
-// part of those of the default realm.
+// localRule applies to principals with the given number of components. If parts is 0, it is the DEFAULT rule, which maps a principal in the default
+// realm to its first component.
 type localRule struct {
-	text   string
-	realm  string // the default one
-	parts  int
-	format string // of what the name is made: $0 is the realm, $1 and $2 are the parts
-	match  *rule  // nil: all
-	change *rule  // nil: none
-	all    bool   // each match is changed, not the first alone
-	letter func(string) string
+	text        string
+	realm       string // default realm
+	parts       int
+	format      string // template for the name; $0 is the realm, and $1 and $2 are the components
+	match       *rule  // nil matches every name
+	change      *rule  // nil means no substitution
+	all         bool   // replace every match, not only the first
+	convertCase func(string) string
 }
 
 var (
@@ -30,15 +29,15 @@ var (
 	localPart = regexp.MustCompile(`\$(\d*)`)
 )
 
-// ParseLocalRules reads the rules (KerberosShortNamer), each of them DEFAULT or
+// ParseLocalRules parses the rules like KerberosShortNamer. Each rule is DEFAULT or
 //
 //	RULE:[parts:format](pattern)s/pattern/replacement/g/L
 //
-// of which only the brackets have to be there. U in place of L makes capitals.
+// Only the part in square brackets is required. L converts the result to lower case, and U to upper case.
 func ParseLocalRules(texts []string, realm string) (LocalRules, error) {
 	var rules LocalRules
 	for _, text := range texts {
-		r := localRule{text: text, realm: realm, letter: func(s string) string { return s }}
+		r := localRule{text: text, realm: realm, convertCase: func(s string) string { return s }}
 		if text != "DEFAULT" {
 			if err := r.parse(); err != nil {
 				return nil, fmt.Errorf("%q: %w", text, err)
@@ -52,15 +51,15 @@ func ParseLocalRules(texts []string, realm string) (LocalRules, error) {
 func (r *localRule) parse() error {
 	f := localForm.FindStringSubmatch(r.text)
 	if f == nil {
-		return errors.New("it is neither DEFAULT nor of the form RULE:[1:$1](pattern)s/pattern/replacement/")
+		return errors.New("invalid rule: expected DEFAULT or RULE:[1:$1](pattern)s/pattern/replacement/")
 	}
 	if r.parts, _ = strconv.Atoi(f[1]); r.parts < 1 || r.parts > 2 {
-		return errors.New("the principals of Kafka have 1 or 2 parts")
+		return errors.New("number of principal components must be 1 or 2")
 	}
 	r.format = f[2]
 	for _, part := range localPart.FindAllStringSubmatch(r.format, -1) {
 		if n, err := strconv.Atoi(part[1]); err != nil || n > r.parts {
-			return fmt.Errorf("%s is none of $0 to $%d", part[0], r.parts)
+			return fmt.Errorf("invalid reference %s: must be between $0 and $%d", part[0], r.parts)
 		}
 	}
 	match, err := compile(f[4], "")
@@ -77,34 +76,33 @@ func (r *localRule) parse() error {
 	r.all = f[8] != ""
 	switch f[9] {
 	case "L":
-		r.letter = strings.ToLower
+		r.convertCase = strings.ToLower
 	case "U":
-		r.letter = strings.ToUpper
+		r.convertCase = strings.ToUpper
 	}
 	return nil
 }
 
-// Name is what the first rule that fits makes of a principal: a user, or a service and its host,
-// of a realm.
+// Name maps a principal to a user name with the first matching rule. parts is either a user, or a service and its host.
 func (rules LocalRules) Name(parts []string, realm string) (string, error) {
 	principal := strings.Join(parts, "/") + "@" + realm
 	if len(parts) > 2 || strings.Count(principal, "/") >= len(parts) || strings.Count(principal, "@") > 1 {
 		return "", fmt.Errorf("the principal %s has more than a name, a host and a realm", principal)
 	}
 	for i := range rules {
-		name, fits := rules[i].apply(parts, realm)
+		name, matches := rules[i].apply(parts, realm)
 		switch {
-		case !fits:
+		case !matches:
 		case name == "" || strings.ContainsAny(name, "/@"):
 			return "", fmt.Errorf("the rule %s makes %q of the principal %s, which is no name of a user", rules[i].text, name, principal)
 		default:
-			return rules[i].letter(name), nil
+			return rules[i].convertCase(name), nil
 		}
 	}
 	return "", fmt.Errorf("no rule of sasl.kerberos.principal.to.local.rules is for the principal %s", principal)
 }
 
-func (r *localRule) apply(parts []string, realm string) (name string, fits bool) {
+func (r *localRule) apply(parts []string, realm string) (name string, matches bool) {
 	if r.parts == 0 {
 		return parts[0], realm == r.realm
 	}
@@ -112,7 +110,7 @@ func (r *localRule) apply(parts []string, realm string) (name string, fits bool)
 		return "", false
 	}
 	base := localPart.ReplaceAllStringFunc(r.format, func(part string) string {
-		if n, _ := strconv.Atoi(part[1:]); n > 0 { // it was a number when it was read
+		if n, _ := strconv.Atoi(part[1:]); n > 0 { // validated by parse
 			return parts[n-1]
 		}
 		return realm

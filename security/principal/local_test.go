@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestLocalNames: what Apache's brokers make of principals (KerberosRule).
+// TestLocalNames checks that principals are mapped as by Apache Kafka's KerberosRule.
 func TestLocalNames(t *testing.T) {
 	split := func(principal string) ([]string, string) {
 		name, realm, _ := strings.Cut(principal, "@")
@@ -28,11 +28,11 @@ func TestLocalNames(t *testing.T) {
 		{"RULE:[1:$1@$0]", "orders@REALM", "!the rule RULE:[1:$1@$0] makes \"orders@REALM\" of"},
 		{"RULE:[1:$1]s/.*//", "orders@REALM", "!the rule RULE:[1:$1]s/.*// makes \"\" of"},
 		{"DEFAULT", "a/b/c@REALM", "!the principal a/b/c@REALM has more than"},
-		{"RULE:[1:$2]", "", "!$2 is none of $0 to $1"},
-		{"RULE:[0:$0]", "", "!the principals of Kafka have 1 or 2 parts"},
-		{"RULE:[1:$1](a", "", "!it is neither DEFAULT nor"},
+		{"RULE:[1:$2]", "", "!invalid reference $2: must be between $0 and $1"},
+		{"RULE:[0:$0]", "", "!number of principal components must be 1 or 2"},
+		{"RULE:[1:$1](a", "", "!invalid rule: expected DEFAULT or"},
 		{"RULE:[1:$1](a[)", "", "!error parsing regexp"},
-		{"default", "", "!it is neither DEFAULT nor"},
+		{"default", "", "!invalid rule: expected DEFAULT or"},
 	} {
 		rules, err := ParseLocalRules(strings.Fields(c.rules), "REALM")
 		got := ""
@@ -41,10 +41,10 @@ func TestLocalNames(t *testing.T) {
 		}
 		why, wrong := strings.CutPrefix(c.want, "!")
 		if wrong && (err == nil || !strings.Contains(err.Error(), why)) || !wrong && (err != nil || got != c.want) {
-			t.Errorf("%s make %q of %s (%v), want %s", c.rules, got, c.principal, err, c.want)
+			t.Errorf("rules %s: got %q for %s (%v), want %s", c.rules, got, c.principal, err, c.want)
 		}
 	}
 	if _, err := (LocalRules{}).Name([]string{"a/b"}, "REALM"); err == nil || !strings.Contains(err.Error(), "has more than") {
-		t.Errorf("a name with a slash in it: %v", err)
+		t.Errorf("component with a slash: got %v", err)
 	}
 }

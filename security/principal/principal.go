@@ -1,6 +1,5 @@
-// Package principal gives a connection the name that ACLs, quotas and logs know it by: the
-// subject of its certificate as Java writes it, or its principal of Kerberos, shortened by the
-// rules of the settings.
+// Package principal derives the principal name that ACLs, quotas and logs use for a connection. The source is the certificate subject, formatted as
+// in Java, or the Kerberos principal. The configured mapping rules are then applied to it.
 package principal
 
 import (
@@ -10,27 +9,26 @@ import (
 	"strings"
 )
 
-// keywords are the types of attributes that RFC 2253 names. Java writes all others by their
-// number, the e-mail address too (sun.security.x509.AVAKeyword).
+// keywords maps the attribute types that RFC 2253 names to their keywords. Java writes all other types as OIDs, including the email address
+// (sun.security.x509.AVAKeyword).
 var keywords = map[string]string{
 	"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.10": "O", "2.5.4.11": "OU", "2.5.4.9": "STREET",
 	"0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID",
 }
 
-// attribute is one of a distinguished name, its value as it was encoded.
+// attribute is one attribute of a distinguished name, with its value still encoded.
 type attribute struct {
 	Type  asn1.ObjectIdentifier
 	Value asn1.RawValue
 }
 
-// relativeName is a part of a distinguished name: nearly always one attribute.
+// relativeName is a relative distinguished name. It almost always has a single attribute.
 type relativeName []attribute
 
-// asn1 sees by the name that the attributes are a SET.
+// relativeNameSET has the SET suffix so that encoding/asn1 decodes it as a SET.
 type relativeNameSET relativeName
 
-// Subject writes a subject (x509.Certificate.RawSubject) as X500Principal.getName does: the
-// last part first, as in "CN=orders,OU=shop,C=DE".
+// Subject formats x509.Certificate.RawSubject like X500Principal.getName, with the last component first, as in "CN=orders,OU=shop,C=DE".
 func Subject(raw []byte) (string, error) {
 	var parts []relativeNameSET
 	rest, err := asn1.Unmarshal(raw, &parts)
@@ -65,7 +63,7 @@ func (a *attribute) write(out *strings.Builder) {
 	out.WriteString(keyword + "=" + escape(string(a.Value.Bytes)))
 }
 
-// textual reports whether Java writes a value as text (AVA.isDerString).
+// textual reports whether Java formats a value as text (AVA.isDerString).
 func textual(v asn1.RawValue) bool {
 	if v.Class != asn1.ClassUniversal {
 		return false
@@ -77,7 +75,7 @@ func textual(v asn1.RawValue) bool {
 	return false
 }
 
-// escape writes a value so that what has a meaning in a name has none.
+// escape escapes the characters that are special in a distinguished name.
 func escape(value string) string {
 	inner := strings.Trim(value, " \r")
 	lead := len(value) - len(strings.TrimLeft(value, " \r"))

@@ -8,9 +8,8 @@ import (
 	"testing"
 )
 
-// TestNamesAreJavas compares subjects, and what rules make of them, with what Apache's own
-// classes answered (testdata/README.md).
-func TestNamesAreJavas(t *testing.T) {
+// TestNamesMatchJava compares subjects and mapped names with results recorded from Java and Apache Kafka (see testdata/README.md).
+func TestNamesMatchJava(t *testing.T) {
 	file, err := os.Open("testdata/apache-names.tsv")
 	if err != nil {
 		t.Fatal(err)
@@ -27,14 +26,14 @@ func TestNamesAreJavas(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got, err := Subject(raw); err != nil || got != unquote(t, f[2]) {
-				t.Errorf("subject %s is %q (%v), in Java %q", f[1], got, err, unquote(t, f[2]))
+				t.Errorf("subject %s: got %q (%v), Java has %q", f[1], got, err, unquote(t, f[2]))
 			}
 		case "rule": // rules, name, result
 			rules, err := ParseRules(unquote(t, f[1]))
 			want := unquote(t, f[3])
 			if err != nil {
 				if want != "!invalid" {
-					t.Errorf("rules %s are refused: %v", f[1], err)
+					t.Errorf("rules %s were rejected: %v", f[1], err)
 				}
 				continue
 			}
@@ -43,16 +42,16 @@ func TestNamesAreJavas(t *testing.T) {
 				got = "!none"
 			}
 			if got != want {
-				t.Errorf("rules %s make %q of %s, Apache %q", f[1], got, f[2], want)
+				t.Errorf("rules %s: got %q for %s, Apache Kafka has %q", f[1], got, f[2], want)
 			}
 		}
 	}
 	if subjects < 20 {
-		t.Errorf("%d subjects were compared, of more than 20", subjects)
+		t.Errorf("compared %d subjects, want at least 20", subjects)
 	}
 }
 
-// unquote takes a field in which tabs, line ends and the like are written as in base64.
+// unquote decodes a field. Fields are base64 so that they can contain tabs and newlines.
 func unquote(t *testing.T, field string) string {
 	t.Helper()
 	b, err := base64.StdEncoding.DecodeString(field)
@@ -62,11 +61,11 @@ func unquote(t *testing.T, field string) string {
 	return string(b)
 }
 
-// TestIncompletePatterns are an error, also where Go takes them by themselves.
+// TestIncompletePatterns checks that incomplete patterns are rejected, even if Go would compile them on their own.
 func TestIncompletePatterns(t *testing.T) {
 	for _, text := range []string{`RULE:\QCN=a/b/`, `RULE:(CN=a/b/`} {
 		if rules, err := ParseRules(text); err == nil {
-			t.Errorf("%s is read as %v", text, rules)
+			t.Errorf("%s was accepted as %v", text, rules)
 		}
 	}
 }

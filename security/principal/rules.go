@@ -9,28 +9,27 @@ import (
 	"unicode/utf8"
 )
 
-// Rules are ssl.principal.mapping.rules, in their order. Make them with ParseRules.
+// Rules holds ssl.principal.mapping.rules in order. Create it with ParseRules.
 type Rules []rule
 
-// rule makes a name of those that its pattern matches; without a pattern it is DEFAULT,
-// which takes every name as it is.
+// rule rewrites the names that match its pattern. A rule without a pattern is DEFAULT, which leaves every name unchanged.
 type rule struct {
 	pattern     *regexp.Regexp
-	whole       *regexp.Regexp // matches what pattern matches from end to end
-	atEnd       *regexp.Regexp // matches a character after which pattern matches the end of a text
+	whole       *regexp.Regexp // pattern, anchored at both ends
+	atEnd       *regexp.Regexp // one character followed by a match of pattern at the end of the text
 	replacement string
 	change      func(string) string
 }
 
-// ParseRules reads rules that are separated by commas (SslPrincipalMapper):
+// ParseRules parses comma-separated rules like SslPrincipalMapper:
 //
 //	DEFAULT
-//	RULE:pattern/replacement/    and L or U after it, for lower or upper case
+//	RULE:pattern/replacement/    optionally followed by L or U, for lower or upper case
 func ParseRules(text string) (Rules, error) {
 	var rules Rules
 	for rest := strings.TrimSpace(text); rest != ""; {
 		if after, ok := strings.CutPrefix(rest, ","); ok {
-			rest = strings.TrimSpace(after) // an empty rule is none
+			rest = strings.TrimSpace(after) // skip empty rules
 			continue
 		}
 		r, after, err := parseRule(rest)
@@ -38,7 +37,7 @@ func ParseRules(text string) (Rules, error) {
 			return nil, err
 		}
 		if after = strings.TrimSpace(after); after != "" && after[0] != ',' {
-			return nil, fmt.Errorf("%q: a comma is missing before %q", text, after)
+			return nil, fmt.Errorf("%q: missing comma before %q", text, after)
 		}
 		rules, rest = append(rules, r), after
 	}
@@ -50,10 +49,10 @@ func parseRule(text string) (r rule, rest string, err error) {
 		return rule{}, rest, nil
 	}
 	body, ok := strings.CutPrefix(text, "RULE:")
-	pattern, body, first := part(body)
-	replacement, rest, second := part(body)
+	pattern, body, first := cutAtSlash(body)
+	replacement, rest, second := cutAtSlash(body)
 	if !ok || !first || !second {
-		return r, "", fmt.Errorf("%q is neither DEFAULT nor of the form RULE:pattern/replacement/", text)
+		return r, "", fmt.Errorf("invalid rule %q: expected DEFAULT or RULE:pattern/replacement/", text)
 	}
 	if r, err = compile(pattern, replacement); err != nil {
 		return r, "", err
@@ -67,23 +66,23 @@ func parseRule(text string) (r rule, rest string, err error) {
 	return r, rest, nil
 }
 
-// compile reads a pattern, and what is written in its place.
+// compile returns a rule for a pattern and its replacement.
 func compile(pattern, replacement string) (r rule, err error) {
 	r = rule{replacement: replacement, change: func(s string) string { return s }}
 	if r.pattern, err = regexp.Compile(pattern); err != nil {
-		return r, fmt.Errorf("%w; look-around and references back to a group are Java's alone", err)
+		return r, fmt.Errorf("%w; Java's lookaround and backreferences are not supported", err)
 	}
 	var endErr error
 	r.whole, err = regexp.Compile(`\A(?:` + pattern + `)\z`)
 	r.atEnd, endErr = regexp.Compile(`\A(?s:.)(?:` + pattern + `)\z`)
-	if err := errors.Join(err, endErr); err != nil { // a \Q without its \E takes in what follows
-		return r, fmt.Errorf("the pattern %q is not complete: %w", pattern, err)
+	if err := errors.Join(err, endErr); err != nil { // a \Q without \E swallows the closing anchor
+		return r, fmt.Errorf("incomplete pattern %q: %w", pattern, err)
 	}
 	return r, nil
 }
 
-// part reads up to a slash that no backslash stands before.
-func part(text string) (before, after string, ok bool) {
+// cutAtSlash splits text at the first unescaped slash.
+func cutAtSlash(text string) (before, after string, ok bool) {
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
 		case '\\':
@@ -95,8 +94,7 @@ func part(text string) (before, after string, ok bool) {
 	return "", "", false
 }
 
-// Name is what the first rule that matches all of a name makes of it; ok is false where
-// none does, and then nobody may connect under that name.
+// Name applies the first rule that matches the whole name. ok is false if no rule matches, in which case the client must be rejected.
 func (rules Rules) Name(of string) (name string, ok bool) {
 	for _, r := range rules {
 		if r.pattern == nil {
@@ -109,8 +107,7 @@ func (rules Rules) Name(of string) (name string, ok bool) {
 	return "", false
 }
 
-// replaceAll replaces as Java does, which finds an empty match also right after another one:
-// of (.*) and "a" there are two.
+// replaceAll replaces every match as Java does. Java also finds an empty match directly after another match, so (.*) matches "a" twice.
 func (r *rule) replaceAll(text string) string {
 	var out strings.Builder
 	at := 0
@@ -128,7 +125,7 @@ func (r *rule) replaceAll(text string) string {
 	return out.String() + text[at:]
 }
 
-// replaceFirst replaces the first match alone.
+// replaceFirst replaces only the first match.
 func (r *rule) replaceFirst(text string) string {
 	found := r.pattern.FindStringSubmatchIndex(text)
 	if found == nil {
@@ -140,9 +137,8 @@ func (r *rule) replaceFirst(text string) string {
 	return out.String() + text[found[1]:]
 }
 
-// expand writes the replacement for a match: $n is group n, and a backslash makes the next
-// character an ordinary one. Of a number that is too large for the groups its last digits are
-// text, and so is all of it where there is no such group.
+// expand writes the replacement for a match. $n is group n, and a backslash escapes the next character. If a number exceeds the number of groups, its
+// trailing digits are literal text. If no prefix of it is a valid group, the whole reference is literal.
 func (r *rule) expand(out *strings.Builder, text string, found []int) {
 	groups := len(found)/2 - 1
 	for i := 0; i < len(r.replacement); i++ {
@@ -164,7 +160,7 @@ func (r *rule) expand(out *strings.Builder, text string, found []int) {
 	}
 }
 
-// reference reads $n, with as many digits as make a group that there is.
+// reference parses $n, using as many digits as form a valid group number.
 func reference(text string, groups int) (group, digits int) {
 	if text[0] != '$' {
 		return 0, 0

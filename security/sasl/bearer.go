@@ -6,30 +6,29 @@ import (
 	"strings"
 )
 
-// Bearer is a login by OAUTHBEARER (RFC 7628).
+// Bearer is an OAUTHBEARER exchange (RFC 7628).
 type Bearer struct {
-	// Check says whose a token is. Its errors are for the log alone.
+	// Check validates a token and returns its identity. Its errors are not sent to the client.
 	Check func(token string) (Identity, error)
 
 	refused error
 }
 
-// LastWord is a failure that the client learns from an answer. It has one more word to say before
-// it is told so with an error.
+// LastWord is a failure that is first reported in a challenge. The client must acknowledge it with one more message, and then receives the error.
 type LastWord struct{ error }
 
-// Unwrap is why the login has failed.
+// Unwrap returns the cause of the failure.
 func (w *LastWord) Unwrap() error { return w.error }
 
-// invalidToken is all that a client is told (OAuthBearerValidatorCallbackHandler).
+// invalidToken is the only detail that the client receives (OAuthBearerValidatorCallbackHandler).
 const invalidToken = `{"status":"invalid_token"}`
 
 // Next implements Exchange.
-func (b *Bearer) Next(said []byte) (answer []byte, who *Identity, err error) {
+func (b *Bearer) Next(msg []byte) (answer []byte, identity *Identity, err error) {
 	if b.refused != nil {
 		return nil, nil, fmt.Errorf("%w: %w", Refuse(invalidToken), b.refused)
 	}
-	token, asked, err := bearerToken(string(said))
+	token, authzID, err := bearerToken(string(msg))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -38,27 +37,26 @@ func (b *Bearer) Next(said []byte) (answer []byte, who *Identity, err error) {
 	case err != nil:
 		b.refused = err
 		return []byte(invalidToken), nil, &LastWord{err}
-	case asked != "" && asked != id.User:
-		return nil, nil, &tried{Refuse("Authentication failed: Client requested an authorization id (%.200s) that is different from "+
-			"the token's principal name (%.200s)", asked, id.User), id.User}
+	case authzID != "" && authzID != id.User:
+		return nil, nil, &userError{Refuse("Authentication failed: Client requested an authorization id (%.200s) that is different from "+
+			"the token's principal name (%.200s)", authzID, id.User), id.User}
 	}
 	return nil, &id, nil
 }
 
-// maxExtensions bounds what a client says besides its token; Confluent's cloud has two.
+// maxExtensions limits the SASL extensions that a client can send with its token. Confluent Cloud uses two.
 const maxExtensions = 64
 
-// bearerToken reads "n,[a=authzid],^Aauth=Bearer TOKEN^A[name=value^A...]^A". What clients say
-// besides is taken and changes nothing, as with Apache.
-func bearerToken(said string) (token, asked string, err error) {
-	fields := strings.SplitN(said, "\x01", maxExtensions+4)
+// bearerToken parses "n,[a=authzid],^Aauth=Bearer TOKEN^A[name=value^A...]^A". As in Apache Kafka, extensions are accepted and ignored.
+func bearerToken(msg string) (token, authzID string, err error) {
+	fields := strings.SplitN(msg, "\x01", maxExtensions+4)
 	last := len(fields) - 1
 	header := strings.SplitN(fields[0], ",", 4)
 	if last < 3 || fields[last] != "" || fields[last-1] != "" || len(header) != 3 || header[0] != "n" || header[2] != "" {
 		return "", "", errors.New("the OAUTHBEARER message does not have the form of RFC 7628")
 	}
 	if id, ok := strings.CutPrefix(header[1], "a="); ok {
-		if asked, err = unescape(id); err != nil {
+		if authzID, err = unescape(id); err != nil {
 			return "", "", err
 		}
 	}
@@ -73,5 +71,5 @@ func bearerToken(said string) (token, asked string, err error) {
 	if token == "" {
 		return "", "", errors.New("the OAUTHBEARER message has no token")
 	}
-	return token, asked, nil
+	return token, authzID, nil
 }

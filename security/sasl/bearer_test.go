@@ -7,14 +7,14 @@ import (
 )
 
 func TestBearer(t *testing.T) {
-	why := errors.New("it has ended")
+	why := errors.New("token has expired")
 	check := func(token string) (Identity, error) {
 		if token != "good.token" {
 			return Identity{}, why
 		}
 		return Identity{User: "a,b"}, nil
 	}
-	for said, want := range map[string]string{
+	for msg, want := range map[string]string{
 		"n,,\x01auth=Bearer good.token\x01\x01":                                   "",
 		"n,,\x01auth=bearer  good.token\x01\x01":                                  "",
 		"n,a=a=2Cb,\x01auth=Bearer good.token\x01\x01":                            "",
@@ -30,23 +30,23 @@ func TestBearer(t *testing.T) {
 		strings.Repeat("\x01", 1<<10):                                             "the form of RFC 7628",
 		"n,a==,\x01auth=Bearer good.token\x01\x01":                                "cannot be read",
 	} {
-		_, who, err := (&Bearer{Check: check}).Next([]byte(said))
-		if want == "" && (err != nil || who.User != "a,b") || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
-			t.Errorf("%.60q: %+v, %v; want %q", said, who, err, want)
+		_, identity, err := (&Bearer{Check: check}).Next([]byte(msg))
+		if want == "" && (err != nil || identity.User != "a,b") || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+			t.Errorf("%.60q: got %+v, %v; want %q", msg, identity, err, want)
 		}
 	}
 
-	// Who is refused is told so in two steps, and why is for the log.
+	// A rejection takes two steps, and the cause is not sent to the client.
 	b := &Bearer{Check: check}
-	answer, who, err := b.Next([]byte("n,,\x01auth=Bearer another\x01\x01"))
-	if last := (*LastWord)(nil); !errors.As(err, &last) || !errors.Is(err, why) || who != nil || string(answer) != `{"status":"invalid_token"}` {
-		t.Errorf("%s, %+v, %v", answer, who, err)
+	answer, identity, err := b.Next([]byte("n,,\x01auth=Bearer another\x01\x01"))
+	if last := (*LastWord)(nil); !errors.As(err, &last) || !errors.Is(err, why) || identity != nil || string(answer) != `{"status":"invalid_token"}` {
+		t.Errorf("%s, %+v, %v", answer, identity, err)
 	}
-	_, who, err = b.Next([]byte("\x01"))
-	if refusal := (*Refusal)(nil); !errors.As(err, &refusal) || refusal.Error() != `{"status":"invalid_token"}` || !errors.Is(err, why) || who != nil {
-		t.Errorf("%+v, %v", who, err)
+	_, identity, err = b.Next([]byte("\x01"))
+	if refusal := (*Refusal)(nil); !errors.As(err, &refusal) || refusal.Error() != `{"status":"invalid_token"}` || !errors.Is(err, why) || identity != nil {
+		t.Errorf("%+v, %v", identity, err)
 	}
-	if _, who, err = b.Next([]byte("n,,\x01auth=Bearer good.token\x01\x01")); err == nil {
-		t.Errorf("%+v is let in after a failure", who)
+	if _, identity, err = b.Next([]byte("n,,\x01auth=Bearer good.token\x01\x01")); err == nil {
+		t.Errorf("%+v was authenticated after a failure", identity)
 	}
 }

@@ -10,9 +10,8 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// TestNoncesOfOtherLogins: a proof is good for the login that it was made for, and for no other one, even
-// where it is right (CVE-2024-56128).
-func TestNoncesOfOtherLogins(t *testing.T) {
+// TestScramRejectsForeignNonce checks that an otherwise correct proof is valid only for the exchange whose nonce it contains (CVE-2024-56128).
+func TestScramRejectsForeignNonce(t *testing.T) {
 	find := credentials(t, image.ScramSHA256, map[string]string{"ops": "secret"})
 	salted, err := pbkdf2.Key(sha256.New, "secret", []byte("salt of ops"), 4096, sha256.Size)
 	if err != nil {
@@ -23,14 +22,14 @@ func TestNoncesOfOtherLogins(t *testing.T) {
 		if _, _, err := s.Next([]byte("n,,n=ops,r=theirs")); err != nil {
 			t.Fatal(err)
 		}
-		said := "c=biws,r=" + nonce
+		msg := "c=biws,r=" + nonce
 		key := s.mac(salted, []byte("Client Key"))
 		stored := sha256.Sum256(key)
-		proof := s.mac(stored[:], []byte(s.soFar+said))
+		proof := s.mac(stored[:], []byte(s.authMessage+msg))
 		subtle.XORBytes(proof, proof, key)
-		_, who, err := s.Next([]byte(said + ",p=" + base64.StdEncoding.EncodeToString(proof)))
-		if (err == nil && who != nil) != right {
-			t.Errorf("the nonce %q: %+v, %v", nonce, who, err)
+		_, identity, err := s.Next([]byte(msg + ",p=" + base64.StdEncoding.EncodeToString(proof)))
+		if (err == nil && identity != nil) != right {
+			t.Errorf("nonce %q: got %+v, %v", nonce, identity, err)
 		}
 	}
 }

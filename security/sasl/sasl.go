@@ -1,6 +1,5 @@
-// Package sasl has the server's side of logins as Apache's brokers have it: PLAIN and SCRAM, by
-// name and password or by a delegation token, OAUTHBEARER, by the token of an OAuth provider, and
-// GSSAPI, by Kerberos. Randomness and credentials come in as arguments.
+// Package sasl implements the server side of the SASL mechanisms that Apache Kafka supports: PLAIN, SCRAM with passwords or delegation tokens,
+// OAUTHBEARER and GSSAPI (Kerberos). The caller supplies randomness and credentials.
 package sasl
 
 import (
@@ -11,79 +10,75 @@ import (
 	"time"
 )
 
-// Exchange is one login under way.
+// Exchange is one SASL authentication in progress.
 type Exchange interface {
-	// Next takes what the client has sent and answers it. The login has succeeded with the
-	// call that returns who it is. After an error, often a *Refusal, there is no next call; only a
-	// *LastWord comes with an answer, and one more call follows it. An error that has
-	// Claimed() string says by whose name the login was tried.
-	Next(said []byte) (answer []byte, who *Identity, err error)
+	// Next processes a client message and returns the response. Authentication has succeeded when Next returns an identity. After an error, which is
+	// often a *Refusal, Next must not be called again. The exception is a *LastWord, which comes with a response and is followed by one more call. An
+	// error with a Claimed() string method carries the user name that the client presented.
+	Next(msg []byte) (answer []byte, identity *Identity, err error)
 }
 
-// Identity is who has logged in.
+// Identity is an authenticated user.
 type Identity struct {
 	User string
-	// Token says that it was by a delegation token, whose owner User is.
+	// Token is true if the client used a delegation token. User is then the token's owner.
 	Token bool
-	// Ends is when the credential ends; zero: never.
+	// Ends is when the credential expires. Zero means never.
 	Ends time.Time
 }
 
-// LeastLife is what a credential must have left: who came in with less would be sent away with
-// the first request.
+// LeastLife is the minimum remaining lifetime of a credential. With less, the session would expire before the client's first request.
 const LeastLife = time.Second
 
-// tried is a failed login and by whose name it was tried, which is not in its text.
-type tried struct {
+// userError is an authentication error with the user name that the client presented. The name is not part of the error text.
+type userError struct {
 	error
 	user string
 }
 
-func (t *tried) Unwrap() error   { return t.error }
-func (t *tried) Claimed() string { return t.user }
+func (t *userError) Unwrap() error   { return t.error }
+func (t *userError) Claimed() string { return t.user }
 
-// Refusal is a failed login of which the client may be told the reason. Of others it is told
-// nothing, as they could say who exists.
+// Refusal is an authentication error whose text may be sent to the client. Other errors are not sent, because they could reveal which users exist.
 type Refusal struct{ text string }
 
-// Refuse is a reason that the client is told.
+// Refuse returns a Refusal with a formatted message.
 func Refuse(format string, args ...any) *Refusal { return &Refusal{fmt.Sprintf(format, args...)} }
 
 // Error implements error.
 func (r *Refusal) Error() string { return r.text }
 
-// Next implements Exchange: a login that fails, whatever the client says.
+// Next implements Exchange. It fails for any client message.
 func (r *Refusal) Next([]byte) ([]byte, *Identity, error) { return nil, nil, r }
 
-// The texts are Apache's: people search for them.
+// These messages match Apache Kafka's, because users search for them.
 var (
 	errPassword = &Refusal{"Authentication failed: Invalid username or password"}
-	errOther    = &Refusal{"Authentication failed: Client requested an authorization id that is different from username"}
+	errAuthzID  = &Refusal{"Authentication failed: Client requested an authorization id that is different from username"}
 )
 
-// Plain is a login by PLAIN (RFC 4616), against the passwords of the users.
+// Plain is a PLAIN exchange (RFC 4616) against a map of user names to passwords.
 type Plain struct{ Passwords map[string]string }
 
-// Next implements Exchange. The time that it takes does not say whether the user exists, or
-// how much of the password is right.
-func (p Plain) Next(said []byte) (answer []byte, who *Identity, err error) {
-	parts := bytes.SplitN(said, []byte{0}, 4) // one more than there may be
+// Next implements Exchange. Its timing reveals neither whether the user exists nor how much of the password is correct.
+func (p Plain) Next(msg []byte) (answer []byte, identity *Identity, err error) {
+	parts := bytes.SplitN(msg, []byte{0}, 4) // one more than is valid, to detect extra fields
 	switch {
 	case len(parts) != 3:
 		return nil, nil, Refuse("Invalid SASL/PLAIN response: expected 3 tokens, got %d", len(parts))
 	case len(parts[1]) == 0:
 		return nil, nil, Refuse("Authentication failed: username not specified")
-	case len(parts[2]) == 0: // mostly a variable that is not set
-		return nil, nil, &tried{Refuse("Authentication failed: password not specified"), string(parts[1])}
+	case len(parts[2]) == 0: // usually caused by an unset variable
+		return nil, nil, &userError{Refuse("Authentication failed: password not specified"), string(parts[1])}
 	}
 	user := string(parts[1])
 	want, known := p.Passwords[user]
 	given, right := sha256.Sum256(parts[2]), sha256.Sum256([]byte(want))
 	if subtle.ConstantTimeCompare(given[:], right[:]) != 1 || !known || want == "" {
-		return nil, nil, &tried{errPassword, user}
+		return nil, nil, &userError{errPassword, user}
 	}
 	if len(parts[0]) > 0 && !bytes.Equal(parts[0], parts[1]) {
-		return nil, nil, &tried{errOther, user}
+		return nil, nil, &userError{errAuthzID, user}
 	}
 	return nil, &Identity{User: user}, nil
 }

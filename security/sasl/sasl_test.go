@@ -18,34 +18,34 @@ import (
 
 func TestPlain(t *testing.T) {
 	users := Plain{map[string]string{"ops": "secret", "ü, = \"": "p w", "empty": ""}}
-	for _, c := range []struct{ said, user, want string }{
+	for _, c := range []struct{ msg, user, want string }{
 		{"\x00ops\x00secret", "ops", ""},
 		{"ops\x00ops\x00secret", "ops", ""},
 		{"\x00ü, = \"\x00p w", "ü, = \"", ""},
 		{"\x00ops\x00secre", "", errPassword.text},
 		{"\x00nobody\x00secret", "", errPassword.text},
 		{"\x00Ops\x00secret", "", errPassword.text},
-		{"other\x00ops\x00secret", "", errOther.text},
+		{"other\x00ops\x00secret", "", errAuthzID.text},
 		{"\x00empty\x00", "", "Authentication failed: password not specified"},
 		{"\x00\x00secret", "", "Authentication failed: username not specified"},
 		{"ops\x00secret", "", "Invalid SASL/PLAIN response: expected 3 tokens, got 2"},
 		{"\x00ops\x00secret\x00\x00", "", "Invalid SASL/PLAIN response: expected 3 tokens, got 4"},
 		{"", "", "Invalid SASL/PLAIN response: expected 3 tokens, got 1"},
 	} {
-		_, who, err := users.Next([]byte(c.said))
+		_, identity, err := users.Next([]byte(c.msg))
 		user := ""
-		if who != nil {
-			user = who.User
+		if identity != nil {
+			user = identity.User
 		}
 		if user != c.user || (err == nil) != (c.want == "") || err != nil && !strings.HasPrefix(err.Error(), c.want) {
-			t.Errorf("%q: %q, %v; want %q, %s", c.said, user, err, c.user, c.want)
+			t.Errorf("%q: got %q, %v; want %q, %s", c.msg, user, err, c.user, c.want)
 		}
 	}
 }
 
-var errNoToken = errors.New("there is no such token")
+var errNoToken = errors.New("token not found")
 
-// credentials are those of some users, by a mechanism.
+// credentials returns a Find function for the given users and mechanism.
 func credentials(t *testing.T, m image.ScramMechanism, users map[string]string) func(string, bool) (*Credential, error) {
 	t.Helper()
 	all := map[string]*Credential{}
@@ -64,7 +64,7 @@ func credentials(t *testing.T, m image.ScramMechanism, users map[string]string) 
 	}
 }
 
-// TestScram logs franz-go's client in, which checks the server's signature.
+// TestScram authenticates the franz-go client, which also verifies the server's signature.
 func TestScram(t *testing.T) {
 	for _, m := range []struct {
 		mechanism image.ScramMechanism
@@ -85,26 +85,25 @@ func TestScram(t *testing.T) {
 				client = auth.AsSha512Mechanism()
 			}
 			server := &Scram{Hash: m.hash, Find: find, Nonce: "ours", Secret: []byte("s")}
-			session, said, err := client.Authenticate(context.Background(), "")
+			session, msg, err := client.Authenticate(context.Background(), "")
 			if err != nil {
 				t.Fatal(err)
 			}
-			var who *Identity
+			var identity *Identity
 			for done := false; !done && err == nil; {
 				var answer []byte
-				if answer, who, err = server.Next(said); err == nil {
-					done, said, err = session.Challenge(answer)
+				if answer, identity, err = server.Next(msg); err == nil {
+					done, msg, err = session.Challenge(answer)
 				}
 			}
-			if c.want == nil && (err != nil || who.User != c.user) || c.want != nil && !errors.Is(err, c.want) {
-				t.Errorf("%s with %s: %+v, %v; want %v", c.user, c.password, who, err, c.want)
+			if c.want == nil && (err != nil || identity.User != c.user) || c.want != nil && !errors.Is(err, c.want) {
+				t.Errorf("%s with %s: got %+v, %v; want %v", c.user, c.password, identity, err, c.want)
 			}
 		}
 	}
 }
 
-// TestScramOfRFC7677 plays the example of the standard, also with the client's nonce twice,
-// as librdkafka sent it before 2.6.1.
+// TestScramOfRFC7677 replays the example exchange in RFC 7677.
 func TestScramOfRFC7677(t *testing.T) {
 	salt, _ := base64.StdEncoding.DecodeString("W22ZaJ0SNY7soEsUEjb6gQ==")
 	c, err := security.ScramFromPassword("user", image.ScramSHA256, "pencil", salt, 4096)
@@ -118,16 +117,16 @@ func TestScramOfRFC7677(t *testing.T) {
 	if want := "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"; err != nil || string(answer) != want {
 		t.Fatalf("%s, %v", answer, err)
 	}
-	answer, who, err := s.Next([]byte("c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="))
-	if want := "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="; err != nil || who.User != "user" || string(answer) != want {
-		t.Errorf("%s, %+v, %v", answer, who, err)
+	answer, identity, err := s.Next([]byte("c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="))
+	if want := "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="; err != nil || identity.User != "user" || string(answer) != want {
+		t.Errorf("%s, %+v, %v", answer, identity, err)
 	}
 }
 
-// TestWhoDoesNotExistIsAsked: the first answer does not tell whether there is such a user.
-func TestWhoDoesNotExistIsAsked(t *testing.T) {
+// TestUnknownUserGetsChallenge checks that the first response does not reveal whether the user exists.
+func TestUnknownUserGetsChallenge(t *testing.T) {
 	ask := func() string {
-		s := &Scram{Hash: sha256.New, Find: nobody, Nonce: "ours", Secret: []byte("s")}
+		s := &Scram{Hash: sha256.New, Find: findNoUser, Nonce: "ours", Secret: []byte("s")}
 		answer, _, err := s.Next([]byte("n,,n=nobody,r=theirs"))
 		if err != nil || !strings.HasPrefix(string(answer), "r=theirsours,s=") || !strings.HasSuffix(string(answer), ",i=4096") {
 			t.Errorf("%s, %v", answer, err)
@@ -135,30 +134,30 @@ func TestWhoDoesNotExistIsAsked(t *testing.T) {
 		return string(answer)
 	}
 	if first, second := ask(), ask(); first != second {
-		t.Error("each question has another salt, which no user's has")
+		t.Error("the salt changes between attempts, which reveals that the user does not exist")
 	}
 }
 
-// TestLongMessagesAreNotKept: strangers could fill the memory with them.
+// TestLongMessagesAreNotKept checks that unauthenticated clients cannot fill memory with long messages.
 func TestLongMessagesAreNotKept(t *testing.T) {
-	s := &Scram{Hash: sha256.New, Find: nobody, Nonce: "ours"}
-	if _, _, err := s.Next([]byte("n,,n=user,r=" + strings.Repeat("x", longest))); err == nil || s.nonce != "" {
-		t.Errorf("%d bytes are kept, %v", len(s.nonce), err)
+	s := &Scram{Hash: sha256.New, Find: findNoUser, Nonce: "ours"}
+	if _, _, err := s.Next([]byte("n,,n=user,r=" + strings.Repeat("x", maxMessageBytes))); err == nil || s.nonce != "" {
+		t.Errorf("%d bytes were retained, %v", len(s.nonce), err)
 	}
 }
 
-func nobody(string, bool) (*Credential, error) { return nil, nil }
+func findNoUser(string, bool) (*Credential, error) { return nil, nil }
 
 func FuzzScram(f *testing.F) {
 	f.Add("n,,n=user,r=nonce", "c=biws,r=nonceours,p=AAAA")
 	f.Add("n,a=x,n==2C=3D,r=n,tokenauth=false", "")
 	f.Fuzz(func(t *testing.T, first, final string) {
-		s := &Scram{Hash: sha256.New, Find: nobody, Nonce: "ours"}
+		s := &Scram{Hash: sha256.New, Find: findNoUser, Nonce: "ours"}
 		if _, _, err := s.Next([]byte(first)); err != nil {
 			return
 		}
-		if _, who, err := s.Next([]byte(final)); err == nil || who != nil {
-			t.Errorf("nobody is let in as %+v", who)
+		if _, identity, err := s.Next([]byte(final)); err == nil || identity != nil {
+			t.Errorf("an unknown user was authenticated as %+v", identity)
 		}
 	})
 }

@@ -13,57 +13,57 @@ import (
 	"strings"
 )
 
-// Credential is what is stored of a password (RFC 5802), and whom it lets in.
+// Credential is a stored SCRAM credential (RFC 5802) and the identity that it authenticates.
 type Credential struct {
 	Salt, StoredKey, ServerKey []byte
 	Iterations                 int
 	Of                         Identity
 }
 
-// Scram is a login by SCRAM, without channel binding.
+// Scram is a SCRAM exchange without channel binding.
 type Scram struct {
 	Hash func() hash.Hash
-	// Find returns the credential of a user, or of a delegation token by its id. Where nobody is
-	// let in by that name it says why, for the log alone; nil, nil is somebody unknown.
+	// Find returns the credential for a user name or delegation token ID. It returns nil, nil for an unknown user, and an error if the name cannot
+	// authenticate for another reason. The error is not sent to the client.
 	Find func(name string, token bool) (*Credential, error)
-	// Nonce is random text of this login alone. With Secret, which all brokers of the cluster
-	// know and strangers do not, who does not exist is asked for a password as others are.
+	// Nonce is a random string that is unique to this exchange. Secret is known to all brokers of the cluster but not to unauthenticated clients. It is
+	// used to give unknown users the same kind of challenge as real users.
 	Nonce  string
 	Secret []byte
 
-	name       string
-	credential *Credential
-	closed     error  // why the credential lets nobody in, nil where it does
-	nonce      string // the client's and ours
-	soFar      string // of the messages that the proofs are about
+	name        string
+	credential  *Credential
+	rejectErr   error  // why the credential cannot authenticate; nil if it can
+	nonce       string // client nonce followed by server nonce
+	authMessage string // the part of the AuthMessage received so far
 }
 
-// errCredentials is of a wrong password, and of a user who does not exist.
+// errCredentials is returned both for a wrong password and for an unknown user.
 var errCredentials = errors.New("the name or the password is wrong")
 
-// leastIterations are those that a stored password must have (ScramMechanism.minIterations).
-const leastIterations = 4096
+// minIterations is the minimum iteration count of a stored credential (ScramMechanism.minIterations).
+const minIterations = 4096
 
-// longest is the longest message that is taken: what a stranger says is kept until the login ends.
-const longest = 4 << 10
+// maxMessageBytes limits the size of a message, because an unauthenticated client's message is retained until the exchange ends.
+const maxMessageBytes = 4 << 10
 
 // Next implements Exchange.
-func (s *Scram) Next(said []byte) (answer []byte, who *Identity, err error) {
-	if len(said) > longest {
-		return nil, nil, fmt.Errorf("a SCRAM message of %d bytes, at most %d are taken", len(said), longest)
+func (s *Scram) Next(msg []byte) (answer []byte, identity *Identity, err error) {
+	if len(msg) > maxMessageBytes {
+		return nil, nil, fmt.Errorf("a SCRAM message of %d bytes, at most %d are taken", len(msg), maxMessageBytes)
 	}
 	if s.credential == nil {
-		answer, err = s.begin(string(said))
+		answer, err = s.begin(string(msg))
 		return answer, nil, err
 	}
-	answer, err = s.finish(string(said))
+	answer, err = s.finish(string(msg))
 	if err != nil {
-		return nil, nil, &tried{err, s.name}
+		return nil, nil, &userError{err, s.name}
 	}
 	return answer, &s.credential.Of, nil
 }
 
-// begin reads "n,[a=authzid],n=name,r=nonce[,extensions]".
+// begin handles the client-first message, "n,[a=authzid],n=name,r=nonce[,extensions]".
 func (s *Scram) begin(message string) ([]byte, error) {
 	header := strings.SplitN(message, ",", 3)
 	if len(header) != 3 || header[0] != "n" {
@@ -76,7 +76,7 @@ func (s *Scram) begin(message string) ([]byte, error) {
 	if len(bare) < 2 || !strings.HasPrefix(bare[0], "n=") || !strings.HasPrefix(bare[1], "r=") || len(bare[1]) < 3 {
 		return nil, errors.New("the first SCRAM message has no name and nonce")
 	}
-	token := slices.ContainsFunc(bare[2:], func(extension string) bool { // others are passed over
+	token := slices.ContainsFunc(bare[2:], func(extension string) bool { // other extensions are ignored
 		return strings.EqualFold(extension, "tokenauth=true")
 	})
 	name, err := unescape(bare[0][2:])
@@ -84,38 +84,37 @@ func (s *Scram) begin(message string) ([]byte, error) {
 		return nil, err
 	}
 	if other, asked := strings.CutPrefix(header[1], "a="); asked && other != bare[0][2:] {
-		return nil, &tried{errOther, name}
+		return nil, &userError{errAuthzID, name}
 	}
 	s.name, s.nonce = name, bare[1][2:]+s.Nonce
-	s.credential, s.closed = s.find(name, token)
+	s.credential, s.rejectErr = s.find(name, token)
 	first := fmt.Sprintf("r=%s,s=%s,i=%d", s.nonce, base64.StdEncoding.EncodeToString(s.credential.Salt), s.credential.Iterations)
-	s.soFar = header[2] + "," + first + ","
+	s.authMessage = header[2] + "," + first + ","
 	return []byte(first), nil
 }
 
-// find is the credential of a user or a token. One that lets nobody in is like those of users who
-// exist: with all brokers the same, another one for each mechanism, and with a salt like those of
-// our tools.
-func (s *Scram) find(name string, token bool) (c *Credential, closed error) {
+// find returns the credential of a user or token. If the name cannot authenticate, find returns the reason and a decoy credential that looks real.
+// The decoy is the same on all brokers, differs between mechanisms, and has a salt like the ones that kvorum's tools generate.
+func (s *Scram) find(name string, token bool) (c *Credential, rejectErr error) {
 	c, err := s.Find(name, token)
 	switch {
 	case err != nil:
-		closed = err
+		rejectErr = err
 	case c == nil:
-		closed = errCredentials
-	case c.Iterations < leastIterations:
-		closed = fmt.Errorf("the stored password has %d iterations, fewer than %d: set it again", c.Iterations, leastIterations)
+		rejectErr = errCredentials
+	case c.Iterations < minIterations:
+		rejectErr = fmt.Errorf("the stored password has %d iterations, fewer than %d: set it again", c.Iterations, minIterations)
 	default:
 		return c, nil
 	}
 	salt := s.mac(s.Secret, []byte(name))[:24]
 	return &Credential{
-		Salt: salt, StoredKey: make([]byte, s.Hash().Size()), ServerKey: make([]byte, s.Hash().Size()), Iterations: leastIterations,
-	}, closed
+		Salt: salt, StoredKey: make([]byte, s.Hash().Size()), ServerKey: make([]byte, s.Hash().Size()), Iterations: minIterations,
+	}, rejectErr
 }
 
-// finish reads "c=biws,r=nonce[,extensions],p=proof". A nonce that ends with the one of this
-// login is taken, as by Kafka 3: librdkafka before 2.6.1 sends its own part twice.
+// finish handles the client-final message, "c=biws,r=nonce[,extensions],p=proof". Like Kafka 3, it accepts any nonce that ends with the nonce of this
+// exchange, because librdkafka before 2.6.1 sends its own part twice.
 func (s *Scram) finish(message string) (answer []byte, err error) {
 	without, encoded, found := cutLast(message, ",p=")
 	fields := strings.Split(without, ",")
@@ -129,19 +128,19 @@ func (s *Scram) finish(message string) (answer []byte, err error) {
 	if err != nil || len(proof) != s.Hash().Size() {
 		return nil, errors.New("the proof of the final SCRAM message cannot be read")
 	}
-	about := []byte(s.soFar + without)
-	clientKey := s.mac(s.credential.StoredKey, about)
+	signed := []byte(s.authMessage + without)
+	clientKey := s.mac(s.credential.StoredKey, signed)
 	subtle.XORBytes(clientKey, clientKey, proof)
 	stored := s.Hash()
 	stored.Write(clientKey)
 	right := subtle.ConstantTimeCompare(stored.Sum(nil), s.credential.StoredKey) == 1
 	switch {
-	case s.closed != nil:
-		return nil, s.closed
+	case s.rejectErr != nil:
+		return nil, s.rejectErr
 	case !right:
 		return nil, errCredentials
 	}
-	signature := s.mac(s.credential.ServerKey, about)
+	signature := s.mac(s.credential.ServerKey, signed)
 	return append([]byte("v="), base64.StdEncoding.EncodeToString(signature)...), nil
 }
 
@@ -151,7 +150,7 @@ func (s *Scram) mac(key, text []byte) []byte {
 	return h.Sum(nil)
 }
 
-// cutLast cuts a text around the last place where sep stands.
+// cutLast splits text around the last occurrence of sep.
 func cutLast(text, sep string) (before, after string, found bool) {
 	i := strings.LastIndex(text, sep)
 	if i < 0 {
@@ -160,7 +159,7 @@ func cutLast(text, sep string) (before, after string, found bool) {
 	return text[:i], text[i+len(sep):], true
 }
 
-// unescape reads a name, in which =2C stands for a comma and =3D for an equals sign.
+// unescape decodes a SASL name, in which =2C is a comma and =3D is an equals sign.
 func unescape(name string) (string, error) {
 	var out bytes.Buffer
 	for rest := name; ; {

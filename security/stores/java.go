@@ -12,8 +12,8 @@ import (
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 )
 
-// javaKeys are the pairs of a JKS store. One whose password is another is an error, as
-// with Apache: which of them a client would get is not for a store to decide.
+// javaKeys returns the key pairs in a JKS store. As in Apache Kafka, a key with a different password is an error. Skipping it would let the store
+// determine which certificate clients see.
 func javaKeys(content []byte, storePassword, keyPassword string) ([]tls.Certificate, error) {
 	store, err := load(content, storePassword)
 	if err != nil {
@@ -26,16 +26,16 @@ func javaKeys(content []byte, storePassword, keyPassword string) ([]tls.Certific
 		}
 		entry, err := store.GetPrivateKeyEntry(alias, []byte(keyPassword))
 		if err != nil {
-			return nil, fmt.Errorf("the key %s: %w", alias, errPassword)
+			return nil, fmt.Errorf("key %s: %w", alias, errPassword)
 		}
 		p, err := javaPair(entry)
 		if err != nil {
-			return nil, fmt.Errorf("the key %s: %w", alias, err)
+			return nil, fmt.Errorf("key %s: %w", alias, err)
 		}
 		out = append(out, p)
 	}
 	if len(out) == 0 {
-		return nil, errors.New("there is no private key in it")
+		return nil, errors.New("no private key found")
 	}
 	return out, nil
 }
@@ -45,17 +45,17 @@ func javaPair(entry keystore.PrivateKeyEntry) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	chain, err := parsed(entry.CertificateChain)
+	chain, err := parseCertificates(entry.CertificateChain)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
 	return pair(key, chain)
 }
 
-// javaTrusted are the certificates that a JKS store trusts.
+// javaTrusted returns the trusted certificates in a JKS store.
 func javaTrusted(content []byte, password string) ([]*x509.Certificate, error) {
 	if password == "" {
-		content = unchecked(content)
+		content = withEmptyPassword(content)
 	}
 	store, err := load(content, password)
 	if err != nil {
@@ -69,33 +69,33 @@ func javaTrusted(content []byte, password string) ([]*x509.Certificate, error) {
 			raw = append(raw, chain[0])
 		}
 	}
-	return parsed(raw)
+	return parseCertificates(raw)
 }
 
-// load opens a store. One that opens without its digest is whole: the password is wrong.
+// load opens a JKS store. If loading fails but succeeds without the integrity check, the store is intact and the password is wrong.
 func load(content []byte, password string) (keystore.KeyStore, error) {
 	store := keystore.New(keystore.WithOrderedAliases())
 	err := store.Load(bytes.NewReader(content), []byte(password))
-	if err != nil && keystore.New().Load(bytes.NewReader(unchecked(content)), nil) == nil {
+	if err != nil && keystore.New().Load(bytes.NewReader(withEmptyPassword(content)), nil) == nil {
 		err = errPassword
 	}
 	return store, err
 }
 
-// unchecked is a store whose digest is that of an empty password, so that it opens without
-// one: the certificates in it are not encrypted.
-func unchecked(content []byte) []byte {
+// withEmptyPassword returns a copy of the store with the digest for an empty password, so that it opens without one. This works because certificates
+// in a JKS store are not encrypted.
+func withEmptyPassword(content []byte) []byte {
 	body := len(content) - sha1.Size
 	if body < 0 {
 		return content
 	}
 	h := sha1.New()
-	h.Write([]byte("Mighty Aphrodite")) // JKS itself has it so
+	h.Write([]byte("Mighty Aphrodite")) // a constant of the JKS format
 	h.Write(content[:body])
 	return h.Sum(slices.Clone(content[:body]))
 }
 
-func parsed(raw []keystore.Certificate) ([]*x509.Certificate, error) {
+func parseCertificates(raw []keystore.Certificate) ([]*x509.Certificate, error) {
 	out := make([]*x509.Certificate, 0, len(raw))
 	for _, r := range raw {
 		c, err := x509.ParseCertificate(r.Content)

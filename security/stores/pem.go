@@ -12,15 +12,14 @@ import (
 	"github.com/youmark/pkcs8"
 )
 
-// block is a piece of PEM.
+// block is one PEM block.
 type block struct {
 	label string
 	bytes []byte
 }
 
-// blocks reads PEM as Java does: also where a value of server.properties has lost its line
-// ends, so that a space follows the dashes, which encoding/pem does not take. What stands
-// around the blocks is passed over.
+// blocks parses PEM as leniently as Java does. It accepts a value from server.properties whose newlines have become spaces, which encoding/pem
+// rejects. Text outside the blocks is ignored.
 func blocks(text []byte) ([]block, error) {
 	const begin, end, dashes = "-----BEGIN ", "-----END ", "-----"
 	var out []block
@@ -33,33 +32,31 @@ func blocks(text []byte) ([]block, error) {
 		body, rest, _ := bytes.Cut(rest, []byte(end))
 		last, rest, found := bytes.Cut(rest, []byte(dashes))
 		if !found || !bytes.Equal(label, last) {
-			return nil, fmt.Errorf("PEM: the %s has no end", named(label))
+			return nil, fmt.Errorf("PEM: unterminated %s", describeLabel(label))
 		}
 		if bytes.Contains(body, []byte("Proc-Type:")) {
-			return nil, errors.New("PEM: the private key is encrypted as OpenSSL did long ago; " +
-				"write it anew: openssl pkcs8 -topk8 -in FILE -out NEW")
+			return nil, errors.New("PEM: private key uses legacy OpenSSL encryption; convert it with: openssl pkcs8 -topk8 -in FILE -out NEW")
 		}
 		decoded, err := base64.StdEncoding.DecodeString(string(bytes.Join(bytes.Fields(body), nil)))
 		if err != nil {
-			return nil, fmt.Errorf("PEM: the %s is damaged: %w", named(label), err)
+			return nil, fmt.Errorf("PEM: corrupt %s: %w", describeLabel(label), err)
 		}
 		out = append(out, block{string(label), decoded})
 		text = rest
 	}
 }
 
-// named is a label for an error. Where its dashes are damaged, what is taken for one goes on
-// into the private key.
-func named(label []byte) string {
+// describeLabel returns a safe description of a label for errors. If the dashes are malformed, the parsed label can extend into the private key.
+func describeLabel(label []byte) string {
 	for _, kind := range []string{"CERTIFICATE", "PRIVATE KEY"} {
 		if bytes.HasSuffix(label, []byte(kind)) {
 			return strings.ToLower(kind)
 		}
 	}
-	return "first line of a block"
+	return "block"
 }
 
-// certificates are those of a PEM text.
+// certificates returns the certificates in a PEM text.
 func certificates(text []byte) ([]*x509.Certificate, error) {
 	found, err := blocks(text)
 	if err != nil {
@@ -67,7 +64,7 @@ func certificates(text []byte) ([]*x509.Certificate, error) {
 	}
 	var out []*x509.Certificate
 	for _, b := range found {
-		if !strings.HasSuffix(b.label, "CERTIFICATE") { // X509 CERTIFICATE and TRUSTED CERTIFICATE, too
+		if !strings.HasSuffix(b.label, "CERTIFICATE") { // includes X509 CERTIFICATE and TRUSTED CERTIFICATE
 			continue
 		}
 		c, err := x509.ParseCertificate(b.bytes)
@@ -79,7 +76,7 @@ func certificates(text []byte) ([]*x509.Certificate, error) {
 	return out, nil
 }
 
-// pemPair reads a private key and its chain.
+// pemPair parses a private key and its certificate chain.
 func pemPair(key, chain []byte, password string) (tls.Certificate, error) {
 	private, err := privateKey(key, password)
 	if err != nil {
@@ -90,12 +87,12 @@ func pemPair(key, chain []byte, password string) (tls.Certificate, error) {
 		return tls.Certificate{}, err
 	}
 	if len(signed) == 0 {
-		return tls.Certificate{}, errors.New("there is a private key and no certificate for it")
+		return tls.Certificate{}, errors.New("no certificate found for the private key")
 	}
 	return pair(private, signed)
 }
 
-// privateKey reads the first private key of a PEM text.
+// privateKey parses the first private key in a PEM text.
 func privateKey(text []byte, password string) (any, error) {
 	found, err := blocks(text)
 	if err != nil {
@@ -113,28 +110,28 @@ func privateKey(text []byte, password string) (any, error) {
 		case "ENCRYPTED PRIVATE KEY":
 			return decrypt(b.bytes, password)
 		default:
-			continue // a certificate, or parameters of a curve
+			continue // a certificate or EC parameters
 		}
 		if err != nil {
-			return nil, fmt.Errorf("PEM: the %s cannot be read: %w", b.label, err)
+			return nil, fmt.Errorf("PEM: invalid %s: %w", b.label, err)
 		}
 		return key, nil
 	}
-	return nil, errors.New("there is no private key in it")
+	return nil, errors.New("no private key found")
 }
 
 func decrypt(encrypted []byte, password string) (any, error) {
 	if password == "" {
-		return nil, errors.New("the private key is encrypted, and there is no password for it")
+		return nil, errors.New("private key is encrypted, but no password is configured")
 	}
 	key, _, err := pkcs8.ParsePrivateKey(encrypted, []byte(password))
 	switch {
 	case err == nil:
 		return key, nil
 	case strings.Contains(err.Error(), "only PBES2 supported"):
-		return nil, errors.New("the private key is encrypted in an old way; write it anew: openssl pkcs8 -topk8 -v2 aes-256-cbc -in FILE -out NEW")
+		return nil, errors.New("private key uses an unsupported legacy encryption scheme; convert it with: openssl pkcs8 -topk8 -v2 aes-256-cbc -in FILE -out NEW")
 	case strings.Contains(err.Error(), "password"), strings.Contains(err.Error(), "padding"):
 		return nil, errPassword
 	}
-	return nil, fmt.Errorf("the encrypted private key cannot be read: %w", err)
+	return nil, fmt.Errorf("invalid encrypted private key: %w", err)
 }

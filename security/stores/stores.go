@@ -1,5 +1,4 @@
-// Package stores reads what Kafka's settings keep keys and certificates in: PEM, PKCS#12
-// and JKS. All of it is made of bytes that somebody else has read.
+// Package stores parses the keystore and truststore formats that Kafka supports: PEM, PKCS#12 and JKS. It works on byte slices and does no I/O.
 package stores
 
 import (
@@ -14,51 +13,51 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-// form is how a store is written.
-type form uint8
+// format is the encoding of a store.
+type format uint8
 
 const (
-	textual form = iota // PEM
-	pfx                 // PKCS#12
-	jks
+	formatPEM    format = iota // PEM
+	formatPKCS12               // PKCS#12
+	formatJKS
 )
 
-// How binary stores begin.
+// These are the magic numbers of Java's binary stores.
 var (
 	jksMagic   = []byte{0xfe, 0xed, 0xfe, 0xed}
 	jceksMagic = []byte{0xce, 0xce, 0xce, 0xce}
 )
 
-// formOf looks at the content: keytool writes PKCS#12 by default, and files keep the ending
-// and the ssl.keystore.type that they had. Java reads either for either type.
-func formOf(content []byte) (form, error) {
+// detectFormat determines the format from the content. keytool writes PKCS#12 by default, and files often keep their old extension and
+// ssl.keystore.type. Java also reads either format for either type.
+func detectFormat(content []byte) (format, error) {
 	switch {
 	case bytes.HasPrefix(content, jksMagic):
-		return jks, nil
+		return formatJKS, nil
 	case bytes.HasPrefix(content, jceksMagic):
-		return 0, errors.New("this is a JCEKS store, which only Java reads; " +
-			"write it anew: keytool -importkeystore -srckeystore FILE -destkeystore NEW -deststoretype pkcs12")
+		return 0,
+			errors.New("JCEKS stores are not supported; convert the store with: keytool -importkeystore -srckeystore FILE -destkeystore NEW -deststoretype pkcs12")
 	case bytes.Contains(content, []byte("-----BEGIN ")):
-		return textual, nil
-	case len(content) > 0 && content[0] == 0x30: // a SEQUENCE of ASN.1
-		return pfx, nil
+		return formatPEM, nil
+	case len(content) > 0 && content[0] == 0x30: // ASN.1 SEQUENCE
+		return formatPKCS12, nil
 	case len(bytes.TrimSpace(content)) == 0:
-		return 0, errors.New("the store is empty")
+		return 0, errors.New("store is empty")
 	}
-	return 0, errors.New("this is neither PEM, nor PKCS#12, nor JKS")
+	return 0, errors.New("unrecognized store format: expected PEM, PKCS#12 or JKS")
 }
 
-// Keys reads the key pairs of a key store, each with its chain from the certificate of the
-// key upwards. storePassword opens the store, and keyPassword the keys in it.
+// Keys returns the key pairs in a keystore, each with its chain in leaf-first order. storePassword opens the store, and keyPassword decrypts its
+// keys.
 func Keys(content []byte, storePassword, keyPassword string) ([]tls.Certificate, error) {
-	kind, err := formOf(content)
+	kind, err := detectFormat(content)
 	if err != nil {
 		return nil, err
 	}
 	switch kind {
-	case jks:
+	case formatJKS:
 		return javaKeys(content, storePassword, keyPassword)
-	case pfx:
+	case formatPKCS12:
 		key, first, rest, err := pkcs12.DecodeChain(content, storePassword)
 		if err != nil {
 			return nil, pkcs12Error(err)
@@ -68,8 +67,7 @@ func Keys(content []byte, storePassword, keyPassword string) ([]tls.Certificate,
 	return one(pemPair(content, content, keyPassword))
 }
 
-// Inline is the key pair of a private key and a certificate chain that are written into the
-// settings themselves, as PEM.
+// Inline returns the key pair for a PEM private key and certificate chain that are given directly in the configuration.
 func Inline(key, chain, keyPassword string) ([]tls.Certificate, error) {
 	return one(pemPair([]byte(key), []byte(chain), keyPassword))
 }
@@ -81,29 +79,29 @@ func one(pair tls.Certificate, err error) ([]tls.Certificate, error) {
 	return []tls.Certificate{pair}, nil
 }
 
-// Trusted reads the certificates of a trust store. As in Java a store without a password is
-// read unchecked, and of a key pair in it its own certificate is trusted.
+// Trusted returns the certificates in a truststore. As in Java, the integrity check is skipped if there is no password, and the leaf certificate of
+// any key pair in the store is trusted.
 func Trusted(content []byte, password string) ([]*x509.Certificate, error) {
-	kind, err := formOf(content)
+	kind, err := detectFormat(content)
 	if err != nil {
 		return nil, err
 	}
 	var trusted []*x509.Certificate
 	switch kind {
-	case jks:
+	case formatJKS:
 		trusted, err = javaTrusted(content, password)
-	case pfx:
+	case formatPKCS12:
 		trusted, err = pkcs12Trusted(content, password)
 	default:
 		trusted, err = certificates(content)
 	}
 	if err == nil && len(trusted) == 0 {
-		err = errors.New("the store has no certificates to trust")
+		err = errors.New("store contains no trusted certificates")
 	}
 	return trusted, err
 }
 
-// Pool is Trusted as crypto/tls takes it.
+// Pool is like Trusted but returns a certificate pool for crypto/tls.
 func Pool(content []byte, password string) (*x509.CertPool, error) {
 	trusted, err := Trusted(content, password)
 	if err != nil {
@@ -127,14 +125,14 @@ func pkcs12Trusted(content []byte, password string) ([]*x509.Certificate, error)
 		if err != nil {
 			return nil, err
 		}
-		return append([]*x509.Certificate{p.Leaf}, besides(p.Certificate, all)...), nil
+		return append([]*x509.Certificate{p.Leaf}, importedCertificates(p.Certificate, all)...), nil
 	}
 	return nil, fmt.Errorf("%w; import the certificates with keytool -importcert, which marks them as trusted, or use PEM", pkcs12Error(err))
 }
 
-// besides are the certificates of a PKCS#12 store with a key that were imported for
-// themselves: they are not in the chain of the key, or stand there once more.
-func besides(chain [][]byte, all []*x509.Certificate) (imported []*x509.Certificate) {
+// importedCertificates returns the certificates that were imported separately into a PKCS#12 store with a key. They are the ones that remain after
+// each certificate of the key's chain is removed once.
+func importedCertificates(chain [][]byte, all []*x509.Certificate) (imported []*x509.Certificate) {
 	for _, raw := range chain {
 		i := slices.IndexFunc(all, func(c *x509.Certificate) bool { return bytes.Equal(c.Raw, raw) })
 		all = slices.Delete(slices.Clone(all), i, i+1)
@@ -142,7 +140,7 @@ func besides(chain [][]byte, all []*x509.Certificate) (imported []*x509.Certific
 	return all
 }
 
-// pkcs12Error says in plain words what is wrong with a PKCS#12 store.
+// pkcs12Error maps the library's password and decryption errors to errPassword.
 func pkcs12Error(err error) error {
 	if errors.Is(err, pkcs12.ErrIncorrectPassword) || errors.Is(err, pkcs12.ErrDecryption) {
 		return errPassword
@@ -150,15 +148,15 @@ func pkcs12Error(err error) error {
 	return err
 }
 
-// errPassword is what all forms say of a wrong password.
-var errPassword = errors.New("the password does not open it")
+// errPassword is the error for a wrong password in every format.
+var errPassword = errors.New("incorrect password")
 
-// pair puts a key and its certificates together. TLS wants the key's own certificate first,
-// and after it who signed the one before; files have them in any order.
+// pair combines a key with its certificates. Files can list certificates in any order, but TLS requires the leaf first, followed by each issuer in
+// turn.
 func pair(key any, certificates []*x509.Certificate) (tls.Certificate, error) {
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return tls.Certificate{}, fmt.Errorf("a key of the kind %T is of no use for TLS", key)
+		return tls.Certificate{}, fmt.Errorf("unsupported private key type %T", key)
 	}
 	public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool })
 	at := -1
@@ -166,18 +164,18 @@ func pair(key any, certificates []*x509.Certificate) (tls.Certificate, error) {
 		at = slices.IndexFunc(certificates, func(c *x509.Certificate) bool { return public.Equal(c.PublicKey) })
 	}
 	if at < 0 {
-		return tls.Certificate{}, fmt.Errorf("none of the %d certificates belongs to the private key", len(certificates))
+		return tls.Certificate{}, fmt.Errorf("none of the %d certificates matches the private key", len(certificates))
 	}
 	out := tls.Certificate{PrivateKey: key, Leaf: certificates[at]}
 	for next := certificates[at]; next != nil; next = issuer(next, certificates) {
 		if out.Certificate = append(out.Certificate, next.Raw); len(out.Certificate) > len(certificates) {
-			break // two certificates that have signed each other
+			break // the certificates form a signing cycle
 		}
 	}
 	return out, nil
 }
 
-// issuer finds who signed a certificate; nil where it is not there, or signed itself.
+// issuer returns the certificate that signed of. It returns nil if that certificate is missing or of is self-signed.
 func issuer(of *x509.Certificate, among []*x509.Certificate) *x509.Certificate {
 	if bytes.Equal(of.RawIssuer, of.RawSubject) {
 		return nil

@@ -16,40 +16,39 @@ func read(t testing.TB, name string) []byte {
 	return content
 }
 
-// TestKeyStores reads a key pair from what keytool and OpenSSL write: the certificate of the
-// key comes first, and its authority after it where it is there.
+// TestKeyStores reads key pairs written by keytool and OpenSSL. The leaf certificate must come first, followed by its CA if the store contains it.
 func TestKeyStores(t *testing.T) {
 	for _, c := range []struct {
 		file, store, key string
-		chain            int    // certificates
-		want             string // in the error
+		chain            int    // number of certificates
+		want             string // expected substring of the error
 	}{
 		{"keys.pem", "", "", 2, ""},
 		{"keys-ca-first.pem", "", "", 2, ""},
 		{"keys-sec1.pem", "", "", 1, ""},
 		{"keys-encrypted.pem", "", "secret", 2, ""},
-		{"keys-encrypted.pem", "", "", 0, "there is no password for it"},
-		{"keys-encrypted.pem", "", "wrong", 0, "the password does not open it"},
+		{"keys-encrypted.pem", "", "", 0, "no password is configured"},
+		{"keys-encrypted.pem", "", "wrong", 0, "incorrect password"},
 		{"keys-pbes1.pem", "", "secret", 0, "openssl pkcs8 -topk8"},
 		{"keys-old-encryption.pem", "", "secret", 0, "openssl pkcs8 -topk8"},
-		{"ca.pem", "", "", 0, "there is no private key in it"},
+		{"ca.pem", "", "", 0, "no private key found"},
 		{"keys-openssl.p12", "secret", "secret", 2, ""},
 		{"keys-openssl-legacy.p12", "secret", "secret", 2, ""},
 		{"keys-keytool.p12", "secret", "secret", 2, ""},
-		{"keys-openssl.p12", "wrong", "wrong", 0, "the password does not open it"},
+		{"keys-openssl.p12", "wrong", "wrong", 0, "incorrect password"},
 		{"trust-keytool.p12", "secret", "secret", 0, "private key missing"},
 		{"keys.jks", "secret", "secret", 2, ""},
 		{"keys-other.jks", "secret", "another", 2, ""},
-		{"keys-other.jks", "secret", "secret", 0, "the key broker: the password does not open it"},
-		{"keys.jks", "wrong", "secret", 0, "the password does not open it"},
-		{"trust.jks", "secret", "secret", 0, "there is no private key in it"},
+		{"keys-other.jks", "secret", "secret", 0, "key broker: incorrect password"},
+		{"keys.jks", "wrong", "secret", 0, "incorrect password"},
+		{"trust.jks", "secret", "secret", 0, "no private key found"},
 		{"keys.jceks", "secret", "secret", 0, "keytool -importkeystore"},
-		{"make.sh", "", "", 0, "neither PEM, nor PKCS#12, nor JKS"},
+		{"make.sh", "", "", 0, "expected PEM, PKCS#12 or JKS"},
 	} {
 		pairs, err := Keys(read(t, c.file), c.store, c.key)
 		if c.want != "" {
 			if err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("%s with %q and %q: the error is %v, want %q in it", c.file, c.store, c.key, err, c.want)
+				t.Errorf("%s with %q and %q: got error %v, want it to contain %q", c.file, c.store, c.key, err, c.want)
 			}
 			continue
 		}
@@ -58,7 +57,7 @@ func TestKeyStores(t *testing.T) {
 			continue
 		}
 		if len(pairs) != 1 || len(pairs[0].Certificate) != c.chain || pairs[0].Leaf.Subject.CommonName != "broker" {
-			t.Errorf("%s: %d pairs, with %d certificates from %s on; want 1 with %d from broker on",
+			t.Errorf("%s: got %d pairs with %d certificates and leaf %s; want 1 pair with %d certificates and leaf broker",
 				c.file, len(pairs), len(pairs[0].Certificate), pairs[0].Leaf.Subject, c.chain)
 		}
 	}
@@ -68,19 +67,19 @@ func TestTrustStores(t *testing.T) {
 	for _, c := range []struct{ file, password, trusted, want string }{
 		{"ca.pem", "", "test authority", ""},
 		{"trust.jks", "secret", "test authority", ""},
-		{"trust.jks", "", "test authority", ""}, // as in Java, unchecked
-		{"trust.jks", "wrong", "", "the password does not open it"},
+		{"trust.jks", "", "test authority", ""}, // no integrity check, as in Java
+		{"trust.jks", "wrong", "", "incorrect password"},
 		{"trust-keytool.p12", "secret", "test authority", ""},
-		{"trust-keytool.p12", "wrong", "", "the password does not open it"},
+		{"trust-keytool.p12", "wrong", "", "incorrect password"},
 		{"trust-openssl.p12", "secret", "", "keytool -importcert"},
-		{"keys.jks", "secret", "broker", ""}, // a pair trusts its own certificate
+		{"keys.jks", "secret", "broker", ""}, // the leaf of a key pair is trusted
 		{"keys-keytool.p12", "secret", "broker", ""},
-		{"both.p12", "secret", "broker, test authority", ""}, // an authority was imported beside the key
+		{"both.p12", "secret", "broker, test authority", ""}, // a CA was imported alongside the key
 	} {
 		trusted, err := Trusted(read(t, c.file), c.password)
 		if c.want != "" {
 			if err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("%s with %q: the error is %v, want %q in it", c.file, c.password, err, c.want)
+				t.Errorf("%s with %q: got error %v, want it to contain %q", c.file, c.password, err, c.want)
 			}
 			continue
 		}
@@ -89,60 +88,58 @@ func TestTrustStores(t *testing.T) {
 			names = append(names, certificate.Subject.CommonName)
 		}
 		if got := strings.Join(names, ", "); err != nil || got != c.trusted {
-			t.Errorf("%s: the certificates of %q are trusted (%v), want %q", c.file, got, err, c.trusted)
+			t.Errorf("%s: got trusted certificates %q (%v), want %q", c.file, got, err, c.trusted)
 		}
 	}
 }
 
-// TestPEMOfOneLine: a value of server.properties that was continued over several lines has
-// none left, only spaces.
-func TestPEMOfOneLine(t *testing.T) {
+// TestSingleLinePEM checks a server.properties value that was continued over several lines and therefore has spaces instead of newlines.
+func TestSingleLinePEM(t *testing.T) {
 	oneLine := strings.Join(strings.Fields(string(read(t, "keys.pem"))), " ")
 	pairs, err := Inline(oneLine, oneLine, "")
 	if err != nil || len(pairs[0].Certificate) != 2 {
-		t.Errorf("%d certificates, %v", len(pairs), err)
+		t.Errorf("got %d pairs, %v", len(pairs), err)
 	}
-	if _, err := Inline(oneLine, string(read(t, "ca.pem")), ""); err == nil || !strings.Contains(err.Error(), "belongs to the private key") {
-		t.Errorf("the certificate of another key: %v", err)
+	if _, err := Inline(oneLine, string(read(t, "ca.pem")), ""); err == nil || !strings.Contains(err.Error(), "matches the private key") {
+		t.Errorf("certificate for a different key: got %v", err)
 	}
 }
 
-// TestErrorsHaveNoKeys: where dashes are missing, what follows may be a private key.
+// TestErrorsHaveNoKeys checks that errors for malformed PEM do not include the private key.
 func TestErrorsHaveNoKeys(t *testing.T) {
 	for _, text := range []string{
 		"-----BEGIN EC PRIVATE KEY-- c2VjcmV0 -----END EC PRIVATE KEY-----",
 		"-----BEGIN EC PRIVATE KEY----- c2VjcmV0", "-----BEGIN PRIVATE KEY----- c2VjcmV0! -----END PRIVATE KEY-----",
 	} {
 		if _, err := Inline(text, text, ""); err == nil || strings.Contains(err.Error(), "c2VjcmV0") {
-			t.Errorf("the error is %v", err)
+			t.Errorf("got error %v, want one without the key", err)
 		}
 	}
 }
 
-// TestCutStores: a store that is half written is an error, whatever is missing.
-func TestCutStores(t *testing.T) {
+// TestTruncatedStores checks that a partially written store is an error.
+func TestTruncatedStores(t *testing.T) {
 	for _, name := range []string{"keys.pem", "keys-keytool.p12", "keys.jks"} {
 		whole := read(t, name)
 		for n := 0; n < len(whole)-1; n += 7 {
 			if pairs, err := Keys(whole[:n], "secret", "secret"); err == nil && (name != "keys.pem" || n < len(whole)-600) {
-				t.Errorf("%s cut to %d of %d bytes gives %d pairs", name, n, len(whole), len(pairs))
+				t.Errorf("%s truncated to %d of %d bytes: got %d pairs and no error", name, n, len(whole), len(pairs))
 			}
 		}
 	}
 }
 
-// FuzzTrusted leaves PKCS#12 out: how long that takes is written in the file itself, as the
-// number of rounds that its password goes through.
+// FuzzTrusted skips PKCS#12, because the file specifies its own iteration count and can take arbitrarily long to parse.
 func FuzzTrusted(f *testing.F) {
 	for _, name := range []string{"ca.pem", "keys-ca-first.pem", "trust.jks", "keys.jks"} {
 		f.Add(read(f, name))
 	}
 	f.Fuzz(func(t *testing.T, content []byte) {
-		if kind, err := formOf(content); err != nil || kind == pfx {
+		if kind, err := detectFormat(content); err != nil || kind == formatPKCS12 {
 			return
 		}
 		if trusted, err := Trusted(content, ""); err == nil && (len(trusted) == 0 || trusted[0] == nil) {
-			t.Error("a trust store without certificates is no error")
+			t.Error("a truststore without certificates was accepted")
 		}
 	})
 }

@@ -12,14 +12,14 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// TestLasting: who goes on for long trusts what the file of authorities holds now, and what it held before while that is no use.
-func TestLasting(t *testing.T) {
+// TestTruststoreIsReloaded checks that a long-running client trusts the current CA file, and keeps the previous CAs while the file is invalid.
+func TestTruststoreIsReloaded(t *testing.T) {
 	first, second := testcert.New(t, "first"), testcert.New(t, "second")
 	file := filepath.Join(t.TempDir(), "ca.pem")
 	written := time.Now().Add(-time.Hour)
 	hold := func(content []byte) {
 		t.Helper()
-		written = written.Add(time.Second) // files of one moment look the same
+		written = written.Add(time.Second) // files written at the same instant would look unchanged
 		if err := os.WriteFile(file, content, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -32,13 +32,13 @@ func TestLasting(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	as := s.Bearer(func() string { return "" }) // who logs in by them goes by the same files
+	as := s.Bearer(func() string { return "" }) // derived settings reload the same files
 	trusts := func(a *testcert.Authority, want bool) {
 		t.Helper()
 		pair := a.Issue(t, pkix.Name{CommonName: "node"}, time.Hour)
 		err := as.TLS("127.0.0.1").VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{pair.Leaf}})
 		if (err == nil) != want {
-			t.Errorf("trusted is %t, not %t: %v", err == nil, want, err)
+			t.Errorf("trusted = %t, want %t: %v", err == nil, want, err)
 		}
 	}
 	trusts(first, true)
