@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// lines reads a file of testdata without its comments.
+// lines returns the non-comment lines of a testdata file.
 func lines(t *testing.T, name string) []string {
 	t.Helper()
 	f, err := os.Open("testdata/" + name)
@@ -37,15 +37,15 @@ func lines(t *testing.T, name string) []string {
 
 var scopesOf = map[string]Scope{"node": ScopeNode, "dynbroker": ScopeCluster, "topic": ScopeTopic, "group": ScopeGroup, "client-metrics": ScopeClientMetrics}
 
-// TestRegistryIsApaches compares every row with Apache's own ConfigDef.
-func TestRegistryIsApaches(t *testing.T) {
+// TestRegistryMatchesApacheKafka compares every config definition with Apache Kafka's ConfigDef.
+func TestRegistryMatchesApacheKafka(t *testing.T) {
 	seen := make(map[*Key]bool)
 	var order = make(map[string][]string)
 	for _, line := range lines(t, "apache-4.3.1-keys.tsv") {
 		f := strings.Split(line, "\t")
 		k, ok := Lookup(scopesOf[f[0]], f[1])
 		if !ok {
-			t.Errorf("%s key %s is missing", f[0], f[1])
+			t.Errorf("%s config %s is missing", f[0], f[1])
 			continue
 		}
 		seen[k] = true
@@ -61,38 +61,37 @@ func TestRegistryIsApaches(t *testing.T) {
 			deflt = "=" + k.Default.Text
 		}
 		got := []string{k.Type.String(), deflt, valid, strconv.FormatBool(k.Internal), extra(f[0], k)}
-		want := slices.Delete(slices.Clone(f[2:]), 2, 3) // the importance says nothing that anybody asks for
+		want := slices.Delete(slices.Clone(f[2:]), 2, 3) // kvorum does not record the importance
 		if want[2] == "non-null string" {
 			want[2] = ""
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s key %s:\n got %q\nwant %q", f[0], f[1], got, want)
+			t.Errorf("%s config %s:\n got %q\nwant %q", f[0], f[1], got, want)
 		}
 	}
-	for _, scope := range []string{"topic", "group"} { // the order of checks
+	for _, scope := range []string{"topic", "group"} { // validation order must match
 		for i, k := range Keys(scopesOf[scope]) {
 			if !k.WhereSet && k.Name != order[scope][i] {
-				t.Errorf("%s key %d is %s, Apache's is %s", scope, i, k.Name, order[scope][i])
+				t.Errorf("%s config %d is %s, want %s as in Apache Kafka", scope, i, k.Name, order[scope][i])
 			}
 		}
 	}
 	for _, scope := range scopesOf {
 		for _, k := range Keys(scope) {
 			if !seen[k] && !unknownToApache(k.Name) && !k.WhereSet {
-				t.Errorf("%s is not a key of Apache's", k.Name)
+				t.Errorf("%s is not an Apache Kafka config", k.Name)
 			}
 		}
 	}
 }
 
-// unknownToApache: keys outside AbstractKafkaConfig, which Apache leaves to
-// plug-ins (and ours), or has no more.
+// unknownToApache reports whether a config is absent from AbstractKafkaConfig because it belongs to a plugin or to kvorum, or has been removed.
 func unknownToApache(name string) bool {
 	_, gone := Removed(name)
 	return gone || name == "super.users" || name == "allow.everyone.if.no.acl.found" || strings.HasPrefix(name, "kvorum.")
 }
 
-// extra writes synonyms and update mode as the capture does.
+// extra formats a config's synonyms or update mode as in the recording.
 func extra(scope string, k *Key) string {
 	var parts []string
 	switch scope {
@@ -122,8 +121,8 @@ func extra(scope string, k *Key) string {
 	return ""
 }
 
-// TestValidationIsApaches replays configs that Apache judged.
-func TestValidationIsApaches(t *testing.T) {
+// TestValidationMatchesApacheKafka replays recorded configs and compares the result with Apache Kafka's.
+func TestValidationMatchesApacheKafka(t *testing.T) {
 	counts := map[string]int{}
 	for _, line := range lines(t, "apache-4.3.1-validation.txt") {
 		var c struct {
@@ -145,7 +144,7 @@ func TestValidationIsApaches(t *testing.T) {
 		case "GROUP":
 			err = ValidateGroup(c.C, l)
 			if name, _, ok := strings.Cut(c.E, " must be "); ok && strings.Contains(c.E, " than or equal to group.") {
-				if r := l.GroupRanges()[name]; name != "streams.num.standby.replicas" { // 4.4 says the numbers
+				if r := l.GroupRanges()[name]; name != "streams.num.standby.replicas" { // 4.4 reports the numeric bounds
 					c.E = fmt.Sprintf("%s must be in the range %d to %d inclusive.", name, r[0], r[1])
 				} else {
 					c.E = fmt.Sprintf("%s must be less than or equal to %d", name, r[1])
@@ -162,7 +161,7 @@ func TestValidationIsApaches(t *testing.T) {
 			}
 			err = ValidateBroker(scope, c.C)
 			if c.C["super.users"] != "" || c.C["allow.everyone.if.no.acl.found"] != "" {
-				c.E, c.K = "Cannot update these configs dynamically: ["+slices.Sorted(maps.Keys(c.C))[0]+"]", "" // Apache takes them, and they change nothing
+				c.E, c.K = "Cannot update these configs dynamically: ["+slices.Sorted(maps.Keys(c.C))[0]+"]", "" // Apache Kafka accepts and ignores them
 			}
 		case "NODE":
 			for name, text := range c.C {
@@ -174,12 +173,12 @@ func TestValidationIsApaches(t *testing.T) {
 		got := ""
 		if err != nil {
 			got = err.Error()
-			var refused *Error
-			if !errors.As(err, &refused) {
+			var rejected *Error
+			if !errors.As(err, &rejected) {
 				t.Fatalf("%s: %T", line, err)
 			}
-			if c.K != "" && (refused.Kind == InvalidRequest) != (c.K == "InvalidRequestException") {
-				t.Errorf("%s: kind %d", line, refused.Kind)
+			if c.K != "" && (rejected.Kind == InvalidRequest) != (c.K == "InvalidRequestException") {
+				t.Errorf("%s: unexpected error kind %d", line, rejected.Kind)
 			}
 		}
 		if got != c.E {
@@ -188,14 +187,14 @@ func TestValidationIsApaches(t *testing.T) {
 	}
 	for s, least := range map[string]int{"TOPIC": 500, "GROUP": 200, "CLIENT_METRICS": 40, "BROKER": 500, "NODE": 1000} {
 		if counts[s] < least {
-			t.Errorf("only %d cases of %s", counts[s], s)
+			t.Errorf("only %d test cases for %s", counts[s], s)
 		}
 	}
 }
 
-// TestDescribedAsApacheDescribes compares with DescribeConfigs of a broker
-// that had these configs.
-func TestDescribedAsApacheDescribes(t *testing.T) {
+// TestDescribeMatchesApacheKafka compares the descriptions with the recorded DescribeConfigs responses of an Apache Kafka broker with the same
+// configs.
+func TestDescribeMatchesApacheKafka(t *testing.T) {
 	cluster := map[string]string{"log.retention.ms": "7777", "compression.type": "zstd", "my.secret.password": "x",
 		"min.insync.replicas": "1", "log.roll.ms": "86400000"}
 	l := Layers{
@@ -246,8 +245,8 @@ func TestDescribedAsApacheDescribes(t *testing.T) {
 			r.Synonyms = append(r.Synonyms, [3]any{s.Name, value, float64(s.Source)})
 		}
 		if want.Name == "log.retention.hours" {
-			// A quirk that is not copied: after a dynamic change Apache shows the
-			// default beside the synonym that holds the value in effect.
+			// kvorum does not reproduce this quirk: after a dynamic update, Apache Kafka reports the default as the value, although a synonym holds the
+			// effective value.
 			*want.Value = "100"
 		}
 		a, _ := json.Marshal(r)
@@ -259,7 +258,7 @@ func TestDescribedAsApacheDescribes(t *testing.T) {
 	for id, rest := range got {
 		for _, e := range rest {
 			if !unknownToApache(e.Name) {
-				t.Errorf("%s: Apache does not describe %s", id, e.Name)
+				t.Errorf("%s: Apache Kafka does not describe %s", id, e.Name)
 			}
 		}
 	}

@@ -6,20 +6,20 @@ import (
 	"strings"
 )
 
-// Audit is what the audit takes, where it goes, and how its file rotates.
+// Audit configures the audit log: which events it records, where it writes them, and how its file rotates.
 type Audit struct {
-	File     string // empty: there is none
-	Topic    string // empty: there is none
+	File     string // empty if there is no audit file
+	Topic    string // empty if there is no audit topic
 	MaxBytes int64
 	Files    int
-	// Management, Logins, Produces and Consumes say what is taken though it was allowed.
+	// Management, Logins, Produces and Consumes select the categories of allowed operations to record.
 	Management, Logins, Produces, Consumes bool
-	// ExcludedPrincipals ("User:name") and ExcludedTopics are left out of that; topics only as
-	// written to or read from. The audit's own topic is one of them: each event would make another.
+	// ExcludedPrincipals ("User:name") and ExcludedTopics are exempt from the recording of allowed operations. Topics are exempt only from produce and
+	// consume events. ExcludedTopics includes the audit topic, because otherwise writing an event would generate another event.
 	ExcludedPrincipals, ExcludedTopics []string
 }
 
-// auditEvents are the words of kvorum.audit.events.
+// auditEvents lists the valid values of kvorum.audit.events.
 var auditEvents = [...]string{"management", "authentication", "produce", "consume"}
 
 func (p *nodeParser) audit(n *Node) {
@@ -37,7 +37,7 @@ func (p *nodeParser) audit(n *Node) {
 	n.Audit.ExcludedPrincipals = p.principals("kvorum.audit.excluded.principals")
 }
 
-// principals reads User:name;User:name. Names may have commas, as those of certificates do.
+// principals parses a list of the form User:name;User:name. A name may contain commas, as certificate subjects do.
 func (p *nodeParser) principals(key string) (principals []string) {
 	for principal := range strings.SplitSeq(p.value(key).Text, ";") {
 		principal = strings.TrimSpace(principal)
@@ -53,13 +53,12 @@ func (p *nodeParser) principals(key string) (principals []string) {
 	return principals
 }
 
-// severalUsers are a list with the wrong separator.
-var severalUsers = regexp.MustCompile(`,\s*User:`)
+// commaSeparatedUsers matches a list of principals that uses a comma instead of a semicolon as the separator.
+var commaSeparatedUsers = regexp.MustCompile(`,\s*User:`)
 
-// MeantAsSeveral are the users of super.users and kvorum.audit.excluded.principals that have another one
-// in their names. They are one user each, as with Apache, and nobody has such a name; the start is to log
-// them.
+// MeantAsSeveral returns the entries of super.users and kvorum.audit.excluded.principals that look like comma-separated lists. As in Apache Kafka,
+// each entry counts as a single principal, so it matches no real user. The caller should log these entries at startup.
 func (n *Node) MeantAsSeveral() []string {
 	all := slices.Concat(n.SuperUsers, n.Audit.ExcludedPrincipals)
-	return slices.DeleteFunc(all, func(user string) bool { return !severalUsers.MatchString(user) })
+	return slices.DeleteFunc(all, func(user string) bool { return !commaSeparatedUsers.MatchString(user) })
 }

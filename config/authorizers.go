@@ -1,16 +1,15 @@
 package config
 
-// StandardAuthorizer is the one value of authorizer.class.name that there is, besides
-// none: ACLs from the metadata log (org.apache.kafka.metadata.authorizer).
+// StandardAuthorizer is the only supported non-empty value of authorizer.class.name. It uses the ACLs in the metadata log
+// (org.apache.kafka.metadata.authorizer).
 const StandardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
-// KeepsACLsInZooKeeper reports whether class is one of Kafka's authorizers whose ACLs
-// are znodes, below /kafka-acl and /kafka-acl-extended.
+// KeepsACLsInZooKeeper reports whether class is an Apache Kafka authorizer that stores its ACLs as znodes under /kafka-acl and /kafka-acl-extended.
 func KeepsACLsInZooKeeper(class string) bool {
 	return class == "kafka.security.authorizer.AclAuthorizer" || class == "kafka.security.auth.SimpleAclAuthorizer"
 }
 
-// authorization reads who may do what on this node, as broker and as controller.
+// authorization reads the authorizer configs, which apply to both the broker and the controller role.
 func (p *nodeParser) authorization(n *Node) {
 	switch class := p.value("authorizer.class.name").Text; {
 	case class == "":
@@ -23,9 +22,9 @@ func (p *nodeParser) authorization(n *Node) {
 	case class == StandardAuthorizer:
 		n.Authorizer = true
 	case KeepsACLsInZooKeeper(class):
-		p.fail("authorizer.class.name", "authorizer.class.name=%s kept its ACLs in ZooKeeper; use %s", class, StandardAuthorizer)
+		p.fail("authorizer.class.name", "authorizer.class.name=%s stores ACLs in ZooKeeper and is not supported; use %s", class, StandardAuthorizer)
 	default:
-		p.fail("authorizer.class.name", "authorizer.class.name=%s: there is no such authorizer here; use %s, or leave it empty for none",
+		p.fail("authorizer.class.name", "authorizer.class.name=%s: unsupported authorizer; use %s, or leave it empty to disable authorization",
 			class, StandardAuthorizer)
 	}
 	n.AllowEveryoneIfNoACLFound = p.value("allow.everyone.if.no.acl.found").Bool

@@ -7,10 +7,8 @@ import (
 	"strings"
 )
 
-// ValidateBrokerName checks the name of a BROKER resource: empty for all
-// brokers, or a broker id. It is all that Apache's controller checks of broker
-// configs (ControllerConfigurationValidator); brokers check the values of what
-// they forward.
+// ValidateBrokerName checks the name of a BROKER resource, which is either a broker ID or empty for the cluster-wide default. Apache Kafka's
+// controller checks nothing else about broker configs (ControllerConfigurationValidator). Brokers validate the values before they forward a request.
 func ValidateBrokerName(name string) error {
 	if name == "" {
 		return nil
@@ -25,26 +23,25 @@ func ValidateBrokerName(name string) error {
 	return nil
 }
 
-// clusterListenerKeys may be set for one listener on all brokers.
+// clusterListenerKeys lists the per-listener configs that can be set cluster-wide.
 var clusterListenerKeys = []string{"max.connections", "max.connection.creation.rate", "num.network.threads"}
 
-// storeKeys can only be changed for one listener at a time
+// storeKeys lists the keystore and truststore configs, which can be updated dynamically only with a listener prefix
 // (DynamicBrokerConfig.DYNAMIC_SECURITY_CONFIGS).
 var storeKeys = []string{
 	"ssl.truststore.location", "ssl.keystore.location", "ssl.truststore.type", "ssl.keystore.key", "ssl.key.password",
 	"ssl.keystore.type", "ssl.keystore.certificate.chain", "ssl.keystore.password", "ssl.truststore.password", "ssl.truststore.certificates",
 }
 
-// ValidateBroker checks the dynamic configs of one broker (ScopeBroker) or of
-// all brokers (ScopeCluster) as a broker does (DynamicBrokerConfig.validateConfigs).
-// Names that nobody knows are allowed: they may be a plug-in's.
+// ValidateBroker checks per-broker (ScopeBroker) or cluster-wide (ScopeCluster) dynamic configs the way a broker does
+// (DynamicBrokerConfig.validateConfigs). It allows unknown names because they may belong to a plugin.
 func ValidateBroker(scope Scope, configs map[string]string) error {
 	names := slices.Sorted(maps.Keys(configs))
-	if err := refuse(names, readAtStart, "Cannot update these configs dynamically"); err != nil {
+	if err := reject(names, isStaticOnly, "Cannot update these configs dynamically"); err != nil {
 		return err
 	}
 	store := func(name string) bool { return slices.Contains(storeKeys, name) }
-	if err := refuse(names, store, "These security configs can be dynamically updated only per-listener using the listener prefix"); err != nil {
+	if err := reject(names, store, "These security configs can be dynamically updated only per-listener using the listener prefix"); err != nil {
 		return err
 	}
 	for _, name := range names {
@@ -59,19 +56,19 @@ func ValidateBroker(scope Scope, configs map[string]string) error {
 	if scope == ScopeBroker {
 		return nil
 	}
-	return refuse(names, changesPerBroker, "Cannot update these configs at default cluster level, broker id must be specified")
+	return reject(names, isPerBrokerOnly, "Cannot update these configs at default cluster level, broker id must be specified")
 }
 
-// readAtStart: keys that only a start reads. Apache's brokers take super.users and
-// allow.everyone.if.no.acl.found for a plug-in's at run time, where they change nothing.
-func readAtStart(name string) bool {
+// isStaticOnly reports whether a config is read only at startup. This includes super.users and allow.everyone.if.no.acl.found. Apache Kafka's brokers
+// accept dynamic updates of these two as plugin configs, but the updates have no effect.
+func isStaticOnly(name string) bool {
 	k := nodeIndex[name]
 	_, gone := Removed(name)
 	return k != nil && k.Scopes == ScopeNode && !gone
 }
 
-// changesPerBroker: keys that have a meaning on one broker only.
-func changesPerBroker(name string) bool {
+// isPerBrokerOnly reports whether a config can be set for a single broker but not cluster-wide.
+func isPerBrokerOnly(name string) bool {
 	if base := baseName(name); base != name {
 		return !slices.Contains(clusterListenerKeys, base)
 	}
@@ -79,7 +76,7 @@ func changesPerBroker(name string) bool {
 	return k != nil && k.Scopes&ScopeBroker != 0 && k.Scopes&ScopeCluster == 0
 }
 
-func refuse(names []string, bad func(string) bool, text string) error {
+func reject(names []string, bad func(string) bool, text string) error {
 	var found []string
 	for _, name := range names {
 		if bad(name) {

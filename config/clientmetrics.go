@@ -9,20 +9,19 @@ import (
 	"strings"
 )
 
-// The range of interval.ms (ClientMetricsConfigs).
+// The valid range of interval.ms (ClientMetricsConfigs).
 const (
 	minIntervalMs = 100
 	maxIntervalMs = 3_600_000
 )
 
-// matchParams are what a client can be selected by.
+// matchParams lists the client attributes that a subscription can match on.
 var matchParams = []string{
 	"client_instance_id", "client_id", "client_software_name",
 	"client_software_version", "client_source_address", "client_source_port",
 }
 
-// ValidateClientMetrics checks the configs that the subscription called name
-// would have (ClientMetricsConfigs.validate).
+// ValidateClientMetrics checks the proposed configs of the named client metrics subscription (ClientMetricsConfigs.validate).
 func ValidateClientMetrics(name string, proposed map[string]string) error {
 	if name == "" {
 		return &Error{Kind: InvalidRequest, Text: "Subscription name can't be empty"}
@@ -58,7 +57,7 @@ func ValidateClientMetrics(name string, proposed map[string]string) error {
 func checkMatch(patterns []string) error {
 	for _, pattern := range patterns {
 		parts := strings.Split(pattern, "=")
-		for len(parts) > 0 && parts[len(parts)-1] == "" { // as Java splits
+		for len(parts) > 0 && parts[len(parts)-1] == "" { // Java's String.split drops trailing empty strings
 			parts = parts[:len(parts)-1]
 		}
 		if len(parts) != 2 || !slices.Contains(matchParams, strings.TrimFunc(parts[0], javaSpace)) ||
@@ -69,16 +68,14 @@ func checkMatch(patterns []string) error {
 	return nil
 }
 
-// notRepetition is where a brace is no repetition: escapes and classes.
-var notRepetition = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|\\[pPxN]\{[^}]*\}|\\k<[^>]*>|\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|\{[0-9]+(?:,[0-9]*)?\}`)
+// validBraceUse matches the constructs in which Java allows an opening brace: escapes, character classes and well-formed repetition counts.
+var validBraceUse = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|\\[pPxN]\{[^}]*\}|\\k<[^>]*>|\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|\{[0-9]+(?:,[0-9]*)?\}`)
 
-// validPattern reports whether a broker, which uses Java's regular
-// expressions, can take s. What Go cannot compile only because Java knows more
-// (look-around, back references, possessive repetition, large counts) is let
-// through.
+// validPattern reports whether s is valid as a Java regular expression, which is how Apache Kafka's brokers interpret it. It accepts patterns that Go
+// cannot compile only because they use Java features: lookaround, backreferences, possessive quantifiers and large repetition counts.
 func validPattern(s string) bool {
-	if strings.ContainsRune(notRepetition.ReplaceAllString(s, ""), '{') {
-		return false // Go takes it for itself, Java refuses it
+	if strings.ContainsRune(validBraceUse.ReplaceAllString(s, ""), '{') {
+		return false // Go treats a stray brace as a literal, but Java rejects it
 	}
 	_, err := regexp.Compile(s)
 	var bad *syntax.Error

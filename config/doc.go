@@ -1,11 +1,8 @@
-// Package config is the one registry of configuration keys: what each key is
-// called, its type, default, range and scope, and what it does here. Every
-// other reading of a configuration comes from it: server.properties at start,
-// CreateTopics and AlterConfigs on the active controller, DescribeConfigs, and
-// docs/reference/configuration.md.
+// Package config is the registry of all configs. It defines the name, type, default, valid range and scope of each config, and whether kvorum
+// supports it. Everything that reads configs uses this registry: parsing server.properties at startup, CreateTopics and AlterConfigs on the active
+// controller, DescribeConfigs, and docs/reference/configuration.md.
 //
-// Names, types, defaults, ranges and error texts are Apache Kafka 4.3's
-// (LogConfig, AbstractKafkaConfig, DynamicBrokerConfig, GroupConfig,
-// ClientMetricsConfigs); testdata holds what Apache's own classes answered.
-// The package is a leaf and pure: text in, values and errors out.
+// Names, types, defaults, ranges and validation messages follow Apache Kafka 4.3 (LogConfig, AbstractKafkaConfig, DynamicBrokerConfig, GroupConfig,
+// ClientMetricsConfigs). The testdata directory holds the recorded output of those classes. The package is a leaf and does no I/O: it turns text into
+// values and errors.
 package config

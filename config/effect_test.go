@@ -17,7 +17,7 @@ import (
 	"testing"
 )
 
-// both is a node of both roles, whose brokers' rules are all read.
+// both configures a combined node, so that all broker configs are read.
 const both = `process.roles=broker,controller
 node.id=1
 controller.quorum.bootstrap.servers=localhost:9093
@@ -25,15 +25,14 @@ listeners=CONTROLLER://localhost:9093,PLAINTEXT://localhost:9092
 controller.listener.names=CONTROLLER
 `
 
-// migrating is a controller of a cluster that leaves ZooKeeper.
+// migrating configures a controller that is migrating from ZooKeeper.
 const migrating = one + `zookeeper.metadata.migration.enable=true
 zookeeper.connect=zk:2181
 zookeeper.ssl.client.enable=true
 inter.broker.listener.name=PLAINTEXT
 `
 
-// encrypted is a node whose clients speak TLS, and encryptedInline one with its keys in the
-// settings themselves.
+// encrypted configures a node with a TLS client listener. encryptedInline does the same with an inline PEM key and certificate.
 const (
 	encryptedListener = `process.roles=broker,controller
 node.id=1
@@ -46,37 +45,37 @@ listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL
 	encryptedInline = encryptedListener + "ssl.keystore.key=k\nssl.keystore.certificate.chain=c\n"
 )
 
-// authorizing is a controller with an authorizer, and a secret for tokens.
+// authorizing configures a controller with an authorizer and a delegation token secret.
 const authorizing = one + "authorizer.class.name=" + StandardAuthorizer + "\ndelegation.token.secret.key=s\n"
 
-// loggedInBySCRAM and the others are nodes whose clients log in.
+// Configurations of nodes with a SASL client listener.
 var (
-	loggedInBySCRAM = strings.Replace(encryptedListener, "SSL:SSL", "SSL:SASL_PLAINTEXT", 1) + "sasl.enabled.mechanisms=SCRAM-SHA-256\n"
-	loggedInByOAuth = strings.Replace(encryptedListener, "SSL:SSL", "SSL:SASL_PLAINTEXT", 1) + "sasl.enabled.mechanisms=OAUTHBEARER\n" +
+	scramNode = strings.Replace(encryptedListener, "SSL:SSL", "SSL:SASL_PLAINTEXT", 1) + "sasl.enabled.mechanisms=SCRAM-SHA-256\n"
+	oauthNode = strings.Replace(encryptedListener, "SSL:SSL", "SSL:SASL_PLAINTEXT", 1) + "sasl.enabled.mechanisms=OAUTHBEARER\n" +
 		"sasl.oauthbearer.jwks.endpoint.url=https://provider/keys\n"
-	loggedInByKerberos = strings.Replace(encryptedListener, "SSL:SSL", "SSL:SASL_PLAINTEXT", 1) +
+	kerberosNode = strings.Replace(encryptedListener, "SSL:SSL", "SSL:SASL_PLAINTEXT", 1) +
 		`listener.name.ssl.gssapi.sasl.jaas.config=Krb5LoginModule required keyTab="/k" principal="kafka/h@R";` + "\n"
 )
 
-// shownElsewhere are keys that no other value of this kind of node shows.
-var shownElsewhere = map[string]string{
+// testedElsewhere lists the configs that TestEveryKeyHasAnEffect cannot vary on their own, each with the reason or the test that covers it.
+var testedElsewhere = map[string]string{
 	"config.providers":                    "TestFill",
-	"kvorum.sasl.oauthbearer.unsecured":   "TestOAuthOfAListener",
-	"process.roles":                       "TestCombinedNode, and every node of these tests",
-	"broker.id":                           "it is node.id by another name",
-	"controller.listener.names":           "it parts listeners, in one way only for a node",
+	"kvorum.sasl.oauthbearer.unsecured":   "TestListenerOAuth",
+	"process.roles":                       "TestCombinedNode, and every other node test",
+	"broker.id":                           "a synonym of node.id",
+	"controller.listener.names":           "only one value is valid for a given set of listeners",
 	"listeners":                           "TestBrokerNode",
-	"kvorum.raft.tls.certificate.file":    "the three go together: kvorum.raft.tls.ca.file",
-	"kvorum.raft.tls.key.file":            "the three go together: kvorum.raft.tls.ca.file",
+	"kvorum.raft.tls.certificate.file":    "must be set together with kvorum.raft.tls.ca.file",
+	"kvorum.raft.tls.key.file":            "must be set together with kvorum.raft.tls.ca.file",
 	"zookeeper.metadata.migration.enable": "TestMigrationKeys",
 	"zookeeper.ssl.client.enable":         "TestMigrationKeys",
 }
 
-// providing is a node whose people log in by a provider.
-const providing = both + "kvorum.metrics.listener=127.0.0.1:9999\nkvorum.console.enable=true\n" +
+// consoleOIDC configures a node whose console uses an OpenID Connect provider.
+const consoleOIDC = both + "kvorum.metrics.listener=127.0.0.1:9999\nkvorum.console.enable=true\n" +
 	"kvorum.console.oauth.issuer=https://login.example.com\nkvorum.console.oauth.client.id=kvorum\n"
 
-// special are keys whose base is another, or whose value has a form.
+// special lists the configs that need a specific base configuration or a value in a specific format.
 var special = map[string]struct{ base, value string }{
 	"advertised.listeners":             {both, "PLAINTEXT://elsewhere:9092"},
 	"authorizer.class.name":            {one, StandardAuthorizer},
@@ -85,18 +84,18 @@ var special = map[string]struct{ base, value string }{
 	"delegation.token.max.lifetime.ms": {authorizing, "7"},
 	"delegation.token.expiry.time.ms":  {authorizing, "7"},
 	"kvorum.migration.start":           {migrating, "command"},
-	loginsKey:                          {both + "authorizer.class.name=" + StandardAuthorizer + "\n", "7"},
+	staleAuthKey:                       {both + "authorizer.class.name=" + StandardAuthorizer + "\n", "7"},
 	"inter.broker.listener.name": {replace(both, "listeners", "CONTROLLER://localhost:9093,PLAINTEXT://localhost:9092,OTHER://localhost:9094") +
 		"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,OTHER:PLAINTEXT\n", "OTHER"},
 	"kvorum.metrics.listener":            {both, "127.0.0.1:9999"},
 	"kvorum.console.enable":              {both + "kvorum.metrics.listener=127.0.0.1:9999\n", "true"},
 	"kvorum.console.changes.enable":      {both + "kvorum.metrics.listener=127.0.0.1:9999\nkvorum.console.enable=true\n", "true"},
 	"kvorum.console.registry.config":     {both + "kvorum.metrics.listener=127.0.0.1:9999\nkvorum.console.enable=true\n", "/etc/registry.properties"},
-	"kvorum.console.oauth.issuer":        {providing, "https://other.example.com"},
-	"kvorum.console.oauth.client.id":     {providing, "other"},
-	"kvorum.console.oauth.client.secret": {providing, "other"},
-	"kvorum.console.oauth.scope":         {providing, "other"},
-	"kvorum.console.oauth.ca.file":       {providing, "other"},
+	"kvorum.console.oauth.issuer":        {consoleOIDC, "https://other.example.com"},
+	"kvorum.console.oauth.client.id":     {consoleOIDC, "other"},
+	"kvorum.console.oauth.client.secret": {consoleOIDC, "other"},
+	"kvorum.console.oauth.scope":         {consoleOIDC, "other"},
+	"kvorum.console.oauth.ca.file":       {consoleOIDC, "other"},
 	"kvorum.raft.listener":               {both, "127.0.0.1:9998"},
 	"kvorum.raft.tls.ca.file":            {one + "kvorum.raft.tls.certificate.file=c\nkvorum.raft.tls.key.file=k\nkvorum.raft.tls.ca.file=a\n", "b"},
 	"replica.selector.class":             {both, rackAwareSelector},
@@ -118,39 +117,37 @@ var special = map[string]struct{ base, value string }{
 
 	"listener.security.protocol.map":        {encrypted, "CONTROLLER:PLAINTEXT,PLAINTEXT:SSL,SSL:SSL"},
 	"security.inter.broker.protocol":        {encrypted, "SSL"},
-	"sasl.mechanism.inter.broker.protocol":  {closedNodes, "SCRAM-SHA-256"},
-	"sasl.mechanism.controller.protocol":    {closedNodes, "SCRAM-SHA-256"},
-	"ssl.endpoint.identification.algorithm": {closedNodes, ""},
+	"sasl.mechanism.inter.broker.protocol":  {securedNode, "SCRAM-SHA-256"},
+	"sasl.mechanism.controller.protocol":    {securedNode, "SCRAM-SHA-256"},
+	"ssl.endpoint.identification.algorithm": {securedNode, ""},
 	"kvorum.metrics.security.protocol":      {encrypted + "kvorum.metrics.listener=127.0.0.1:9999\n", "SSL"},
 
-	"sasl.oauthbearer.token.endpoint.url":                 {closedNodes, "https://provider/token"},
-	"sasl.oauthbearer.client.credentials.client.id":       {closedNodes, "a"},
-	"sasl.oauthbearer.client.credentials.client.secret":   {closedNodes, "a"},
-	"sasl.oauthbearer.scope":                              {closedNodes, "a"},
-	"sasl.enabled.mechanisms":                             {loggedInBySCRAM, "SCRAM-SHA-512"},
-	"connection.failed.authentication.delay.ms":           {loggedInBySCRAM, "7"},
-	"sasl.server.max.receive.size":                        {loggedInBySCRAM, "7000"},
-	"connections.max.reauth.ms":                           {loggedInBySCRAM, "7000"},
-	"sasl.oauthbearer.clock.skew.seconds":                 {loggedInByOAuth, "7"},
-	"sasl.oauthbearer.expected.audience":                  {loggedInByOAuth, "a"},
-	"sasl.oauthbearer.expected.issuer":                    {loggedInByOAuth, "a"},
-	"sasl.oauthbearer.jwks.endpoint.url":                  {loggedInByOAuth, "file:///keys"},
-	"sasl.oauthbearer.jwks.endpoint.refresh.ms":           {loggedInByOAuth, "7"},
-	"sasl.oauthbearer.jwks.endpoint.retry.backoff.ms":     {loggedInByOAuth, "7"},
-	"sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": {loggedInByOAuth, "7"},
-	"sasl.oauthbearer.scope.claim.name":                   {loggedInByOAuth, "a"},
-	"sasl.oauthbearer.sub.claim.name":                     {loggedInByOAuth, "a"},
-	"sasl.kerberos.service.name":                          {closedNodes, "a"},
-	"sasl.kerberos.principal.to.local.rules":              {loggedInByKerberos, "RULE:[1:$1]"},
+	"sasl.oauthbearer.token.endpoint.url":                 {securedNode, "https://provider/token"},
+	"sasl.oauthbearer.client.credentials.client.id":       {securedNode, "a"},
+	"sasl.oauthbearer.client.credentials.client.secret":   {securedNode, "a"},
+	"sasl.oauthbearer.scope":                              {securedNode, "a"},
+	"sasl.enabled.mechanisms":                             {scramNode, "SCRAM-SHA-512"},
+	"connection.failed.authentication.delay.ms":           {scramNode, "7"},
+	"sasl.server.max.receive.size":                        {scramNode, "7000"},
+	"connections.max.reauth.ms":                           {scramNode, "7000"},
+	"sasl.oauthbearer.clock.skew.seconds":                 {oauthNode, "7"},
+	"sasl.oauthbearer.expected.audience":                  {oauthNode, "a"},
+	"sasl.oauthbearer.expected.issuer":                    {oauthNode, "a"},
+	"sasl.oauthbearer.jwks.endpoint.url":                  {oauthNode, "file:///keys"},
+	"sasl.oauthbearer.jwks.endpoint.refresh.ms":           {oauthNode, "7"},
+	"sasl.oauthbearer.jwks.endpoint.retry.backoff.ms":     {oauthNode, "7"},
+	"sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": {oauthNode, "7"},
+	"sasl.oauthbearer.scope.claim.name":                   {oauthNode, "a"},
+	"sasl.oauthbearer.sub.claim.name":                     {oauthNode, "a"},
+	"sasl.kerberos.service.name":                          {securedNode, "a"},
+	"sasl.kerberos.principal.to.local.rules":              {kerberosNode, "RULE:[1:$1]"},
 }
 
-// TestEveryKeyHasAnEffect: a key that the reference calls "in effect" changes
-// something that is read: of the node, of what a running broker follows, of a
-// topic's or group's defaults or bounds. What it changes is used, or the compiler
-// and the linter would not have it.
+// TestEveryKeyHasAnEffect checks that every supported config changes a parsed value: in Node, in the dynamic broker configs, or in the topic and
+// group defaults or bounds. TestEveryValueIsRead checks that those values are used.
 func TestEveryKeyHasAnEffect(t *testing.T) {
 	for _, k := range Keys(ScopeNode) {
-		if k.Effect == Accepted || k.Effect == Refused || k.Effect == RefusedOnBroker || shownElsewhere[k.Name] != "" {
+		if k.Effect == Accepted || k.Effect == Refused || k.Effect == RefusedOnBroker || testedElsewhere[k.Name] != "" {
 			continue
 		}
 		base, values := both, candidates(k)
@@ -161,21 +158,21 @@ func TestEveryKeyHasAnEffect(t *testing.T) {
 			base, values = x.base, []string{x.value}
 		}
 		before := read(mustNode(t, base))
-		var refused []error
+		var rejected []error
 		if !slices.ContainsFunc(values, func(value string) bool {
 			after, err := parseNode(t, replace(base, k.Name, value))
 			if err != nil {
-				refused = append(refused, err)
+				rejected = append(rejected, err)
 				return false
 			}
 			return !reflect.DeepEqual(before, read(after))
 		}) {
-			t.Errorf("%s is %s and changes nothing; of %d values these were refused: %v", k.Name, k.Effect, len(values), refused)
+			t.Errorf("%s is %s but changes nothing; tried %d values, with these errors: %v", k.Name, k.Effect, len(values), rejected)
 		}
 	}
 }
 
-// replace sets a key in a text, where it may stand already.
+// replace sets a config in text, removing any existing line for it.
 func replace(text, name, value string) string {
 	var kept []string
 	for _, l := range strings.SplitAfter(text, "\n") {
@@ -186,7 +183,7 @@ func replace(text, name, value string) string {
 	return strings.Join(kept, "") + name + "=" + value + "\n"
 }
 
-// candidates are values other than the default.
+// candidates returns values to try for a config instead of its default.
 func candidates(k *Key) []string {
 	switch k.Type {
 	case Boolean:
@@ -210,7 +207,7 @@ func candidates(k *Key) []string {
 	return out
 }
 
-// read is all that others read of a node's configuration.
+// read returns everything that other packages can read from a node's configuration.
 func read(n *Node) any {
 	type all struct {
 		Node     Node
@@ -248,8 +245,8 @@ func read(n *Node) any {
 	return a
 }
 
-// TestEveryValueIsRead: what TestEveryKeyHasAnEffect sees change is read outside of
-// this package, and every key of topics is.
+// TestEveryValueIsRead checks that code outside this package reads every field that TestEveryKeyHasAnEffect observes, and every topic config that is
+// not ignored.
 func TestEveryValueIsRead(t *testing.T) {
 	selected, literal := map[string]bool{}, map[string]bool{}
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
@@ -281,31 +278,31 @@ func TestEveryValueIsRead(t *testing.T) {
 		FetchRules{}, OffsetsTopic{}, GroupRules{}, TransactionRules{}, LogRules{}, CleanerRules{}, Running{}, Limits{}, Audit{}} {
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(v)) {
 			if !selected[f.Name] {
-				t.Errorf("nobody reads %T.%s", v, f.Name)
+				t.Errorf("%T.%s is never read", v, f.Name)
 			}
 		}
 	}
 	for i := range topicKeys {
 		name := topicKeys[i].Name
 		if strings.HasPrefix(name, "compression.") && strings.HasSuffix(name, ".level") {
-			continue // read by the name of the codec
+			continue // the name is built from the codec name
 		}
 		if unread := topicKeys[i].Effect == Accepted; literal[name] == unread {
-			t.Errorf("the topic key %s is read: %v, and said to have no effect: %v", name, literal[name], unread)
+			t.Errorf("topic config %s: read = %v, marked as ignored = %v", name, literal[name], unread)
 		}
 	}
 }
 
-// followedElsewhere are dynamic keys whose value others read by its name.
-var followedElsewhere = map[string]string{
-	"leader.replication.throttled.rate":              "broker/replica bounds what leaders send by it",
-	"follower.replication.throttled.rate":            "broker/replica bounds what followers fetch by it",
-	"replica.alter.log.dirs.io.max.bytes.per.second": "broker/replica bounds moves between directories by it",
-	"unclean.leader.election.enable":                 "the controllers elect by it",
+// appliedElsewhere lists the dynamic configs that other packages read by name.
+var appliedElsewhere = map[string]string{
+	"leader.replication.throttled.rate":              "broker/replica throttles leaders with it",
+	"follower.replication.throttled.rate":            "broker/replica throttles followers with it",
+	"replica.alter.log.dirs.io.max.bytes.per.second": "broker/replica throttles moves between log directories with it",
+	"unclean.leader.election.enable":                 "the controller uses it in leader elections",
 }
 
-// TestEveryDynamicKey: a change at run time of a key that Apache's brokers follow changes
-// what a running broker reads, or is refused, or is said to have no effect, and has none.
+// TestEveryDynamicKey checks each config that Apache Kafka can update dynamically. An update must change what a running broker reads, be rejected, or
+// be reported as ignored and change nothing.
 func TestEveryDynamicKey(t *testing.T) {
 	static := map[string]string{"log.dirs": "/data/x"}
 	file := Layers{Static: static}
@@ -315,7 +312,7 @@ func TestEveryDynamicKey(t *testing.T) {
 		if x, ok := special[k.Name]; ok {
 			values = []string{x.value}
 		}
-		taken, follows, idle := false, followedElsewhere[k.Name] != "", false
+		accepted, follows, idle := false, appliedElsewhere[k.Name] != "", false
 		for _, value := range values {
 			next := Layers{Static: static, Broker: map[string]string{k.Name: value}}
 			if value == k.Default.Text || ValidateBroker(ScopeBroker, next.Broker) != nil || ValidateRunning(file, next) != nil {
@@ -323,14 +320,14 @@ func TestEveryDynamicKey(t *testing.T) {
 			}
 			with := maps.Clone(static)
 			with[k.Name] = value
-			taken, follows = true, follows || !reflect.DeepEqual(before, read(&Node{Static: with}))
+			accepted, follows = true, follows || !reflect.DeepEqual(before, read(&Node{Static: with}))
 			idle = slices.Equal(next.WithoutEffect(), []string{k.Name})
 		}
-		if taken && follows == idle {
-			t.Errorf("a change of %s is taken; it changes something: %v, and is said to have no effect: %v", k.Name, follows, idle)
+		if accepted && follows == idle {
+			t.Errorf("update of %s is accepted: has an effect = %v, reported as ignored = %v; want exactly one", k.Name, follows, idle)
 		}
-		if refused := k.Effect == Refused || k.Effect == RefusedOnBroker; refused && taken {
-			t.Errorf("a change of %s is taken, and kvorum does not do that", k.Name)
+		if rejected := k.Effect == Refused || k.Effect == RefusedOnBroker; rejected && accepted {
+			t.Errorf("update of unsupported config %s is accepted", k.Name)
 		}
 	}
 }

@@ -9,17 +9,17 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Endpoint is an address as it was written; the host may be a name, an
-// address, or empty where an address to listen on is meant (all interfaces).
+// Endpoint is a host and port as written in the configuration. The host is a host name or an IP address. In a bind address it can be empty, which
+// means all interfaces.
 type Endpoint struct {
 	Host string
 	Port uint16
 }
 
-// String writes host:port, with brackets around an IPv6 address.
+// String returns host:port, with brackets around an IPv6 address.
 func (e Endpoint) String() string { return kafka.HostPort(e.Host, e.Port) }
 
-// Loopback reports whether only this machine can reach the address.
+// Loopback reports whether the address is reachable only from this machine.
 func (e Endpoint) Loopback() bool {
 	if e.Host == "localhost" || e.Host == "::1" {
 		return true
@@ -27,13 +27,13 @@ func (e Endpoint) Loopback() bool {
 	return loopback4.MatchString(e.Host)
 }
 
-// loopback4 is 127.0.0.0/8; a name such as 127.example.com is not.
+// loopback4 matches addresses in 127.0.0.0/8, but not host names such as 127.example.com.
 var loopback4 = regexp.MustCompile(`^127(\.[0-9]{1,3}){3}$`)
 
-// hostForm is what Kafka takes for a host (Utils.HOST_PORT_PATTERN).
+// hostForm matches the hosts that Apache Kafka accepts (Utils.HOST_PORT_PATTERN).
 var hostForm = regexp.MustCompile(`^[0-9a-zA-Z%._:-]*$`)
 
-// ParseEndpoint reads host:port or [v6]:port.
+// ParseEndpoint parses host:port or [v6]:port.
 func ParseEndpoint(s string) (Endpoint, error) {
 	colon := strings.LastIndexByte(s, ':')
 	if colon < 0 {
@@ -46,14 +46,14 @@ func ParseEndpoint(s string) (Endpoint, error) {
 		return Endpoint{}, fmt.Errorf("%q: an IPv6 address needs brackets, as in [::1]:9093", s)
 	}
 	if strings.Contains(host, "${") {
-		return Endpoint{}, fmt.Errorf("%q: nothing has filled in the placeholder; write the host itself", s)
+		return Endpoint{}, fmt.Errorf("%q contains an unresolved placeholder; replace it with the host", s)
 	}
 	if !hostForm.MatchString(host) {
-		return Endpoint{}, fmt.Errorf("%q has no valid host", s)
+		return Endpoint{}, fmt.Errorf("%q has an invalid host", s)
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
-		return Endpoint{}, fmt.Errorf("%q has no port from 0 to 65535", s)
+		return Endpoint{}, fmt.Errorf("%q has an invalid port; use a number from 0 to 65535", s)
 	}
 	return Endpoint{Host: host, Port: uint16(n)}, nil
 }
@@ -64,10 +64,10 @@ type Voter struct {
 	Endpoint
 }
 
-// String writes id@host:port.
+// String returns id@host:port.
 func (v Voter) String() string { return strconv.Itoa(int(v.ID)) + "@" + v.Endpoint.String() }
 
-// parseVoter reads id@host:port.
+// parseVoter parses id@host:port.
 func parseVoter(s string) (Voter, error) {
 	id, address, ok := strings.Cut(s, "@")
 	if !ok {
@@ -75,7 +75,7 @@ func parseVoter(s string) (Voter, error) {
 	}
 	n, err := strconv.ParseInt(id, 10, 32)
 	if err != nil || n < 0 {
-		return Voter{}, fmt.Errorf("%q does not begin with a node id", s)
+		return Voter{}, fmt.Errorf("%q does not start with a node ID", s)
 	}
 	e, err := ParseEndpoint(address)
 	if err == nil && e.Host == "" {
@@ -84,8 +84,7 @@ func parseVoter(s string) (Voter, error) {
 	return Voter{ID: kafka.NodeID(n), Endpoint: e}, err
 }
 
-// votersValid is QuorumConfig.ControllerQuorumVotersValidator; an empty list
-// is allowed because the bootstrap servers may be given instead.
+// votersValid corresponds to QuorumConfig.ControllerQuorumVotersValidator. It allows an empty list because the bootstrap servers can be set instead.
 type votersValid struct{}
 
 func (votersValid) check(name string, v Value) *Error {
@@ -99,7 +98,7 @@ func (votersValid) check(name string, v Value) *Error {
 
 func (votersValid) String() string { return "non-empty list" }
 
-// bootstrapValid is QuorumConfig.ControllerQuorumBootstrapServersValidator.
+// bootstrapValid corresponds to QuorumConfig.ControllerQuorumBootstrapServersValidator.
 type bootstrapValid struct{}
 
 func (bootstrapValid) check(name string, v Value) *Error {
@@ -113,7 +112,7 @@ func (bootstrapValid) check(name string, v Value) *Error {
 
 func (bootstrapValid) String() string { return "non-empty list" }
 
-// addressValid is one host:port to listen on, or nothing.
+// addressValid accepts a single host:port bind address or an empty value.
 type addressValid struct{}
 
 func (addressValid) check(name string, v Value) *Error {

@@ -6,43 +6,42 @@ import (
 	"strings"
 )
 
-// variablePrefix begins the variables that set keys.
+// variablePrefix is the prefix of the environment variables that set configs.
 const variablePrefix = "KAFKA_"
 
-// ClusterVariable names the cluster that an unformatted directory is formatted for.
+// ClusterVariable is the environment variable that holds the cluster ID for formatting an unformatted directory.
 const ClusterVariable = "CLUSTER_ID"
 
-// Environment is what the variables of a process say about its node, by the rules of
-// Apache's container image (KafkaDockerWrapper).
+// Environment is the node configuration found in environment variables. It follows the rules of Apache Kafka's container image (KafkaDockerWrapper).
 type Environment struct {
-	// Properties are sorted by their variables' names.
+	// Properties holds the configs, sorted by variable name.
 	Properties Properties
-	// ClusterID is CLUSTER_ID, empty where it is not set.
+	// ClusterID is the value of CLUSTER_ID, or empty if the variable is not set.
 	ClusterID string
-	// Ignored are the variables that begin with KAFKA_ and set nothing, other than
-	// those that the image keeps for itself: of other programs, or empty.
+	// Ignored lists the KAFKA_ variables that set no config because they are empty or belong to other programs. It omits the variables that the image
+	// reserves for its own use.
 	Ignored []IgnoredVariable
 }
 
-// IgnoredVariable is one that has no effect.
+// IgnoredVariable is an environment variable that has no effect.
 type IgnoredVariable struct {
 	Name string
-	// Meant is the variable that might do what was wanted; empty where there is none.
+	// Meant is the variable that the operator probably intended, or empty if there is no suggestion.
 	Meant string
-	// Why says what is wrong with it, where it looks like a mistake.
+	// Why describes the problem if the variable looks like a mistake.
 	Why string
 }
 
-// IgnoreMistakes has the variables that ReadEnvironment refused ignored: where a file says
-// what a node is, they may be for other programs.
+// IgnoreMistakes adds the variables that ReadEnvironment rejected to e.Ignored. If a file configures the node, those variables may belong to other
+// programs.
 func (e *Environment) IgnoreMistakes(err error) {
 	for _, mistake := range NodeErrors(err) {
 		e.Ignored = append(e.Ignored, IgnoredVariable{Name: mistake.From, Why: mistake.Err.Error()})
 	}
 }
 
-// imageVariables are those that Apache's image keeps out of server.properties, and those
-// that its scripts read: they are for Java, its logging and its key stores.
+// imageVariables lists the variables that Apache Kafka's image excludes from server.properties or reads in its own scripts. They configure the JVM,
+// its logging and its keystores.
 var imageVariables = []string{
 	"KAFKA_VERSION", "KAFKA_HEAP_OPTS", "KAFKA_LOG4J_OPTS", "KAFKA_OPTS", "KAFKA_JMX_OPTS", "KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_GC_LOG_OPTS",
 	"KAFKA_LOG4J_ROOT_LOGLEVEL", "KAFKA_LOG4J_LOGGERS", "KAFKA_TOOLS_LOG4J_LOGLEVEL", "KAFKA_JMX_HOSTNAME", "KAFKA_JMX_PORT",
@@ -50,28 +49,27 @@ var imageVariables = []string{
 	"KAFKA_SSL_TRUSTSTORE_FILENAME", "KAFKA_SSL_TRUSTSTORE_CREDENTIALS",
 }
 
-// otherImages are variables of other images, and what has their place.
-var otherImages = map[string]string{
+// otherImageVariables maps the variables of other container images to their replacements.
+var otherImageVariables = map[string]string{
 	"KAFKA_CLUSTER_ID": ClusterVariable, "KAFKA_KRAFT_CLUSTER_ID": ClusterVariable,
 	"KAFKA_ADVERTISED_HOST_NAME": "KAFKA_ADVERTISED_LISTENERS", "KAFKA_ADVERTISED_PORT": "KAFKA_ADVERTISED_LISTENERS",
 	"KAFKA_HOST_NAME": "KAFKA_LISTENERS",
 }
 
-// Variable is the variable that sets a key: dots become _, underscores __, dashes ___.
+// Variable returns the environment variable that sets a config. A dot becomes _, an underscore __, and a dash ___.
 func Variable(key string) string {
 	return variablePrefix + strings.ToUpper(strings.NewReplacer(".", "_", "_", "__", "-", "___").Replace(key))
 }
 
-// variableKey is the key that a variable sets.
+// variableKey returns the name of the config that an environment variable sets.
 func variableKey(variable string) string {
 	key := strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(variable, variablePrefix)), "_", ".")
 	return strings.ReplaceAll(strings.ReplaceAll(key, "...", "-"), "..", "_")
 }
 
-// ReadEnvironment reads variables, each as NAME=VALUE. Those that nearly are the
-// variable of a key are errors, and those of an image that writes KAFKA_CFG_ before each
-// key; others that no key has are ignored, as in Apache's image: many a program's
-// variables begin with KAFKA_. The error lists all that is wrong (NodeErrors).
+// ReadEnvironment reads environment variables of the form NAME=VALUE. A variable is an error if it is a near misspelling of a known one, or if it
+// uses the KAFKA_CFG_ prefix of another image. Other unknown variables are ignored, as in Apache Kafka's image, because many programs use the KAFKA_
+// prefix. The error lists every problem (see NodeErrors).
 func ReadEnvironment(variables []string) (Environment, error) {
 	var e Environment
 	p := &nodeParser{}
@@ -79,86 +77,85 @@ func ReadEnvironment(variables []string) (Environment, error) {
 		name, value, _ := strings.Cut(variable, "=")
 		switch {
 		case name == ClusterVariable && quoted(value):
-			p.failVariable(name, quotesStay)
+			p.failVariable(name, quotedValueMessage)
 		case name == ClusterVariable:
 			e.ClusterID = strings.TrimSpace(value)
 		case !strings.HasPrefix(name, variablePrefix) || slices.Contains(imageVariables, name) || serviceLink(name, value):
-		case strings.TrimSpace(value) == "" && !mayBeEmpty(variableKey(name)): // as where a compose file has ${NOTHING}
+		case strings.TrimSpace(value) == "" && !mayBeEmpty(variableKey(name)): // e.g. an unset ${VAR} in a Compose file
 			e.Ignored = append(e.Ignored, IgnoredVariable{Name: name})
 		case settable(variableKey(name)):
 			property := Property{Name: variableKey(name), Value: value, From: name}
 			if i := slices.IndexFunc(e.Properties, func(other Property) bool { return other.Name == property.Name }); i >= 0 {
-				p.failVariable(name, "%s sets the same key", e.Properties[i].From)
+				p.failVariable(name, "%s sets the same config", e.Properties[i].From)
 				continue
 			}
 			e.Properties = append(e.Properties, property)
 		default:
-			e.other(p, name)
+			e.unknownVariable(p, name)
 		}
 	}
 	return e, p.failed()
 }
 
-// settable reports whether a key is one of server.properties, or was: then a start has
-// its own words for it.
+// settable reports whether key is a current or removed server.properties config. Removed configs count because ParseNode has specific messages for
+// them.
 func settable(key string) bool {
 	base := baseName(key)
 	_, known := Lookup(ScopeNode, base)
 	_, gone := Removed(key)
-	return known || gone || isLoginKey(base) && base != key // the last only listeners have
+	return known || gone || isMechanismKey(base) && base != key // per-mechanism configs need a listener prefix
 }
 
-// mayBeEmpty reports whether an empty value says something about a key.
+// mayBeEmpty reports whether an empty value for a config is passed on rather than ignored.
 func mayBeEmpty(key string) bool {
 	k, ok := Lookup(ScopeNode, baseName(key))
 	if !ok {
 		return true
 	}
 	_, err := k.Parse("")
-	return err == nil || k.Name == "log.dirs" // else records would go where nobody looks for them
+	return err == nil || k.Name == "log.dirs" // ignoring it would silently put data in the default directory
 }
 
-// other sorts out a variable whose key nobody knows.
-func (e *Environment) other(p *nodeParser, name string) {
+// unknownVariable rejects or ignores a variable that matches no known config.
+func (e *Environment) unknownVariable(p *nodeParser, name string) {
 	key := variableKey(name)
 	if rest, ok := strings.CutPrefix(key, "cfg."); ok && settable(rest) {
-		p.failVariable(name, "it is a variable of another image; use %s", Variable(rest))
+		p.failVariable(name, "this variable belongs to a different container image; use %s", Variable(rest))
 		return
 	}
 	if k := topicIndex[key]; k != nil && len(k.Fallback) > 0 {
-		p.failVariable(name, "%s is a key of topics; its default for all topics is %s", key, Variable(k.Fallback[0].Name))
+		p.failVariable(name, "%s is a topic config; to set the default for all topics, use %s", key, Variable(k.Fallback[0].Name))
 		return
 	}
 	if foreign(key) {
 		e.Ignored = append(e.Ignored, IgnoredVariable{Name: name})
 		return
 	}
-	if meant, ok := otherImages[name]; ok {
-		e.Ignored = append(e.Ignored, IgnoredVariable{Name: name, Meant: meant})
+	if suggestion, ok := otherImageVariables[name]; ok {
+		e.Ignored = append(e.Ignored, IgnoredVariable{Name: name, Meant: suggestion})
 		return
 	}
-	meant, ok := Suggest(ScopeNode, key)
+	suggestion, ok := Suggest(ScopeNode, key)
 	switch {
 	case !ok:
 		e.Ignored = append(e.Ignored, IgnoredVariable{Name: name})
-	case editDistance(key, meant, slip+1) <= slip:
-		p.failVariable(name, "unknown variable; did you mean %s?", Variable(meant))
+	case editDistance(key, suggestion, maxTypoDistance+1) <= maxTypoDistance:
+		p.failVariable(name, "unknown variable; did you mean %s?", Variable(suggestion))
 	default:
-		e.Ignored = append(e.Ignored, IgnoredVariable{Name: name, Meant: Variable(meant)})
+		e.Ignored = append(e.Ignored, IgnoredVariable{Name: name, Meant: Variable(suggestion)})
 	}
 }
 
-// slip is how many wrong letters make another variable of one. What is further from every
-// key may be meant for another program: it does not keep a node from starting.
-const slip = 2
+// maxTypoDistance is the largest edit distance at which an unknown variable counts as a typo. A variable that is further from every config may belong
+// to another program, so it does not prevent startup.
+const maxTypoDistance = 2
 
 func (p *nodeParser) failVariable(name, format string, args ...any) {
 	p.errs = append(p.errs, &NodeError{From: name, Err: fmt.Errorf(format, args...)})
 }
 
-// serviceLink reports whether a variable is one of those by which Kubernetes tells each
-// container of the services around it: KAFKA_SERVICE_HOST, KAFKA_PORT_9092_TCP_ADDR and
-// the like, where a service is called kafka or kafka-something.
+// serviceLink reports whether a variable is a Kubernetes service link, such as KAFKA_SERVICE_HOST or KAFKA_PORT_9092_TCP_ADDR. Kubernetes sets these
+// in every container if a service is named kafka or kafka-something.
 func serviceLink(name, value string) bool {
 	if strings.Contains(name, "_SERVICE_HOST") || strings.Contains(name, "_SERVICE_PORT") {
 		return true
@@ -169,18 +166,18 @@ func serviceLink(name, value string) bool {
 		strings.HasSuffix(name, "_PORT") && strings.Contains(value, "://")
 }
 
-// ParseOverride reads KEY=VALUE, as --override of kafka-server-start has it.
+// ParseOverride parses KEY=VALUE, the argument of kafka-server-start's --override option.
 func ParseOverride(text string) (Property, error) {
 	name, value, ok := strings.Cut(text, "=")
 	if name = strings.TrimSpace(name); !ok || name == "" {
-		key, _, _ := strings.Cut(name, " ") // the rest may be a secret, and this goes to logs
+		key, _, _ := strings.Cut(name, " ") // the error is logged, and the rest may be a secret
 		key, _, _ = strings.Cut(key, ":")
-		return Property{}, fmt.Errorf("--override %s: it is not KEY=VALUE", key)
+		return Property{}, fmt.Errorf("--override %s: expected KEY=VALUE", key)
 	}
 	return Property{Name: name, Value: strings.TrimSpace(value), From: "--override"}, nil
 }
 
-// With lays others over p, as if their lines were appended to its text.
+// With returns p overridden by others, as if their lines were appended to the file.
 func (p Properties) With(others Properties) Properties {
 	out := slices.Clone(p)
 	for _, other := range others {
@@ -197,9 +194,8 @@ func (p Properties) With(others Properties) Properties {
 	return out
 }
 
-// WithListeners adds listeners where nothing but the variable of advertised.listeners says
-// of a broker where clients find it: the same ports on every interface, as Apache's image
-// does. A line of a file is as kafka-server-start takes it: listeners has its default.
+// WithListeners derives listeners if a broker has only the environment variable for advertised.listeners. Like Apache Kafka's image, it binds the
+// same ports on all interfaces. If advertised.listeners comes from a file, listeners keeps its default, as with kafka-server-start.
 func (p Properties) WithListeners() Properties {
 	listeners, _ := p.Get("listeners")
 	roles, _ := p.Get("process.roles")
@@ -215,7 +211,7 @@ func (p Properties) WithListeners() Properties {
 	return p.With(Properties{{Name: "listeners", Value: strings.Join(bind, ","), From: Variable("advertised.listeners")}})
 }
 
-// inVariables writes the keys in a text as the variables that set them.
+// inVariables replaces the config names in text with the environment variables that set them.
 func inVariables(text string) string {
 	var b strings.Builder
 	for len(text) > 0 {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestVariablesSetKeysByTheRulesOfApachesImage(t *testing.T) {
+func TestVariableNamesMatchApacheKafkaImage(t *testing.T) {
 	for variable, key := range map[string]string{
 		"KAFKA_NODE_ID":                        "node.id",
 		"KAFKA_CONTROLLER_QUORUM_VOTERS":       "controller.quorum.voters",
@@ -24,14 +24,14 @@ func TestVariablesSetKeysByTheRulesOfApachesImage(t *testing.T) {
 		}
 	}
 	for _, k := range Keys(ScopeNode) {
-		lower := strings.ToLower(k.Name) == k.Name // the image cannot say others either
+		lower := strings.ToLower(k.Name) == k.Name // Apache Kafka's image cannot set mixed-case names either
 		if got := variableKey(Variable(k.Name)); got != k.Name && lower {
-			t.Errorf("%s is set by no variable: %s sets %s", k.Name, Variable(k.Name), got)
+			t.Errorf("no variable sets %s: %s sets %s", k.Name, Variable(k.Name), got)
 		}
 	}
 }
 
-func TestVariablesOfOthersDoNotStopANode(t *testing.T) {
+func TestUnrelatedVariablesAreIgnored(t *testing.T) {
 	e, err := ReadEnvironment([]string{
 		"PATH=/bin", "CLUSTER_ID= abc ", "KAFKA_NODE_ID=1", "KAFKA_HEAP_OPTS=-Xmx1g", "KAFKA_LOG4J_ROOT_LOGLEVEL=WARN", "KAFKA_SSL_KEYSTORE_FILENAME=x.jks",
 		"KAFKA_SERVICE_HOST=10.0.0.1", "KAFKA_SERVICE_PORT_CLIENTS=9092", "KAFKA_PORT=tcp://10.0.0.1:9092", "KAFKA_PORT_9092_TCP_ADDR=10.0.0.1",
@@ -43,42 +43,42 @@ func TestVariablesOfOthersDoNotStopANode(t *testing.T) {
 		"KAFKA_SCHEMA_REGISTRY_URL=x", "KAFKA_NUM_PARTITIONS=", "KAFKA_ADVERTISED_LISTENERS= ",
 	})
 	if err != nil {
-		t.Fatalf("variables that are for others: %v", err)
+		t.Fatalf("unrelated variables caused an error: %v", err)
 	}
 	if len(e.Properties) != 1 || e.Properties[0].Name != "node.id" || e.ClusterID != "abc" {
-		t.Errorf("keys are set by %+v, cluster %q", e.Properties, e.ClusterID)
+		t.Errorf("got properties %+v, cluster ID %q", e.Properties, e.ClusterID)
 	}
 	empty, err := ReadEnvironment([]string{"KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM="})
 	if err != nil || len(empty.Properties) != 1 {
-		t.Errorf("a key that may be empty is not: %+v, %v", empty, err)
+		t.Errorf("empty value was not accepted: %+v, %v", empty, err)
 	}
-	meant := map[string]string{}
+	suggestion := map[string]string{}
 	for _, v := range e.Ignored {
-		meant[v.Name] = v.Meant
+		suggestion[v.Name] = v.Meant
 	}
 	for name, want := range map[string]string{"KAFKA_ALONE": "", "KAFKA_HOME": "", "KAFKA_CLUSTER_ID": "CLUSTER_ID",
 		"KAFKA_ADVERTISED_HOST_NAME": "KAFKA_ADVERTISED_LISTENERS"} {
-		if got, ok := meant[name]; !ok || got != want {
-			t.Errorf("%s is ignored: %t, and means %q, want %q", name, ok, got, want)
+		if got, ok := suggestion[name]; !ok || got != want {
+			t.Errorf("%s: ignored = %t, got suggestion %q, want %q", name, ok, got, want)
 		}
 	}
 	for _, name := range []string{"KAFKA_HEAP_OPTS", "KAFKA_SERVICE_HOST", "KAFKA_PORT", "KAFKA_BROKER_PORT_9092_UDP"} {
-		if _, ok := meant[name]; ok {
-			t.Errorf("%s, which every such container has, is told of", name)
+		if _, ok := suggestion[name]; ok {
+			t.Errorf("standard container variable %s is reported as ignored", name)
 		}
 	}
 }
 
-func TestWrongVariablesNameTheRightOnes(t *testing.T) {
+func TestInvalidVariablesSuggestFix(t *testing.T) {
 	for variable, want := range map[string]string{
 		"KAFKA_ADVERTISED_LISTENER=PLAINTEXT://a:1": "KAFKA_ADVERTISED_LISTENER: unknown variable; did you mean KAFKA_ADVERTISED_LISTENERS?",
 		"KAFKA_PROCESS_ROLE=broker":                 "KAFKA_PROCESS_ROLE: unknown variable; did you mean KAFKA_PROCESS_ROLES?",
 		"KAFKA_NODEID=1":                            "KAFKA_NODEID: unknown variable; did you mean KAFKA_NODE_ID?",
 		"KAFKA_LOG__DIRS=/d":                        "KAFKA_LOG__DIRS: unknown variable; did you mean KAFKA_LOG_DIRS?",
-		"CLUSTER_ID='abc'":                          "CLUSTER_ID: the quotes around the value are part of it; write it without them",
-		"KAFKA_CFG_NODE_ID=1":                       "KAFKA_CFG_NODE_ID: it is a variable of another image; use KAFKA_NODE_ID",
-		"KAFKA_RETENTION_MS=1": "KAFKA_RETENTION_MS: retention.ms is a key of topics; " +
-			"its default for all topics is KAFKA_LOG_RETENTION_MS",
+		"CLUSTER_ID='abc'":                          "CLUSTER_ID: the surrounding quotes would become part of the value; remove them",
+		"KAFKA_CFG_NODE_ID=1":                       "KAFKA_CFG_NODE_ID: this variable belongs to a different container image; use KAFKA_NODE_ID",
+		"KAFKA_RETENTION_MS=1": "KAFKA_RETENTION_MS: retention.ms is a topic config; to set the default for all topics, use " +
+			"KAFKA_LOG_RETENTION_MS",
 	} {
 		if _, err := ReadEnvironment([]string{variable}); err == nil || err.Error() != want {
 			t.Errorf("%s:\n got %v\nwant %s", variable, err, want)
@@ -86,11 +86,11 @@ func TestWrongVariablesNameTheRightOnes(t *testing.T) {
 	}
 }
 
-// environmentNode is a node of variables alone, each as its key and value.
+// environmentNode parses a node that is configured only by NAME=VALUE environment variables.
 func environmentNode(t *testing.T, variables ...string) (*Node, error) {
 	t.Helper()
 	all := []string{"KAFKA_NODE_ID=1", "KAFKA_PROCESS_ROLES=broker", "KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER", "KAFKA_CONTROLLER_QUORUM_VOTERS=2@c:9093"}
-	for _, variable := range variables { // in the place of the one above, if it has its name
+	for _, variable := range variables { // each replaces the default of the same name
 		name, _, _ := strings.Cut(variable, "=")
 		all = append(slices.DeleteFunc(all, func(old string) bool { return strings.HasPrefix(old, name+"=") }), variable)
 	}
@@ -101,18 +101,18 @@ func environmentNode(t *testing.T, variables ...string) (*Node, error) {
 	return ParseNode(e.Properties.WithListeners())
 }
 
-func TestErrorsOfVariables(t *testing.T) {
+func TestErrorsNameVariables(t *testing.T) {
 	for variable, want := range map[string]string{
 		"KAFKA_NUM_PARTITIONS=many": "KAFKA_NUM_PARTITIONS: " +
 			"Invalid value many for configuration KAFKA_NUM_PARTITIONS: Not a number of type INT",
-		"KAFKA_SASL_JAAS_CONFIG=hunter2": "KAFKA_SASL_JAAS_CONFIG: " +
-			"this release does not do that (JAAS login of a SASL mechanism: PLAIN's users); use listener.name.LISTENER.MECHANISM.sasl.jaas.config instead",
-		"KAFKA_BROKER_RACK=\"r1\"": "KAFKA_BROKER_RACK: the quotes around the value are part of it; write it without them",
+		"KAFKA_SASL_JAAS_CONFIG=hunter2": "KAFKA_SASL_JAAS_CONFIG: not supported by this release (JAAS config without a listener and mechanism prefix); use " +
+			"listener.name.LISTENER.MECHANISM.sasl.jaas.config instead",
+		"KAFKA_BROKER_RACK=\"r1\"": "KAFKA_BROKER_RACK: the surrounding quotes would become part of the value; remove them",
 		"KAFKA_LOG_DIRS= ": "KAFKA_LOG_DIRS: Configuration 'KAFKA_LOG_DIRS' must not be empty. " +
 			"Valid values include: any non-empty value",
-		"KAFKA_node_id=7": "KAFKA_node_id: KAFKA_NODE_ID sets the same key",
-		"KAFKA_CONTROLLER_QUORUM_ELECTION_TIMEOUT_MS=5": "KAFKA_CONTROLLER_QUORUM_ELECTION_TIMEOUT_MS=5: this release does not do " +
-			"that (Time that a KRaft candidate waits for votes); use KAFKA_KVORUM_RAFT_RTT_MS and KAFKA_KVORUM_RAFT_ELECTION_TICKS instead",
+		"KAFKA_node_id=7": "KAFKA_node_id: KAFKA_NODE_ID sets the same config",
+		"KAFKA_CONTROLLER_QUORUM_ELECTION_TIMEOUT_MS=5": "KAFKA_CONTROLLER_QUORUM_ELECTION_TIMEOUT_MS=5: not supported by this release (Maximum time that a " +
+			"KRaft candidate waits for votes); use KAFKA_KVORUM_RAFT_RTT_MS and KAFKA_KVORUM_RAFT_ELECTION_TICKS instead",
 	} {
 		if _, err := environmentNode(t, variable); err == nil || err.Error() != want {
 			t.Errorf("%s:\n got %v\nwant %s", variable, err, want)
@@ -120,8 +120,8 @@ func TestErrorsOfVariables(t *testing.T) {
 	}
 }
 
-// TestUsersInAVariable: a container has no other place for those of PLAIN.
-func TestUsersInAVariable(t *testing.T) {
+// TestPlainUsersFromEnvironment checks that a variable can define PLAIN users, because a container has no other place for them.
+func TestPlainUsersFromEnvironment(t *testing.T) {
 	n, err := environmentNode(t, "KAFKA_LISTENERS=PLAINTEXT://:9092,CLIENTS://:9094",
 		"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,CLIENTS:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
 		"KAFKA_SASL_ENABLED_MECHANISMS=PLAIN",
@@ -130,11 +130,11 @@ func TestUsersInAVariable(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := n.Broker.Listeners[1].SASL.Passwords["ops"]; got != "secret" {
-		t.Errorf("the password is %q", got)
+		t.Errorf("got password %q, want \"secret\"", got)
 	}
 }
 
-func TestListenersFollowAdvertisedOnes(t *testing.T) {
+func TestListenersDerivedFromAdvertised(t *testing.T) {
 	n, err := environmentNode(t, "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://a:19092,HOST://[::1]:9092", "KAFKA_LISTENERS=",
 		"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT,CONTROLLER:PLAINTEXT")
 	if err != nil {
@@ -149,9 +149,9 @@ func TestListenersFollowAdvertisedOnes(t *testing.T) {
 	}
 }
 
-func TestAdvertisedListenersWithoutTheControllers(t *testing.T) {
-	const want = "KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER is not among the listeners that KAFKA_ADVERTISED_LISTENERS names; " +
-		"set KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9092,CONTROLLER://:9093"
+func TestDerivedListenersLackControllerListener(t *testing.T) {
+	const want = "KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER is not one of the listeners derived from KAFKA_ADVERTISED_LISTENERS; set " +
+		"KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9092,CONTROLLER://:9093"
 	_, err := environmentNode(t, "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://a:9092", "KAFKA_PROCESS_ROLES=broker,controller",
 		"KAFKA_CONTROLLER_QUORUM_VOTERS=1@c:9093")
 	if err == nil || err.Error() != want {
@@ -159,9 +159,9 @@ func TestAdvertisedListenersWithoutTheControllers(t *testing.T) {
 	}
 }
 
-// TestAdvertisedListenersOfAFileSayNothingOfPorts: behind a forwarded port, a broker whose
-// file has no listeners stays on the default one.
-func TestAdvertisedListenersOfAFileSayNothingOfPorts(t *testing.T) {
+// TestAdvertisedListenersInFileKeepDefaultPort checks that a broker whose file sets only advertised.listeners binds the default port, as it must
+// behind port forwarding.
+func TestAdvertisedListenersInFileKeepDefaultPort(t *testing.T) {
 	file, err := Parse("node.id=1\nprocess.roles=broker\ncontroller.listener.names=CONTROLLER\ncontroller.quorum.voters=2@c:9093\n" +
 		"advertised.listeners=PLAINTEXT://outside:29092")
 	if err != nil {
@@ -172,11 +172,11 @@ func TestAdvertisedListenersOfAFileSayNothingOfPorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	if l := n.Broker.Listeners[0]; l.Bind.Port != 9092 || l.Advertised.String() != "outside:29092" {
-		t.Errorf("the broker listens on %s as %s", l.Bind, l.Advertised)
+		t.Errorf("the broker listens on %s and advertises %s", l.Bind, l.Advertised)
 	}
 }
 
-func TestLaterSettingsGoBeforeEarlierOnes(t *testing.T) {
+func TestOverridePrecedence(t *testing.T) {
 	file, err := Parse("node.id=1\nnum.partitions=2\nnum.partitions=3\nlog.dirs=/d")
 	if err != nil {
 		t.Fatal(err)
@@ -192,10 +192,10 @@ func TestLaterSettingsGoBeforeEarlierOnes(t *testing.T) {
 	all := file.With(e.Properties).With(Properties{override})
 	partitions := all[len(all)-1]
 	if len(all) != 4 || partitions.Value != "5" || partitions.From != "--override" || partitions.Line != 0 || len(partitions.Earlier) != 2 {
-		t.Errorf("all settings are %+v", all)
+		t.Errorf("got merged properties %+v", all)
 	}
 	if v, _ := file.Get("num.partitions"); v != "3" {
-		t.Errorf("the file's own properties changed to %s", v)
+		t.Errorf("With modified the original properties: num.partitions is %s", v)
 	}
 	for _, bad := range []string{"", "num.partitions", "=5", "delegation.token.secret.key hunter2", "delegation.token.secret.key:hunter2"} {
 		if _, err := ParseOverride(bad); err == nil || !strings.Contains(err.Error(), "KEY=VALUE") || strings.Contains(err.Error(), "hunter2") {

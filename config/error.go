@@ -2,7 +2,7 @@ package config
 
 import "fmt"
 
-// Kind is the wire error that a refused configuration is answered with.
+// Kind is the Kafka error code to return for a rejected configuration.
 type Kind uint8
 
 const (
@@ -13,8 +13,7 @@ const (
 	InvalidRequest
 )
 
-// Error is a refused configuration; its text is meant for the client that sent
-// it and is Apache's.
+// Error reports a rejected configuration. Its text is returned to the client and follows Apache Kafka's wording.
 type Error struct {
 	Kind Kind
 	Text string
@@ -26,7 +25,7 @@ func invalid(format string, args ...any) *Error {
 	return &Error{Kind: InvalidConfig, Text: fmt.Sprintf(format, args...)}
 }
 
-// invalidValue is Apache's ConfigException(name, value, message).
+// invalidValue corresponds to Apache Kafka's ConfigException(name, value, message).
 func invalidValue(name, value, message string) *Error {
 	return invalid("Invalid value %s for configuration %s: %s", value, name, message)
 }

@@ -7,9 +7,8 @@ import (
 	"strings"
 )
 
-// groupBounds are the group keys that node keys bound, in the order in which
-// Apache checks them (GroupConfig.validateValues); a bound is
-// group.<kind>.min.<rest> and group.<kind>.max.<rest>.
+// groupBounds lists the group configs whose range is limited by node configs, in the order in which Apache Kafka checks them
+// (GroupConfig.validateValues). The bounds are group.<kind>.min.<rest> and group.<kind>.max.<rest>.
 var groupBounds = []struct{ kind, rest string }{
 	{"consumer", "heartbeat.interval.ms"},
 	{"consumer", "session.timeout.ms"},
@@ -28,7 +27,7 @@ var groupBounds = []struct{ kind, rest string }{
 	{"streams", "num.warmup.replicas"},
 }
 
-// GroupRanges are the least and the greatest value that groups may have of their own, by group key.
+// GroupRanges returns the minimum and maximum value that a group can set, by group config name.
 func (l Layers) GroupRanges() map[string][2]int64 {
 	ranges := make(map[string][2]int64, len(groupBounds))
 	for _, b := range groupBounds {
@@ -48,9 +47,8 @@ func (l Layers) groupRange(kind, rest string) [2]int64 {
 	return r
 }
 
-// ValidateGroupChange is ValidateGroup for a group that has configs already. What a cluster of
-// Apache's has brought along and is not changed now does not stand in the way: an assignor
-// that only its brokers had.
+// ValidateGroupChange is like ValidateGroup for a group that already has configs. It tolerates an unchanged assignor name that was inherited from an
+// Apache Kafka cluster, even if kvorum does not have that assignor.
 func ValidateGroupChange(current, proposed map[string]string, defaults Layers) error {
 	if err := ValidateGroup(proposed, defaults); err != nil {
 		return err
@@ -67,8 +65,7 @@ func ValidateGroupChange(current, proposed map[string]string, defaults Layers) e
 	return nil
 }
 
-// ValidateGroup checks the configs that a group would have; proposed is all of
-// them. defaults give the bounds and what is not set.
+// ValidateGroup checks proposed, the complete set of configs that a group would have. The defaults supply the bounds and the values of unset configs.
 func ValidateGroup(proposed map[string]string, defaults Layers) error {
 	for _, name := range slices.Sorted(maps.Keys(proposed)) {
 		if groupIndex[name] == nil {
@@ -103,7 +100,7 @@ func ValidateGroup(proposed map[string]string, defaults Layers) error {
 	return nil
 }
 
-// checkBound checks a value of a group, or else the default that nodes have for it.
+// checkBound checks the range of a group's own value or, if the group sets none, of the node default.
 func checkBound(values map[string]Value, given bool, kind, rest string, defaults Layers) error {
 	name := kind + "." + rest
 	n, r := values[name].Int, defaults.groupRange(kind, rest)
@@ -124,7 +121,7 @@ func checkBound(values map[string]Value, given bool, kind, rest string, defaults
 	return invalid("%s must be in the range %d to %d inclusive.", name, r[0], r[1])
 }
 
-// boundKey names the node key; "num.standby.replicas" is bounded by
+// boundKey returns the node config that holds a bound. It drops the "num." prefix, so the upper bound of "num.standby.replicas" is
 // "max.standby.replicas".
 func boundKey(kind, end, rest string) (*Key, bool) {
 	rest = strings.TrimPrefix(rest, "num.")

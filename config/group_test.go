@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestGroupKeysOfApache44: a group that has every key of Apache Kafka 4.4 can be changed, and is described with all
-// of them (GroupConfig.CONFIG_DEF).
+// TestGroupKeysOfApache44 checks that a group with every Apache Kafka 4.4 config (GroupConfig.CONFIG_DEF) can be altered, and that all of its configs
+// are described.
 func TestGroupKeysOfApache44(t *testing.T) {
 	all := map[string]string{
 		"consumer.session.timeout.ms": "50000", "consumer.heartbeat.interval.ms": "6000", "consumer.assignment.interval.ms": "0",
@@ -31,7 +31,7 @@ func TestGroupKeysOfApache44(t *testing.T) {
 			t.Errorf("%s=%s is not described", name, value)
 		}
 	}
-	for _, c := range []struct{ name, value, refused string }{
+	for _, c := range []struct{ name, value, rejected string }{
 		{"streams.assignor.name", "sticky", ""},
 		{"streams.assignor.name", "sticki", "streams.assignor.name 'sticki' is not a registered task assignor. Registered assignors are: [sticky]."},
 		{"streams.task.offset.interval.ms", "14999",
@@ -45,20 +45,20 @@ func TestGroupKeysOfApache44(t *testing.T) {
 		if err := ValidateGroupChange(nil, map[string]string{c.name: c.value}, Layers{}); err != nil {
 			got = err.Error()
 		}
-		if got != c.refused {
-			t.Errorf("%s=%s: got %q, want %q", c.name, c.value, got, c.refused)
+		if got != c.rejected {
+			t.Errorf("%s=%s: got %q, want %q", c.name, c.value, got, c.rejected)
 		}
 	}
 }
 
-// TestGroupRanges: brokers hold groups to the bounds that they check.
+// TestGroupRanges checks the default bounds that brokers enforce on group configs.
 func TestGroupRanges(t *testing.T) {
 	ranges := Layers{}.GroupRanges()
 	for key, want := range map[string][2]int64{
 		"consumer.heartbeat.interval.ms": {5000, 15_000}, "streams.num.standby.replicas": {0, 2}, "streams.num.warmup.replicas": {0, 20},
 	} {
 		if ranges[key] != want {
-			t.Errorf("%s is from %d to %d, not %d to %d", key, ranges[key][0], ranges[key][1], want[0], want[1])
+			t.Errorf("%s: got range %d to %d, want %d to %d", key, ranges[key][0], ranges[key][1], want[0], want[1])
 		}
 	}
 }

@@ -2,15 +2,15 @@ package config
 
 import "time"
 
-// Heartbeat is how often members of groups of one kind are told to come.
+// Heartbeat configures the heartbeat interval that the coordinator assigns to the members of one group type.
 type Heartbeat struct {
-	// Interval is group.<kind>.heartbeat.interval.ms. The coordinator may choose a shorter one, but none
-	// below Least: that is Interval where somebody has set it, else the bound for groups where that is
-	// set, and 0 where neither is.
+	// Interval is group.<kind>.heartbeat.interval.ms. The coordinator may assign a shorter interval, but not one below Least. Least equals Interval if
+	// the operator set the interval explicitly. Otherwise it is group.<kind>.min.heartbeat.interval.ms (at most Interval) if that is set, and 0 if
+	// neither is set.
 	Interval, Least time.Duration
 }
 
-// heartbeat reads the keys of one kind.
+// heartbeat reads the heartbeat configs of one group type.
 func (p *nodeParser) heartbeat(kind string) Heartbeat {
 	interval, bound := "group."+kind+".heartbeat.interval.ms", "group."+kind+".min.heartbeat.interval.ms"
 	h := Heartbeat{Interval: p.millis(interval)}

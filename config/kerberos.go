@@ -2,23 +2,23 @@ package config
 
 import "strings"
 
-// Kerberos is what a listener is to clients of Kerberos.
+// Kerberos is the GSSAPI configuration of a listener.
 type Kerberos struct {
-	// Principal is the service, and KeyTab the file that has its keys.
+	// Principal is the service principal, and KeyTab is the path of the keytab that holds its keys.
 	Principal, KeyTab string
-	// Rules say what clients are called: sasl.kerberos.principal.to.local.rules.
+	// Rules maps Kerberos principals to user names (sasl.kerberos.principal.to.local.rules).
 	Rules []string
 }
 
 const (
-	// KerberosModule is the Java class by which programs log in by Kerberos.
+	// KerberosModule is the Java class of the Kerberos JAAS login module.
 	KerberosModule = "com.sun.security.auth.module.Krb5LoginModule"
-	// KerberosLine is how nodes have it.
+	// KerberosLine is an example JAAS config for a node.
 	KerberosLine = KerberosModule + ` required useKeyTab=true keyTab="/PATH/kafka.keytab" principal="kafka/HOST@REALM";`
 )
 
-// kerberos reads the service that a listener is, which this node is for those of others, too; nil
-// where there is none. chosen is the key that has GSSAPI as its value, or its default.
+// kerberos reads the service principal and keytab of a listener. The node also uses them to authenticate to the same listener of other nodes. It
+// returns nil if they are missing. chosen is the config that selected GSSAPI, explicitly or by default.
 func (p *nodeParser) kerberos(listener, chosen string) *Kerberos {
 	line, key, ok := p.login(listener, GSSAPI, "Krb5LoginModule")
 	rules, _ := p.mechanismValue(listener, GSSAPI, "sasl.kerberos.principal.to.local.rules")
@@ -26,8 +26,8 @@ func (p *nodeParser) kerberos(listener, chosen string) *Kerberos {
 	if ok && k.Principal != "" && k.KeyTab != "" {
 		return k
 	}
-	if ok || !p.set(key) { // else it is said already what is wrong with it
-		p.fail(key, "listener %s: GSSAPI (Kerberos) needs a key of this node; set %s to another mechanism, or %s=%s",
+	if ok || !p.set(key) { // otherwise login has already reported the error
+		p.fail(key, "listener %s: GSSAPI (Kerberos) needs a keytab and a principal; set %s to another mechanism, or set %s=%s",
 			listener, chosen, key, KerberosLine)
 	}
 	return nil

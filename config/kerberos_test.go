@@ -6,11 +6,10 @@ import (
 	"testing"
 )
 
-// TestKerberosOfAListener: what Java's module has in its line is the service, and rules may be
-// those of the mechanism alone.
-func TestKerberosOfAListener(t *testing.T) {
+// TestListenerKerberos checks that the service principal and keytab come from the JAAS config, and that the mapping rules can be set per mechanism.
+func TestListenerKerberos(t *testing.T) {
 	const key = "listener.name.ssl.gssapi.sasl.jaas.config="
-	got, err := loggedIn(t, "sasl.kerberos.principal.to.local.rules=DEFAULT\n"+
+	got, err := parseSASL(t, "sasl.kerberos.principal.to.local.rules=DEFAULT\n"+
 		"listener.name.ssl.gssapi.sasl.kerberos.principal.to.local.rules=RULE:[1:$1@$0],DEFAULT\n"+
 		key+KerberosModule+` required useKeyTab=true storeKey=true keyTab="FILE:/etc/kafka.keytab" principal="kafka/h@R";`)
 	want := &Kerberos{Principal: "kafka/h@R", KeyTab: "/etc/kafka.keytab", Rules: []string{"RULE:[1:$1@$0]", "DEFAULT"}}
@@ -18,20 +17,21 @@ func TestKerberosOfAListener(t *testing.T) {
 		t.Errorf("got %+v (%v), want %+v", got, err, want)
 	}
 	for line, want := range map[string]string{
-		key + `Krb5LoginModule required keyTab="/k";`:                   "listener SSL: GSSAPI (Kerberos) needs a key of this node",
-		key + `Krb5LoginModule required keyTab=`:                        "there is no value for keyTab",
-		key + `ScramLoginModule required username=a password=b;`:        "what GSSAPI needs stands after Krb5LoginModule",
-		"listener.name.ssl.gssapi.sasl.server.callback.handler.class=C": "Java classes cannot be loaded here; leave it out: sasl.kerberos.principal",
+		key + `Krb5LoginModule required keyTab="/k";`:            "listener SSL: GSSAPI (Kerberos) needs a keytab and a principal",
+		key + `Krb5LoginModule required keyTab=`:                 "there is no value for keyTab",
+		key + `ScramLoginModule required username=a password=b;`: "GSSAPI needs the login module Krb5LoginModule",
+		"listener.name.ssl.gssapi.sasl.server.callback.handler.class=C": "kvorum cannot load Java classes; remove the config and map user names with " +
+			"sasl.kerberos.principal",
 	} {
-		if _, err := loggedIn(t, line); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: the error is %v, want %q in it", line, err, want)
+		if _, err := parseSASL(t, line); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got error %v, want it to contain %q", line, err, want)
 		}
 	}
 }
 
-// TestNodesByKerberos: a node has one key for who logs in to it and for where it logs in itself.
-func TestNodesByKerberos(t *testing.T) {
-	byKerberos := closedNodes + "sasl.enabled.mechanisms=GSSAPI\nsasl.mechanism.controller.protocol=GSSAPI\n" +
+// TestKerberosBetweenNodes checks that a node uses a listener's keytab for both inbound and outbound authentication.
+func TestKerberosBetweenNodes(t *testing.T) {
+	byKerberos := securedNode + "sasl.enabled.mechanisms=GSSAPI\nsasl.mechanism.controller.protocol=GSSAPI\n" +
 		"sasl.mechanism.inter.broker.protocol=GSSAPI\nsasl.kerberos.service.name=kfk\n" +
 		`listener.name.inside.gssapi.sasl.jaas.config=Krb5LoginModule required keyTab="/inside" principal="kfk/h@R";` + "\n"
 	const controllers = `listener.name.controller.gssapi.sasl.jaas.config=Krb5LoginModule required keyTab="/controllers" principal="kfk/h@R";` + "\n"
@@ -39,15 +39,15 @@ func TestNodesByKerberos(t *testing.T) {
 	for name, keytab := range map[string]string{"CONTROLLER": "/controllers", "INSIDE": "/inside"} {
 		peer := n.Peers[name]
 		if peer["sasl.mechanism"] != GSSAPI || !strings.Contains(peer[jaasKey], keytab) || peer["sasl.kerberos.service.name"] != "kfk" {
-			t.Errorf("%s is reached by %v", name, peer)
+			t.Errorf("%s: got client properties %v", name, peer)
 		}
 	}
 	_, err := parseNode(t, byKerberos)
-	if err == nil || strings.Count(err.Error(), "needs a key of this node") != 1 {
-		t.Errorf("without a key for controllers: %v", err)
+	if err == nil || strings.Count(err.Error(), "needs a keytab and a principal") != 1 {
+		t.Errorf("combined node without a controller keytab: got %v", err)
 	}
 	alone := replace(replace(byKerberos, "process.roles", "broker"), "listeners", "INSIDE://localhost:9092")
 	if _, err := parseNode(t, alone); err == nil || !strings.Contains(err.Error(), "set sasl.mechanism.controller.protocol to another mechanism") {
-		t.Errorf("a broker without a key for controllers: %v", err)
+		t.Errorf("broker without a controller keytab: got %v", err)
 	}
 }

@@ -1,10 +1,9 @@
 package config
 
-// Type is the type of a key's value; the numbers are those of DescribeConfigs
-// (KIP-569).
+// Type is the type of a config value. The numbers match DescribeConfigs (KIP-569).
 type Type int8
 
-// The types of Apache's ConfigDef.
+// The types of Apache Kafka's ConfigDef.
 const (
 	Unknown Type = iota
 	Boolean
@@ -20,14 +19,14 @@ const (
 
 var typeNames = [...]string{"UNKNOWN", "BOOLEAN", "STRING", "INT", "SHORT", "LONG", "DOUBLE", "LIST", "CLASS", "PASSWORD"}
 
-// String writes Kafka's name of the type.
+// String returns Apache Kafka's name for the type.
 func (t Type) String() string { return typeNames[t] }
 
-// Scope is a set of places where a key may be set.
+// Scope is the set of levels at which a config can be set.
 type Scope uint8
 
-// The places. ScopeCluster and ScopeBroker are the two kinds of BROKER resource of
-// AlterConfigs: the one with the empty name (all brokers), and one broker.
+// The scopes. ScopeCluster and ScopeBroker are the two kinds of BROKER resource in AlterConfigs: the cluster-wide default, which has an empty name,
+// and a single broker.
 const (
 	ScopeNode Scope = 1 << iota // server.properties
 	ScopeCluster
@@ -37,39 +36,36 @@ const (
 	ScopeGroup
 )
 
-// A key of server.properties that can be changed on a running node, with Kafka's names for it.
+// Scopes of the server.properties configs that can be updated dynamically, named after Apache Kafka's update modes.
 const (
 	clusterWide = ScopeNode | ScopeCluster | ScopeBroker
 	perBroker   = ScopeNode | ScopeBroker
 )
 
-// Effect says what a key does: one of server.properties on a controller, and one that is
-// set at run time on those that it speaks of.
+// Effect describes how kvorum treats a config. For a server.properties config it distinguishes controllers from brokers. For a dynamic config it
+// refers to the nodes that the config applies to.
 type Effect uint8
 
 const (
-	// OnController: the value is obeyed here.
+	// OnController means that the config is supported and that controllers apply it too.
 	OnController Effect = iota
-	// OnBroker: the key speaks of brokers; a controller reads and checks it and
-	// has nothing to apply it to, as with Apache's controllers.
+	// OnBroker means that the config is supported and applies only to brokers. As in Apache Kafka, a controller validates the value but does not use it.
 	OnBroker
-	// Accepted: it has no effect. The key sizes something that kvorum does not have (threads, for
-	// instance) or does not serve and does not announce (metrics that clients push), so that
-	// no promise is broken by going on without it.
+	// Accepted means that the config is validated and then ignored. It tunes something that kvorum does not have (such as thread pools) or neither
+	// serves nor advertises (such as client metrics push), so ignoring it breaks no guarantee.
 	Accepted
-	// RefusedOnBroker: OnBroker on a controller, Refused on a broker.
+	// RefusedOnBroker means OnBroker on a controller and Refused on a broker.
 	RefusedOnBroker
-	// Refused: the key asks for something that this release does not do. Any
-	// value but the default is an error at start.
+	// Refused means that the config enables something that this release does not support. Any value other than the default is a startup error.
 	Refused
 )
 
-// String writes the effect as the reference shows it.
+// String returns the status shown in the configuration reference: supported, ignored or rejected.
 func (e Effect) String() string {
-	return [...]string{"in effect", "brokers only", "accepted", "refused on brokers unless default", "refused unless default"}[e]
+	return [...]string{OnController: "supported", OnBroker: "supported", Accepted: "ignored", RefusedOnBroker: "rejected", Refused: "rejected"}[e]
 }
 
-// Default is a key's default value. The zero Default is "no value" (null).
+// Default is a config's default value. The zero Default means no value (null).
 type Default struct {
 	Text string
 	kind defaultKind
@@ -90,15 +86,14 @@ var (
 
 func is(text string) Default { return Default{Text: text, kind: defaultText} }
 
-// Set reports whether there is a default value at all.
+// Set reports whether there is a default value.
 func (d Default) Set() bool { return d.kind == defaultText }
 
-// Required reports whether the key has to be given.
+// Required reports whether the config must be set.
 func (d Default) Required() bool { return d.kind == defaultRequired }
 
-// Fallback is a node key that stands in for a topic or group key which is not
-// set. Unit turns its number into the key's (60000 for minutes to
-// milliseconds); 0 means no conversion.
+// Fallback is a node config that supplies the value of an unset topic or group config. Unit is the factor that converts its value to the unit of that
+// config (60000 for minutes to milliseconds), or 0 for no conversion.
 type Fallback struct {
 	Name string
 	Unit int64
@@ -112,22 +107,22 @@ func nodeKey(names ...string) []Fallback {
 	return fallback
 }
 
-// Key is one row of the registry. Rows are constant.
+// Key is the definition of one config in the registry. It must not be modified.
 type Key struct {
 	Name     string
 	Type     Type
 	Default  Default
-	Valid    Validator  // nil: every value of the type
-	Fallback []Fallback // first found wins (ServerTopicConfigSynonyms)
-	Scopes   Scope      // none: that of the table
+	Valid    Validator  // nil allows every value of the type
+	Fallback []Fallback // the first one that is set wins (ServerTopicConfigSynonyms)
+	Scopes   Scope      // zero means the scope of the table
 	Effect   Effect
-	Instead  string // the keys to use in place of a refused one
+	Instead  string // the configs to use instead of a rejected one
 	Internal bool   // not listed by DescribeConfigs
-	WhereSet bool   // listed by DescribeConfigs only where it is set: brokers of Apache Kafka 4.3 do not have it
+	WhereSet bool   // listed by DescribeConfigs only if set, because Apache Kafka 4.3 brokers do not have it
 	Doc      string
 }
 
-// table gives the keys of one subject their scope, where a row names none.
+// table assigns scope to the keys that do not specify their own, and returns keys.
 func table(scope Scope, keys []Key) []Key {
 	for i := range keys {
 		if keys[i].Scopes == 0 {
@@ -140,16 +135,15 @@ func table(scope Scope, keys []Key) []Key {
 // Sensitive reports whether the value must never be shown.
 func (k *Key) Sensitive() bool { return k.Type == Password }
 
-// Description says what the key is for, and whether it has no effect.
+// Description returns the documentation of the config, with a note if kvorum ignores it.
 func (k *Key) Description() string {
 	if k.Effect == Accepted {
-		return k.Doc + " Without effect in kvorum."
+		return k.Doc + " Ignored by kvorum."
 	}
 	return k.Doc
 }
 
-// Parse reads text as a value of k and checks its range. The error is
-// Apache's ConfigException text.
+// Parse parses text as a value of k and checks its range. The error has the text of Apache Kafka's ConfigException.
 func (k *Key) Parse(text string) (Value, error) {
 	v, err := parseValue(k.Name, k.Type, text)
 	if err != nil {

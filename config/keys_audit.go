@@ -1,22 +1,22 @@
 package config
 
-// auditKeys: who did what, in a file or a topic.
+// auditKeys defines the audit log configs.
 var auditKeys = table(ScopeNode, []Key{
 	{Name: "kvorum.audit.file", Type: String, Default: is(""), Effect: OnController,
-		Doc: "File that takes audit events as lines of JSON, in OCSF's classes; empty for none. Failed logins and what was denied are " +
-			"always in it. Where it cannot be written the node goes on, and says so in its log."},
+		Doc: "File to which the node writes audit events as JSON lines in OCSF format. Empty disables the file. Authentication failures and denied requests are " +
+			"always recorded. If the file cannot be written, the node logs the error and keeps running."},
 	{Name: "kvorum.audit.file.max.bytes", Type: Long, Default: is("104857600"), Valid: atLeast(1 << 20), Effect: OnController,
-		Doc: "Size at which a new audit file is begun; the last one is called FILE.1 then, the one before FILE.2, and so on."},
+		Doc: "Size at which the audit file is rotated. The most recent rotated file is named FILE.1, the one before it FILE.2, and so on."},
 	{Name: "kvorum.audit.file.count", Type: Int, Default: is("10"), Valid: between(1, 1000), Effect: OnController,
-		Doc: "Audit files that are kept, the one that is written included."},
+		Doc: "Number of audit files to retain, including the current one."},
 	{Name: "kvorum.audit.topic", Type: String, Default: is(""), Effect: OnController,
-		Doc: "Topic of this cluster that takes the same events as the audit file, also without one; empty for none. Make it before. " +
-			"Controllers write there, too, and need what brokers have to log in to each other."},
+		Doc: "Topic in this cluster that receives the same events as the audit file. It works with or without the file, and empty disables it. Create the topic " +
+			"first. Controllers also write to it, so they need inter-broker credentials."},
 	{Name: "kvorum.audit.events", Type: List, Default: is("management"), Valid: listOf(emptyAllowed, auditEvents[:]...), Effect: OnController,
-		Doc: "What is in the audit though it was allowed: changes of the cluster (management), logins (authentication), and who " +
-			"writes to (produce) and reads from (consume) which topics."},
+		Doc: "Categories of allowed operations to record: cluster changes (management), successful authentications (authentication), and which principals write " +
+			"to (produce) or read from (consume) which topics."},
 	{Name: "kvorum.audit.excluded.principals", Type: String, Default: is(""), Effect: OnController,
-		Doc: "Principals, as User:name;User:name, of whom nothing is in the audit that they were allowed."},
+		Doc: "Principals whose allowed operations are not recorded, as User:name;User:name."},
 	{Name: "kvorum.audit.excluded.topics", Type: List, Default: is(""), Valid: listOf(emptyAllowed), Effect: OnController,
-		Doc: "Topics that the audit does not name as written to or read from."},
+		Doc: "Topics for which allowed produce and consume operations are not recorded."},
 })

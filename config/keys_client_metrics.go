@@ -1,12 +1,11 @@
 package config
 
-// clientMetricsKeys are the keys of a client metrics subscription
-// (ClientMetricsConfigs).
+// clientMetricsKeys defines the configs of a client metrics subscription (ClientMetricsConfigs).
 var clientMetricsKeys = table(ScopeClientMetrics, []Key{
 	{Name: "metrics", Type: List, Default: is(""), Valid: listOf(emptyAllowed),
-		Doc: "Prefixes of the names of the metrics that clients push; * is all."},
+		Doc: "Name prefixes of the metrics that clients push, or * for all metrics."},
 	{Name: "interval.ms", Type: Int, Default: is("300000"),
-		Doc: "Time between two pushes of a client's metrics."},
+		Doc: "Interval at which a client pushes its metrics."},
 	{Name: "match", Type: List, Default: is(""), Valid: listOf(emptyAllowed),
-		Doc: "Which clients are meant, as selector=regular expression,...."},
+		Doc: "Clients that the subscription applies to, as a list of selector=regex pairs."},
 })

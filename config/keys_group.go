@@ -1,74 +1,72 @@
 package config
 
-// Keys of streams groups that are checked beyond their values (ValidateGroupChange).
+// Streams group configs that ValidateGroupChange checks further.
 const (
 	assignorKey = "streams.assignor.name"
 	tagsKey     = "streams.rack.aware.assignment.tags"
 )
 
-// groupKeys are the keys of a group, in the order in which Apache checks them
-// (GroupConfig.CONFIG_DEF).
+// groupKeys defines the group configs, in the order in which Apache Kafka checks them (GroupConfig.CONFIG_DEF).
 var groupKeys = table(ScopeGroup, []Key{
 	{Name: "consumer.session.timeout.ms", Type: Int, Default: is("45000"), Valid: atLeast(1),
-		Fallback: nodeKey("group.consumer.session.timeout.ms"), Effect: OnBroker, Doc: "Time without a heartbeat after which a consumer " +
-			"is taken out of the group."},
+		Fallback: nodeKey("group.consumer.session.timeout.ms"), Effect: OnBroker, Doc: "Time without a heartbeat after which a consumer is removed from the group."},
 	{Name: "consumer.heartbeat.interval.ms", Type: Int, Default: is("5000"), Valid: atLeast(1),
-		Fallback: nodeKey("group.consumer.heartbeat.interval.ms"), Effect: OnBroker, Doc: "Time between the heartbeats of a consumer."},
+		Fallback: nodeKey("group.consumer.heartbeat.interval.ms"), Effect: OnBroker, Doc: "Heartbeat interval for members of a consumer group."},
 	{Name: "consumer.assignment.interval.ms", Type: Int, Default: is("1000"), Valid: atLeast(0),
-		Fallback: nodeKey("group.consumer.assignment.interval.ms"), Effect: OnBroker, Doc: "Shortest time between two assignments of a consumer group."},
+		Fallback: nodeKey("group.consumer.assignment.interval.ms"), Effect: OnBroker, Doc: "Minimum time between assignment updates for a consumer group."},
 	{Name: "share.session.timeout.ms", Type: Int, Default: is("45000"), Valid: atLeast(1),
-		Fallback: nodeKey("group.share.session.timeout.ms"), Effect: OnBroker, Doc: "Time without a heartbeat after which a share " +
-			"consumer is taken out of the group."},
+		Fallback: nodeKey("group.share.session.timeout.ms"), Effect: OnBroker,
+		Doc: "Time without a heartbeat after which a share consumer is removed from the group."},
 	{Name: "share.heartbeat.interval.ms", Type: Int, Default: is("5000"), Valid: atLeast(1),
-		Fallback: nodeKey("group.share.heartbeat.interval.ms"), Effect: OnBroker, Doc: "Time between the heartbeats of a share consumer."},
+		Fallback: nodeKey("group.share.heartbeat.interval.ms"), Effect: OnBroker, Doc: "Heartbeat interval for members of a share group."},
 	{Name: "share.record.lock.duration.ms", Type: Int, Default: is("30000"), Valid: atLeast(1000),
-		Fallback: nodeKey("group.share.record.lock.duration.ms"), Effect: OnBroker, Doc: "Time for which a share consumer owns a record that it was given."},
+		Fallback: nodeKey("group.share.record.lock.duration.ms"), Effect: OnBroker, Doc: "Duration of a share consumer's acquisition lock on a record."},
 	{Name: "share.delivery.count.limit", Type: Int, Default: is("5"), Valid: atLeast(2),
-		Fallback: nodeKey("group.share.delivery.count.limit"), Effect: OnBroker, Doc: "Times that a record is given to share consumers."},
+		Fallback: nodeKey("group.share.delivery.count.limit"), Effect: OnBroker, Doc: "Maximum number of delivery attempts for a record."},
 	{Name: "share.partition.max.record.locks", Type: Int, Default: is("2000"), Valid: atLeast(100),
-		Fallback: nodeKey("group.share.partition.max.record.locks"), Effect: OnBroker, Doc: "Records of one partition that share " +
-			"consumers may own at one time."},
+		Fallback: nodeKey("group.share.partition.max.record.locks"), Effect: OnBroker, Doc: "Maximum number of record locks per share partition."},
 	{Name: "share.auto.offset.reset", Type: String, Default: is("latest"), Valid: offsetReset{}, Effect: OnBroker,
-		Doc: "Where a share group begins: earliest, latest, or by_duration: and an ISO 8601 duration."},
+		Doc: "Initial offset of a share group: earliest, latest, or by_duration: followed by an ISO 8601 duration."},
 	{Name: "share.isolation.level", Type: String, Default: is("read_uncommitted"), Valid: oneOf("read_committed", "read_uncommitted"),
-		Effect: OnBroker, Doc: "Whether a share group sees records of open transactions."},
+		Effect: OnBroker, Doc: "Whether a share group reads records of open and aborted transactions (read_uncommitted) or not (read_committed)."},
 	{Name: "share.renew.acknowledge.enable", Type: Boolean, Default: is("true"), Effect: OnBroker,
-		Doc: "Lets share consumers extend the time for which they own a record."},
+		Doc: "Allows share consumers to renew the acquisition lock on a record."},
 	{Name: "share.assignment.interval.ms", Type: Int, Default: is("1000"), Valid: atLeast(0),
-		Fallback: nodeKey("group.share.assignment.interval.ms"), Effect: OnBroker, Doc: "Shortest time between two assignments of a share group."},
+		Fallback: nodeKey("group.share.assignment.interval.ms"), Effect: OnBroker, Doc: "Minimum time between assignment updates for a share group."},
 	{Name: "streams.session.timeout.ms", Type: Int, Default: is("45000"), Valid: atLeast(1),
-		Fallback: nodeKey("group.streams.session.timeout.ms"), Effect: OnBroker, Doc: "Time without a heartbeat after which a streams " +
-			"member is taken out of the group."},
+		Fallback: nodeKey("group.streams.session.timeout.ms"), Effect: OnBroker,
+		Doc: "Time without a heartbeat after which a member is removed from a streams group."},
 	{Name: "streams.heartbeat.interval.ms", Type: Int, Default: is("5000"), Valid: atLeast(1),
-		Fallback: nodeKey("group.streams.heartbeat.interval.ms"), Effect: OnBroker, Doc: "Time between the heartbeats of a streams member."},
+		Fallback: nodeKey("group.streams.heartbeat.interval.ms"), Effect: OnBroker, Doc: "Heartbeat interval for members of a streams group."},
 	{Name: "streams.num.standby.replicas", Type: Int, Default: is("0"), Valid: atLeast(0),
-		Fallback: nodeKey("group.streams.num.standby.replicas"), Effect: OnBroker, Doc: "Standby copies of each task."},
+		Fallback: nodeKey("group.streams.num.standby.replicas"), Effect: OnBroker, Doc: "Number of standby replicas for each task."},
 	{Name: "streams.initial.rebalance.delay.ms", Type: Int, Default: is("3000"), Valid: atLeast(0),
-		Fallback: nodeKey("group.streams.initial.rebalance.delay.ms"), Effect: OnBroker, Doc: "Time for which a new streams group waits for more members."},
+		Fallback: nodeKey("group.streams.initial.rebalance.delay.ms"), Effect: OnBroker,
+		Doc: "Time that a new streams group waits for more members before its first rebalance."},
 	{Name: "streams.assignment.interval.ms", Type: Int, Default: is("1000"), Valid: atLeast(0),
-		Fallback: nodeKey("group.streams.assignment.interval.ms"), Effect: OnBroker, Doc: "Shortest time between two assignments of a streams group."},
-	// These are new in Apache Kafka 4.4.
+		Fallback: nodeKey("group.streams.assignment.interval.ms"), Effect: OnBroker, Doc: "Minimum time between assignment updates for a streams group."},
+	// The following configs are new in Apache Kafka 4.4.
 	{Name: "consumer.assignor.offload.enable", Type: Boolean, Default: is("true"), Fallback: nodeKey("group.consumer.assignor.offload.enable"),
-		Effect: Accepted, WhereSet: true, Doc: "Assigns partitions beside the coordinator's own thread."},
+		Effect: Accepted, WhereSet: true, Doc: "Computes consumer group assignments on a background thread."},
 	{Name: "share.assignor.offload.enable", Type: Boolean, Default: is("true"), Fallback: nodeKey("group.share.assignor.offload.enable"),
-		Effect: Accepted, WhereSet: true, Doc: "The same for share groups."},
+		Effect: Accepted, WhereSet: true, Doc: "Computes share group assignments on a background thread."},
 	{Name: "streams.assignor.offload.enable", Type: Boolean, Default: is("true"), Fallback: nodeKey("group.streams.assignor.offload.enable"),
-		Effect: Accepted, WhereSet: true, Doc: "The same for streams groups."},
+		Effect: Accepted, WhereSet: true, Doc: "Computes streams group assignments on a background thread."},
 	{Name: "streams.task.offset.interval.ms", Type: Int, Default: is("60000"), Valid: atLeast(1),
 		Fallback: nodeKey("group.streams.task.offset.interval.ms"), Effect: OnBroker, WhereSet: true,
-		Doc: "Time between two reports of a streams member on how far its tasks' states are."},
+		Doc: "Interval at which a member of a streams group reports its task offsets."},
 	{Name: "streams.num.warmup.replicas", Type: Int, Default: is("2"), Valid: atLeast(0), Fallback: nodeKey("group.streams.num.warmup.replicas"),
-		Effect: Accepted, WhereSet: true, Doc: "Tasks whose state may be copied at one time to members that are to take them over."},
+		Effect: Accepted, WhereSet: true, Doc: "Maximum number of warmup replicas that the group can have at a time."},
 	{Name: tagsKey, Type: List, Default: is(""), Valid: listOf(emptyAllowed),
 		Fallback: nodeKey("group.streams.rack.aware.assignment.tags"), Effect: OnBroker, WhereSet: true,
-		Doc: "Client tags that each streams member should have; one without is told so."},
+		Doc: "Client tags that every member of a streams group is expected to set. The coordinator notifies a member that lacks one."},
 	{Name: "streams.acceptable.recovery.lag", Type: Long, Default: is("10000"), Valid: atLeast(0),
 		Fallback: nodeKey("group.streams.acceptable.recovery.lag"), Effect: OnBroker, WhereSet: true,
-		Doc: "Records that a state may lack for its task to count as caught up."},
+		Doc: "Maximum lag, in records, at which a task's state counts as caught up."},
 	{Name: assignorKey, Type: String, Default: unset, Fallback: nodeKey("group.streams.assignors"), Effect: Accepted, WhereSet: true,
-		Doc: "Assignor of a streams group. There is one here: sticky."},
+		Doc: "Task assignor for a streams group. kvorum has only the sticky assignor."},
 	{Name: "errors.deadletterqueue.topic.name", Type: String, Default: is(""), Valid: notInternal{}, Effect: OnBroker, WhereSet: true,
-		Doc: "Topic for the records that nobody in a share group could process; empty: there is none."},
+		Doc: "Dead-letter queue topic for records that a share group fails to process. Empty disables the dead-letter queue."},
 	{Name: "errors.deadletterqueue.copy.record.enable", Type: Boolean, Default: is("false"), Effect: OnBroker, WhereSet: true,
-		Doc: "Copies the whole record to that topic, and not only where it was."},
+		Doc: "Copies the whole record to the dead-letter queue topic, rather than only its original location."},
 })

@@ -1,107 +1,101 @@
 package config
 
-// kvorumKeys: what Kafka has no key for; every name begins with kvorum.
+// kvorumKeys defines the configs that have no Apache Kafka equivalent. Their names have the prefix "kvorum.".
 var kvorumKeys = table(ScopeNode, []Key{
 	{Name: "kvorum.raft.listener", Type: String, Default: is(""), Valid: addressValid{}, Effect: OnController,
-		Doc: "Address (host:port) on which this controller takes Raft messages; an empty host means every interface. Not needed by a " +
-			"quorum of one. Outside loopback it needs kvorum.raft.tls.*."},
+		Doc: "Address (host:port, for example :9094) on which this controller listens for Raft traffic. An empty host binds all interfaces. A single-controller " +
+			"quorum does not need it. A non-loopback address requires kvorum.raft.tls.*."},
 	{Name: "kvorum.raft.voters", Type: List, Default: is(""), Valid: votersValid{}, Effect: OnController,
-		Doc: "Where the Raft listener of each controller is reached, as id@host:port,..., this node included. Empty: a quorum of " +
-			"this node alone. It is needed for the first start, and by a controller that joins later; after that the quorum itself knows more. " +
-			"A changed host or port takes effect at the next start."},
+		Doc: "Raft addresses of all controllers, including this one, as id@host:port,.... Empty means a single-controller quorum. It is needed for the first " +
+			"start and by a controller that joins later; after that, the quorum tracks its own membership. A changed host or port takes effect on restart."},
 	{Name: "kvorum.raft.tls.certificate.file", Type: String, Default: is(""), Effect: OnController,
-		Doc: "PEM file with the certificate chain that this controller shows to the others. A new one is " +
-			"shown to connections that begin later."},
+		Doc: "PEM file with the certificate chain that this controller presents to other controllers. A replaced certificate applies to new connections."},
 	{Name: "kvorum.raft.tls.key.file", Type: String, Default: is(""), Effect: OnController,
-		Doc: "PEM file with the private key of that certificate."},
+		Doc: "PEM file with the private key for the Raft certificate."},
 	{Name: "kvorum.raft.tls.ca.file", Type: String, Default: is(""), Effect: OnController,
-		Doc: "PEM file with the authority that signs controllers' certificates, and nothing else: every certificate that it has signed " +
-			"may be any controller."},
+		Doc: "PEM file with the CA that signs the controllers' Raft certificates. Use a dedicated CA: any certificate that it has signed can act as any controller."},
 	{Name: "kvorum.raft.rtt.ms", Type: Int, Default: is("10"), Valid: between(1, 1000), Effect: OnController,
-		Doc: "Length of a Raft tick, in the order of the round trip between controllers; the same on every controller."},
+		Doc: "Length of a Raft tick, roughly the round-trip time between controllers. Use the same value on every controller."},
 	{Name: "kvorum.raft.election.ticks", Type: Int, Default: is("30"), Valid: between(5, 1000), Effect: OnController,
-		Doc: "Ticks without word from the leader after which a controller campaigns. At least five times kvorum.raft.heartbeat.ticks."},
+		Doc: "Election timeout: the number of ticks without a message from the leader after which a controller starts an election. The actual timeout is " +
+			"randomized between one and two times this value. If kvorum.raft.heartbeat.ticks is not 0, this must be at least five times that value."},
 	{Name: "kvorum.raft.heartbeat.ticks", Type: Int, Default: is("0"), Valid: between(0, 200), Effect: OnController,
-		Doc: "Ticks between the heartbeats of the leader; 0 is a third of kvorum.raft.election.ticks. An idle controller wakes as often."},
+		Doc: "Number of ticks between the leader's heartbeats; 0 means a third of kvorum.raft.election.ticks. An idle controller wakes up at this interval."},
 	{Name: "kvorum.metadata.propagation.max.wait.ms", Type: Int, Default: is("1000"), Valid: between(0, 60000), Effect: OnController,
-		Doc: "Longest time for which the reply to a change waits until every unfenced broker has applied it, so that a client finds its " +
-			"new topic on any broker; 0 does not wait."},
+		Doc: "Maximum time that the response to a metadata change waits for every unfenced broker to apply the change, so that a client can find a new topic on " +
+			"any broker. 0 disables the wait."},
 	{Name: "kvorum.metadata.authors.enable", Type: Boolean, Default: is("true"), Effect: OnController,
-		Doc: "Whether the metadata log says who has asked for each change, by principal, client id and address, for " +
-			"`kvorum metadata blame`. Whoever may read the log can read that."},
+		Doc: "Records the principal, client ID and address of each change in the metadata log, for `kvorum metadata blame`. Anyone who can read the metadata log " +
+			"can read this information."},
 	{Name: "kvorum.broker.fence.on.death", Type: Boolean, Default: is("true"), Effect: OnController,
-		Doc: "Whether the active controller fences a broker as soon as its process is proven to be gone: it closed its heartbeat " +
-			"connection, and each of its listeners refused a connection twice. Elections that may lose data still wait until " +
-			"broker.session.timeout.ms has passed. false: every broker is fenced when its session ends, as Kafka does."},
+		Doc: "Fences a broker as soon as the active controller can prove that its process has exited: the broker closed its heartbeat connection, and each of " +
+			"its listeners refused a connection twice. Elections that can lose data still wait for broker.session.timeout.ms. If false, a broker is fenced only " +
+			"when its session expires, as in Apache Kafka."},
 	{Name: "kvorum.broker.hang.timeout.ms", Type: Int, Default: is("1200"), Valid: between(0, 60000), Effect: OnController,
-		Doc: "Silence after which the active controller fences one of kvorum's brokers whose process stands still, if it does not answer a " +
-			"question either while its machine takes connections. A broker that was fenced so and comes back is given twice the time from " +
-			"then on. Needs kvorum.broker.fence.on.death; 0 leaves such brokers to " +
-			"broker.session.timeout.ms, as Apache's always are."},
+		Doc: "Time without traffic from a kvorum broker after which the active controller fences it as hung, if its host accepts connections but the broker does " +
+			"not respond to a probe. The timeout doubles for a broker that was fenced this way and then returned. Requires kvorum.broker.fence.on.death. With 0, a " +
+			"hung broker is fenced after broker.session.timeout.ms, which always applies to Apache Kafka brokers."},
 	{Name: "kvorum.controller.max.inflight", Type: Int, Default: is("1024"), Valid: between(1, 65536), Effect: OnController,
-		Doc: "Requests that may wait at the active controller for their records to commit; the next one is answered with an error that " +
-			"clients retry."},
+		Doc: "Maximum number of requests that can wait on the active controller for their records to commit. Further requests fail with a retriable error."},
 	{Name: "kvorum.serve.without.quorum", Type: Boolean, Default: is("true"), Effect: OnBroker,
-		Doc: "Whether a broker that is started while no controller can be reached serves from its own copy of the metadata log, if " +
-			"nothing that it had written is missing (a clean stop, or a kill of the process alone); whether one with a failed log " +
-			"directory, or without a registration, stays up until a controller can be told; and whether a killed broker comes back as " +
-			"the incarnation that it was. Off, it waits for a controller and gives up as Apache's does."},
+		Doc: "Keeps a broker available while no controller is reachable. A restarted broker serves from its local copy of the metadata log if it has lost no " +
+			"writes (after a clean shutdown or a process kill). A broker that has a failed log directory or no registration stays up until it can reach a " +
+			"controller. A killed broker resumes its previous incarnation. If false, the broker waits for a controller and then exits, as in Apache Kafka."},
 	{Name: "kvorum.serve.without.quorum.acks.all", Type: Boolean, Default: is("false"), Effect: OnBroker,
-		Doc: "Whether a broker that was started without any controller refuses what is written with acks=0 or acks=1 " +
-			"(NOT_ENOUGH_REPLICAS) until a controller has confirmed its metadata. By older metadata it may lead what has another leader " +
-			"since: such records would be lost, while acks=all acknowledges nothing then."},
+		Doc: "Makes a broker that started without a controller reject writes with acks=0 or acks=1 (NOT_ENOUGH_REPLICAS) until a controller confirms its " +
+			"metadata. With stale metadata the broker may act as leader of a partition that has a new leader. Such writes would then be lost, whereas acks=all " +
+			"writes are not acknowledged."},
 	{Name: "kvorum.serve.without.quorum.logins.max.ms", Type: Long, Default: is("-1"), Valid: atLeast(-1), Effect: OnBroker,
-		Doc: "For how long a broker that hears from no controller lets users of SCRAM and delegation tokens log in, who may have been " +
-			"removed meanwhile. Super users always get in, and the other brokers have to be among them. -1 is for ever."},
+		Doc: "How long a broker that cannot reach a controller keeps authenticating SCRAM users and delegation tokens, whose credentials may have been revoked " +
+			"since. Super users can always authenticate, and the other brokers must be super users. -1 means no limit."},
 	{Name: "kvorum.disk.min.free.bytes", Type: Long, Default: is("67108864"), Valid: atLeast(0), Effect: OnController,
-		Doc: "Free bytes on the disk of a log directory below which a broker refuses what clients write there, and a controller gives up " +
-			"the lead, until there is a quarter more; at most 1/32 of the disk. It holds from when there was room for the reserve, too. " +
-			"0 refuses nothing before the disk is full."},
+		Doc: "Free disk space in a log directory below which a broker rejects client writes to that directory and a controller gives up leadership, until free " +
+			"space is 25% above the threshold. Capped at 1/32 of the disk. The threshold applies once the disk has also had enough space for the reserve. With 0, " +
+			"writes are accepted until the disk is full."},
 	{Name: "kvorum.disk.reserve.bytes", Type: Long, Default: is("33554432"), Valid: atLeast(0), Effect: OnController,
-		Doc: "Size of the file kvorum-reserve, which holds room back on the disk of each log directory and is given up when the rest is " +
-			"full, so that metadata, deletions and retention go on; at most 1/32 of the disk. It is made from room above " +
-			"kvorum.disk.min.free.bytes only. 0 holds nothing back."},
+		Doc: "Size of the kvorum-reserve file, which reserves disk space in each log directory. The file is released when the disk is full, so that metadata " +
+			"writes, deletions and retention can continue. Capped at 1/32 of the disk. It is allocated only from free space above kvorum.disk.min.free.bytes. 0 " +
+			"disables the reserve."},
 	{Name: "kvorum.topic.restore.window.ms", Type: Long, Default: is("86400000"), Valid: atLeast(0), Effect: OnBroker,
-		Doc: "For how long a broker keeps what was deleted with a topic, so that `kvorum topic restore` can give it back: a day, " +
-			"while the disk has room (kvorum.topic.restore.min.free.percent). `kvorum topic purge`, and `kvorum topic delete --purge`, remove " +
-			"it at once. 0 keeps nothing. It should be the same on all brokers."},
+		Doc: "How long a broker retains the data of a deleted topic for `kvorum topic restore`, as long as enough disk space is free " +
+			"(kvorum.topic.restore.min.free.percent). The default is one day. `kvorum topic purge` and `kvorum topic delete --purge` remove the data immediately. 0 " +
+			"disables retention of deleted topics. Use the same value on every broker."},
 	{Name: "kvorum.topic.restore.min.free.percent", Type: Int, Default: is("20"), Valid: between(0, 100), Effect: OnBroker,
-		Doc: "How much of a disk must be free for deleted topics to stay on it: with less, the oldest are removed at once. At 0 they are " +
-			"when clients would be refused else."},
+		Doc: "Percentage of a disk that must be free to retain deleted topics. Below it, the broker immediately purges the oldest ones. With 0, it purges them " +
+			"only when it would otherwise have to reject client writes."},
 	{Name: "kvorum.metrics.listener", Type: String, Default: is(""), Valid: addressValid{}, Effect: OnController,
-		Doc: "Address (host:port) that serves /metrics for Prometheus, /health and /ready; empty for none. Unless " +
-			"kvorum.metrics.security.protocol is SSL, keep it on loopback or a network of the cluster's own."},
+		Doc: "HTTP address (host:port, for example 127.0.0.1:9404) that serves /metrics for Prometheus, /health and /ready. Empty disables the HTTP listener. " +
+			"Unless kvorum.metrics.security.protocol is SSL, bind it to loopback or a private cluster network."},
 	{Name: "kvorum.console.enable", Type: Boolean, Default: is("false"), Effect: OnController,
-		Doc: "Whether kvorum.metrics.listener has the console, too: web pages about the cluster. Where a listener of the brokers asks for a " +
-			"login, people log in as its users; else everybody who reaches the port sees all, records included."},
+		Doc: "Serves the web console on kvorum.metrics.listener. If a broker listener requires authentication, console users log in with credentials for that " +
+			"listener. Otherwise anyone who can reach the port can see everything, including records."},
 	{Name: "kvorum.console.changes.enable", Type: Boolean, Default: is("false"), Effect: OnController,
-		Doc: "Whether that console changes the cluster, too, as far as whoever has logged in may. Where nobody logs in, everybody who reaches " +
-			"the port may do everything."},
+		Doc: "Allows the console to change the cluster, within the permissions of the logged-in user. Without authentication, anyone who can reach the port can " +
+			"make any change."},
 	{Name: "kvorum.console.registry.config", Type: String, Default: is(""), Effect: OnController,
-		Doc: "File with the properties by which Confluent's clients reach a schema registry (schema.registry.url, basic.auth.user.info): that " +
-			"console decodes records by its schemas. Empty for none."},
+		Doc: "Properties file with Confluent schema registry client configs (schema.registry.url, basic.auth.user.info). The console uses the registry's schemas " +
+			"to decode records. Empty means no registry."},
 	{Name: "kvorum.console.oauth.issuer", Type: String, Default: is(""), Effect: OnController,
-		Doc: "Address of the OpenID Connect provider by which people log in at that console, as its tokens have it (iss). The brokers have to " +
-			"take its tokens, at a listener with TLS and OAUTHBEARER. Empty for none."},
+		Doc: "Issuer URL (the iss claim) of the OpenID Connect provider for console login. The brokers must accept the provider's tokens on a listener with TLS " +
+			"and OAUTHBEARER. Empty disables OpenID Connect login."},
 	{Name: "kvorum.console.oauth.client.id", Type: String, Default: is(""), Effect: OnController,
-		Doc: "What the console is called at that provider. Beside it, the provider has to know the address to which it sends people back: " +
-			"https://HOST:PORT/login/callback, for each node."},
+		Doc: "Client ID of the console at the OpenID Connect provider. Also register the redirect URI https://HOST:PORT/login/callback for each node with the " +
+			"provider."},
 	{Name: "kvorum.console.oauth.client.secret", Type: Password, Default: unset, Effect: OnController,
-		Doc: "The console's password at that provider; none for a public client."},
+		Doc: "Client secret of the console at the OpenID Connect provider. Leave it unset for a public client."},
 	{Name: "kvorum.console.oauth.scope", Type: String, Default: is(""), Effect: OnController,
-		Doc: "What the console asks that provider for beside openid, separated by spaces."},
+		Doc: "Space-separated scopes that the console requests in addition to openid."},
 	{Name: "kvorum.console.oauth.ca.file", Type: String, Default: is(""), Effect: OnController,
-		Doc: "PEM file with the authorities of that provider's certificate. Empty for those of the machine."},
+		Doc: "PEM file with the CAs that verify the OpenID Connect provider's certificate. Empty means the system CAs."},
 	{Name: "kvorum.metrics.topics.max", Type: Int, Default: is("1000"), Valid: between(0, 100000), Effect: OnBroker,
-		Doc: "Topics that have metrics of their own on a broker; those beyond are counted together as (other)."},
+		Doc: "Maximum number of topics with per-topic metrics on a broker. Further topics are aggregated as (other)."},
 	{Name: "kvorum.metrics.groups.max", Type: Int, Default: is("1000"), Valid: between(0, 100000), Effect: OnBroker,
-		Doc: "Groups whose committed offsets and lag are in a broker's metrics, of those that it coordinates; 0 for none."},
+		Doc: "Maximum number of groups for which a coordinator exports committed offset and lag metrics. 0 disables these metrics."},
 	{Name: "kvorum.metrics.partitions.enable", Type: Boolean, Default: is("false"), Effect: OnBroker,
-		Doc: "Whether a broker's metrics have a line for the offsets, the size and the segments of each partition."},
+		Doc: "Exports per-partition metrics for offsets, size and segments."},
 	{Name: "kvorum.sasl.oauthbearer.unsecured", Type: Boolean, Default: is("false"), Effect: OnController,
-		Doc: "Whether clients log in by OAUTHBEARER with tokens that nobody has signed. Whoever connects may call himself anything: for " +
-			"development alone."},
+		Doc: "Accepts unsigned OAUTHBEARER tokens. Any client can then claim any identity, so use this only for development."},
 	{Name: "kvorum.slow.request.ms", Type: Int, Default: is("1000"), Valid: atLeast(-1), Effect: OnController,
-		Doc: "Requests that take so long are logged, with the time of each stage; the wait that a request itself asks for is not " +
-			"counted. -1 logs none."},
+		Doc: "Requests that take at least this long are logged with the duration of each stage. Wait time that the request itself asks for does not count. -1 " +
+			"disables the slow request log."},
 })

@@ -2,21 +2,21 @@ package config
 
 import "kvorum/internal/kafka"
 
-// metricsKeys: who may read kvorum.metrics.listener.
+// metricsKeys defines the security configs of kvorum.metrics.listener.
 var metricsKeys = table(ScopeNode, []Key{
 	{Name: metricsProtocol, Type: String, Default: is("PLAINTEXT"), Valid: oneOf("PLAINTEXT", "SSL"), Effect: OnController,
-		Doc: "Security protocol of kvorum.metrics.listener. SSL shows the certificate of ssl.keystore.location, and with " +
-			"ssl.client.auth=required lets in who has one of the authorities in ssl.truststore.location. Each ssl.* key may be set for this " +
-			"port alone, as listener.name.metrics.ssl.client.auth."},
+		Doc: "Security protocol of kvorum.metrics.listener. With SSL, the node presents the certificate in ssl.keystore.location. With ssl.client.auth=required, " +
+			"clients also need a certificate signed by a CA in ssl.truststore.location. To override an ssl.* config for this port only, use the listener name " +
+			"metrics, as in listener.name.metrics.ssl.client.auth."},
 })
 
 const (
 	metricsProtocol = "kvorum.metrics.security.protocol"
-	// MetricsName is what the HTTP port is called where keys are set for it alone.
+	// MetricsName is the listener name of the HTTP port in per-listener configs.
 	MetricsName = "METRICS"
 )
 
-// metrics reads the HTTP port.
+// metrics reads the configs of the HTTP listener and the console.
 func (p *nodeParser) metrics(n *Node) {
 	n.MetricsListener = p.address("kvorum.metrics.listener")
 	if n.MetricsListener != nil && p.value(metricsProtocol).Text == kafka.SSL.String() {
@@ -25,7 +25,7 @@ func (p *nodeParser) metrics(n *Node) {
 	const console, changes, registry = "kvorum.console.enable", "kvorum.console.changes.enable", "kvorum.console.registry.config"
 	n.Console, n.ConsoleChanges, n.ConsoleRegistry = p.value(console).Bool, p.value(changes).Bool, p.value(registry).Text
 	if n.Console && n.MetricsListener == nil {
-		p.fail(console, "the console is served at kvorum.metrics.listener, which is not set")
+		p.fail(console, "kvorum.console.enable=true needs kvorum.metrics.listener, which serves the console")
 	}
 	if n.ConsoleChanges && !n.Console {
 		n.WithoutEffect = append(n.WithoutEffect, changes)
@@ -36,13 +36,13 @@ func (p *nodeParser) metrics(n *Node) {
 	p.consoleOAuth(n)
 }
 
-// ConsoleOAuth is the OpenID Connect provider by which people log in at the console.
+// ConsoleOAuth configures the OpenID Connect provider for console login.
 type ConsoleOAuth struct {
-	// Issuer is its address, Client what the console is called there and Secret its password, "" for none.
+	// Issuer is the provider's URL. Client and Secret are the console's client ID and client secret. Secret is empty for a public client.
 	Issuer, Client, Secret string
-	// Scope is what the console asks for, separated by spaces.
+	// Scope is the space-separated list of scopes that the console requests.
 	Scope string
-	// Trusted is a file with the authorities of its certificate, "" for those of the machine.
+	// Trusted is the path of the CA file that verifies the provider's certificate, or empty for the system CAs.
 	Trusted string
 }
 
@@ -54,7 +54,7 @@ func (p *nodeParser) consoleOAuth(n *Node) {
 		Trusted: text(prefix + "ca.file")}
 	switch {
 	case n.Console && o.Issuer != "" && o.Client == "":
-		p.fail(issuer, "%s is missing: what the console is called there", client)
+		p.fail(issuer, "%s is not set; set it to the console's client ID at the OpenID Connect provider", client)
 	case n.Console && o.Issuer != "":
 		n.ConsoleOAuth = o
 	default:

@@ -7,130 +7,116 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Node is what a node takes from its server.properties, read and checked. It is
-// a value: nothing in it changes after ParseNode.
+// Node is the parsed and validated server.properties of a node. It is immutable after ParseNode returns.
 type Node struct {
 	ID kafka.NodeID
 
-	// Controller reports whether the node has the role of a controller. Broker is
-	// nil where it has not that of a broker.
+	// Controller reports whether the node has the controller role. Broker is nil if the node does not have the broker role.
 	Controller bool
 	Broker     *Broker
 
-	// Listeners are a controller's listeners in the order of
-	// controller.listener.names; the first is the one that brokers use. A broker
-	// alone has none here.
+	// Listeners holds the controller listeners, in the order of controller.listener.names. Brokers connect to the first one. It is empty on a
+	// broker-only node.
 	Listeners []Listener
-	// ControllerListener is the first of controller.listener.names: how every node reaches
-	// the controllers. Where each of them has it, Voters and BootstrapServers say.
+	// ControllerListener is the first entry of controller.listener.names, which every node uses to reach the controllers. Voters and BootstrapServers
+	// hold the addresses.
 	ControllerListener Listener
-	// InterBrokerListener names the listener that brokers use among themselves, and where
-	// controllers ask them.
+	// InterBrokerListener is the name of the listener for traffic between brokers and for requests from controllers to brokers.
 	InterBrokerListener string
-	// Peers says how this node gets into the listeners of other nodes that want TLS or a
-	// login: by their names, the properties that a client of Apache's would have. There are
-	// passwords among them.
+	// Peers holds, by listener name, the Apache Kafka client properties with which this node connects to the TLS or SASL listeners of other nodes. The
+	// properties include passwords.
 	Peers map[string]map[string]string
-	// Voters is controller.quorum.voters, BootstrapServers
-	// controller.quorum.bootstrap.servers; one of them may be empty.
+	// Voters is controller.quorum.voters and BootstrapServers is controller.quorum.bootstrap.servers. One of them may be empty.
 	Voters           []Voter
 	BootstrapServers []Endpoint
 	Raft             Raft
 
-	// LogDirs are the data directories; MetadataLogDir is the one that holds
-	// __cluster_metadata-0.
+	// LogDirs lists the log directories. MetadataLogDir is the directory that holds __cluster_metadata-0.
 	LogDirs        []string
 	MetadataLogDir string
 
 	Metadata    Metadata
 	Cluster     ClusterRules
 	Connections Connections
-	// Quotas is over what time client quotas are measured, MutationQuotas those of
-	// controller mutations, ReplicationQuotas those of throttled replicas.
+	// Quotas, MutationQuotas and ReplicationQuotas are the measurement windows for client quotas, controller mutation quotas and replication throttles.
 	Quotas, MutationQuotas, ReplicationQuotas QuotaWindow
 
-	// Authorizer reports whether StandardAuthorizer is on; SuperUsers are its
-	// super.users ("User:name").
+	// Authorizer reports whether StandardAuthorizer is enabled. SuperUsers holds the principals in super.users ("User:name").
 	Authorizer                bool
 	SuperUsers                []string
 	AllowEveryoneIfNoACLFound bool
 
 	Audit Audit
 
-	// Tokens is how delegation tokens are made.
+	// Tokens configures delegation tokens.
 	Tokens DelegationTokens
 
-	// Migration is nil where zookeeper.metadata.migration.enable is false.
+	// Migration is nil if zookeeper.metadata.migration.enable is false.
 	Migration *Migration
 
-	// DiskMinFree and DiskReserve are the limits of the disks of log directories, in
-	// bytes; 0 turns each off.
+	// DiskMinFree and DiskReserve are the free space threshold and the reserved space for each log directory's disk, in bytes. Zero disables either one.
 	DiskMinFree, DiskReserve int64
 
-	// MetricsListener is nil where no metrics are served, and MetricsTLS where they are in
-	// clear.
+	// MetricsListener is nil if the HTTP listener is disabled. MetricsTLS is nil if that listener does not use TLS.
 	MetricsListener *Endpoint
 	MetricsTLS      *TLS
-	// Console says that the same port has the console, and ConsoleChanges that it changes the cluster.
+	// Console reports whether the HTTP listener also serves the console. ConsoleChanges reports whether the console can change the cluster.
 	Console, ConsoleChanges bool
-	// ConsoleRegistry is a file that says where the console finds the schemas of records, "" for nowhere.
+	// ConsoleRegistry is the path of the console's schema registry properties file, or empty if there is none.
 	ConsoleRegistry string
-	// ConsoleOAuth is by whom people log in at the console; nil: by no provider.
+	// ConsoleOAuth is the OpenID Connect provider for console login, or nil if there is none.
 	ConsoleOAuth *ConsoleOAuth
-	// MaxRequestBytes is the largest request that is read.
+	// MaxRequestBytes is the maximum size of a request.
 	MaxRequestBytes int64
-	// SlowRequest is from when on a request is logged as slow; 0: never.
+	// SlowRequest is the duration at which a request is logged as slow. Zero disables the slow request log.
 	SlowRequest time.Duration
 
-	// Static is the file as it was written, with the id by both its names, the lowest
-	// of Layers.
+	// Static holds the unparsed configs, with the node ID under both node.id and broker.id. It is the lowest layer of Layers.
 	Static map[string]string
-	// Repeated are the lines of Static that replace earlier ones of the same key; the
-	// start is to log them.
+	// Repeated lists the properties that override an earlier line with the same name. The caller should log them at startup.
 	Repeated Properties
-	// WithoutEffect names the keys that were set and change nothing on this
-	// node; the start is to log them, so that none is ignored silently.
+	// WithoutEffect lists the configs that are set but have no effect on this node. The caller should log them at startup so that none is ignored
+	// silently.
 	WithoutEffect []string
 }
 
-// Directories are all directories of the node, that of the metadata log first.
+// Directories returns all directories of the node, starting with the metadata log directory.
 func (n *Node) Directories() []string {
 	others := slices.DeleteFunc(slices.Clone(n.LogDirs), func(dir string) bool { return dir == n.MetadataLogDir })
 	return append([]string{n.MetadataLogDir}, others...)
 }
 
-// Listener is one address that the node listens on.
+// Listener is an address on which the node listens.
 type Listener struct {
 	Name string
-	// Bind may have an empty host (every interface).
+	// Bind is the bind address. An empty host means all interfaces.
 	Bind Endpoint
-	// Advertised has an empty host where neither advertised.listeners, nor listeners, nor
-	// controller.quorum.voters for a controller names one: then it is this
-	// machine's full name. Its port is 0 where Bind's is: then it is the port that the
-	// system chose.
+	// Advertised is the address that clients and other nodes use. Its host is empty if none is given in advertised.listeners, listeners or (for a
+	// controller) controller.quorum.voters, which means this machine's fully qualified name. Its port is 0 if Bind's port is 0, which means the port
+	// that the operating system assigns.
 	Advertised Endpoint
-	// Security is what is spoken there (listener.security.protocol.map); TLS and SASL say
-	// how, and are nil where they are not.
+	// Security is the listener's protocol from listener.security.protocol.map. TLS and SASL hold the details, and are nil if the protocol does not use
+	// them.
 	Security kafka.SecurityProtocol
 	TLS      *TLS
 	SASL     *SASL
 }
 
-// At is a node's endpoint for others, where it has such a listener at an address.
+// At returns the endpoint of a node that has this listener at the given address.
 func (l Listener) At(address Endpoint) kafka.Endpoint {
 	return kafka.Endpoint{Listener: l.Name, Host: address.Host, Port: address.Port, Security: l.Security}
 }
 
-// Raft is how controllers talk among themselves.
+// Raft configures the communication between controllers.
 type Raft struct {
-	// Listener is nil for a quorum of one that listens to nobody.
+	// Listener is nil for a single-controller quorum without a Raft listener.
 	Listener *Endpoint
-	// Voters is empty for a quorum of this node alone.
+	// Voters is empty if this node is the only controller.
 	Voters []Voter
-	// TLS files are all set or all empty; empty is allowed on loopback only.
+	// The TLS files are either all set or all empty. They can be empty only if all Raft addresses are loopback addresses.
 	CertificateFile, KeyFile, CAFile string
 
-	// AutoJoin lets a controller that joins ask for a vote by itself.
+	// AutoJoin makes a new controller add itself as a voter.
 	AutoJoin bool
 
 	RTT            time.Duration
@@ -141,17 +127,17 @@ type Raft struct {
 // TLS reports whether Raft connections are encrypted and authenticated.
 func (r Raft) TLS() bool { return r.CertificateFile != "" }
 
-// Metadata is when snapshots of the metadata log are made and dropped.
+// Metadata configures when snapshots of the metadata log are taken and deleted.
 type Metadata struct {
-	SnapshotBytes    int64         // records since the last snapshot
-	SnapshotInterval time.Duration // 0: never by time
-	RetentionBytes   int64         // below 0: no limit
-	Retention        time.Duration // below 0: no limit
-	MaxIdleInterval  time.Duration // between no-op records; 0: none
-	Authors          bool          // are in the log
+	SnapshotBytes    int64         // bytes of records since the last snapshot
+	SnapshotInterval time.Duration // 0 disables time-based snapshots
+	RetentionBytes   int64         // negative means no limit
+	Retention        time.Duration // negative means no limit
+	MaxIdleInterval  time.Duration // interval between no-op records; 0 disables them
+	Authors          bool          // record the author of each change in the log
 }
 
-// ClusterRules are the rules by which the active controller decides.
+// ClusterRules holds the configs that govern the active controller's decisions.
 type ClusterRules struct {
 	BrokerSessionTimeout time.Duration
 
@@ -162,51 +148,45 @@ type ClusterRules struct {
 	AutoLeaderRebalance           bool
 	LeaderImbalanceCheckInterval  time.Duration
 	UncleanLeaderElectionInterval time.Duration
-	// UncleanRecovery is unclean.recovery.manager.enabled, UncleanRecoveryTimeout how
-	// long it waits for replicas that do not answer.
+	// UncleanRecovery is unclean.recovery.manager.enabled. UncleanRecoveryTimeout is how long a recovery waits for replicas that do not respond.
 	UncleanRecovery        bool
 	UncleanRecoveryTimeout time.Duration
 
-	// PropagationMaxWait is the longest wait of a reply for the brokers; 0:
-	// none.
+	// PropagationMaxWait is the maximum time that a response waits for the brokers to apply a change. Zero disables the wait.
 	PropagationMaxWait time.Duration
 	// FenceOnDeath is kvorum.broker.fence.on.death.
 	FenceOnDeath bool
-	// HangTimeout is kvorum.broker.hang.timeout.ms; 0 is never.
+	// HangTimeout is kvorum.broker.hang.timeout.ms. Zero disables hang detection.
 	HangTimeout time.Duration
-	// MaxInflight bounds the requests that wait for their records to commit.
+	// MaxInflight limits the number of requests that wait for their records to commit.
 	MaxInflight int
 }
 
-// DelegationTokens is how delegation tokens are made (KIP-48).
+// DelegationTokens configures delegation tokens (KIP-48).
 type DelegationTokens struct {
-	// Secret is what tokens are made from; "": there are none. It is not to be
-	// logged.
+	// Secret is the key from which tokens are derived. Tokens are disabled if it is empty. It must not be logged.
 	Secret string
-	// MaxLifetime is the longest life of a token, Expiry the time after which it
-	// must be renewed.
+	// MaxLifetime is the maximum lifetime of a token. Expiry is the time after which a token must be renewed.
 	MaxLifetime, Expiry time.Duration
 }
 
-// QuotaWindow says over what time a rate is measured: so many samples of a length.
+// QuotaWindow is the window over which a rate is measured: Samples samples of duration Length each.
 type QuotaWindow struct {
 	Samples int
 	Length  time.Duration
 }
 
-// Connections are the limits of the listeners.
+// Connections holds the connection limits of the listeners.
 type Connections struct {
 	Max      int
 	MaxPerIP int
-	MaxIdle  time.Duration // below 0: no limit
+	MaxIdle  time.Duration // negative means no limit
 
-	// Hosts are the addresses and host names with a limit of their own
-	// (max.connections.per.ip.overrides), Rate is how many connections a second one
-	// listener accepts (max.connection.creation.rate); 0: no limit.
+	// Hosts holds the per-host limits by IP address or host name (max.connections.per.ip.overrides). Rate is the number of new connections per second
+	// that a listener accepts (max.connection.creation.rate), or 0 for no limit.
 	Hosts map[string]int
 	Rate  float64
 
-	// MaxQueuedRequestBytes bounds the bytes of requests in memory; -1: the
-	// listener's own budget.
+	// MaxQueuedRequestBytes limits the total size of the requests in memory. -1 selects the listener's built-in budget.
 	MaxQueuedRequestBytes int64
 }

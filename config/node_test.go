@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// one is a quorum of one; tests change and add lines.
+// one configures a single-controller quorum. Tests change and add lines.
 const one = `process.roles=controller
 node.id=1
 controller.quorum.bootstrap.servers=localhost:9093
@@ -36,9 +36,9 @@ func mustNode(t *testing.T, text string) *Node {
 	return n
 }
 
-// TestNodeTakesAKafkaFile: a controller.properties of the kind that Kafka
-// ships starts a quorum of one as it is.
-func TestNodeTakesAKafkaFile(t *testing.T) {
+// TestNodeAcceptsApacheKafkaFile checks that a controller.properties like the one that Apache Kafka ships configures a single-controller quorum
+// unchanged.
+func TestNodeAcceptsApacheKafkaFile(t *testing.T) {
 	n := mustNode(t, `
 process.roles=controller
 node.id=7
@@ -69,7 +69,7 @@ log.retention.check.interval.ms=300000
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if !slices.Contains(n.WithoutEffect, "num.io.threads") || slices.Contains(n.WithoutEffect, "num.partitions") {
-		t.Errorf("without effect: %v", n.WithoutEffect)
+		t.Errorf("got ignored configs %v", n.WithoutEffect)
 	}
 }
 
@@ -94,30 +94,29 @@ func TestNodeDefaults(t *testing.T) {
 	}
 }
 
-// TestNodeTokens: tokens are made where there is a secret, and their times are of
-// no effect without one.
+// TestNodeTokens checks that a secret enables delegation tokens, and that the token lifetimes are ignored without one.
 func TestNodeTokens(t *testing.T) {
 	n := mustNode(t, one)
 	if want := (DelegationTokens{MaxLifetime: 7 * 24 * time.Hour, Expiry: 24 * time.Hour}); n.Tokens != want || len(n.WithoutEffect) != 0 {
-		t.Errorf("got %+v, without effect %v; want %+v", n.Tokens, n.WithoutEffect, want)
+		t.Errorf("got %+v, ignored configs %v; want %+v", n.Tokens, n.WithoutEffect, want)
 	}
 	times := one + "delegation.token.max.lifetime.ms=2000\ndelegation.token.expiry.time.ms=1000\n"
 	n = mustNode(t, times+"delegation.token.secret.key=s3cret\n")
 	if want := (DelegationTokens{Secret: "s3cret", MaxLifetime: 2 * time.Second, Expiry: time.Second}); n.Tokens != want || len(n.WithoutEffect) != 0 {
-		t.Errorf("got %+v, without effect %v; want %+v", n.Tokens, n.WithoutEffect, want)
+		t.Errorf("got %+v, ignored configs %v; want %+v", n.Tokens, n.WithoutEffect, want)
 	}
 	n = mustNode(t, times+"delegation.token.secret.key=\n")
 	if n.Tokens.Secret != "" || len(n.WithoutEffect) != 2 {
-		t.Errorf("with an empty secret: %+v, without effect %v", n.Tokens, n.WithoutEffect)
+		t.Errorf("with an empty secret: got %+v, ignored configs %v", n.Tokens, n.WithoutEffect)
 	}
 	for _, bad := range []string{"delegation.token.max.lifetime.ms=0\n", "delegation.token.expiry.time.ms=0\n"} {
 		if _, err := parseNode(t, one+bad); err == nil || !strings.Contains(err.Error(), "delegation.token") {
-			t.Errorf("%q gives %v", bad, err)
+			t.Errorf("%q: got error %v", bad, err)
 		}
 	}
 }
 
-func TestNodeOfThree(t *testing.T) {
+func TestThreeControllerQuorum(t *testing.T) {
 	n := mustNode(t, strings.Replace(one, "bootstrap.servers=localhost:9093", "voters=1@a:9093,2@b:9093,3@[fd00::3]:9093", 1)+`
 kvorum.raft.listener=:9095
 kvorum.raft.voters=3@c:9095,1@a:9095,2@b:9095
@@ -135,7 +134,7 @@ kvorum.metrics.listener=127.0.0.1:9404
 	}
 }
 
-// TestUsersWithCommas: a list with the wrong separator is one user, as it always was, and is told.
+// TestUsersWithCommas checks that a comma-separated list counts as one principal and is reported for a warning.
 func TestUsersWithCommas(t *testing.T) {
 	n := mustNode(t, one+"authorizer.class.name="+StandardAuthorizer+"\nsuper.users=User:a, User:b;User:CN=x,O=y;User:c\n"+
 		"kvorum.audit.excluded.principals=User:d,User:e\n")
@@ -143,87 +142,88 @@ func TestUsersWithCommas(t *testing.T) {
 		t.Errorf("super users are %q, want %q", n.SuperUsers, want)
 	}
 	if got, want := n.MeantAsSeveral(), []string{"User:a, User:b", "User:d,User:e"}; !slices.Equal(got, want) {
-		t.Errorf("the start warns of %q, want %q", got, want)
+		t.Errorf("got warnings for %q, want %q", got, want)
 	}
 }
 
-// TestNodeRefuses: each wrong file gets its line and what to do.
-func TestNodeRefuses(t *testing.T) {
+// TestNodeRejectsInvalidConfigs checks that each error gives the line number and a remedy.
+func TestNodeRejectsInvalidConfigs(t *testing.T) {
 	for _, c := range []struct{ from, to, want string }{
-		{"node.id=1", "node.idd=1", "line 2: unknown key node.idd; did you mean node.id?"},
-		{"", "num.partition=1", "line 6: unknown key num.partition; did you mean num.partitions?"},
-		{"", "kvorum.raft.voter=1", "line 6: unknown key kvorum.raft.voter; did you mean kvorum.raft.voters?"},
-		{"", "something.else.entirely=1", "line 6: unknown key something.else.entirely; see docs/reference/configuration.md for all keys"},
-		{"", "retention.ms=1", "line 6: retention.ms is a key of topics; its default for all topics is log.retention.ms"},
-		{"", "zookeeper.sync.time.ms=1", "line 6: zookeeper.sync.time.ms is not a key any more: " +
-			"only a controller of a cluster that leaves ZooKeeper speaks with it, and has no such setting; remove the line"},
+		{"node.id=1", "node.idd=1", "line 2: unknown config node.idd; did you mean node.id?"},
+		{"", "num.partition=1", "line 6: unknown config num.partition; did you mean num.partitions?"},
+		{"", "kvorum.raft.voter=1", "line 6: unknown config kvorum.raft.voter; did you mean kvorum.raft.voters?"},
+		{"", "something.else.entirely=1", "line 6: unknown config something.else.entirely; see docs/reference/configuration.md for all configs"},
+		{"", "retention.ms=1", "line 6: retention.ms is a topic config; to set the default for all topics, use log.retention.ms"},
+		{"", "zookeeper.sync.time.ms=1", "line 6: zookeeper.sync.time.ms was removed from Apache Kafka: only a controller that is migrating from ZooKeeper " +
+			"connects to it, and it does not use this config; remove the line"},
 		{"", "zookeeper.metadata.migration.enable=true",
-			"line 6: zookeeper.metadata.migration.enable=true needs zookeeper.connect, the brokers' own (host:port,.../chroot)"},
+			"line 6: zookeeper.metadata.migration.enable=true needs zookeeper.connect; use the same value as the brokers (host:port,.../chroot)"},
 		{"", "zookeeper.metadata.migration.enable=true\nzookeeper.connect=h:2181\ninter.broker.listener.name=SASL_SSL",
-			"the brokers' listener SASL_SSL speaks SASL_SSL, and the controllers log in there to brokers in ZooKeeper mode: " +
-				"set sasl.mechanism.inter.broker.protocol and listener.name.sasl_ssl.MECHANISM.sasl.jaas.config as the brokers have them"},
+			"broker listener SASL_SSL uses SASL_SSL, so controllers must authenticate to the brokers in ZooKeeper mode; set sasl.mechanism.inter.broker.protocol " +
+				"and listener.name.sasl_ssl.MECHANISM.sasl.jaas.config to the same values as on the brokers"},
 		{"", "zookeeper.metadata.migration.enable=true\nzookeeper.connect=h:2181\nzookeeper.ssl.keystore.location=/x",
 			"line 8: zookeeper.ssl.keystore.location needs zookeeper.ssl.client.enable=true"},
 		{"", "zookeeper.ssl.crl.enable=true",
-			"line 6: zookeeper.ssl.crl.enable=true: this release does not do that (Looks for revoked certificates in lists); remove the line"},
+			"line 6: zookeeper.ssl.crl.enable=true: not supported by this release (Checks certificate revocation lists); remove the line"},
 		{"", "num.partitions=0", "line 6: Invalid value 0 for configuration num.partitions: Value must be at least 1"},
 		{"", "num.partitions=many", "line 6: Invalid value many for configuration num.partitions: Not a number of type INT"},
 		{"process.roles=controller", "process.roles=broker,controller",
-			"line 4: listeners has no listener for clients: a broker needs one that is not in controller.listener.names, for instance PLAINTEXT://:9092"},
+			"line 4: listeners has no client listener; a broker needs a listener that is not in controller.listener.names, for example PLAINTEXT://:9092"},
 		{"process.roles=controller", "process.roles=observer",
 			"line 1: Invalid value observer for configuration process.roles: String must be one of: broker, controller"},
-		{"process.roles=controller\n", "", "process.roles is not set; set process.roles=broker,controller for a node that is both, or one of the two"},
-		{"node.id=1\n", "", "node.id is not set; give each controller and broker a number of its own"},
+		{"process.roles=controller\n", "", "process.roles is not set; set it to broker, controller, or broker,controller for a combined node"},
+		{"node.id=1\n", "", "node.id is not set; give each controller and broker a unique ID"},
 		{"node.id=1", "node.id=1\nbroker.id=2", "line 3: broker.id=2 and node.id=1 differ; remove broker.id"},
-		{"listeners=CONTROLLER://:9093\n", "", "listeners is not set; a controller listens on its controller.listener.names, for instance CONTROLLER://:9093"},
+		{"listeners=CONTROLLER://:9093\n", "",
+			"listeners is not set; a controller needs a listener for each of its controller.listener.names, for example CONTROLLER://:9093"},
 		{"listeners=CONTROLLER", "listeners=PLAINTEXT://:1,CONTROLLER",
 			"line 4: listeners must only contain controller listeners from controller.listener.names when process.roles=controller"},
-		{"names=CONTROLLER", "names=CTRL", "line 5: controller.listener.names: CTRL is not among listeners=CONTROLLER://:9093\n" +
+		{"names=CONTROLLER", "names=CTRL", "line 5: controller.listener.names: CTRL not found in listeners=CONTROLLER://:9093\n" +
 			"line 4: listeners must only contain controller listeners from controller.listener.names when process.roles=controller"},
 		{"CONTROLLER://:9093", "CONTROLLER:9093", `line 4: listeners: "CONTROLLER:9093" is not of the form NAME://host:port` +
-			"\nline 5: controller.listener.names: CONTROLLER is not among listeners=CONTROLLER:9093"},
+			"\nline 5: controller.listener.names: CONTROLLER not found in listeners=CONTROLLER:9093"},
 		{"", "advertised.listeners=CONTROLLER://0.0.0.0:9093",
-			"line 6: advertised.listeners cannot use the nonroutable meta-address 0.0.0.0:9093; name an address that brokers can reach"},
+			"line 6: advertised.listeners cannot use the nonroutable meta-address 0.0.0.0:9093; use a routable address"},
 		{"", "listener.security.protocol.map=CONTROLLER:SSL",
-			"listener CONTROLLER: there is no certificate to show to clients; set ssl.keystore.location, or ssl.keystore.key and ssl.keystore.certificate.chain"},
-		{"", "sasl.jaas.config=hunter2", "line 6: sasl.jaas.config: this release does not do that (JAAS login of a SASL mechanism: PLAIN's users); " +
-			"use listener.name.LISTENER.MECHANISM.sasl.jaas.config instead"},
+			"listener CONTROLLER: no server certificate is configured; set ssl.keystore.location, or ssl.keystore.key and ssl.keystore.certificate.chain"},
+		{"", "sasl.jaas.config=hunter2", "line 6: sasl.jaas.config: not supported by this release (JAAS config without a listener and mechanism prefix); use " +
+			"listener.name.LISTENER.MECHANISM.sasl.jaas.config instead"},
 		{"", "listener.name.controller.num.network.threads=1",
-			"line 6: listener.name.controller.num.network.threads: settings of a single listener are not supported by this release; remove the line"},
-		{"", "controller.quorum.election.timeout.ms=500", "line 6: controller.quorum.election.timeout.ms=500: " +
-			"this release does not do that (Time that a KRaft candidate waits for votes); use kvorum.raft.rtt.ms and kvorum.raft.election.ticks instead"},
+			"line 6: listener.name.controller.num.network.threads: this release does not support setting this config per listener; remove the line"},
+		{"", "controller.quorum.election.timeout.ms=500", "line 6: controller.quorum.election.timeout.ms=500: not supported by this release (Maximum time that a " +
+			"KRaft candidate waits for votes); use kvorum.raft.rtt.ms and kvorum.raft.election.ticks instead"},
 		{"", "remote.log.storage.system.enable=true",
-			"line 6: remote.log.storage.system.enable=true: this release does not do that (Switches remote storage on); remove the line"},
+			"line 6: remote.log.storage.system.enable=true: not supported by this release (Enables tiered storage); remove the line"},
 		{"controller.quorum.bootstrap.servers=localhost:9093\n", "",
-			"neither controller.quorum.bootstrap.servers nor controller.quorum.voters is set; name the addresses at which brokers reach the controllers"},
-		{"", "controller.quorum.voters=2@h:1", "line 6: controller.quorum.voters does not name this node (node.id=1)"},
+			"neither controller.quorum.bootstrap.servers nor controller.quorum.voters is set; set one of them to the addresses at which brokers reach the controllers"},
+		{"", "controller.quorum.voters=2@h:1", "line 6: controller.quorum.voters does not include this node (node.id=1)"},
 		{"", "controller.quorum.voters=1@h:1,2@h:2",
-			"line 6: controller.quorum.voters names 2 controllers; kvorum.raft.voters must give the Raft address of each, as id@host:port,..."},
+			"line 6: controller.quorum.voters lists 2 controllers; set kvorum.raft.voters to their Raft addresses, as id@host:port,..."},
 		{"", "kvorum.raft.voters=1@localhost:1,2@127.0.0.1:2",
-			"kvorum.raft.listener is not set; it is the address on which this controller takes Raft messages of the other 1"},
+			"kvorum.raft.listener is not set; this controller needs it to receive Raft messages from the other voters (1)"},
 		{"", "kvorum.raft.voters=1@localhost:1,1@127.0.0.1:2\nkvorum.raft.listener=localhost:1",
-			"line 6: kvorum.raft.voters: 1@127.0.0.1:2 and 1@localhost:1 share an id or an address"},
-		{"", "kvorum.raft.listener=:9095", "line 6: kvorum.raft.listener=:9095 can be reached from other machines without TLS; " +
-			"set kvorum.raft.tls.certificate.file, .key.file and .ca.file (docs/operate/cluster.md has the commands that make them)"},
-		{"", "kvorum.raft.listener=localhost:9095\nkvorum.raft.voters=1@far:1", "line 7: kvorum.raft.voters: 1@far:1 is on another machine and " +
-			"there is no TLS; set kvorum.raft.tls.certificate.file, .key.file and .ca.file (docs/operate/cluster.md has the commands that make them)"},
-		{"", "kvorum.raft.tls.key.file=k", "kvorum.raft.tls.certificate.file, kvorum.raft.tls.key.file and kvorum.raft.tls.ca.file go together; set all three"},
+			"line 6: kvorum.raft.voters: 1@127.0.0.1:2 and 1@localhost:1 have the same ID or address"},
+		{"", "kvorum.raft.listener=:9095", "line 6: kvorum.raft.listener=:9095 is not a loopback address and requires TLS; set kvorum.raft.tls.certificate.file, " +
+			".key.file and .ca.file (docs/operate/cluster.md shows how to create them)"},
+		{"", "kvorum.raft.listener=localhost:9095\nkvorum.raft.voters=1@far:1", "line 7: kvorum.raft.voters: 1@far:1 is not a loopback address and requires TLS; " +
+			"set kvorum.raft.tls.certificate.file, .key.file and .ca.file (docs/operate/cluster.md shows how to create them)"},
+		{"", "kvorum.raft.tls.key.file=k", "kvorum.raft.tls.certificate.file, kvorum.raft.tls.key.file and kvorum.raft.tls.ca.file must be set together"},
 		{"", "kvorum.raft.heartbeat.ticks=7",
 			"kvorum.raft.election.ticks=30 is less than five times kvorum.raft.heartbeat.ticks=7; a late heartbeat would start an election"},
-		{"", "authorizer.class.name=com.example.Mine", "line 6: authorizer.class.name=com.example.Mine: " +
-			"there is no such authorizer here; use org.apache.kafka.metadata.authorizer.StandardAuthorizer, or leave it empty for none"},
+		{"", "authorizer.class.name=com.example.Mine", "line 6: authorizer.class.name=com.example.Mine: unsupported authorizer; use " +
+			"org.apache.kafka.metadata.authorizer.StandardAuthorizer, or leave it empty to disable authorization"},
 		{"", "authorizer.class.name=" + StandardAuthorizer + "\nsuper.users=admin", `line 7: super.users: "admin" is not of the form User:name`},
-		{"", "kvorum.broker.hang.timeout.ms=999", "line 6: kvorum.broker.hang.timeout.ms=999: a broker that is well may be silent for half a " +
-			"second; set 0 to leave brokers that hang to broker.session.timeout.ms, or at least 1000"},
+		{"", "kvorum.broker.hang.timeout.ms=999", "line 6: kvorum.broker.hang.timeout.ms=999 is too short, because a healthy broker can be silent for half a " +
+			"second; use at least 1000, or 0 to rely on broker.session.timeout.ms"},
 		{"", "broker.session.timeout.ms=2000", "line 6: broker.session.timeout.ms=2000 must be greater than broker.heartbeat.interval.ms=2000, " +
 			"or every broker is fenced between two heartbeats"},
 		{"", "log.retention.hours=0", "line 6: log.retention.hours must be unlimited (-1) or, equal or greater than 1"},
 		{"", "log.cleaner.min.compaction.lag.ms=9\nlog.cleaner.max.compaction.lag.ms=5",
-			"the defaults of topics do not agree: conflict topic config setting min.compaction.lag.ms (9) > max.compaction.lag.ms (5)"},
+			"inconsistent topic defaults: conflict topic config setting min.compaction.lag.ms (9) > max.compaction.lag.ms (5)"},
 		{"", "group.consumer.max.session.timeout.ms=44999",
-			"the defaults of groups do not agree: consumer.session.timeout.ms must be less than or equal to group.consumer.max.session.timeout.ms"},
-		{"", "queued.max.request.bytes=5", "line 6: queued.max.request.bytes=5 is less than 67108864; the largest requests could never be read"},
-		{"", "bogus=1\nnum.partitions=x", "line 6: unknown key bogus; see docs/reference/configuration.md for all keys\n" +
+			"inconsistent group defaults: consumer.session.timeout.ms must be less than or equal to group.consumer.max.session.timeout.ms"},
+		{"", "queued.max.request.bytes=5", "line 6: queued.max.request.bytes=5 is less than the minimum of 67108864; the node could never read the largest requests"},
+		{"", "bogus=1\nnum.partitions=x", "line 6: unknown config bogus; see docs/reference/configuration.md for all configs\n" +
 			"line 7: Invalid value x for configuration num.partitions: Not a number of type INT"},
 	} {
 		text := one + c.to
@@ -236,17 +236,15 @@ func TestNodeRefuses(t *testing.T) {
 	}
 }
 
-// TestAControllerUsesOneDirectory: to a controller alone it does not matter that log.dirs
-// names it twice.
-func TestAControllerUsesOneDirectory(t *testing.T) {
+// TestControllerAllowsDuplicateLogDirs checks that a controller-only node accepts a directory that appears twice in log.dirs.
+func TestControllerAllowsDuplicateLogDirs(t *testing.T) {
 	if n := mustNode(t, one+"log.dirs=/a,/a/"); n.MetadataLogDir != "/a" {
-		t.Errorf("the metadata log is in %s", n.MetadataLogDir)
+		t.Errorf("got metadata log directory %s, want /a", n.MetadataLogDir)
 	}
 }
 
-// TestRefusedKeysTakeTheirDefaults: a file that spells out Apache's defaults
-// asks for nothing that is missing.
-func TestRefusedKeysTakeTheirDefaults(t *testing.T) {
+// TestRejectedConfigsAcceptDefaults checks that a file may set an unsupported config to Apache Kafka's default.
+func TestRejectedConfigsAcceptDefaults(t *testing.T) {
 	for _, k := range Keys(ScopeNode) {
 		if k.Effect != Refused || !k.Default.Set() {
 			continue
@@ -257,8 +255,7 @@ func TestRefusedKeysTakeTheirDefaults(t *testing.T) {
 	}
 }
 
-// TestRemovedKeysHaveHints: every key that 3.9 had and 4.3 has not is
-// recognised as such.
+// TestRemovedKeysHaveHints checks that every config that exists in Apache Kafka 3.9 but not in 4.3 is recognized as removed.
 func TestRemovedKeysHaveHints(t *testing.T) {
 	for _, name := range lines(t, "apache-3.9.2-removed.txt") {
 		if _, ok := Removed(name); !ok {
@@ -267,7 +264,7 @@ func TestRemovedKeysHaveHints(t *testing.T) {
 	}
 }
 
-// TestTopicValueFallsThroughTheLayers walks retention.ms down.
+// TestTopicValueFallsThroughTheLayers removes one layer at a time and checks the effective retention.ms.
 func TestTopicValueFallsThroughTheLayers(t *testing.T) {
 	l := Layers{
 		Broker:  map[string]string{"log.retention.ms": "2"},
@@ -316,7 +313,7 @@ func TestIsList(t *testing.T) {
 	}
 }
 
-func TestEveryRowIsWhole(t *testing.T) {
+func TestEveryDefinitionIsComplete(t *testing.T) {
 	for _, scope := range []Scope{ScopeNode, ScopeCluster, ScopeBroker, ScopeTopic, ScopeGroup, ScopeClientMetrics} {
 		for _, k := range Keys(scope) {
 			if !strings.HasSuffix(k.Doc, ".") || k.Name == "" || k.Type == Unknown {
@@ -324,7 +321,7 @@ func TestEveryRowIsWhole(t *testing.T) {
 			}
 			for _, f := range k.Fallback {
 				if nodeIndex[f.Name] == nil {
-					t.Errorf("%s falls back to %s, which is no key", k.Name, f.Name)
+					t.Errorf("%s falls back to unknown config %s", k.Name, f.Name)
 				}
 			}
 			if k.Default.Set() {
@@ -336,8 +333,7 @@ func TestEveryRowIsWhole(t *testing.T) {
 	}
 }
 
-// TestReferenceIsCurrent keeps docs/reference/configuration.md in step with the
-// registry; -update writes it.
+// TestReferenceIsCurrent checks that docs/reference/configuration.md matches the registry. The -update flag regenerates the page.
 func TestReferenceIsCurrent(t *testing.T) {
 	const file = "../docs/reference/configuration.md"
 	if *update {
@@ -350,12 +346,11 @@ func TestReferenceIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(text) != Reference() {
-		t.Errorf("%s is not what the registry says; run go generate ./config", file)
+		t.Errorf("%s is out of date; run go generate ./config", file)
 	}
 }
 
-// TestConnectionLimits: limits of single addresses, the rate of new connections
-// and the windows of quotas are read; what cannot be meant is refused.
+// TestConnectionLimits checks the parsing of per-host limits, the connection rate and quota windows, and that invalid values are rejected.
 func TestConnectionLimits(t *testing.T) {
 	n := mustNode(t, one+"max.connections.per.ip.overrides=127.0.0.1:5, [::1]:0,client.example.com:2147483647\nmax.connection.creation.rate=20\n"+
 		"quota.window.num=5\nquota.window.size.seconds=2\ncontroller.quota.window.num=3\n")
@@ -374,8 +369,7 @@ func TestConnectionLimits(t *testing.T) {
 	}
 }
 
-// TestMigrationKeys: what a controller of a cluster that leaves ZooKeeper reads, and
-// what is left of its keys when that is over.
+// TestMigrationKeys checks the ZooKeeper configs that a controller reads during a migration, and that they are ignored afterwards.
 func TestMigrationKeys(t *testing.T) {
 	keys := "zookeeper.connect=a:2181,b:2181/kafka\nzookeeper.session.timeout.ms=6000\npassword.encoder.secret=s3\n" +
 		"zookeeper.ssl.client.enable=true\nzookeeper.ssl.truststore.location=/t.pem\nzookeeper.ssl.keystore.location=/k.pem\n" +
@@ -392,18 +386,18 @@ func TestMigrationKeys(t *testing.T) {
 	slices.Sort(n.WithoutEffect)
 	idle := []string{"zookeeper.connection.timeout.ms", "zookeeper.ssl.keystore.type"}
 	if !reflect.DeepEqual(*n.Migration, want) || !slices.Equal(n.WithoutEffect, idle) {
-		t.Errorf("read as %+v, without effect: %v", *n.Migration, n.WithoutEffect)
+		t.Errorf("got %+v, ignored configs %v", *n.Migration, n.WithoutEffect)
 	}
-	properties, err := Parse("zookeeper.sync.time.ms=1\nlisteners=?\n" + keys) // a broker's
+	properties, err := Parse("zookeeper.sync.time.ms=1\nlisteners=?\n" + keys) // a broker's properties
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got, err := ParseZooKeeper(properties); err != nil || !reflect.DeepEqual(got, want.ZooKeeper) {
-		t.Errorf("of a broker: %+v, %v", got, err)
+		t.Errorf("from a broker's properties: got %+v, %v", got, err)
 	}
 	n, err = parseNode(t, one+keys)
 	if err != nil || n.Migration != nil || len(n.WithoutEffect) != 12 {
-		t.Errorf("over: %+v, without effect: %v, %v", n.Migration, n.WithoutEffect, err)
+		t.Errorf("after the migration: got %+v, ignored configs %v, %v", n.Migration, n.WithoutEffect, err)
 	}
 	if n, err = parseNode(t, one+keys+"zookeeper.metadata.migration.enable=true\ninter.broker.listener.name=INSIDE\n"); err != nil ||
 		n.Migration.Listener != "INSIDE" || len(n.WithoutEffect) != 2 {

@@ -6,168 +6,154 @@ import (
 	"time"
 )
 
-// Broker is what a node with the role of a broker takes from its
-// server.properties besides what every node does. What an operator may change
-// at run time is not here: it comes from Layers, whose lowest is Node.Static.
+// Broker holds the server.properties configs that apply only to the broker role. Dynamic configs come from Layers instead, whose lowest layer is
+// Node.Static.
 type Broker struct {
-	// Listeners are those of clients and of other brokers, in the order of
-	// listeners. InterBroker is the name of the one that other brokers use.
+	// Listeners holds the client and inter-broker listeners, in the order of the listeners config. InterBroker is the name of the inter-broker listener.
 	Listeners   []Listener
 	InterBroker string
-	// Rack is broker.rack, empty where not set.
+	// Rack is broker.rack, or empty if it is not set.
 	Rack string
-	// RackAware says that consumers are sent to replicas in their rack.
+	// RackAware reports whether consumers are directed to a replica in their own rack.
 	RackAware bool
 
-	// HeartbeatInterval and SessionTimeout are this broker's own: the controllers
-	// have theirs.
+	// HeartbeatInterval and SessionTimeout are this broker's values. The controllers use their own configs.
 	HeartbeatInterval, SessionTimeout time.Duration
-	// RegistrationTimeout is how long the first registration may take; after it
-	// the broker gives up.
+	// RegistrationTimeout is how long the broker tries to register for the first time before it exits.
 	RegistrationTimeout time.Duration
-	// StartupTimeout bounds the whole start.
+	// StartupTimeout limits the duration of the whole startup.
 	StartupTimeout time.Duration
-	// ControlledShutdown tells the controllers before the broker stops, so that
-	// its partitions have other leaders by then.
+	// ControlledShutdown makes the broker notify the controller before it stops, so that leadership moves to other brokers first.
 	ControlledShutdown bool
-	// DirectoryFailureTimeout is how long a failed directory may stay unknown to
-	// the controllers.
+	// DirectoryFailureTimeout is how long the broker may take to report a failed log directory to the controller.
 	DirectoryFailureTimeout time.Duration
 
-	// RequestTimeout bounds one request to a controller, MetadataTimeout one Fetch
-	// of the metadata log; MetadataBackoff is the pause after one that failed.
+	// RequestTimeout is the timeout of a request to a controller. MetadataTimeout is the timeout of a Fetch of the metadata log, and MetadataBackoff is
+	// the delay after a failed Fetch.
 	RequestTimeout, MetadataTimeout, MetadataBackoff time.Duration
-	// MarkerTimeout is request.timeout.ms: how long the end of a transaction may
-	// wait for the in-sync replicas, as whoever coordinates it waits for the answer.
+	// MarkerTimeout is request.timeout.ms. It limits how long a transaction marker waits for the ISR, matching how long the transaction coordinator
+	// waits for the response.
 	MarkerTimeout time.Duration
-	// FetchBytes and SnapshotBytes are what one Fetch of the metadata log and one
-	// FetchSnapshot ask for.
+	// FetchBytes and SnapshotBytes are the maximum sizes requested in a Fetch of the metadata log and in a FetchSnapshot.
 	FetchBytes, SnapshotBytes int32
 
-	// AutoCreateTopics lets clients make topics by asking for them.
+	// AutoCreateTopics lets clients create topics by requesting their metadata.
 	AutoCreateTopics bool
-	// Offsets is how __consumer_offsets is made.
+	// Offsets configures the __consumer_offsets topic.
 	Offsets OffsetsTopic
 
-	// Group are the rules of the group coordinator.
+	// Group configures the group coordinator.
 	Group GroupRules
-	// Transactions are those of the transaction coordinator.
+	// Transactions configures the transaction coordinator.
 	Transactions TransactionRules
-	// ShareState are those of the share coordinator.
+	// ShareState configures the share coordinator.
 	ShareState ShareStateRules
-	// Logs are the chores of the log directories.
+	// Logs configures the background tasks of the log directories.
 	Logs LogRules
-	// RestoreWindow is for how long the logs and offsets of deleted topics are kept; 0: they are not.
+	// RestoreWindow is how long the logs and offsets of deleted topics are retained. Zero means that they are not retained.
 	RestoreWindow time.Duration
-	// RestoreFreePercent is how much of a disk must be free for that.
+	// RestoreFreePercent is the percentage of a disk that must be free to retain deleted topics.
 	RestoreFreePercent int
-	// ReplicaLagMax is how long a follower may be behind and stay in sync.
+	// ReplicaLagMax is how long a follower can lag before it is removed from the ISR.
 	ReplicaLagMax time.Duration
-	// Fetch is how followers fetch.
+	// Fetch configures the replica fetchers.
 	Fetch FetchRules
 
-	// FetchMaxBytes bounds the answer to one Fetch, FetchSessions the fetch
-	// sessions that are remembered, DescribedPartitions the partitions in one answer
-	// to DescribeTopicPartitions.
+	// FetchMaxBytes limits the size of a Fetch response, FetchSessions the number of cached fetch sessions, and DescribedPartitions the number of
+	// partitions in a DescribeTopicPartitions response.
 	FetchMaxBytes       int
 	FetchSessions       int
 	DescribedPartitions int
 
-	// ServeWithoutQuorum says that the broker serves, also after a restart, while no
-	// controller lives, and does not stop for want of one.
+	// ServeWithoutQuorum makes the broker keep serving, even after a restart, while no controller is reachable, instead of exiting.
 	ServeWithoutQuorum bool
-	// AcksAllWithoutQuorum says that one that was started so refuses acks=0 and 1 for
-	// as long as no controller has confirmed its metadata.
+	// AcksAllWithoutQuorum makes a broker that started without a controller reject acks=0 and acks=1 until a controller confirms its metadata.
 	AcksAllWithoutQuorum bool
-	// LoginsWithoutQuorum is for how long users and tokens of the metadata may log in to one
-	// that hears from no controller; negative: for ever.
+	// LoginsWithoutQuorum is how long a broker that cannot reach a controller keeps authenticating the SCRAM users and delegation tokens in its
+	// metadata. Negative means no limit.
 	LoginsWithoutQuorum time.Duration
 
-	// TopicMetrics is how many topics have metrics of their own, PartitionMetrics
-	// whether each partition has.
+	// TopicMetrics is the maximum number of topics with per-topic metrics. PartitionMetrics enables per-partition metrics.
 	TopicMetrics     int
 	PartitionMetrics bool
-	// GroupMetrics is how many groups have metrics of their offsets and lag.
+	// GroupMetrics is the maximum number of groups with offset and lag metrics.
 	GroupMetrics int
 }
 
-// FetchRules say how followers fetch from leaders, as the node was started with;
-// Layers.Running says how many fetchers there are now.
+// FetchRules holds the replica fetcher configs at startup. Layers.Running returns the current number of fetchers.
 type FetchRules struct {
-	Fetchers              int // for each other broker
+	Fetchers              int // per source broker
 	MaxBytes, AnswerBytes int32
 	MinBytes              int32
 	MaxWait               time.Duration
 	Backoff, Timeout      time.Duration
 }
 
-// OffsetsTopic is how the topic of the group coordinators is made and kept.
+// OffsetsTopic holds the configs of the group coordinator's topic.
 type OffsetsTopic struct {
 	Partitions        int32
 	ReplicationFactor int16
 	SegmentBytes      int32
-	// Codec is offsets.topic.compression.codec: the number of a record batch's
-	// attributes.
+	// Codec is offsets.topic.compression.codec, the codec ID used in a record batch's attributes.
 	Codec int8
 }
 
-// GroupRules are the rules of the group coordinator; times are positive.
+// GroupRules configures the group coordinator. Durations are positive.
 type GroupRules struct {
 	InitialRebalanceDelay                time.Duration
 	MinSessionTimeout, MaxSessionTimeout time.Duration
-	MaxSize                              int // members of a group
-	OffsetMetadataMax                    int // as Kafka counts: UTF-16 units
+	MaxSize                              int // maximum number of members in a group
+	OffsetMetadataMax                    int // in UTF-16 code units, as in Apache Kafka
 	OffsetsRetention, RetentionCheck     time.Duration
 	CommitTimeout                        time.Duration
-	// Ranges are the least and the greatest value that groups may have of their own, by group key.
+	// Ranges holds the minimum and maximum value that a group can set, by group config name.
 	Ranges map[string][2]int64
-	// Consumers says that groups of consumers are served (group.coordinator.rebalance.protocols).
-	// The rest is for them: group.consumer.*.
+	// Consumers reports whether the consumer protocol is enabled (group.coordinator.rebalance.protocols). The fields that follow hold its
+	// group.consumer.* configs.
 	Consumers                       bool
 	ConsumerAssignors               []string
 	ConsumerMaxSize                 int
 	ConsumerSession, PatternRefresh time.Duration
 	ConsumerHeartbeat               Heartbeat
-	ConsumerAssignment              time.Duration // of the start; then Running.AssignmentInterval
-	Migration                       string        // the policy in lower case
+	ConsumerAssignment              time.Duration // startup value; see Running.AssignmentInterval
+	Migration                       string        // migration policy, in lower case
 	Streams                         StreamsRules
 	Share                           ShareRules
 }
 
-// ShareRules are the rules for share groups: group.share.*.
+// ShareRules holds the group.share.* configs for share groups.
 type ShareRules struct {
 	MaxSize, MaxSessions int
 	Heartbeat            Heartbeat
-	Session, Assignment  time.Duration // the last one of the start; then Running.ShareInterval
+	Session, Assignment  time.Duration // Assignment is the startup value; see Running.ShareInterval
 }
 
-// ShareStateRules are the rules of the share coordinator, and how its topic is made:
-// share.coordinator.*.
+// ShareStateRules holds the share.coordinator.* configs for the share coordinator and its topic.
 type ShareStateRules struct {
-	Updates                   int // records between two that have all of a partition's state
+	Updates                   int // update records between snapshots of a share partition
 	Cold, Prune, WriteTimeout time.Duration
 	Partitions                int32
 	ReplicationFactor         int16
 	MinISR                    int
 	SegmentBytes              int32
-	Codec                     int8 // the number of a record batch's attributes
+	Codec                     int8 // codec ID used in a record batch's attributes
 }
 
-// StreamsRules are the rules for groups of Kafka Streams: group.streams.*.
+// StreamsRules holds the group.streams.* configs for streams groups.
 type StreamsRules struct {
-	Served                            bool // by group.coordinator.rebalance.protocols
+	Served                            bool // enabled in group.coordinator.rebalance.protocols
 	MaxSize, Standbys                 int
 	Heartbeat                         Heartbeat
-	Session, InitialDelay, Assignment time.Duration // the last one of the start; then Running.StreamsInterval
-	TaskOffsets                       time.Duration // between two reports of a member
-	Tags                              []string      // that members should have
-	RecoveryLag                       int64         // records
+	Session, InitialDelay, Assignment time.Duration // Assignment is the startup value; see Running.StreamsInterval
+	TaskOffsets                       time.Duration // interval between a member's task offset reports
+	Tags                              []string      // client tags that members are expected to set
+	RecoveryLag                       int64         // in records
 }
 
-// TransactionRules are the rules of the transaction coordinator, and how its topic is made.
+// TransactionRules configures the transaction coordinator and its topic.
 type TransactionRules struct {
-	MaxTimeout              time.Duration // that a transaction may ask for
-	Expiration, ExpiryCheck time.Duration // of transactional ids that nobody uses
+	MaxTimeout              time.Duration // maximum timeout that a producer can request
+	Expiration, ExpiryCheck time.Duration // for unused transactional IDs
 
 	Partitions        int32
 	ReplicationFactor int16
@@ -175,33 +161,33 @@ type TransactionRules struct {
 	SegmentBytes      int32
 }
 
-// LogRules say how often the chores of the log directories are done.
+// LogRules holds the intervals of the log directories' background tasks.
 type LogRules struct {
-	HighWatermark, RecoveryPoint, LogStart time.Duration // checkpoints
-	Retention, FirstRetention              time.Duration // checks
-	ProducerCheck                          time.Duration // for producers that are expired
+	HighWatermark, RecoveryPoint, LogStart time.Duration // checkpoint intervals
+	Retention, FirstRetention              time.Duration // retention check interval and initial delay
+	ProducerCheck                          time.Duration // interval between checks for expired producers
 }
 
-// CleanerRules say how logs are compacted.
+// CleanerRules configures log compaction.
 type CleanerRules struct {
-	Threads        int     // 0: nothing is compacted
-	KeyMemory      int64   // bytes, for all threads together
-	KeyLoad        float64 // the share of it that may be full
-	IOMemory       int64   // bytes, for all threads together
-	BytesPerSecond float64 // for all threads together; 0: no limit
+	Threads        int     // 0 disables compaction
+	KeyMemory      int64   // in bytes, across all threads
+	KeyLoad        float64 // maximum load factor of KeyMemory
+	IOMemory       int64   // in bytes, across all threads
+	BytesPerSecond float64 // across all threads; 0 means no limit
 	Backoff        time.Duration
 }
 
-// What replica.selector.class may be.
+// The supported values of replica.selector.class.
 const (
 	leaderSelector    = "org.apache.kafka.common.replica.LeaderSelector"
 	rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 )
 
-// loginsKey bounds for how long users log in by old metadata.
-const loginsKey = "kvorum.serve.without.quorum.logins.max.ms"
+// staleAuthKey is the config that limits how long a broker authenticates users from stale metadata.
+const staleAuthKey = "kvorum.serve.without.quorum.logins.max.ms"
 
-// rackAware reports whether consumers are sent to replicas in their rack.
+// rackAware reports whether consumers are directed to a replica in their own rack.
 func (p *nodeParser) rackAware() bool {
 	switch class := p.value("replica.selector.class").Text; class {
 	case "", leaderSelector:
@@ -209,12 +195,12 @@ func (p *nodeParser) rackAware() bool {
 	case rackAwareSelector:
 		return true
 	default:
-		p.fail("replica.selector.class", "replica.selector.class=%s: Java classes cannot be loaded here; leave it out, or use %s", class, rackAwareSelector)
+		p.fail("replica.selector.class", "replica.selector.class=%s: kvorum cannot load Java classes; remove the config or use %s", class, rackAwareSelector)
 		return false
 	}
 }
 
-// broker reads the keys of a broker.
+// broker reads the configs of the broker role.
 func (p *nodeParser) broker(n *Node) {
 	b := n.Broker
 	b.Rack, b.RackAware = p.value("broker.rack").Text, p.rackAware()
@@ -257,9 +243,9 @@ func (p *nodeParser) broker(n *Node) {
 	b.DescribedPartitions = p.int("max.request.partition.size.limit")
 	b.ServeWithoutQuorum = p.value("kvorum.serve.without.quorum").Bool
 	b.AcksAllWithoutQuorum = p.value("kvorum.serve.without.quorum.acks.all").Bool
-	if b.LoginsWithoutQuorum = p.millis(loginsKey); b.LoginsWithoutQuorum >= 0 && !n.Authorizer {
-		p.fail(loginsKey, "%s needs an authorizer (authorizer.class.name): its super.users still get in, and the other brokers have to be "+
-			"among them", loginsKey)
+	if b.LoginsWithoutQuorum = p.millis(staleAuthKey); b.LoginsWithoutQuorum >= 0 && !n.Authorizer {
+		p.fail(staleAuthKey,
+			"%s needs an authorizer (authorizer.class.name): only super.users can authenticate after the limit, and they must include the other brokers", staleAuthKey)
 	}
 	b.RestoreWindow, b.RestoreFreePercent = p.millis("kvorum.topic.restore.window.ms"), p.int("kvorum.topic.restore.min.free.percent")
 	b.TopicMetrics, b.PartitionMetrics = p.int("kvorum.metrics.topics.max"), p.value("kvorum.metrics.partitions.enable").Bool
@@ -267,7 +253,7 @@ func (p *nodeParser) broker(n *Node) {
 	p.brokerListeners(n)
 }
 
-// groupRules reads the keys of the group coordinator.
+// groupRules reads the group coordinator's configs.
 func (p *nodeParser) groupRules() GroupRules {
 	return GroupRules{
 		InitialRebalanceDelay: p.millis("group.initial.rebalance.delay.ms"),
@@ -295,7 +281,7 @@ func (p *nodeParser) groupRules() GroupRules {
 	}
 }
 
-// shareStateRules reads those of the share coordinator.
+// shareStateRules reads the share coordinator's configs.
 func (p *nodeParser) shareStateRules() ShareStateRules {
 	return ShareStateRules{
 		Updates:           p.int("share.coordinator.snapshot.update.records.per.snapshot"),
@@ -309,19 +295,19 @@ func (p *nodeParser) shareStateRules() ShareStateRules {
 	}
 }
 
-// InterBrokerListener is the listener that InterBroker names.
+// InterBrokerListener returns the listener named by InterBroker.
 func (b *Broker) InterBrokerListener() Listener {
 	i := slices.IndexFunc(b.Listeners, func(l Listener) bool { return l.Name == b.InterBroker })
-	return b.Listeners[i] // ParseNode refuses a node without it
+	return b.Listeners[i] // ParseNode guarantees that it exists
 }
 
-// brokerListeners checks that clients and other brokers can find this one.
+// brokerListeners checks that the broker has a client listener and an inter-broker listener.
 func (p *nodeParser) brokerListeners(n *Node) {
 	b := n.Broker
 	if len(b.Listeners) == 0 {
 		if p.set("controller.listener.names") {
 			p.fail("listeners",
-				"listeners has no listener for clients: a broker needs one that is not in controller.listener.names, for instance PLAINTEXT://:9092")
+				"listeners has no client listener; a broker needs a listener that is not in controller.listener.names, for example PLAINTEXT://:9092")
 		}
 		return
 	}
@@ -329,11 +315,12 @@ func (p *nodeParser) brokerListeners(n *Node) {
 	i := slices.IndexFunc(b.Listeners, func(l Listener) bool { return l.Name == b.InterBroker })
 	if i < 0 {
 		p.fail("inter.broker.listener.name",
-			"inter.broker.listener.name: the listener %s is not among the broker's listeners; name the one that other brokers are to use", b.InterBroker)
+			"inter.broker.listener.name: %s is not one of the broker's listeners; set it to the listener that other brokers should use", b.InterBroker)
 		return
 	}
-	const protocol = "security.inter.broker.protocol" // Apache refuses it beside the name, whatever it says
+	const protocol = "security.inter.broker.protocol" // Apache Kafka rejects setting both, even if they agree
 	if wanted := p.value(protocol).Text; p.set(protocol) && wanted != b.Listeners[i].Security.String() {
-		p.fail(protocol, "%s=%s, and inter.broker.listener.name=%s speaks %s; remove %s", protocol, wanted, b.InterBroker, b.Listeners[i].Security, protocol)
+		p.fail(protocol, "%s=%s conflicts with inter.broker.listener.name=%s, which uses %s; remove %s", protocol, wanted, b.InterBroker, b.Listeners[i].Security,
+			protocol)
 	}
 }

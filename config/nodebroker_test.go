@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// combined is a node of both roles, broker a broker of other controllers.
+// combined configures a combined node, and broker configures a broker-only node.
 const (
 	combined = `process.roles=broker,controller
 node.id=1
@@ -49,16 +49,16 @@ func TestCombinedNode(t *testing.T) {
 	}
 }
 
-// TestBrokerOfDefaults: without listeners a broker has Kafka's own default.
-func TestBrokerOfDefaults(t *testing.T) {
+// TestBrokerDefaultListener checks that a broker without listeners uses Apache Kafka's default.
+func TestBrokerDefaultListener(t *testing.T) {
 	n := mustNode(t, "process.roles=broker\nnode.id=11\ncontroller.quorum.bootstrap.servers=c1:9093\ncontroller.listener.names=CONTROLLER\n")
 	if got := fmt.Sprint(n.Broker.Listeners); got != "[{PLAINTEXT :9092 :9092 PLAINTEXT <nil> <nil>}]" {
-		t.Errorf("listeners are %s", got)
+		t.Errorf("got listeners %s", got)
 	}
 }
 
-// TestKafkasCombinedFile: the server.properties that Kafka 4 ships.
-func TestKafkasCombinedFile(t *testing.T) {
+// TestApacheKafkaCombinedFile parses the server.properties that Apache Kafka 4 ships.
+func TestApacheKafkaCombinedFile(t *testing.T) {
 	n := mustNode(t, `process.roles=broker,controller
 node.id=1
 controller.quorum.bootstrap.servers=localhost:9093
@@ -85,35 +85,34 @@ log.segment.bytes=1073741824
 log.retention.check.interval.ms=300000
 `)
 	if !slices.Contains(n.WithoutEffect, "num.io.threads") || slices.Contains(n.WithoutEffect, "offsets.topic.replication.factor") {
-		t.Errorf("without effect: %v", n.WithoutEffect)
+		t.Errorf("got ignored configs %v", n.WithoutEffect)
 	}
 }
 
-// TestBrokerRefuses: what a broker cannot keep is an error at its start, and
-// what it cannot be found by.
-func TestBrokerRefuses(t *testing.T) {
+// TestBrokerRejectsInvalidConfigs checks that unsupported configs and unusable listeners are startup errors on a broker.
+func TestBrokerRejectsInvalidConfigs(t *testing.T) {
 	for _, c := range []struct{ base, from, to, want string }{
-		{broker, "", "log.dirs=/a,/b,/a/", "line 8: log.dirs: /a and /a/ are one directory; name it once"},
+		{broker, "", "log.dirs=/a,/b,/a/", "line 8: log.dirs: /a and /a/ are the same directory; list it only once"},
 		{broker, "PLAINTEXT://:9092", "CONTROLLER://:9092",
-			"listeners: CONTROLLER is a listener of the controllers (controller.listener.names); a node with process.roles=broker does not listen on it"},
-		{broker, "name=INSIDE", "name=OUTSIDE", "inter.broker.listener.name: the listener OUTSIDE is not among the broker's listeners"},
-		{broker, "INSIDE:PLAINTEXT", "INSIDE:SASL_SSL", "listener INSIDE: there is no certificate to show to clients; set ssl.keystore.location"},
+			"listeners: CONTROLLER is a controller listener (controller.listener.names); a node with process.roles=broker must not listen on it"},
+		{broker, "name=INSIDE", "name=OUTSIDE", "inter.broker.listener.name: OUTSIDE is not one of the broker's listeners"},
+		{broker, "INSIDE:PLAINTEXT", "INSIDE:SASL_SSL", "listener INSIDE: no server certificate is configured; set ssl.keystore.location"},
 		{broker, "CONTROLLER:PLAINTEXT", "CONTROLLER:SASL_SSL",
-			"listener CONTROLLER: GSSAPI (Kerberos) needs a key of this node; set sasl.mechanism.controller.protocol to another mechanism, " +
-				"or listener.name.controller.gssapi.sasl.jaas.config=" + KerberosLine},
-		{broker, "bootstrap.servers=c1:9093,c2:9093", "voters=11@c1:9093", "names this node (node.id=11), which is a broker"},
-		{broker, "", "security.inter.broker.protocol=SSL", "inter.broker.listener.name=INSIDE speaks PLAINTEXT; remove security.inter.broker.protocol"},
-		{broker, "", "replica.selector.class=com.example.Selector", "replica.selector.class=com.example.Selector: " +
-			"Java classes cannot be loaded here; leave it out, or use org.apache.kafka.common.replica.RackAwareReplicaSelector"},
-		{broker, "", "client.quota.callback.class=x", "this release does not do that"},
+			"listener CONTROLLER: GSSAPI (Kerberos) needs a keytab and a principal; set sasl.mechanism.controller.protocol to another mechanism, or set " +
+				"listener.name.controller.gssapi.sasl.jaas.config=" + KerberosLine},
+		{broker, "bootstrap.servers=c1:9093,c2:9093", "voters=11@c1:9093", "includes this node (node.id=11), which is not a controller"},
+		{broker, "", "security.inter.broker.protocol=SSL", "inter.broker.listener.name=INSIDE, which uses PLAINTEXT; remove security.inter.broker.protocol"},
+		{broker, "", "replica.selector.class=com.example.Selector", "replica.selector.class=com.example.Selector: kvorum cannot load Java classes; remove the " +
+			"config or use org.apache.kafka.common.replica.RackAwareReplicaSelector"},
+		{broker, "", "client.quota.callback.class=x", ": not supported by this release ("},
 		{broker, "", "kvorum.serve.without.quorum.logins.max.ms=7", "kvorum.serve.without.quorum.logins.max.ms needs an authorizer"},
-		{broker, "", "remote.log.storage.system.enable=true", "this release does not do that"},
-		{broker, "", "sasl.jaas.config=x", "this release does not do that"},
+		{broker, "", "remote.log.storage.system.enable=true", ": not supported by this release ("},
+		{broker, "", "sasl.jaas.config=x", ": not supported by this release ("},
 		{broker, "", "zookeeper.connect=h:2181\nzookeeper.session.timeout.ms=1000",
-			"zookeeper.connect: kvorum's brokers have no ZooKeeper mode. Leave Apache Kafka on this broker until"},
-		{broker, "", "password.encoder.secret=s", "password.encoder.secret: kvorum's brokers have no ZooKeeper mode"},
-		{combined, "", "zookeeper.metadata.migration.enable=true\nzookeeper.connect=h:2181", "a migration from ZooKeeper needs controllers of their own"},
-		{combined, "CONTROLLER://:9093", "OTHER://:9093", "controller.listener.names: CONTROLLER is not among"},
+			"zookeeper.connect: kvorum brokers do not support ZooKeeper mode; keep running Apache Kafka on this broker until"},
+		{broker, "", "password.encoder.secret=s", "password.encoder.secret: kvorum brokers do not support ZooKeeper mode"},
+		{combined, "", "zookeeper.metadata.migration.enable=true\nzookeeper.connect=h:2181", "a migration from ZooKeeper needs dedicated controllers"},
+		{combined, "CONTROLLER://:9093", "OTHER://:9093", "controller.listener.names: CONTROLLER not found in"},
 	} {
 		text := c.base + c.to
 		if c.from != "" {
@@ -129,12 +128,13 @@ func TestBrokerRefuses(t *testing.T) {
 		}
 	}
 	if _, err := parseNode(t, one+"replica.selector.class=com.example.Selector"); err != nil {
-		t.Errorf("a controller refuses a broker's key: %v", err)
+		t.Errorf("a controller rejected a broker config: %v", err)
 	}
 }
 
-// TestHeartbeatsOfGroups: what somebody has set is what the members of groups are told, or the bound of it.
-func TestHeartbeatsOfGroups(t *testing.T) {
+// TestGroupHeartbeatIntervals checks that an explicitly set interval, or else an explicitly set minimum, is the lowest interval that the coordinator
+// can assign.
+func TestGroupHeartbeatIntervals(t *testing.T) {
 	for _, c := range []struct {
 		lines           string
 		interval, least time.Duration

@@ -9,19 +9,18 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// maxListeners bounds the listeners of a node; Kafka's have a handful.
+// maxListeners limits the number of listeners on a node. Typical nodes have only a few.
 const maxListeners = 32
 
-// listeners reads the listeners of both roles: those that
-// controller.listener.names names are the controller's, all others the
-// broker's (KafkaConfig.validateValues).
+// listeners reads the listeners of both roles. The listeners in controller.listener.names belong to the controller, and all others belong to the
+// broker (KafkaConfig.validateValues).
 func (p *nodeParser) listeners(n *Node) {
 	if !p.set("controller.listener.names") {
-		p.fail("controller.listener.names", "controller.listener.names is not set; name the listeners of the controllers, for instance CONTROLLER")
+		p.fail("controller.listener.names", "controller.listener.names is not set; set it to the names of the controller listeners, for example CONTROLLER")
 		return
 	}
 	if !p.set("listeners") && n.Controller {
-		p.fail("listeners", "listeners is not set; a controller listens on its controller.listener.names, for instance CONTROLLER://:9093")
+		p.fail("listeners", "listeners is not set; a controller needs a listener for each of its controller.listener.names, for example CONTROLLER://:9093")
 		return
 	}
 	bind := p.endpoints("listeners")
@@ -38,42 +37,42 @@ func (p *nodeParser) listeners(n *Node) {
 	n.advertiseVoter()
 	p.advertise(n, p.endpoints("advertised.listeners"))
 	if n.InterBrokerListener = strings.ToUpper(p.value("inter.broker.listener.name").Text); n.InterBrokerListener == "" {
-		n.InterBrokerListener = p.value("security.inter.broker.protocol").Text // named after its protocol, as Kafka does
+		n.InterBrokerListener = p.value("security.inter.broker.protocol").Text // as in Apache Kafka, the name defaults to the protocol
 	}
 }
 
-// advertiseVoter has a controller whose first listener names no host found where all
-// others look for it (KafkaConfig.effectiveAdvertisedControllerListeners).
+// advertiseVoter makes a controller advertise its address from controller.quorum.voters if its first listener has no host
+// (KafkaConfig.effectiveAdvertisedControllerListeners).
 func (n *Node) advertiseVoter() {
 	if len(n.Listeners) == 0 || n.Listeners[0].Advertised.Host != "" {
 		return
 	}
 	i := slices.IndexFunc(n.Voters, func(v Voter) bool { return v.ID == n.ID })
-	if i >= 0 && n.Voters[i].Port != 0 && !everyInterface(n.Voters[i].Host) {
+	if i >= 0 && n.Voters[i].Port != 0 && !isWildcardHost(n.Voters[i].Host) {
 		n.Listeners[0].Advertised = n.Voters[i].Endpoint
 	}
 }
 
-// everyInterface reports whether a host is one to listen on, and not to connect to.
-func everyInterface(host string) bool { return host == "0.0.0.0" || host == "::" }
+// isWildcardHost reports whether host is a wildcard address, which a node can bind but a client cannot connect to.
+func isWildcardHost(host string) bool { return host == "0.0.0.0" || host == "::" }
 
-// controllerListeners takes those of the listeners that are a controller's.
+// controllerListeners selects and configures the controller listeners in bind.
 func (p *nodeParser) controllerListeners(n *Node, bind []Listener, names []string) {
 	for _, name := range names {
 		i := slices.IndexFunc(bind, func(l Listener) bool { return l.Name == strings.ToUpper(name) })
 		switch {
 		case i >= 0 && !n.Controller && n.Broker != nil:
 			p.fail("listeners",
-				"listeners: %s is a listener of the controllers (controller.listener.names); a node with process.roles=broker does not listen on it", name)
+				"listeners: %s is a controller listener (controller.listener.names); a node with process.roles=broker must not listen on it", name)
 		case i >= 0:
 			p.controllerProtocol(&bind[i], bind)
 			bind[i].TLS, bind[i].SASL = p.tls(&bind[i]), p.sasl(&bind[i])
 			n.Listeners = append(n.Listeners, bind[i])
 		case n.Controller && p.from["listeners"] == Variable("advertised.listeners"):
-			p.fail("controller.listener.names", "controller.listener.names: %s is not among the listeners that advertised.listeners names; "+
-				"set listeners=%s,%s://:9093", name, p.layers.Static["listeners"], name)
+			p.fail("controller.listener.names", "controller.listener.names: %s is not one of the listeners derived from advertised.listeners; set "+
+				"listeners=%s,%s://:9093", name, p.layers.Static["listeners"], name)
 		case n.Controller:
-			p.fail("controller.listener.names", "controller.listener.names: %s is not among listeners=%s", name, p.layers.Static["listeners"])
+			p.fail("controller.listener.names", "controller.listener.names: %s not found in listeners=%s", name, p.layers.Static["listeners"])
 		}
 	}
 	if len(names) == 0 {
@@ -82,12 +81,12 @@ func (p *nodeParser) controllerListeners(n *Node, bind []Listener, names []strin
 	n.ControllerListener.Name = strings.ToUpper(names[0])
 	if len(n.Listeners) > 0 {
 		n.ControllerListener.Security = n.Listeners[0].Security
-	} else if p.mapped(names[0]) != "" || p.meansSecurity() {
-		p.controllerProtocol(&n.ControllerListener, bind) // a broker alone has no such listener, and reaches others'
+	} else if p.mapped(names[0]) != "" || p.hasSecurityConfig() {
+		p.controllerProtocol(&n.ControllerListener, bind) // a broker-only node connects to this listener but does not have it
 	}
 }
 
-// brokerListener takes a listener that is not a controller's.
+// brokerListener configures and adds a listener that is not a controller listener.
 func (p *nodeParser) brokerListener(n *Node, l Listener) {
 	if n.Broker == nil {
 		p.fail("listeners", "listeners must only contain controller listeners from controller.listener.names when process.roles=controller")
@@ -98,7 +97,7 @@ func (p *nodeParser) brokerListener(n *Node, l Listener) {
 	n.Broker.Listeners = append(n.Broker.Listeners, l)
 }
 
-// mustListener reads an entry of the registry.
+// mustListener parses a default value from the registry and panics if it is invalid.
 func mustListener(entry string) Listener {
 	l, err := parseListener(entry)
 	if err != nil {
@@ -107,22 +106,22 @@ func mustListener(entry string) Listener {
 	return l
 }
 
-// advertise lays advertised.listeners over the listeners' own addresses.
+// advertise applies advertised.listeners to the node's listeners.
 func (p *nodeParser) advertise(n *Node, advertised []Listener) {
 	for _, a := range advertised {
 		own := n.listener(a.Name)
 		switch {
 		case own == nil:
-			p.fail("advertised.listeners", "advertised.listeners: %s is not among the listeners", a.Name)
-		case everyInterface(a.Bind.Host):
-			p.fail("advertised.listeners", "advertised.listeners cannot use the nonroutable meta-address %s; name an address that brokers can reach", a.Bind)
+			p.fail("advertised.listeners", "advertised.listeners: %s is not one of the node's listeners", a.Name)
+		case isWildcardHost(a.Bind.Host):
+			p.fail("advertised.listeners", "advertised.listeners cannot use the nonroutable meta-address %s; use a routable address", a.Bind)
 		default:
 			own.Advertised = a.Bind
 		}
 	}
 }
 
-// listener is the node's listener of that name, nil if it has none.
+// listener returns the node's listener with the given name, or nil if there is none.
 func (n *Node) listener(name string) *Listener {
 	lists := [][]Listener{n.Listeners}
 	if n.Broker != nil {
@@ -138,14 +137,14 @@ func (n *Node) listener(name string) *Listener {
 	return nil
 }
 
-// endpoints reads NAME://host:port,...; names and ports may come once.
+// endpoints parses a list of NAME://host:port. Names must be unique, and so must the bind addresses in listeners.
 func (p *nodeParser) endpoints(key string) []Listener {
 	if !p.set(key) {
 		return nil
 	}
 	entries := p.value(key).List
 	if len(entries) > maxListeners {
-		p.fail(key, "%s has %d entries; at most %d are taken", key, len(entries), maxListeners)
+		p.fail(key, "%s has %d entries, which exceeds the limit of %d", key, len(entries), maxListeners)
 		return nil
 	}
 	var listeners []Listener
@@ -157,10 +156,10 @@ func (p *nodeParser) endpoints(key string) []Listener {
 		}
 		for _, other := range listeners {
 			if other.Name == l.Name {
-				p.fail(key, "%s: each listener must have a different name, and %s comes twice", key, l.Name)
+				p.fail(key, "%s: each listener must have a different name, but %s appears twice", key, l.Name)
 			}
 			if key == "listeners" && l.Bind.Port != 0 && other.Bind == l.Bind {
-				p.fail(key, "%s: each listener must have a different port, and %d comes twice", key, l.Bind.Port)
+				p.fail(key, "%s: each listener must have a different port, but %d appears twice", key, l.Bind.Port)
 			}
 		}
 		listeners = append(listeners, l)
@@ -178,14 +177,14 @@ func parseListener(entry string) (Listener, error) {
 		return Listener{}, err
 	}
 	advertised := e
-	if everyInterface(e.Host) {
+	if isWildcardHost(e.Host) {
 		advertised.Host = ""
 	}
 	return Listener{Name: strings.ToUpper(name), Bind: e, Advertised: advertised}, nil
 }
 
-// protocol finds the security protocol of a listener. One that the default map does not name
-// is PLAINTEXT, where nothing says that it was meant to be secure: Apache's brokers do not start.
+// protocol determines the security protocol of a listener. If the map has its default value and lacks the listener, the listener uses PLAINTEXT,
+// unless other configs suggest that it should be secured. Apache Kafka's brokers fail to start in either case.
 func (p *nodeParser) protocol(l *Listener) {
 	const key = "listener.security.protocol.map"
 	for _, entry := range splitList(p.value(key).Text) {
@@ -197,17 +196,17 @@ func (p *nodeParser) protocol(l *Listener) {
 	protocol := p.mapped(l.Name)
 	security, known := kafka.ParseSecurityProtocol(protocol)
 	switch {
-	case protocol == "" && (p.set(key) || p.meansSecurity()):
-		p.fail(key, "%s does not name the listener %s, which would be open to everybody", key, l.Name)
+	case protocol == "" && (p.set(key) || p.hasSecurityConfig()):
+		p.fail(key, "%s has no entry for listener %s, which would leave it unsecured", key, l.Name)
 	case protocol != "" && !known:
-		p.fail(key, "listener %s: %s is none of PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL", l.Name, protocol)
+		p.fail(key, "listener %s: invalid security protocol %s; use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", l.Name, protocol)
 	}
 	l.Security = security
 }
 
-// meansSecurity reports whether clients of some listener were to be kept out: there is a key
-// for TLS, or a listener has settings of its own for TLS or logins.
-func (p *nodeParser) meansSecurity() bool {
+// hasSecurityConfig reports whether the operator appears to intend a secured listener: a keystore is configured, or some listener has its own TLS or
+// SASL configs.
+func (p *nodeParser) hasSecurityConfig() bool {
 	for name := range p.lines {
 		base := baseName(name)
 		if name == "ssl.keystore.location" || name == "ssl.keystore.key" ||
@@ -218,9 +217,8 @@ func (p *nodeParser) meansSecurity() bool {
 	return false
 }
 
-// controllerProtocol is protocol for a listener of controllers. The default map does not name
-// it, and then it is PLAINTEXT, as long as no listener is called after a protocol that keeps
-// clients out (KafkaConfig.effectiveListenerSecurityProtocolMap).
+// controllerProtocol is like protocol for a controller listener. The default map has no entry for it, so it uses PLAINTEXT unless some listener is
+// named after a secure protocol (KafkaConfig.effectiveListenerSecurityProtocolMap).
 func (p *nodeParser) controllerProtocol(l *Listener, bind []Listener) {
 	secure := slices.ContainsFunc(bind, func(other Listener) bool {
 		named, _ := kafka.ParseSecurityProtocol(other.Name)
@@ -231,13 +229,13 @@ func (p *nodeParser) controllerProtocol(l *Listener, bind []Listener) {
 	}
 }
 
-// mapped is what listener.security.protocol.map gives a listener.
+// mapped returns a listener's protocol from listener.security.protocol.map.
 func (p *nodeParser) mapped(name string) string {
 	return MappedProtocol(p.value("listener.security.protocol.map").Text, name)
 }
 
-// MappedProtocol is the protocol, in capitals, that a listener.security.protocol.map gives a
-// listener; empty if it names none for it.
+// MappedProtocol returns the upper-case protocol that protocols, a value of listener.security.protocol.map, assigns to listener. It returns "" if the
+// map has no entry for the listener.
 func MappedProtocol(protocols, listener string) string {
 	for entry := range strings.SplitSeq(protocols, ",") {
 		if name, protocol, ok := strings.Cut(entry, ":"); ok && strings.EqualFold(strings.TrimSpace(name), strings.TrimSpace(listener)) {
@@ -258,7 +256,7 @@ func (p *nodeParser) connections(n *Node) {
 		n.Connections.Rate = float64(rate)
 		if rate == 0 {
 			p.fail("max.connection.creation.rate",
-				"max.connection.creation.rate=0 lets nobody connect; set a number of connections a second, or remove the line")
+				"max.connection.creation.rate=0 would block all connections; set a positive number of connections per second, or remove the line")
 		}
 	}
 	p.hosts(n)
@@ -266,20 +264,19 @@ func (p *nodeParser) connections(n *Node) {
 	n.ReplicationQuotas = p.window("replication.quota.window.num", "replication.quota.window.size.seconds")
 	n.MutationQuotas = p.window("controller.quota.window.num", "controller.quota.window.size.seconds")
 	if bytes := n.Connections.MaxQueuedRequestBytes; bytes >= 0 && bytes < minQueuedRequestBytes {
-		p.fail("queued.max.request.bytes", "queued.max.request.bytes=%d is less than %d; the largest requests could never be read",
+		p.fail("queued.max.request.bytes", "queued.max.request.bytes=%d is less than the minimum of %d; the node could never read the largest requests",
 			bytes, minQueuedRequestBytes)
 	}
 }
 
-// minQueuedRequestBytes is the least that lets the largest request of a
-// controller's listener in and decodes it.
+// minQueuedRequestBytes is the smallest memory budget that can read and decode the largest request on a controller listener.
 const minQueuedRequestBytes = 64 << 20
 
 func (p *nodeParser) window(samples, seconds string) QuotaWindow {
 	return QuotaWindow{Samples: p.int(samples), Length: p.seconds(seconds)}
 }
 
-// hosts reads the limits of single addresses.
+// hosts reads the per-host connection limits.
 func (p *nodeParser) hosts(n *Node) {
 	limits, errs := parseHostLimits(p.value(hostLimitsKey).Text)
 	for _, err := range errs {

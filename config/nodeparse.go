@@ -10,19 +10,18 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// maxErrors bounds what a wrong file (a log, a picture) is answered with.
+// maxErrors limits the number of errors reported for a file that is not a configuration at all, such as a log or an image.
 const maxErrors = 100
 
-// nodeParser collects what is wrong, so that one run of a start names it all.
+// nodeParser parses a node's configuration. It collects errors so that one startup attempt reports all of them.
 type nodeParser struct {
 	lines  map[string]int
-	from   map[string]string // what set a key, where no line did
+	from   map[string]string // the variable or flag that set a config, if it is not from the file
 	layers Layers
 	errs   []error
 }
 
-// ParseNode reads the configuration of a node. The error lists
-// everything that is wrong, each with its line and what to do.
+// ParseNode parses and validates the configuration of a node. The error lists every problem with its line number and how to fix it.
 func ParseNode(properties Properties) (*Node, error) {
 	p := &nodeParser{lines: make(map[string]int), from: make(map[string]string), layers: Layers{Static: properties.Map()}}
 	n := &Node{Static: properties.Map()}
@@ -44,7 +43,7 @@ func ParseNode(properties Properties) (*Node, error) {
 	p.quorum(n)
 	p.listeners(n)
 	p.raft(n)
-	p.raftAuthority(n)
+	p.checkRaftCA(n)
 	p.directories(n)
 	p.rules(n)
 	p.connections(n)
@@ -67,21 +66,19 @@ func ParseNode(properties Properties) (*Node, error) {
 	return n, nil
 }
 
-// failed is all that is wrong so far; nil if nothing is.
+// failed returns all errors so far, or nil if there are none.
 func (p *nodeParser) failed() error { return errors.Join(p.errs...) }
 
-// NodeError is one thing that is wrong with a server.properties: what ParseNode
-// returns is made of them (errors.Join).
+// NodeError is one problem in a node's configuration. ParseNode combines them with errors.Join.
 type NodeError struct {
-	Key  string // "" where it is no single key's
-	Line int    // of the key, from 1; 0 if no line sets it
-	// From is the variable or the flag that sets it, or the variable that would; "" for a
-	// file's.
+	Key  string // empty if the problem is not specific to one config
+	Line int    // 1-based line of the config; 0 if the file does not set it
+	// From is the environment variable or flag that sets the config, or the variable that would set it. It is empty for a config from the file.
 	From string
 	Err  error
 }
 
-// Error names the line where there is one, else the variable or the flag.
+// Error returns the message, prefixed with the line number if there is one, or else with the variable or flag.
 func (e *NodeError) Error() string {
 	text := e.Err.Error()
 	switch {
@@ -98,15 +95,15 @@ func (e *NodeError) Error() string {
 	return e.From + ": " + text
 }
 
-// Unwrap is the error without the line.
+// Unwrap returns the error without its location.
 func (e *NodeError) Unwrap() error { return e.Err }
 
-// fail notes an error about a key, with its line where it was set.
+// fail records an error for a config, along with where the config was set.
 func (p *nodeParser) fail(name, format string, args ...any) {
 	p.errs = append(p.errs, &NodeError{Key: name, Line: p.lines[name], From: p.from[name], Err: fmt.Errorf(format, args...)})
 }
 
-// NodeErrors are the single errors of what ParseNode returned, nil for nil.
+// NodeErrors returns the individual errors in an error from ParseNode. It returns nil if err is nil.
 func NodeErrors(err error) []*NodeError {
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok {
@@ -121,13 +118,13 @@ func NodeErrors(err error) []*NodeError {
 	return out
 }
 
-// CheckBrokerLine is what a start with process.roles=broker makes of one line by
-// itself: whether it has an effect there, and why it is refused.
+// CheckBrokerLine checks one property in isolation, as a node with process.roles=broker would at startup. It reports whether the property has an
+// effect, and returns an error if the node would reject it.
 func CheckBrokerLine(line Property) (effect bool, err error) {
 	return checkLine(&Node{Broker: new(Broker)}, line)
 }
 
-// CheckControllerLine is CheckBrokerLine for process.roles=controller.
+// CheckControllerLine is like CheckBrokerLine for process.roles=controller.
 func CheckControllerLine(line Property) (effect bool, err error) {
 	return checkLine(&Node{Controller: true}, line)
 }
@@ -141,7 +138,7 @@ func checkLine(n *Node, line Property) (effect bool, err error) {
 	return len(n.WithoutEffect) == 0, nil
 }
 
-// property checks one line by itself: a known key, a valid value, an effect.
+// property checks one property in isolation: whether its name is known, its value is valid, and it has an effect.
 func (p *nodeParser) property(n *Node, property Property) {
 	name := property.Name
 	k, ok := Lookup(ScopeNode, name)
@@ -161,7 +158,7 @@ func (p *nodeParser) property(n *Node, property Property) {
 		return
 	}
 	if property.From != "" && quoted(property.Value) {
-		p.fail(name, "%s: %s", name, quotesStay)
+		p.fail(name, "%s: %s", name, quotedValueMessage)
 		return
 	}
 	v, err := k.Parse(property.Value)
@@ -172,24 +169,24 @@ func (p *nodeParser) property(n *Node, property Property) {
 	switch {
 	case k.Effect == Refused || k.Effect == RefusedOnBroker && n.Broker != nil:
 		if v.String() != "" && v.String() != k.Default.Text && !slices.Contains(builtIn[k.Name], v.String()) {
-			p.refuse(k, v)
+			p.reject(k, v)
 		}
 	case k.Effect == Accepted || k.Effect != OnController && n.Broker == nil:
 		n.WithoutEffect = append(n.WithoutEffect, name)
 	}
 }
 
-// quotesStay is what is wrong with a value that is quoted.
-const quotesStay = "the quotes around the value are part of it; write it without them"
+// quotedValueMessage is the error message for a quoted value.
+const quotedValueMessage = "the surrounding quotes would become part of the value; remove them"
 
-// quoted reports whether a value has the quotes of a shell or of YAML, which env files and
-// lists in compose files do not take off. No key means them.
+// quoted reports whether a value is enclosed in shell or YAML quotes, which env files and lists in Compose files do not strip. No config expects
+// them.
 func quoted(value string) bool {
 	value = strings.TrimSpace(value)
 	return len(value) > 1 && strings.ContainsRune(`"'`, rune(value[0])) && value[0] == value[len(value)-1]
 }
 
-func (p *nodeParser) refuse(k *Key, v Value) {
+func (p *nodeParser) reject(k *Key, v Value) {
 	setting := k.Name
 	if !k.Sensitive() {
 		setting += "=" + v.String()
@@ -198,42 +195,42 @@ func (p *nodeParser) refuse(k *Key, v Value) {
 	if k.Instead != "" {
 		todo = "use " + k.Instead + " instead"
 	}
-	p.fail(k.Name, "%s: this release does not do that (%s); %s", setting, strings.TrimSuffix(k.Doc, "."), todo)
+	p.fail(k.Name, "%s: not supported by this release (%s); %s", setting, strings.TrimSuffix(k.Doc, "."), todo)
 }
 
 func (p *nodeParser) unknown(name string) {
 	if hint, ok := Removed(name); ok {
-		p.fail(name, "%s is not a key any more: %s; remove the line", name, hint)
+		p.fail(name, "%s was removed from Apache Kafka: %s; remove the line", name, hint)
 		return
 	}
 	base := baseName(name)
 	if base != name {
-		p.fail(name, "%s: settings of a single listener are not supported by this release; remove the line", name)
+		p.fail(name, "%s: this release does not support setting this config per listener; remove the line", name)
 		return
 	}
 	for _, prefix := range []string{"rsm.config.", "rlmm.config.", "remote.log."} {
 		if strings.HasPrefix(name, prefix) {
-			p.fail(name, "%s: remote storage is not supported by this release; remove the line", name)
+			p.fail(name, "%s: tiered storage is not supported by this release; remove the line", name)
 			return
 		}
 	}
 	if _, ok := Lookup(ScopeTopic, name); ok {
-		hint := "set it on topics"
+		hint := "set it on individual topics"
 		if k := topicIndex[name]; len(k.Fallback) > 0 {
-			hint = "its default for all topics is " + k.Fallback[0].Name
+			hint = "to set the default for all topics, use " + k.Fallback[0].Name
 		}
-		p.fail(name, "%s is a key of topics; %s", name, hint)
+		p.fail(name, "%s is a topic config; %s", name, hint)
 		return
 	}
 	names := make([]string, 0, len(nodeIndex))
 	for _, k := range Keys(ScopeNode) {
 		names = append(names, k.Name)
 	}
-	if meant, ok := nearest(name, names); ok {
-		p.fail(name, "unknown key %s; did you mean %s?", name, meant)
+	if suggestion, ok := nearest(name, names); ok {
+		p.fail(name, "unknown config %s; did you mean %s?", name, suggestion)
 		return
 	}
-	p.fail(name, "unknown key %s; see docs/reference/configuration.md for all keys", name)
+	p.fail(name, "unknown config %s; see docs/reference/configuration.md for all configs", name)
 }
 
 func (p *nodeParser) value(name string) Value { return p.layers.value(nodeIndex[name]) }
@@ -247,7 +244,7 @@ func milliseconds(n int64) time.Duration {
 	return time.Duration(min(n, most)) * time.Millisecond
 }
 
-// address is a key that holds one host:port or nothing.
+// address returns the value of an optional host:port config, or nil if it is empty.
 func (p *nodeParser) address(name string) *Endpoint {
 	text := p.value(name).Text
 	if text == "" {
@@ -255,12 +252,12 @@ func (p *nodeParser) address(name string) *Endpoint {
 	}
 	e, err := ParseEndpoint(text)
 	if err != nil {
-		panic("config: " + name + " passed its check: " + err.Error())
+		panic("config: " + name + " is invalid after validation: " + err.Error())
 	}
 	return &e
 }
 
-// roles reads what the node is, before anything that depends on it.
+// roles reads process.roles. It must run before anything that depends on the roles.
 func (p *nodeParser) roles(n *Node) {
 	for _, role := range splitList(p.layers.Static["process.roles"]) {
 		switch role {
@@ -274,7 +271,7 @@ func (p *nodeParser) roles(n *Node) {
 
 func (p *nodeParser) identity(n *Node) {
 	if !p.set("process.roles") {
-		p.fail("process.roles", "process.roles is not set; set process.roles=broker,controller for a node that is both, or one of the two")
+		p.fail("process.roles", "process.roles is not set; set it to broker, controller, or broker,controller for a combined node")
 	}
 	id := "node.id"
 	if !p.set(id) && p.set("broker.id") {
@@ -282,58 +279,58 @@ func (p *nodeParser) identity(n *Node) {
 	}
 	switch {
 	case !p.set(id):
-		p.fail(id, "node.id is not set; give each controller and broker a number of its own")
+		p.fail(id, "node.id is not set; give each controller and broker a unique ID")
 		return
 	case p.set("node.id") && p.set("broker.id") && p.int("node.id") != p.int("broker.id"):
 		p.fail("broker.id", "broker.id=%d and node.id=%d differ; remove broker.id", p.int("broker.id"), p.int("node.id"))
 	case p.int(id) < 0:
-		p.fail(id, "%s=%d is below 0", id, p.int(id))
+		p.fail(id, "%s=%d must not be negative", id, p.int(id))
 	}
 	n.ID = kafka.NodeID(p.int(id))
-	// Each of the two names says it (KafkaConfig.populateSynonyms).
+	// The two names are synonyms (KafkaConfig.populateSynonyms).
 	n.Static["node.id"], n.Static["broker.id"] = n.Static[id], n.Static[id]
 }
 
-// quorum reads where the controllers are found by brokers.
+// quorum reads the addresses at which brokers reach the controllers.
 func (p *nodeParser) quorum(n *Node) {
 	n.Voters = p.voters("controller.quorum.voters")
 	for _, entry := range p.value("controller.quorum.bootstrap.servers").List {
 		e, err := ParseEndpoint(entry)
 		if err != nil {
-			panic("config: bootstrap servers passed their check: " + err.Error())
+			panic("config: bootstrap servers are invalid after validation: " + err.Error())
 		}
 		n.BootstrapServers = append(n.BootstrapServers, e)
 	}
 	if len(n.Voters) == 0 && len(n.BootstrapServers) == 0 {
-		p.fail("controller.quorum.voters", "neither controller.quorum.bootstrap.servers nor controller.quorum.voters is set; "+
-			"name the addresses at which brokers reach the controllers")
+		p.fail("controller.quorum.voters",
+			"neither controller.quorum.bootstrap.servers nor controller.quorum.voters is set; set one of them to the addresses at which brokers reach the controllers")
 	}
 	switch {
 	case n.Controller:
 		p.includesSelf(n, "controller.quorum.voters", n.Voters)
 	case slices.ContainsFunc(n.Voters, func(v Voter) bool { return v.ID == n.ID }):
-		p.fail("controller.quorum.voters", "controller.quorum.voters names this node (node.id=%d), which is a broker; "+
-			"a broker that is a controller too has process.roles=broker,controller", n.ID)
+		p.fail("controller.quorum.voters",
+			"controller.quorum.voters includes this node (node.id=%d), which is not a controller; for a combined node, set process.roles=broker,controller", n.ID)
 	}
 }
 
 func (p *nodeParser) includesSelf(n *Node, name string, voters []Voter) {
 	if len(voters) > 0 && !slices.ContainsFunc(voters, func(v Voter) bool { return v.ID == n.ID }) {
-		p.fail(name, "%s does not name this node (node.id=%d)", name, n.ID)
+		p.fail(name, "%s does not include this node (node.id=%d)", name, n.ID)
 	}
 }
 
-// voters reads id@host:port entries; an id or an address may come once.
+// voters parses a list of id@host:port. IDs and addresses must be unique.
 func (p *nodeParser) voters(name string) []Voter {
 	var voters []Voter
 	for _, entry := range p.value(name).List {
 		v, err := parseVoter(entry)
 		if err != nil {
-			panic("config: " + name + " passed its check: " + err.Error())
+			panic("config: " + name + " is invalid after validation: " + err.Error())
 		}
 		for _, other := range voters {
 			if other.ID == v.ID || other.Endpoint == v.Endpoint {
-				p.fail(name, "%s: %s and %s share an id or an address", name, entry, other)
+				p.fail(name, "%s: %s and %s have the same ID or address", name, entry, other)
 			}
 		}
 		voters = append(voters, v)
@@ -341,8 +338,7 @@ func (p *nodeParser) voters(name string) []Voter {
 	return voters
 }
 
-// tokens reads how delegation tokens are made. As in Kafka an empty secret is one
-// that is not set.
+// tokens reads the delegation token configs. As in Apache Kafka, an empty secret counts as unset.
 func (p *nodeParser) tokens(n *Node) {
 	n.Tokens = DelegationTokens{
 		Secret:      p.value("delegation.token.secret.key").Text,

@@ -5,9 +5,8 @@ import (
 	"strings"
 )
 
-// raft reads how the controllers talk among themselves. The Raft port takes
-// whatever comes from a peer that it trusts, so that outside loopback there
-// has to be TLS.
+// raft reads the configs for communication between controllers. The Raft listener trusts every message from a connected peer, so non-loopback
+// addresses require TLS.
 func (p *nodeParser) raft(n *Node) {
 	if !n.Controller {
 		for name := range p.lines {
@@ -40,7 +39,7 @@ func (p *nodeParser) raft(n *Node) {
 	p.includesSelf(n, "kvorum.raft.voters", r.Voters)
 	p.sameVoters(n)
 	if len(r.Voters) > 1 && r.Listener == nil {
-		p.fail("kvorum.raft.listener", "kvorum.raft.listener is not set; it is the address on which this controller takes Raft messages of the other %d",
+		p.fail("kvorum.raft.listener", "kvorum.raft.listener is not set; this controller needs it to receive Raft messages from the other voters (%d)",
 			len(r.Voters)-1)
 	}
 	files := 0
@@ -52,27 +51,27 @@ func (p *nodeParser) raft(n *Node) {
 	switch {
 	case files != 0 && files != 3:
 		p.fail("kvorum.raft.tls.certificate.file",
-			"kvorum.raft.tls.certificate.file, kvorum.raft.tls.key.file and kvorum.raft.tls.ca.file go together; set all three")
+			"kvorum.raft.tls.certificate.file, kvorum.raft.tls.key.file and kvorum.raft.tls.ca.file must be set together")
 	case files == 0:
 		p.loopbackOnly(r)
 	}
 }
 
 func (p *nodeParser) loopbackOnly(r Raft) {
-	const remedy = "set kvorum.raft.tls.certificate.file, .key.file and .ca.file (docs/operate/cluster.md has the commands that make them)"
+	const remedy = "set kvorum.raft.tls.certificate.file, .key.file and .ca.file (docs/operate/cluster.md shows how to create them)"
 	if r.Listener != nil && !r.Listener.Loopback() {
-		p.fail("kvorum.raft.listener", "kvorum.raft.listener=%s can be reached from other machines without TLS; %s", r.Listener, remedy)
+		p.fail("kvorum.raft.listener", "kvorum.raft.listener=%s is not a loopback address and requires TLS; %s", r.Listener, remedy)
 	}
 	for _, v := range r.Voters {
 		if !v.Loopback() {
-			p.fail("kvorum.raft.voters", "kvorum.raft.voters: %s is on another machine and there is no TLS; %s", v, remedy)
+			p.fail("kvorum.raft.voters", "kvorum.raft.voters: %s is not a loopback address and requires TLS; %s", v, remedy)
 			return
 		}
 	}
 }
 
-// sameVoters: both lists of controllers, where both are given, name the same
-// ids, and several controllers need Raft addresses.
+// sameVoters checks that controller.quorum.voters and kvorum.raft.voters list the same IDs if both are set, and that a quorum of several controllers
+// has Raft addresses.
 func (p *nodeParser) sameVoters(n *Node) {
 	ids := func(voters []Voter) []int {
 		var ids []int
@@ -86,8 +85,8 @@ func (p *nodeParser) sameVoters(n *Node) {
 	switch {
 	case len(kafkaIDs) > 1 && len(raftIDs) == 0:
 		p.fail("controller.quorum.voters",
-			"controller.quorum.voters names %d controllers; kvorum.raft.voters must give the Raft address of each, as id@host:port,...", len(kafkaIDs))
+			"controller.quorum.voters lists %d controllers; set kvorum.raft.voters to their Raft addresses, as id@host:port,...", len(kafkaIDs))
 	case len(kafkaIDs) > 0 && len(raftIDs) > 0 && !slices.Equal(kafkaIDs, raftIDs):
-		p.fail("kvorum.raft.voters", "kvorum.raft.voters names the ids %v, controller.quorum.voters %v; they must be the same", raftIDs, kafkaIDs)
+		p.fail("kvorum.raft.voters", "kvorum.raft.voters lists the IDs %v, but controller.quorum.voters lists %v; they must be the same", raftIDs, kafkaIDs)
 	}
 }

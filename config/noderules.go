@@ -5,12 +5,11 @@ import (
 	"time"
 )
 
-// minHangTimeoutMs is the least silence that means anything: a broker's Fetch of the metadata
-// log is held for half a second, and a question takes its time on a busy machine.
+// minHangTimeoutMs is the shortest silence that can indicate a hung broker. A broker's Fetch of the metadata log waits for up to half a second, and a
+// probe can be slow on a busy machine.
 const minHangTimeoutMs = 1000
 
-// rules reads what the active controller decides by, and checks that the
-// defaults of topics and groups agree with one another.
+// rules reads the configs that govern the active controller, and checks that the topic defaults and the group defaults are consistent.
 func (p *nodeParser) rules(n *Node) {
 	n.Metadata = Metadata{
 		SnapshotBytes:    p.value("metadata.log.max.record.bytes.between.snapshots").Int,
@@ -36,16 +35,16 @@ func (p *nodeParser) rules(n *Node) {
 		MaxInflight:                   p.int("kvorum.controller.max.inflight"),
 	}
 	if ms := p.int("kvorum.broker.hang.timeout.ms"); 0 < ms && ms < minHangTimeoutMs {
-		p.fail("kvorum.broker.hang.timeout.ms", "kvorum.broker.hang.timeout.ms=%d: a broker that is well may be silent for half a second; "+
-			"set 0 to leave brokers that hang to broker.session.timeout.ms, or at least %d", ms, minHangTimeoutMs)
+		p.fail("kvorum.broker.hang.timeout.ms", "kvorum.broker.hang.timeout.ms=%d is too short, because a healthy broker can be silent for half a second; use at "+
+			"least %d, or 0 to rely on broker.session.timeout.ms", ms, minHangTimeoutMs)
 	}
 	for _, name := range []string{"broker.heartbeat.interval.ms", "default.replication.factor"} {
 		if p.int(name) < 1 {
-			p.fail(name, "%s=%d is less than 1", name, p.int(name))
+			p.fail(name, "%s=%d must be at least 1", name, p.int(name))
 		}
 	}
 	if p.int("default.replication.factor") > math.MaxInt16 {
-		p.fail("default.replication.factor", "default.replication.factor=%d is more than %d", p.int("default.replication.factor"), math.MaxInt16)
+		p.fail("default.replication.factor", "default.replication.factor=%d exceeds the limit of %d", p.int("default.replication.factor"), math.MaxInt16)
 	}
 	if n.Cluster.BrokerSessionTimeout <= p.millis("broker.heartbeat.interval.ms") {
 		p.fail("broker.session.timeout.ms",
@@ -58,10 +57,10 @@ func (p *nodeParser) rules(n *Node) {
 		}
 	}
 	if err := ValidateTopic(nil, p.layers); err != nil {
-		p.fail("", "the defaults of topics do not agree: %w", err)
+		p.fail("", "inconsistent topic defaults: %w", err)
 	}
 	if err := ValidateGroup(nil, p.layers); err != nil {
-		p.fail("", "the defaults of groups do not agree: %w", err)
+		p.fail("", "inconsistent group defaults: %w", err)
 	}
 }
 

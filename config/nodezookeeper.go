@@ -6,32 +6,32 @@ import (
 	"time"
 )
 
-// ZooKeeper is how a node reaches ZooKeeper. It has secrets, and is not to be logged.
+// ZooKeeper configures the connection to ZooKeeper. It contains secrets and must not be logged.
 type ZooKeeper struct {
 	// Connect is zookeeper.connect.
 	Connect        string
 	SessionTimeout time.Duration
-	// TLS are the ssl.* properties that a client of ZooKeeper's would have; nil without TLS.
+	// TLS holds the ssl.* client properties for the connection, or nil if TLS is disabled.
 	TLS map[string]string
-	// JAASFile has the login by SASL, DigestFile that of the digest scheme; "" for none.
+	// JAASFile holds the SASL credentials and DigestFile the credentials for the digest scheme. Each is empty if it is not used.
 	JAASFile, DigestFile string
-	// SetACL says that what is created is closed to others.
+	// SetACL reports whether new znodes get ACLs that restrict access by other identities.
 	SetACL bool
-	// Secret is the brokers' password.encoder.secret, empty if they have none.
+	// Secret is the brokers' password.encoder.secret, or empty if they have none.
 	Secret string
 }
 
-// Migration is how a controller takes a cluster over from ZooKeeper.
+// Migration configures how a controller migrates a cluster from ZooKeeper.
 type Migration struct {
 	ZooKeeper
-	// Listener is the name of the brokers' listener for requests of controllers.
+	// Listener is the name of the broker listener to which controllers send requests.
 	Listener string
-	// OnCommand says that the controllers wait for kvorum migrate start.
+	// OnCommand reports whether the controllers wait for kvorum migrate start.
 	OnCommand bool
 }
 
-// ParseZooKeeper reads from the properties of a broker in ZooKeeper mode, or of a controller,
-// how it reaches ZooKeeper. The other keys do not matter.
+// ParseZooKeeper reads the ZooKeeper connection configs from the properties of a controller or of a broker in ZooKeeper mode. It ignores all other
+// configs.
 func ParseZooKeeper(properties Properties) (ZooKeeper, error) {
 	p := &nodeParser{lines: map[string]int{}, from: map[string]string{}, layers: Layers{Static: properties.Map()}}
 	for _, property := range properties {
@@ -44,12 +44,12 @@ func ParseZooKeeper(properties Properties) (ZooKeeper, error) {
 	if err := p.failed(); err != nil {
 		return ZooKeeper{}, err
 	}
-	z := p.reachZooKeeper()
+	z := p.zooKeeperConnection()
 	return z, p.failed()
 }
 
-// reachZooKeeper reads the keys of the connection.
-func (p *nodeParser) reachZooKeeper() ZooKeeper {
+// zooKeeperConnection reads the ZooKeeper connection configs.
+func (p *nodeParser) zooKeeperConnection() ZooKeeper {
 	const enable, prefix = "zookeeper.ssl.client.enable", "zookeeper."
 	z := ZooKeeper{
 		Connect: p.value("zookeeper.connect").Text, SessionTimeout: p.millis("zookeeper.session.timeout.ms"),
@@ -73,14 +73,14 @@ func (p *nodeParser) reachZooKeeper() ZooKeeper {
 	return z
 }
 
-// zooKeeper reads whether the cluster leaves ZooKeeper, and how.
+// zooKeeper reads whether the cluster is migrating from ZooKeeper, and the migration configs.
 func (p *nodeParser) zooKeeper(n *Node) {
 	const enable = "zookeeper.metadata.migration.enable"
 	switch enabled := p.value(enable).Bool; {
 	case !n.Controller:
-		p.noZooKeeperMode()
+		p.rejectZooKeeperConfigs()
 		return
-	case !enabled: // what is left of a migration that is over
+	case !enabled: // any ZooKeeper configs are left over from a finished migration
 		for i := range zookeeperKeys {
 			if k := &zookeeperKeys[i]; p.set(k.Name) && k.Effect == OnController && k.Name != enable {
 				n.WithoutEffect = append(n.WithoutEffect, k.Name)
@@ -88,15 +88,15 @@ func (p *nodeParser) zooKeeper(n *Node) {
 		}
 		return
 	case n.Broker != nil:
-		p.fail(enable, "%s=true with process.roles=broker,controller: a migration from ZooKeeper needs controllers of their own; "+
-			"set process.roles=controller, and add brokers when it is over", enable)
+		p.fail(enable, "%s=true cannot be used with process.roles=broker,controller: a migration from ZooKeeper needs dedicated controllers; set "+
+			"process.roles=controller, and add the broker role after the migration", enable)
 	}
 	m := &Migration{
-		ZooKeeper: p.reachZooKeeper(), Listener: n.InterBrokerListener, OnCommand: p.value("kvorum.migration.start").Text == "command",
+		ZooKeeper: p.zooKeeperConnection(), Listener: n.InterBrokerListener, OnCommand: p.value("kvorum.migration.start").Text == "command",
 	}
-	p.reachesBrokers(m.Listener)
+	p.checkBrokerAuthentication(m.Listener)
 	if m.Connect == "" {
-		p.fail(enable, "%s=true needs zookeeper.connect, the brokers' own (host:port,.../chroot)", enable)
+		p.fail(enable, "%s=true needs zookeeper.connect; use the same value as the brokers (host:port,.../chroot)", enable)
 	}
 	n.Migration = m
 	n.WithoutEffect = slices.DeleteFunc(n.WithoutEffect, func(name string) bool {
@@ -104,23 +104,22 @@ func (p *nodeParser) zooKeeper(n *Node) {
 	})
 }
 
-// reachesBrokers makes sure that this controller can log in to the brokers' listener, where
-// that is wanted there.
-func (p *nodeParser) reachesBrokers(listener string) {
+// checkBrokerAuthentication checks that this controller has a SASL mechanism for the brokers' listener if that listener requires one.
+func (p *nodeParser) checkBrokerAuthentication(listener string) {
 	const mechanism = "sasl.mechanism.inter.broker.protocol"
 	if protocol := p.mapped(listener); strings.HasPrefix(protocol, "SASL_") && !p.set(mechanism) {
-		p.fail(mechanism, "the brokers' listener %s speaks %s, and the controllers log in there to brokers in ZooKeeper mode: "+
-			"set %s and listener.name.%s.MECHANISM.sasl.jaas.config as the brokers have them", listener, protocol, mechanism, strings.ToLower(listener))
+		p.fail(mechanism, "broker listener %s uses %s, so controllers must authenticate to the brokers in ZooKeeper mode; set %s and "+
+			"listener.name.%s.MECHANISM.sasl.jaas.config to the same values as on the brokers", listener, protocol, mechanism, strings.ToLower(listener))
 	}
 }
 
-// noZooKeeperMode refuses ZooKeeper's keys on a broker alone.
-func (p *nodeParser) noZooKeeperMode() {
+// rejectZooKeeperConfigs rejects ZooKeeper configs on a broker-only node.
+func (p *nodeParser) rejectZooKeeperConfigs() {
 	for i := range zookeeperKeys {
 		if name := zookeeperKeys[i].Name; p.set(name) {
-			p.fail(name, "%s: kvorum's brokers have no ZooKeeper mode. Leave Apache Kafka on this broker until the migration has reached dual write, "+
-				"then start kvorum with process.roles=broker and without zookeeper.* and password.encoder.*", name)
-			return // one is enough to say so
+			p.fail(name, "%s: kvorum brokers do not support ZooKeeper mode; keep running Apache Kafka on this broker until the migration reaches dual write, then "+
+				"start kvorum with process.roles=broker and without zookeeper.* and password.encoder.*", name)
+			return // one error is enough
 		}
 	}
 }

@@ -8,22 +8,21 @@ import (
 	"kvorum/security/jaas"
 )
 
-// OAuth is which tokens of OAUTHBEARER let a client in on a listener.
+// OAuth configures which OAUTHBEARER tokens a listener accepts.
 type OAuth struct {
-	// Keys is where those are with which the provider signs: a file:, http: or https: URL. It is
-	// empty where tokens need no signature.
+	// Keys is the file:, http: or https: URL of the provider's signing keys (JWKS). It is empty if unsigned tokens are accepted.
 	Keys string
-	// Refresh is how often they are read again, Backoff and MaxBackoff are the pauses after a
-	// failure: the first and the longest.
+	// Refresh is the interval at which the keys are reloaded. Backoff and MaxBackoff are the initial and maximum delay after a failure.
 	Refresh, Backoff, MaxBackoff time.Duration
-	// TLS are the ssl.* properties by which an https: URL is read.
+	// TLS holds the ssl.* properties for fetching an https: URL.
 	TLS map[string]string
-	// Issuer is who must have made a token, Audience for whom it may be made; empty: not checked.
+	// Issuer is the required iss claim, or empty to skip the check. Audience lists the accepted aud claims. If it is empty, only tokens without an
+	// audience are accepted.
 	Issuer   string
 	Audience []string
-	// ClockSkew is how far the provider's clock may be from this one.
+	// ClockSkew is the allowed difference between the provider's clock and this node's clock.
 	ClockSkew time.Duration
-	// Subject is the claim that names the user, Scope the one with the scope.
+	// Subject and Scope are the names of the claims that hold the user name and the scope.
 	Subject, Scope string
 }
 
@@ -33,7 +32,7 @@ const (
 	handlerKey   = "sasl.server.callback.handler.class"
 )
 
-// oauth reads the keys of a listener's OAUTHBEARER.
+// oauth reads a listener's OAUTHBEARER configs.
 func (p *nodeParser) oauth(listener string) *OAuth {
 	value := func(name string) Value { v, _ := p.mechanismValue(listener, OAuthBearer, oauthPrefix+name); return v }
 	o := &OAuth{
@@ -52,30 +51,29 @@ func (p *nodeParser) oauth(listener string) *OAuth {
 			}
 		}
 	}
-	p.provider(listener, o)
+	p.checkJWKS(listener, o)
 	return o
 }
 
-// provider checks where the keys are from that tokens are checked with.
-func (p *nodeParser) provider(listener string, o *OAuth) {
+// checkJWKS validates the source of the keys that verify tokens.
+func (p *nodeParser) checkJWKS(listener string, o *OAuth) {
 	_, by := p.mechanismValue(listener, OAuthBearer, oauthPrefix+"jwks.endpoint.url")
 	unsecured := p.value(unsecuredKey).Bool
 	scheme, _, _ := strings.Cut(o.Keys, ":")
 	switch {
 	case unsecured && o.Keys != "":
-		p.fail(unsecuredKey, "listener %s: %s lets everybody in under any name, whatever keys %s has; remove one of them", listener, unsecuredKey, by)
+		p.fail(unsecuredKey, "listener %s: %s lets any client claim any identity and conflicts with %s; remove one of them", listener, unsecuredKey, by)
 	case !unsecured && o.Keys == "":
-		p.fail(by, "listener %s: OAUTHBEARER needs the keys with which your provider signs its tokens: set %s to their address (jwks_uri), "+
-			"or to file:///PATH", listener, by)
+		p.fail(by, "listener %s: OAUTHBEARER needs the provider's signing keys; set %s to the provider's jwks_uri or to file:///PATH", listener, by)
 	case !unsecured && !slices.Contains([]string{"file", "http", "https"}, strings.ToLower(scheme)):
-		p.fail(by, "listener %s: %s begins with none of https:, http: and file:", listener, by)
+		p.fail(by, "listener %s: %s must be an https:, http: or file: URL", listener, by)
 	case !unsecured && o.Refresh <= 0:
-		p.fail(oauthPrefix+"jwks.endpoint.refresh.ms", "listener %s: %sjwks.endpoint.refresh.ms must be above 0", listener, oauthPrefix)
+		p.fail(oauthPrefix+"jwks.endpoint.refresh.ms", "listener %s: %sjwks.endpoint.refresh.ms must be greater than 0", listener, oauthPrefix)
 	}
 }
 
-// login reads the line by which Java programs log in by a mechanism of a listener; ok is false where
-// there is none, or it is no use, which is an error then.
+// login parses the JAAS config for one mechanism of a listener. ok is false if the config is missing or invalid. An invalid config is also recorded
+// as an error.
 func (p *nodeParser) login(listener, mechanism, module string) (line jaas.Login, key string, ok bool) {
 	key = ownKey(listener, mechanism, jaasKey)
 	text, set := p.layers.Static[key]
@@ -87,14 +85,14 @@ func (p *nodeParser) login(listener, mechanism, module string) (line jaas.Login,
 		p.fail(key, "listener %s: %s: %w", listener, key, err)
 		return line, key, false
 	}
-	if !strings.HasSuffix("."+line.Module, "."+module) { // what other modules call so may be something else
-		p.fail(key, "listener %s: %s: what %s needs stands after %s; other Java classes cannot be loaded here", listener, key, mechanism, module)
+	if !strings.HasSuffix("."+line.Module, "."+module) { // the same options may mean something else to another module
+		p.fail(key, "listener %s: %s: %s needs the login module %s; kvorum cannot load other Java classes", listener, key, mechanism, module)
 		return line, key, false
 	}
 	return line, key, true
 }
 
-// builtIn are the classes of Apache's whose work is done here, by key.
+// builtIn lists, by config name, the Apache Kafka classes whose behavior kvorum implements.
 var builtIn = map[string][]string{
 	handlerKey: {
 		"org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler",
@@ -111,19 +109,19 @@ var builtIn = map[string][]string{
 	},
 }
 
-// insteadOf is what has the place of a Java class that checks who logs in.
-var insteadOf = map[string]string{
-	Plain:       "write the users into " + jaasKey + ", or make users of SCRAM",
-	ScramSHA256: "make the users with kafka-configs",
-	ScramSHA512: "make the users with kafka-configs",
-	OAuthBearer: "leave it out: signed tokens are checked by the keys " + oauthPrefix + "*; sub.claim.name says which claim names the user",
-	GSSAPI:      "leave it out: sasl.kerberos.principal.to.local.rules say what users are called",
+// handlerAlternatives suggests, for each mechanism, a replacement for a custom server callback handler.
+var handlerAlternatives = map[string]string{
+	Plain:       "define the users in " + jaasKey + ", or create SCRAM users",
+	ScramSHA256: "create the users with kafka-configs",
+	ScramSHA512: "create the users with kafka-configs",
+	OAuthBearer: "remove the config and validate signed tokens with " + oauthPrefix + "*, where sub.claim.name selects the claim with the user name",
+	GSSAPI:      "remove the config and map user names with sasl.kerberos.principal.to.local.rules",
 }
 
-// handler refuses a Java class that is to check who logs in.
+// handler rejects a custom server callback handler class.
 func (p *nodeParser) handler(listener, mechanism string) {
 	key := ownKey(listener, mechanism, handlerKey)
 	if class := strings.TrimSpace(p.layers.Static[key]); class != "" && !slices.Contains(builtIn[handlerKey], class) {
-		p.fail(key, "listener %s: %s=%s: Java classes cannot be loaded here; %s", listener, key, class, insteadOf[mechanism])
+		p.fail(key, "listener %s: %s=%s: kvorum cannot load Java classes; %s", listener, key, class, handlerAlternatives[mechanism])
 	}
 }

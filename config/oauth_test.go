@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-func TestOAuthOfAListener(t *testing.T) {
+func TestListenerOAuth(t *testing.T) {
 	const own, line = "listener.name.ssl.oauthbearer.", "listener.name.ssl.oauthbearer.sasl.jaas.config="
-	got, err := loggedIn(t, strings.Join([]string{
+	got, err := parseSASL(t, strings.Join([]string{
 		"sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url=https://all/keys",
 		own + "sasl.oauthbearer.jwks.endpoint.url=https://own/keys", "listener.name.ssl.sasl.oauthbearer.expected.issuer=them",
 		"sasl.oauthbearer.expected.audience=a,b", "sasl.oauthbearer.sub.claim.name=email",
@@ -30,28 +30,28 @@ func TestOAuthOfAListener(t *testing.T) {
 		t.Errorf("got  %+v\nwant %+v", *got.OAuth, want)
 	}
 	const on, keys = "sasl.enabled.mechanisms=OAUTHBEARER\n", "sasl.oauthbearer.jwks.endpoint.url="
-	if unsecured, err := loggedIn(t, on+"kvorum.sasl.oauthbearer.unsecured=true"); err != nil || unsecured.OAuth.Keys != "" {
+	if unsecured, err := parseSASL(t, on+"kvorum.sasl.oauthbearer.unsecured=true"); err != nil || unsecured.OAuth.Keys != "" {
 		t.Errorf("unsigned tokens: %+v, %v", unsecured, err)
 	}
 	for lines, want := range map[string]string{
-		on:                "OAUTHBEARER needs the keys with which your provider signs its tokens: set sasl.oauthbearer.jwks.endpoint.url to",
-		on + keys + "ftp": "begins with none of https:, http: and file:",
-		on + keys + "file:///k\nkvorum.sasl.oauthbearer.unsecured=true":                                       "lets everybody in under any name",
-		on + keys + "file:///k\nsasl.oauthbearer.jwks.endpoint.refresh.ms=0":                                  "refresh.ms must be above 0",
-		on + keys + "file:///k\n" + line + "M required clientSecret=hunter2;":                                 "other Java classes cannot be loaded here",
-		on + keys + "file:///k\n" + own + "sasl.server.callback.handler.class=io.strimzi.Handler":             "sub.claim.name says which claim names the user",
-		on + keys + "file:///k\nsasl.oauthbearer.jwt.validator.class=com.acme.Validator":                      "Java class that checks tokens",
+		on:                "OAUTHBEARER needs the provider's signing keys; set sasl.oauthbearer.jwks.endpoint.url to",
+		on + keys + "ftp": "must be an https:, http: or file: URL",
+		on + keys + "file:///k\nkvorum.sasl.oauthbearer.unsecured=true":                                       "lets any client claim any identity",
+		on + keys + "file:///k\nsasl.oauthbearer.jwks.endpoint.refresh.ms=0":                                  "refresh.ms must be greater than 0",
+		on + keys + "file:///k\n" + line + "M required clientSecret=hunter2;":                                 "kvorum cannot load other Java classes",
+		on + keys + "file:///k\n" + own + "sasl.server.callback.handler.class=io.strimzi.Handler":             "sub.claim.name selects the claim with the user name",
+		on + keys + "file:///k\nsasl.oauthbearer.jwt.validator.class=com.acme.Validator":                      "Java class that validates tokens",
 		on + keys + "file:///k\nsasl.server.callback.handler.class=com.acme.Handler":                          "use listener.name.LISTENER.MECHANISM.sasl.server",
-		"sasl.enabled.mechanisms=PLAIN\nlistener.name.ssl.plain.sasl.server.callback.handler.class=acme.Ldap": "or make users of SCRAM",
+		"sasl.enabled.mechanisms=PLAIN\nlistener.name.ssl.plain.sasl.server.callback.handler.class=acme.Ldap": "or create SCRAM users",
 	} {
-		if _, err := loggedIn(t, lines); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%q: the error is %v, want %q in it", lines, err, want)
+		if _, err := parseSASL(t, lines); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: got error %v, want it to contain %q", lines, err, want)
 		}
 	}
 }
 
-// TestSessionsOfAListener: a mechanism's own key goes before the listener's, and that before the one for all.
-func TestSessionsOfAListener(t *testing.T) {
+// TestListenerSessionLifetime checks that a per-mechanism config overrides a per-listener config, which overrides the unprefixed config.
+func TestListenerSessionLifetime(t *testing.T) {
 	const (
 		on  = "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512\n"
 		all = "connections.max.reauth.ms="
@@ -62,18 +62,19 @@ func TestSessionsOfAListener(t *testing.T) {
 		all + "-1":      "map[]",
 		all + "3600000": "map[SCRAM-SHA-256:1h0m0s SCRAM-SHA-512:1h0m0s]",
 		all + "3600000\nlistener.name.ssl." + all + "1000\nlistener.name.ssl.scram-sha-512." + all + "0": "map[SCRAM-SHA-256:1s]",
-		"listener.name.ssl.scram-sha-512." + all + "999":                                                 "clients cannot log in that often; use 1000 or more",
+		"listener.name.ssl.scram-sha-512." + all +
+			"999": "clients cannot reauthenticate that often; use at least 1000",
 	} {
-		s, err := loggedIn(t, on+lines)
+		s, err := parseSASL(t, on+lines)
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = fmt.Sprint(s.Sessions)
 		}
 		if !strings.Contains(got, want) {
-			t.Errorf("%q: %s, want %s", lines, got, want)
+			t.Errorf("%q: got %s, want %s", lines, got, want)
 		}
 	}
 	if n := mustNode(t, both+all+"1000\n"); !slices.Contains(n.WithoutEffect, "connections.max.reauth.ms") {
-		t.Errorf("sessions of nobody are not named: %v", n.WithoutEffect)
+		t.Errorf("connections.max.reauth.ms is not reported as ignored without a SASL listener: %v", n.WithoutEffect)
 	}
 }

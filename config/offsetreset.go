@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// offsetReset is ShareGroupAutoOffsetResetStrategy.Validator: earliest,
-// latest, or by_duration: with an ISO 8601 duration that is not negative.
+// offsetReset corresponds to ShareGroupAutoOffsetResetStrategy.Validator. It accepts earliest, latest, or by_duration: followed by a non-negative ISO
+// 8601 duration.
 type offsetReset struct{}
 
 func (offsetReset) check(name string, v Value) *Error {
@@ -31,11 +31,11 @@ var isoDuration = regexp.MustCompile(
 
 func notNegativeDuration(s string) bool {
 	nanos, ok := durationOf(s)
-	const longest = 9.2e18 * 1e9 // Java counts seconds in 64 bits
+	const longest = 9.2e18 * 1e9 // Java stores the seconds in 64 bits
 	return ok && nanos >= 0 && nanos < longest
 }
 
-// durationOf reads an ISO 8601 duration, in nanoseconds.
+// durationOf parses an ISO 8601 duration and returns it in nanoseconds.
 func durationOf(s string) (nanos float64, ok bool) {
 	m := isoDuration.FindStringSubmatch(s)
 	if m == nil || strings.EqualFold(m[3], "T") || m[2] == "" && m[3] == "" {
@@ -63,14 +63,14 @@ func durationOf(s string) (nanos float64, ok bool) {
 	return nanos, true
 }
 
-// OffsetReset is where a share group begins that was never there (share.auto.offset.reset): at the first record, or at
-// the first one that is not older than Ago, or, with neither, after the last one.
+// OffsetReset is the initial position of a share group in a partition (share.auto.offset.reset). It is the first record if Earliest is set, the first
+// record no older than Ago if Ago is set, and otherwise the end of the log.
 type OffsetReset struct {
 	Earliest bool
-	Ago      time.Duration // zero: it does not say
+	Ago      time.Duration // zero if not set
 }
 
-// ParseOffsetReset reads a value that is valid. What is longer than Go's durations is as long as they are.
+// ParseOffsetReset parses a value that has already been validated. It clamps the duration so that it fits in a time.Duration.
 func ParseOffsetReset(text string) OffsetReset {
 	rest, ok := strings.CutPrefix(text, "by_duration:")
 	if !ok {

@@ -8,23 +8,22 @@ import (
 	"unicode/utf8"
 )
 
-// maxPropertiesBytes bounds a properties text: Apache's sample files have some
-// 8 KiB; a megabyte is a wrong file.
+// maxPropertiesBytes limits the size of a properties file. Apache Kafka's sample files are about 8 KiB, so a file larger than this is almost
+// certainly the wrong file.
 const maxPropertiesBytes = 1 << 20
 
-// Property is one line of a properties text (with its continuations).
+// Property is one logical line of a properties file, including its continuation lines.
 type Property struct {
 	Name, Value string
-	Line        int // of its first character, from 1
-	Last        int // the last of its lines: Line, but for a value that is continued
-	// Earlier are the lines, first to last, on which the name stood before with other
-	// or the same values. This one holds, as for Java.
+	Line        int // 1-based number of the first line
+	Last        int // number of the last line; differs from Line only for a continued value
+	// Earlier holds the first and last line of each earlier definition of the same name, in file order. As in Java, the last definition wins.
 	Earlier [][2]int
-	// From is the variable or the flag that set it, where no line did: Line is 0 then.
+	// From is the environment variable or flag that set the property if it is not from the file. Line is 0 in that case.
 	From string
 }
 
-// Properties are the lines of a text in their order; no name comes twice.
+// Properties is a list of properties in file order. Names are unique.
 type Properties []Property
 
 // Get returns the value of name.
@@ -37,7 +36,7 @@ func (p Properties) Get(name string) (string, bool) {
 	return "", false
 }
 
-// Map returns names and values.
+// Map returns the values by name.
 func (p Properties) Map() map[string]string {
 	m := make(map[string]string, len(p))
 	for _, property := range p {
@@ -46,27 +45,27 @@ func (p Properties) Map() map[string]string {
 	return m
 }
 
-// Parse reads the text of a Java .properties file in UTF-8 (internal/textfile decodes others): comments with # or
-// !, names and values parted by =, : or white space, continuation with a
-// backslash at the end of a line, and the escapes \t \n \r \f \uXXXX. Where a name
-// comes twice the last one holds, as for Java: scripts append to files, and those who
-// read the text say so to people (Earlier). What no file means to say is an error.
+// Parse parses a Java .properties file in UTF-8 (internal/textfile decodes other encodings). It supports comments that start with # or !, the
+// separators =, : and white space, line continuation with a trailing backslash, and the escapes \t \n \r \f \uXXXX.
+//
+// If a name appears more than once, the last definition wins, as in Java, because scripts append to these files. Callers can use Property.Earlier to
+// warn about it. Input that cannot be intentional, such as a value without a name, is an error.
 func Parse(text string) (Properties, error) {
 	if len(text) > maxPropertiesBytes {
-		return nil, fmt.Errorf("the properties are %d bytes long; at most %d are read", len(text), maxPropertiesBytes)
+		return nil, fmt.Errorf("properties file of %d bytes exceeds the limit of %d", len(text), maxPropertiesBytes)
 	}
 	var properties Properties
-	at := make(map[string]int) // the places of names in properties
+	at := make(map[string]int) // index of each name in properties
 	for _, l := range logicalLines(text) {
 		if !utf8.ValidString(l.text) { // comments may be in any encoding
-			return nil, fmt.Errorf("line %d has characters that are not UTF-8; save the file as UTF-8", l.number)
+			return nil, fmt.Errorf("line %d is not valid UTF-8; save the file as UTF-8", l.number)
 		}
 		name, value, err := splitProperty(l.text)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", l.number, err)
 		}
 		if name == "" {
-			return nil, fmt.Errorf("line %d: a value without a name", l.number)
+			return nil, fmt.Errorf("line %d: value without a name", l.number)
 		}
 		p := Property{Name: name, Value: value, Line: l.number, Last: l.last}
 		if i, ok := at[name]; ok {
@@ -80,7 +79,7 @@ func Parse(text string) (Properties, error) {
 	return slices.DeleteFunc(properties, func(p Property) bool { return p.Name == "" }), nil
 }
 
-// EscapeValue writes a value so that Parse, and Java's Properties, read it as it is.
+// EscapeValue escapes value so that Parse and Java's Properties read it back unchanged.
 func EscapeValue(value string) string {
 	var b strings.Builder
 	for i, r := range value {
@@ -103,13 +102,12 @@ type logicalLine struct {
 	number, last int
 }
 
-// logicalLines joins continued lines and drops blank ones and comments. A
-// comment cannot be continued.
+// logicalLines joins continued lines and drops blank lines and comments. A comment cannot be continued.
 func logicalLines(text string) []logicalLine {
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
 	var lines []logicalLine
 	var open strings.Builder
-	first := 0 // line on which the open logical line begins; 0: none is open
+	first := 0 // first line of the current logical line, or 0 if there is none
 	all := strings.Split(text, "\n")
 	for i, line := range all {
 		line = strings.TrimLeft(line, " \t\f")
@@ -135,8 +133,7 @@ func logicalLines(text string) []logicalLine {
 	return lines
 }
 
-// splitProperty parts a logical line at the first =, : or white space that is
-// not escaped.
+// splitProperty splits a logical line at the first unescaped =, : or white space.
 func splitProperty(line string) (name, value string, err error) {
 	end := len(line)
 	for i := 0; i < len(line); i++ {
@@ -163,7 +160,7 @@ func unescape(s string) (string, error) {
 		return s, nil
 	}
 	var b strings.Builder
-	var units []uint16 // \u escapes in a row, which may be surrogate pairs
+	var units []uint16 // consecutive \u escapes, which may form surrogate pairs
 	flush := func() {
 		b.WriteString(string(utf16.Decode(units)))
 		units = units[:0]

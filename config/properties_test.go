@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestParseReadsAsJavaDoes(t *testing.T) {
+func TestParseMatchesJava(t *testing.T) {
 	for _, line := range lines(t, "java-properties.txt") {
 		var c struct {
 			Text, Error string
@@ -19,7 +19,7 @@ func TestParseReadsAsJavaDoes(t *testing.T) {
 		}
 		got, err := Parse(c.Text)
 		if (err != nil) != (c.Error != "") {
-			t.Errorf("%s: error %v", line, err)
+			t.Errorf("%s: got error %v", line, err)
 		}
 		if err == nil && !maps.Equal(got.Map(), c.Props) {
 			t.Errorf("%s: got %q", line, got.Map())
@@ -27,20 +27,20 @@ func TestParseReadsAsJavaDoes(t *testing.T) {
 	}
 }
 
-func TestParseRefusesWhatNobodyMeans(t *testing.T) {
+func TestParseRejectsMalformedInput(t *testing.T) {
 	for text, want := range map[string]string{
-		"\n=b":    "line 2: a value without a name",
+		"\n=b":    "line 2: value without a name",
 		"a=\\u12": `line 1: \u is not followed by four hexadecimal digits`,
-		"a=\xff":  "line 1 has characters that are not UTF-8; save the file as UTF-8",
-		strings.Repeat("#", maxPropertiesBytes+1): "the properties are 1048577 bytes long; at most 1048576 are read",
+		"a=\xff":  "line 1 is not valid UTF-8; save the file as UTF-8",
+		strings.Repeat("#", maxPropertiesBytes+1): "properties file of 1048577 bytes exceeds the limit of 1048576",
 	} {
 		if _, err := Parse(text); err == nil || err.Error() != want {
-			t.Errorf("%.40q: error %v, want %s", text, err, want)
+			t.Errorf("%.40q: got error %v, want %s", text, err, want)
 		}
 	}
 }
 
-// TestRepeatedName: the last line holds, in its place, and names the others.
+// TestRepeatedName checks that the last definition wins, keeps its position, and records the earlier lines.
 func TestRepeatedName(t *testing.T) {
 	got, err := Parse("a=1\\\n2\nb=2\n a : 3\nc=4\na=5")
 	want := Properties{{Name: "b", Value: "2", Line: 3, Last: 3}, {Name: "c", Value: "4", Line: 5, Last: 5},
@@ -59,12 +59,11 @@ func TestParseCountsContinuedLines(t *testing.T) {
 		t.Errorf("got %+v, want %+v", p, want)
 	}
 	if v, ok := p.Get("a"); !ok || v != "123" {
-		t.Errorf("a is %q", v)
+		t.Errorf("got a=%q, want \"123\"", v)
 	}
 }
 
-// FuzzParse: no text panics, and what was read means the same when it is
-// written plainly and read again.
+// FuzzParse checks that no input causes a panic, and that parsed properties survive a round trip.
 func FuzzParse(f *testing.F) {
 	f.Add("a=b\\\n  c\n#d\ne\\u0041 = f\\")
 	f.Add("process.roles=controller\nnode.id=1\nlisteners=C://:1\ncontroller.listener.names=C")
@@ -92,8 +91,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// FuzzValue: no value of any key panics, and an accepted one is accepted again
-// as it is written.
+// FuzzValue checks that no value of any config causes a panic, and that an accepted value survives a round trip through String.
 func FuzzValue(f *testing.F) {
 	f.Add("retention.ms", "-1")
 	f.Add("min.cleanable.dirty.ratio", "0x1p-1d")

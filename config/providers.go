@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// Provider is what a provider of values has at a path under a key.
+// Provider is a config provider. It returns the value stored under key at path.
 type Provider func(path, key string) (string, error)
 
-// The providers that fill in values, by the names of Apache's classes.
+// The built-in config providers, identified by Apache Kafka's class names.
 const (
 	FileProvider        = "org.apache.kafka.common.config.provider.FileConfigProvider"
 	DirectoryProvider   = "org.apache.kafka.common.config.provider.DirectoryConfigProvider"
@@ -20,17 +20,17 @@ const (
 
 const providersKey = "config.providers"
 
-// placeholder is ${provider:path:key}, or ${provider:key}.
+// placeholder matches ${provider:path:key} or ${provider:key}.
 var placeholder = regexp.MustCompile(`\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}`)
 
-// Fill puts in what each ${...} in the values stands for (ConfigTransformer). config.providers names
-// the providers; lookups has them by class. The error lists all that they do not have (NodeErrors).
+// Fill resolves the ${...} placeholders in the values (ConfigTransformer). config.providers names the providers, and lookups holds their
+// implementations by class name. The error lists every failed lookup (see NodeErrors).
 func (p Properties) Fill(lookups map[string]Provider) (Properties, error) {
 	named := map[string]Provider{}
 	names, _ := p.Get(providersKey)
 	for _, name := range splitList(names) {
 		class, _ := p.Get(classKey(name))
-		named[name] = lookups[strings.TrimSpace(class)] // ParseNode refuses those that are not there
+		named[name] = lookups[strings.TrimSpace(class)] // ParseNode rejects unknown classes
 	}
 	out := slices.Clone(p)
 	var errs []error
@@ -54,26 +54,26 @@ func (p Properties) Fill(lookups map[string]Provider) (Properties, error) {
 
 func classKey(provider string) string { return providersKey + "." + provider + ".class" }
 
-// providerLine checks a line that says what a provider is; false for any other.
+// providerLine validates a config.providers.* property. It returns false for any other property.
 func (p *nodeParser) providerLine(property Property) bool {
 	if !strings.HasPrefix(property.Name, providersKey+".") {
 		return false
 	}
 	if strings.HasSuffix(property.Name, ".class") &&
 		!slices.Contains([]string{FileProvider, DirectoryProvider, EnvironmentProvider}, strings.TrimSpace(property.Value)) {
-		p.fail(property.Name, "%s: Java classes cannot be loaded here; built in are %s, %s and %s",
+		p.fail(property.Name, "%s: kvorum cannot load Java classes; the built-in providers are %s, %s and %s",
 			property.Name, FileProvider, DirectoryProvider, EnvironmentProvider)
 	} else if !strings.HasSuffix(property.Name, ".class") {
-		p.fail(property.Name, "%s: the providers have no settings here; remove the line", property.Name)
+		p.fail(property.Name, "%s: config provider parameters are not supported; remove the line", property.Name)
 	}
 	return true
 }
 
-// providers checks that each provider is said to be one.
+// providers checks that every provider in config.providers has a class.
 func (p *nodeParser) providers() {
 	for _, name := range p.value(providersKey).List {
 		if !p.set(classKey(name)) {
-			p.fail(providersKey, "%s: nothing says what %s is; set %s", providersKey, name, classKey(name))
+			p.fail(providersKey, "%s: provider %s has no class; set %s", providersKey, name, classKey(name))
 		}
 	}
 }

@@ -10,7 +10,7 @@ func TestFill(t *testing.T) {
 	lookups := map[string]Provider{
 		FileProvider: func(path, key string) (string, error) {
 			if path != "/run/secrets" {
-				return "", errors.New("there is no such file")
+				return "", errors.New("file not found")
 			}
 			return "<" + key + ">", nil
 		},
@@ -23,7 +23,7 @@ func TestFill(t *testing.T) {
 		named + "a=${g:/run/secrets:k}":              "${g:/run/secrets:k}",
 		named + "a=$1 ${V} {f:k}":                    "$1 ${V} {f:k}",
 		"a=${f:/run/secrets:k}":                      "${f:/run/secrets:k}",
-		named + "a=${f:/gone:k}":                     "line 4: a: ${f:/gone:k}: there is no such file",
+		named + "a=${f:/gone:k}":                     "line 4: a: ${f:/gone:k}: file not found",
 	} {
 		p, err := Parse(text)
 		if err != nil {
@@ -35,19 +35,19 @@ func TestFill(t *testing.T) {
 			got = err.Error()
 		}
 		if got != want {
-			t.Errorf("%q: %s, want %s", text, got, want)
+			t.Errorf("%q: got %s, want %s", text, got, want)
 		}
 		if old, _ := p.Get("a"); !strings.HasSuffix(text, old) {
-			t.Errorf("%q was changed", old)
+			t.Errorf("Fill modified the original value %q", old)
 		}
 	}
 	mustNode(t, both+named)
 	for lines, want := range map[string]string{
-		"config.providers=f": "nothing says what f is; set config.providers.f.class",
-		named + "config.providers.f.param.allowed.paths=/run/secrets": "the providers have no settings here",
+		"config.providers=f": "provider f has no class; set config.providers.f.class",
+		named + "config.providers.f.param.allowed.paths=/run/secrets": "config provider parameters are not supported",
 	} {
 		if _, err := parseNode(t, both+lines); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %q", lines, err, want)
+			t.Errorf("%q: got %v, want %q", lines, err, want)
 		}
 	}
 }

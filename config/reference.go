@@ -7,64 +7,67 @@ import (
 
 //go:generate go test -run TestReferenceIsCurrent -update .
 
-// sections of the reference, in its order.
+// sections lists the sections of the configuration reference, in order.
 var sections = []struct {
 	title, intro string
 	keys         []Key
 }{
-	{"This node and its quorum", "", identityKeys},
-	{"kvorum's own keys", "What Kafka has no key for.", kvorumKeys},
-	{"Who may read metrics", "", metricsKeys},
-	{"Listeners, connections and limits", "", networkKeys},
+	{"Node and controller quorum", "", identityKeys},
+	{"kvorum-specific configs", "These configs have no Apache Kafka equivalent. They cover Raft, failover, disk space, topic restore, metrics and the console.",
+		kvorumKeys},
+	{"Metrics listener security", "", metricsKeys},
+	{"Listeners and connection limits", "", networkKeys},
 	{"Metadata log and controller", "", metadataKeys},
-	{"Data directories and the defaults of topics", "", logKeys},
-	{"Who may do what", "See [security.md](security.md).", authorizerKeys},
+	{"Log directories and topic defaults", "", logKeys},
+	{"Authorization and ACLs", "See [ACLs](../operate/acls.md).", authorizerKeys},
 	{"Delegation tokens", "", tokenKeys},
-	{"Who did what", "See [audit.md](audit.md).", auditKeys},
-	{"Logins (SASL)", "", saslKeys},
-	{"Logins by an OAuth provider", "", oauthKeys},
-	{"TLS", "", tlsKeys},
+	{"Audit log", "See [Audit log](../operate/audit.md).", auditKeys},
+	{"SASL authentication", "See [Security](../operate/security.md).", saslKeys},
+	{"OAuth authentication (SASL/OAUTHBEARER)", "", oauthKeys},
+	{"TLS", "See [Security](../operate/security.md).", tlsKeys},
 	{"Replication", "", replicaKeys},
 	{"Groups and transactions", "", coordinatorKeys},
-	{"Quotas, metrics, plug-ins", "", quotaKeys},
-	{"Remote storage", "", remoteKeys},
-	{"Leaving ZooKeeper", "For the controllers of a cluster that leaves ZooKeeper; see [migration.md](migration.md). A broker refuses all of them.",
-		zookeeperKeys},
-	{"Keys of topics", "Set when a topic is created or with `kafka-configs --entity-type topics`. " +
-		"A key that is not set has the value of the node key in the last column.", topicKeys},
-	{"Keys of groups", "Set with `kafka-configs --entity-type groups`.", groupKeys},
-	{"Keys of client metrics subscriptions", "Set with `kafka-configs --entity-type client-metrics`.", clientMetricsKeys},
+	{"Quotas, metrics reporters and plugins", "", quotaKeys},
+	{"Tiered storage", "kvorum does not support tiered storage.", remoteKeys},
+	{"ZooKeeper migration", "These configs apply to controllers during a [migration from ZooKeeper](../migrate/zookeeper.md). " +
+		"A broker-only node rejects all of them.", zookeeperKeys},
+	{"Topic configs", "Set these when you create a topic, or with `kafka-configs --entity-type topics`. " +
+		"An unset topic config takes its value from the node config in the last column.", topicKeys},
+	{"Group configs", "Set these with `kafka-configs --entity-type groups`.", groupKeys},
+	{"Client metrics subscription configs", "Set these with `kafka-configs --entity-type client-metrics`.", clientMetricsKeys},
 }
 
-const referenceHead = `# Configuration
+const referenceHead = `# Configuration reference
 
-<!-- Written from the registry in config/ by "go generate ./config"; change the rows there. -->
+<!-- Generated from the registry in config/ by "go generate ./config". Edit the registry, not this page. -->
 
-` + "`kvorum server --config server.properties`" + ` takes Kafka's keys. An unknown key is an error that names the nearest known one, and so is
-a key that asks for something that this release does not do. Where a key is set twice the last line holds, as in Apache Kafka. The log names such
-keys, those that Kafka 4 no longer has, keys of plug-ins for Java, and those that container images write for it.
+` + "`kvorum server --config server.properties`" + ` accepts Apache Kafka's configs. An unknown config is a startup error that suggests the closest
+known name. If a config is set twice, the last line wins, as in Apache Kafka. The node logs duplicate and ignored configs at startup. The ignored
+configs include those that Apache Kafka 4 removed, the configs of well-known Java plugins, and the JVM options that container images add.
 
-A variable sets a key as well, and so does ` + "`--override`" + `: num.partitions is ` + "`KAFKA_NUM_PARTITIONS`" + `
-([all about them](run.md#settings-from-outside-the-file)).
+You can also set a config with ` + "`--override`" + ` or with an environment variable: ` + "`KAFKA_NUM_PARTITIONS` sets `num.partitions`" + `.
+To read values from other files or variables, use [config providers](../operate/cluster.md#config-providers).
 
-The column *here* says what a key of server.properties does:
+## Config status
 
-| here | meaning |
+| Status | Meaning |
 |---|---|
-| in effect | as in Kafka |
-| brokers only | a controller reads and checks the key, and has nothing to apply it to |
-| accepted | no effect: the key sizes something that kvorum does not have, or tunes a protocol that this release does not serve |
-| refused unless default | a node with another value does not start |
-| refused on brokers unless default | the same for a broker; a controller follows the key as Apache's does |
+| supported | kvorum applies the config. If the description says "Applies to brokers", a controller-only node validates the value but does not use it. |
+| ignored | kvorum validates the value but does not use it. The config tunes something that kvorum does not have, such as a thread pool. |
+| rejected | kvorum does not support the feature. A node fails to start unless the config is unset, empty or has its default value. |
 
-The column *dynamic* says which keys can be changed at run time as well, with ` + "`kafka-configs --entity-type brokers`" + ` or
-` + "`kvorum cluster config set`" + `: *cluster* for all brokers or one, *broker* for one only. A change of another key is refused, as by Apache's broker.
-A running broker follows these keys, and names in its log those that are *accepted* only. A value for one broker goes before one for all
-brokers, that before the file, and that before the default. A stored value that no broker can use, as clusters of Apache's may have, is
-ignored with a warning.
+## Dynamic configs
+
+The *Dynamic* column shows which configs you can update without a restart, using ` + "`kafka-configs --entity-type brokers`" + ` or
+` + "`kvorum cluster config set`" + `. *cluster* means cluster-wide or per broker, and *broker* means per broker only. As in Apache Kafka, brokers
+reject updates of other configs. Changing listeners, config providers, or TLS and SASL configs other than a listener's keystore, truststore and JAAS
+config also requires a restart.
+
+A per-broker value overrides a cluster-wide value, which overrides server.properties, which overrides the default. A broker logs updates of ignored
+configs. If a stored value is invalid, which can happen in a cluster migrated from Apache Kafka, the broker ignores it and logs a warning.
 `
 
-// Reference is the text of docs/reference/configuration.md.
+// Reference returns the contents of docs/reference/configuration.md.
 func Reference() string {
 	var b strings.Builder
 	b.WriteString(referenceHead)
@@ -76,9 +79,9 @@ func Reference() string {
 		b.WriteByte('\n')
 		node := s.keys[0].Scopes&ScopeNode != 0
 		if node {
-			b.WriteString("| key | type | default | valid | here | dynamic | what it is |\n|---|---|---|---|---|---|---|\n")
+			b.WriteString("| Config | Type | Default | Valid values | Status | Dynamic | Description |\n|---|---|---|---|---|---|---|\n")
 		} else {
-			b.WriteString("| key | type | default | valid | what it is | falls back to |\n|---|---|---|---|---|---|\n")
+			b.WriteString("| Config | Type | Default | Valid values | Description | Node default |\n|---|---|---|---|---|---|\n")
 		}
 		for i := range s.keys {
 			if !s.keys[i].Internal || &s.keys[0] == &zookeeperKeys[0] {
@@ -87,6 +90,13 @@ func Reference() string {
 		}
 	}
 	return b.String()
+}
+
+// statusNotes holds the details that a config's status does not convey. The reference appends them to the description.
+var statusNotes = map[Effect]string{
+	OnBroker:        "Applies to brokers.",
+	RefusedOnBroker: "Rejected on brokers unless it has the default value; a controller-only node ignores it.",
+	Refused:         "Rejected unless it has the default value.",
 }
 
 func writeRow(b *strings.Builder, k *Key, node bool) {
@@ -104,8 +114,11 @@ func writeRow(b *strings.Builder, k *Key, node bool) {
 			dynamic = "broker"
 		}
 		doc := k.Doc
+		if note := statusNotes[k.Effect]; note != "" {
+			doc += " " + note
+		}
 		if k.Instead != "" {
-			doc += " Use " + k.Instead + "."
+			doc += " Use " + k.Instead + " instead."
 		}
 		cells = append(cells, k.Effect.String(), dynamic, doc)
 	} else {

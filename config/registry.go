@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// nodeTables are the keys of server.properties, by subject.
+// nodeTables holds the server.properties configs, grouped by subject.
 var nodeTables = [][]Key{
 	identityKeys, kvorumKeys, metricsKeys, auditKeys, networkKeys, metadataKeys, logKeys,
 	authorizerKeys, tokenKeys, saslKeys, oauthKeys, tlsKeys,
 	replicaKeys, coordinatorKeys, quotaKeys, remoteKeys, zookeeperKeys,
 }
 
-// The indexes by name. They are built once and only read afterwards.
+// Indexes by config name. They are read-only after initialization.
 var (
 	nodeIndex          = index(nodeTables...)
 	topicIndex         = index(topicKeys)
@@ -26,7 +26,7 @@ func index(tables ...[]Key) map[string]*Key {
 		for i := range table {
 			k := &table[i]
 			if m[k.Name] != nil {
-				panic("config: two rows for " + k.Name)
+				panic("config: duplicate definition of " + k.Name)
 			}
 			m[k.Name] = k
 		}
@@ -34,8 +34,8 @@ func index(tables ...[]Key) map[string]*Key {
 	return m
 }
 
-// Lookup finds the key called name among those of one scope. For ScopeCluster
-// and ScopeBroker a listener.name.<listener>. prefix is looked through.
+// Lookup returns the named config and reports whether it exists in scope. For ScopeCluster and ScopeBroker, it ignores a listener.name.<listener>.
+// prefix.
 func Lookup(scope Scope, name string) (*Key, bool) {
 	var k *Key
 	switch scope {
@@ -53,9 +53,8 @@ func Lookup(scope Scope, name string) (*Key, bool) {
 	return k, k != nil && k.Scopes&scope != 0
 }
 
-// Keys lists the keys of a scope: those of topics, groups and client metrics
-// in Apache's order, the others by subject. The slice is the caller's, the
-// keys are not to be changed.
+// Keys returns the configs of a scope. Topic, group and client metrics configs are in Apache Kafka's order, and the others are grouped by subject.
+// The caller owns the slice but must not modify the keys.
 func Keys(scope Scope) []*Key {
 	tables := nodeTables
 	switch scope {
@@ -77,17 +76,16 @@ func Keys(scope Scope) []*Key {
 	return keys
 }
 
-// IsList reports whether APPEND and SUBTRACT make sense for a key. A name that
-// is not known is not a list.
+// IsList reports whether a config supports APPEND and SUBTRACT. It returns false for an unknown name.
 func IsList(scope Scope, name string) bool {
 	k, ok := Lookup(scope, name)
-	if !ok && scope&(ScopeCluster|ScopeBroker) != 0 { // Apache asks AbstractKafkaConfig for any broker key
+	if !ok && scope&(ScopeCluster|ScopeBroker) != 0 { // Apache Kafka looks up every broker config in AbstractKafkaConfig
 		k = nodeIndex[baseName(name)]
 	}
 	return k != nil && k.Type == List
 }
 
-// IsSecret reports whether nobody may read the value of a key of server.properties.
+// IsSecret reports whether the value of a server.properties config must never be shown.
 func IsSecret(name string) bool {
 	k := nodeIndex[name]
 	if base := baseName(name); k == nil && isListenerKey(base) {
@@ -98,8 +96,7 @@ func IsSecret(name string) bool {
 
 const listenerPrefix = "listener.name."
 
-// baseName takes listener.name.<listener>. off a name; a listener's name has
-// no dot (DynamicBrokerConfig.LISTENER_CONFIG_REGEX).
+// baseName strips the listener.name.<listener>. prefix from name. A listener name contains no dots (DynamicBrokerConfig.LISTENER_CONFIG_REGEX).
 func baseName(name string) string {
 	rest, ok := strings.CutPrefix(name, listenerPrefix)
 	if !ok {
@@ -111,10 +108,9 @@ func baseName(name string) string {
 	return name
 }
 
-// nearest finds the known name that takes the fewest edits to reach; ok is
-// false when all are too far off to be what was meant.
+// nearest returns the entry of names with the smallest edit distance from name. ok is false if no entry is close enough to be a plausible suggestion.
 func nearest(name string, names []string) (best string, ok bool) {
-	const longest = 256 // a longer name is no slip of the finger
+	const longest = 256 // a longer name is not a typo
 	if len(name) > longest {
 		return "", false
 	}
@@ -127,7 +123,7 @@ func nearest(name string, names []string) (best string, ok bool) {
 	return best, ok
 }
 
-// editDistance is Levenshtein's, or at least limit once it cannot be less.
+// editDistance returns the Levenshtein distance between a and b. It may stop early and return limit if the distance is at least limit.
 func editDistance(a, b string, limit int) int {
 	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
 		return limit

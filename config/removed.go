@@ -5,61 +5,60 @@ import (
 	"strings"
 )
 
-// removed are keys that Kafka had and has no more, with what to do instead.
+// removed maps the configs that Apache Kafka has removed to a hint about their replacement.
 var removed = map[string]string{
-	"inter.broker.protocol.version": "the cluster's metadata.version has its place; " +
-		"it is set when storage is formatted and raised with kafka-features",
+	"inter.broker.protocol.version": "it is replaced by metadata.version, which is set when storage is formatted and upgraded with " +
+		"kafka-features",
 	"log.message.format.version":                     "brokers always write message format 2",
-	"log.message.downconversion.enable":              "messages are never converted down",
+	"log.message.downconversion.enable":              "messages are never down-converted",
 	"log.message.timestamp.difference.max.ms":        "use log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms",
 	"broker.id.generation.enable":                    "set node.id",
 	"reserved.broker.max.id":                         "set node.id",
 	"control.plane.listener.name":                    "use controller.listener.names",
-	"controlled.shutdown.max.retries":                "a stopping broker waits for the controllers by heartbeat",
-	"controlled.shutdown.retry.backoff.ms":           "a stopping broker waits for the controllers by heartbeat",
+	"controlled.shutdown.max.retries":                "controlled shutdown uses broker heartbeats",
+	"controlled.shutdown.retry.backoff.ms":           "controlled shutdown uses broker heartbeats",
 	"delegation.token.master.key":                    "use delegation.token.secret.key",
-	"eligible.leader.replicas.enable":                "it is the feature eligible.leader.replicas.version",
-	"leader.imbalance.per.broker.percentage":         "any imbalance is repaired; see leader.imbalance.check.interval.seconds",
+	"eligible.leader.replicas.enable":                "use the feature eligible.leader.replicas.version",
+	"leader.imbalance.per.broker.percentage":         "any imbalance triggers a preferred leader election; see leader.imbalance.check.interval.seconds",
 	"group.coordinator.new.enable":                   "use group.coordinator.rebalance.protocols",
 	"group.share.enable":                             "use group.coordinator.rebalance.protocols",
-	"group.share.max.groups":                         "share groups are no longer counted",
-	"offsets.commit.required.acks":                   "offsets are always committed by all in-sync replicas",
+	"group.share.max.groups":                         "the number of share groups is no longer limited",
+	"offsets.commit.required.acks":                   "offset commits always wait for all in-sync replicas",
 	"auto.include.jmx.reporter":                      "use metric.reporters",
 	"alter.config.policy.kraft.compatibility.enable": "policies are not supported",
-	"metadata.log.segment.min.bytes":                 "kvorum keeps the metadata log in one store",
+	"metadata.log.segment.min.bytes":                 "kvorum keeps the metadata log in a single store",
 }
 
-// removedTopicKeys are keys that topics had until 4.0 and that imported ones still have.
-// They change nothing, and are shown so that they can be deleted.
+// removedTopicKeys describes the topic configs that Apache Kafka 4.0 removed but that migrated topics may still have. They have no effect.
+// DescribeTopic lists them so that operators can delete them.
 var removedTopicKeys = map[string]string{
 	"message.format.version":              "Brokers always write message format 2.",
-	"message.downconversion.enable":       "Messages are never converted down.",
-	"message.timestamp.difference.max.ms": "message.timestamp.before.max.ms and message.timestamp.after.max.ms have its place.",
+	"message.downconversion.enable":       "Messages are never down-converted.",
+	"message.timestamp.difference.max.ms": "Replaced by message.timestamp.before.max.ms and message.timestamp.after.max.ms.",
 }
 
-// foreignKeys are no keys of Kafka's: container images write every variable of their
-// environment that begins with KAFKA_ into server.properties, and some of those are for
-// Java or for clients. Apache passes over whatever it does not know.
+// foreignKeys lists names that are not broker configs but often appear in server.properties. Container images copy every KAFKA_ environment variable
+// into the file, including those meant for the JVM or for clients. Apache Kafka ignores unknown configs.
 var foreignKeys = []string{
 	"heap.opts", "gc.log.opts", "jvm.performance.opts", "opts", "jmx.opts", "jmx.port", "jmx.hostname",
 	"log4j.opts", "log4j.loggers", "log4j.root.loglevel", "tools.log4j.loglevel",
 	"max.request.size", "max.partition.fetch.bytes",
 }
 
-// foreignPrefixes begin the keys of plug-ins for Java.
+// foreignPrefixes lists the config prefixes of well-known Java plugins.
 var foreignPrefixes = []string{"confluent.", "cruise.control.metrics.", "prometheus.metrics.reporter.", "strimzi."}
 
-// foreign reports whether a name in server.properties is meant for somebody else.
+// foreign reports whether a name in server.properties is meant for other software.
 func foreign(name string) bool {
 	return slices.Contains(foreignKeys, name) || slices.ContainsFunc(foreignPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
-// Removed says whether Kafka had a key of server.properties before 4.0 that it has no
-// more, and what to do instead.
+// Removed reports whether name is a server.properties config that existed before Apache Kafka 4.0 and has been removed. If so, it also returns a hint
+// about what to do instead.
 func Removed(name string) (instead string, ok bool) {
 	switch {
 	case strings.HasPrefix(name, "zookeeper."):
-		return "only a controller of a cluster that leaves ZooKeeper speaks with it, and has no such setting", true
+		return "only a controller that is migrating from ZooKeeper connects to it, and it does not use this config", true
 	case strings.HasPrefix(name, "password.encoder."):
 		return "it encrypted passwords in ZooKeeper", true
 	}

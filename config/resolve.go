@@ -5,11 +5,10 @@ import (
 	"slices"
 )
 
-// Source says where a value comes from; the numbers are those of
-// DescribeConfigs (DescribeConfigsResponse.ConfigSource).
+// Source is the origin of a config value. The numbers match DescribeConfigs (DescribeConfigsResponse.ConfigSource).
 type Source int8
 
-// The sources.
+// The config sources.
 const (
 	FromTopic         Source = 1
 	FromBroker        Source = 2
@@ -20,34 +19,33 @@ const (
 	FromGroup         Source = 8
 )
 
-// Layers are the node keys below a topic's or group's own: the dynamic configs
-// of this node, those of all brokers, and server.properties. Nil maps are
-// empty. Layers only read the maps. What is stored becomes layers by NewLayers.
+// Layers holds the node configs that topic and group configs fall back to. In order of precedence, they are this broker's dynamic configs, the
+// cluster-wide dynamic configs, and server.properties. A nil map is empty, and Layers never modifies the maps. Use NewLayers to build Layers from
+// stored configs.
 type Layers struct {
 	Broker, Cluster, Static map[string]string
 }
 
-// Synonym is one place where a value was looked for and found. Value is nil
-// where it may not be shown.
+// Synonym is one source that defines a value for a config. Value is nil if it is sensitive.
 type Synonym struct {
 	Name   string
 	Value  *string
 	Source Source
 }
 
-// Entry is one row of DescribeConfigs.
+// Entry is one config in a DescribeConfigs response.
 type Entry struct {
 	Name      string
-	Value     *string // nil: no value, or sensitive
+	Value     *string // nil if unset or sensitive
 	Source    Source
 	Sensitive bool
 	ReadOnly  bool
 	Type      Type
-	Synonyms  []Synonym // in the order of precedence, the one in effect first
+	Synonyms  []Synonym // in order of precedence, starting with the effective one
 	Doc       string
 }
 
-// text is the value of a node key that is set, by precedence.
+// text returns the unparsed value of a node config from the highest layer that sets it.
 func (l Layers) text(name string) (string, Source, bool) {
 	for _, layer := range []struct {
 		values map[string]string
@@ -60,7 +58,7 @@ func (l Layers) text(name string) (string, Source, bool) {
 	return "", FromDefault, false
 }
 
-// fallback is the value of a topic or group key that is not set itself.
+// fallback returns the value for a topic or group config that is not set on the topic or group.
 func (l Layers) fallback(k *Key) (string, Source) {
 	for _, f := range k.Fallback {
 		text, source, ok := l.text(f.Name)
@@ -69,10 +67,10 @@ func (l Layers) fallback(k *Key) (string, Source) {
 		}
 		v, err := nodeIndex[f.Name].Parse(text)
 		if err != nil {
-			continue // refused where it was set; the next one holds
+			continue // already rejected where it was set; try the next fallback
 		}
 		if f.Unit != 0 {
-			v.Int *= f.Unit // Int keys: no overflow of 64 bits
+			v.Int *= f.Unit // these configs are 32-bit, so the product cannot overflow
 		}
 		if v.Int < 0 && (f.Unit != 0 || f.Name == "log.retention.ms") {
 			v.Int = -1 // unlimited in any unit
@@ -82,8 +80,7 @@ func (l Layers) fallback(k *Key) (string, Source) {
 	return k.Default.Text, FromDefault
 }
 
-// value is a node key's parsed value, its default where it is not set or
-// cannot be read.
+// value returns the parsed value of a node config, or its default if the config is unset or invalid.
 func (l Layers) value(k *Key) Value {
 	if text, _, ok := l.text(k.Name); ok {
 		if v, err := k.Parse(text); err == nil {
@@ -97,21 +94,18 @@ func (l Layers) value(k *Key) Value {
 	return v
 }
 
-// Number returns the effective value of a broker key that is a number. A name that
-// is not a node key is a programming error and panics.
+// Number returns the effective value of a numeric node config. It panics if name is not a node config.
 func (l Layers) Number(name string) int64 { return l.value(nodeIndex[name]).Int }
 
 func (l Layers) number(k *Key) int64   { return l.value(k).Int }
 func (l Layers) flag(name string) bool { return l.value(nodeIndex[name]).Bool }
 
-// Topic returns the effective value of a topic key, given the topic's own
-// configs, and where it comes from. A name that is not a topic key is a
-// programming error and panics.
+// Topic returns the effective value and the source of a topic config, given the topic's own configs. It panics if name is not a topic config.
 func (l Layers) Topic(configs map[string]string, name string) (Value, Source) {
 	return l.resolve(topicIndex, FromTopic, configs, name)
 }
 
-// Group is Topic for the keys of a group.
+// Group is like Topic for group configs.
 func (l Layers) Group(configs map[string]string, name string) (Value, Source) {
 	return l.resolve(groupIndex, FromGroup, configs, name)
 }
@@ -119,7 +113,7 @@ func (l Layers) Group(configs map[string]string, name string) (Value, Source) {
 func (l Layers) resolve(keys map[string]*Key, own Source, configs map[string]string, name string) (Value, Source) {
 	k := keys[name]
 	if k == nil {
-		panic("config: no key " + name)
+		panic("config: unknown config " + name)
 	}
 	if text, ok := configs[name]; ok {
 		if v, err := k.Parse(text); err == nil {
@@ -134,8 +128,8 @@ func (l Layers) resolve(keys map[string]*Key, own Source, configs map[string]str
 	return v, source
 }
 
-// DescribeTopic lists every key of a topic with these configs, and after them what the
-// topic has of an older Kafka and nobody heeds.
+// DescribeTopic describes every topic config for a topic with the given overrides. It then lists the overrides that kvorum does not know and ignores,
+// such as configs from older Apache Kafka versions.
 func (l Layers) DescribeTopic(configs map[string]string) []Entry {
 	entries := l.describe(topicKeys, FromTopic, configs)
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
@@ -143,7 +137,7 @@ func (l Layers) DescribeTopic(configs map[string]string) []Entry {
 			continue
 		}
 		doc, known := removedTopicKeys[name]
-		value := shown(configs[name], !known) // a key that nobody knows may be a secret
+		value := visibleValue(configs[name], !known) // an unknown config may hold a secret
 		entries = append(entries, Entry{
 			Name: name, Value: value, Source: FromTopic, Sensitive: !known, Doc: doc, Synonyms: []Synonym{{name, value, FromTopic}},
 		})
@@ -151,17 +145,17 @@ func (l Layers) DescribeTopic(configs map[string]string) []Entry {
 	return entries
 }
 
-// DescribeGroup lists every key of a group with these configs.
+// DescribeGroup describes every group config for a group with the given overrides.
 func (l Layers) DescribeGroup(configs map[string]string) []Entry {
 	return l.describe(groupKeys, FromGroup, configs)
 }
 
-// DescribeClientMetrics lists every key of a subscription with these configs.
+// DescribeClientMetrics describes every config of a subscription with the given overrides.
 func DescribeClientMetrics(configs map[string]string) []Entry {
 	return Layers{}.describe(clientMetricsKeys, FromClientMetrics, configs)
 }
 
-// describe is ConfigHelper.createTopicConfigEntry and its like.
+// describe corresponds to ConfigHelper.createTopicConfigEntry and its equivalents for other resource types.
 func (l Layers) describe(keys []Key, own Source, configs map[string]string) []Entry {
 	entries := make([]Entry, 0, len(keys))
 	for i := range keys {
@@ -172,16 +166,16 @@ func (l Layers) describe(keys []Key, own Source, configs map[string]string) []En
 		}
 		e := Entry{Name: k.Name, Type: k.Type, Sensitive: k.Sensitive(), Doc: k.Description()}
 		if set {
-			e.Synonyms = append(e.Synonyms, Synonym{k.Name, shown(text, e.Sensitive), own})
+			e.Synonyms = append(e.Synonyms, Synonym{k.Name, visibleValue(text, e.Sensitive), own})
 		} else {
 			text, _ = l.fallback(k)
 		}
 		if len(k.Fallback) > 0 {
 			e.Synonyms = append(e.Synonyms, l.synonyms(k.Fallback[0].Name, e.Sensitive)...)
 		} else if own == FromGroup {
-			e.Synonyms = append(e.Synonyms, Synonym{k.Name, shown(k.Default.Text, e.Sensitive), FromDefault})
+			e.Synonyms = append(e.Synonyms, Synonym{k.Name, visibleValue(k.Default.Text, e.Sensitive), FromDefault})
 		}
-		e.Value, e.Source = shown(text, e.Sensitive), FromDefault
+		e.Value, e.Source = visibleValue(text, e.Sensitive), FromDefault
 		if len(e.Synonyms) > 0 {
 			e.Source = e.Synonyms[0].Source
 		}
@@ -190,8 +184,7 @@ func (l Layers) describe(keys []Key, own Source, configs map[string]string) []En
 	return entries
 }
 
-// DescribeBroker lists every key of the node whose layers these are: all that
-// the registry knows and all that is set.
+// DescribeBroker describes the node's configs: the public configs in the registry and any others that are set.
 func (l Layers) DescribeBroker() []Entry {
 	var entries []Entry
 	for _, k := range Keys(ScopeNode) {
@@ -207,7 +200,7 @@ func (l Layers) DescribeBroker() []Entry {
 	return entries
 }
 
-// DescribeCluster lists the configs that are set for all brokers.
+// DescribeCluster describes the cluster-wide dynamic configs that are set.
 func DescribeCluster(configs map[string]string) []Entry {
 	l := Layers{Cluster: configs}
 	entries := make([]Entry, 0, len(configs))
@@ -219,8 +212,7 @@ func DescribeCluster(configs map[string]string) []Entry {
 	return entries
 }
 
-// brokerEntry is ConfigHelper.createBrokerConfigEntry. The value of a key that
-// nobody knows may be a secret and is not shown.
+// brokerEntry corresponds to ConfigHelper.createBrokerConfigEntry. It hides the value of an unknown config, which may be a secret.
 func (l Layers) brokerEntry(name string) Entry {
 	k := nodeIndex[baseName(name)]
 	e := Entry{Name: name, Source: FromDefault, Sensitive: true, ReadOnly: true}
@@ -234,7 +226,7 @@ func (l Layers) brokerEntry(name string) Entry {
 		text, set = k.Default.Text, true
 	}
 	if set {
-		e.Value = shown(text, e.Sensitive)
+		e.Value = visibleValue(text, e.Sensitive)
 	}
 	if len(e.Synonyms) > 0 {
 		e.Source = e.Synonyms[0].Source
@@ -252,8 +244,7 @@ func (l Layers) names() []string {
 	return slices.Sorted(maps.Keys(set))
 }
 
-// synonymSets are the keys that say one thing in several units, in the order
-// of precedence.
+// synonymSets groups the configs that control the same setting, usually in different units. Each group is in order of precedence.
 var synonymSets = [][]string{
 	{"log.roll.ms", "log.roll.hours"},
 	{"log.roll.jitter.ms", "log.roll.jitter.hours"},
@@ -261,14 +252,13 @@ var synonymSets = [][]string{
 	{"log.retention.ms", "log.retention.minutes", "log.retention.hours"},
 }
 
-// synonymNames is DynamicBrokerConfig.brokerConfigSynonyms.
+// synonymNames corresponds to DynamicBrokerConfig.brokerConfigSynonyms.
 func synonymNames(name string) []string {
 	if base := baseName(name); base != name {
 		return []string{name, base}
 	}
 	for _, set := range synonymSets {
-		// The scheduler's interval stands in for the flush interval, not the
-		// other way round.
+		// The scheduler interval is a fallback for the flush interval, but not the reverse.
 		if slices.Contains(set, name) && name != "log.flush.scheduler.interval.ms" {
 			return set
 		}
@@ -276,9 +266,8 @@ func synonymNames(name string) []string {
 	return []string{name}
 }
 
-// synonyms lists where a node key and its synonyms are set, from the strongest
-// to the default. As in Apache, what comes before the key's own first
-// appearance is left out, and all of it where the key itself never appears.
+// synonyms lists the sources that set a node config or its synonyms, from the highest precedence down to the default. As in Apache Kafka, the list
+// starts at the first entry for name itself, and is empty if there is no such entry.
 func (l Layers) synonyms(name string, sensitive bool) []Synonym {
 	var all []Synonym
 	names := synonymNames(name)
@@ -288,13 +277,13 @@ func (l Layers) synonyms(name string, sensitive bool) []Synonym {
 	}{{l.Broker, FromBroker}, {l.Cluster, FromCluster}, {l.Static, FromStatic}} {
 		for _, n := range names {
 			if v, ok := layer.values[n]; ok {
-				all = append(all, Synonym{n, shown(v, sensitive), layer.source})
+				all = append(all, Synonym{n, visibleValue(v, sensitive), layer.source})
 			}
 		}
 	}
 	for _, n := range names {
 		if k := nodeIndex[n]; k != nil && k.Default.Set() {
-			all = append(all, Synonym{n, shown(k.Default.Text, sensitive), FromDefault})
+			all = append(all, Synonym{n, visibleValue(k.Default.Text, sensitive), FromDefault})
 		}
 	}
 	own := slices.IndexFunc(all, func(s Synonym) bool { return s.Name == name })
@@ -304,7 +293,7 @@ func (l Layers) synonyms(name string, sensitive bool) []Synonym {
 	return all[own:]
 }
 
-func shown(text string, sensitive bool) *string {
+func visibleValue(text string, sensitive bool) *string {
 	if sensitive {
 		return nil
 	}

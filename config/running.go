@@ -10,31 +10,27 @@ import (
 	"time"
 )
 
-// Running is what of a broker's own keys follows a change while it runs (KIP-226),
-// besides the defaults of topics: what the layers say now.
+// Running holds the current values of the broker configs that can be updated dynamically (KIP-226), except for the topic defaults.
 type Running struct {
-	// Fetchers is num.replica.fetchers, RecoveryThreads
-	// num.recovery.threads.per.data.dir.
+	// Fetchers is num.replica.fetchers, and RecoveryThreads is num.recovery.threads.per.data.dir.
 	Fetchers, RecoveryThreads int
 	ProducerExpiration        time.Duration
-	// AssignmentInterval is group.consumer.assignment.interval.ms, StreamsInterval
-	// group.streams.assignment.interval.ms, ShareInterval group.share.assignment.interval.ms.
+	// AssignmentInterval, StreamsInterval and ShareInterval are group.consumer.assignment.interval.ms, group.streams.assignment.interval.ms and
+	// group.share.assignment.interval.ms.
 	AssignmentInterval, StreamsInterval, ShareInterval time.Duration
 	Cleaner                                            CleanerRules
-	// DeadLetterPrefix is errors.deadletterqueue.topic.name.prefix, CreateDeadLetters
-	// errors.deadletterqueue.auto.create.topics.enable.
+	// DeadLetterPrefix is errors.deadletterqueue.topic.name.prefix, and CreateDeadLetters is errors.deadletterqueue.auto.create.topics.enable.
 	DeadLetterPrefix  string
 	CreateDeadLetters bool
-	// MaxConnections is max.connections, MaxPerIP max.connections.per.ip, and Hosts are
-	// the addresses and host names with a limit of their own
-	// (max.connections.per.ip.overrides). ConnectionRate is how many connections a second
-	// are accepted (max.connection.creation.rate); 0: no limit.
+	// MaxConnections is max.connections, and MaxPerIP is max.connections.per.ip. Hosts holds the per-host limits by IP address or host name
+	// (max.connections.per.ip.overrides). ConnectionRate is the number of new connections accepted per second (max.connection.creation.rate), or 0 for
+	// no limit.
 	MaxConnections, MaxPerIP int
 	Hosts                    map[string]int
 	ConnectionRate           float64
 }
 
-// Running reads the keys that a broker follows while it runs.
+// Running returns the current values of the dynamic broker configs.
 func (l Layers) Running() Running {
 	r := Running{
 		Fetchers: int(l.Number("num.replica.fetchers")), RecoveryThreads: int(l.Number("num.recovery.threads.per.data.dir")),
@@ -45,8 +41,8 @@ func (l Layers) Running() Running {
 		DeadLetterPrefix:  l.value(nodeIndex["errors.deadletterqueue.topic.name.prefix"]).Text,
 		CreateDeadLetters: l.flag("errors.deadletterqueue.auto.create.topics.enable"),
 	}
-	r.Hosts, _ = parseHostLimits(l.value(nodeIndex[hostLimitsKey]).Text) // what cannot be read was refused or ignored
-	if !l.flag("log.cleaner.enable") {                                   // a key that only a start reads
+	r.Hosts, _ = parseHostLimits(l.value(nodeIndex[hostLimitsKey]).Text) // invalid entries were already rejected or ignored
+	if !l.flag("log.cleaner.enable") {                                   // a static config
 		return r
 	}
 	rate := l.value(nodeIndex["log.cleaner.io.max.bytes.per.second"]).Real
@@ -63,8 +59,8 @@ func (l Layers) Running() Running {
 
 func (l Layers) millis(name string) time.Duration { return milliseconds(l.Number(name)) }
 
-// connectionRate is a rate of connections, 0 where there is no limit. One of 0, which a
-// listener's own key may have, is one a second, so that whoever set it can take it back.
+// connectionRate converts max.connection.creation.rate to a rate where 0 means no limit. A configured value of 0, which is allowed per listener,
+// becomes one connection per second so that the operator can still connect to undo the change.
 func connectionRate(set int64) float64 {
 	if set == math.MaxInt32 {
 		return 0
@@ -72,19 +68,18 @@ func connectionRate(set int64) float64 {
 	return float64(max(set, 1))
 }
 
-// Limits are how many connections one listener takes.
+// Limits holds the connection limits of one listener.
 type Limits struct {
 	Max int
-	// Rate is how many connections a second are accepted; 0: no limit.
+	// Rate is the number of new connections accepted per second, or 0 for no limit.
 	Rate float64
 }
 
-// listenerLimits may be set for one listener alone, in server.properties, too.
+// listenerLimits lists the connection limits that can be set per listener, both dynamically and in server.properties.
 var listenerLimits = []string{"max.connections", "max.connection.creation.rate"}
 
-// Limits reads the limits of a listener. One without keys of its own has the numbers that
-// hold for all together (Running) for itself: they bound the listener of other brokers, too,
-// whose connections do not count among all (ConnectionQuotas).
+// Limits returns the connection limits of a listener. A listener without its own limits uses the broker-wide values (see Running) as its per-listener
+// limits. This also limits the inter-broker listener, whose connections do not count toward the broker-wide total (ConnectionQuotas).
 func (l Layers) Limits(listener string) Limits {
 	own := func(name string) int64 {
 		k := *nodeIndex[name]
@@ -99,21 +94,19 @@ func (l Layers) Limits(listener string) Limits {
 
 const (
 	hostLimitsKey = "max.connections.per.ip.overrides"
-	// maxOverrides bounds the hosts with a limit of their own: the key is a line
-	// that somebody has written.
+	// maxOverrides limits the number of per-host overrides. The config is a single hand-written line, so real lists are much shorter.
 	maxOverrides = 10_000
 )
 
-// hostCharacters are what Apache lets a host have (Utils.validHostPattern).
+// hostCharacters holds the characters that Apache Kafka allows in a host (Utils.validHostPattern).
 const hostCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-%._:"
 
-// parseHostLimits reads host:limit,... A host is an address or a name, for which
-// whoever listens asks the resolver. The errors name every entry that is wrong; the
-// others are taken.
+// parseHostLimits parses a list of host:limit. A host is an IP address or a name that the listener resolves later. It returns the valid entries and
+// one error for each invalid entry.
 func parseHostLimits(text string) (map[string]int, []error) {
 	entries := splitList(text)
 	if len(entries) > maxOverrides {
-		return nil, []error{fmt.Errorf("%s has %d entries; at most %d are taken", hostLimitsKey, len(entries), maxOverrides)}
+		return nil, []error{fmt.Errorf("%s has %d entries, which exceeds the limit of %d", hostLimitsKey, len(entries), maxOverrides)}
 	}
 	var errs []error
 	limits := map[string]int{}
@@ -122,7 +115,7 @@ func parseHostLimits(text string) (map[string]int, []error) {
 		host := strings.Trim(strings.TrimSpace(entry[:at]), "[]")
 		limit, err := strconv.ParseInt(strings.TrimSpace(entry[min(at+1, len(entry)):]), 10, 32)
 		if host == "" || strings.Trim(host, hostCharacters) != "" || err != nil || limit < 0 {
-			errs = append(errs, fmt.Errorf("%s: %q is not of the form host:limit, with an address or a host name and a number from 0 on", hostLimitsKey, entry))
+			errs = append(errs, fmt.Errorf("%s: %q is not of the form host:limit, with an IP address or host name and a non-negative number", hostLimitsKey, entry))
 			continue
 		}
 		limits[host] = int(limit)
@@ -130,8 +123,8 @@ func parseHostLimits(text string) (map[string]int, []error) {
 	return limits, errs
 }
 
-// WithoutEffect names what is set at run time and changes nothing, sorted: a broker takes
-// it, as one of Apache's does, and has nothing to apply it to.
+// WithoutEffect returns the sorted names of the dynamic configs that are set but ignored. A broker accepts them, as Apache Kafka does, but has
+// nothing to apply them to.
 func (l Layers) WithoutEffect() []string {
 	var names []string
 	for _, layer := range []map[string]string{l.Broker, l.Cluster} {
@@ -145,27 +138,25 @@ func (l Layers) WithoutEffect() []string {
 	return slices.Compact(names)
 }
 
-// pools are the keys that Apache bounds the changes of by their value now
-// (DynamicThreadPool.RECONFIGURABLE_CONFIGS), sorted.
-var pools = []string{"background.threads", "num.io.threads", "num.recovery.threads.per.data.dir", "num.replica.fetchers"}
+// threadPoolKeys lists, in sorted order, the configs whose updates Apache Kafka limits relative to the current value
+// (DynamicThreadPool.RECONFIGURABLE_CONFIGS).
+var threadPoolKeys = []string{"background.threads", "num.io.threads", "num.recovery.threads.per.data.dir", "num.replica.fetchers"}
 
-// ValidateRunning checks a change of what a broker follows while it runs, from the
-// layers that are in force to those that would be: a pool at most doubles or halves
-// at a time (DynamicThreadPool, LogCleaner.validateReconfiguration). Values that do
-// not go together are refused as well.
+// ValidateRunning checks a dynamic update from the current layers to the next ones. A thread pool can at most double or halve in one update
+// (DynamicThreadPool, LogCleaner.validateReconfiguration). Conflicting values are also rejected.
 func ValidateRunning(now, next Layers) error {
 	if err := newConflict(now, next); err != nil {
 		return err
 	}
-	for _, name := range pools {
+	for _, name := range threadPoolKeys {
 		have, want := now.Number(name), next.Number(name)
 		switch {
 		case want == have:
 		case want < have/2:
-			return refusedChange("Dynamic thread count update validation failed for %s=%d, value should be at least half the current value %d",
+			return rejectedChange("Dynamic thread count update validation failed for %s=%d, value should be at least half the current value %d",
 				name, want, have)
 		case want > 2*have:
-			return refusedChange("Dynamic thread count update validation failed for %s=%d, value should not be greater than double the current value %d",
+			return rejectedChange("Dynamic thread count update validation failed for %s=%d, value should not be greater than double the current value %d",
 				name, want, have)
 		}
 	}
@@ -173,9 +164,9 @@ func ValidateRunning(now, next Layers) error {
 	switch {
 	case want == have || !now.flag("log.cleaner.enable"):
 	case want < have/2:
-		return refusedChange("Log cleaner threads cannot be reduced to less than half the current value %d", have)
+		return rejectedChange("Log cleaner threads cannot be reduced to less than half the current value %d", have)
 	case want > 2*have:
-		return refusedChange("Log cleaner threads cannot be increased to more than double the current value %d", have)
+		return rejectedChange("Log cleaner threads cannot be increased to more than double the current value %d", have)
 	}
 	for _, layer := range []map[string]string{next.Broker, next.Cluster} {
 		for _, name := range slices.Sorted(maps.Keys(layer)) {
@@ -187,9 +178,8 @@ func ValidateRunning(now, next Layers) error {
 	return nil
 }
 
-// refusedChange is a change that a broker itself refuses, in the words of
-// DynamicBrokerConfig.processReconfiguration.
-func refusedChange(format string, args ...any) error {
+// rejectedChange returns the error for an update that the broker rejects. It uses the wording of DynamicBrokerConfig.processReconfiguration.
+func rejectedChange(format string, args ...any) error {
 	return invalid("Invalid value org.apache.kafka.common.config.ConfigException: %s for configuration Invalid dynamic configuration",
 		fmt.Sprintf(format, args...))
 }

@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// server.properties as the samples of Apache Kafka and the common container images make
-// them, by the keys that they set; a file of its own is made of each.
+// Configs from Apache Kafka's sample files and from common container images. The test combines them into server.properties files.
 var (
 	sampleSizes = map[string]string{
 		"num.network.threads": "3", "num.io.threads": "8", "socket.send.buffer.bytes": "102400", "socket.receive.buffer.bytes": "102400",
@@ -32,8 +31,7 @@ var (
 		"process.roles": "controller", "node.id": "1", "controller.quorum.bootstrap.servers": "localhost:9093",
 		"listeners": "CONTROLLER://:9093", "advertised.listeners": "CONTROLLER://localhost:9093", "controller.listener.names": "CONTROLLER",
 	}
-	// An image whose variables all become keys: names of a compose network, and what is
-	// for Java.
+	// From an image that turns every variable into a config. It has Compose host names and JVM options.
 	sampleCompose = map[string]string{
 		"listeners": "PLAINTEXT://broker:29092,CONTROLLER://broker:29093,PLAINTEXT_HOST://0.0.0.0:9092", "controller.quorum.voters": "1@broker:29093",
 		"advertised.listeners": "PLAINTEXT://broker:29092,PLAINTEXT_HOST://localhost:9092", "group.initial.rebalance.delay.ms": "0",
@@ -41,13 +39,13 @@ var (
 		"jmx.port":                       "9101", "jmx.hostname": "localhost", "heap.opts": "-Xmx1g", "log4j.opts": "-D", "log4j.root.loglevel": "WARN",
 		"confluent.support.metrics.enable": "false", "confluent.license.topic.replication.factor": "1", "auto.create.topics.enable": "true",
 	}
-	// An image that names the mechanisms of SASL whatever its listeners speak.
+	// From an image that sets the SASL mechanisms even if no listener uses SASL.
 	sampleMechanisms = map[string]string{
 		"listeners": "PLAINTEXT://:9092,CONTROLLER://:9093", "advertised.listeners": "PLAINTEXT://:9092", "controller.quorum.voters": "1@kafka:9093",
 		"sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", "broker.id": "1", "max.request.size": "1048576", "max.partition.fetch.bytes": "1048576",
 		"listener.name.plaintext.max.connections": "100",
 	}
-	// An operator's file: everything speaks TLS, and values come from plug-ins.
+	// From a Kubernetes operator. The internal listeners use TLS, and config providers supply values.
 	sampleOperator = map[string]string{
 		"listeners":                      "CONTROLPLANE-9090://0.0.0.0:9090,REPLICATION-9091://0.0.0.0:9091,PLAIN-9092://0.0.0.0:9092",
 		"controller.listener.names":      "CONTROLPLANE-9090",
@@ -59,31 +57,30 @@ var (
 	}
 )
 
-// TestWellKnownFilesStartANode: each of these files starts a node, or says of every line that stands in
-// the way what it is and what to do.
+// TestWellKnownFilesStartANode checks that each file is either accepted or rejected with an actionable error for the offending line.
 func TestWellKnownFilesStartANode(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		parts []map[string]string
-		want  []string // in the errors; none: it starts
+		want  []string // substrings of the error; empty if the file is accepted
 	}{
-		{"Apache's combined node", []map[string]string{sampleSizes, sampleCombined}, nil},
-		{"Apache's broker", []map[string]string{sampleSizes, sampleBroker}, nil},
-		{"Apache's controller", []map[string]string{sampleSizes, sampleController}, nil},
-		{"Apache's broker before 4.0", []map[string]string{sampleSizes, {"broker.id": "0", "zookeeper.connect": "localhost:2181",
+		{"Apache Kafka combined node", []map[string]string{sampleSizes, sampleCombined}, nil},
+		{"Apache Kafka broker", []map[string]string{sampleSizes, sampleBroker}, nil},
+		{"Apache Kafka controller", []map[string]string{sampleSizes, sampleController}, nil},
+		{"Apache Kafka broker before 4.0", []map[string]string{sampleSizes, {"broker.id": "0", "zookeeper.connect": "localhost:2181",
 			"zookeeper.connection.timeout.ms": "18000", "group.initial.rebalance.delay.ms": "0"}},
-			[]string{"zookeeper.connect: kvorum's brokers have no ZooKeeper mode"}},
-		{"a compose file", []map[string]string{sampleSizes, sampleCombined, sampleCompose}, nil},
+			[]string{"zookeeper.connect: kvorum brokers do not support ZooKeeper mode"}},
+		{"Compose file", []map[string]string{sampleSizes, sampleCombined, sampleCompose}, nil},
 		{"mechanisms without SASL", []map[string]string{sampleSizes, sampleCombined, sampleMechanisms}, nil},
 		{"tuned sockets", []map[string]string{sampleCombined, {"socket.send.buffer.bytes": "1048576",
 			"socket.receive.buffer.bytes": "1048576", "socket.request.max.bytes": "209715200", "queued.max.requests": "1000"}}, nil},
-		{"an operator's file", []map[string]string{sampleSizes, sampleCombined, sampleOperator}, []string{
-			"config.providers.secrets.class: Java classes cannot be loaded here; built in are org.apache.kafka.common.config.provider.FileConfigProvider,",
+		{"Kubernetes operator", []map[string]string{sampleSizes, sampleCombined, sampleOperator}, []string{
+			"config.providers.secrets.class: kvorum cannot load Java classes; the built-in providers are org.apache.kafka.common.config.provider.FileConfigProvider,",
 		}},
 		{"SASL", []map[string]string{sampleCombined, {"listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT"}},
-			[]string{"listener PLAINTEXT: GSSAPI (Kerberos) needs a key of this node; set sasl.enabled.mechanisms to another mechanism"}},
-		{"a placeholder for a host", []map[string]string{sampleCombined, {"advertised.listeners": "PLAINTEXT://${KAFKA_HOST}:9092"}},
-			[]string{"line 1: advertised.listeners: \"${KAFKA_HOST}:9092\": nothing has filled in the placeholder"}},
+			[]string{"listener PLAINTEXT: GSSAPI (Kerberos) needs a keytab and a principal; set sasl.enabled.mechanisms to another mechanism"}},
+		{"unresolved host placeholder", []map[string]string{sampleCombined, {"advertised.listeners": "PLAINTEXT://${KAFKA_HOST}:9092"}},
+			[]string{"line 1: advertised.listeners: \"${KAFKA_HOST}:9092\" contains an unresolved placeholder"}},
 	} {
 		all := map[string]string{}
 		for _, part := range c.parts {
@@ -95,31 +92,30 @@ func TestWellKnownFilesStartANode(t *testing.T) {
 		}
 		_, err := parseNode(t, text.String())
 		if len(c.want) == 0 && err != nil {
-			t.Errorf("%s does not start: %v", c.name, err)
+			t.Errorf("%s was rejected: %v", c.name, err)
 		}
 		for _, want := range c.want {
 			if err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("%s: %v; want an error with %q", c.name, err, want)
+				t.Errorf("%s: got %v, want an error that contains %q", c.name, err, want)
 			}
 		}
 	}
 }
 
-// TestWhereAControllerIsFound: others look for a controller where
-// controller.quorum.voters has it, unless it says otherwise itself.
-func TestWhereAControllerIsFound(t *testing.T) {
+// TestControllerAdvertisedAddress checks that a controller advertises its address from controller.quorum.voters unless its own configs specify one.
+func TestControllerAdvertisedAddress(t *testing.T) {
 	voters := strings.Replace(one, "bootstrap.servers=localhost:9093", "voters=1@c1.example:19093", 1)
 	for text, want := range map[string]string{
 		voters: "c1.example:19093",
 		voters + "advertised.listeners=CONTROLLER://other:9094\n": "other:9094",
-		voters + "advertised.listeners=CONTROLLER://:9094\n":      ":9094", // the machine's full name
+		voters + "advertised.listeners=CONTROLLER://:9094\n":      ":9094", // the machine's fully qualified name
 		one: ":9093",
-		strings.Replace(voters, "CONTROLLER://:", "CONTROLLER://own.example:", 1): "own.example:9093", // it says where it is
+		strings.Replace(voters, "CONTROLLER://:", "CONTROLLER://own.example:", 1): "own.example:9093", // the listener has its own host
 		strings.Replace(voters, "CONTROLLER://:", "CONTROLLER://0.0.0.0:", 1):     "c1.example:19093",
-		strings.Replace(voters, "c1.example:19093", "0.0.0.0:9093", 1):            ":9093", // nobody can connect to that
+		strings.Replace(voters, "c1.example:19093", "0.0.0.0:9093", 1):            ":9093", // a wildcard address is not advertised
 	} {
 		if got := mustNode(t, text).Listeners[0].Advertised.String(); got != want {
-			t.Errorf("%s\nis found at %s, want %s", text, got, want)
+			t.Errorf("%s\nadvertises %s, want %s", text, got, want)
 		}
 	}
 }

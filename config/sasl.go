@@ -8,28 +8,26 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// SASL is how clients of a listener log in.
+// SASL is the SASL authentication config of a listener.
 type SASL struct {
-	// Mechanisms are those of sasl.enabled.mechanisms, at least one of saslMechanisms.
+	// Mechanisms is sasl.enabled.mechanisms, a non-empty subset of saslMechanisms.
 	Mechanisms []string
-	// Passwords are those of PLAIN's users.
+	// Passwords holds the passwords of PLAIN users by user name.
 	Passwords map[string]string
-	// FailureDelay is how long a failed login waits for its answer.
+	// FailureDelay is the delay before the response to a failed authentication.
 	FailureDelay time.Duration
-	// Sessions is for how long a login by a mechanism holds; one that is not there holds for as
-	// long as its connection.
+	// Sessions holds the session lifetime by mechanism. If a mechanism has no entry, its sessions last as long as the connection.
 	Sessions map[string]time.Duration
-	// TokenSecret is what delegation tokens are checked with; "": they let nobody in. It is not
-	// to be logged.
+	// TokenSecret is the key that verifies delegation tokens. If it is empty, all tokens are rejected. It must not be logged.
 	TokenSecret string
-	// OAuth is nil without OAUTHBEARER, and Kerberos without GSSAPI.
+	// OAuth is nil unless OAUTHBEARER is enabled, and Kerberos is nil unless GSSAPI is enabled.
 	OAuth    *OAuth
 	Kerberos *Kerberos
-	// MaxMessage is the most bytes that a client may send at once before it has logged in.
+	// MaxMessage is the maximum size, in bytes, of a message from a client that has not yet authenticated.
 	MaxMessage int64
 }
 
-// Message is MaxMessage, 0 without SASL.
+// Message returns MaxMessage, or 0 if s is nil.
 func (s *SASL) Message() int64 {
 	if s == nil {
 		return 0
@@ -37,7 +35,7 @@ func (s *SASL) Message() int64 {
 	return s.MaxMessage
 }
 
-// The mechanisms by which clients can log in, with the prefixes that their own keys have.
+// The supported SASL mechanisms. In lower case, each name is also the prefix of the mechanism's own configs.
 const (
 	Plain       = "PLAIN"
 	ScramSHA256 = "SCRAM-SHA-256"
@@ -48,7 +46,7 @@ const (
 
 var saslMechanisms = []string{Plain, ScramSHA256, ScramSHA512, OAuthBearer, GSSAPI}
 
-// SASLMechanisms are all that clients can log in by.
+// SASLMechanisms returns all supported SASL mechanisms.
 func SASLMechanisms() []string { return slices.Clone(saslMechanisms) }
 
 const (
@@ -56,8 +54,8 @@ const (
 	sessionKey = "connections.max.reauth.ms"
 )
 
-// mechanismKey is the key that a mechanism has for itself, empty where it is none:
-// sasl.jaas.config of plain.sasl.jaas.config.
+// mechanismKey strips the mechanism prefix from a per-mechanism config. For example, it returns sasl.jaas.config for plain.sasl.jaas.config. It
+// returns "" for any other name.
 func mechanismKey(base string) string {
 	mechanism, key, _ := strings.Cut(base, ".")
 	if slices.Contains(saslMechanisms, strings.ToUpper(mechanism)) && (key == sessionKey || strings.HasPrefix(key, "sasl.")) && nodeIndex[key] != nil {
@@ -66,20 +64,20 @@ func mechanismKey(base string) string {
 	return ""
 }
 
-// isLoginKey reports whether a key is one that a mechanism has for itself.
-func isLoginKey(base string) bool { return mechanismKey(base) != "" }
+// isMechanismKey reports whether base is a per-mechanism config.
+func isMechanismKey(base string) bool { return mechanismKey(base) != "" }
 
-// loginKey is the row of such a key.
-func loginKey(base string) *Key {
+// lookupMechanismKey returns the definition of a per-mechanism config.
+func lookupMechanismKey(base string) *Key {
 	k := *nodeIndex[mechanismKey(base)]
-	if k.Name == jaasKey || k.Name == handlerKey { // refused without a listener and a mechanism, as then they are no server's
+	if k.Name == jaasKey || k.Name == handlerKey { // these are rejected only without a listener and mechanism prefix
 		k.Effect = OnController
 	}
 	return &k
 }
 
-// mechanismValue is a key's value for one mechanism of a listener, and the name under which it
-// is set: the mechanism's own, the listener's, or that of all listeners.
+// mechanismValue returns a config's value for one mechanism of a listener, and the name under which it is set. It tries the mechanism prefix, then
+// the listener prefix, then no prefix.
 func (p *nodeParser) mechanismValue(listener, mechanism, name string) (v Value, by string) {
 	k := *nodeIndex[name]
 	k.Name = ownKey(listener, mechanism, name)
@@ -93,7 +91,7 @@ func ownKey(listener, mechanism, name string) string {
 	return listenerPrefix + strings.ToLower(listener+"."+mechanism) + "." + name
 }
 
-// sasl reads how clients of a listener log in; nil for one without SASL.
+// sasl reads the SASL configs of a listener. It returns nil if the listener does not use SASL.
 func (p *nodeParser) sasl(l *Listener) *SASL {
 	if l.Security != kafka.SASLPlaintext && l.Security != kafka.SASLSSL {
 		return nil
@@ -104,11 +102,11 @@ func (p *nodeParser) sasl(l *Listener) *SASL {
 		TokenSecret: p.value("delegation.token.secret.key").Text, MaxMessage: p.maxMessage(l.Name),
 	}
 	if len(s.Mechanisms) == 0 {
-		p.fail(by, "listener %s: sasl.enabled.mechanisms is empty, and nobody could log in", l.Name)
+		p.fail(by, "listener %s: sasl.enabled.mechanisms is empty, so no client could authenticate", l.Name)
 	}
 	for _, m := range s.Mechanisms {
 		if !slices.Contains(saslMechanisms, m) {
-			p.fail(by, "listener %s: the SASL mechanism %s is not supported by this release; set sasl.enabled.mechanisms to some of %s",
+			p.fail(by, "listener %s: SASL mechanism %s is not supported by this release; set sasl.enabled.mechanisms to one or more of %s",
 				l.Name, m, strings.Join(saslMechanisms, ","))
 			continue
 		}
@@ -131,33 +129,33 @@ func (p *nodeParser) sasl(l *Listener) *SASL {
 
 // maxMessage reads sasl.server.max.receive.size.
 func (p *nodeParser) maxMessage(listener string) int64 {
-	const least = 4 << 10 // of what SCRAM and small tokens take
+	const least = 4 << 10 // enough for SCRAM messages and small tokens
 	v, by := p.listenerValue(listener, "sasl.server.max.receive.size")
 	if v.Int < least {
-		p.fail(by, "listener %s: %s=%d is less than the %d bytes that a login may take", listener, by, v.Int, least)
+		p.fail(by, "listener %s: %s=%d is less than the %d bytes that authentication can require", listener, by, v.Int, least)
 	}
 	return v.Int
 }
 
-// leastSession is the shortest session, as in Apache's brokers nobody may log in twice in a second.
-const leastSession = time.Second
+// minSessionLifetime is the shortest allowed SASL session. Apache Kafka's brokers do not let a client reauthenticate more than once per second.
+const minSessionLifetime = time.Second
 
-// session is for how long a login by a mechanism holds; 0: for as long as the connection.
+// session returns the session lifetime for a mechanism, or 0 if a session lasts as long as its connection.
 func (p *nodeParser) session(listener, mechanism string) time.Duration {
 	v, by := p.mechanismValue(listener, mechanism, sessionKey)
 	life := milliseconds(v.Int)
-	if life > 0 && life < leastSession {
-		p.fail(by, "listener %s: %s=%d: clients cannot log in that often; use 1000 or more, or 0 for sessions without an end", listener, by, v.Int)
+	if life > 0 && life < minSessionLifetime {
+		p.fail(by, "listener %s: %s=%d: clients cannot reauthenticate that often; use at least 1000, or 0 for sessions that do not expire", listener, by, v.Int)
 	}
 	return life
 }
 
-// passwords reads PLAIN's users, user_NAME="PASSWORD", of a listener.
+// passwords reads a listener's PLAIN users from the user_NAME="PASSWORD" options of its JAAS config.
 func (p *nodeParser) passwords(listener string) map[string]string {
 	line, key, ok := p.login(listener, Plain, "PlainLoginModule")
 	if !ok {
 		if !p.set(key) {
-			p.fail(key, `listener %s: PLAIN needs its users: %s=org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME="PASSWORD";`,
+			p.fail(key, "listener %s: PLAIN has no users; set %s=org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME=\"PASSWORD\";",
 				listener, key)
 		}
 		return nil
@@ -169,7 +167,7 @@ func (p *nodeParser) passwords(listener string) map[string]string {
 		}
 	}
 	if len(users) == 0 {
-		p.fail(key, `listener %s: %s has no users: they stand there as user_NAME="PASSWORD"`, listener, key)
+		p.fail(key, "listener %s: %s defines no users; add them as user_NAME=\"PASSWORD\"", listener, key)
 	}
 	return users
 }

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-const closedListener = "listener.name.ssl.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512\n"
+const saslListener = "listener.name.ssl.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512\n"
 
-// loggedIn reads how clients of the listener SSL log in, which speaks SASL_PLAINTEXT.
-func loggedIn(t *testing.T, lines string) (*SASL, error) {
+// parseSASL returns the SASL config of the listener named SSL, which it maps to SASL_PLAINTEXT.
+func parseSASL(t *testing.T, lines string) (*SASL, error) {
 	t.Helper()
 	n, err := parseNode(t, strings.Replace(encryptedListener, "SSL:SSL", "SSL:SASL_PLAINTEXT", 1)+lines)
 	if err != nil {
@@ -20,8 +20,8 @@ func loggedIn(t *testing.T, lines string) (*SASL, error) {
 	return n.Broker.Listeners[1].SASL, nil
 }
 
-func TestLoginsOfAListener(t *testing.T) {
-	got, err := loggedIn(t, closedListener+"connection.failed.authentication.delay.ms=7\n"+
+func TestListenerSASL(t *testing.T) {
+	got, err := parseSASL(t, saslListener+"connection.failed.authentication.delay.ms=7\n"+
 		`listener.name.ssl.plain.sasl.jaas.config=PlainLoginModule required username="b" password="s" user_ops="a b" user_Ü="c";`)
 	if err != nil {
 		t.Fatal(err)
@@ -31,35 +31,35 @@ func TestLoginsOfAListener(t *testing.T) {
 		t.Errorf("got %+v, want %s", *got, want)
 	}
 	for lines, want := range map[string]string{
-		"":                          "listener SSL: GSSAPI (Kerberos) needs a key of this node; set sasl.enabled.mechanisms to another mechanism, or",
-		"sasl.enabled.mechanisms=X": "listener SSL: the SASL mechanism X is not supported by this release; set sasl.enabled.mechanisms to some of PLAIN",
-		"sasl.enabled.mechanisms=":  "sasl.enabled.mechanisms is empty, and nobody could log in",
-		closedListener:              `listener SSL: PLAIN needs its users: listener.name.ssl.plain.sasl.jaas.config=`,
-		closedListener + "listener.name.ssl.plain.sasl.jaas.config=M required a=b":                              "does not end with a semicolon",
-		closedListener + "listener.name.ssl.plain.sasl.jaas.config=PlainLoginModule required password=hunter2;": "has no users: they stand there as user_NAME",
-		closedListener + "listener.name.ssl.plain.sasl.jaas.config=LdapLoginModule required user_base=hunter2;": "other Java classes cannot be loaded here",
+		"":                          "listener SSL: GSSAPI (Kerberos) needs a keytab and a principal; set sasl.enabled.mechanisms to another mechanism, or",
+		"sasl.enabled.mechanisms=X": "listener SSL: SASL mechanism X is not supported by this release; set sasl.enabled.mechanisms to one or more of PLAIN",
+		"sasl.enabled.mechanisms=":  "sasl.enabled.mechanisms is empty, so no client could authenticate",
+		saslListener:                "listener SSL: PLAIN has no users; set listener.name.ssl.plain.sasl.jaas.config=",
+		saslListener + "listener.name.ssl.plain.sasl.jaas.config=M required a=b":                              "does not end with a semicolon",
+		saslListener + "listener.name.ssl.plain.sasl.jaas.config=PlainLoginModule required password=hunter2;": "defines no users; add them as user_NAME",
+		saslListener + "listener.name.ssl.plain.sasl.jaas.config=LdapLoginModule required user_base=hunter2;": "kvorum cannot load other Java classes",
 	} {
-		if _, err := loggedIn(t, lines); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%q: the error is %v, want %q in it", lines, err, want)
+		if _, err := parseSASL(t, lines); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: got error %v, want it to contain %q", lines, err, want)
 		}
 	}
 }
 
-// TestCertificatesOfThoseWhoLogIn are asked for by the listener's own key alone; that the one for
-// all listeners does nothing is said.
-func TestCertificatesOfThoseWhoLogIn(t *testing.T) {
+// TestClientAuthOnSASLListener checks that only the per-listener ssl.client.auth applies to a SASL_SSL listener, and that the unprefixed config is
+// reported as ignored.
+func TestClientAuthOnSASLListener(t *testing.T) {
 	for key, want := range map[string]ClientAuth{"ssl.client.auth": NoClientAuth, "listener.name.ssl.ssl.client.auth": RequiredClientAuth} {
 		n := mustNode(t, strings.Replace(encrypted, "SSL:SSL", "SSL:SASL_SSL", 1)+"sasl.enabled.mechanisms=SCRAM-SHA-256\n"+key+"=required\n")
 		if got := n.Broker.Listeners[1].TLS.ClientAuth; got != want || slices.Contains(n.WithoutEffect, key) != (want == NoClientAuth) {
-			t.Errorf("%s: %d, without effect are %v", key, got, n.WithoutEffect)
+			t.Errorf("%s: got client auth %d, ignored configs %v", key, got, n.WithoutEffect)
 		}
 	}
 }
 
-// TestLoginsWithoutAListener: keys that no listener goes by are named, and start nothing.
-func TestLoginsWithoutAListener(t *testing.T) {
+// TestUnusedSASLConfigs checks that SASL configs that no listener uses are accepted and reported as ignored.
+func TestUnusedSASLConfigs(t *testing.T) {
 	n := mustNode(t, both+"sasl.enabled.mechanisms=PLAIN\nlistener.name.plaintext.plain.sasl.jaas.config=M required user_a=b;\n")
 	if want := []string{"listener.name.plaintext.plain.sasl.jaas.config", "sasl.enabled.mechanisms"}; !slices.Equal(n.WithoutEffect, want) {
-		t.Errorf("without effect are %v, want %v", n.WithoutEffect, want)
+		t.Errorf("got ignored configs %v, want %v", n.WithoutEffect, want)
 	}
 }

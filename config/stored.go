@@ -7,11 +7,9 @@ import (
 	"strings"
 )
 
-// NewLayers are the layers of a node for which these dynamic configs are stored, its
-// own and those of all brokers. The controllers store any key and any value for
-// brokers; a broker takes what is dynamic, valid and in its place, as if the rest was
-// not there (DynamicBrokerConfig.fromPersistentProps). ignored says what that is, and
-// why.
+// NewLayers builds a node's layers from the stored per-broker and cluster-wide dynamic configs. The controllers store any broker config without
+// validating it. A broker uses only the configs that are dynamic, valid and set at an allowed scope (DynamicBrokerConfig.fromPersistentProps).
+// ignored lists the other configs, each with the reason.
 func NewLayers(broker, cluster, static map[string]string) (l Layers, ignored []string) {
 	file := Layers{Static: static}
 	l.Static = static
@@ -23,94 +21,92 @@ func NewLayers(broker, cluster, static map[string]string) (l Layers, ignored []s
 		return l, ignored
 	}
 	for err := newConflict(file, l); err != nil; err = newConflict(file, l) {
-		name, rest := l.culprit(err)
+		name, rest := l.conflictSource(err)
 		l = rest
 		ignored = append(ignored, fmt.Sprintf("%s: %s", name, err))
 	}
 	return l, ignored
 }
 
-// usable are the configs that a broker takes, each judged by itself.
-func (l Layers) usable(scope Scope, stored map[string]string) (taken map[string]string, ignored []string) {
-	taken = stored
+// usable returns the stored configs that a broker accepts, validating each one in isolation.
+func (l Layers) usable(scope Scope, stored map[string]string) (accepted map[string]string, ignored []string) {
+	accepted = stored
 	for _, name := range slices.Sorted(maps.Keys(stored)) {
 		err := ValidateBroker(scope, map[string]string{name: stored[name]})
-		// What else a Java broker had for logins is shown as it is stored, and used by nobody.
-		if err == nil && !isLoginKey(baseName(name)) {
+		// Other per-mechanism configs left by an Apache Kafka broker are described as stored, but are not used.
+		if err == nil && !isMechanismKey(baseName(name)) {
 			err = l.Follows(name, stored[name])
 		}
 		if err != nil {
-			taken = without(taken, name)
+			accepted = without(accepted, name)
 			ignored = append(ignored, fmt.Sprintf("%s: %s", name, err))
 		}
 	}
-	return taken, ignored
+	return accepted, ignored
 }
 
-// Follows refuses a change that a running broker of Apache's follows and this one does
-// not, so that nothing is promised: of listeners, of most of TLS and SASL, of plug-ins, of
-// directories that take no new replicas. A value that is in force already is none.
+// Follows returns an error for a dynamic update that Apache Kafka's brokers apply but kvorum's do not, so that the update does not appear to succeed.
+// This covers listeners, most TLS and SASL configs, plugins and cordoned log directories. Setting a config to its current value is always allowed.
 func (l Layers) Follows(name, text string) error {
 	base := baseName(name)
 	k := listenerKey(base)
-	own := base != name && isListenerKey(base) && !slices.Contains(listenerLimits, base) // Apache's broker follows from its next start on
-	if k == nil || k.Scopes&(ScopeCluster|ScopeBroker) == 0 && !own || l.isEntrance(name) {
-		return nil // the first are a plug-in's
+	own := base != name && isListenerKey(base) && !slices.Contains(listenerLimits, base) // Apache Kafka applies these on restart
+	if k == nil || k.Scopes&(ScopeCluster|ScopeBroker) == 0 && !own || l.isListenerSecurityConfig(name) {
+		return nil // an unknown config may belong to a plugin
 	}
 	fixed := own || k.Effect == Refused || k.Effect == RefusedOnBroker ||
 		base == "listeners" || base == "listener.security.protocol.map" || base == providersKey ||
-		strings.HasPrefix(k.Name, "sasl.") || strings.HasPrefix(k.Name, "ssl.") // of scram-sha-256.sasl.jaas.config, too
+		strings.HasPrefix(k.Name, "sasl.") || strings.HasPrefix(k.Name, "ssl.") // includes prefixed names such as scram-sha-256.sasl.jaas.config
 	if !fixed {
 		return nil
 	}
 	have, _, ok := l.text(name)
 	store := slices.Contains(storeKeys, base)
-	if !ok && store { // to name the file of all listeners once more is how Apache's brokers are told to read it again
+	if !ok && store { // setting the same path per listener is how operators make Apache Kafka reload the file
 		have, _, ok = l.text(base)
 	}
 	if !ok {
 		have = k.Default.Text
 	}
-	now, _ := k.Parse(have) // what cannot be read is nothing
+	now, _ := k.Parse(have) // an invalid value counts as the zero value
 	next, err := k.Parse(text)
 	if err == nil && now.String() == next.String() {
 		return nil
 	}
 	if store {
-		return invalid("%s cannot be changed while a broker of kvorum runs. It reads the file that server.properties names again when "+
-			"that has changed: put the new certificate there, or change the line and restart the broker", name)
+		return invalid("%s cannot be updated dynamically on a kvorum broker; replace the file named in server.properties, which the broker reloads when it "+
+			"changes, or edit server.properties and restart the broker", name)
 	}
 	if k.Effect == OnController || k.Effect == OnBroker {
-		return invalid("%s cannot be changed while a broker of kvorum runs; change it in server.properties, and restart the broker", name)
+		return invalid("%s cannot be updated dynamically on a kvorum broker; change it in server.properties and restart the broker", name)
 	}
-	return invalid("%s cannot be changed: kvorum does not do that (%s)", name, strings.TrimSuffix(k.Doc, "."))
+	return invalid("%s cannot be changed: not supported by kvorum (%s)", name, strings.TrimSuffix(k.Doc, "."))
 }
 
-// culprit is the dynamic config that brings about a conflict, and the layers without it;
-// where only several together would, it is one of them.
-func (l Layers) culprit(err error) (name string, rest Layers) {
+// conflictSource returns the dynamic config that causes the conflict err, and the layers without that config. If removing no single config resolves
+// the conflict, it returns the first one.
+func (l Layers) conflictSource(err error) (name string, rest Layers) {
 	names := slices.Concat(slices.Sorted(maps.Keys(l.Broker)), slices.Sorted(maps.Keys(l.Cluster)))
 	for _, name := range names {
-		if rest := l.lacking(name); !contains(rest.conflicts(), err) {
+		if rest := l.withoutDynamic(name); !contains(rest.conflicts(), err) {
 			return name, rest
 		}
 	}
-	return names[0], l.lacking(names[0])
+	return names[0], l.withoutDynamic(names[0])
 }
 
-func (l Layers) lacking(name string) Layers {
+func (l Layers) withoutDynamic(name string) Layers {
 	return Layers{Broker: without(l.Broker, name), Cluster: without(l.Cluster, name), Static: l.Static}
 }
 
-// without is a copy of configs that lacks a name.
+// without returns a copy of configs with name removed.
 func without(configs map[string]string, name string) map[string]string {
 	rest := maps.Clone(configs)
 	delete(rest, name)
 	return rest
 }
 
-// newConflict is something that is wrong with next and is not with now, nil if there is
-// nothing: what is so already does not stand in the way of other changes.
+// newConflict returns a conflict that exists in next but not in now, or nil if there is none. Existing conflicts do not block unrelated changes.
 func newConflict(now, next Layers) error {
 	found := next.conflicts()
 	if len(found) == 0 {
@@ -129,9 +125,8 @@ func contains(errs []error, err error) bool {
 	return slices.ContainsFunc(errs, func(other error) bool { return other.Error() == err.Error() })
 }
 
-// conflicts are what single values cannot show: the rules of KafkaConfig.validateValues
-// and DynamicLogConfig for keys that may change at run time, and whether topics and
-// groups can be made with these defaults.
+// conflicts returns the problems that validating each value in isolation does not find. It applies the rules of KafkaConfig.validateValues and
+// DynamicLogConfig to the dynamic configs, and checks that the defaults are valid for new topics and groups.
 func (l Layers) conflicts() (errs []error) {
 	has := func(name string) bool { _, _, ok := l.text(name); return ok }
 	must := func(ok bool, format string, args ...any) {
@@ -144,10 +139,10 @@ func (l Layers) conflicts() (errs []error) {
 	must(!has("log.retention.ms") || l.Number("log.retention.ms") != 0, "log.retention.ms must be unlimited (-1) or, greater than or equal to 1")
 	threads := l.Number("log.cleaner.threads")
 	if threads < 1 {
-		errs = append(errs, refusedChange("Log cleaner threads should be at least 1"))
+		errs = append(errs, rejectedChange("Log cleaner threads should be at least 1"))
 	}
 	must(l.Number("log.cleaner.dedupe.buffer.size")/max(threads, 1) > 1<<20, "log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.")
-	for _, name := range listenerLimits { // a broker that nobody can reach could not be told otherwise
+	for _, name := range listenerLimits { // with a limit of 0, no client could connect to undo the change
 		must(l.Number(name) > 0, "Invalid %s %d", name, l.Number(name))
 	}
 	overrides, _, _ := l.text(hostLimitsKey)
@@ -158,7 +153,7 @@ func (l Layers) conflicts() (errs []error) {
 	for _, what := range []string{"ms", "bytes"} {
 		whole, _ := l.Topic(nil, "retention."+what)
 		local := l.Number("log.local.retention." + what)
-		must(whole.Int < 0 || local == -2 || local >= 0 && local <= whole.Int, "log.local.retention.%s=%d must not be more than log.retention.%s=%d",
+		must(whole.Int < 0 || local == -2 || local >= 0 && local <= whole.Int, "log.local.retention.%s=%d must not exceed log.retention.%s=%d",
 			what, local, what, whole.Int)
 	}
 	for _, err := range []error{ValidateTopic(nil, l), ValidateGroup(nil, l)} {

@@ -1,7 +1,7 @@
 package config
 
-// Suggest finds the key of a scope that somebody meant who wrote a name that is none:
-// topics and brokers have other names for the same, and fingers slip.
+// Suggest returns the config in scope that the user probably meant by an unknown name. It maps between topic configs and their broker-level synonyms,
+// and corrects typos.
 func Suggest(scope Scope, name string) (string, bool) {
 	keys := Keys(scope)
 	if k := topicIndex[name]; k != nil && scope != ScopeTopic {
@@ -23,6 +23,5 @@ func Suggest(scope Scope, name string) (string, bool) {
 	return Nearest(name, names)
 }
 
-// Nearest finds the name that takes the fewest edits to reach; ok is false when all are
-// too far off to be what was meant.
+// Nearest returns the entry of names with the smallest edit distance from name. ok is false if no entry is close enough to be a plausible suggestion.
 func Nearest(name string, names []string) (best string, ok bool) { return nearest(name, names) }

@@ -8,40 +8,36 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TLS is what the ssl.* keys say of one listener: its own ones, listener.name.NAME.ssl.*,
-// and for the others those of all listeners.
+// TLS holds the ssl.* configs of one listener. A listener.name.NAME.ssl.* config overrides the unprefixed one.
 type TLS struct {
 	Keys, Trusted Store
-	// KeyPassword opens the private key; where ssl.key.password is not set it is the one of
-	// the store.
+	// KeyPassword decrypts the private key. It is the keystore password if ssl.key.password is not set.
 	KeyPassword string
-	// Oldest and Newest are versions of TLS by the numbers of crypto/tls.
+	// Oldest and Newest are the minimum and maximum TLS version, as crypto/tls constants.
 	Oldest, Newest uint16
-	// CipherSuites are those of TLS 1.2, nil for Go's choice.
+	// CipherSuites lists the allowed TLS 1.2 cipher suites, or is nil for Go's defaults.
 	CipherSuites []uint16
 	ClientAuth   ClientAuth
 	// Principals is ssl.principal.mapping.rules.
 	Principals string
-	// AnyHost says that nobody checks whether the certificate is for this host (an empty
-	// ssl.endpoint.identification.algorithm).
+	// AnyHost reports whether hostname verification is disabled (ssl.endpoint.identification.algorithm is empty).
 	AnyHost bool
-	// OtherSubject and FewerNames say that a certificate which is set at run time may have another
-	// subject than the one before, and lack alternative names of it (ssl.allow.dn.changes,
-	// ssl.allow.san.changes).
+	// OtherSubject and FewerNames allow a dynamic keystore update to change the certificate's subject and to remove subject alternative names
+	// (ssl.allow.dn.changes, ssl.allow.san.changes).
 	OtherSubject, FewerNames bool
 }
 
-// Store is where keys or certificates are: in a file, or as PEM in the settings themselves.
-// Where both are empty there is none: then the system's authorities are trusted.
+// Store is a keystore or truststore, given either as a file or as inline PEM. If both are empty there is no store, which for a truststore means that
+// the system CAs are trusted.
 type Store struct {
 	File, Password string
-	Key, PEM       string // Key is empty for certificates that are trusted
+	Key, PEM       string // Key is empty for a truststore
 }
 
-// Set reports whether there is a store at all.
+// Set reports whether the store is configured.
 func (s Store) Set() bool { return s.File != "" || s.PEM != "" }
 
-// ClientAuth is whether clients show a certificate (ssl.client.auth).
+// ClientAuth specifies whether clients must present a certificate (ssl.client.auth).
 type ClientAuth uint8
 
 // The values of ssl.client.auth.
@@ -51,33 +47,31 @@ const (
 	RequiredClientAuth
 )
 
-// isListenerKey reports whether a key may be set for one listener alone
-// (listener.name.NAME.KEY) in server.properties.
+// isListenerKey reports whether a config can be set per listener (listener.name.NAME.KEY) in server.properties.
 func isListenerKey(base string) bool {
-	return isLoginKey(base) || base == sessionKey || strings.HasPrefix(base, "sasl.") || strings.HasPrefix(base, "ssl.") ||
+	return isMechanismKey(base) || base == sessionKey || strings.HasPrefix(base, "sasl.") || strings.HasPrefix(base, "ssl.") ||
 		slices.Contains(listenerLimits, base)
 }
 
-// listenerKey is the row of such a key.
+// listenerKey returns the definition of a per-listener config.
 func listenerKey(base string) *Key {
-	if isLoginKey(base) {
-		return loginKey(base)
+	if isMechanismKey(base) {
+		return lookupMechanismKey(base)
 	}
 	return nodeIndex[base]
 }
 
-// unusedSecurity notes the ssl.* and sasl.* keys by which neither a listener of this node goes
-// nor a connection to other nodes.
+// unusedSecurity records the ssl.* and sasl.* configs that are used by neither this node's listeners nor its connections to other nodes.
 func (p *nodeParser) unusedSecurity(n *Node) {
-	const clientAuth = "ssl.client.auth" // where clients log in, only a listener's own one counts
-	used := map[string]bool{}            // listener and kind of key; "" for the keys of all listeners
+	const clientAuth = "ssl.client.auth" // SASL listeners honor only the per-listener form
+	used := map[string]bool{}            // by listener and config kind; the listener is "" for unprefixed configs
 	uses := func(listener string, tls, sasl bool) {
 		for _, listener := range []string{"", strings.ToLower(listener)} {
 			used[listener+" ssl"] = used[listener+" ssl"] || tls
 			used[listener+" sasl"] = used[listener+" sasl"] || sasl
 		}
 	}
-	for _, l := range n.everyListener() {
+	for _, l := range n.allListeners() {
 		used[clientAuth] = used[clientAuth] || l.Security == kafka.SSL
 		uses(l.Name, l.TLS != nil, l.SASL != nil)
 	}
@@ -103,8 +97,8 @@ func (p *nodeParser) unusedSecurity(n *Node) {
 	slices.Sort(n.WithoutEffect)
 }
 
-// everyListener are the listeners of both roles, and the HTTP port where it speaks TLS.
-func (n *Node) everyListener() []Listener {
+// allListeners returns the listeners of both roles, and the HTTP listener if it uses TLS.
+func (n *Node) allListeners() []Listener {
 	all := slices.Clone(n.Listeners)
 	if n.Broker != nil {
 		all = append(all, n.Broker.Listeners...)
@@ -115,7 +109,7 @@ func (n *Node) everyListener() []Listener {
 	return all
 }
 
-// listenerValue is a key's value for one listener, and the name under which it is set.
+// listenerValue returns a config's value for one listener, and the name under which it is set.
 func (p *nodeParser) listenerValue(listener, name string) (v Value, by string) {
 	k := *nodeIndex[name]
 	k.Name = listenerPrefix + strings.ToLower(listener) + "." + name
@@ -125,7 +119,7 @@ func (p *nodeParser) listenerValue(listener, name string) (v Value, by string) {
 	return p.value(name), name
 }
 
-// tls reads the settings of a listener that speaks TLS; nil for others.
+// tls reads the TLS configs of a listener. It returns nil if the listener does not use TLS.
 func (p *nodeParser) tls(l *Listener) *TLS {
 	if !l.Security.TLS() {
 		return nil
@@ -147,7 +141,7 @@ func (p *nodeParser) tls(l *Listener) *TLS {
 		AnyHost: strings.TrimSpace(text("ssl.endpoint.identification.algorithm")) == "",
 	}
 	if _, by := p.listenerValue(l.Name, "ssl.client.auth"); l.Security == kafka.SASLSSL && by == "ssl.client.auth" {
-		t.ClientAuth = NoClientAuth // as with Apache, which has who logs in asked for a certificate, too, by the listener's own key only
+		t.ClientAuth = NoClientAuth // as in Apache Kafka, SASL_SSL requests a certificate only with the per-listener config
 	}
 	if t.KeyPassword == "" {
 		t.KeyPassword = t.Keys.Password
@@ -158,7 +152,7 @@ func (p *nodeParser) tls(l *Listener) *TLS {
 	return t
 }
 
-// stores checks that the keys of a listener's stores go together (DefaultSslEngineFactory).
+// stores checks that a listener's keystore and truststore configs are consistent (DefaultSslEngineFactory).
 func (p *nodeParser) stores(listener string, t *TLS) {
 	fail := func(name, format string) {
 		_, by := p.listenerValue(listener, name)
@@ -166,10 +160,9 @@ func (p *nodeParser) stores(listener string, t *TLS) {
 	}
 	switch keys := t.Keys; {
 	case !keys.Set() && keys.Key == "":
-		fail("ssl.keystore.location", "there is no certificate to show to clients; set ssl.keystore.location, "+
-			"or ssl.keystore.key and ssl.keystore.certificate.chain")
+		fail("ssl.keystore.location", "no server certificate is configured; set ssl.keystore.location, or ssl.keystore.key and ssl.keystore.certificate.chain")
 	case keys.File != "" && (keys.Key != "" || keys.PEM != ""):
-		fail("ssl.keystore.location", "ssl.keystore.location and a key in server.properties are both set; remove one of them")
+		fail("ssl.keystore.location", "ssl.keystore.location and an inline key or certificate chain are both set; remove one of them")
 	case keys.File == "" && keys.Key == "":
 		fail("ssl.keystore.certificate.chain", "ssl.keystore.certificate.chain is set without ssl.keystore.key")
 	case keys.File == "" && keys.PEM == "":
@@ -180,8 +173,8 @@ func (p *nodeParser) stores(listener string, t *TLS) {
 	}
 }
 
-// tlsNames are the versions that both Java and Go speak today, and older ones as 0: Kafka's
-// manual had them in its example for long, and Java passes them over, too.
+// tlsNames maps protocol names to the TLS versions that both Java and Go support. Obsolete versions map to 0 and are skipped, as in Java, because
+// Apache Kafka's documentation long included them in its example.
 var tlsNames = map[string]uint16{
 	"TLSv1.2": tls.VersionTLS12, "TLSv1.3": tls.VersionTLS13, "TLSv1.1": 0, "TLSv1": 0, "SSLv3": 0, "SSLv2Hello": 0,
 }
@@ -192,7 +185,7 @@ func (p *nodeParser) tlsVersions(listener string, t *TLS) {
 		version, ok := tlsNames[name]
 		switch {
 		case !ok:
-			p.fail(by, "listener %s: %s is not spoken here; use TLSv1.2 and TLSv1.3", listener, name)
+			p.fail(by, "listener %s: unknown TLS version %s; use TLSv1.2 or TLSv1.3", listener, name)
 			return
 		case version == 0:
 			continue
@@ -204,44 +197,43 @@ func (p *nodeParser) tlsVersions(listener string, t *TLS) {
 	switch {
 	case t.Oldest != 0:
 	case len(enabled.List) > 0:
-		p.fail(by, "listener %s: %s is too old to be spoken; use TLSv1.2 and TLSv1.3", listener, strings.Join(enabled.List, ","))
+		p.fail(by, "listener %s: %s is obsolete and not supported; use TLSv1.2 or TLSv1.3", listener, strings.Join(enabled.List, ","))
 	default:
 		t.Oldest, t.Newest = tls.VersionTLS12, tls.VersionTLS13
 	}
 }
 
-// cipherSuites reads ssl.cipher.suites. Files that Java reads name some that are not spoken
-// here (those with DHE); they are passed over as long as others are left, which allows less
-// and not more. Those of TLS 1.3 are not to be chosen in Go: a list without any of them turns
-// TLS 1.3 off, and one of them alone TLS 1.2.
+// cipherSuites reads ssl.cipher.suites. Configurations written for Java may list suites that Go does not support, such as the DHE suites. These are
+// skipped as long as other suites remain, which only narrows what is allowed. Go cannot select individual TLS 1.3 suites, so a list with no TLS 1.3
+// suite disables TLS 1.3, and a list with only TLS 1.3 suites disables TLS 1.2.
 func (p *nodeParser) cipherSuites(listener string, t *TLS) {
 	chosen, by := p.listenerValue(listener, "ssl.cipher.suites")
 	if len(chosen.List) == 0 {
 		return
 	}
-	newest := false
+	hasTLS13 := false
 	for _, name := range chosen.List {
 		i := slices.IndexFunc(tls.CipherSuites(), func(s *tls.CipherSuite) bool { return s.Name == name })
 		if i < 0 {
 			continue
 		}
 		if suite := tls.CipherSuites()[i]; slices.Contains(suite.SupportedVersions, tls.VersionTLS13) {
-			newest = true
+			hasTLS13 = true
 		} else {
 			t.CipherSuites = append(t.CipherSuites, suite.ID)
 		}
 	}
 	switch {
-	case !newest && t.CipherSuites == nil:
-		p.fail(by, "listener %s: none of these cipher suites is known here and safe; leave the line out, or use names such as %s",
+	case !hasTLS13 && t.CipherSuites == nil:
+		p.fail(by, "listener %s: none of the cipher suites is both supported and secure; remove the config, or use names such as %s",
 			listener, tls.CipherSuiteName(tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256))
 		return
-	case !newest:
+	case !hasTLS13:
 		t.Newest = tls.VersionTLS12
 	case t.CipherSuites == nil:
 		t.Oldest = tls.VersionTLS13
 	}
 	if t.Oldest > t.Newest {
-		p.fail(by, "listener %s: ssl.cipher.suites has none for the versions of ssl.enabled.protocols", listener)
+		p.fail(by, "listener %s: ssl.cipher.suites has no suite for the versions in ssl.enabled.protocols", listener)
 	}
 }

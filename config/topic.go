@@ -6,16 +6,13 @@ import (
 	"strings"
 )
 
-// ValidateTopic checks the configs of a topic to be created. defaults are what
-// the keys that are not given fall back to.
+// ValidateTopic checks the configs of a new topic. The defaults supply the values of unset configs.
 func ValidateTopic(configs map[string]string, defaults Layers) error {
 	return ValidateTopicChange(nil, configs, defaults)
 }
 
-// ValidateTopicChange checks the configs that a topic would have: proposed is
-// all of them, current all that it has now (LogConfig.validate). What an older Kafka
-// took and this one does not, a name or a value, stays as it is and does not stand in
-// the way of a change of something else.
+// ValidateTopicChange checks proposed, the complete set of configs that a topic would have, given its current configs (LogConfig.validate). It
+// tolerates an unchanged name or value that only an older Apache Kafka version accepted, so that such a config does not block other changes.
 func ValidateTopicChange(current, proposed map[string]string, defaults Layers) error {
 	kept := func(name string) bool { have, ok := current[name]; return ok && have == proposed[name] }
 	for _, name := range slices.Sorted(maps.Keys(proposed)) {
@@ -35,7 +32,7 @@ func ValidateTopicChange(current, proposed map[string]string, defaults Layers) e
 		}
 		v, err := k.Parse(text)
 		if err != nil && ok && kept(k.Name) {
-			v, _ = defaults.Topic(nil, k.Name) // that is in effect
+			v, _ = defaults.Topic(nil, k.Name) // the default applies instead
 			err = nil
 		}
 		if err != nil {
@@ -49,8 +46,8 @@ func ValidateTopicChange(current, proposed map[string]string, defaults Layers) e
 	return checkRemote(current, values, defaults.flag("remote.log.storage.system.enable"))
 }
 
-// checkRemote is LogConfig.validateTopicLogConfigValues: what remote storage
-// asks of the other keys, and how it may be left.
+// checkRemote corresponds to LogConfig.validateTopicLogConfigValues. It checks the constraints that tiered storage puts on other configs, and the
+// rules for disabling it.
 func checkRemote(current map[string]string, values map[string]Value, systemEnabled bool) error {
 	if !values["remote.storage.enable"].Bool {
 		was := strings.EqualFold(strings.TrimFunc(current["remote.storage.enable"], javaSpace), "true")
@@ -85,7 +82,7 @@ func checkRemote(current map[string]string, values map[string]Value, systemEnabl
 	return nil
 }
 
-// checkLocalRetention: what is kept locally may not outlast the whole.
+// checkLocalRetention checks that local retention does not exceed total retention.
 func checkLocalRetention(values map[string]Value, what string) error {
 	whole, local := values["retention."+what].Int, values["local.retention."+what].Int
 	if whole == -1 || local == -2 {

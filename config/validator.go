@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// Validator limits the values of a key beyond its type. String is what
-// Apache's validator prints, which the reference shows.
+// Validator restricts the values of a config beyond its type. String returns the same text as Apache Kafka's validator, and the configuration
+// reference shows it.
 type Validator interface {
 	check(name string, v Value) *Error
 	String() string
 }
 
-// rangeValid is ConfigDef.Range.
+// rangeValid corresponds to ConfigDef.Range.
 type rangeValid struct {
 	low, high float64
 	bounded   bool
@@ -47,7 +47,7 @@ func (r rangeValid) String() string {
 
 func plain(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
 
-// gzipLevel is CompressionType.GZIP's level: 1 to 9, or -1 for zlib's default.
+// gzipLevel validates the level of CompressionType.GZIP: 1 to 9, or -1 for zlib's default.
 type gzipLevel struct{}
 
 func (gzipLevel) check(name string, v Value) *Error {
@@ -59,7 +59,7 @@ func (gzipLevel) check(name string, v Value) *Error {
 
 func (gzipLevel) String() string { return "[1,...,9] or -1" }
 
-// wordValid is ConfigDef.ValidString, and with fold CaseInsensitiveValidString.
+// wordValid corresponds to ConfigDef.ValidString, or to CaseInsensitiveValidString if fold is set.
 type wordValid struct {
 	words []string
 	fold  bool
@@ -89,7 +89,7 @@ func (w wordValid) String() string {
 	return s
 }
 
-// nonEmpty is ConfigDef.NonEmptyString.
+// nonEmpty corresponds to ConfigDef.NonEmptyString.
 type nonEmpty struct{}
 
 func (nonEmpty) check(name string, v Value) *Error {
@@ -101,7 +101,7 @@ func (nonEmpty) check(name string, v Value) *Error {
 
 func (nonEmpty) String() string { return "non-empty string" }
 
-// notInternal is for the name of a topic that must not be one of Kafka's own.
+// notInternal rejects topic names with the prefix of Kafka's internal topics.
 type notInternal struct{}
 
 func (notInternal) check(name string, v Value) *Error {
@@ -111,9 +111,9 @@ func (notInternal) check(name string, v Value) *Error {
 	return nil
 }
 
-func (notInternal) String() string { return "not __..." }
+func (notInternal) String() string { return "must not start with `__`" }
 
-// listRule says what ConfigDef.ValidList allows.
+// listRule specifies whether a list may be empty (ConfigDef.ValidList).
 type listRule bool
 
 const (
@@ -121,8 +121,8 @@ const (
 	emptyAllowed listRule = true
 )
 
-// listValid is ConfigDef.ValidList; without words every entry is valid. It
-// never meets duplicates: Key.Parse has dropped them, as Apache does.
+// listValid corresponds to ConfigDef.ValidList. If words is empty, every non-empty entry is valid. It never sees duplicates because Key.Parse removes
+// them first, as Apache Kafka does.
 type listValid struct {
 	empty listRule
 	words []string
@@ -156,7 +156,7 @@ func (l listValid) String() string {
 	return "[" + strings.Join(l.words, ", ") + "]"
 }
 
-// withoutDuplicates keeps the first of equal entries.
+// withoutDuplicates removes duplicates in place, keeping the first occurrence of each entry.
 func withoutDuplicates(list []string) []string {
 	seen := make(map[string]struct{}, len(list))
 	kept := list[:0]
@@ -169,7 +169,7 @@ func withoutDuplicates(list []string) []string {
 	return kept
 }
 
-// throttledReplicas is ThrottledReplicaListValidator.
+// throttledReplicas corresponds to ThrottledReplicaListValidator.
 type throttledReplicas struct{}
 
 const throttledForm = "[partitionId]:[brokerId],[partitionId]:[brokerId],..."
@@ -177,8 +177,7 @@ const throttledForm = "[partitionId]:[brokerId],[partitionId]:[brokerId],..."
 var throttledReplica = regexp.MustCompile(`^[0-9]+:[0-9]+$`)
 
 func (throttledReplicas) check(name string, v Value) *Error {
-	// An entry at the end that is empty is taken ("0:1,"), as Apache joins the
-	// entries again before it looks.
+	// Trailing empty entries ("0:1,") are accepted, because Apache Kafka joins the entries again before it validates them.
 	list := v.List
 	for len(list) > 0 && list[len(list)-1] == "" {
 		list = list[:len(list)-1]

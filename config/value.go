@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Value is a parsed value; which field holds it follows from the key's type.
+// Value is a parsed config value. Type determines which field holds it.
 type Value struct {
 	Type Type
 	Bool bool
@@ -16,7 +16,7 @@ type Value struct {
 	List []string
 }
 
-// String writes v as Kafka does (ConfigDef.convertToString).
+// String formats v the way Apache Kafka does (ConfigDef.convertToString).
 func (v Value) String() string {
 	switch v.Type {
 	case Boolean:
@@ -32,11 +32,10 @@ func (v Value) String() string {
 	}
 }
 
-// javaSpace is what Java's String.trim takes off.
+// javaSpace reports whether Java's String.trim removes r.
 func javaSpace(r rune) bool { return r <= ' ' }
 
-// parseValue reads text as Apache's ConfigDef.parseType does. One difference:
-// only the digits 0 to 9 are digits.
+// parseValue parses text like Apache Kafka's ConfigDef.parseType, except that it accepts only the ASCII digits 0 to 9.
 func parseValue(name string, t Type, text string) (Value, error) {
 	v := Value{Type: t}
 	trimmed := strings.TrimFunc(text, javaSpace)
@@ -77,8 +76,7 @@ func bits(t Type) int {
 	}
 }
 
-// splitList splits at commas with any white space around them. The empty text
-// is the empty list; any other text keeps its empty entries.
+// splitList splits at commas and trims white space from each entry. An empty string yields an empty list. Otherwise empty entries are preserved.
 func splitList(trimmed string) []string {
 	if trimmed == "" {
 		return nil
@@ -90,8 +88,8 @@ func splitList(trimmed string) []string {
 	return parts
 }
 
-// parseJavaDouble takes the forms of Java's Double.parseDouble: a suffix d or
-// f, hexadecimal, NaN and Infinity in exactly these letters; no underscores.
+// parseJavaDouble accepts the same forms as Java's Double.parseDouble: a d or f suffix, hexadecimal notation, and case-sensitive NaN and Infinity. It
+// rejects underscores.
 func parseJavaDouble(s string) (float64, bool) {
 	unsigned := strings.TrimLeft(s, "+-")
 	if len(s)-len(unsigned) > 1 {
@@ -114,18 +112,18 @@ func parseJavaDouble(s string) (float64, bool) {
 		return 0, false
 	}
 	f, err := strconv.ParseFloat(s, 64)
-	if err != nil && !math.IsInf(f, 0) { // too large is infinite in Java
+	if err != nil && !math.IsInf(f, 0) { // Java parses an overflow as infinity
 		return 0, false
 	}
 	return f, true
 }
 
-// startsNumber keeps Go's "inf", "nan" and "infinity" out.
+// startsNumber reports whether s starts with a digit or a dot, which excludes Go's "inf", "nan" and "infinity".
 func startsNumber(s string) bool {
 	return s != "" && (s[0] == '.' || '0' <= s[0] && s[0] <= '9')
 }
 
-// javaDouble writes a double as Java's Double.toString.
+// javaDouble formats f like Java's Double.toString.
 func javaDouble(f float64) string {
 	switch {
 	case math.IsNaN(f):
@@ -140,7 +138,7 @@ func javaDouble(f float64) string {
 		if !strings.ContainsRune(mantissa, '.') {
 			mantissa += ".0"
 		}
-		n, _ := strconv.Atoi(exponent) // FormatFloat wrote it
+		n, _ := strconv.Atoi(exponent) // FormatFloat's output is always valid
 		return mantissa + "E" + strconv.Itoa(n)
 	}
 	s := strconv.FormatFloat(f, 'f', -1, 64)

@@ -7,16 +7,16 @@ import (
 	"testing"
 )
 
-// TestEntrances: over the file lies what was set for a listener of this broker, of its certificates, of
-// PLAIN's users and of this node's own way to others.
-func TestEntrances(t *testing.T) {
-	n := mustNode(t, closedNodes+"listener.name.inside.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512\n"+
+// TestDynamicListenerSecurity checks that a broker's dynamic per-listener configs override the file for certificates, PLAIN users and the node's own
+// credentials.
+func TestDynamicListenerSecurity(t *testing.T) {
+	n := mustNode(t, securedNode+"listener.name.inside.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512\n"+
 		`listener.name.inside.plain.sasl.jaas.config=PlainLoginModule required user_a="old";`+"\n")
 	file := Layers{Static: n.Static}
 	before, err := n.Entrances(file)
 	if err != nil || !reflect.DeepEqual(before.TLS["INSIDE"], n.Broker.Listeners[0].TLS) || !reflect.DeepEqual(before.Peers, n.Peers) ||
 		before.Passwords["INSIDE"]["a"] != "old" {
-		t.Fatalf("by the file they are %+v, %v", before, err)
+		t.Fatalf("from the file: got %+v, %v", before, err)
 	}
 	set := func(configs map[string]string) Layers { return Layers{Static: n.Static, Broker: configs} }
 	next := set(map[string]string{
@@ -38,10 +38,10 @@ func TestEntrances(t *testing.T) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 	if keys := next.EntranceKeys(); len(keys) != 3 || keys[0] != "listener.name.inside.plain.sasl.jaas.config" {
-		t.Errorf("%q are set", keys)
+		t.Errorf("got dynamic listener security configs %q", keys)
 	}
 	if file.SameEntrances(next) || !file.SameEntrances(set(map[string]string{"max.connections": "7"})) {
-		t.Error("it is not told which changes are about entrances")
+		t.Error("listener security changes are not distinguished from other changes")
 	}
 	for key, want := range map[string]string{
 		"listener.name.inside.ssl.keystore.key":               "are both set",
@@ -50,7 +50,7 @@ func TestEntrances(t *testing.T) {
 	} {
 		if _, err := n.Entrances(set(map[string]string{key: "M required a=hunter2"})); err == nil || !strings.Contains(err.Error(), want) ||
 			strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: %v, want %q", key, err, want)
+			t.Errorf("%s: got %v, want %q", key, err, want)
 		}
 	}
 }
