@@ -7,9 +7,8 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// TestReadyOfANodeThatStops: a node says once that it serves, also where it is told to stop
-// in the same moment, and never if it did not.
-func TestReadyOfANodeThatStops(t *testing.T) {
+// TestReadyWhileStopping checks that Ready is called once if the node served, even if it is stopped at the same moment, and never otherwise.
+func TestReadyWhileStopping(t *testing.T) {
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 	served := make(chan struct{})
@@ -20,10 +19,10 @@ func TestReadyOfANodeThatStops(t *testing.T) {
 		n.announce(stopped, &controllerRole{serving: served}, nil)
 	}
 	if calls != 100 {
-		t.Errorf("%d of 100 nodes that served said so", calls)
+		t.Errorf("Ready was called for %d of 100 serving nodes", calls)
 	}
 	n.announce(stopped, &controllerRole{serving: make(chan struct{})}, nil)
 	if calls > 100 {
-		t.Error("a node that never served says that it does")
+		t.Error("Ready was called for a node that never served")
 	}
 }

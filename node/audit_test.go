@@ -16,10 +16,9 @@ import (
 	"kvorum/config"
 )
 
-// TestAuditFile: what clients of a real node do is in its audit file, and what they may not do, by the names of the
-// topics.
+// TestAuditFile checks that a real node records allowed and denied client operations, with topic names, in its audit file.
 func TestAuditFile(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	path := filepath.Join(t.TempDir(), "audit", "audit.jsonl")
 	address, stop := run(t, combined(t, "kvorum.audit.file="+path, "kvorum.audit.events=management,produce,consume",
@@ -32,7 +31,7 @@ func TestAuditFile(t *testing.T) {
 		t.Fatal(made, err)
 	}
 	if _, err := operator.ListTopics(ctx, "secret"); err == nil {
-		t.Fatal("a topic is described to whom that is denied")
+		t.Fatal("describing a denied topic succeeded")
 	}
 	if err := stop(); err != nil {
 		t.Fatal(err)
@@ -43,17 +42,17 @@ func TestAuditFile(t *testing.T) {
 	}
 	seen := map[string]bool{}
 	for line := range bytes.Lines(text) {
-		note(t, seen, line)
+		recordEvent(t, seen, line)
 	}
 	for _, want := range []string{"ok CreateTopics topic orders", "ok Produce topic orders", "ok Fetch topic orders", "denied Metadata topic secret"} {
 		if !seen[want] {
-			t.Errorf("%q is not in the file, but %v", want, seen)
+			t.Errorf("%q not found in the audit file; got %v", want, seen)
 		}
 	}
 }
 
-// note notes what somebody did to what, by an event.
-func note(t *testing.T, seen map[string]bool, line []byte) {
+// recordEvent adds the status, operation and resources of an audit event to seen.
+func recordEvent(t *testing.T, seen map[string]bool, line []byte) {
 	t.Helper()
 	var e struct {
 		Status    string `json:"status_code"`
@@ -68,10 +67,9 @@ func note(t *testing.T, seen map[string]bool, line []byte) {
 	}
 }
 
-// TestAuditTopic: a topic of the cluster has what was done since before it was there, and neither
-// writing nor reading it makes more events.
+// TestAuditTopic checks that the audit topic receives events from before it was created, and that writing or reading it generates no further events.
 func TestAuditTopic(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	address, stop := run(t, combined(t, "kvorum.audit.topic=audit", "kvorum.audit.events=management,produce,consume"))
 	produce(ctx, t, address, 0, 3)
@@ -85,9 +83,9 @@ func TestAuditTopic(t *testing.T) {
 		for !seen[event] {
 			fetches := reader.PollFetches(ctx)
 			if err := errors.Join(fetches.Err(), ctx.Err()); err != nil {
-				t.Fatalf("%q is not in the topic, but %v: %v", event, seen, err)
+				t.Fatalf("%q not found in the audit topic; got %v: %v", event, seen, err)
 			}
-			fetches.EachRecord(func(r *kgo.Record) { note(t, seen, r.Value) })
+			fetches.EachRecord(func(r *kgo.Record) { recordEvent(t, seen, r.Value) })
 		}
 	}
 	await("ok Produce topic orders")
@@ -95,7 +93,7 @@ func TestAuditTopic(t *testing.T) {
 	consume(ctx, t, address, 0, 3)
 	await("ok Fetch topic orders")
 	if seen["ok Produce topic audit"] || seen["ok Fetch topic audit"] {
-		t.Errorf("the topic has events of itself: %v", seen)
+		t.Errorf("the audit topic has events about itself: %v", seen)
 	}
 	if err := stop(); err != nil {
 		t.Fatal(err)

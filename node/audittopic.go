@@ -19,54 +19,53 @@ import (
 	"kvorum/protocol/link"
 )
 
-// auditTopic writes audit events to a topic of the cluster, as any producer does.
+// auditTopic writes audit events to a topic in the cluster, using ordinary Produce requests.
 type auditTopic struct {
 	cfg     *config.Node
 	options link.Options
-	image   atomic.Pointer[func() *image.Image] // nil until the roles are open
-	conn    *link.Conn                          // to a leader; nil: none. The trail's own
+	image   atomic.Pointer[func() *image.Image] // nil until the roles are opened
+	conn    *link.Conn                          // to the partition leader, or nil; used only by the trail's writer
 }
 
 const (
-	// auditTime is how long the replicas of the topic may take.
-	auditTime = 5 * time.Second
-	// maxAuditBatch bounds the lines of one request in bytes, before they are compressed. Brokers
-	// take 1 MiB, if nobody has said otherwise.
+	// auditTimeout is how long a Produce request waits for the topic's replicas.
+	auditTimeout = 5 * time.Second
+	// maxAuditBatch limits the uncompressed size of the events in one request. Brokers accept 1 MiB by default.
 	maxAuditBatch = 512 << 10
 )
 
-// openTrails begins the audit. Who calls end does so when nobody audits any more.
+// openTrails starts the audit log. The caller must call end after the last event has been recorded.
 func (n *running) openTrails() (end func()) {
 	cfg, log := n.cfg, n.options.Logger
-	n.audited = &auditTopic{cfg: cfg, options: link.Options{
+	n.topicWriter = &auditTopic{cfg: cfg, options: link.Options{
 		Dial: n.dialer.Dial, ClientID: fmt.Sprintf("kvorum-audit-%d", cfg.ID), Peer: "broker", MaxAnswer: 1 << 20, Negotiate: true,
 	}}
-	n.trails = auditfile.Trails{auditfile.Open(&cfg.Audit, cfg.ID, log), auditfile.OpenTopic(&cfg.Audit, cfg.ID, n.audited.write, log)}
+	n.trails = auditfile.Trails{auditfile.Open(&cfg.Audit, cfg.ID, log), auditfile.OpenTopic(&cfg.Audit, cfg.ID, n.topicWriter.write, log)}
 	return func() {
 		n.trails.Close()
-		n.audited.hangUp()
+		n.topicWriter.disconnect()
 	}
 }
 
-// follow finds the topic by the metadata of the node's roles.
+// follow selects the metadata image, from the node's controller or broker, in which to look up the topic.
 func (a *auditTopic) follow(c *controllerRole, b *brokerRole) {
-	newest := func() *image.Image { return c.ctl.State().Image }
+	latest := func() *image.Image { return c.ctl.State().Image }
 	if c == nil {
-		newest = b.Image
+		latest = b.Image
 	}
-	a.image.Store(&newest)
+	a.image.Store(&latest)
 }
 
-// write is an auditfile.Put. Until the node has metadata the lines wait.
+// write implements auditfile.Put. It returns all lines unwritten until the node has metadata.
 func (a *auditTopic) write(lines []byte) (rest []byte, err error) {
-	newest := a.image.Load()
-	if newest == nil || (*newest)().At().Offset < 0 {
+	latest := a.image.Load()
+	if latest == nil || (*latest)().At().Offset < 0 {
 		return lines, nil
 	}
 	for len(lines) > 0 {
 		fitting := bytes.LastIndexByte(lines[:min(len(lines), maxAuditBatch)], '\n')
-		end := 1 + max(fitting, bytes.IndexByte(lines, '\n')) // one line at least
-		if err := a.append((*newest)(), lines[:end]); err != nil {
+		end := 1 + max(fitting, bytes.IndexByte(lines, '\n')) // at least one line
+		if err := a.append((*latest)(), lines[:end]); err != nil {
 			return lines, err
 		}
 		lines = lines[end:]
@@ -74,11 +73,11 @@ func (a *auditTopic) write(lines []byte) (rest []byte, err error) {
 	return nil, nil
 }
 
-// append writes lines as records, all of this node to one partition: there they stay in their order.
+// append writes each line as a record. A node always writes to the same partition, which keeps its events in order.
 func (a *auditTopic) append(im *image.Image, lines []byte) error {
 	topic := im.TopicByName(a.cfg.Audit.Topic)
 	if topic == nil {
-		return stderrors.New("the topic does not exist; create it")
+		return stderrors.New("audit topic not found; create it")
 	}
 	var leader kafka.Endpoint
 	number := kafka.PartitionID(int(a.cfg.ID) % max(1, topic.PartitionCount()))
@@ -86,7 +85,7 @@ func (a *auditTopic) append(im *image.Image, lines []byte) error {
 		leader, _ = im.Broker(p.Leader).Endpoint(a.cfg.InterBrokerListener)
 	}
 	if !leader.Known() {
-		return fmt.Errorf("its partition %d has no leader with a listener %s", number, a.cfg.InterBrokerListener)
+		return fmt.Errorf("partition %d of the audit topic has no leader with listener %s", number, a.cfg.InterBrokerListener)
 	}
 	records, now := batch.NewBuilder(batch.LZ4.Default()), time.Now().UnixMilli()
 	for line := range bytes.Lines(lines) {
@@ -95,45 +94,45 @@ func (a *auditTopic) append(im *image.Image, lines []byte) error {
 	req, in, to := kmsg.NewPtrProduceRequest(), kmsg.NewProduceRequestTopicPartition(), kmsg.NewProduceRequestTopic()
 	in.Partition, in.Records = int32(number), records.AppendTo(nil, 0, kafka.NoEpoch)
 	to.Topic, to.TopicID, to.Partitions = topic.Name, topic.ID, append(to.Partitions, in)
-	req.Acks, req.TimeoutMillis, req.Topics = -1, int32(auditTime.Milliseconds()), append(req.Topics, to)
-	return a.ask(leader, req)
+	req.Acks, req.TimeoutMillis, req.Topics = -1, int32(auditTimeout.Milliseconds()), append(req.Topics, to)
+	return a.send(leader, req)
 }
 
-// ask asks a leader. It may have closed a connection on which nothing was said for long; then there
-// is a second one.
-func (a *auditTopic) ask(leader kafka.Endpoint, req *kmsg.ProduceRequest) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*auditTime)
+// send sends req to the leader. If it fails on an existing connection, which the leader may have closed as idle, send retries once on a new
+// connection.
+func (a *auditTopic) send(leader kafka.Endpoint, req *kmsg.ProduceRequest) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*auditTimeout)
 	defer cancel()
 	for {
-		old := a.conn != nil && a.conn.To() == leader
-		if !old {
-			a.hangUp()
+		reused := a.conn != nil && a.conn.To() == leader
+		if !reused {
+			a.disconnect()
 			conn, err := link.Open(ctx, leader, a.options)
 			if err != nil {
 				return err
 			}
 			a.conn = conn
 		}
-		answer, err := a.conn.Do(ctx, req)
+		resp, err := a.conn.Do(ctx, req)
 		if err == nil {
-			return written(answer.(*kmsg.ProduceResponse))
+			return produceError(resp.(*kmsg.ProduceResponse))
 		}
-		a.hangUp()
-		if !old || ctx.Err() != nil {
+		a.disconnect()
+		if !reused || ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-// written is what an answer says of the one partition that was written to.
-func written(answer *kmsg.ProduceResponse) error {
-	if len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) != 1 {
-		return stderrors.New("the leader does not say whether it has the events")
+// produceError returns the error that a Produce response reports for its only partition.
+func produceError(resp *kmsg.ProduceResponse) error {
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return stderrors.New("the leader's Produce response has no result for the partition")
 	}
-	return errors.Code(answer.Topics[0].Partitions[0].ErrorCode).Err()
+	return errors.Code(resp.Topics[0].Partitions[0].ErrorCode).Err()
 }
 
-func (a *auditTopic) hangUp() {
+func (a *auditTopic) disconnect() {
 	if a.conn != nil {
 		a.conn.Close()
 		a.conn = nil

@@ -15,34 +15,33 @@ import (
 	"kvorum/security/jaas"
 )
 
-// authorizer says who may do what on this node, to its broker and to its controller:
-// StandardAuthorizer's rules over the access control entries of the newest image that
-// either has asked with.
+// authorizer authorizes requests for both the broker and the controller of this node. It applies StandardAuthorizer's rules to the ACLs of the latest
+// image that either role has passed in.
 type authorizer struct {
-	rules  security.Rules
-	newest atomic.Pointer[entries]
-	moving sync.Mutex // held by who changes newest
+	rules    security.Rules
+	latest   atomic.Pointer[imageACLs]
+	updateMu sync.Mutex // held while updating latest
 }
 
-// entries are those of an image, as questions need them.
-type entries struct {
+// imageACLs holds the ACLs of an image, indexed for authorization.
+type imageACLs struct {
 	image *image.Image
 	acls  security.ACLs
 }
 
-// newAuthorizer is nil where everybody may do everything.
+// newAuthorizer returns nil if authorization is disabled.
 func newAuthorizer(node *config.Node) *authorizer {
 	if !node.Authorizer {
 		return nil
 	}
 	a := &authorizer{rules: security.NewRules(node.SuperUsers, node.AllowEveryoneIfNoACLFound)}
-	a.newest.Store(&entries{image.Empty(), security.NewACLs(slices.Values([]*image.ACL(nil)))})
+	a.latest.Store(&imageACLs{image.Empty(), security.NewACLs(slices.Values([]*image.ACL(nil)))})
 	return a
 }
 
-// warnOfStrangers says at the start whether other nodes would be kept out: what they are called has
-// to be in super.users, or to have an ACL. They are taken to come as this one would.
-func warnOfStrangers(node *config.Node, logger *slog.Logger) {
+// warnIfPeersUnauthorized logs a warning at startup if other nodes may be denied access. A node's principal must be in super.users or have an ACL.
+// The check assumes that other nodes authenticate the same way as this one.
+func warnIfPeersUnauthorized(node *config.Node, logger *slog.Logger) {
 	if !node.Authorizer {
 		return
 	}
@@ -53,18 +52,17 @@ func warnOfStrangers(node *config.Node, logger *slog.Logger) {
 	for i := range listeners {
 		l := &listeners[i]
 		if l.Security == kafka.Plaintext && node.AllowEveryoneIfNoACLFound {
-			continue // which makes nodes of everybody there alone (security.Rules)
+			continue // here, and only here, every client may act as a node (security.Rules)
 		}
-		if who := calledAt(node, l); who != "" && !slices.Contains(node.SuperUsers, who) {
-			logger.Warn("brokers and controllers are kept out unless super.users names them or an ACL allows CLUSTER_ACTION",
-				"listener", l.Name, "principal", who)
+		if principal := principalAt(node, l); principal != "" && !slices.Contains(node.SuperUsers, principal) {
+			logger.Warn("brokers and controllers will be denied access unless their principal is in super.users or an ACL allows CLUSTER_ACTION",
+				"listener", l.Name, "principal", principal)
 		}
 	}
 }
 
-// calledAt is what a node is called at a listener that comes there by this one's settings; "" where
-// that cannot be told before.
-func calledAt(node *config.Node, l *config.Listener) string {
+// principalAt returns the principal that a node with this node's configs has on listener l, or "" if it cannot be determined in advance.
+func principalAt(node *config.Node, l *config.Listener) string {
 	switch {
 	case l.Security.SASL():
 		login, err := jaas.Parse(node.Peers[l.Name]["sasl.jaas.config"])
@@ -73,17 +71,17 @@ func calledAt(node *config.Node, l *config.Listener) string {
 		}
 		return ""
 	case l.TLS != nil && l.TLS.ClientAuth != config.NoClientAuth:
-		who, err := secure.Self(l)
-		if err != nil { // which ends the start, or is told of whoever connects
+		principal, err := secure.Self(l)
+		if err != nil { // reported elsewhere, at startup or when a peer connects
 			return ""
 		}
-		return who.String()
+		return principal.String()
 	}
 	return protocol.Anonymous.String()
 }
 
-// Allowed answers a question that came with an image. With the empty image, the one of a
-// node that has not replayed its log, only super users may do anything.
+// Allowed reports whether the operation in q is allowed as of image im or later. If im is empty because the node has not replayed its log yet, only
+// super users are allowed.
 func (a *authorizer) Allowed(im *image.Image, q security.Question) bool {
 	if im.At().Offset < 0 {
 		return a.rules.SuperUser(q.Principal)
@@ -91,8 +89,7 @@ func (a *authorizer) Allowed(im *image.Image, q security.Question) bool {
 	return a.rules.Authorize(a.upTo(im), q).Allowed
 }
 
-// AllowedSome answers whether there is any resource of the question's type on which the
-// principal may do the operation.
+// AllowedSome reports whether the principal may perform the operation on at least one resource of the type in q.
 func (a *authorizer) AllowedSome(im *image.Image, q security.Question) bool {
 	if im.At().Offset < 0 {
 		return a.rules.SuperUser(q.Principal)
@@ -100,18 +97,18 @@ func (a *authorizer) AllowedSome(im *image.Image, q security.Question) bool {
 	return a.rules.AuthorizeByResourceType(a.upTo(im), q)
 }
 
-// upTo returns the entries of an image, or newer ones: a request that takes long asks with
-// an old image, and is not to be allowed what is forbidden by now.
+// upTo returns the ACLs of im or of a later image. A long-running request passes an old image, and must not be allowed to do what has since been
+// denied.
 func (a *authorizer) upTo(im *image.Image) security.ACLs {
-	if have := a.newest.Load(); im.At().Offset <= have.image.At().Offset {
+	if have := a.latest.Load(); im.At().Offset <= have.image.At().Offset {
 		return have.acls
 	}
-	a.moving.Lock()
-	defer a.moving.Unlock()
-	have := a.newest.Load()
+	a.updateMu.Lock()
+	defer a.updateMu.Unlock()
+	have := a.latest.Load()
 	if im.At().Offset > have.image.At().Offset {
-		have = &entries{im, have.acls.Next(image.Diff(have.image, im).ACLs())}
-		a.newest.Store(have)
+		have = &imageACLs{im, have.acls.Next(image.Diff(have.image, im).ACLs())}
+		a.latest.Store(have)
 	}
 	return have.acls
 }

@@ -18,15 +18,15 @@ import (
 	"kvorum/security"
 )
 
-// TestAuthorizerFollowsImages: before the log only super users pass; an entry holds from its
-// image on, also for who asks with an older one, and ends with the one that has lost it.
+// TestAuthorizerFollowsImages checks that only super users are allowed before the log is replayed. It also checks that an ACL applies from the image
+// that adds it until the image that removes it, even for a caller that passes an older image.
 func TestAuthorizerFollowsImages(t *testing.T) {
 	a := newAuthorizer(&config.Node{Authorizer: true, SuperUsers: []string{"User:root"}, AllowEveryoneIfNoACLFound: true})
-	ask := func(im *image.Image, who string) bool {
-		q := security.Question{Principal: "User:" + who, Host: "10.0.0.1", Operation: 4, ResourceType: 2, Resource: "t"}
+	allowed := func(im *image.Image, user string) bool {
+		q := security.Question{Principal: "User:" + user, Host: "10.0.0.1", Operation: 4, ResourceType: 2, Resource: "t"}
 		one, some := a.Allowed(im, q), a.AllowedSome(im, q)
 		if one && !some {
-			t.Errorf("%s may write to t and to no topic", who)
+			t.Errorf("%s: Allowed is true but AllowedSome is false", user)
 		}
 		return one
 	}
@@ -41,45 +41,44 @@ func TestAuthorizerFollowsImages(t *testing.T) {
 	}
 	empty := image.Empty()
 	first := next(empty)
-	closed := next(first, &record.AccessControlEntryRecord{ID: kafka.UUID{1}, ResourceType: 2, ResourceName: "t", PatternType: 3,
+	restricted := next(first, &record.AccessControlEntryRecord{ID: kafka.UUID{1}, ResourceType: 2, ResourceName: "t", PatternType: 3,
 		Principal: "User:a", Host: "*", Operation: 4, PermissionType: 3})
 	for _, c := range []struct {
 		what string
 		im   *image.Image
-		who  string
+		user string
 		want bool
 	}{
-		{"no log, a super user", empty, "root", true}, {"no log", empty, "b", false}, {"no entry", first, "b", true},
-		{"an entry for a", closed, "a", true}, {"an entry for a", closed, "b", false}, {"an old image", first, "b", false},
-		{"the entry is gone", next(next(closed), &record.RemoveAccessControlEntryRecord{ID: kafka.UUID{1}}), "b", true},
+		{"empty image, super user", empty, "root", true}, {"empty image", empty, "b", false}, {"no ACL", first, "b", true},
+		{"ACL for a", restricted, "a", true}, {"ACL for a", restricted, "b", false}, {"older image", first, "b", false},
+		{"ACL removed", next(next(restricted), &record.RemoveAccessControlEntryRecord{ID: kafka.UUID{1}}), "b", true},
 	} {
-		if got := ask(c.im, c.who); got != c.want {
-			t.Errorf("%s: %s may: %t", c.what, c.who, got)
+		if got := allowed(c.im, c.user); got != c.want {
+			t.Errorf("%s: got allowed(%s) = %t", c.what, c.user, got)
 		}
 	}
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for range 8 {
-		asking.Go(func() {
-			for im := closed; im.At().Offset < 100; im = next(im) {
-				ask(im, "root")
+		wg.Go(func() {
+			for im := restricted; im.At().Offset < 100; im = next(im) {
+				allowed(im, "root")
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	if newAuthorizer(&config.Node{}) != nil {
-		t.Error("an authorizer where none is set")
+		t.Error("got an authorizer although none is configured")
 	}
 }
 
-// TestStrangersAreNamed: a node that would be kept out by others with the same settings reads how
-// super.users has to have it.
-func TestStrangersAreNamed(t *testing.T) {
+// TestWarnIfPeersUnauthorized checks that the warning gives the exact principal to add to super.users.
+func TestWarnIfPeersUnauthorized(t *testing.T) {
 	keys := filepath.Join(t.TempDir(), "keys.pem")
 	pair := testcert.New(t, "authority").Issue(t, pkix.Name{CommonName: "node-1", Organization: []string{"shop"}}, time.Hour)
 	if err := os.WriteFile(keys, testcert.PEM(t, pair), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	closed := func(auth config.ClientAuth) *config.TLS {
+	restricted := func(auth config.ClientAuth) *config.TLS {
 		return &config.TLS{Keys: config.Store{File: keys}, ClientAuth: auth, Principals: "DEFAULT"}
 	}
 	for _, c := range []struct {
@@ -93,18 +92,18 @@ func TestStrangersAreNamed(t *testing.T) {
 		{kafka.Plaintext, nil, false, "User:ANONYMOUS", ""},
 		{kafka.SASLPlaintext, nil, true, "User:admin", "User:inside"},
 		{kafka.SASLPlaintext, nil, false, "User:inside", ""},
-		{kafka.SSL, closed(config.NoClientAuth), true, "User:admin", "User:ANONYMOUS"},
-		{kafka.SSL, closed(config.RequiredClientAuth), true, "User:CN=node-1, O=shop", "User:CN=node-1,O=shop"}, // as keytool writes it
-		{kafka.SSL, closed(config.RequiredClientAuth), false, "User:CN=node-1,O=shop", ""},
+		{kafka.SSL, restricted(config.NoClientAuth), true, "User:admin", "User:ANONYMOUS"},
+		{kafka.SSL, restricted(config.RequiredClientAuth), true, "User:CN=node-1, O=shop", "User:CN=node-1,O=shop"}, // keytool's format
+		{kafka.SSL, restricted(config.RequiredClientAuth), false, "User:CN=node-1,O=shop", ""},
 	} {
 		var log strings.Builder
-		warnOfStrangers(&config.Node{
+		warnIfPeersUnauthorized(&config.Node{
 			Authorizer: true, SuperUsers: []string{c.super}, AllowEveryoneIfNoACLFound: c.everyone,
 			Listeners: []config.Listener{{Name: "CONTROLLER", Security: c.security, TLS: c.tls}},
 			Peers:     map[string]map[string]string{"CONTROLLER": {"sasl.jaas.config": `M required username="inside" password="secret";`}},
 		}, slog.New(slog.NewTextHandler(&log, nil)))
 		if !strings.Contains(log.String(), c.want) || c.want == "" && log.Len() > 0 || strings.Contains(log.String(), "secret") {
-			t.Errorf("%s with super.users=%s: %q, want %q", c.security, c.super, log.String(), c.want)
+			t.Errorf("%s with super.users=%s: got log %q, want %q", c.security, c.super, log.String(), c.want)
 		}
 	}
 }

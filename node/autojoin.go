@@ -20,19 +20,19 @@ import (
 )
 
 const (
-	// askForVoteEvery is the pause between two questions. The first is asked when the other controllers
-	// have heard how far this one is.
-	askForVoteEvery = time.Second
-	// voteTime is how long the active controller may take to write the voter set.
-	voteTime = 30 * time.Second
+	// autoJoinInterval is the delay before each attempt to become a voter. The delay before the first attempt lets the other controllers learn this
+	// controller's log position.
+	autoJoinInterval = time.Second
+	// addVoterTimeout is how long the active controller may take to write the new voter set.
+	addVoterTimeout = 30 * time.Second
 )
 
-// voterRequest asks for a vote for this node. While this one is behind it is refused at once: others may
-// want to change the quorum meanwhile.
+// voterRequest returns the request that adds this node as a voter. While this node is still catching up, the request is rejected immediately so that
+// it does not block other quorum changes.
 func voterRequest(meta *nodedir.MetaProperties, endpoints []image.Endpoint) *kmsg.AddRaftVoterRequest {
 	req := kmsg.NewPtrAddRaftVoterRequest()
 	cluster := meta.ClusterID
-	req.ClusterID, req.TimeoutMillis = &cluster, int32(voteTime.Milliseconds())
+	req.ClusterID, req.TimeoutMillis = &cluster, int32(addVoterTimeout.Milliseconds())
 	req.VoterID, req.VoterDirectoryID, req.AckWhenCommitted = int32(meta.NodeID), meta.DirectoryID, false
 	for _, e := range endpoints {
 		l := kmsg.NewAddRaftVoterRequestListener()
@@ -42,32 +42,31 @@ func voterRequest(meta *nodedir.MetaProperties, endpoints []image.Endpoint) *kms
 	return req
 }
 
-// askForVote asks the active controller for a vote until this one has it
-// (controller.quorum.auto.join.enable).
-func (c *controllerRole) askForVote(ctx context.Context) {
-	said := ""
-	for clock.Rest(ctx, askForVoteEvery) {
+// autoJoinQuorum asks the active controller to add this controller as a voter, and retries until it is one (controller.quorum.auto.join.enable).
+func (c *controllerRole) autoJoinQuorum(ctx context.Context) {
+	lastError := ""
+	for clock.Rest(ctx, autoJoinInterval) {
 		if slices.ContainsFunc(c.log.Members(), func(m raft.Member) bool { return m.NodeID == c.meta.NodeID && m.DirectoryID == c.meta.DirectoryID }) {
 			return
 		}
-		if err := c.requestVote(ctx); err != nil && err.Error() != said && ctx.Err() == nil {
-			said = err.Error()
-			c.options.Logger.Info("this controller has no vote yet", "because", said)
+		if err := c.requestAddVoter(ctx); err != nil && err.Error() != lastError && ctx.Err() == nil {
+			lastError = err.Error()
+			c.options.Logger.Info("this controller is not a voter yet", "because", lastError)
 		}
 	}
 }
 
-func (c *controllerRole) requestVote(ctx context.Context) error {
+func (c *controllerRole) requestAddVoter(ctx context.Context) error {
 	state := c.ctl.State()
 	if state.Voters == nil {
-		return stderrors.New("the metadata log says nothing of the controllers yet")
+		return stderrors.New("the metadata log has no voter set yet")
 	}
-	var req kmsg.Request = c.wanted
+	var req kmsg.Request = c.addVoter
 	for _, v := range state.Voters.Voters {
 		// After an interrupted replacement, the voter set still has this node's lost directory.
 		if v.VoterID == c.meta.NodeID && v.VoterDirectoryID != c.meta.DirectoryID {
 			remove := kmsg.NewPtrRemoveRaftVoterRequest()
-			remove.ClusterID, remove.VoterID, remove.VoterDirectoryID = c.wanted.ClusterID, c.wanted.VoterID, v.VoterDirectoryID
+			remove.ClusterID, remove.VoterID, remove.VoterDirectoryID = c.addVoter.ClusterID, c.addVoter.VoterID, v.VoterDirectoryID
 			req = remove
 		}
 	}
@@ -76,14 +75,14 @@ func (c *controllerRole) requestVote(ctx context.Context) error {
 			if v.VoterID != state.Leader || e.Name != c.cfg.ControllerListener.Name {
 				continue
 			}
-			return c.requestVoteAt(ctx, c.cfg.ControllerListener.At(config.Endpoint{Host: e.Host, Port: e.Port}), req)
+			return c.sendVoterChange(ctx, c.cfg.ControllerListener.At(config.Endpoint{Host: e.Host, Port: e.Port}), req)
 		}
 	}
 	return stderrors.New("no other controller is active")
 }
 
-func (c *controllerRole) requestVoteAt(ctx context.Context, leader kafka.Endpoint, req kmsg.Request) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*voteTime)
+func (c *controllerRole) sendVoterChange(ctx context.Context, leader kafka.Endpoint, req kmsg.Request) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*addVoterTimeout)
 	defer cancel()
 	conn, err := link.Open(ctx, leader, link.Options{
 		Dial: c.dialer.Dial, ClientID: fmt.Sprintf("kvorum-join-%d", c.cfg.ID), Peer: "controller", MaxAnswer: 1 << 20, Negotiate: true,
@@ -92,13 +91,13 @@ func (c *controllerRole) requestVoteAt(ctx context.Context, leader kafka.Endpoin
 		return err
 	}
 	defer conn.Close()
-	answer, err := conn.Do(ctx, req)
+	response, err := conn.Do(ctx, req)
 	if err != nil {
 		return err
 	}
 	var code errors.Code
 	var message *string
-	switch resp := answer.(type) {
+	switch resp := response.(type) {
 	case *kmsg.AddRaftVoterResponse:
 		code, message = errors.Code(resp.ErrorCode), resp.ErrorMessage
 	case *kmsg.RemoveRaftVoterResponse:
@@ -108,7 +107,7 @@ func (c *controllerRole) requestVoteAt(ctx context.Context, leader kafka.Endpoin
 		return stderrors.New(*message)
 	}
 	if code == errors.DuplicateVoter {
-		return nil // it is being done
+		return nil // the change is already in progress
 	}
 	return code.Err()
 }

@@ -12,15 +12,15 @@ import (
 	"kvorum/quorum"
 )
 
-// brokerRole is a node's broker: its ports are taken, and nothing is served yet.
+// brokerRole is a node's broker. When it is created, its ports are bound but it is not serving yet.
 type brokerRole struct {
 	*broker.Broker
-	source  *quorum.Source // the images of the node's own controller; nil without one
-	serving chan struct{}  // closed when the broker serves its clients
+	source  *quorum.Source // metadata from the node's own controller; nil on a broker-only node
+	serving chan struct{}  // closed when the broker starts serving clients
 }
 
-// openBroker makes the broker. It takes its metadata from the controller c of the same
-// node; where that is nil, it fetches the metadata log, when there is room on the disk.
+// openBroker creates the broker. On a combined node the broker gets its metadata from the local controller c. If c is nil the broker fetches the
+// metadata log, so openBroker first waits for free disk space.
 func (n *running) openBroker(ctx context.Context, c *controllerRole) (*brokerRole, error) {
 	serving := make(chan struct{})
 	cfg := broker.Config{
@@ -38,8 +38,8 @@ func (n *running) openBroker(ctx context.Context, c *controllerRole) (*brokerRol
 		}
 	} else {
 		source = quorum.NewSource(c.ctl, n.cfg.Broker.ServeWithoutQuorum, c.log.Alone)
-		cfg.Controller, cfg.ControllerProblems = c.asked, c.Problems
-		cfg.Source, cfg.Confirmed, cfg.Finder, cfg.KRaftVersion = source, source.Confirmed(), inProcess{c.ctl}, c.ctl.KRaftVersion
+		cfg.Controller, cfg.ControllerProblems = c.handleForwarded, c.Problems
+		cfg.Source, cfg.Confirmed, cfg.Finder, cfg.KRaftVersion = source, source.Confirmed(), localFinder{c.ctl}, c.ctl.KRaftVersion
 	}
 	b, err := broker.New(ctx, cfg)
 	if err != nil {
@@ -48,19 +48,19 @@ func (n *running) openBroker(ctx context.Context, c *controllerRole) (*brokerRol
 	return &brokerRole{Broker: b, source: source, serving: serving}, nil
 }
 
-// asked answers a request of a client of this node's broker.
-func (c *controllerRole) asked(ctx context.Context, who protocol.Principal, from netip.Addr, r *protocol.Request) kmsg.Response {
-	return c.ctl.Forwarded(ctx, who, from, c.own, r)
+// handleForwarded handles a client request that this node's broker forwards.
+func (c *controllerRole) handleForwarded(ctx context.Context, principal protocol.Principal, from netip.Addr, r *protocol.Request) kmsg.Response {
+	return c.ctl.Forwarded(ctx, principal, from, c.own, r)
 }
 
-// inProcess tells a broker of the controller in the same process.
-type inProcess struct{ ctl *quorum.Controller }
+// localFinder finds the active controller through the controller in the same process.
+type localFinder struct{ ctl *quorum.Controller }
 
-// Leader implements controllers.Finder: raft tells the controller who leads.
-func (p inProcess) Leader(ctx context.Context) (controllers.Leader, error) {
+// Leader implements controllers.Finder. It returns the leader that Raft reports to the local controller.
+func (p localFinder) Leader(ctx context.Context) (controllers.Leader, error) {
 	id, epoch, address, err := p.ctl.WaitLeader(ctx)
 	return controllers.Leader{ID: id, Epoch: epoch, Address: address}, err
 }
 
-// Stale implements controllers.Finder: what raft says changes by itself.
-func (inProcess) Stale(controllers.Leader) {}
+// Stale implements controllers.Finder. It does nothing, because Raft keeps the leader up to date.
+func (localFinder) Stale(controllers.Leader) {}

@@ -8,42 +8,41 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// certificateExpiry is a metric of the certificates of the Raft port as they are now, nil where
-// there are none.
+// certificateExpiry returns a metric for the expiry of the current Raft certificates, or nil if Raft does not use TLS.
 func certificateExpiry(now func() *tls.Config) prometheus.Collector {
 	if now == nil {
 		return nil
 	}
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "kvorum_raft_certificate_expiration_timestamp_seconds",
-		Help: "When the certificate of the Raft port, or its authority's, ends, in seconds since 1970.",
+		Help: "Expiry time of the Raft listener's certificate or its CA, whichever is earlier, in seconds since the Unix epoch.",
 	}, func() float64 { return float64(validUntil(now()).Unix()) })
 }
 
-// validUntil is when no way is valid any more from the certificate that is shown to an
-// authority: a file may hold the next authority beside the one that ends.
+// validUntil returns the time at which the last valid chain from the presented certificate to a CA expires. There can be several chains, because the
+// CA file may hold both the expiring CA and its replacement.
 func validUntil(c *tls.Config) time.Time {
-	shown := c.Certificates[0]
+	presented := c.Certificates[0]
 	o := x509.VerifyOptions{Roots: c.RootCAs, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
-	for _, raw := range shown.Certificate[1:] {
-		if between, err := x509.ParseCertificate(raw); err == nil {
-			o.Intermediates.AddCert(between)
+	for _, raw := range presented.Certificate[1:] {
+		if intermediate, err := x509.ParseCertificate(raw); err == nil {
+			o.Intermediates.AddCert(intermediate)
 		}
 	}
-	ways, err := shown.Leaf.Verify(o)
+	chains, err := presented.Leaf.Verify(o)
 	if err != nil {
-		return shown.Leaf.NotAfter
+		return presented.Leaf.NotAfter
 	}
 	var last time.Time
-	for _, way := range ways {
-		ends := way[0].NotAfter
-		for _, one := range way {
-			if one.NotAfter.Before(ends) {
-				ends = one.NotAfter
+	for _, chain := range chains {
+		expiry := chain[0].NotAfter
+		for _, cert := range chain {
+			if cert.NotAfter.Before(expiry) {
+				expiry = cert.NotAfter
 			}
 		}
-		if ends.After(last) {
-			last = ends
+		if expiry.After(last) {
+			last = expiry
 		}
 	}
 	return last

@@ -12,13 +12,12 @@ import (
 	"time"
 )
 
-// TestValidUntil: a certificate is worth nothing without its authority, and one authority
-// that is valid is enough.
+// TestValidUntil checks that a certificate is valid only as long as its CA, and that one valid CA is enough.
 func TestValidUntil(t *testing.T) {
 	now := time.Now().Truncate(time.Second)
 	for _, c := range []struct {
 		own         time.Duration
-		authorities []time.Duration // of one key
+		authorities []time.Duration // all with the same key
 		want        time.Duration
 	}{
 		{time.Hour, []time.Duration{2 * time.Hour}, time.Hour},
@@ -36,7 +35,7 @@ func TestValidUntil(t *testing.T) {
 		own := certificate(t, now.Add(c.own), authority, newKey(t), key)
 		got := validUntil(&tls.Config{RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{own.Raw}, Leaf: own}}})
 		if !got.Equal(now.Add(c.want)) {
-			t.Errorf("%v: it ends after %v", c, got.Sub(now))
+			t.Errorf("%v: got expiry after %v", c, got.Sub(now))
 		}
 	}
 }
@@ -50,7 +49,7 @@ func newKey(t *testing.T) *ecdsa.PrivateKey {
 	return key
 }
 
-// certificate makes one for a key; an authority's, where there is none to sign it.
+// certificate creates a certificate for key. If authority is nil, it creates a self-signed CA certificate.
 func certificate(t *testing.T, end time.Time, authority *x509.Certificate, key, by *ecdsa.PrivateKey) *x509.Certificate {
 	t.Helper()
 	template := &x509.Certificate{

@@ -13,30 +13,30 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Console are web pages about the cluster (kvorum.console.enable).
+// Console is the web console for the cluster (kvorum.console.enable).
 type Console interface {
 	http.Handler
-	// Watch remembers what the cluster does, for its charts, until ctx ends.
+	// Watch records cluster activity for the console's charts until ctx is canceled.
 	Watch(ctx context.Context)
 }
 
-// consolePort is the console on the HTTP port. Until somebody asks for a page there is none, and it costs nothing.
+// consolePort serves the console on the HTTP listener. It creates the console on the first page request, so an unused console costs nothing.
 type consolePort struct {
 	cfg  *config.Node
 	open func(*Door) (Console, error)
-	// metadata is that of the cluster; it points at nil while the node does not serve.
+	// metadata returns the cluster's metadata. It points to a nil function while the node is not serving.
 	metadata atomic.Pointer[func() *image.Image]
-	opened   chan Console // of 1: the newest, for watch
+	opened   chan Console // capacity 1; passes the latest console to watch
 	served   func() Served
-	keys     *secure.Server // of the HTTP port, nil where it is in clear
+	keys     *secure.Server // TLS of the HTTP listener; nil for plaintext
 	logger   *slog.Logger
 
-	mu    sync.Mutex
-	door  Door // of pages
-	pages Console
+	mu     sync.Mutex
+	access Door // what pages was created with
+	pages  Console
 }
 
-// newConsolePort is nil where the node has no console.
+// newConsolePort returns nil if the console is disabled.
 func newConsolePort(cfg *config.Node, o *Options, keys *secure.Server, served func() Served) *consolePort {
 	if !cfg.Console || o.Console == nil {
 		return nil
@@ -44,16 +44,17 @@ func newConsolePort(cfg *config.Node, o *Options, keys *secure.Server, served fu
 	return &consolePort{cfg: cfg, open: o.Console, opened: make(chan Console, 1), served: served, keys: keys, logger: o.Logger}
 }
 
-// certified is the principal of who shows a certificate, by the rules of the HTTP port (ssl.principal.mapping.rules).
-func (p *consolePort) certified(r *http.Request) (string, error) {
+// clientPrincipal returns the principal of the request's client certificate, according to the HTTP listener's ssl.principal.mapping.rules. It returns
+// "" if there is no certificate.
+func (p *consolePort) clientPrincipal(r *http.Request) (string, error) {
 	if p.keys == nil || r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 		return "", nil
 	}
-	who, err := p.keys.Principal(r.TLS)
-	return who.String(), err
+	principal, err := p.keys.Principal(r.TLS)
+	return principal.String(), err
 }
 
-// follow takes the metadata from the node's roles; one that it has not is nil, and both are while it does not serve.
+// follow selects the role that supplies the metadata. A role that the node lacks is nil, and both are nil while the node is not serving.
 func (p *consolePort) follow(c *controllerRole, b *brokerRole) {
 	var metadata func() *image.Image
 	switch {
@@ -67,13 +68,13 @@ func (p *consolePort) follow(c *controllerRole, b *brokerRole) {
 
 // ServeHTTP implements http.Handler.
 func (p *consolePort) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !visits(r.Context()) {
+	if !acquireConsoleSlot(r.Context()) {
 		w.Header().Set("Connection", "close")
-		http.Error(w, "Too many browsers have pages of this node open: close some, or go to another node.", http.StatusServiceUnavailable)
+		http.Error(w, "Too many browser connections to this node. Close some console tabs, or use another node.", http.StatusServiceUnavailable)
 		return
 	}
-	// Forms may be larger than what others send here.
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(answerTime)) // else it is headerTime
+	// Console forms can be larger than other requests on this port, so allow more time to read them.
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(responseTimeout)) // on failure, headerTimeout still applies
 	pages, err := p.current()
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -82,7 +83,7 @@ func (p *consolePort) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	pages.ServeHTTP(w, r)
 }
 
-// image is what the node knows of the cluster, the empty one while it does not serve.
+// image returns the node's current metadata, or an empty image while the node is not serving.
 func (p *consolePort) image() *image.Image {
 	if metadata := *p.metadata.Load(); metadata != nil {
 		return metadata()
@@ -90,28 +91,29 @@ func (p *consolePort) image() *image.Image {
 	return image.Empty()
 }
 
-// current are the pages for the door that the cluster has now: it may have been closed since the last request.
+// current returns a console that matches the cluster's current listeners. It creates a new one if they have changed, for example because
+// authentication was enabled since the last request.
 func (p *consolePort) current() (Console, error) {
 	if *p.metadata.Load() == nil {
 		return nil, errNotServing
 	}
-	door, err := doorOf(p.cfg, p.image())
+	access, err := consoleAccess(p.cfg, p.image())
 	if err != nil {
 		return nil, err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.pages != nil && p.door.same(door) {
+	if p.pages != nil && p.access.same(access) {
 		return p.pages, nil
 	}
-	door.Brokers = func() []string { return addressesOf(p.cfg, p.image(), door.Listener) }
-	door.Served, door.Certified = p.served, p.certified
-	pages, err := p.open(door)
-	if err != nil { // files of the node may be named in it
-		p.logger.Warn("the console cannot be made", "error", err)
-		return nil, errNotMade
+	access.Brokers = func() []string { return addressesOf(p.cfg, p.image(), access.Listener) }
+	access.Served, access.Certified = p.served, p.clientPrincipal
+	pages, err := p.open(access)
+	if err != nil { // the error may contain local file paths, so only log it
+		p.logger.Warn("cannot create the console", "error", err)
+		return nil, errConsoleFailed
 	}
-	p.door, p.pages = *door, pages
+	p.access, p.pages = *access, pages
 	select {
 	case <-p.opened:
 	default:
@@ -120,7 +122,7 @@ func (p *consolePort) current() (Console, error) {
 	return pages, nil
 }
 
-// watch has the newest console watch the cluster, until ctx ends.
+// watch runs Watch on the latest console until ctx is canceled.
 func (p *consolePort) watch(ctx context.Context) {
 	var watching sync.WaitGroup
 	defer watching.Wait()

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// readOrders is a member of the group "readers" until the function that it returns is
-// called. It commits what it has read before it tells of it.
+// readOrders runs a member of the group "readers" until the returned function is called. It commits the offsets of records before it sends them to
+// seen.
 func readOrders(ctx context.Context, t *testing.T, address, name string, seen chan<- string, o ...kgo.Opt) (leave func()) {
 	t.Helper()
 	c := client(t, address, append([]kgo.Opt{
@@ -30,7 +30,7 @@ func readOrders(ctx context.Context, t *testing.T, address, name string, seen ch
 				return
 			}
 			if err := errors.Join(fetches.Err(), c.CommitUncommittedOffsets(ctx)); err != nil {
-				t.Logf("%s goes on after %v", name, err) // the node restarts
+				t.Logf("%s continues after error: %v", name, err) // the node restarts
 			}
 			fetches.EachRecord(func(r *kgo.Record) { seen <- string(r.Value) })
 		}
@@ -42,9 +42,8 @@ func readOrders(ctx context.Context, t *testing.T, address, name string, seen ch
 	}
 }
 
-// awaitReaders waits until the group is one of the new protocol in which the members that are
-// named have as many partitions each.
-func awaitReaders(ctx context.Context, t *testing.T, c *kgo.Client, partitions int, names ...string) {
+// awaitAssignment waits until the group is a stable consumer group in which each named member has the given number of partitions.
+func awaitAssignment(ctx context.Context, t *testing.T, c *kgo.Client, partitions int, names ...string) {
 	t.Helper()
 	var last string
 	for ctx.Err() == nil {
@@ -72,14 +71,13 @@ func awaitReaders(ctx context.Context, t *testing.T, c *kgo.Client, partitions i
 		last = fmt.Sprintf("%+v", a.Groups[0])
 		time.Sleep(20 * time.Millisecond)
 	}
-	t.Fatalf("%v do not have %d partitions each: %s", names, partitions, last)
+	t.Fatalf("timed out waiting for %v to have %d partitions each: %s", names, partitions, last)
 }
 
-// TestConsumersOfBothProtocols: members of the new protocol (KIP-848) take the place of classic
-// ones in a group that goes on, and the other way round, and a restart of the node does not
-// disturb them. Each record is read once.
+// TestConsumersOfBothProtocols migrates a running group from the classic protocol to the consumer protocol (KIP-848) and back, with a node restart in
+// between. Each record must be consumed exactly once.
 func TestConsumersOfBothProtocols(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testTimeout)
 	defer cancel()
 	cfg := combined(t, "group.consumer.min.heartbeat.interval.ms=100", "group.consumer.heartbeat.interval.ms=100")
 	address, stop := run(t, cfg)
@@ -103,31 +101,31 @@ func TestConsumersOfBothProtocols(t *testing.T) {
 			select {
 			case r := <-seen:
 				if !want[r] {
-					t.Fatalf("%s is read, while %v are to be", r, want)
+					t.Fatalf("consumed %s, want one of %v", r, want)
 				}
 				delete(want, r)
 			case <-ctx.Done():
-				t.Fatalf("%v are not read", want)
+				t.Fatalf("timed out waiting to consume %v", want)
 			}
 		}
 	}
 	leaveOld := readOrders(ctx, t, address, "old", seen)
 	pass()
 	leaveNew := readOrders(ctx, t, address, "new", seen, kgo.ServerSideBalancer())
-	awaitReaders(ctx, t, c, 2, "old", "new")
+	awaitAssignment(ctx, t, c, 2, "old", "new")
 	pass()
 	leaveOld()
-	awaitReaders(ctx, t, c, 4, "new")
+	awaitAssignment(ctx, t, c, 4, "new")
 	pass()
 	leaveOld = readOrders(ctx, t, address, "old again", seen)
-	awaitReaders(ctx, t, c, 2, "new", "old again")
+	awaitAssignment(ctx, t, c, 2, "new", "old again")
 	pass()
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
 	cfg.Broker.Listeners[0].Bind.Port = netip.MustParseAddrPort(address).Port()
 	run(t, cfg)
-	awaitReaders(ctx, t, c, 2, "new", "old again")
+	awaitAssignment(ctx, t, c, 2, "new", "old again")
 	pass()
 	leaveNew()
 	pass()

@@ -29,42 +29,40 @@ import (
 	"kvorum/quorum/raft"
 )
 
-// drainTime is how long connections may finish what they are at when the
-// process is told to stop.
-const drainTime = 5 * time.Second
+// drainTimeout is how long connections have to finish their in-flight requests during shutdown.
+const drainTimeout = 5 * time.Second
 
-// controllerRole is a node's controller: opened, and not running yet.
+// controllerRole is a node's controller. openController creates it, and run starts it.
 type controllerRole struct {
 	*running
-	slots     *listener.Slots  // of its listeners together
-	quotas    *listener.Quotas // the rates of addresses
+	slots     *listener.Slots  // connection slots shared by all controller listeners
+	quotas    *listener.Quotas // per-IP connection rate quotas
 	sockets   sockets
-	address   net.Addr   // of the first listener
-	own       netip.Addr // from where this node's broker reaches it
-	instance  uint64     // of the controller's identity
+	address   net.Addr   // address of the first listener
+	own       netip.Addr // source address of requests from this node's broker
+	instance  uint64     // from the controller's identity file
 	store     *metadatalog.Store
 	log       *raft.Host
-	migration *run.Runner          // nil unless the cluster leaves ZooKeeper
-	expiry    prometheus.Collector // nil where the Raft port has no certificate
+	migration *run.Runner          // nil unless the cluster is migrating from ZooKeeper
+	expiry    prometheus.Collector // nil if the Raft listener has no certificate
 	audit     *listener.Audit
 	ctl       *quorum.Controller
-	serving   chan struct{} // closed when the listeners accept
-	// wanted asks for a vote; nil where nobody does so by himself.
-	wanted *kmsg.AddRaftVoterRequest
-	// rescued is the checkpoint that was written from memory after the metadata log was deleted; nil if there is none.
+	serving   chan struct{} // closed when the listeners accept connections
+	// addVoter is the request that adds this controller as a voter. It is nil unless auto-join applies.
+	addVoter *kmsg.AddRaftVoterRequest
+	// rescued is the path of the checkpoint that was written from memory after the metadata log was deleted, or nil if there is none.
 	rescued atomic.Pointer[string]
-	// ahead reads the newest snapshot while raft starts.
+	// ahead reads the latest snapshot while Raft starts.
 	ahead *quorum.ReadAhead
-	// certificates are what the listeners with TLS show, by their names.
+	// certificates holds the TLS state of the TLS listeners, by listener name.
 	certificates map[string]*secure.Server
 	logins       map[string]*secure.Logins
 }
 
-// openController makes the controller from the ground: its ports, the store of the
-// metadata log, raft on it, what leaves ZooKeeper, and the loop that decides. It waits for
-// room on the disk. close ends all of it.
+// openController builds the controller from the bottom up: its ports, the metadata log store, Raft, the ZooKeeper migration, and the event loop. It
+// first waits for free disk space. Call close to release everything.
 func (n *running) openController(ctx context.Context) (_ *controllerRole, err error) {
-	if err := beginAnew(n.cfg, n.options.Logger); err != nil {
+	if err := rejoinIfRemoved(n.cfg, n.options.Logger); err != nil {
 		return nil, err
 	}
 	identity, _, err := ReadController(n.cfg)
@@ -80,7 +78,7 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	if err := n.disk.AwaitRoom(ctx); err != nil {
 		return nil, err
 	}
-	if err := n.refuseSecondQuorum(ctx, identity); err != nil {
+	if err := n.rejectSecondQuorum(ctx, identity); err != nil {
 		return nil, err
 	}
 	c := &controllerRole{running: n, instance: identity.Instance, expiry: certificateExpiry(raftConfig.Renewed), serving: make(chan struct{})}
@@ -116,12 +114,12 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 		return nil, err
 	}
 	if autoJoin {
-		c.wanted = voterRequest(n.meta, cfg.Core.Endpoints)
+		c.addVoter = voterRequest(n.meta, cfg.Core.Endpoints)
 	}
 	return c, nil
 }
 
-// ownAddress is from where a connection to an address of this machine comes.
+// ownAddress returns the source address of a local connection to a.
 func ownAddress(a net.Addr) netip.Addr {
 	if tcp, ok := a.(*net.TCPAddr); ok && !tcp.IP.IsUnspecified() {
 		return tcp.AddrPort().Addr().Unmap()
@@ -129,7 +127,7 @@ func ownAddress(a net.Addr) netip.Addr {
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 }
 
-// openLog opens the store and starts raft on it.
+// openLog opens the metadata log store and starts Raft on it.
 func (c *controllerRole) openLog(ctx context.Context, cfg raft.Config) (err error) {
 	o := metadatalog.Options{Log: cfg.Logger, NoRoom: c.disk.NoRoom}
 	if c.store, err = metadatalog.Open(filepath.Join(cfg.Dir, nodedir.StoreDir), o); err != nil {
@@ -146,7 +144,7 @@ func (c *controllerRole) openLog(ctx context.Context, cfg raft.Config) (err erro
 		return err
 	}
 	if err := log.Start(ctx); ctx.Err() != nil && err != nil {
-		return fmt.Errorf("%w: %w", errNotBegun, err)
+		return fmt.Errorf("%w: %w", errStoppedDuringStartup, err)
 	} else if err != nil {
 		return err
 	}
@@ -154,9 +152,9 @@ func (c *controllerRole) openLog(ctx context.Context, cfg raft.Config) (err erro
 	return nil
 }
 
-// beginAnew lets a controller that its quorum has removed follow it again without a vote, as
-// another replica of raft, in the same directory.
-func beginAnew(cfg *config.Node, logger *slog.Logger) error {
+// rejoinIfRemoved resets a controller that was removed from the quorum, so that it rejoins as an observer. It keeps its directory but becomes a new
+// Raft replica.
+func rejoinIfRemoved(cfg *config.Node, logger *slog.Logger) error {
 	dir := filepath.Join(cfg.MetadataLogDir, nodedir.MetadataDir)
 	was, err := raft.BeginAnew(dir, func(others map[kafka.NodeID]string) error {
 		identity, err := nodedir.ReadIdentity(dir)
@@ -171,28 +169,27 @@ func beginAnew(cfg *config.Node, logger *slog.Logger) error {
 		return nodedir.WriteIdentity(dir, identity)
 	})
 	if was {
-		logger.Info("this controller was removed from its quorum, and joins it again without a vote", "directory", dir)
+		logger.Info("this controller was removed from the quorum, rejoining as an observer", "directory", dir)
 	}
 	return err
 }
 
-// errNotBegun says that a controller was stopped while it waited for the others.
-var errNotBegun = errors.New("stopped before this node served")
+// errStoppedDuringStartup reports that a controller was stopped while it was waiting for the other controllers.
+var errStoppedDuringStartup = errors.New("node stopped before it finished starting")
 
-// errExpelled ends a node whose controller was removed from the quorum. It is run again then.
-var errExpelled = errors.New("the quorum has removed this controller")
+// errRemovedFromQuorum stops a node whose controller was removed from the quorum. Run then restarts the node.
+var errRemovedFromQuorum = errors.New("this controller was removed from the quorum")
 
-// untilExpelled calls end when the quorum has removed this controller, unless ctx ends before.
-func (c *controllerRole) untilExpelled(ctx context.Context, end context.CancelCauseFunc) {
+// watchRemoval calls end if this controller is removed from the quorum before ctx is canceled.
+func (c *controllerRole) watchRemoval(ctx context.Context, end context.CancelCauseFunc) {
 	select {
 	case <-c.log.Removed():
-		end(errExpelled)
+		end(errRemovedFromQuorum)
 	case <-ctx.Done():
 	}
 }
 
-// close ends what openController began, as far as it came; nothing of it may run
-// any more.
+// close releases whatever openController has opened, even after a partial failure. The controller must not be running.
 func (c *controllerRole) close() error {
 	if c.migration != nil {
 		c.migration.Close()
@@ -210,8 +207,8 @@ func (c *controllerRole) close() error {
 	return errors.Join(err, c.sockets.close())
 }
 
-// run runs the controller until ctx ends and, where this one was active and another one
-// can be, until that is.
+// run runs the controller until ctx is canceled. If it is the active controller and another one can take over, run returns only after the leadership
+// transfer.
 func (c *controllerRole) run(ctx context.Context) error {
 	after, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
@@ -236,9 +233,9 @@ func (c *controllerRole) run(ctx context.Context) error {
 			return nil
 		})
 	}
-	if c.wanted != nil {
+	if c.addVoter != nil {
 		group.Go(func() error {
-			c.askForVote(after)
+			c.autoJoinQuorum(after)
 			return nil
 		})
 	}
@@ -247,14 +244,14 @@ func (c *controllerRole) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			c.log.HandOver(after)
-		case <-after.Done(): // something has failed
+		case <-after.Done(): // another goroutine failed
 		}
 		return nil
 	})
 	return group.Wait()
 }
 
-// events are the meter's, and the controller hears of connections that end.
+// events returns the meter's listener callbacks, extended to notify the controller of closed connections.
 func (c *controllerRole) events() listener.Events {
 	events := c.meter.Events()
 	counted := events.Closed
@@ -265,7 +262,7 @@ func (c *controllerRole) events() listener.Events {
 	return events
 }
 
-// serve serves the controller listeners until ctx ends.
+// serve serves the controller listeners until ctx is canceled.
 func (c *controllerRole) serve(ctx context.Context) error {
 	handlers := c.ctl.Handlers()
 	group, ctx := errgroup.WithContext(ctx)
@@ -284,11 +281,11 @@ func (c *controllerRole) serve(ctx context.Context) error {
 			accepting.Serve(ctx)
 		}
 		group.Go(func() error {
-			if l.SASL != nil && c.ctl.AwaitLog(ctx) { // it has the users
+			if l.SASL != nil && c.ctl.AwaitLog(ctx) { // the metadata log holds the user credentials
 				accepting.Serve(ctx)
 			}
 			<-ctx.Done()
-			drain, stop := context.WithTimeout(context.WithoutCancel(ctx), drainTime)
+			drain, stop := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
 			defer stop()
 			return accepting.Close(drain)
 		})
@@ -309,7 +306,7 @@ func (c *controllerRole) serve(ctx context.Context) error {
 	return group.Wait()
 }
 
-// listen gives a socket that is bound to its listener.
+// listen creates the listener for l on its already bound socket.
 func (c *controllerRole) listen(ctx context.Context, l *config.Listener, handlers *protocol.Handlers[listener.Handler]) (*listener.Listener, error) {
 	most := listener.MostConnections(vfs.DescriptorLimit(), len(c.cfg.Listeners))
 	limits := config.Layers{Static: c.cfg.Static}.Limits(l.Name)

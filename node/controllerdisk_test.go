@@ -9,8 +9,8 @@ import (
 	"kvorum/protocol"
 )
 
-// TestControllerTellsOfItsDisk: also that inodes are missing, which counts as no room.
-func TestControllerTellsOfItsDisk(t *testing.T) {
+// TestControllerDescribesLogDirs checks the reported disk usage, including that running out of inodes is reported as no usable space.
+func TestControllerDescribesLogDirs(t *testing.T) {
 	client := "test"
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Version = 5
@@ -25,11 +25,11 @@ func TestControllerTellsOfItsDisk(t *testing.T) {
 		{diskspace.Status{Directory: "/d", Free: 10, Total: 100}, 10},
 		{diskspace.Status{Directory: "/d", Free: 10, Total: 100, NeedFiles: 7}, 0},
 	} {
-		answer := diskAnswer(func() diskspace.Status { return c.status })
-		got := answer(t.Context(), decoded).(*kmsg.DescribeLogDirsResponse)
+		handle := logDirsHandler(func() diskspace.Status { return c.status })
+		got := handle(t.Context(), decoded).(*kmsg.DescribeLogDirsResponse)
 		if len(got.Dirs) != 1 || got.Dirs[0].Dir != "/d" || got.Dirs[0].TotalBytes != 100 || got.Dirs[0].UsableBytes != c.usable ||
 			got.Version != 5 {
-			t.Errorf("%+v is told as %+v", c.status, got)
+			t.Errorf("%+v: got response %+v", c.status, got)
 		}
 	}
 }

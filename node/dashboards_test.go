@@ -12,8 +12,8 @@ import (
 	"kvorum/config"
 )
 
-// asked are series that public dashboards and alerts query, by where they do.
-var asked = map[string][]string{
+// dashboardSeries lists the series that public dashboards and alerts query, by source.
+var dashboardSeries = map[string][]string{
 	"strimzi/strimzi-kafka-operator packaging/examples/metrics/grafana-dashboards/strimzi-kafka.json": {
 		`kafka_cluster_partition_atminisr 4`, `kafka_cluster_partition_replicascount{partition="0",topic="orders"} 1`,
 		`kafka_cluster_partition_underminisr 0`,
@@ -77,9 +77,9 @@ var asked = map[string][]string{
 	},
 }
 
-// Ready-made dashboards find what they ask for, and each series once.
+// TestDashboards checks that the node exports every series that public dashboards query, without duplicates.
 func TestDashboards(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	cfg := combined(t)
 	cfg.MetricsListener = &config.Endpoint{Host: "127.0.0.1"}
@@ -97,25 +97,25 @@ func TestDashboards(t *testing.T) {
 	}
 	produced := time.Now()
 	var text string
-	for missing := []string{""}; len(missing) > 0; time.Sleep(10 * time.Millisecond) { // a request is counted when its answer is out
+	for missing := []string{""}; len(missing) > 0; time.Sleep(10 * time.Millisecond) { // a request is counted after its response is sent
 		_, text = get(ctx, t, at.HTTP, "/metrics")
 		missing = missing[:0]
-		for source, series := range asked {
+		for source, series := range dashboardSeries {
 			for _, want := range series {
 				if !strings.Contains(text, "\n"+want) {
-					missing = append(missing, want+", which "+source+" asks for")
+					missing = append(missing, want+" (queried by "+source+")")
 				}
 			}
 		}
-		if time.Since(produced) > patience {
-			t.Errorf("there is no %s", strings.Join(missing, "\nno "))
+		if time.Since(produced) > testTimeout {
+			t.Errorf("missing %s", strings.Join(missing, "\nmissing "))
 			break
 		}
 	}
 	seen := map[string]bool{}
 	for _, line := range regexp.MustCompile(`(?m)^kafka_[^ ]+`).FindAllString(text, -1) {
 		if seen[line] {
-			t.Errorf("%s is there twice", line)
+			t.Errorf("duplicate series %s", line)
 		}
 		seen[line] = true
 	}

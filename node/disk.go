@@ -13,12 +13,12 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// DiskLimits are those of each log directory's disk.
+// DiskLimits returns the free space limits for each log directory's disk.
 func DiskLimits(node *config.Node) diskspace.Limits {
 	return diskspace.Limits{MinFree: node.DiskMinFree, Reserve: node.DiskReserve}
 }
 
-// openDisk watches the disk of the metadata log.
+// openDisk opens the disk space monitor for the metadata log's disk.
 func openDisk(node *config.Node, logger *slog.Logger) (*diskspace.Disk, error) {
 	dir := node.MetadataLogDir
 	if node.Controller {
@@ -30,9 +30,9 @@ func openDisk(node *config.Node, logger *slog.Logger) (*diskspace.Disk, error) {
 	return diskspace.Open(dir, diskspace.Options{Limits: DiskLimits(node), Logger: logger})
 }
 
-// makeRoom removes what a broker has deleted if the disk of the metadata log lacks room: the
-// broker would, after its delay, but it starts when the metadata log has room.
-func makeRoom(node *config.Node, disk *diskspace.Disk, logger *slog.Logger) {
+// reclaimDiskSpace removes a broker's deleted logs if the metadata log's disk is low on space. The broker would remove them after a delay, but it
+// cannot start until that disk has free space.
+func reclaimDiskSpace(node *config.Node, disk *diskspace.Disk, logger *slog.Logger) {
 	if node.Broker == nil || disk.Status().State == diskspace.Enough {
 		return
 	}
@@ -40,24 +40,23 @@ func makeRoom(node *config.Node, disk *diskspace.Disk, logger *slog.Logger) {
 	disk.Look()
 }
 
-// patienceOf is what a node that was told to stop has for closing its files while the
-// metadata log's disk is full; with a broker, whose disks may have room, more.
-func patienceOf(node *config.Node) time.Duration {
+// closeTimeout returns how long a stopping node may take to close its files while the metadata log's disk is full. A broker gets longer, because its
+// other disks may have free space.
+func closeTimeout(node *config.Node) time.Duration {
 	if node.Broker == nil {
 		return time.Second
 	}
 	return 10 * time.Second
 }
 
-// untilStalled runs a node. One that is told to stop while its writes wait for
-// room is left as a kill leaves it, and the process can end: what was acknowledged is on
-// the disks.
-func untilStalled(ctx context.Context, disk *diskspace.Disk, patience time.Duration, run func(context.Context) error) error {
+// runUnlessStalled calls run while it monitors the disk. If ctx is canceled while writes are blocked on a full disk, it returns without waiting for
+// run so that the process can exit. That is as safe as a kill, because all acknowledged writes are on disk.
+func runUnlessStalled(ctx context.Context, disk *diskspace.Disk, timeout time.Duration, run func(context.Context) error) error {
 	watch, stop := context.WithCancel(context.WithoutCancel(ctx))
 	watched := make(chan struct{})
 	go func() {
 		defer close(watched)
-		_ = disk.Run(watch) // it ends with watch only
+		_ = disk.Run(watch) // returns only when watch is canceled
 	}()
 	defer func() {
 		stop()
@@ -74,10 +73,10 @@ func untilStalled(ctx context.Context, disk *diskspace.Disk, patience time.Durat
 		select {
 		case err := <-ended:
 			return err
-		case <-time.After(patience):
+		case <-time.After(timeout):
 		}
 		if s := disk.Look(); s.Stalled {
-			return fmt.Errorf("stopped without closing the metadata log, which loses nothing: %s", s.Problem())
+			return fmt.Errorf("stopped without closing the metadata log (no data is lost): %s", s.Problem())
 		}
 	}
 }

@@ -11,8 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// setBroker changes a key of one broker, or of all where broker is empty; nil takes
-// it away.
+// setBroker sets a dynamic config on one broker, or cluster-wide if broker is empty. A nil value deletes the config.
 func setBroker(ctx context.Context, t *testing.T, c *kgo.Client, broker, key string, value *string) error {
 	t.Helper()
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
@@ -31,15 +30,15 @@ func setBroker(ctx context.Context, t *testing.T, c *kgo.Client, broker, key str
 	return kerr.ErrorForCode(res.Resources[0].ErrorCode)
 }
 
-// refuses waits until a new connection is closed at once, or until one is not.
-func refuses(ctx context.Context, t *testing.T, address string, want bool) {
+// awaitRejecting waits until the broker immediately closes new connections if want is true, or keeps them open if want is false.
+func awaitRejecting(ctx context.Context, t *testing.T, address string, want bool) {
 	t.Helper()
 	for {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		if err != nil {
 			t.Fatal(err)
 		}
-		// A connection that is taken stays open and silent.
+		// An accepted connection stays open and receives nothing.
 		_ = c.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
 		_, err = c.Read(make([]byte, 1))
 		_ = c.Close()
@@ -48,18 +47,18 @@ func refuses(ctx context.Context, t *testing.T, address string, want bool) {
 			return
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("the limit is not in force: %v", err)
+			t.Fatalf("timed out waiting for the limit to apply: %v", err)
 		}
 	}
 }
 
-// TestDynamicConfigs: a limit of connections that is set while the node runs holds, by
-// Kafka's precedence, and goes again; what only a start reads is refused.
+// TestDynamicConfigs checks that a dynamic connection limit applies with Apache Kafka's precedence and can be removed, and that updates of static
+// configs are rejected.
 func TestDynamicConfigs(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	address, stop := run(t, combined(t))
-	c := client(t, address, kgo.ConnIdleTimeout(15*time.Minute)) // it gets no new ones while there is a limit
+	c := client(t, address, kgo.ConnIdleTimeout(15*time.Minute)) // it cannot reconnect while the limit applies
 	none, many := "0", "1000"
 	set := func(broker string, value *string) {
 		t.Helper()
@@ -67,54 +66,53 @@ func TestDynamicConfigs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, of := range []string{"", "1"} { // so that the operator has all his connections before there are no more
+	for _, of := range []string{"", "1"} { // open all of the client's connections before the limit applies
 		set(of, &many)
 		set(of, nil)
 	}
-	refuses(ctx, t, address, false)
-	// As with Apache's brokers nobody may connect only where somebody may.
+	awaitRejecting(ctx, t, address, false)
+	// As in Apache Kafka, max.connections.per.ip can be 0 only if there are overrides.
 	if err := setBroker(ctx, t, c, "", "max.connections.per.ip", &none); err != kerr.InvalidRequest {
-		t.Errorf("no connections for any address: %v", err)
+		t.Errorf("limit of 0 without overrides: got %v", err)
 	}
-	somebody := "127.0.0.99:10"
-	if err := setBroker(ctx, t, c, "", "max.connections.per.ip.overrides", &somebody); err != nil {
+	override := "127.0.0.99:10"
+	if err := setBroker(ctx, t, c, "", "max.connections.per.ip.overrides", &override); err != nil {
 		t.Fatal(err)
 	}
 	set("", &none)
-	refuses(ctx, t, address, true)
+	awaitRejecting(ctx, t, address, true)
 	set("1", &many)
-	refuses(ctx, t, address, false)
+	awaitRejecting(ctx, t, address, false)
 	set("1", nil)
-	refuses(ctx, t, address, true)
+	awaitRejecting(ctx, t, address, true)
 	byName := "localhost:1000"
 	if err := setBroker(ctx, t, c, "1", "max.connections.per.ip.overrides", &byName); err != nil {
 		t.Fatal(err)
 	}
-	refuses(ctx, t, address, false)
+	awaitRejecting(ctx, t, address, false)
 	if err := setBroker(ctx, t, c, "1", "max.connections.per.ip.overrides", nil); err != nil {
 		t.Fatal(err)
 	}
-	refuses(ctx, t, address, true)
+	awaitRejecting(ctx, t, address, true)
 	set("", nil)
-	refuses(ctx, t, address, false)
+	awaitRejecting(ctx, t, address, false)
 	if err := setBroker(ctx, t, c, "1", "log.dirs", &many); err != kerr.InvalidRequest {
-		t.Errorf("a change of log.dirs: %v", err)
+		t.Errorf("update of log.dirs: got %v", err)
 	}
 	if err := setBroker(ctx, t, c, "", "num.replica.fetchers", &many); err != kerr.InvalidRequest {
-		t.Errorf("a thousand fetchers: %v", err)
+		t.Errorf("update to 1000 fetchers: got %v", err)
 	}
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestHostNameInTheFile: a node starts whose file names a host with a limit of its own, and
-// that holds for the host's address.
-func TestHostNameInTheFile(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+// TestStaticHostNameOverride checks that a static per-host limit can use a host name, and that it applies to the host's address.
+func TestStaticHostNameOverride(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	address, stop := run(t, combined(t, "max.connections.per.ip=0", "max.connections.per.ip.overrides=localhost:1000"))
-	refuses(ctx, t, address, false)
+	awaitRejecting(ctx, t, address, false)
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}

@@ -7,8 +7,8 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// limitAddresses holds those who connect to the controllers to the rates of their addresses
-// (kafka-configs --entity-type ips), as they are in the metadata, until ctx ends.
+// limitAddresses applies the per-IP connection rate quotas in the metadata (kafka-configs --entity-type ips) to the controller listeners until ctx is
+// canceled.
 func (c *controllerRole) limitAddresses(ctx context.Context) {
 	for inForce := image.Empty(); ; {
 		changed := c.ctl.WaitState()

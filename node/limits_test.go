@@ -10,9 +10,9 @@ import (
 	"kvorum/protocol"
 )
 
-// TestLimitsOfControllerListeners: a listener's own limit holds for those of controllers, too.
-func TestLimitsOfControllerListeners(t *testing.T) {
-	const limit = 5 // the node's broker has some of them
+// TestControllerListenerConnectionLimit checks that a per-listener connection limit also applies to controller listeners.
+func TestControllerListenerConnectionLimit(t *testing.T) {
+	const limit = 5 // the node's broker uses some of them
 	at, _ := runNode(t, combined(t, "listener.name.controller.max.connections=5"))
 	served, closeAll := connections(t, at.Controller)
 	beyond := false
@@ -23,13 +23,12 @@ func TestLimitsOfControllerListeners(t *testing.T) {
 		t.Errorf("more than %d connections are served", limit)
 	}
 	closeAll()
-	if !served(patience) {
-		t.Error("there is room, and nobody gets it")
+	if !served(testTimeout) {
+		t.Error("a new connection was not served after the others closed")
 	}
 }
 
-// connections returns a function that connects and reports whether that is served, and one that ends all that
-// were made.
+// connections returns a function that opens a connection and reports whether it is served, and a function that closes all opened connections.
 func connections(t *testing.T, to net.Addr) (served func(within time.Duration) bool, closeAll func()) {
 	var open []net.Conn
 	closeAll = func() {
@@ -44,23 +43,23 @@ func connections(t *testing.T, to net.Addr) (served func(within time.Duration) b
 			t.Fatal(err)
 		}
 		open = append(open, c)
-		_, _ = c.Write(protocol.AppendRequest(nil, 1, nil, kmsg.NewPtrApiVersionsRequest())) // may fail as the answer will
+		_, _ = c.Write(protocol.AppendRequest(nil, 1, nil, kmsg.NewPtrApiVersionsRequest())) // if the write fails, so does the read
 		_ = c.SetReadDeadline(time.Now().Add(within))
 		_, err = c.Read(make([]byte, 1))
 		return err == nil
 	}, closeAll
 }
 
-// TestRatesOfAddresses: an address that connects too often is sent away, by brokers and by controllers.
-func TestRatesOfAddresses(t *testing.T) {
+// TestConnectionRateQuota checks that both brokers and controllers reject an IP address that exceeds its connection rate quota.
+func TestConnectionRateQuota(t *testing.T) {
 	at, _ := runNode(t, combined(t))
 	operator := client(t, at.Client.String())
 	setQuotaOf(t.Context(), t, operator, "connection_creation_rate", 1, "ip", "127.0.0.1")
 	for _, to := range []net.Addr{at.Client, at.Controller} {
 		served, _ := connections(t, to)
-		for deadline := time.Now().Add(patience); served(patience); {
+		for deadline := time.Now().Add(testTimeout); served(testTimeout); {
 			if time.Now().After(deadline) {
-				t.Fatalf("%v is never too fast for %v", "127.0.0.1", to)
+				t.Fatalf("%v was never throttled by %v", "127.0.0.1", to)
 			}
 		}
 	}

@@ -24,8 +24,8 @@ import (
 
 const (
 	markFile = "kvorum-metadata-mark"
-	// markEvery bounds how far the mark lags after a crash. A copy that is more recent than the mark is not detected.
-	markEvery = 5 * time.Second
+	// markInterval bounds how far the mark lags after a crash. A copy that is more recent than the mark is not detected.
+	markInterval = 5 * time.Second
 )
 
 // metadataMark is an offset up to which the metadata log of a combined node was durable.
@@ -80,7 +80,7 @@ func (c *controllerRole) checkMarkIn(dir string) error {
 func (c *controllerRole) keepMark(ctx context.Context) {
 	marked, failing := map[string]kafka.Offset{}, map[string]bool{}
 	for running := true; running; {
-		running = clock.Rest(ctx, markEvery)
+		running = clock.Rest(ctx, markInterval)
 		end := c.store.EndOffset()
 		behind := slices.DeleteFunc(c.markDirs(), func(dir string) bool { return marked[dir] == end })
 		if len(behind) == 0 || c.disk.Status().State != diskspace.Enough || c.storageLost() {

@@ -21,39 +21,37 @@ import (
 )
 
 const (
-	// headerTime and headerBytes bound what a peer of the metrics port may be slow
-	// with and how much of it is read; nobody sends a body.
-	headerTime  = 5 * time.Second
-	headerBytes = 16 << 10
-	// answerTime bounds the writing of an answer: as long as Prometheus waits at
-	// most by default, and more.
-	answerTime = 30 * time.Second
-	// healthTime is how long a loop may take to show that it turns.
-	healthTime = 3 * time.Second
-	// scrapes is how many may be under way: each goes through all partitions.
-	scrapes = 2
+	// headerTimeout and headerBytes limit the time and size of a request to the HTTP listener. Scrapes and probes have no body.
+	headerTimeout = 5 * time.Second
+	headerBytes   = 16 << 10
+	// responseTimeout limits the time to write a response. It is longer than Prometheus's default scrape timeout.
+	responseTimeout = 30 * time.Second
+	// healthTimeout is how long an event loop may take to respond to a liveness check.
+	healthTimeout = 3 * time.Second
+	// maxScrapes limits concurrent scrapes, because each one iterates over all partitions.
+	maxScrapes = 2
 )
 
-// observed is what the HTTP port shows of a node; what the node has not is nil.
-type observed struct {
+// statusSources holds the components whose metrics and health the HTTP listener reports. Components that the node lacks are nil.
+type statusSources struct {
 	node       kafka.NodeID
 	controller *quorum.Controller
-	raft       func(io.Writer) // Raft's own metrics in Prometheus' text format
+	raft       func(io.Writer) // writes Raft's metrics in Prometheus text format
 	broker     *broker.Broker
 	problems   func() []problem.Problem
-	disk       *diskspace.Disk // of the metadata log
-	phase      string          // why the node does not serve; "" when it does
+	disk       *diskspace.Disk // the metadata log's disk
+	phase      string          // why the node is not serving; empty if it is
 	migration  prometheus.Collector
-	expiry     prometheus.Collector // of the Raft port's certificates
-	// certificates are those of the controller's listeners; a broker tells of its own.
+	expiry     prometheus.Collector // expiry of the Raft certificates
+	// certificates covers the controller listeners. A broker reports its own certificates.
 	certificates prometheus.Collector
 	meter        prometheus.Collector
-	trails       prometheus.Collector // of the audit
+	trails       prometheus.Collector // audit log metrics
 	logger       *slog.Logger
 }
 
-// handler answers the three addresses.
-func (o *observed) handler() *http.ServeMux {
+// handler serves /metrics, /health and /ready.
+func (o *statusSources) handler() *http.ServeMux {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(o.meter, diskspace.Collector(o.disks), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -68,7 +66,7 @@ func (o *observed) handler() *http.ServeMux {
 	if o.broker != nil {
 		registry.MustRegister(o.broker.Collector())
 	}
-	scrape := promhttp.HandlerFor(dashboards.Gatherer(registry), promhttp.HandlerOpts{DisableCompression: true, MaxRequestsInFlight: scrapes})
+	scrape := promhttp.HandlerFor(dashboards.Gatherer(registry), promhttp.HandlerOpts{DisableCompression: true, MaxRequestsInFlight: maxScrapes})
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		scrape.ServeHTTP(w, r)
@@ -76,14 +74,13 @@ func (o *observed) handler() *http.ServeMux {
 			o.raft(w)
 		}
 	})
-	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) { o.answer(w, r, func(h *health) bool { return h.Alive }) })
-	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) { o.answer(w, r, func(h *health) bool { return h.Ready }) })
+	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Alive }) })
+	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Ready }) })
 	return mux
 }
 
-// disks are those of the metadata log and of a broker's log directories, each directory
-// once.
-func (o *observed) disks() []diskspace.Status {
+// disks returns the status of the metadata log directory and of the broker's log directories, without duplicates.
+func (o *statusSources) disks() []diskspace.Status {
 	all := []diskspace.Status{o.disk.Status()}
 	if o.broker == nil {
 		return all
@@ -96,24 +93,22 @@ func (o *observed) disks() []diskspace.Status {
 	return all
 }
 
-// health is what /health and /ready answer: the same JSON, each with its own
-// status code.
+// health is the JSON body of both /health and /ready. The two endpoints differ only in their status code.
 type health struct {
 	Node  kafka.NodeID `json:"node"`
 	Roles []string     `json:"roles"`
-	// Alive is whether the loops of the node turn, Ready whether it does its work;
-	// Reasons say why not.
+	// Alive reports whether the node's event loops are responsive, and Ready whether the node is able to serve. Reasons explains why it is not.
 	Alive      bool           `json:"alive"`
 	Ready      bool           `json:"ready"`
 	Reasons    []string       `json:"reasons,omitempty"`
 	Controller *quorum.Health `json:"controller,omitempty"`
 	Broker     *broker.Health `json:"broker,omitempty"`
-	// Disks are those of the node's directories that are watched.
+	// Disks holds the status of the node's monitored directories.
 	Disks []diskspace.Status `json:"disks,omitempty"`
 }
 
-func (o *observed) health(ctx context.Context) *health {
-	ctx, cancel := context.WithTimeout(ctx, healthTime)
+func (o *statusSources) health(ctx context.Context) *health {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	h := &health{Node: o.node, Alive: true}
 	if o.controller != nil {
@@ -146,7 +141,7 @@ func (o *observed) health(ctx context.Context) *health {
 
 // metadataProblems describes the problems that cut the whole node off from the cluster's metadata. Problems of single
 // partitions do not make a node unready.
-func (o *observed) metadataProblems() (reasons []string) {
+func (o *statusSources) metadataProblems() (reasons []string) {
 	if o.problems == nil {
 		return nil
 	}
@@ -158,14 +153,14 @@ func (o *observed) metadataProblems() (reasons []string) {
 	return reasons
 }
 
-// answer writes the health, with 200 where it is good and 503 where it is not.
-func (o *observed) answer(w http.ResponseWriter, r *http.Request, good func(*health) bool) {
+// respond writes the node's health with status 200 if good returns true, and 503 otherwise.
+func (o *statusSources) respond(w http.ResponseWriter, r *http.Request, good func(*health) bool) {
 	h := o.health(r.Context())
 	w.Header().Set("Content-Type", "application/json")
 	if !good(h) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
 	if err := json.NewEncoder(w).Encode(h); err != nil {
-		o.logger.Debug("answer a health check", "error", err)
+		o.logger.Debug("cannot write health check response", "error", err)
 	}
 }

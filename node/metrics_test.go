@@ -17,18 +17,18 @@ import (
 	"kvorum/node"
 )
 
-// get asks the HTTP port of a node.
+// get sends a GET request to a node's HTTP listener.
 func get(ctx context.Context, t *testing.T, at net.Addr, path string) (int, string) {
 	t.Helper()
-	status, text, err := ask(ctx, at, path)
+	status, text, err := tryGet(ctx, at, path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return status, text
 }
 
-// ask is get for another goroutine than the test's.
-func ask(ctx context.Context, at net.Addr, path string) (status int, text string, err error) {
+// tryGet is like get but returns the error, so it can run outside the test goroutine.
+func tryGet(ctx context.Context, at net.Addr, path string) (status int, text string, err error) {
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at.String()+path, nil)
 	if err != nil {
@@ -43,10 +43,9 @@ func ask(ctx context.Context, at net.Addr, path string) (status int, text string
 	return res.StatusCode, string(b), err
 }
 
-// TestObserved: what clients do to a node of both roles is seen on its HTTP port,
-// in the metrics of all its parts.
-func TestObserved(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+// TestMetricsAndHealth checks that client activity on a combined node appears in the metrics of all its components.
+func TestMetricsAndHealth(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	cfg := combined(t)
 	cfg.MetricsListener = &config.Endpoint{Host: "127.0.0.1"}
@@ -61,7 +60,7 @@ func TestObserved(t *testing.T) {
 		"\nkafka_request_errors_total{error=\"NONE\",request=\"BrokerHeartbeat\"}",
 		"\nkafka_request_total_time_seconds_count{request=\"Produce\"} 10\n",
 		"\nkafka_request_errors_total{error=\"NONE\",request=\"Fetch\"}",
-		"\nkafka_replica_manager_leader_count 4\n", // orders and three of __consumer_offsets
+		"\nkafka_replica_manager_leader_count 4\n", // orders, and three partitions of __consumer_offsets
 		"\nkafka_replica_manager_under_replicated_partitions 0\n",
 		"\nkafka_log_log_end_offset{partition=\"0\",topic=\"orders\"} 10\n",
 		"\nkafka_log_cleaner_manager_uncleanable_partitions_count 0\n",
@@ -76,7 +75,7 @@ func TestObserved(t *testing.T) {
 		"\nkafka_socket_server_connection_count ",
 		"\nprocess_open_fds ", "\ngo_goroutines ",
 	}
-	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) { // a request is counted when its answer is out
+	for deadline := time.Now().Add(testTimeout); ; time.Sleep(10 * time.Millisecond) { // a request is counted after its response is sent
 		status, text := get(ctx, t, at.HTTP, "/metrics")
 		if status != http.StatusOK {
 			t.Fatal(status, text)
@@ -86,7 +85,7 @@ func TestObserved(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Errorf("no %q in the metrics\n%s", missing, text)
+			t.Errorf("%q not found in the metrics\n%s", missing, text)
 			break
 		}
 	}
@@ -104,25 +103,24 @@ func TestObserved(t *testing.T) {
 		}
 	}
 	if status, _ := get(ctx, t, at.HTTP, "/debug/pprof/"); status != http.StatusNotFound {
-		t.Errorf("another address: %d", status)
+		t.Errorf("unknown path: got status %d, want 404", status)
 	}
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestNotReady: a broker that finds no controllers lives, and says why it is not
-// ready.
+// TestNotReady checks that a broker that cannot reach a controller is alive and reports why it is not ready.
 func TestNotReady(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
-	nobody, err := net.Listen("tcp", "127.0.0.1:0") // takes connections and answers nothing
+	unresponsive, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never responds
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = nobody.Close() }()
+	defer func() { _ = unresponsive.Close() }()
 	at := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}
-	for free := net.Listener(nil); free == nil; { // below the ports that the kernel deals out: nobody is given it meanwhile
+	for free := net.Listener(nil); free == nil; { // below the ephemeral range, so the kernel does not assign it to another socket
 		at.Port = 20_000 + rand.IntN(10_000)
 		if free, err = net.Listen("tcp", at.String()); err == nil {
 			_ = free.Close()
@@ -130,10 +128,10 @@ func TestNotReady(t *testing.T) {
 	}
 	cfg := combined(t)
 	cfg.Controller, cfg.Listeners = false, nil
-	cfg.BootstrapServers = []config.Endpoint{{Host: "127.0.0.1", Port: uint16(nobody.Addr().(*net.TCPAddr).Port)}}
+	cfg.BootstrapServers = []config.Endpoint{{Host: "127.0.0.1", Port: uint16(unresponsive.Addr().(*net.TCPAddr).Port)}}
 	cfg.MetricsListener = &config.Endpoint{Host: "127.0.0.1", Port: uint16(at.Port)}
 	stop := runUnready(t, cfg)
-	for { // until the port is open
+	for { // wait until the port is open
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", at.String())
 		if err == nil {
 			_ = c.Close()
@@ -147,7 +145,7 @@ func TestNotReady(t *testing.T) {
 	if status, text := get(ctx, t, at, "/health"); status != http.StatusOK || !strings.Contains(text, `"alive":true`) {
 		t.Errorf("/health: %d %s", status, text)
 	}
-	for { // the port is open before there is a broker
+	for { // the port opens before the broker exists
 		status, text := get(ctx, t, at, "/ready")
 		if status != http.StatusServiceUnavailable || !strings.Contains(text, "the node is starting") &&
 			!strings.Contains(text, "the broker is ") {
@@ -161,7 +159,7 @@ func TestNotReady(t *testing.T) {
 	stop()
 }
 
-// runUnready runs a node that nobody expects to serve.
+// runUnready runs a node that is not expected to become ready.
 func runUnready(t *testing.T, cfg *config.Node) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -172,7 +170,7 @@ func runUnready(t *testing.T, cfg *config.Node) (stop func()) {
 	return func() {
 		cancel()
 		if err := <-ended; err != nil {
-			t.Log("the node ended with", err)
+			t.Log("the node stopped with", err)
 		}
 	}
 }

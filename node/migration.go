@@ -18,8 +18,8 @@ import (
 	"kvorum/quorum"
 )
 
-// openMigration makes this controller's part of a migration from ZooKeeper, nil where
-// there is none. It does nothing before the controller is active.
+// openMigration creates the runner for a migration from ZooKeeper, or returns nil if no migration is configured. The runner is idle until the
+// controller becomes active.
 func openMigration(m *config.Migration, meta *nodedir.MetaProperties, dial link.Dial, logger *slog.Logger) (*run.Runner, error) {
 	if m == nil {
 		return nil, nil
@@ -36,30 +36,29 @@ func openMigration(m *config.Migration, meta *nodedir.MetaProperties, dial link.
 	})
 }
 
-// toRunner tells a runner what the quorum's loop says.
-type toRunner struct{ *run.Runner }
+// runnerAdapter forwards events from the controller's event loop to a migration runner.
+type runnerAdapter struct{ *run.Runner }
 
 // Elected implements quorum.Migration.
-func (t toRunner) Elected(e kafka.LeaderEpoch, appendTo func(context.Context, kafka.LeaderEpoch, []record.Message) (kafka.Offset, error)) {
+func (t runnerAdapter) Elected(e kafka.LeaderEpoch, appendTo func(context.Context, kafka.LeaderEpoch, []record.Message) (kafka.Offset, error)) {
 	t.Runner.Elected(e, appendTo)
 }
 
 // Committed implements quorum.Migration.
-func (t toRunner) Committed(l quorum.MigrationLog) { t.Runner.Committed(run.Committed(l)) }
+func (t runnerAdapter) Committed(l quorum.MigrationLog) { t.Runner.Committed(run.Committed(l)) }
 
-// migrationCollector shows how far dual write is. The names are those of Kafka 3.9's
-// controllers (ControllerMetadataMetrics, QuorumControllerMetrics) where it has one.
+// migrationCollector exports the migration state and the dual-write lag. It uses the metric names of Apache Kafka 3.9's controllers
+// (ControllerMetadataMetrics, QuorumControllerMetrics) if they have an equivalent.
 type migrationCollector struct{ status func() run.Status }
 
 var (
 	descWriteBehind = prometheus.NewDesc("kafka_controller_zk_write_behind_lag",
-		"Records of the metadata log that are not yet in ZooKeeper, in dual write on the active controller.", nil, nil)
+		"Number of metadata log records not yet written to ZooKeeper. Reported by the active controller during dual write.", nil, nil)
 	descMigration = prometheus.NewDesc("kvorum_migration_state",
-		"1 for the state that this controller's part of the migration from ZooKeeper is in.", []string{"state"}, nil)
+		"State of the ZooKeeper migration on this controller. The series for the current state has the value 1.", []string{"state"}, nil)
 )
 
-// Describe implements prometheus.Collector. The metrics are unchecked: none is
-// announced before it is collected.
+// Describe implements prometheus.Collector. It sends no descriptors, which makes this an unchecked collector.
 func (migrationCollector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.

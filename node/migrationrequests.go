@@ -15,9 +15,8 @@ import (
 	"kvorum/quorum"
 )
 
-// migrationAnswers answers the requests about a migration; r is nil on a controller
-// that runs none.
-func migrationAnswers(node kafka.NodeID, r *run.Runner) map[protocol.Key]quorum.OwnAnswer {
+// migrationHandlers returns the handlers for the migration requests. r is nil if the controller is not migrating.
+func migrationHandlers(node kafka.NodeID, r *run.Runner) map[protocol.Key]quorum.OwnAnswer {
 	return map[protocol.Key]quorum.OwnAnswer{
 		protocol.KeyDescribeMigration: func(_ context.Context, req *protocol.Request) kmsg.Response {
 			if r == nil {
@@ -38,19 +37,19 @@ func migrationAnswers(node kafka.NodeID, r *run.Runner) map[protocol.Key]quorum.
 }
 
 var errNoMigration = errors.New(errors.InvalidRequest,
-	"this controller takes no part in a migration from ZooKeeper: zookeeper.metadata.migration.enable is not set")
+	"this controller is not part of a migration from ZooKeeper: zookeeper.metadata.migration.enable is not set")
 
 func describeMigration(p progress.Progress, req *protocol.Request) kmsg.Response {
 	text, err := json.Marshal(p)
 	if err != nil {
-		panic("node: " + err.Error()) // strings, numbers and slices of them
+		panic("node: " + err.Error()) // unreachable: Progress has only strings, numbers and slices
 	}
 	resp := req.Response().(*protocol.DescribeMigrationResponse)
 	resp.Progress = text
 	return resp
 }
 
-// progressOf is a runner's status for people.
+// progressOf converts a runner's status to the progress report for operators.
 func progressOf(node kafka.NodeID, r *run.Runner) progress.Progress {
 	s := r.Status()
 	p := progress.Progress{
@@ -63,25 +62,24 @@ func progressOf(node kafka.NodeID, r *run.Runner) progress.Progress {
 		p.SinceMs = s.Since.UnixMilli()
 	}
 	for _, b := range s.Told {
-		told := progress.Told{Broker: b.Broker, Address: b.Address, Offset: b.Told, Lag: b.Lag}
+		update := progress.Told{Broker: b.Broker, Address: b.Address, Offset: b.Told, Lag: b.Lag}
 		if b.Err != nil {
-			told.Error = b.Err.Error()
+			update.Error = b.Err.Error()
 		}
-		p.Told = append(p.Told, told)
+		p.Told = append(p.Told, update)
 	}
 	return p
 }
 
-// longestAlteration bounds how long a client may wait for its answer. What has begun
-// goes on after it.
-const longestAlteration = 10 * time.Minute
+// maxAlterWait limits how long a client can wait for an AlterMigration response. An action that has started continues after the timeout.
+const maxAlterWait = 10 * time.Minute
 
 func alterMigration(ctx context.Context, r *run.Runner, req *protocol.AlterMigrationRequest) *errors.Error {
-	asked := r.Status()
-	if !asked.Leads {
-		return errors.New(errors.NotController, "this controller is not the active one")
+	before := r.Status()
+	if !before.Leads {
+		return errors.New(errors.NotController, "this controller is not the active controller")
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(max(0, time.Duration(req.TimeoutMillis)*time.Millisecond), longestAlteration))
+	ctx, cancel := context.WithTimeout(ctx, min(max(0, time.Duration(req.TimeoutMillis)*time.Millisecond), maxAlterWait))
 	defer cancel()
 	var err error
 	switch req.Action {
@@ -94,15 +92,15 @@ func alterMigration(ctx context.Context, r *run.Runner, req *protocol.AlterMigra
 	case protocol.RollBackMigration:
 		err = r.RollBack(ctx)
 	default:
-		return errors.New(errors.InvalidRequest, "a migration has no action %d", req.Action)
+		return errors.New(errors.InvalidRequest, "unknown migration action %d", req.Action)
 	}
 	switch now := r.Status(); {
 	case err == nil:
 		return nil
-	case !now.Leads || now.Epoch != asked.Epoch:
+	case !now.Leads || now.Epoch != before.Epoch:
 		return errors.New(errors.NotController, "%v", err)
 	case ctx.Err() != nil:
-		return errors.New(errors.RequestTimedOut, "%v: it goes on; ask for the status", err)
+		return errors.New(errors.RequestTimedOut, "%v: the action continues in the background; check the migration status", err)
 	}
 	return errors.New(errors.PolicyViolation, "%v", err)
 }

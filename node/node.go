@@ -1,11 +1,8 @@
-// Package node runs one node of a cluster in this process: a controller, a broker,
-// or both, made of a server.properties. It wires the rooms together for the
-// command line and for tests that want a whole node; no other package knows both
-// quorum and broker.
+// Package node runs one node of a cluster in this process: a controller, a broker, or a combined node, as configured by server.properties. It wires
+// the other packages together for the command line and for tests that need a whole node. It is the only package that imports both quorum and broker.
 //
-// Run takes the node's HTTP port and its disk; openController and openBroker make the
-// roles, of that and the broker of the controller; work runs them, and says what ends
-// before what.
+// Run binds the HTTP listener and opens the disk space monitor. openController and openBroker then create the roles, in that order, because a
+// combined node's broker depends on its controller. runRoles runs the roles and determines the shutdown order.
 package node
 
 import (
@@ -26,52 +23,48 @@ import (
 	"kvorum/protocol/link"
 )
 
-// Options say how a node is run.
+// Options configures how a node runs.
 type Options struct {
 	Logger *slog.Logger
-	// Ready is called once, when the node serves: a broker its clients, a controller
-	// alone its brokers. It may be nil.
+	// Ready is called once, when the node starts serving: clients if it has a broker, and brokers if it is a controller-only node. It may be nil.
 	Ready func(Serving)
-	// ShutdownTimeout bounds a broker's controlled shutdown; 0 is Kafka's 5 minutes.
+	// ShutdownTimeout limits a broker's controlled shutdown. Zero means Apache Kafka's default of 5 minutes.
 	ShutdownTimeout time.Duration
-	// Intercept stands before what a broker answers, for tests that make requests fail:
-	// listener.Config. Controllers' listeners have none.
+	// Intercept intercepts the broker's requests so that tests can inject failures (see listener.Config). It does not apply to controller listeners.
 	Intercept listener.Interceptor
-	// Console makes the pages of kvorum.console.enable when somebody asks for the first one, and anew when people
-	// come in by another door. Where it is nil there are none.
+	// Console creates the console for kvorum.console.enable. It is called on the first page request, and again if the way in which the console connects
+	// to the brokers changes. If it is nil, there is no console.
 	Console func(*Door) (Console, error)
 }
 
-// Serving is where a node serves.
+// Serving holds the addresses on which a node serves.
 type Serving struct {
 	ClusterID string
-	// Client is the address of the broker's first listener, nil on a controller
-	// alone.
+	// Client is the address of the broker's first listener. It is nil on a controller-only node.
 	Client net.Addr
-	// Controller is the address of the first controller listener of a node that is
-	// controller and broker, nil on others.
+	// Controller is the address of the first controller listener on a combined node. It is nil on other nodes.
 	Controller net.Addr
-	// HTTP is the address of kvorum.metrics.listener, nil where there is none.
+	// HTTP is the address of kvorum.metrics.listener, or nil if that is not set.
 	HTTP net.Addr
 }
 
-// running is what both roles of a node are made of.
+// running holds the state that a node's roles share.
 type running struct {
-	cfg     *config.Node
-	options Options
-	meta    *nodedir.MetaProperties
-	disk    *diskspace.Disk  // of the metadata log
-	budget  *listener.Budget // of the requests in memory
-	meter   *meter.Meter     // of what the listeners serve
-	web     *web             // nil: there is no HTTP port
-	dialer  *link.Dialer     // to other nodes
-	trails  auditfile.Trails // of the audit
-	audited *auditTopic      // where one of them leads, if the settings name a topic
+	cfg         *config.Node
+	options     Options
+	meta        *nodedir.MetaProperties
+	disk        *diskspace.Disk  // the metadata log's disk
+	budget      *listener.Budget // memory budget for requests
+	meter       *meter.Meter     // request metrics of all listeners
+	web         *web             // nil if there is no HTTP listener
+	dialer      *link.Dialer     // dials other nodes
+	trails      auditfile.Trails // audit log destinations
+	topicWriter *auditTopic      // writer for the audit topic, if one is configured
 
-	authorizer *authorizer // nil: everybody may do everything
+	authorizer *authorizer // nil if authorization is disabled
 }
 
-// Run runs the node until ctx ends. Its directories must have been formatted.
+// Run runs the node until ctx is canceled. The node's directories must be formatted.
 func Run(ctx context.Context, cfg *config.Node, o Options) error {
 	meta, err := checkDirectories(cfg)
 	if err != nil {
@@ -86,39 +79,39 @@ func Run(ctx context.Context, cfg *config.Node, o Options) error {
 		return err
 	}
 	if port != nil {
-		defer func() { _ = port.Close() }() // where nothing came to serve it
+		defer func() { _ = port.Close() }() // in case startup fails before the server takes over the port
 	}
 	disk, err := openDisk(cfg, o.Logger)
 	if err != nil {
 		return err
 	}
-	makeRoom(cfg, disk, o.Logger)
+	reclaimDiskSpace(cfg, disk, o.Logger)
 	n := &running{cfg: cfg, options: o, meta: meta, disk: disk, budget: budgetOf(&cfg.Connections), meter: meter.New(), dialer: dialer}
 	defer n.openTrails()()
 	n.authorizer = newAuthorizer(cfg)
-	warnOfStrangers(cfg, o.Logger)
+	warnIfPeersUnauthorized(cfg, o.Logger)
 	if port != nil {
-		n.web = serveHTTP(port, keys, observed{node: cfg.ID, disk: disk, meter: n.meter, trails: n.trails, logger: o.Logger},
-			newConsolePort(cfg, &o, keys, func() Served { return servedBy(n.meter) }))
+		n.web = serveHTTP(port, keys, statusSources{node: cfg.ID, disk: disk, meter: n.meter, trails: n.trails, logger: o.Logger},
+			newConsolePort(cfg, &o, keys, func() Served { return requestStats(n.meter) }))
 		defer n.web.close()
 	}
 	for {
 		once, end := context.WithCancelCause(ctx)
-		err := untilStalled(once, disk, patienceOf(cfg), func(ctx context.Context) error { return n.run(ctx, end) })
+		err := runUnlessStalled(once, disk, closeTimeout(cfg), func(ctx context.Context) error { return n.run(ctx, end) })
 		end(nil)
-		if errors.Is(err, errNotBegun) && ctx.Err() != nil {
+		if errors.Is(err, errStoppedDuringStartup) && ctx.Err() != nil {
 			o.Logger.Warn(err.Error())
 			return nil
 		}
-		if err != nil || ctx.Err() != nil || !errors.Is(context.Cause(once), errExpelled) {
+		if err != nil || ctx.Err() != nil || !errors.Is(context.Cause(once), errRemovedFromQuorum) {
 			return err
 		}
-		o.Logger.Warn("the quorum has removed this controller: the node begins again, and follows without a vote")
-		n.options.Ready = nil // who waited for it has heard
+		o.Logger.Warn("this controller was removed from the quorum, restarting the node as an observer")
+		n.options.Ready = nil // Ready is called only once
 	}
 }
 
-// budgetOf bounds the requests in memory (queued.max.request.bytes).
+// budgetOf returns the memory budget for requests (queued.max.request.bytes).
 func budgetOf(own *config.Connections) *listener.Budget {
 	if own.MaxQueuedRequestBytes >= 0 {
 		return listener.NewBudget(own.MaxQueuedRequestBytes)
@@ -126,10 +119,9 @@ func budgetOf(own *config.Connections) *listener.Budget {
 	return listener.NewBudget(listener.DefaultBudget)
 }
 
-// run opens the node's roles and runs them until ctx ends. It calls end when the quorum has removed
-// its controller.
+// run opens the node's roles and runs them until ctx is canceled. It calls end if the controller is removed from the quorum.
 func (n *running) run(ctx context.Context, end context.CancelCauseFunc) (err error) {
-	var c *controllerRole // nil: a broker alone
+	var c *controllerRole // nil on a broker-only node
 	if n.cfg.Controller {
 		if c, err = n.openController(ctx); err != nil {
 			return err
@@ -139,30 +131,30 @@ func (n *running) run(ctx context.Context, end context.CancelCauseFunc) (err err
 		watched := make(chan struct{})
 		go func() {
 			defer close(watched)
-			c.untilExpelled(watching, end)
+			c.watchRemoval(watching, end)
 		}()
 		defer func() {
 			stop()
 			<-watched
 		}()
 	}
-	var b *brokerRole // nil: a controller alone
+	var b *brokerRole // nil on a controller-only node
 	if n.cfg.Broker != nil {
 		if b, err = n.openBroker(ctx, c); err != nil {
 			return err
 		}
 	}
-	return n.work(ctx, c, b)
+	return n.runRoles(ctx, c, b)
 }
 
-// work runs the roles until ctx ends or something fails. Then the broker ends first,
-// which asks the controllers for leave to stop, and everything else after it.
-func (n *running) work(ctx context.Context, c *controllerRole, b *brokerRole) error {
+// runRoles runs the roles until ctx is canceled or a component fails. The broker stops first, because its controlled shutdown needs the controllers.
+// Everything else stops after it.
+func (n *running) runRoles(ctx context.Context, c *controllerRole, b *brokerRole) error {
 	after, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	group, after := errgroup.WithContext(after)
-	n.web.show(c, b) // first: who hears that the node serves may ask how it is
-	n.audited.follow(c, b)
+	n.web.show(c, b) // before Ready, whose caller may query the HTTP listener immediately
+	n.topicWriter.follow(c, b)
 	if c != nil {
 		group.Go(func() error { return c.run(after) })
 	}
@@ -177,7 +169,7 @@ func (n *running) work(ctx context.Context, c *controllerRole, b *brokerRole) er
 	group.Go(func() error {
 		defer end()
 		first, cancel := context.WithCancel(ctx)
-		defer context.AfterFunc(after, cancel)() // something else has failed
+		defer context.AfterFunc(after, cancel)() // another goroutine failed
 		defer cancel()
 		if b == nil {
 			<-first.Done()
@@ -188,7 +180,7 @@ func (n *running) work(ctx context.Context, c *controllerRole, b *brokerRole) er
 	return group.Wait()
 }
 
-// announce calls Options.Ready when the node serves.
+// announce calls Options.Ready when the node starts serving.
 func (n *running) announce(ctx context.Context, c *controllerRole, b *brokerRole) {
 	s := Serving{ClusterID: n.meta.ClusterID}
 	if n.web != nil {
@@ -208,7 +200,7 @@ func (n *running) announce(ctx context.Context, c *controllerRole, b *brokerRole
 	case <-serving:
 	case <-ctx.Done():
 		select {
-		case <-serving: // and was told to stop at once
+		case <-serving: // the node started serving just as it was stopped
 		default:
 			return
 		}

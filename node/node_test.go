@@ -27,17 +27,16 @@ import (
 
 func TestMain(m *testing.M) { testleak.Main(m) }
 
-// patience is for what takes a moment on a slow machine.
-const patience = time.Minute
+// testTimeout is a generous limit for operations that are normally fast, to allow for slow machines.
+const testTimeout = time.Minute
 
-// combined is the configuration of a node of both roles on ports of the system's
-// choice, in a formatted directory.
+// combined formats a directory and returns the configuration of a combined node on ephemeral ports.
 func combined(t *testing.T, lines ...string) *config.Node {
 	t.Helper()
 	return combinedAt(t, image.MaxMetadataVersion, lines...)
 }
 
-// combinedAt is combined for a cluster that begins at a metadata.version.
+// combinedAt is like combined for a cluster that starts at the given metadata.version.
 func combinedAt(t *testing.T, level image.MetadataVersion, lines ...string) *config.Node {
 	t.Helper()
 	dir := t.TempDir()
@@ -46,7 +45,7 @@ func combinedAt(t *testing.T, level image.MetadataVersion, lines ...string) *con
 		"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0\ncontroller.listener.names=CONTROLLER\n" +
 		"offsets.topic.replication.factor=1\noffsets.topic.num.partitions=3\ngroup.initial.rebalance.delay.ms=0\n" +
 		"transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n" +
-		"kvorum.metadata.propagation.max.wait.ms=60000\n" + // what is answered holds, however busy the machine is
+		"kvorum.metadata.propagation.max.wait.ms=60000\n" + // changes are visible on response, even on a busy machine
 		"log.dirs=" + filepath.Join(dir, "node") + "\n" + strings.Join(lines, "\n"))
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +58,7 @@ func combinedAt(t *testing.T, level image.MetadataVersion, lines ...string) *con
 	return cfg
 }
 
-// format makes the directories of a controller those of a new cluster.
+// format formats a controller's directories for a new cluster.
 func format(t *testing.T, cfg *config.Node, level image.MetadataVersion) {
 	t.Helper()
 	f := &admin.Format{
@@ -75,15 +74,14 @@ func format(t *testing.T, cfg *config.Node, level image.MetadataVersion) {
 	}
 }
 
-// run runs a node until the function that it returns is called, which gives its
-// error. The address is where clients connect.
+// run starts a node and returns its client address. The returned function stops the node and returns its error.
 func run(t *testing.T, cfg *config.Node) (address string, stop func() error) {
 	t.Helper()
 	serving, stop := runNode(t, cfg)
 	return serving.Client.String(), stop
 }
 
-// runNode is run for a test that wants all addresses.
+// runNode is like run but returns all of the node's addresses.
 func runNode(t *testing.T, cfg *config.Node) (at node.Serving, stop func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -112,9 +110,9 @@ func runNode(t *testing.T, cfg *config.Node) (at node.Serving, stop func() error
 	case at = <-serving:
 	case err := <-ended:
 		stopped = true
-		t.Fatalf("the node ended: %v", err)
-	case <-time.After(patience):
-		t.Fatal("the node does not serve")
+		t.Fatalf("the node stopped: %v", err)
+	case <-time.After(testTimeout):
+		t.Fatal("timed out waiting for the node to serve")
 	}
 	return at, stop
 }
@@ -129,10 +127,9 @@ func client(t *testing.T, address string, o ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// TestNodeServes: records, groups and their offsets go through a node of both
-// roles, and are there when it starts again.
+// TestNodeServes checks that a combined node serves produce and group consume requests, and that records and offsets survive a restart.
 func TestNodeServes(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	cfg := combined(t)
 	address, stop := run(t, cfg)
@@ -160,7 +157,7 @@ func produce(ctx context.Context, t *testing.T, address string, from, to int) {
 	c.Close()
 }
 
-// consume reads what the group has not read yet and commits it.
+// consume consumes from the group's committed offset and commits the new offset.
 func consume(ctx context.Context, t *testing.T, address string, from, to int) {
 	t.Helper()
 	c := client(t, address, kgo.ConsumerGroup("readers"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(),
@@ -184,9 +181,8 @@ func consume(ctx context.Context, t *testing.T, address string, from, to int) {
 	c.Close()
 }
 
-// TestPortTaken: a node whose port somebody else has does not start, and gives
-// back what it had opened.
-func TestPortTaken(t *testing.T) {
+// TestPortInUse checks that a node fails to start if its port is in use, and releases what it had opened.
+func TestPortInUse(t *testing.T) {
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -196,6 +192,6 @@ func TestPortTaken(t *testing.T) {
 	cfg.Listeners[0].Bind.Port = uint16(other.Addr().(*net.TCPAddr).Port)
 	err = node.Run(t.Context(), cfg, node.Options{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
 	if err == nil || !strings.Contains(err.Error(), "address already in use") {
-		t.Errorf("the node ended with %v", err)
+		t.Errorf("got %v, want an address-in-use error", err)
 	}
 }

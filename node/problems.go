@@ -33,7 +33,7 @@ func (c *controllerRole) restoredProblems() []problem.Problem {
 	}
 	return []problem.Problem{{
 		Kind:    problem.ControllerRestored,
-		Summary: fmt.Sprintf("the metadata log of controller %d is a copy, so it does not vote until the controllers %v run", c.cfg.ID, voters),
+		Summary: fmt.Sprintf("the metadata log of controller %d is a copy, so it does not vote until controllers %v are running", c.cfg.ID, voters),
 		Impact:  "no controller can become active without a majority of the other voters",
 		Remedy:  raft.RestoredRemedy(filepath.Join(c.cfg.MetadataLogDir, nodedir.MetadataDir)),
 	}}

@@ -31,7 +31,7 @@ func exchange(ctx context.Context, t *testing.T, at net.Addr, req kmsg.Request) 
 }
 
 func TestDescribeProblemsOnBothRoles(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	at, _ := runNode(t, combined(t))
 	for _, address := range []net.Addr{at.Client, at.Controller} {
@@ -47,7 +47,7 @@ func TestDescribeProblemsOnBothRoles(t *testing.T) {
 			}
 		}
 	}
-	access := admin.Access{Brokers: []string{at.Client.String()}, Timeout: patience}
+	access := admin.Access{Brokers: []string{at.Client.String()}, Timeout: testTimeout}
 	if quorum, _, err := access.DescribeQuorum(ctx, false); err != nil || !protocol.ServesOwnRequest(&quorum.UnknownTags, protocol.KeyDescribeProblems) {
 		t.Errorf("DescribeQuorum does not list DescribeProblems: %v", err)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// throttles notes for how long a client was told to be silent.
+// throttles records the throttle times that a client receives.
 type throttles struct {
 	mu    sync.Mutex
 	times []time.Duration
@@ -26,14 +26,14 @@ func (h *throttles) OnBrokerThrottle(_ kgo.BrokerMetadata, wait time.Duration, _
 	h.times = append(h.times, wait)
 }
 
-// longest is the longest time, 0 for a client that was not throttled.
+// longest returns the longest throttle time, or 0 if the client was not throttled.
 func (h *throttles) longest() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Max(append(h.times, 0))
 }
 
-// setQuota does what kafka-configs does for a client id; nil takes the quota away.
+// setQuota sets a quota for a client ID, as kafka-configs does.
 func setQuota(ctx context.Context, t *testing.T, c *kgo.Client, clientID, key string, value float64) {
 	t.Helper()
 	req := kmsg.NewPtrAlterClientQuotasRequest()
@@ -63,12 +63,11 @@ func createTopic(ctx context.Context, t *testing.T, c *kgo.Client, name string, 
 	return time.Duration(res.ThrottleMillis) * time.Millisecond, kerr.ErrorForCode(res.Topics[0].ErrorCode)
 }
 
-// TestQuotasOfBytes: quotas that are set while the node runs hold its clients back, and change
-// nothing but the pace. How much that takes depends on how long it takes: the rate is that of
-// ten seconds, beyond which four records are where they come at once.
-func TestQuotasOfBytes(t *testing.T) {
+// TestByteRateQuotas checks that quotas set on a running node throttle clients without causing errors. The number of records needed depends on
+// timing: the rate is measured over ten seconds, so four records sent back to back exceed it.
+func TestByteRateQuotas(t *testing.T) {
 	const window = 11 * time.Second
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	address, _ := run(t, combined(t))
 	options := []kgo.Opt{kgo.DefaultProduceTopic("orders"), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0)}
@@ -78,26 +77,26 @@ func TestQuotasOfBytes(t *testing.T) {
 	if wait, err := createTopic(ctx, t, operator, "orders", 1); err != nil || wait != 0 {
 		t.Fatal(err, wait)
 	}
-	written := 0
+	produced := 0
 	write := func(c *kgo.Client) {
 		t.Helper()
 		if err := c.ProduceSync(ctx, kgo.StringRecord(strings.Repeat("x", 28_000))).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-		written++
+		produced++
 	}
 	var sent, got throttles
 	for writer := client(t, address, append(options, kgo.ClientID("writer"), kgo.WithHooks(&sent))...); sent.longest() == 0; {
 		write(writer)
 	}
-	if wait := sent.longest(); written < 4 || wait > window {
-		t.Errorf("the writer is held for %v after %d records", wait, written)
+	if wait := sent.longest(); produced < 4 || wait > window {
+		t.Errorf("the producer was throttled for %v after %d records", wait, produced)
 	}
 
 	reader := client(t, address, kgo.ClientID("reader"), kgo.WithHooks(&got), kgo.ConsumeTopics("orders"),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	for read := 0; read < written || got.longest() == 0; {
-		if read == written {
+	for read := 0; read < produced || got.longest() == 0; {
+		if read == produced {
 			write(operator)
 		}
 		fetches := reader.PollFetches(ctx)
@@ -107,38 +106,37 @@ func TestQuotasOfBytes(t *testing.T) {
 		read += fetches.NumRecords()
 	}
 	if wait := got.longest(); wait > window {
-		t.Errorf("the reader is held for %v", wait)
+		t.Errorf("the consumer was throttled for %v", wait)
 	}
 }
 
-// TestQuotasOfChanges: who has made too many partitions is refused more of them for a while.
-func TestQuotasOfChanges(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+// TestControllerMutationQuota checks that a client that has created too many partitions is temporarily unable to create more.
+func TestControllerMutationQuota(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	address, _ := run(t, combined(t))
 	operator := client(t, address)
 	setQuota(ctx, t, operator, "greedy", "controller_mutation_rate", 1)
 	setQuota(ctx, t, operator, "patient", "controller_mutation_rate", 10)
 
-	// 11 tokens: the first request may overdraw them, the next one must wait until there are
-	// some again, more than two minutes later.
+	// The bucket has 11 tokens. The first request may overdraw it, and the next one must wait more than two minutes for it to refill.
 	greedy := client(t, address, kgo.ClientID("greedy"))
 	if wait, err := createTopic(ctx, t, greedy, "wide", 150); err != nil || wait != 0 {
 		t.Error(err, wait)
 	}
 	wait, err := createTopic(ctx, t, greedy, "more", 1)
 	if !errors.Is(err, kerr.ThrottlingQuotaExceeded) || wait <= 0 || wait > 140*time.Second {
-		t.Error("beyond the quota:", err, wait)
+		t.Error("request over the quota:", err, wait)
 	}
 	if wait, err := createTopic(ctx, t, operator, "others", 1); err != nil || wait != 0 {
-		t.Error("somebody without a quota:", err, wait)
+		t.Error("client without a quota:", err, wait)
 	}
-	// What the controllers answer costs time here, too.
+	// Requests forwarded to the controller also count toward the request quota.
 	setQuota(ctx, t, operator, "busy", "request_percentage", 0.0001)
 	if wait, err := createTopic(ctx, t, client(t, address, kgo.ClientID("busy")), "forwarded", 1); err != nil || wait <= 0 {
-		t.Error("a forwarded request beyond the quota of time:", err, wait)
+		t.Error("forwarded request over the request quota:", err, wait)
 	}
-	// 110 tokens, of which there are some again after a second.
+	// This bucket has 110 tokens, and the overdraft is repaid after a second.
 	patient := client(t, address, kgo.ClientID("patient"))
 	_, err = createTopic(ctx, t, patient, "narrow", 120)
 	for err == nil || errors.Is(err, kerr.ThrottlingQuotaExceeded) {
@@ -146,5 +144,5 @@ func TestQuotasOfChanges(t *testing.T) {
 			return
 		}
 	}
-	t.Error("silence does not pay:", err)
+	t.Error("request after the quota refilled:", err)
 }

@@ -18,7 +18,7 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// setQuotaOf sets a quota of an entity: type and name, one after the other.
+// setQuotaOf sets a quota for an entity, given as alternating types and names.
 func setQuotaOf(ctx context.Context, t *testing.T, c *kgo.Client, key string, value float64, entity ...string) {
 	t.Helper()
 	entry := kadm.AlterClientQuotaEntry{Ops: []kadm.AlterClientQuotaOp{{Key: key, Value: value}}}
@@ -31,7 +31,7 @@ func setQuotaOf(ctx context.Context, t *testing.T, c *kgo.Client, key string, va
 	}
 }
 
-// throttled reports whether a client is told to be silent after it has written a record.
+// throttled reports whether a client is throttled after it produces a record.
 func throttled(ctx context.Context, t *testing.T, address, id string, o ...kgo.Opt) bool {
 	t.Helper()
 	held := &throttles{}
@@ -46,9 +46,9 @@ func throttled(ctx context.Context, t *testing.T, address, id string, o ...kgo.O
 	return len(held.times) > 0
 }
 
-// TestQuotasOfUsers: a user is held to the quota of its name, which is the subject of its certificate or that
-// of its login, and not to one of its client id; the quota of both together goes first.
-func TestQuotasOfUsers(t *testing.T) {
+// TestUserQuotas checks that the quota of a user, identified by certificate subject or SASL name, overrides a client ID quota, and that a quota for
+// the user and client ID together overrides both.
+func TestUserQuotas(t *testing.T) {
 	authority, dir := testcert.New(t, "authority"), t.TempDir()
 	file := func(name string, content []byte) string {
 		path := filepath.Join(dir, name)
@@ -75,7 +75,7 @@ func TestQuotasOfUsers(t *testing.T) {
 		}, kgo.SASL(plain.Auth{User: "ops", Pass: "secret"}.AsMechanism()), kgo.SASL(scram.Auth{User: "orders", Pass: "secret"}.AsSha256Mechanism()), "orders"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+			ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 			defer cancel()
 			address, stop := run(t, combined(t, append(c.lines,
 				"listeners=CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0",
@@ -92,14 +92,14 @@ func TestQuotasOfUsers(t *testing.T) {
 			setQuotaOf(ctx, t, operator, "producer_byte_rate", 1000, "user", c.principal)
 			setQuotaOf(ctx, t, operator, "producer_byte_rate", much, "client-id", "free")
 			if !throttled(ctx, t, address, "free", c.user) {
-				t.Error("the quota of a client id goes before that of its user")
+				t.Error("the client ID quota overrode the user quota")
 			}
 			if throttled(ctx, t, address, "free", c.operator) {
-				t.Error("somebody else is held to a user's quota")
+				t.Error("the user quota throttled a different user")
 			}
 			setQuotaOf(ctx, t, operator, "producer_byte_rate", much, "user", c.principal, "client-id", "free")
 			if throttled(ctx, t, address, "free", c.user) {
-				t.Error("the quota of a user goes before that of the user with this client id")
+				t.Error("the user quota overrode the (user, client ID) quota")
 			}
 			if err := stop(); err != nil {
 				t.Fatal(err)

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// raftFiles are the files that the TLS of the Raft port is made of. When they have changed they are read
-// again for the next connection; open ones go on.
+// raftFiles holds the TLS files of the Raft listener. If they change, they are reloaded for the next connection. Existing connections are not
+// affected.
 type raftFiles struct {
 	certificate, key, ca string
 	logger               *slog.Logger
@@ -21,7 +21,7 @@ type raftFiles struct {
 	from [3]fileStamp
 }
 
-// fileStamp tells a file from what it was before.
+// fileStamp identifies a version of a file, to detect changes.
 type fileStamp struct {
 	modified time.Time
 	size     int64
@@ -36,7 +36,7 @@ func (f *raftFiles) stamps() (all [3]fileStamp) {
 	return all
 }
 
-// open reads the files for the first time.
+// open loads the files for the first time.
 func (f *raftFiles) open() (*tls.Config, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -46,8 +46,8 @@ func (f *raftFiles) open() (*tls.Config, error) {
 	return f.tls, err
 }
 
-// current is the TLS by the files as they are. What cannot be used, as while only one of two files is
-// written, leaves what was there before.
+// current returns the TLS config for the current contents of the files. If they are invalid, for example because only one of two files has been
+// replaced so far, it keeps the previous config.
 func (f *raftFiles) current() *tls.Config {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -58,16 +58,15 @@ func (f *raftFiles) current() *tls.Config {
 	f.from = from
 	next, err := loadRaftTLS(f.certificate, f.key, f.ca)
 	if err != nil {
-		f.logger.Warn("the new certificates of the Raft port are not used", "error", err)
+		f.logger.Warn("cannot reload the Raft certificates, keeping the previous ones", "error", err)
 		return f.tls
 	}
 	f.tls = next
-	f.logger.Info("the certificates of the Raft port were read again", "until", validUntil(next))
+	f.logger.Info("reloaded the Raft certificates", "until", validUntil(next))
 	return next
 }
 
-// loadRaftTLS reads the certificates of the raft port: both sides show one of
-// the controllers' own authority.
+// loadRaftTLS loads the Raft TLS config. Both sides of a connection must present a certificate signed by the controllers' dedicated CA.
 func loadRaftTLS(certificateFile, keyFile, caFile string) (*tls.Config, error) {
 	certificate, err := tls.LoadX509KeyPair(certificateFile, keyFile)
 	if err != nil {
@@ -79,7 +78,7 @@ func loadRaftTLS(certificateFile, keyFile, caFile string) (*tls.Config, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("load kvorum.raft.tls.ca.file: %s holds no certificate", caFile)
+		return nil, fmt.Errorf("load kvorum.raft.tls.ca.file: no certificate found in %s", caFile)
 	}
 	return &tls.Config{
 		Certificates: []tls.Certificate{certificate}, RootCAs: pool, ClientCAs: pool,

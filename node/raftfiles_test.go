@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// TestRenewedRaftCertificate: what is in the files is shown to the next connection, unless it is of no use.
+// TestRenewedRaftCertificate checks that new connections use the current certificate files unless the files are invalid.
 func TestRenewedRaftCertificate(t *testing.T) {
 	authority := testcert.New(t, "controllers")
 	dir := t.TempDir()
@@ -31,7 +31,7 @@ func TestRenewedRaftCertificate(t *testing.T) {
 	shows := func(want string) {
 		t.Helper()
 		if got := f.current().Certificates[0].Leaf.Subject.CommonName; got != want {
-			t.Errorf("the certificate of %s is shown, want that of %s", got, want)
+			t.Errorf("got certificate %s, want %s", got, want)
 		}
 	}
 	shows("first")

@@ -14,10 +14,10 @@ import (
 	"kvorum/node"
 )
 
-// TestReadyMeansSeen: who hears that a controller alone serves finds it on the HTTP port,
-// with the migration from ZooKeeper where there is one.
-func TestReadyMeansSeen(t *testing.T) {
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // a ZooKeeper that answers nothing
+// TestHTTPReflectsControllerWhenReady checks that when Ready is called on a controller-only node, the HTTP listener already reports the controller
+// and any ZooKeeper migration.
+func TestHTTPReflectsControllerWhenReady(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // a ZooKeeper server that never responds
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,8 +27,8 @@ func TestReadyMeansSeen(t *testing.T) {
 		lines, metric string
 		level         image.MetadataVersion
 	}{
-		"a cluster of its own":   {"", "\nkafka_controller_active_controller_count ", image.MaxMetadataVersion},
-		"a cluster on ZooKeeper": {migrates, "\nkvorum_migration_state{state=", image.MV39IV0},
+		"KRaft cluster":            {"", "\nkafka_controller_active_controller_count ", image.MaxMetadataVersion},
+		"migration from ZooKeeper": {migrates, "\nkvorum_migration_state{state=", image.MV39IV0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			properties, err := config.Parse("process.roles=controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=127.0.0.1:0\n" +
@@ -43,25 +43,25 @@ func TestReadyMeansSeen(t *testing.T) {
 			}
 			cfg.MetricsListener = &config.Endpoint{Host: "127.0.0.1"}
 			format(t, cfg, c.level)
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			var at node.Serving
 			var health, metrics string
 			var failed [2]error
 			err = node.Run(ctx, cfg, node.Options{Logger: slog.New(slog.DiscardHandler), Ready: func(s node.Serving) {
 				at = s
-				_, health, failed[0] = ask(ctx, s.HTTP, "/health")
-				_, metrics, failed[1] = ask(ctx, s.HTTP, "/metrics")
+				_, health, failed[0] = tryGet(ctx, s.HTTP, "/health")
+				_, metrics, failed[1] = tryGet(ctx, s.HTTP, "/metrics")
 				cancel()
 			}})
 			if err := errors.Join(err, failed[0], failed[1]); err != nil {
 				t.Fatal(err)
 			}
 			if at.ClusterID == "" || at.Client != nil || at.Controller != nil {
-				t.Errorf("a controller alone serves at %+v", at)
+				t.Errorf("controller-only node: got addresses %+v", at)
 			}
 			if !strings.Contains(health, `"roles":["controller"]`) || !strings.Contains(metrics, c.metric) {
-				t.Errorf("the HTTP port has no %q, and says %s", strings.TrimSpace(c.metric), health)
+				t.Errorf("want metric %q and the controller role; got health %s", strings.TrimSpace(c.metric), health)
 			}
 		})
 	}

@@ -26,7 +26,7 @@ import (
 	"kvorum/quorum/raft"
 )
 
-// RaftConfig is how a controller of this configuration takes part in raft.
+// RaftConfig returns the Raft configuration of a controller.
 func RaftConfig(node *config.Node, meta *nodedir.MetaProperties, identity *nodedir.Identity, logger *slog.Logger) (raft.Config, error) {
 	cfg := raft.Config{
 		ClusterID: meta.ClusterID, NodeID: meta.NodeID, DirectoryID: meta.DirectoryID, Instance: identity.Instance,
@@ -58,8 +58,8 @@ func RaftConfig(node *config.Node, meta *nodedir.MetaProperties, identity *noded
 	return cfg, nil
 }
 
-// formattedPeers are the controllers that the directory was formatted with, at the addresses of
-// kvorum.raft.voters. Others that the key names have come later: the quorum knows them.
+// formattedPeers sets the peers to the controllers that the directory was formatted with, at their addresses in kvorum.raft.voters. Any other
+// controllers in that config joined later, and the quorum tracks them itself.
 func formattedPeers(cfg *raft.Config, node *config.Node, identity *nodedir.Identity, logger *slog.Logger) error {
 	members, err := raft.MemberNodes(cfg.Dir)
 	if err != nil {
@@ -79,23 +79,23 @@ func formattedPeers(cfg *raft.Config, node *config.Node, identity *nodedir.Ident
 		}
 		switch {
 		case v.ID == cfg.NodeID && v.DirectoryID != cfg.DirectoryID:
-			return fmt.Errorf("%s has directory id %s, but was formatted for a quorum that knows controller %d by %s", node.MetadataLogDir,
+			return fmt.Errorf("%s has directory ID %s, but was formatted for a quorum in which controller %d has directory ID %s", node.MetadataLogDir,
 				cfg.DirectoryID, v.ID, v.DirectoryID)
 		case address == "" && v.ID == cfg.NodeID && (len(identity.Voters) == 1 || members != nil):
 			address = cfg.ListenAddress
 		case address == "" && members != nil:
-			continue // it was removed, or the quorum says where it is
+			continue // the controller was removed, or the quorum knows its address
 		case address == "":
-			return fmt.Errorf("kvorum.raft.voters does not say where controller %d takes raft messages", v.ID)
+			return fmt.Errorf("kvorum.raft.voters has no Raft address for controller %d", v.ID)
 		}
 		cfg.Peers = append(cfg.Peers, raft.Peer{NodeID: v.ID, DirectoryID: v.DirectoryID, RaftAddress: address})
 	}
 	return nil
 }
 
-// raftAddresses are those of kvorum.raft.voters. The quorum is the one that the directory was
-// formatted for, and what has become of it since, whoever else the key names. But a controller
-// that was formatted alone would lead a cluster of its own beside the others that it names.
+// raftAddresses returns the addresses in kvorum.raft.voters. Membership comes from the formatted voter set and later quorum changes, so an extra
+// controller in the config only causes a warning. It is an error if this controller was formatted as a single-controller quorum, because it would
+// lead a separate cluster alongside the controllers in the config.
 func raftAddresses(node *config.Node, identity *nodedir.Identity, members []kafka.NodeID,
 	logger *slog.Logger) (map[kafka.NodeID]string, error) {
 	addresses := map[kafka.NodeID]string{}
@@ -106,17 +106,17 @@ func raftAddresses(node *config.Node, identity *nodedir.Identity, members []kafk
 			continue
 		}
 		if len(identity.Voters) == 1 && len(members) < 2 {
-			return nil, fmt.Errorf("kvorum.raft.voters names controller %d, and %s was formatted for a quorum of this controller alone: "+
-				"correct the key, or use an empty directory for a new cluster", v.ID, node.MetadataLogDir)
+			return nil, fmt.Errorf("kvorum.raft.voters lists controller %d, but %s was formatted for a single-controller quorum; correct the config, or use an "+
+				"empty directory for a new cluster", v.ID, node.MetadataLogDir)
 		}
-		logger.Warn("kvorum.raft.voters names a controller that is not in the quorum of this directory; `kvorum quorum add` adds one",
+		logger.Warn("kvorum.raft.voters lists a controller that is not in the quorum; add it with `kvorum quorum add`",
 			"controller", int32(v.ID))
 	}
 	return addresses, nil
 }
 
-// joinPeers are the controllers of a running cluster that this one joins, and itself: those of
-// kvorum.raft.voters, and others that it knew when it was removed.
+// joinPeers sets the peers of a controller that joins a running cluster. They are the controller itself, the controllers in kvorum.raft.voters, and
+// any others that it knew when it was removed.
 func joinPeers(cfg *raft.Config, node *config.Node, others map[kafka.NodeID]string) error {
 	cfg.Joins = true
 	addresses := maps.Clone(others)
@@ -128,12 +128,12 @@ func joinPeers(cfg *raft.Config, node *config.Node, others map[kafka.NodeID]stri
 		addresses[v.ID] = v.Endpoint.String()
 	}
 	if len(addresses) < 2 {
-		return fmt.Errorf("%s belongs to a controller that joins a running cluster: kvorum.raft.voters has to name it and those "+
-			"that it joins, as a list of id@host:port", node.MetadataLogDir)
+		return fmt.Errorf("%s belongs to a controller that joins a running cluster; set kvorum.raft.voters to this controller and the existing controllers, as a "+
+			"list of id@host:port", node.MetadataLogDir)
 	}
 	cfg.Peers = []raft.Peer{{NodeID: cfg.NodeID, DirectoryID: cfg.DirectoryID, RaftAddress: addresses[cfg.NodeID]}}
 	for _, id := range slices.Sorted(maps.Keys(addresses)) {
-		if id != cfg.NodeID && len(cfg.Peers) < raft.MaxControllers { // any of them knows the rest
+		if id != cfg.NodeID && len(cfg.Peers) < raft.MaxControllers { // any one peer knows the others
 			cfg.Peers = append(cfg.Peers, raft.Peer{NodeID: id, RaftAddress: addresses[id]})
 		}
 	}
@@ -141,7 +141,7 @@ func joinPeers(cfg *raft.Config, node *config.Node, others map[kafka.NodeID]stri
 	return nil
 }
 
-// ownRaftAddress is where other controllers reach the raft of this one, "" where nobody is to.
+// ownRaftAddress returns the address at which other controllers reach this controller's Raft listener, or "" if none is configured.
 func ownRaftAddress(node *config.Node) string {
 	for _, v := range node.Raft.Voters {
 		if v.ID == node.ID {
@@ -154,10 +154,10 @@ func ownRaftAddress(node *config.Node) string {
 	return ""
 }
 
-// config is what the controller is made of, above its log.
+// config returns the configuration of the controller that runs on top of the Raft log.
 func (c *controllerRole) config(identity *nodedir.Identity) (quorum.ControllerConfig, error) {
 	node := c.cfg
-	loop, err := coreOf(node, c.meta, identity, c.sockets)
+	loop, err := coreConfig(node, c.meta, identity, c.sockets)
 	if err != nil {
 		return quorum.ControllerConfig{}, err
 	}
@@ -169,13 +169,13 @@ func (c *controllerRole) config(identity *nodedir.Identity) (quorum.ControllerCo
 			RetentionBytes: node.Metadata.RetentionBytes, Retention: node.Metadata.Retention,
 		},
 		Audit:  c.audit,
-		Own:    migrationAnswers(c.meta.NodeID, c.migration),
+		Own:    migrationHandlers(c.meta.NodeID, c.migration),
 		Logger: c.options.Logger.With("component", "quorum"),
 	}
-	cfg.Own[protocol.Key(kmsg.DescribeLogDirs)] = diskAnswer(c.disk.Status)
+	cfg.Own[protocol.Key(kmsg.DescribeLogDirs)] = logDirsHandler(c.disk.Status)
 	cfg.Own[protocol.KeyDescribeProblems] = c.describeProblems
 	if c.migration != nil {
-		cfg.Migration = toRunner{c.migration}
+		cfg.Migration = runnerAdapter{c.migration}
 	}
 	if c.authorizer != nil {
 		cfg.Authorize = c.authorizer.Allowed
@@ -183,8 +183,8 @@ func (c *controllerRole) config(identity *nodedir.Identity) (quorum.ControllerCo
 	return cfg, nil
 }
 
-// coreOf is what the controller's loop decides by.
-func coreOf(node *config.Node, meta *nodedir.MetaProperties, identity *nodedir.Identity, sockets sockets) (core.Config, error) {
+// coreConfig returns the configuration of the controller's core.
+func coreConfig(node *config.Node, meta *nodedir.MetaProperties, identity *nodedir.Identity, sockets sockets) (core.Config, error) {
 	var loop core.Config
 	bootstrap, err := identity.BootstrapRecords()
 	if err != nil {
@@ -217,10 +217,10 @@ func coreOf(node *config.Node, meta *nodedir.MetaProperties, identity *nodedir.I
 	return loop, nil
 }
 
-// randomSeed is what the loop draws from.
+// randomSeed returns a seed for the core's random number generator.
 func randomSeed() [2]uint64 {
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // it does not fail
+	_, _ = rand.Read(b[:]) // rand.Read never fails
 	return [2]uint64{binary.LittleEndian.Uint64(b[:8]), binary.LittleEndian.Uint64(b[8:])}
 }
 
@@ -265,7 +265,7 @@ func settingsOf(node *config.Node, meta *nodedir.MetaProperties, identity *noded
 	return s
 }
 
-// endpointsOf is where brokers find this controller.
+// endpointsOf returns the endpoints at which brokers reach this controller.
 func endpointsOf(node *config.Node, bound sockets) ([]image.Endpoint, error) {
 	var out []image.Endpoint
 	for _, l := range node.Listeners {
@@ -282,7 +282,7 @@ func endpointsOf(node *config.Node, bound sockets) ([]image.Endpoint, error) {
 	return out, nil
 }
 
-// AdvertisedHost is the host that others reach a listener at.
+// AdvertisedHost returns the host at which clients and other nodes reach a listener.
 func AdvertisedHost(l config.Listener) (string, error) {
 	if l.Advertised.Host != "" {
 		return l.Advertised.Host, nil

@@ -11,23 +11,22 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// TestAddressesOfTheQuorum: a directory says who the quorum is, and kvorum.raft.voters
-// where they are.
-func TestAddressesOfTheQuorum(t *testing.T) {
+// TestRaftPeerAddresses checks that the formatted directory determines the quorum's members and kvorum.raft.voters their addresses.
+func TestRaftPeerAddresses(t *testing.T) {
 	for name, c := range map[string]struct {
 		formatted []kafka.NodeID
 		voters    string
-		want      string // the addresses of the quorum, or an error
+		want      string // the peer addresses, or a substring of the error
 		warns     bool
 	}{
-		"as formatted":                   {[]kafka.NodeID{1, 2, 3}, "1@a:1,2@b:2,3@c:3", "a:1 b:2 c:3", false},
-		"elsewhere and in another order": {[]kafka.NodeID{1, 2, 3}, "3@127.0.0.1:9,1@a:8,2@b:2", "a:8 b:2 127.0.0.1:9", false},
-		"one more":                       {[]kafka.NodeID{1, 2, 3}, "1@a:1,2@b:2,3@c:3,4@d:4", "a:1 b:2 c:3", true},
-		"one less":                       {[]kafka.NodeID{1, 2, 3}, "1@a:1,2@b:2", "does not say where controller 3 takes raft messages", false},
-		"alone":                          {[]kafka.NodeID{1}, "1@a:1", "a:1", false},
-		"alone, without the key":         {[]kafka.NodeID{1}, "", "127.0.0.1:0", false},
-		"alone beside others": {[]kafka.NodeID{1}, "1@a:1,2@b:2,3@c:3",
-			"names controller 2, and /data was formatted for a quorum of this controller alone", false},
+		"as formatted":                       {[]kafka.NodeID{1, 2, 3}, "1@a:1,2@b:2,3@c:3", "a:1 b:2 c:3", false},
+		"new addresses in a different order": {[]kafka.NodeID{1, 2, 3}, "3@127.0.0.1:9,1@a:8,2@b:2", "a:8 b:2 127.0.0.1:9", false},
+		"extra voter":                        {[]kafka.NodeID{1, 2, 3}, "1@a:1,2@b:2,3@c:3,4@d:4", "a:1 b:2 c:3", true},
+		"missing voter":                      {[]kafka.NodeID{1, 2, 3}, "1@a:1,2@b:2", "has no Raft address for controller 3", false},
+		"single voter":                       {[]kafka.NodeID{1}, "1@a:1", "a:1", false},
+		"single voter without the config":    {[]kafka.NodeID{1}, "", "127.0.0.1:0", false},
+		"single voter with others in the config": {[]kafka.NodeID{1}, "1@a:1,2@b:2,3@c:3",
+			"lists controller 2, but /data was formatted for a single-controller quorum", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := &config.Node{ID: 1, MetadataLogDir: "/data"}
@@ -51,18 +50,17 @@ func TestAddressesOfTheQuorum(t *testing.T) {
 				addresses = append(addresses, p.RaftAddress)
 			}
 			if got := strings.Join(addresses, " "); err == nil && got != c.want || err != nil && !strings.Contains(err.Error(), c.want) {
-				t.Errorf("addresses %s, error %v; want %s", got, err, c.want)
+				t.Errorf("got addresses %s, error %v; want %s", got, err, c.want)
 			}
 			if warns := strings.Contains(log.String(), "controller=4"); warns != c.warns {
-				t.Errorf("the log is %q", log.String())
+				t.Errorf("got log %q", log.String())
 			}
 		})
 	}
 }
 
-// TestPeersOfAJoiningController: it knows nobody's directory but its own, and needs the others'
-// addresses.
-func TestPeersOfAJoiningController(t *testing.T) {
+// TestJoiningControllerPeers checks that a joining controller knows only its own directory ID and requires the addresses of the other controllers.
+func TestJoiningControllerPeers(t *testing.T) {
 	cfg := &config.Node{ID: 4, MetadataLogDir: t.TempDir()}
 	meta := &nodedir.MetaProperties{NodeID: 4, DirectoryID: kafka.DirectoryID{15: 4}}
 	identity, logger := &nodedir.Identity{Instance: 1, Joins: true}, slog.New(slog.DiscardHandler)
@@ -78,9 +76,9 @@ func TestPeersOfAJoiningController(t *testing.T) {
 	}
 }
 
-// TestPeersAfterARecovery: the metadata has said where the controllers are, so that files from before they were added, or
-// have moved, will do.
-func TestPeersAfterARecovery(t *testing.T) {
+// TestPeersAfterQuorumRecovery checks that the addresses recovered from the metadata make it possible to use config files from before a controller
+// was added or moved.
+func TestPeersAfterQuorumRecovery(t *testing.T) {
 	cfg := &config.Node{ID: 1, MetadataLogDir: t.TempDir()}
 	cfg.Raft.Listener = &config.Endpoint{Host: "here", Port: 1}
 	cfg.Raft.Voters = []config.Voter{{ID: 3, Endpoint: config.Endpoint{Host: "old", Port: 3}}}
@@ -93,6 +91,6 @@ func TestPeersAfterARecovery(t *testing.T) {
 	r, err := RaftConfig(cfg, &nodedir.MetaProperties{NodeID: 1, DirectoryID: kafka.DirectoryID{15: 1}}, identity, slog.New(slog.DiscardHandler))
 	if err != nil || len(r.Peers) != 3 || r.Peers[0].RaftAddress != "here:1" || r.Peers[1].RaftAddress != "b:2" || r.Peers[2].RaftAddress != "old:3" ||
 		r.Logged[3] != "c:3" {
-		t.Errorf("%+v, besides %v: %v", r.Peers, r.Logged, err)
+		t.Errorf("got peers %+v, logged addresses %v: %v", r.Peers, r.Logged, err)
 	}
 }

@@ -8,22 +8,21 @@ import (
 )
 
 const (
-	// httpConnections bounds the connections of the HTTP port by which nobody has asked for a page of the console:
-	// those of probes and of Prometheus.
+	// httpConnections limits the HTTP connections that have not requested a console page, such as health probes and Prometheus scrapes.
 	httpConnections = 64
-	// visitorConnections bounds the others. A browser keeps up to six open.
-	visitorConnections = 96
+	// consoleConnections limits the HTTP connections that have requested a console page. A browser keeps up to six open.
+	consoleConnections = 96
 )
 
-// limited accepts as many connections at a time as it has slots.
-type limited struct {
+// limitedListener accepts at most one connection per slot.
+type limitedListener struct {
 	net.Listener
-	slots    chan struct{}
-	visitors chan struct{} // slots of those that visit the console, so that they do not keep others out
+	slots        chan struct{}
+	consoleSlots chan struct{} // separate slots for console connections, so that they cannot block probes
 }
 
-// Accept implements net.Listener. A connection beyond the limit is closed at once.
-func (l *limited) Accept() (net.Conn, error) {
+// Accept implements net.Listener. It immediately closes connections that exceed the limit.
+func (l *limitedListener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
 		if err != nil {
@@ -31,32 +30,32 @@ func (l *limited) Accept() (net.Conn, error) {
 		}
 		select {
 		case l.slots <- struct{}{}:
-			return &limitedConn{Conn: c, slots: l.slots, visitors: l.visitors}, nil
+			return &limitedConn{Conn: c, slots: l.slots, consoleSlots: l.consoleSlots}, nil
 		default:
-			_ = c.Close() // nothing was promised
+			_ = c.Close() // nothing was written, so the error does not matter
 		}
 	}
 }
 
 type limitedConn struct {
 	net.Conn
-	visitors chan struct{}
+	consoleSlots chan struct{}
 
 	mu    sync.Mutex
-	slots chan struct{} // where it has its slot, nil once it is closed
+	slots chan struct{} // the pool that holds this connection's slot; nil after Close
 }
 
-// visit gives the connection a slot among the visitors in place of its own; false if all are taken.
-func (c *limitedConn) visit() bool {
+// moveToConsole exchanges the connection's slot for a console slot. It returns false if none is free.
+func (c *limitedConn) moveToConsole() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.slots == nil || c.slots == c.visitors {
+	if c.slots == nil || c.slots == c.consoleSlots {
 		return true
 	}
 	select {
-	case c.visitors <- struct{}{}:
+	case c.consoleSlots <- struct{}{}:
 		<-c.slots
-		c.slots = c.visitors
+		c.slots = c.consoleSlots
 		return true
 	default:
 		return false
@@ -76,7 +75,7 @@ func (c *limitedConn) Close() error {
 
 type slotKey struct{}
 
-// withSlot lets requests know their connection (http.Server.ConnContext).
+// withSlot stores the connection in the request context (http.Server.ConnContext).
 func withSlot(ctx context.Context, c net.Conn) context.Context {
 	if over, ok := c.(*tls.Conn); ok {
 		c = over.NetConn()
@@ -84,8 +83,8 @@ func withSlot(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, slotKey{}, c)
 }
 
-// visits counts the connection of a request among the visitors'; false if there are too many.
-func visits(ctx context.Context) bool {
+// acquireConsoleSlot counts a request's connection as a console connection. It returns false if the limit is reached.
+func acquireConsoleSlot(ctx context.Context) bool {
 	c, ok := ctx.Value(slotKey{}).(*limitedConn)
-	return !ok || c.visit()
+	return !ok || c.moveToConsole()
 }

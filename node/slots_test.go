@@ -5,38 +5,38 @@ import (
 	"testing"
 )
 
-// TestVisitorsLeaveRoomForProbes: a connection that asks for the console gives its slot to the next probe, and gives back
-// exactly one at its end.
-func TestVisitorsLeaveRoomForProbes(t *testing.T) {
-	slots, visitors := make(chan struct{}, 1), make(chan struct{}, 2)
+// TestConsoleConnectionsDoNotBlockProbes checks that a console connection frees its original slot for the next probe, and releases exactly one slot
+// when it closes.
+func TestConsoleConnectionsDoNotBlockProbes(t *testing.T) {
+	slots, consoleSlots := make(chan struct{}, 1), make(chan struct{}, 2)
 	accepted := func() *limitedConn {
 		here, there := net.Pipe()
 		t.Cleanup(func() { _ = there.Close() })
 		select {
 		case slots <- struct{}{}:
 		default:
-			t.Fatal("there is no slot for a probe")
+			t.Fatal("no slot is free for a probe")
 		}
-		return &limitedConn{Conn: here, slots: slots, visitors: visitors}
+		return &limitedConn{Conn: here, slots: slots, consoleSlots: consoleSlots}
 	}
 	var open []*limitedConn
-	for range cap(visitors) {
+	for range cap(consoleSlots) {
 		c := accepted()
-		for range 2 { // requests
-			if !visits(withSlot(t.Context(), c)) {
-				t.Fatal("a browser is sent away")
+		for range 2 { // two requests on one connection
+			if !acquireConsoleSlot(withSlot(t.Context(), c)) {
+				t.Fatal("a console connection was rejected")
 			}
 		}
 		open = append(open, c)
 	}
 	late := accepted()
-	if late.visit() {
-		t.Error("there are more visitors than slots")
+	if late.moveToConsole() {
+		t.Error("a console connection was accepted beyond the limit")
 	}
 	for _, c := range append(open, late) {
 		_, _ = c.Close(), c.Close()
 	}
-	if len(slots) != 0 || len(visitors) != 0 || !open[0].visit() {
-		t.Errorf("%d and %d slots are never free again", len(slots), len(visitors))
+	if len(slots) != 0 || len(consoleSlots) != 0 || !open[0].moveToConsole() {
+		t.Errorf("leaked %d probe slots and %d console slots", len(slots), len(consoleSlots))
 	}
 }

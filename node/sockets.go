@@ -9,9 +9,8 @@ import (
 	"kvorum/config"
 )
 
-// sockets are a controller's bound ports by listener name. They are bound before
-// anything else is opened, so that a port that is taken is told at once, and a
-// port 0 is known by its number when the controller says where it listens.
+// sockets holds a controller's bound ports by listener name. They are bound before anything else is opened, so that a port conflict is reported
+// immediately and the port assigned for port 0 is known when the controller advertises its endpoints.
 type sockets map[string]net.Listener
 
 func bindSockets(ctx context.Context, listeners []config.Listener) (sockets, error) {
@@ -26,7 +25,7 @@ func bindSockets(ctx context.Context, listeners []config.Listener) (sockets, err
 	return bound, nil
 }
 
-// port is the bound port of a listener.
+// port returns the bound port of a listener.
 func (s sockets) port(name string) uint16 {
 	if tcp, ok := s[name].Addr().(*net.TCPAddr); ok {
 		return uint16(tcp.Port)
@@ -34,7 +33,7 @@ func (s sockets) port(name string) uint16 {
 	return 0
 }
 
-// take gives a socket to its listener, which closes it.
+// take returns a listen function that hands the named socket to its listener, which then owns it.
 func (s sockets) take(name string) func(context.Context, string, string) (net.Listener, error) {
 	return func(context.Context, string, string) (net.Listener, error) {
 		socket := s[name]
@@ -43,7 +42,7 @@ func (s sockets) take(name string) func(context.Context, string, string) (net.Li
 	}
 }
 
-// close closes those that nobody took.
+// close closes the sockets that no listener has taken.
 func (s sockets) close() error {
 	var err error
 	for name, socket := range s {

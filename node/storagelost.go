@@ -40,7 +40,7 @@ func (c *controllerRole) storageLost() bool {
 	}
 }
 
-// storageProblems is the controller's report of storageLost to health checks.
+// storageProblems reports a lost metadata log to health checks.
 func (c *controllerRole) storageProblems() []problem.Problem {
 	if !c.storageLost() {
 		return nil

@@ -15,7 +15,7 @@ import (
 )
 
 func TestDeletedMetadataLogIsReportedOverHTTP(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	cfg := combined(t)
 	cfg.MetricsListener = &config.Endpoint{Host: "127.0.0.1"}

@@ -11,11 +11,10 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// TestUpgradeTellsOfDirectories: a broker that registered before the cluster knew log
-// directories names them after the upgrade, and says which of its replicas are where, without
-// being started anew. Controllers take leaderships off a failed directory by that.
-func TestUpgradeTellsOfDirectories(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+// TestUpgradeRegistersLogDirectories checks that a broker that registered before metadata.version supported directory IDs reports its directories and
+// replica assignments after the upgrade, without a restart. The controller needs them to move leadership off a failed directory.
+func TestUpgradeRegistersLogDirectories(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testTimeout)
 	defer cancel()
 	at, stop := runNode(t, combinedAt(t, image.MV36IV2))
 	c := client(t, at.Client.String())
@@ -24,7 +23,7 @@ func TestUpgradeTellsOfDirectories(t *testing.T) {
 	}
 	before := metadataOf(ctx, t, at.Controller.String()).Broker(1)
 	if len(before.Directories) != 0 {
-		t.Fatalf("directories %v at 3.6-IV2", before.Directories)
+		t.Fatalf("got directories %v at 3.6-IV2, want none", before.Directories)
 	}
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{
@@ -38,7 +37,7 @@ func TestUpgradeTellsOfDirectories(t *testing.T) {
 		im := metadataOf(ctx, t, at.Controller.String())
 		now, topic := im.Broker(1), im.TopicByName("a")
 		if now.Epoch != before.Epoch || now.Fenced {
-			t.Fatalf("the upgrade disturbs the broker: %+v", now)
+			t.Fatalf("the upgrade changed the broker's epoch or fenced it: %+v", now)
 		}
 		if d := now.Directories; len(d) == 1 && topic.Partition(0).Directory(1) == d[0] && topic.Partition(1).Directory(1) == d[0] {
 			break
@@ -54,11 +53,11 @@ func TestUpgradeTellsOfDirectories(t *testing.T) {
 	}
 }
 
-// metadataOf is what a controller has committed.
+// metadataOf returns a controller's committed metadata.
 func metadataOf(ctx context.Context, t *testing.T, controller string) *image.Image {
 	t.Helper()
 	dir := t.TempDir()
-	if err := admin.FetchMetadata(ctx, controller, patience, dir); err != nil {
+	if err := admin.FetchMetadata(ctx, controller, testTimeout, dir); err != nil {
 		t.Fatal(err)
 	}
 	m, err := admin.OpenMetadata(dir)

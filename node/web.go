@@ -19,21 +19,20 @@ import (
 	"kvorum/listener/secure"
 )
 
-// web is the HTTP port of a node. It answers from before anything is opened, which may
-// wait for other controllers or for room on a disk, to the node's end.
+// web is a node's HTTP listener. It serves for the whole life of the node. That includes startup, which may wait for other controllers or for disk
+// space.
 type web struct {
 	port   net.Listener
 	server *http.Server
-	always observed                     // what there is to look at in every phase
-	pages  *consolePort                 // nil: there is no console
-	page   atomic.Pointer[http.Handler] // of what there is now
-	failed chan error                   // of 1
-	stop   context.CancelFunc           // what runs beside the server
-	ended  sync.WaitGroup               // until nothing is served any more
+	always statusSources                // the sources that exist in every phase
+	pages  *consolePort                 // nil if the console is disabled
+	page   atomic.Pointer[http.Handler] // the handler for the current phase
+	failed chan error                   // capacity 1
+	stop   context.CancelFunc           // stops the background goroutines
+	ended  sync.WaitGroup               // tracks the server and the background goroutines
 }
 
-// bindHTTP takes the HTTP port, before anything else is opened; nil for none. The keys are nil
-// where it is in clear.
+// bindHTTP binds the HTTP port before anything else is opened. port is nil if no HTTP listener is configured, and keys is nil if it does not use TLS.
 func bindHTTP(ctx context.Context, cfg *config.Node, logger *slog.Logger) (port net.Listener, keys *secure.Server, err error) {
 	at := cfg.MetricsListener
 	if at == nil {
@@ -50,12 +49,12 @@ func bindHTTP(ctx context.Context, cfg *config.Node, logger *slog.Logger) (port 
 	return port, keys, nil
 }
 
-// serveHTTP serves the port until close; pages are nil where there is no console.
-func serveHTTP(port net.Listener, keys *secure.Server, always observed, pages *consolePort) *web {
+// serveHTTP serves port until close is called. pages is nil if the console is disabled.
+func serveHTTP(port net.Listener, keys *secure.Server, always statusSources, pages *consolePort) *web {
 	w := &web{port: port, always: always, pages: pages, failed: make(chan error, 1)}
 	w.server = &http.Server{
 		Handler:           http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) { (*w.page.Load()).ServeHTTP(out, r) }),
-		ReadHeaderTimeout: headerTime, ReadTimeout: headerTime, WriteTimeout: answerTime, IdleTimeout: time.Minute,
+		ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: responseTimeout, IdleTimeout: time.Minute,
 		MaxHeaderBytes: headerBytes, ErrorLog: slog.NewLogLogger(always.logger.Handler(), slog.LevelDebug),
 		ConnContext: withSlot,
 	}
@@ -65,7 +64,7 @@ func serveHTTP(port net.Listener, keys *secure.Server, always observed, pages *c
 	if pages != nil {
 		w.ended.Go(func() { pages.watch(ctx) })
 	}
-	accepting := net.Listener(&limited{Listener: port, slots: make(chan struct{}, httpConnections), visitors: make(chan struct{}, visitorConnections)})
+	accepting := net.Listener(&limitedListener{Listener: port, slots: make(chan struct{}, httpConnections), consoleSlots: make(chan struct{}, consoleConnections)})
 	if keys != nil {
 		w.ended.Go(func() { keys.Watch(ctx) })
 		accepting = tls.NewListener(accepting, &tls.Config{
@@ -87,15 +86,14 @@ func (w *web) close() {
 	w.ended.Wait()
 }
 
-// show lets /metrics, /health and /ready tell of the node's roles; one that it has not is
-// nil.
+// show adds the node's roles to /metrics, /health and /ready. A role that the node lacks is nil.
 func (w *web) show(c *controllerRole, b *brokerRole) {
 	if w != nil {
 		w.put(c, b, "")
 	}
 }
 
-// watch ends with ctx, and then the node is stopping, or with the error of the port.
+// watch blocks until ctx is canceled or the HTTP server fails, and returns the server's error. It then reports the node as stopping.
 func (w *web) watch(ctx context.Context) error {
 	if w == nil {
 		return nil
@@ -109,7 +107,7 @@ func (w *web) watch(ctx context.Context) error {
 	}
 }
 
-// put replaces what there is to look at.
+// put installs the handler for the given roles and phase.
 func (w *web) put(c *controllerRole, b *brokerRole, phase string) {
 	o := w.always
 	o.phase = phase
@@ -121,7 +119,7 @@ func (w *web) put(c *controllerRole, b *brokerRole, phase string) {
 		}
 	}
 	if b != nil {
-		o.broker, o.problems = b.Broker, b.Problems // which include those of the controller
+		o.broker, o.problems = b.Broker, b.Problems // includes the controller's problems
 	}
 	mux := o.handler()
 	if w.pages != nil {

@@ -1,8 +1,7 @@
-// Package dashboards gives the metrics of a node a second time, under the names that
-// ready-made dashboards and alerts for Apache Kafka ask for. Those are the names that
-// the Prometheus JMX exporter makes of Kafka's beans, in lower case: by its example rules
-// and Strimzi's a meter ends with _total, by Confluent's with persec. The package knows
-// no source of its own: it works on what has been gathered.
+// Package dashboards exports a node's metrics a second time, under the names that existing dashboards and alerts for Apache Kafka query. These are
+// the lower-case names that the Prometheus JMX exporter derives from Apache Kafka's MBeans. A meter's name ends in _total under the exporter's
+// example rules and Strimzi's rules, and in persec under Confluent's rules. The package collects nothing itself; it transforms metrics that have
+// already been gathered.
 package dashboards
 
 import (
@@ -13,15 +12,15 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// bean says how the names of one bean's metrics begin, here and there.
+// bean maps a kvorum metric name prefix to the JMX exporter prefixes for the same MBean.
 type bean struct {
 	prefix string
 	as     []string
-	// dashed beans keep the words of their names apart.
+	// dashed is true if the MBean's attribute names contain dashes, so that the exported names keep their underscores.
 	dashed bool
 }
 
-// beans are looked through in order: the first whose prefix fits is the one.
+// beans is searched in order, and the first matching prefix wins.
 var beans = []bean{
 	{prefix: "kafka_controller_", as: []string{"kafka_controller_kafkacontroller_"}},
 	{prefix: "kafka_broker_topic_", as: []string{"kafka_server_brokertopicmetrics_"}},
@@ -46,36 +45,34 @@ var beans = []bean{
 	{prefix: "kafka_socket_server_", as: []string{"kafka_server_socketservermetrics_", "kafka_server_socket_server_metrics_"}, dashed: true},
 }
 
-// sums are beans of single partitions that dashboards add up: where a node has no
-// metrics for each partition, their sum does.
+// sums maps broker-wide totals to the per-partition MBeans that dashboards add up. The total gives the same result on a node without per-partition
+// metrics.
 var sums = map[string]string{
 	"kafka_replica_manager_under_min_isr_partition_count": "kafka_cluster_partition_underminisr",
 	"kafka_replica_manager_at_min_isr_partition_count":    "kafka_cluster_partition_atminisr",
 	"kafka_replica_manager_under_replicated_partitions":   "kafka_cluster_partition_underreplicated",
 }
 
-// Gatherer adds the other names to what g gathers. It gathers for one at a time, as
-// what it remembers of the last time must be older.
+// Gatherer returns a gatherer that adds the aliases to the metrics of g. It serializes calls, because it compares each result with earlier ones.
 func Gatherer(g prometheus.Gatherer) prometheus.Gatherer {
 	var mu sync.Mutex
-	var recent recent
+	var history history
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		families, err := g.Gather()
-		return recent.add(families), err
+		return history.add(families), err
 	})
 }
 
-// add appends the families under their other names, and keeps clear of those that are
-// there.
-func (r *recent) add(families []*dto.MetricFamily) []*dto.MetricFamily {
+// add appends the aliases of each family, skipping names that already exist.
+func (r *history) add(families []*dto.MetricFamily) []*dto.MetricFamily {
 	taken := make(map[string]bool, len(families))
 	for _, f := range families {
 		taken[f.GetName()] = true
 	}
 	for _, f := range families[:len(families):len(families)] {
-		for _, other := range r.others(f) {
+		for _, other := range r.aliases(f) {
 			if !taken[other.GetName()] {
 				taken[other.GetName()] = true
 				families = append(families, other)
@@ -85,11 +82,11 @@ func (r *recent) add(families []*dto.MetricFamily) []*dto.MetricFamily {
 	return families
 }
 
-// others are a family under its other names.
-func (r *recent) others(f *dto.MetricFamily) (others []*dto.MetricFamily) {
+// aliases returns copies of a family under its JMX exporter names.
+func (r *history) aliases(f *dto.MetricFamily) (aliases []*dto.MetricFamily) {
 	name := f.GetName()
 	if sum, ok := sums[name]; ok {
-		others = append(others, renamed(f, sum, f.Metric))
+		aliases = append(aliases, renamed(f, sum, f.Metric))
 	}
 	for i := range beans {
 		b := &beans[i]
@@ -98,10 +95,10 @@ func (r *recent) others(f *dto.MetricFamily) (others []*dto.MetricFamily) {
 			continue
 		}
 		if f.GetType() == dto.MetricType_SUMMARY || f.GetType() == dto.MetricType_HISTOGRAM && b.dashed {
-			return others // there they are percentiles of single groups, or the largest of half a minute
+			return aliases // no equivalent: Apache Kafka reports per-group percentiles or a 30-second maximum
 		}
 		if f.GetType() == dto.MetricType_HISTOGRAM {
-			return append(others, r.times(f, b.as[0]+flat(strings.TrimSuffix(rest, "_seconds"))+"ms")...)
+			return append(aliases, r.times(f, b.as[0]+flat(strings.TrimSuffix(rest, "_seconds"))+"ms")...)
 		}
 		metrics := f.Metric
 		if b.prefix == "kafka_broker_topic_" {
@@ -114,16 +111,16 @@ func (r *recent) others(f *dto.MetricFamily) (others []*dto.MetricFamily) {
 		for _, as := range b.as {
 			switch {
 			case !meter:
-				others = append(others, renamed(f, as+base, metrics))
+				aliases = append(aliases, renamed(f, as+base, metrics))
 			case b.dashed:
-				others = append(others, renamed(f, as+base+"_total", metrics))
+				aliases = append(aliases, renamed(f, as+base+"_total", metrics))
 			default:
-				others = append(others, renamed(f, as+base+"_total", metrics), renamed(f, as+base+"persec", metrics))
+				aliases = append(aliases, renamed(f, as+base+"_total", metrics), renamed(f, as+base+"persec", metrics))
 			}
 		}
-		return others
+		return aliases
 	}
-	return others
+	return aliases
 }
 
 func flat(name string) string { return strings.ReplaceAll(name, "_", "") }

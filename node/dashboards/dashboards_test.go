@@ -21,14 +21,14 @@ func gathered(t *testing.T, g prometheus.Gatherer) map[string]*dto.MetricFamily 
 	byName := map[string]*dto.MetricFamily{}
 	for _, f := range families {
 		if byName[f.GetName()] != nil {
-			t.Errorf("%s is there twice", f.GetName())
+			t.Errorf("duplicate family %s", f.GetName())
 		}
 		byName[f.GetName()] = f
 	}
 	return byName
 }
 
-// A meter has both names, and a series for all topics as Kafka's bean without one.
+// A meter is exported under both aliases, with an all-topics series like Apache Kafka's MBean without a topic.
 func TestTopicMetersHaveBothNames(t *testing.T) {
 	r := prometheus.NewRegistry()
 	in := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kafka_broker_topic_messages_in_total"}, []string{"topic"})
@@ -44,22 +44,22 @@ func TestTopicMetersHaveBothNames(t *testing.T) {
 		}
 	}
 	if len(all["kafka_broker_topic_messages_in_total"].Metric) != 2 {
-		t.Error("the metric itself has changed")
+		t.Error("the original metric was modified")
 	}
 	in.DeleteLabelValues("b")
 	in.WithLabelValues("a").Add(1)
 	f := gathered(t, g)["kafka_server_brokertopicmetrics_messagesin_total"]
 	if len(f.Metric) != 2 || f.Metric[1].GetCounter().GetValue() != 8 {
-		t.Errorf("after a topic was deleted, the total sinks: %v", f)
+		t.Errorf("wrong total after a topic was deleted: %v", f)
 	}
 	in.WithLabelValues("b").Add(2)
 	f = gathered(t, g)["kafka_server_brokertopicmetrics_messagesin_total"]
 	if len(f.Metric) != 3 || f.Metric[2].GetCounter().GetValue() != 10 {
-		t.Errorf("a topic of the same name: %v", f)
+		t.Errorf("wrong total after a topic was re-created: %v", f)
 	}
 }
 
-// Percentiles are those of the last minutes, not since the start.
+// Percentiles cover the last few minutes, not the time since startup.
 func TestTimesAreRecent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := prometheus.NewRegistry()
@@ -81,7 +81,7 @@ func TestTimesAreRecent(t *testing.T) {
 			times.WithLabelValues("Fetch").Observe(0.05)
 		}
 		if ms := p99(); math.Abs(ms-99.1) > 0.01 {
-			t.Errorf("slow ones: %v ms", ms)
+			t.Errorf("slow requests: got p99 %v ms, want 99.1", ms)
 		}
 		for range 3 {
 			time.Sleep(window)
@@ -89,16 +89,16 @@ func TestTimesAreRecent(t *testing.T) {
 			p99()
 		}
 		if ms := p99(); ms > 1 {
-			t.Errorf("a quarter of an hour later: %v ms", ms)
+			t.Errorf("15 minutes later: got p99 %v ms, want at most 1", ms)
 		}
 		times.WithLabelValues("Fetch").Observe(7)
 		if ms := p99(); ms != 100 {
-			t.Errorf("beyond the last bound: %v ms", ms)
+			t.Errorf("above the highest bucket: got p99 %v ms, want 100", ms)
 		}
 	})
 }
 
-// TestShareGroups: their beans have keys of each kind.
+// TestShareGroups checks the aliases of the share group MBeans, which include every metric type.
 func TestShareGroups(t *testing.T) {
 	r := prometheus.NewRegistry()
 	for _, name := range []string{"kafka_share_group_record_acknowledgements_total", "kafka_share_coordinator_write_total"} {
@@ -116,10 +116,10 @@ func TestShareGroups(t *testing.T) {
 		"kafka_server_sharepartitionmetrics_inflightmessagecount", "kafka_server_share_coordinator_metrics_write_total",
 	} {
 		if all[name] == nil {
-			t.Errorf("there is no %s", name)
+			t.Errorf("missing family %s", name)
 		}
 	}
-	if len(all) != 6+2+2+1+1 { // a meter has two names, and a time its count
-		t.Errorf("there are %d families: %v", len(all), slices.Sorted(maps.Keys(all)))
+	if len(all) != 6+2+2+1+1 { // a meter has two aliases, and a histogram adds a count
+		t.Errorf("got %d families: %v", len(all), slices.Sorted(maps.Keys(all)))
 	}
 }

@@ -8,34 +8,32 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Kafka's histograms give percentiles of the last minutes. Ours count since the start,
-// so what they had a while ago is taken off.
+// Apache Kafka's histograms report percentiles over the last few minutes. kvorum's histograms count since startup, so this file subtracts an earlier
+// snapshot of the counts.
 
-// window is how old the counts are that are taken off, at least; at most twice that.
+// window is the minimum age of the snapshot that is subtracted. The maximum age is twice that.
 const window = 5 * time.Minute
 
-// recent keeps earlier counts. The zero value has none; one goroutine at a time uses it.
-type recent struct {
-	series map[string]*past  // of histograms
-	totals map[string]*total // of families with topics
+// history holds the counts from earlier scrapes. The zero value is empty. It is not safe for concurrent use.
+type history struct {
+	series map[string]*snapshots // by histogram series
+	totals map[string]*total     // by name of a per-topic family
 }
 
-// past has the counts of one histogram by bucket at two times, both within twice the
-// window.
-type past struct {
+// snapshots holds the bucket counts of one histogram at two points in time, both within twice the window.
+type snapshots struct {
 	older, newer []uint64
-	at           time.Time // of newer
+	at           time.Time // when newer was taken
 }
 
-// quantiles are those that the exporter makes of Kafka's histograms.
+// quantiles lists the quantiles that the JMX exporter derives from Apache Kafka's histograms.
 var quantiles = []struct {
 	label string
 	of    float64
 }{{"0.50", 0.5}, {"0.75", 0.75}, {"0.95", 0.95}, {"0.98", 0.98}, {"0.99", 0.99}, {"0.999", 0.999}}
 
-// times are the histograms of a family in seconds as percentiles in milliseconds, and
-// their counts.
-func (r *recent) times(f *dto.MetricFamily, name string) []*dto.MetricFamily {
+// times converts a family of histograms in seconds to a family of percentiles in milliseconds and a family of counts.
+func (r *history) times(f *dto.MetricFamily, name string) []*dto.MetricFamily {
 	gauge, counter, count := dto.MetricType_GAUGE, dto.MetricType_COUNTER, name+"_count"
 	values := &dto.MetricFamily{Name: &name, Help: f.Help, Type: &gauge}
 	counts := &dto.MetricFamily{Name: &count, Help: f.Help, Type: &counter}
@@ -43,9 +41,9 @@ func (r *recent) times(f *dto.MetricFamily, name string) []*dto.MetricFamily {
 		h := m.GetHistogram()
 		n := float64(h.GetSampleCount())
 		counts.Metric = append(counts.Metric, &dto.Metric{Label: m.Label, Counter: &dto.Counter{Value: &n}})
-		lately := r.lately(key(f, m), h, time.Now())
+		windowCounts := r.windowCounts(key(f, m), h, time.Now())
 		for _, q := range quantiles {
-			ms := 1000 * quantile(h, lately, q.of)
+			ms := 1000 * quantile(h, windowCounts, q.of)
 			label := &dto.LabelPair{Name: ptr("quantile"), Value: ptr(q.label)}
 			values.Metric = append(values.Metric,
 				&dto.Metric{Label: append(m.Label[:len(m.Label):len(m.Label)], label), Gauge: &dto.Gauge{Value: &ms}})
@@ -65,35 +63,34 @@ func key(f *dto.MetricFamily, m *dto.Metric) string {
 	return b.String()
 }
 
-// lately is how many of the last minutes each bucket counts, as cumulative numbers, with
-// all of them last. There are as many series as there are APIs.
-func (r *recent) lately(key string, h *dto.Histogram, now time.Time) []uint64 {
+// windowCounts returns the cumulative bucket counts for the last few minutes, followed by the total. The number of stored series is bounded by the
+// number of APIs.
+func (r *history) windowCounts(key string, h *dto.Histogram, now time.Time) []uint64 {
 	counts := make([]uint64, 0, len(h.Bucket)+1)
 	for _, b := range h.Bucket {
 		counts = append(counts, b.GetCumulativeCount())
 	}
 	counts = append(counts, h.GetSampleCount())
 	if r.series == nil {
-		r.series = map[string]*past{}
+		r.series = map[string]*snapshots{}
 	}
 	p := r.series[key]
 	if p == nil {
 		zero := make([]uint64, len(counts))
-		p = &past{older: zero, newer: zero, at: now}
+		p = &snapshots{older: zero, newer: zero, at: now}
 		r.series[key] = p
 	}
 	if now.Sub(p.at) >= window {
 		p.older, p.newer, p.at = p.newer, counts, now
 	}
-	lately := make([]uint64, len(counts))
+	windowCounts := make([]uint64, len(counts))
 	for i := range counts {
-		lately[i] = counts[i] - p.older[i]
+		windowCounts[i] = counts[i] - p.older[i]
 	}
-	return lately
+	return windowCounts
 }
 
-// quantile is the time in seconds below which a share of the counts are, taken as even
-// within a bucket; 0 without any.
+// quantile returns the given quantile in seconds, interpolating linearly within a bucket. It returns 0 if there are no observations.
 func quantile(h *dto.Histogram, counts []uint64, share float64) float64 {
 	rank := share * float64(counts[len(counts)-1])
 	if rank == 0 {
@@ -110,5 +107,5 @@ func quantile(h *dto.Histogram, counts []uint64, share float64) float64 {
 		}
 		lower, below = upper, counts[i]
 	}
-	return lower // beyond the last bound
+	return lower // above the highest bucket bound
 }

@@ -2,21 +2,21 @@ package dashboards
 
 import dto "github.com/prometheus/client_model/go"
 
-// total is what all topics have counted together, those that are gone included: a
-// counter that sinks counts as one that began again, and its rate would jump.
+// total is the sum of a counter over all topics, including deleted ones. Prometheus would treat a decrease as a counter reset, and the rate would
+// spike.
 type total struct {
 	sum  float64
-	last map[string]float64 // by topic, when it was gathered last
+	last map[string]float64 // value at the previous scrape, by topic
 }
 
-// add takes in what the topics count now.
+// add updates the sum from the current per-topic values and returns it.
 func (t *total) add(topics []*dto.Metric) float64 {
 	now := make(map[string]float64, len(topics))
 	for _, m := range topics {
 		topic, value := m.Label[0].GetValue(), m.GetCounter().GetValue()
 		before := t.last[topic]
 		if value < before {
-			before = 0 // another topic of that name
+			before = 0 // the topic was re-created
 		}
 		t.sum += value - before
 		now[topic] = value
@@ -25,11 +25,11 @@ func (t *total) add(topics []*dto.Metric) float64 {
 	return t.sum
 }
 
-// withTotal adds the series over all topics, which Kafka has as a bean without a topic.
-func (r *recent) withTotal(name string, topics []*dto.Metric) []*dto.Metric {
+// withTotal appends the sum over all topics, which Apache Kafka exports as an MBean without a topic.
+func (r *history) withTotal(name string, topics []*dto.Metric) []*dto.Metric {
 	for _, m := range topics {
 		if len(m.Label) == 0 {
-			return topics // it has no topics
+			return topics // not a per-topic metric
 		}
 	}
 	if r.totals == nil {

@@ -16,11 +16,10 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// TestListenersWhileTheyAreOpen: certificates and passwords that are set for a listener are in force when
-// the command is answered, and so is a file that has changed and is set once more; what would lock the
-// brokers out is refused.
-func TestListenersWhileTheyAreOpen(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+// TestDynamicListenerSecurity checks that certificate and password updates for a listener apply by the time of the response, including a changed file
+// that is set again under the same path. An update that would lock out the brokers must be rejected.
+func TestDynamicListenerSecurity(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	authority, dir := testcert.New(t, "authority"), t.TempDir()
 	write := func(name string, content []byte) string {
@@ -44,7 +43,7 @@ func TestListenersWhileTheyAreOpen(t *testing.T) {
 	as := func(password string) *kgo.Client {
 		return client(t, address, kgo.DialTLSConfig(reach), kgo.SASL(plain.Auth{User: "node", Pass: password}.AsMechanism()))
 	}
-	shown := func() string {
+	presented := func() string {
 		t.Helper()
 		conn, err := (&tls.Dialer{Config: reach}).DialContext(ctx, "tcp", address)
 		if err != nil {
@@ -55,15 +54,15 @@ func TestListenersWhileTheyAreOpen(t *testing.T) {
 	}
 	c := as("old")
 	second := filepath.Join(dir, "second.pem")
-	for _, name := range []string{"second", "third"} { // in the same file
+	for _, name := range []string{"second", "third"} { // same path both times
 		write("second.pem", issued(authority, name))
-		if err := setBroker(ctx, t, c, "1", keys, &second); err != nil || shown() != name {
-			t.Errorf("%s is shown and not %s: %v", shown(), name, err)
+		if err := setBroker(ctx, t, c, "1", keys, &second); err != nil || presented() != name {
+			t.Errorf("got certificate %s, want %s: %v", presented(), name, err)
 		}
 	}
-	stranger := write("stranger.pem", issued(testcert.New(t, "another"), "stranger"))
-	if err := setBroker(ctx, t, c, "1", keys, &stranger); err != kerr.InvalidRequest || shown() != "third" {
-		t.Errorf("%s is shown after a certificate that no broker trusts: %v", shown(), err)
+	untrusted := write("stranger.pem", issued(testcert.New(t, "another"), "stranger"))
+	if err := setBroker(ctx, t, c, "1", keys, &untrusted); err != kerr.InvalidRequest || presented() != "third" {
+		t.Errorf("got certificate %s after an update to an untrusted one: %v", presented(), err)
 	}
 	changed := line("new")
 	if err := setBroker(ctx, t, c, "1", users, &changed); err != nil {
@@ -73,10 +72,10 @@ func TestListenersWhileTheyAreOpen(t *testing.T) {
 		t.Errorf("with the new password: %v", err)
 	}
 	if err := as("old").Ping(ctx); err == nil {
-		t.Error("the old password still lets in")
+		t.Error("the old password is still accepted")
 	}
-	if err := setBroker(ctx, t, as("new"), "1", keys, nil); err != nil || shown() != "first" {
-		t.Errorf("%s is shown, and not what the file has: %v", shown(), err)
+	if err := setBroker(ctx, t, as("new"), "1", keys, nil); err != nil || presented() != "first" {
+		t.Errorf("got certificate %s, want the one from server.properties: %v", presented(), err)
 	}
 	if err := stop(); err != nil {
 		t.Error(err)

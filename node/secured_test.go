@@ -19,10 +19,10 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// TestClosedNode: a node whose every connection has TLS and a login, also those of its broker to
-// its controller, serves who knows a password. Its metrics are for those who have a certificate.
-func TestClosedNode(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+// TestSecuredNode checks that a node with TLS and SASL on every connection, including from its broker to its controller, serves authenticated
+// clients. Its metrics require a client certificate.
+func TestSecuredNode(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	authority, dir := testcert.New(t, "authority"), t.TempDir()
 	own := authority.Issue(t, pkix.Name{CommonName: "node"}, time.Hour)
@@ -43,7 +43,7 @@ func TestClosedNode(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := scrape(ctx, at.HTTP, &tls.Config{RootCAs: authority.Pool()}); err == nil {
-		t.Error("metrics are for everybody")
+		t.Error("scrape without a client certificate succeeded")
 	}
 	text, err := scrape(ctx, at.HTTP, &tls.Config{RootCAs: authority.Pool(), Certificates: []tls.Certificate{own}})
 	for _, listener := range []string{"PLAINTEXT", "CONTROLLER"} {

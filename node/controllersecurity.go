@@ -6,8 +6,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// openCertificates reads the keys and certificates of the controller's listeners with TLS, and how
-// brokers, other controllers and tools log in to those with SASL.
+// openCertificates loads the keys and certificates of the controller's TLS listeners, and sets up authentication for its SASL listeners.
 func (c *controllerRole) openCertificates() error {
 	c.certificates, c.logins = map[string]*secure.Server{}, map[string]*secure.Logins{}
 	known := secure.Known{Image: func() *image.Image { return c.ctl.State().Image }, Cluster: c.meta.ClusterID}
@@ -32,7 +31,7 @@ func (c *controllerRole) openCertificates() error {
 	return nil
 }
 
-// tls is that of a listener, nil where it speaks none.
+// tls returns the TLS state of the named listener, or nil if the listener does not use TLS.
 func (c *controllerRole) tls(name string) listener.TLS {
 	if server := c.certificates[name]; server != nil {
 		return server
@@ -40,7 +39,7 @@ func (c *controllerRole) tls(name string) listener.TLS {
 	return nil
 }
 
-// authenticate is how others log in to a listener; nil where they do not.
+// authenticate returns the authenticator factory of the named listener, or nil if the listener does not use SASL.
 func (c *controllerRole) authenticate(name string) func() listener.Authenticator {
 	if logins := c.logins[name]; logins != nil {
 		return logins.New

@@ -10,16 +10,16 @@ import (
 	"kvorum/internal/diskspace"
 )
 
-// TestStartMakesRoom: a node that starts on a full disk removes what its broker has deleted,
-// which nobody does before the metadata log has room.
-func TestStartMakesRoom(t *testing.T) {
+// TestStartupReclaimsDiskSpace checks that a node that starts on a full disk removes the broker's deleted logs. Nothing else removes them until the
+// metadata log has free space.
+func TestStartupReclaimsDiskSpace(t *testing.T) {
 	for name, c := range map[string]struct {
 		usage diskspace.Usage
 		kept  bool
 	}{
-		"no bytes":  {diskspace.Usage{Total: 1 << 30}, false},
-		"no inodes": {diskspace.Usage{Total: 1 << 30, Free: 1 << 30, Files: 3200}, false},
-		"room":      {diskspace.Usage{Total: 1 << 30, Free: 1 << 30, Files: 3200, FreeFiles: 3000}, true},
+		"no free bytes":  {diskspace.Usage{Total: 1 << 30}, false},
+		"no free inodes": {diskspace.Usage{Total: 1 << 30, Free: 1 << 30, Files: 3200}, false},
+		"free space":     {diskspace.Usage{Total: 1 << 30, Free: 1 << 30, Files: 3200, FreeFiles: 3000}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -37,12 +37,12 @@ func TestStartMakesRoom(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			makeRoom(&config.Node{Broker: &config.Broker{}, LogDirs: []string{dir}}, disk, logger)
+			reclaimDiskSpace(&config.Node{Broker: &config.Broker{}, LogDirs: []string{dir}}, disk, logger)
 			if _, err := os.Stat(gone); (err == nil) != c.kept {
-				t.Errorf("the deleted directory: %v", err)
+				t.Errorf("stat of the deleted directory: %v", err)
 			}
 			if _, err := os.Stat(log); err != nil {
-				t.Errorf("the log: %v", err)
+				t.Errorf("stat of the live log: %v", err)
 			}
 		})
 	}

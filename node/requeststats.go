@@ -7,25 +7,25 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Served is what this node has answered since it started.
+// Served holds the node's request statistics since startup.
 type Served struct {
 	Requests uint64
-	// Writes are how many Produce requests took no longer than a time in seconds; those of +Inf are all.
+	// Writes is the cumulative latency histogram of Produce requests, keyed by upper bound in seconds. The +Inf entry is the total count.
 	Writes map[float64]uint64
 }
 
-// servedBy reads what the listeners' meter counts, which /metrics shows, too.
-func servedBy(meter prometheus.Collector) (s Served) {
+// requestStats reads the request statistics from the listeners' meter, which also feeds /metrics.
+func requestStats(meter prometheus.Collector) (s Served) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(meter)
-	families, _ := registry.Gather() // what cannot be read is missing in /metrics as well
+	families, _ := registry.Gather() // metrics that fail here are also missing from /metrics
 	for _, f := range families {
 		if f.GetName() != "kafka_request_total_time_seconds" {
 			continue
 		}
 		for _, m := range f.GetMetric() {
 			s.Requests += m.GetHistogram().GetSampleCount()
-			if of(m, "Produce") {
+			if isForRequest(m, "Produce") {
 				s.Writes = map[float64]uint64{math.Inf(1): m.GetHistogram().GetSampleCount()}
 				for _, b := range m.GetHistogram().GetBucket() {
 					s.Writes[b.GetUpperBound()] = b.GetCumulativeCount()
@@ -36,7 +36,7 @@ func servedBy(meter prometheus.Collector) (s Served) {
 	return s
 }
 
-// of reports whether a metric is about a kind of request.
-func of(m *dto.Metric, request string) bool {
+// isForRequest reports whether m is the series for the given request type.
+func isForRequest(m *dto.Metric, request string) bool {
 	return len(m.GetLabel()) == 1 && m.GetLabel()[0].GetValue() == request
 }

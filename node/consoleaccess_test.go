@@ -15,11 +15,12 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// TestDoorOfTheConsole: people log in as soon as any listener of any broker wants that, and never by a listener that asks for less.
-func TestDoorOfTheConsole(t *testing.T) {
+// TestConsoleListenerSelection checks that users must log in as soon as any listener of any broker requires SASL, and that the console never falls
+// back to a less secure listener.
+func TestConsoleListenerSelection(t *testing.T) {
 	const own = 1
 	for _, c := range []struct {
-		brokers    string // listeners by broker, NAME:PROTOCOL; INSIDE is that among brokers
+		brokers    string // NAME:PROTOCOL listeners per broker; INSIDE is the inter-broker listener
 		authorizer bool
 		provider   *config.ConsoleOAuth
 		want       string
@@ -39,18 +40,18 @@ func TestDoorOfTheConsole(t *testing.T) {
 		cfg := &config.Node{ID: own, InterBrokerListener: "INSIDE", Authorizer: c.authorizer, ConsoleOAuth: c.provider, MetricsListener: &config.Endpoint{}}
 		im := registered(t, c.brokers)
 		got := ""
-		if d, err := doorOf(cfg, im); err != nil {
+		if d, err := consoleAccess(cfg, im); err != nil {
 			got = err.Error()
 		} else {
 			got = fmt.Sprint(d.Listener, " ", d.Mechanisms, " ", addressesOf(cfg, im, d.Listener))
 		}
 		if got != c.want {
-			t.Errorf("%s: %s, want %s", c.brokers, got, c.want)
+			t.Errorf("%s: got %s, want %s", c.brokers, got, c.want)
 		}
 	}
 }
 
-// registered has a broker for each part between bars, unless that is empty.
+// registered returns an image with one broker for each non-empty part of the |-separated list brokers.
 func registered(t *testing.T, brokers string) *image.Image {
 	t.Helper()
 	d := image.NewDelta(image.Empty())
@@ -71,8 +72,8 @@ func registered(t *testing.T, brokers string) *image.Image {
 	return d.Apply(image.Position{Offset: 1})
 }
 
-// TestTheConsoleHasNoSecretOfTheNode: what knows the certificates of brokers lets nobody in.
-func TestTheConsoleHasNoSecretOfTheNode(t *testing.T) {
+// TestConsoleHasNoNodeCredentials checks that the properties for verifying broker certificates contain no credentials.
+func TestConsoleHasNoNodeCredentials(t *testing.T) {
 	cfg := &config.Node{ID: 9, InterBrokerListener: "INSIDE", Peers: map[string]map[string]string{"INSIDE": {
 		"security.protocol": "SSL", "ssl.truststore.location": "ca.pem", "ssl.keystore.location": "node.pem", "sasl.jaas.config": "secret",
 	}}}
@@ -82,30 +83,30 @@ func TestTheConsoleHasNoSecretOfTheNode(t *testing.T) {
 	}
 }
 
-// TestConsoleThatIsNotThere: there is none before somebody wants it, nor while the node starts; why one cannot be made is for the
-// node's log, and not for who asks.
-func TestConsoleThatIsNotThere(t *testing.T) {
+// TestConsoleUnavailable checks that there is no console if it is disabled or the node is starting, and that the cause of a creation failure goes to
+// the log and not to the client.
+func TestConsoleUnavailable(t *testing.T) {
 	var log bytes.Buffer
 	o := &Options{Logger: slog.New(slog.NewTextHandler(&log, nil)), Console: func(*Door) (Console, error) { return nil, errors.New("open ca.pem") }}
 	if newConsolePort(&config.Node{}, o, nil, nil) != nil {
-		t.Error("there is a console that nobody has switched on")
+		t.Error("got a console although it is disabled")
 	}
 	p := newConsolePort(&config.Node{Console: true, MetricsListener: &config.Endpoint{}}, o, nil, nil)
 	p.follow(nil, nil)
 	if _, err := p.current(); !errors.Is(err, errNotServing) || log.Len() > 0 {
-		t.Errorf("%v, and the log has %s", err, &log)
+		t.Errorf("got error %v and log %s", err, &log)
 	}
 	im := registered(t, "INSIDE:PLAINTEXT")
 	metadata := func() *image.Image { return im }
 	p.metadata.Store(&metadata)
-	if _, err := p.current(); !errors.Is(err, errNotMade) || !strings.Contains(log.String(), "open ca.pem") {
-		t.Errorf("%v, and the log has %s", err, &log)
+	if _, err := p.current(); !errors.Is(err, errConsoleFailed) || !strings.Contains(log.String(), "open ca.pem") {
+		t.Errorf("got error %v and log %s", err, &log)
 	}
 }
 
-// TestAConsoleFromBeforeTheBroker: a page that was asked for before the node's broker was registered does not leave the console
-// without charts and logins by certificates.
-func TestAConsoleFromBeforeTheBroker(t *testing.T) {
+// TestConsoleRecreatedAfterBrokerRegisters checks that a page request before the node's broker has registered does not permanently leave the console
+// without charts and certificate login.
+func TestConsoleRecreatedAfterBrokerRegisters(t *testing.T) {
 	var watchers []string
 	o := &Options{Logger: slog.New(slog.DiscardHandler), Console: func(d *Door) (Console, error) {
 		watchers = append(watchers, d.WatcherBroker)
@@ -124,6 +125,6 @@ func TestAConsoleFromBeforeTheBroker(t *testing.T) {
 		}
 	}
 	if !slices.Equal(watchers, []string{"", "b1:1"}) {
-		t.Errorf("the consoles watch at %q", watchers)
+		t.Errorf("got watcher addresses %q", watchers)
 	}
 }
