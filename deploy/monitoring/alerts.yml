@@ -1,6 +1,6 @@
-# Alerts for kvorum's clusters, for Prometheus. They tell clusters apart by the label `cluster`, which the scrape
-# configuration sets (prometheus.yml); where there is none, all nodes count as one cluster.
-# The annotation `manual` is a page of kvorum's documentation.
+# Prometheus alerting rules for kvorum. The rules distinguish clusters by the `cluster` label, which the scrape
+# configuration sets (see prometheus.yml). Without that label, all nodes count as one cluster.
+# The `manual` annotation names the relevant page of kvorum's documentation.
 groups:
   - name: kvorum
     rules:
@@ -11,9 +11,8 @@ groups:
         annotations:
           summary: No controller is active
           description: >-
-            Brokers go on serving, but nothing can be created or changed, and nobody takes over from a broker that dies.
-            `kvorum quorum status -c server.properties`, run on a node, says what is the matter with each
-            controller. Start those that do not run.
+            Brokers keep serving, but metadata changes fail and leadership does not fail over if a broker goes down. Run
+            `kvorum quorum status -c server.properties` on a node to see the state of each controller, and start those that are down.
           manual: docs/operate/repair.md#no-controller-is-active
 
       - alert: KvorumSeveralActiveControllers
@@ -23,8 +22,8 @@ groups:
         annotations:
           summary: "{{ $value }} controllers are active in one cluster"
           description: >-
-            Either a controller was formatted as a quorum of its own, or nodes of two clusters have the same label `cluster`.
-            `kvorum quorum status -c server.properties --bootstrap-controller HOST:9093`, run on a node for each controller, shows its quorum.
+            Either a controller was formatted as a separate quorum, or two clusters share the same `cluster` label. To see each controller's
+            quorum, run `kvorum quorum status -c server.properties --bootstrap-controller HOST:9093` on a node, once per controller.
           manual: docs/operate/cluster.md#format
 
       - alert: KvorumBrokerWithoutController
@@ -32,11 +31,11 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The broker {{ $labels.instance }} has no active controller
+          summary: Broker {{ $labels.instance }} cannot reach an active controller
           description: >-
-            It serves by the metadata that it has; one that was just started may not serve at all. On its machine,
-            `kvorum quorum status -c server.properties`, run on a node, says whether there is no active
-            controller or the broker does not reach it.
+            The broker is serving from its last known metadata. If it has just started, it may not be serving at all. Run
+            `kvorum quorum status -c server.properties` on its host to see whether there is no active controller or the broker cannot reach
+            it.
           manual: docs/operate/failover.md#all-controllers-are-gone
 
       - alert: KvorumOfflinePartitions
@@ -44,9 +43,10 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Partitions without a leader: {{ $value }}"
+          summary: "Offline partitions: {{ $value }}"
           description: >-
-            Nobody can write or read them. `kvorum cluster health` names them, and the brokers that have to be started.
+            These partitions have no leader, so clients cannot produce to or consume from them. `kvorum cluster health` lists the partitions
+            and the brokers to start.
           manual: docs/operate/failover.md#no-eligible-replica-is-left
 
       - alert: KvorumUnderMinISR
@@ -54,9 +54,10 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Partitions with fewer in-sync replicas than min.insync.replicas: {{ $value }}"
+          summary: "Partitions below min.insync.replicas: {{ $value }}"
           description: >-
-            Producers with acks=all cannot write to them. `kvorum cluster health` names them, and the brokers that are down or behind.
+            Producers with acks=all cannot write to these partitions. `kvorum cluster health` lists the partitions and the brokers that are
+            down or lagging.
           manual: docs/operate/monitoring.md#is-the-cluster-healthy
 
       - alert: KvorumDiskFull
@@ -66,8 +67,8 @@ groups:
         annotations:
           summary: The disk of {{ $labels.directory }} on {{ $labels.instance }} is full
           description: >-
-            A broker refuses records for it, and a controller hands the lead to others. `kvorum cluster log-dirs --topics` shows what
-            takes the room, and `kvorum topic trim TOPIC --offset @-24h` deletes old records; or enlarge the file system.
+            A broker rejects writes to this directory, and a controller gives up leadership. `kvorum cluster log-dirs --topics` shows disk
+            usage by topic. Delete old records with `kvorum topic trim TOPIC --offset @-24h`, or grow the file system.
           manual: docs/operate/repair.md#a-brokers-disk-is-full
 
       - alert: KvorumLogDirectoryOffline
@@ -75,10 +76,10 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A log directory of the broker {{ $labels.instance }} has failed
+          summary: A log directory on broker {{ $labels.instance }} is offline
           description: >-
-            The operating system refuses to read or write there, and the broker has given up its replicas in it.
-            `kvorum cluster log-dirs` names the directory. Mend or replace the disk, and restart the broker.
+            I/O to the directory failed, and the broker took its replicas in that directory offline. `kvorum cluster log-dirs` shows which
+            directory failed. Repair or replace the disk, then restart the broker.
           manual: docs/operate/repair.md#a-brokers-disk-is-lost
 
       - alert: KvorumNodeDown
@@ -86,10 +87,10 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "Node {{ $labels.instance }} is not responding"
           description: >-
-            The node does not run, or Prometheus does not reach its kvorum.metrics.listener. On its machine, `systemctl status kvorum`
-            and `journalctl -u kvorum` say why it has ended.
+            The node is down, or Prometheus cannot reach its kvorum.metrics.listener. Run `systemctl status kvorum` and
+            `journalctl -u kvorum` on its host to see why it stopped.
           manual: docs/operate/repair.md
 
       - alert: KvorumBrokersFenced
@@ -97,10 +98,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Registered brokers that do not serve: {{ $value }}"
+          summary: "Fenced brokers: {{ $value }}"
           description: >-
-            They are down, or wait for something at their start. `kvorum cluster brokers` shows which ones. One that is gone for good is
-            taken off the list by `kvorum cluster unregister --broker ID`.
+            These brokers are registered but are down or still starting. `kvorum cluster brokers` lists them. If a broker is permanently
+            gone, remove it with `kvorum cluster unregister --broker ID`.
           manual: docs/operate/monitoring.md#is-the-cluster-healthy
 
       - alert: KvorumUnderReplicated
@@ -108,9 +109,10 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Partitions that lack in-sync replicas: {{ $value }}"
+          summary: "Under-replicated partitions: {{ $value }}"
           description: >-
-            If more brokers fail, records are out of reach or lost. `kvorum cluster health` names the brokers that are down or behind.
+            Further broker failures could make records unavailable or lose them. `kvorum cluster health` lists the brokers that are down or
+            lagging.
           manual: docs/operate/monitoring.md#is-the-cluster-healthy
 
       - alert: KvorumDiskLow
@@ -118,10 +120,10 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.directory }} on {{ $labels.instance }} is free"
+          summary: "Only {{ $value | humanizePercentage }} disk space is free for {{ $labels.directory }} on {{ $labels.instance }}"
           description: >-
-            Make room before it is full. `kvorum cluster log-dirs --topics` shows what takes it: shorten retention.ms of those topics, or
-            move replicas to other brokers with `kvorum partitions balance --by bytes`.
+            Free up disk space before the disk fills. `kvorum cluster log-dirs --topics` shows disk usage by topic. Reduce retention.ms for
+            the largest topics, or reassign replicas to other brokers with `kvorum partitions balance --by bytes`.
           manual: docs/operate/repair.md#a-brokers-disk-is-full
 
       - alert: KvorumMetadataBehind
@@ -131,20 +133,20 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not follow the metadata log"
+          summary: "Node {{ $labels.instance }} is lagging behind the metadata log"
           description: >-
-            A broker then does not learn of new topics and leaders, and a controller cannot take over. Its disk may be full, its network
-            broken or its clock wrong: its log says why, and `kvorum quorum status` how far each node is.
+            A lagging broker does not see new topics or leader changes, and a lagging controller cannot take over. Possible causes are a
+            full disk, a network problem or clock skew. Check the node's log, and run `kvorum quorum status` to see the lag of each node.
           manual: docs/operate/repair.md#a-controllers-disk-is-full
 
       - alert: KvorumManyElections
         expr: max by (cluster) (round(increase(kafka_controller_new_active_controllers_count[15m]))) > 3
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} elections of an active controller in 15 minutes"
+          summary: "{{ $value }} controller elections in 15 minutes"
           description: >-
-            Controllers die, or their machines, disks or network are too slow for them to hear each other in time. `journalctl -u kvorum`
-            on their machines shows restarts and elections, and `kvorum quorum status` how far each controller is.
+            Controllers are crashing, or their hosts, disks or network are so slow that heartbeats time out. `journalctl -u kvorum` on their
+            hosts shows restarts and elections, and `kvorum quorum status` shows the lag of each controller.
           manual: docs/operate/failover.md#the-active-controller-stops
 
       - alert: KvorumRecordsDamaged
@@ -152,10 +154,10 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Stored records of {{ $labels.topic }} on {{ $labels.instance }} are damaged
+          summary: Topic {{ $labels.topic }} has corrupt records on {{ $labels.instance }}
           description: >-
-            A broker that follows repairs them by itself, one that leads does not. `kvorum cluster maintenance start --broker ID` lets
-            others lead. When this alert has gone, end that with `kvorum cluster maintenance stop --broker ID`.
+            A follower repairs corrupt records automatically, but a leader does not. Move leadership off the broker with
+            `kvorum cluster maintenance start --broker ID`. When this alert clears, run `kvorum cluster maintenance stop --broker ID`.
           manual: docs/operate/repair.md#stored-records-are-damaged
 
       - alert: KvorumRecordsSetAside
@@ -173,28 +175,29 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "Partitions that are not led by their preferred replicas: {{ $value }}"
+          summary: "Partitions not led by their preferred replica: {{ $value }}"
           description: >-
-            Some brokers have more work than their share. If `kvorum cluster health` finds nothing wrong, auto.leader.rebalance.enable
-            is off: `kvorum partitions elect` gives the leaders back.
+            Leadership is unbalanced, so some brokers carry extra load. If `kvorum cluster health` reports no problems,
+            auto.leader.rebalance.enable is false. Run `kvorum partitions elect` to elect the preferred leaders.
           manual: docs/reference/cli.md#what-you-want-to-do
 
       - alert: KvorumCertificateExpires
         expr: kvorum_raft_certificate_expiration_timestamp_seconds - time() < 14 * 24 * 3600
         labels: {severity: warning}
         annotations:
-          summary: The Raft certificate of the controller {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+          summary: The Raft certificate of controller {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: >-
-            Then it cannot connect to the other controllers. `openssl x509 -noout -enddate -in FILE` shows which of the files of
-            kvorum.raft.tls.certificate.file and kvorum.raft.tls.ca.file it is. Renew that, and restart the controller.
+            Once it expires, the controller cannot connect to the other controllers. Run `openssl x509 -noout -enddate -in FILE` on
+            kvorum.raft.tls.certificate.file and kvorum.raft.tls.ca.file to see which one is expiring, and replace that file. The controller
+            reloads it without a restart.
           manual: docs/operate/cluster.md#tls-on-the-raft-port
 
       - alert: KvorumListenerCertificateExpires
         expr: kvorum_listener_certificate_expiration_timestamp_seconds - time() < 14 * 24 * 3600
         labels: {severity: warning}
         annotations:
-          summary: The certificate of the listener {{ $labels.listener }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+          summary: The certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: >-
-            Then nobody can connect there, neither clients nor other nodes. Put a new one into the file of ssl.keystore.location, which the
-            node reads again by itself: `kvorum tls renew node-ID` makes it, where `kvorum tls issue` has made this one.
+            Once it expires, clients and other nodes cannot connect to this listener. Replace the file at ssl.keystore.location; the node
+            reloads it automatically. If the certificate was created with `kvorum tls issue`, renew it with `kvorum tls renew node-ID`.
           manual: docs/operate/security.md#certificates-end
