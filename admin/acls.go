@@ -16,16 +16,16 @@ import (
 	"kvorum/protocol"
 )
 
-// ACLResource is what an entry of the access control list is about: what has the name, or, where
-// the pattern is PREFIXED, all whose names begin with it. The literal name * is everything.
+// ACLResource identifies the resources that an ACL applies to. A LITERAL pattern matches the resource with that name, and a PREFIXED pattern matches
+// every resource whose name starts with Name. The literal name * matches all resources of the type.
 type ACLResource struct {
 	Type    kmsg.ACLResourceType        `json:"resource_type"`
 	Name    string                      `json:"resource"`
 	Pattern kmsg.ACLResourcePatternType `json:"pattern"`
 }
 
-// ACL is an entry of the access control list: what a principal may do from a host, or may not.
-// Where entries are looked for, a field without a value stands for all values.
+// ACL allows or denies a principal an operation on a resource from a host. If an ACL is used as a filter, a field with the zero value matches any
+// value.
 type ACL struct {
 	ACLResource
 	Principal  string                 `json:"principal"`
@@ -34,17 +34,18 @@ type ACL struct {
 	Permission kmsg.ACLPermissionType `json:"permission"`
 }
 
-// anyHost is the host of entries that hold from everywhere.
+// anyHost is the host of an ACL that applies to all hosts.
 const anyHost = "*"
 
-// ParseACLResource reads what String writes: topic:orders, 'topic:orders-*' for all that begin
-// so, 'topic:*' for all, cluster.
+// ParseACLResource parses the format that ACLResource.String returns: "topic:orders" for one topic, "topic:orders-*" for a prefix, "topic:*" for all
+// topics, or "cluster".
 func ParseACLResource(text string) (ACLResource, error) {
 	r, err := declared.ParseResource(text)
 	return ACLResource(r), err
 }
 
-// String names the resource. Names that end with * themselves, which topics cannot, are marked.
+// String formats the resource as type:name, with a trailing * for a prefix. A literal name that itself ends with *, which a topic name cannot, is
+// marked "(literal)".
 func (r ACLResource) String() string {
 	kind := lowerCase(r.Type.String())
 	switch {
@@ -58,65 +59,61 @@ func (r ACLResource) String() string {
 	return kind + ":" + r.Name
 }
 
-// lowerCase is one of Kafka's constants as people type it.
+// lowerCase converts a Kafka constant such as TRANSACTIONAL_ID to the form that users type, transactional-id.
 func lowerCase(constant string) string {
 	return strings.ToLower(strings.ReplaceAll(constant, "_", "-"))
 }
 
-// String says what the entry means.
+// String formats the ACL as in "DENY User:bob ALL on topic:*". It appends "from HOST" if the ACL applies to one host.
 func (a ACL) String() string {
-	may, from := "may", ""
+	permission, from := "ALLOW", ""
 	if a.Permission == kmsg.ACLPermissionTypeDeny {
-		may = "may not"
+		permission = "DENY"
 	}
 	if a.Host != anyHost {
 		from = " from " + a.Host
 	}
-	what := lowerCase(a.Operation.String())
-	if a.Operation == kmsg.ACLOperationAll {
-		what = "do everything with"
-	}
-	return fmt.Sprintf("%s %s %s %s%s", a.Principal, may, what, a.ACLResource, from)
+	return fmt.Sprintf("%s %s %s on %s%s", permission, a.Principal, a.Operation, a.ACLResource, from)
 }
 
-// ACLOperations are what can be done with the resources of a type, of which ALL is all.
+// ACLOperations returns the operations that apply to a resource type, followed by ALL.
 func ACLOperations(of kmsg.ACLResourceType) []kmsg.ACLOperation {
 	return append(slices.Clone(protocol.ACLOperations(of)), kmsg.ACLOperationAll)
 }
 
-// compareACLs orders entries by resource, then by principal.
+// compareACLs orders ACLs by resource, then by principal.
 func compareACLs(a, b ACL) int {
 	return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern), cmp.Compare(a.Principal, b.Principal),
 		cmp.Compare(a.Permission, b.Permission), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Host, b.Host))
 }
 
-// ACLs lists the entries that are like one. Where its pattern is MATCH, they are those that
-// hold for what has the name.
-func (c *Cluster) ACLs(ctx context.Context, like ACL) ([]ACL, error) {
+// ACLs returns the ACLs that match the filter, sorted by resource and principal. If the filter's pattern is MATCH, ACLs returns every ACL that
+// applies to the named resource, including prefixed and wildcard ACLs.
+func (c *Cluster) ACLs(ctx context.Context, filter ACL) ([]ACL, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	resp, err := DescribeACLsRequest(like).RequestWith(ctx, c.client)
+	resp, err := DescribeACLsRequest(filter).RequestWith(ctx, c.client)
 	if err == nil {
 		err = refused(kerr.ErrorForCode(resp.ErrorCode), text(resp.ErrorMessage))
 	}
 	if err != nil {
-		return nil, aclError("list access control entries", err)
+		return nil, aclError("list ACLs", err)
 	}
 	found := DescribedACLs(resp)
 	sorting.By(found, compareACLs)
 	return found, nil
 }
 
-// DescribeACLsRequest is the request for the entries that are like one.
-func DescribeACLsRequest(like ACL) *kmsg.DescribeACLsRequest {
+// DescribeACLsRequest builds the request for the ACLs that match the filter.
+func DescribeACLsRequest(filter ACL) *kmsg.DescribeACLsRequest {
 	req := kmsg.NewPtrDescribeACLsRequest()
-	req.ResourceType, req.ResourceName, req.ResourcePatternType = orAny(like.Type), orNull(like.Name), orAny(like.Pattern)
-	req.Principal, req.Host = orNull(like.Principal), orNull(like.Host)
-	req.Operation, req.PermissionType = orAny(like.Operation), orAny(like.Permission)
+	req.ResourceType, req.ResourceName, req.ResourcePatternType = orAny(filter.Type), orNull(filter.Name), orAny(filter.Pattern)
+	req.Principal, req.Host = orNull(filter.Principal), orNull(filter.Host)
+	req.Operation, req.PermissionType = orAny(filter.Operation), orAny(filter.Permission)
 	return req
 }
 
-// DescribedACLs are the entries of an answer, in its order.
+// DescribedACLs returns the ACLs in a response, in the order of the response.
 func DescribedACLs(resp *kmsg.DescribeACLsResponse) []ACL {
 	found := []ACL{}
 	for _, r := range resp.Resources {
@@ -127,7 +124,7 @@ func DescribedACLs(resp *kmsg.DescribeACLsResponse) []ACL {
 	return found
 }
 
-// orAny is the code by which Kafka looks for all values, where there is none.
+// orAny returns code, or Kafka's filter value ANY if code is zero.
 func orAny[T ~int8](code T) T { return cmp.Or(code, 1) }
 
 func orNull(name string) *string {
@@ -137,35 +134,33 @@ func orNull(name string) *string {
 	return &name
 }
 
-// aclError says what it means that nobody would read entries.
+// aclError wraps err with the operation that failed and explains SECURITY_DISABLED.
 func aclError(what string, err error) error {
 	if errors.Is(err, kerr.SecurityDisabled) {
-		err = refused(err, "the cluster has no authorizer, and everybody may do everything: set authorizer.class.name in server.properties of all nodes")
+		err = refused(err, "the cluster has no authorizer, so all operations are allowed: set authorizer.class.name in server.properties on every node")
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }
 
-// CreateACLs adds entries; one that is there already is no error. They take effect at the same
-// time, so that nobody is kept out who is in the list. Where some are refused and the others are
-// made, the error is Failures, by the entries' String.
+// CreateACLs creates ACLs. An ACL that already exists is not an error. The ACLs take effect together, so a principal in the list is never locked out
+// by a partly applied list. If only some ACLs are rejected, the error is Failures, keyed by ACL.String.
 func (c *Cluster) CreateACLs(ctx context.Context, entries []ACL) error {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	resp, err := CreateACLsRequest(entries).RequestWith(ctx, c.client)
 	if err != nil {
-		return aclError("create access control entries", err)
+		return aclError("create ACLs", err)
 	}
 	failed := Failures{}
 	for i, r := range resp.Results {
 		if err := kerr.ErrorForCode(r.ErrorCode); err != nil && i < len(entries) {
-			failed[entries[i].String()] = aclError("create the entry that "+entries[i].String(), refused(err, text(r.ErrorMessage)))
+			failed[entries[i].String()] = aclError("create ACL "+entries[i].String(), refused(err, text(r.ErrorMessage)))
 		}
 	}
 	return failed.err()
 }
 
-// CreateACLsRequest is the request that adds entries; its answer has a result for each, in their
-// order.
+// CreateACLsRequest builds the request that creates the ACLs. The response has one result per ACL, in the same order.
 func CreateACLsRequest(entries []ACL) *kmsg.CreateACLsRequest {
 	req := kmsg.NewPtrCreateACLsRequest()
 	for _, a := range entries {
@@ -177,36 +172,36 @@ func CreateACLsRequest(entries []ACL) *kmsg.CreateACLsRequest {
 	return req
 }
 
-// DeleteACLs removes the entries that are like one of those given, and returns what it removed.
-func (c *Cluster) DeleteACLs(ctx context.Context, like []ACL) ([]ACL, error) {
+// DeleteACLs deletes the ACLs that match any of the filters and returns the deleted ACLs.
+func (c *Cluster) DeleteACLs(ctx context.Context, filters []ACL) ([]ACL, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	resp, err := DeleteACLsRequest(like).RequestWith(ctx, c.client)
+	resp, err := DeleteACLsRequest(filters).RequestWith(ctx, c.client)
 	if err != nil {
-		return nil, aclError("delete access control entries", err)
+		return nil, aclError("delete ACLs", err)
 	}
 	var gone []ACL
 	var failed []error
 	for _, r := range resp.Results {
 		if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
-			failed = append(failed, aclError("delete access control entries", refused(err, text(r.ErrorMessage))))
+			failed = append(failed, aclError("delete ACLs", refused(err, text(r.ErrorMessage))))
 		}
 		for _, m := range r.MatchingACLs {
 			if err := kerr.ErrorForCode(m.ErrorCode); err != nil {
-				failed = append(failed, aclError("delete an access control entry", refused(err, text(m.ErrorMessage))))
+				failed = append(failed, aclError("delete ACL", refused(err, text(m.ErrorMessage))))
 				continue
 			}
 			gone = append(gone, ACL{ACLResource{m.ResourceType, m.ResourceName, m.ResourcePatternType}, m.Principal, m.Host, m.Operation, m.PermissionType})
 		}
 	}
 	sorting.By(gone, compareACLs)
-	return slices.Compact(gone), errors.Join(failed...) // two may be like the same entry
+	return slices.Compact(gone), errors.Join(failed...) // two filters may match the same ACL
 }
 
-// DeleteACLsRequest is the request that removes all entries that are like one of those given.
-func DeleteACLsRequest(like []ACL) *kmsg.DeleteACLsRequest {
+// DeleteACLsRequest builds the request that deletes the ACLs that match any of the filters.
+func DeleteACLsRequest(filters []ACL) *kmsg.DeleteACLsRequest {
 	req := kmsg.NewPtrDeleteACLsRequest()
-	for _, a := range like {
+	for _, a := range filters {
 		f := kmsg.NewDeleteACLsRequestFilter()
 		f.ResourceType, f.ResourceName, f.ResourcePatternType = orAny(a.Type), orNull(a.Name), orAny(a.Pattern)
 		f.Principal, f.Host = orNull(a.Principal), orNull(a.Host)

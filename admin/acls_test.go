@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestACLResources are written as they are read.
+// TestACLResources checks that ParseACLResource and String round-trip.
 func TestACLResources(t *testing.T) {
 	for text, want := range map[string]string{
 		"topic:orders": "TOPIC orders LITERAL", "topic:*": "TOPIC * LITERAL", "topic:orders-*": "TOPIC orders- PREFIXED", "group:**": "GROUP * PREFIXED",
@@ -16,24 +16,24 @@ func TestACLResources(t *testing.T) {
 	} {
 		r, err := ParseACLResource(text)
 		if got := fmt.Sprintf("%s %s %s", r.Type, r.Name, r.Pattern); err != nil || got != want {
-			t.Errorf("%s: %s, %v; want %s", text, got, err, want)
+			t.Errorf("%s: got %s, %v; want %s", text, got, err, want)
 		}
 		if r.String() != text {
-			t.Errorf("%s is written as %s", text, r)
+			t.Errorf("%s is formatted as %s", text, r)
 		}
 	}
 	for _, text := range []string{"", "orders", "topic", "topic:", "cluster:x", "any:x", "queue:x"} {
 		if r, err := ParseACLResource(text); err == nil {
-			t.Errorf("%q is %v", text, r)
+			t.Errorf("%q is parsed as %v, want an error", text, r)
 		}
 	}
 	literal := ACLResource{kmsg.ACLResourceTypeGroup, "a*", kmsg.ACLResourcePatternTypeLiteral}
 	if got := literal.String(); got != "group:a* (literal)" {
-		t.Errorf("a name that ends with an asterisk is written as %s", got)
+		t.Errorf("a literal name that ends with an asterisk is formatted as %s", got)
 	}
 }
 
-// TestRule decides by the entry that counts, and without one by the settings of the authorizer.
+// TestRule checks that the deciding ACL applies, and the authorizer settings if there is none.
 func TestRule(t *testing.T) {
 	entry := func(principal, host string, permission kmsg.ACLPermissionType, operation kmsg.ACLOperation, resource string) ACL {
 		r, err := ParseACLResource(resource)
@@ -55,9 +55,9 @@ func TestRule(t *testing.T) {
 		resource        string
 		want            string
 	}{
-		{open, "User:a", "", kmsg.ACLOperationWrite, "topic:orders", "true acl User:a may write topic:orders"},
-		{open, "User:a", "", kmsg.ACLOperationDescribe, "topic:orders", "true acl User:a may write topic:orders"},
-		{open, "User:a", "10.0.0.1", kmsg.ACLOperationWrite, "topic:orders", "false acl User:* may not do everything with topic:ord* from 10.0.0.1"},
+		{open, "User:a", "", kmsg.ACLOperationWrite, "topic:orders", "true acl ALLOW User:a WRITE on topic:orders"},
+		{open, "User:a", "", kmsg.ACLOperationDescribe, "topic:orders", "true acl ALLOW User:a WRITE on topic:orders"},
+		{open, "User:a", "10.0.0.1", kmsg.ACLOperationWrite, "topic:orders", "false acl DENY User:* ALL on topic:ord* from 10.0.0.1"},
 		{open, "User:a", "", kmsg.ACLOperationRead, "topic:orders", "false nothing"},
 		{open, "User:a", "", kmsg.ACLOperationRead, "topic:other", "true allow.everyone.if.no.acl.found"},
 		{open, "User:root", "10.0.0.1", kmsg.ACLOperationRead, "topic:orders", "true super.users"},
@@ -70,12 +70,12 @@ func TestRule(t *testing.T) {
 			got += " " + ruling.ACL.String()
 		}
 		if got != c.want {
-			t.Errorf("%s %v %s from %q: %s, want %s", c.principal, c.operation, c.resource, c.host, got, c.want)
+			t.Errorf("%s %v %s from %q: got %s, want %s", c.principal, c.operation, c.resource, c.host, got, c.want)
 		}
 	}
 	for resource, want := range map[string]bool{"topic:orders": false, "topic:other": true, "cluster": true} {
 		if r, _ := ParseACLResource(resource); open.Open(entries, r) != want || (*Authorizer)(nil).Open(entries, r) {
-			t.Errorf("%s is open: want %v", resource, want)
+			t.Errorf("Open(%s): want %v", resource, want)
 		}
 	}
 }

@@ -2,33 +2,33 @@ package admin
 
 import "fmt"
 
-// Step is what an operator can do next about an error or a finding. This package says
-// what, and not how: a command line names its command or flag, a console has a button.
+// Step is an action that an operator can take after an error or a finding. A Step names only the action. The caller decides how to present it, for
+// example as a command or as a button.
 type Step string
 
-// The steps that give this package what it was called without, or other input.
+// Steps that supply missing input or correct the input of a call.
 const (
-	NameBrokers          Step = "name brokers"
-	NameControllers      Step = "name controllers"
-	CorrectControllers   Step = "correct the addresses of the controllers"
-	ConfigureControllers Step = "give the addresses of the controllers, which the brokers do not report"
-	NameInitialVoters    Step = "name all controllers of the quorum"
-	NameTopics           Step = "name topics"
-	NameZooKeeperExport  Step = "name the export of ZooKeeper"
-	CorrectSources       Step = "correct where ZooKeeper or the metadata log is"
-	AskControllers       Step = "ask the running controllers"
+	NameBrokers          Step = "specify brokers"
+	NameControllers      Step = "specify controllers"
+	CorrectControllers   Step = "correct the controller addresses"
+	ConfigureControllers Step = "specify the controller addresses, which the brokers do not report"
+	NameInitialVoters    Step = "specify all initial voters"
+	NameTopics           Step = "specify topics"
+	NameZooKeeperExport  Step = "specify the ZooKeeper export"
+	CorrectSources       Step = "correct the location of ZooKeeper or the metadata log"
+	AskControllers       Step = "query the running controllers"
 	UseNodeSettings      Step = "connect to the controllers with a node's settings"
-	MakeClusterID        Step = "make a cluster id"
-	KeepFormatted        Step = "leave directories that are formatted as they are"
+	MakeClusterID        Step = "generate a cluster ID"
+	KeepFormatted        Step = "skip directories that are already formatted"
 	FormatEmpty          Step = "format without importing"
-	TakePending          Step = "take changes that may not be committed"
-	SendLarger           Step = "send larger records"
-	WaitLonger           Step = "wait longer for acknowledgements"
-	NameCluster          Step = "name the cluster's id"
-	NameLost             Step = "name brokers that are lost"
+	TakePending          Step = "include changes that may be uncommitted"
+	SendLarger           Step = "raise the record size limit"
+	WaitLonger           Step = "wait longer for acknowledgments"
+	NameCluster          Step = "specify the cluster ID"
+	NameLost             Step = "specify the lost brokers"
 )
 
-// The steps that show more.
+// Steps that show more information.
 const (
 	ListBrokers      Step = "list brokers"
 	ListGroups       Step = "list groups"
@@ -43,56 +43,56 @@ const (
 	ShowHealth       Step = "show the health of the cluster"
 	ShowQuorum       Step = "show the quorum"
 	ShowControllers  Step = "show the state of each controller"
-	ShowMoves        Step = "show partitions that are being moved"
+	ShowMoves        Step = "show reassignments in progress"
 	ShowRebalances   Step = "show why a group has rebalanced"
 	VerifyStorage    Step = "verify the storage of a broker"
 )
 
-// The steps that change something.
+// Steps that make a change.
 const (
 	CreateTopic       Step = "create a topic"
-	ReadAfterDamage   Step = "read on after damaged records"
+	ReadAfterDamage   Step = "skip corrupt records"
 	TrimTopics        Step = "delete records"
-	MovePartitions    Step = "move partitions"
-	Replicate         Step = "give a topic more replicas"
-	Rebalance         Step = "spread partitions over all brokers"
+	MovePartitions    Step = "reassign partitions"
+	Replicate         Step = "increase the replication factor"
+	Rebalance         Step = "balance partitions across all brokers"
 	RaiseMinISR       Step = "set min.insync.replicas=2 for a topic, or for the cluster"
-	EndMoves          Step = "wait for moves, or cancel them"
-	EmptyBroker       Step = "give a broker's replicas to others"
-	ElectUnclean      Step = "elect leaders that lack records"
-	LeadElsewhere     Step = "have other brokers lead"
+	EndMoves          Step = "wait for reassignments, or cancel them"
+	EmptyBroker       Step = "reassign a broker's replicas to other brokers"
+	ElectUnclean      Step = "run an unclean leader election"
+	LeadElsewhere     Step = "move leadership to other brokers"
 	Unregister        Step = "unregister a broker"
-	EndThrottle       Step = "end a throttle"
-	RollMigrationBack Step = "roll the migration back"
+	EndThrottle       Step = "remove a replication throttle"
+	RollMigrationBack Step = "roll back the migration"
 	RenewCertificate  Step = "renew a node's certificate"
-	AddController     Step = "let a new controller join the cluster, and add it"
+	AddController     Step = "join a new controller to the cluster and add it as a voter"
 	ListDeleted       Step = "list deleted topics"
-	AcceptLoss        Step = "give a topic back though records may be missing"
-	EndTransactions   Step = "say what becomes of open transactions"
-	TakeName          Step = "name a topic otherwise, or replace the one that has the name"
-	MakeUser          Step = "make a user"
-	GiveUpRecovery    Step = "give up a recovery of the quorum"
+	AcceptLoss        Step = "restore a topic even though records may be missing"
+	EndTransactions   Step = "specify how to end open transactions"
+	TakeName          Step = "choose another topic name, or replace the existing topic"
+	MakeUser          Step = "create a user"
+	GiveUpRecovery    Step = "abandon a quorum recovery"
 
-	ResolveTransactions Step = "say what becomes of unknown transactions"
+	ResolveTransactions Step = "specify how to resolve unknown transactions"
 )
 
-// Advice is a step and what it is about; what it does not concern is zero.
+// Advice is a Step and the objects that it applies to. Fields that the step does not use are zero.
 type Advice struct {
 	Step      Step
-	Topic     string // with ElectUnclean and Replicate, one or more topics separated by commas
+	Topic     string // for ElectUnclean and Replicate, a comma-separated list of topics
 	Partition int32
 	Offset    int64
 	Broker    int32
 	Replicas  int
 }
 
-// Advising is an error that comes with advice. errors.As finds it among others.
+// Advising is an error that suggests a next step. Use errors.As to find it in an error chain.
 type Advising interface {
 	error
 	Advice() Advice
 }
 
-// advised is an error with advice of its own.
+// advised is an error with attached advice.
 type advised struct {
 	error
 	advice Advice
@@ -101,7 +101,7 @@ type advised struct {
 func (a *advised) Unwrap() error  { return a.error }
 func (a *advised) Advice() Advice { return a.advice }
 
-// advise makes an error after which a step helps.
+// advise returns a formatted error that suggests step.
 func advise(step Step, format string, args ...any) error {
 	return &advised{fmt.Errorf(format, args...), Advice{Step: step}}
 }

@@ -11,21 +11,22 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// TopicAnalysis is what is in a topic.
+// TopicAnalysis holds statistics about the contents of a topic.
 type TopicAnalysis struct {
 	Topic string `json:"topic"`
-	// Offsets are those that were read, of Total that were asked for. There may be fewer records.
+	// Offsets is the number of offsets read, out of the Total requested. The number of records may be lower.
 	Offsets int64 `json:"offsets_read"`
 	Total   int64 `json:"offsets"`
 
 	Records int64 `json:"records"`
-	// Tombstones have a key and no value, and Keyless no key. Markers end transactions, and are no records of anybody.
+	// Tombstones counts records with a key and a null value, and Keyless counts records with a null key. Markers counts transaction markers, which are
+	// not included in Records.
 	Tombstones int64 `json:"tombstones"`
 	Keyless    int64 `json:"keyless"`
 	Markers    int64 `json:"transaction_markers"`
-	// Bytes are those of the batches, as they are stored.
+	// Bytes is the stored size of the batches.
 	Bytes int64 `json:"bytes"`
-	// First and Last are the earliest and the latest timestamp, in milliseconds since 1970; 0 without records.
+	// First and Last are the earliest and latest timestamps, in Unix milliseconds. They are 0 if there are no records.
 	First int64 `json:"first_timestamp"`
 	Last  int64 `json:"last_timestamp"`
 
@@ -36,7 +37,7 @@ type TopicAnalysis struct {
 	Partitions  []PartitionAnalysis   `json:"partitions"`
 }
 
-// SizeAnalysis is how large things are, in bytes, or for records_in_batch how many they are. Median and P99 are at most 13 % too large.
+// SizeAnalysis is a distribution of sizes in bytes, or of record counts if Of is "records_in_batch". Median and P99 overestimate by at most 13%.
 type SizeAnalysis struct {
 	Of      string `json:"of"`
 	Average int64  `json:"average"`
@@ -45,7 +46,7 @@ type SizeAnalysis struct {
 	Largest int64  `json:"largest"`
 }
 
-// CompressionAnalysis is what one codec does. Inflated are the bytes of its records without it.
+// CompressionAnalysis holds the statistics for one codec. Inflated is the uncompressed size of its batches.
 type CompressionAnalysis struct {
 	Codec    string `json:"codec"`
 	Batches  int64  `json:"batches"`
@@ -53,14 +54,14 @@ type CompressionAnalysis struct {
 	Inflated int64  `json:"inflated_bytes"`
 }
 
-// KeyAnalysis is about the keys of records. Distinct is within some 2 % unless it is Exact.
+// KeyAnalysis holds statistics about record keys. Unless Exact is set, Distinct is an estimate with an error of about 2%.
 type KeyAnalysis struct {
 	Distinct int64      `json:"distinct"`
 	Exact    bool       `json:"exact"`
 	Heaviest []HeavyKey `json:"heaviest"`
 }
 
-// HeavyKey is a key with many records: at least AtLeast, and at most Records. Keys are cut after 128 bytes.
+// HeavyKey is a frequent key. Its record count is between AtLeast and Records. Keys are truncated to 128 bytes.
 type HeavyKey struct {
 	Key       *string `json:"key,omitempty"`
 	KeyBase64 []byte  `json:"key_base64,omitempty"`
@@ -68,14 +69,15 @@ type HeavyKey struct {
 	AtLeast   int64   `json:"at_least"`
 }
 
-// ProducerAnalysis is about who has written. Idempotent and transactional producers have ids, and each new one has another.
+// ProducerAnalysis holds statistics about producers. Distinct counts producer IDs: only idempotent and transactional producers have one, and each new
+// producer gets a new ID.
 type ProducerAnalysis struct {
 	Distinct             int64 `json:"distinct"`
 	BatchesWithoutID     int64 `json:"batches_without_id"`
 	TransactionalBatches int64 `json:"transactional_batches"`
 }
 
-// PartitionAnalysis is what was read of one partition.
+// PartitionAnalysis holds the statistics for the range that was read from one partition.
 type PartitionAnalysis struct {
 	Partition int32 `json:"partition"`
 	Start     int64 `json:"start"`
@@ -86,28 +88,28 @@ type PartitionAnalysis struct {
 	Last      int64 `json:"last_timestamp"`
 }
 
-// analysis adds batches up.
+// analysis accumulates statistics from batches.
 type analysis struct {
 	TopicAnalysis
 	record, key, value, batch, inBatch sizes
 	codecs                             [batch.Zstd + 1]CompressionAnalysis
 	keys                               distinct
-	heavy                              heaviest
+	heavy                              topKeys
 	producers                          distinct
 	inflated                           []byte
 }
 
-// mostInflated bounds what one batch may have without its compression, in bytes.
-const mostInflated = 1 << 28
+// maxInflatedBytes is the maximum uncompressed size of a batch, in bytes.
+const maxInflatedBytes = 1 << 28
 
-// add counts a batch of a partition, of which records from an offset on and before another one are wanted.
+// add counts a batch of partition p and its records with offsets in [from, to).
 func (a *analysis) add(p *PartitionAnalysis, v batch.View, from, to int64) (err error) {
 	if v.Control() {
 		a.Markers++
 		a.addBatch(p, v, 0)
 		return nil
 	}
-	if a.inflated, err = v.AppendInflated(a.inflated[:0], mostInflated); err != nil {
+	if a.inflated, err = v.AppendInflated(a.inflated[:0], maxInflatedBytes); err != nil {
 		return err
 	}
 	a.addBatch(p, v, int64(len(a.inflated)))
@@ -175,15 +177,15 @@ func (a *analysis) addRecord(p *PartitionAnalysis, r *batch.Record, timestamp in
 	a.keys.add(a.heavy.add(r.Key))
 }
 
-// shownKeys is how many of the heaviest keys are told.
-const shownKeys = 10
+// reportedKeys is the number of frequent keys to report.
+const reportedKeys = 10
 
-// result is what was counted so far.
+// result returns the statistics collected so far.
 func (a *analysis) result(partitions []PartitionAnalysis) *TopicAnalysis {
 	t := a.TopicAnalysis
 	t.Partitions = partitions
-	t.Sizes = []SizeAnalysis{sizesAre("record", &a.record), sizesAre("key", &a.key), sizesAre("value", &a.value),
-		sizesAre("batch", &a.batch), sizesAre("records_in_batch", &a.inBatch)}
+	t.Sizes = []SizeAnalysis{sizeAnalysisOf("record", &a.record), sizeAnalysisOf("key", &a.key), sizeAnalysisOf("value", &a.value),
+		sizeAnalysisOf("batch", &a.batch), sizeAnalysisOf("records_in_batch", &a.inBatch)}
 	t.Compression = []CompressionAnalysis{}
 	for codec, c := range a.codecs {
 		if c.Codec = batch.Codec(codec).String(); c.Batches > 0 {
@@ -193,7 +195,7 @@ func (a *analysis) result(partitions []PartitionAnalysis) *TopicAnalysis {
 	sorting.Stably(t.Compression, func(a, b CompressionAnalysis) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	t.Keys.Distinct, t.Keys.Exact = a.keys.count()
 	t.Keys.Heaviest = []HeavyKey{}
-	for _, k := range a.heavy.top(shownKeys) {
+	for _, k := range a.heavy.top(reportedKeys) {
 		h := HeavyKey{Records: k.records, AtLeast: k.records - k.over}
 		h.Key, h.KeyBase64 = textOrBytes(k.key)
 		t.Keys.Heaviest = append(t.Keys.Heaviest, h)
@@ -202,6 +204,6 @@ func (a *analysis) result(partitions []PartitionAnalysis) *TopicAnalysis {
 	return &t
 }
 
-func sizesAre(of string, s *sizes) SizeAnalysis {
+func sizeAnalysisOf(of string, s *sizes) SizeAnalysis {
 	return SizeAnalysis{Of: of, Average: s.sum / max(s.n, 1), Median: s.below(0.5), P99: s.below(0.99), Largest: s.largest}
 }

@@ -16,23 +16,23 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Analyze says what is looked at.
+// Analyze holds the options for Cluster.Analyze.
 type Analyze struct {
 	Topic string
-	// Partitions are nil for all.
+	// Partitions are the partitions to read; nil means all.
 	Partitions []int32
-	// Span is what is read of each partition, to its end without an end.
+	// Span is the range to read from each partition. If Span has no end, the read stops at the end of the partition.
 	Span Span
-	// For is how long is read; 0 is no limit. What was read until then is what is told.
+	// For limits the duration of the read; 0 means no limit. The result covers the records read by then.
 	For time.Duration
-	// Progress is told offsets that were read, of so many.
+	// Progress, if set, is called with the number of offsets read and the total.
 	Progress func(offsets, total int64)
 }
 
-// Analyze reads a topic and tells what is in it. It reads a piece of each partition in turn, so that what it has seen
-// when ctx ends, which is no error, is of all of them.
+// Analyze reads a topic and returns statistics about its records. If ctx ends, Analyze returns a partial result and no error. It reads the partitions
+// round-robin, so that a partial result samples all of them.
 func (c *Cluster) Analyze(ctx context.Context, o *Analyze) (*TopicAnalysis, error) {
-	r, err := c.analyzed(ctx, o)
+	r, err := c.newAnalyzer(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +56,8 @@ func (c *Cluster) Analyze(ctx context.Context, o *Analyze) (*TopicAnalysis, erro
 	return r.count.result(partitions), nil
 }
 
-// analyzing is an analysis under way.
-type analyzing struct {
+// analyzer holds the state of an analysis in progress.
+type analyzer struct {
 	cluster *Cluster
 	topic   string
 	parts   []*analyzedPart
@@ -66,16 +66,16 @@ type analyzing struct {
 	count analysis
 }
 
-// analyzedPart is read from at on.
+// analyzedPart is a partition being analyzed. The field at is the next offset to read.
 type analyzedPart struct {
 	PartitionAnalysis
 	at     int64
-	failed int // answers in a row that had no records
+	failed int // consecutive responses without records
 }
 
 func (p *analyzedPart) unread() bool { return p.at < p.End }
 
-func (c *Cluster) analyzed(ctx context.Context, o *Analyze) (*analyzing, error) {
+func (c *Cluster) newAnalyzer(ctx context.Context, o *Analyze) (*analyzer, error) {
 	if err := c.known(ctx, []string{o.Topic}); err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (c *Cluster) analyzed(ctx context.Context, o *Analyze) (*analyzing, error) 
 	if err != nil {
 		return nil, err
 	}
-	r := &analyzing{cluster: c, topic: o.Topic}
+	r := &analyzer{cluster: c, topic: o.Topic}
 	r.count.Topic = o.Topic
 	for _, id := range b.partitions(o.Topic) {
 		if o.Partitions != nil && !slices.Contains(o.Partitions, id) {
@@ -113,27 +113,27 @@ func (c *Cluster) analyzed(ctx context.Context, o *Analyze) (*analyzing, error) 
 	return r, nil
 }
 
-// atOnce is how many partitions are read at the same time, each with an answer of gapBytes in memory.
-const atOnce = 4
+// analyzeConcurrency is the number of partitions read concurrently. Each holds a response of up to gapBytes in memory.
+const analyzeConcurrency = 4
 
-// round reads a piece of each partition that is not read.
-func (r *analyzing) round(ctx context.Context) error {
+// round reads a chunk of each partition that has unread records.
+func (r *analyzer) round(ctx context.Context) error {
 	m, err := r.cluster.metadata(ctx, r.topic)
 	if err != nil {
 		return err
 	}
 	topic := m.Topics[r.topic]
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(atOnce)
+	group.SetLimit(analyzeConcurrency)
 	for _, p := range r.parts {
 		if p.unread() {
 			group.Go(func() error {
 				g := gap{topic: r.topic, id: topic.ID, partition: p.Partition}
-				for range 16 { // before the leaders are asked for again
+				for range 16 { // fetches per metadata refresh
 					if !p.unread() {
 						return nil
 					}
-					answer := answerOf(ctx, r.cluster.client.Broker(int(topic.Partitions[p.Partition].Leader)), g.request(p.at))
+					answer := fetchPartition(ctx, r.cluster.client.Broker(int(topic.Partitions[p.Partition].Leader)), g.request(p.at))
 					if more, err := r.take(p, answer); err != nil {
 						return err
 					} else if !more {
@@ -148,19 +148,19 @@ func (r *analyzing) round(ctx context.Context) error {
 	return group.Wait()
 }
 
-// mostFailed is how many answers in a row may bring nothing: new leaders need some.
-const mostFailed = 50
+// maxEmptyResponses is the maximum number of consecutive responses without records. It allows time for a leader change.
+const maxEmptyResponses = 50
 
-// take counts what a leader has answered. more is false where it has answered nothing, and somebody else may lead.
-func (r *analyzing) take(p *analyzedPart, answer *kmsg.FetchResponseTopicPartition) (more bool, err error) {
+// take counts the records in a fetch response. more is false if the response made no progress, in which case the leader may have changed.
+func (r *analyzer) take(p *analyzedPart, answer *kmsg.FetchResponseTopicPartition) (more bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := p.at
 	switch {
 	case answer == nil:
-		err = errors.New("its leader does not answer")
+		err = errors.New("no response from the partition leader")
 	case kerr.ErrorForCode(answer.ErrorCode) == kerr.OffsetOutOfRange && answer.LogStartOffset > p.at:
-		p.at = min(answer.LogStartOffset, p.End) // deleted meanwhile
+		p.at = min(answer.LogStartOffset, p.End) // deleted since the read started
 	case answer.ErrorCode != 0:
 		err = kerr.ErrorForCode(answer.ErrorCode)
 	default:
@@ -171,17 +171,17 @@ func (r *analyzing) take(p *analyzedPart, answer *kmsg.FetchResponseTopicPartiti
 		p.failed = 0
 		return true, nil
 	}
-	if p.failed++; p.failed > mostFailed || errors.Is(err, batch.ErrMagic) || errors.Is(err, batch.ErrCorrupt) {
+	if p.failed++; p.failed > maxEmptyResponses || errors.Is(err, batch.ErrMagic) || errors.Is(err, batch.ErrCorrupt) {
 		if err == nil {
-			err = errors.New("it has no records where its leader says that some are")
+			err = errors.New("the leader returned no records below the end offset that it reported")
 		}
 		return false, fmt.Errorf("read %s-%d at offset %d: %w", r.topic, p.Partition, p.at, err)
 	}
 	return false, nil
 }
 
-// batches counts whole batches; the last one may be cut off.
-func (r *analyzing) batches(p *analyzedPart, data []byte) error {
+// batches counts the complete batches in data. The last batch may be truncated.
+func (r *analyzer) batches(p *analyzedPart, data []byte) error {
 	for v, err := range batch.All(data) {
 		if errors.Is(err, batch.ErrShort) || err == nil && int64(v.BaseOffset()) >= p.End {
 			if err == nil {

@@ -17,23 +17,24 @@ import (
 )
 
 const (
-	// appliedPatience is how long brokers may take for a change after the controllers, who wait
-	// for them as well, have answered.
-	appliedPatience = 10 * time.Second
-	// appliedPause is between two questions to a broker.
-	appliedPause = 20 * time.Millisecond
+	// appliedTimeout is how long to wait for the brokers to apply a change after the controller has responded. The controller also waits for them
+	// before it responds.
+	appliedTimeout = 10 * time.Second
+	// appliedPollInterval is the interval between polls of a broker.
+	appliedPollInterval = 20 * time.Millisecond
 )
 
-// Behind is a broker that may still go by what was before a change, and why.
+// Behind identifies a broker that may not have applied a change yet, and the reason.
 type Behind struct {
 	Broker int32
 	Why    string
 }
 
-// AwaitApplied waits until the brokers go by all that has been changed so far, and returns those
-// that do not in time: they may still let somebody in who was removed. One that does not run is
-// none of them. Only kvorum's brokers say how far they are, and who may not read their configs
-// is not told that they are kvorum's: then nothing is returned.
+// AwaitApplied waits until the brokers have applied all committed metadata changes, and returns the brokers that did not in time. Those brokers may,
+// for example, still authenticate a deleted user. Brokers that are not running are not returned.
+//
+// Only kvorum brokers report their progress, and the caller needs permission to read broker configs to recognize them. If no broker is recognized,
+// AwaitApplied returns nil without waiting.
 func (c *Cluster) AwaitApplied(ctx context.Context) ([]Behind, error) {
 	brokers, err := c.registered(ctx)
 	if err != nil {
@@ -46,14 +47,14 @@ func (c *Cluster) AwaitApplied(ctx context.Context) ([]Behind, error) {
 			f.close()
 		}
 	}()
-	if !slices.ContainsFunc(followers, func(f *follower) bool { return f.tells }) {
+	if !slices.ContainsFunc(followers, func(f *follower) bool { return f.reportsOffset }) {
 		return nil, nil
 	}
 	end, err := c.metadataEnd(ctx)
 	if err != nil {
 		return nil, err
 	}
-	within, cancel := context.WithTimeout(ctx, appliedPatience)
+	within, cancel := context.WithTimeout(ctx, appliedTimeout)
 	defer cancel()
 	eachBroker(brokers, func(i int, _ *BrokerInfo) { followers[i].await(within, end) })
 	var behind []Behind
@@ -65,7 +66,7 @@ func (c *Cluster) AwaitApplied(ctx context.Context) ([]Behind, error) {
 	return behind, nil
 }
 
-// metadataEnd is where the metadata log ends, as far as it is committed.
+// metadataEnd returns the high watermark of the metadata log.
 func (c *Cluster) metadataEnd(ctx context.Context) (kafka.Offset, error) {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	topic := kmsg.NewDescribeQuorumRequestTopic()
@@ -84,11 +85,11 @@ func (c *Cluster) metadataEnd(ctx context.Context) (kafka.Offset, error) {
 	return kafka.Offset(resp.Topics[0].Partitions[0].HighWatermark), nil
 }
 
-// follower is the way to a broker that is asked how far it is.
+// follower is a connection to a broker that is polled for its metadata offset.
 type follower struct {
-	client *kgo.Client
-	tells  bool  // it is of kvorum's make
-	err    error // why it may be behind
+	client        *kgo.Client
+	reportsOffset bool  // whether it is a kvorum broker
+	err           error // why the broker may be behind
 }
 
 func (f *follower) close() {
@@ -97,32 +98,32 @@ func (f *follower) close() {
 	}
 }
 
-// follow asks a broker whether it tells how far it is. kvorum's show a state, in the answer to
-// ApiVersions, when all of the broker goes by it; others may do so earlier.
+// follow connects to a broker and checks whether it reports its progress. A kvorum broker advertises a metadata offset in its ApiVersions response
+// only after all of its components have applied that offset. Other brokers may advertise it earlier.
 func (c *Cluster) follow(ctx context.Context, b *BrokerInfo) *follower {
 	f := &follower{}
-	options := append([]kgo.Opt{kgo.SeedBrokers(b.address()), kgo.RequestRetries(0), kgo.ClientID(clientID)}, c.access.reach()...)
+	options := append([]kgo.Opt{kgo.SeedBrokers(b.address()), kgo.RequestRetries(0), kgo.ClientID(clientID)}, c.access.connectOptions()...)
 	if f.client, f.err = kgo.NewClient(options...); f.err != nil {
 		return f
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*patience) // the dialer gives up first
+	ctx, cancel := context.WithTimeout(ctx, 3*responseTimeout) // the dialer times out first
 	defer cancel()
 	resp, err := f.client.SeedBrokers()[0].Request(ctx, brokerConfigsRequest(b.ID, "kvorum.serve.without.quorum"))
 	if f.err = err; err != nil {
 		return f
 	}
 	for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
-		f.tells = f.tells || errors.Code(r.ErrorCode) == errors.None && len(r.Configs) > 0
+		f.reportsOffset = f.reportsOffset || errors.Code(r.ErrorCode) == errors.None && len(r.Configs) > 0
 	}
 	return f
 }
 
-// errOlderState is of a broker that answers, and has not taken the change in time.
-var errOlderState = stderrors.New("it goes by an older state of the cluster")
+// errOlderState means that a broker responds but did not apply the change in time.
+var errOlderState = stderrors.New("timed out waiting for it to apply the latest metadata")
 
-// await waits until the broker goes by all of the metadata log before end.
+// await waits until the broker has applied the metadata log up to end, exclusive.
 func (f *follower) await(ctx context.Context, end kafka.Offset) {
-	for answered := false; f.tells && f.err == nil; answered = true {
+	for answered := false; f.reportsOffset && f.err == nil; answered = true {
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.ClientSoftwareName, req.ClientSoftwareVersion = clientID, "1"
 		resp, err := f.client.SeedBrokers()[0].Request(ctx, req)
@@ -130,10 +131,10 @@ func (f *follower) await(ctx context.Context, end kafka.Offset) {
 		case err != nil && !answered:
 			f.err = err
 		case err != nil:
-			f.err = errOlderState // the time is over
+			f.err = errOlderState // the wait timed out
 		case kafka.Offset(resp.(*kmsg.ApiVersionsResponse).FinalizedFeaturesEpoch)+1 >= end:
 			return
-		case !clock.Rest(ctx, appliedPause):
+		case !clock.Rest(ctx, appliedPollInterval):
 			f.err = errOlderState
 		}
 	}

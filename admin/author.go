@@ -13,29 +13,30 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// Author is who has asked for a change.
+// Author identifies the client that requested a change.
 type Author struct {
 	Principal string `json:"principal"`           // Type:name
-	Client    string `json:"client"`              // the address
-	Forwarder string `json:"forwarder,omitempty"` // that of the broker that has passed the request on
+	Client    string `json:"client"`              // client address
+	Forwarder string `json:"forwarder,omitempty"` // address of the broker that forwarded the request
 	ClientID  string `json:"client_id,omitempty"`
 	Request   string `json:"request"`
-	TimeMs    int64  `json:"time_ms"` // when it was answered
+	TimeMs    int64  `json:"time_ms"` // time of the response, in Unix milliseconds
 }
 
-// Authors are the changes of nodes' audit files (docs/operate/audit.md).
+// Authors holds the changes recorded in the nodes' audit logs (docs/operate/audit.md).
 type Authors struct {
-	events []authored // by time
+	events []auditEvent // sorted by time
 }
 
-type authored struct {
+type auditEvent struct {
 	Author
 	resources []resourceName
-	failed    bool // for one of them at least
+	failed    bool // for at least one resource
 }
 
-// better reports whether this is rather the author of a change than another: who was refused may have changed nothing.
-func (a *authored) better(than *authored, ms int64) bool {
+// better reports whether a is a more likely author of the change at time ms than the other event. A successful request ranks higher, because a failed
+// request may have changed nothing.
+func (a *auditEvent) better(than *auditEvent, ms int64) bool {
 	if than == nil || a.failed != than.failed {
 		return than == nil || than.failed
 	}
@@ -43,22 +44,22 @@ func (a *authored) better(than *authored, ms int64) bool {
 }
 
 const (
-	// Controllers answer when a change is committed and brokers have it, after a second at most.
-	// The rest is for clocks that differ and busy machines.
-	answeredAfterMs, answeredBeforeMs = 10_000, 1_000
-	// maxAuditLine bounds a line: those of kvorum's have 8 KiB at most.
+	// A controller responds once the change is committed and the brokers have it, which takes at most a second. The rest of the window allows for clock
+	// skew and busy machines.
+	auditWindowAfterMs, auditWindowBeforeMs = 10_000, 1_000
+	// maxAuditLine limits the length of a line. kvorum writes lines of at most 8 KiB.
 	maxAuditLine = 1 << 20
 )
 
-// ReadAuthors reads audit files of all nodes. Lines of which a power cut has left a part are passed over.
+// ReadAuthors reads audit log files. Pass the files of all nodes. Partial lines left by a power loss are skipped.
 func ReadAuthors(files []string) (*Authors, error) {
 	a := new(Authors)
 	for _, path := range files {
 		if err := a.read(path); err != nil {
-			return nil, fmt.Errorf("read the audit %s: %w", path, err)
+			return nil, fmt.Errorf("read audit log %s: %w", path, err)
 		}
 	}
-	sorting.Stably(a.events, func(x, y authored) int { return cmp.Compare(x.TimeMs, y.TimeMs) })
+	sorting.Stably(a.events, func(x, y auditEvent) int { return cmp.Compare(x.TimeMs, y.TimeMs) })
 	return a, nil
 }
 
@@ -70,28 +71,28 @@ func (a *Authors) read(path string) (err error) {
 	defer func() { err = errors.Join(err, file.Close()) }()
 	lines := bufio.NewScanner(file)
 	lines.Buffer(make([]byte, 64<<10), maxAuditLine)
-	var damage error
-	whole := false
+	var parseErr error
+	anyValid := false
 	for number := 1; lines.Scan(); number++ {
-		e, ok, err := parseAuthored(lines.Bytes())
+		e, ok, err := parseAuditEvent(lines.Bytes())
 		switch {
-		case err != nil && damage == nil:
-			damage = fmt.Errorf("line %d: %w", number, err)
+		case err != nil && parseErr == nil:
+			parseErr = fmt.Errorf("line %d: %w", number, err)
 		case err == nil:
-			whole = true
+			anyValid = true
 		}
 		if ok {
 			a.events = append(a.events, e)
 		}
 	}
-	if err := lines.Err(); err != nil || whole {
+	if err := lines.Err(); err != nil || anyValid {
 		return err
 	}
-	return damage // it is no audit
+	return parseErr // no line is valid, so this is not an audit log
 }
 
-// parseAuthored reads an event; ok is false for what changed nothing.
-func parseAuthored(line []byte) (e authored, ok bool, err error) {
+// parseAuditEvent parses an audit event. ok is false if the event changed nothing.
+func parseAuditEvent(line []byte) (e auditEvent, ok bool, err error) {
 	var event struct {
 		Class    int    `json:"class_uid"`
 		Activity int    `json:"activity_id"`
@@ -113,8 +114,8 @@ func parseAuthored(line []byte) (e authored, ok bool, err error) {
 		} `json:"src_endpoint"`
 	}
 	const (
-		requests = 6003 // OCSF's class of API activity
-		reads    = 2    // its activity of those that only read
+		requests = 6003 // OCSF class API Activity
+		reads    = 2    // OCSF activity Read
 	)
 	if err := json.Unmarshal(line, &event); err != nil {
 		return e, false, err
@@ -133,15 +134,15 @@ func parseAuthored(line []byte) (e authored, ok bool, err error) {
 	return e, true, nil
 }
 
-// Of is who has asked for a change: whoever asked for one of the same resource at that time. It
-// is nil where nobody is known.
+// Of returns the author of a change: the client that requested a change to the same resource at about the same time. It returns nil if no audit event
+// matches.
 func (a *Authors) Of(c *Change) *Author {
 	if c.about.kind == "" {
 		return nil
 	}
-	first, _ := slices.BinarySearchFunc(a.events, c.TimeMs-answeredBeforeMs, func(e authored, ms int64) int { return cmp.Compare(e.TimeMs, ms) })
-	var best *authored
-	for i := first; i < len(a.events) && a.events[i].TimeMs <= c.TimeMs+answeredAfterMs; i++ {
+	first, _ := slices.BinarySearchFunc(a.events, c.TimeMs-auditWindowBeforeMs, func(e auditEvent, ms int64) int { return cmp.Compare(e.TimeMs, ms) })
+	var best *auditEvent
+	for i := first; i < len(a.events) && a.events[i].TimeMs <= c.TimeMs+auditWindowAfterMs; i++ {
 		if e := &a.events[i]; slices.Contains(e.resources, c.about) && e.better(best, c.TimeMs) {
 			best = e
 		}

@@ -14,18 +14,18 @@ import (
 	"kvorum/security"
 )
 
-// Authorizer is how brokers decide where no entry does.
+// Authorizer holds the broker settings that decide authorization in addition to ACLs.
 type Authorizer struct {
 	SuperUsers []string
 	// AllowEveryone is allow.everyone.if.no.acl.found.
 	AllowEveryone bool
 }
 
-// authorizerKeys are its settings, all of which a broker of kvorum's tells to who may read configs.
+// authorizerKeys are the authorizer configs. A kvorum broker reports all of them to a principal that may describe configs.
 var authorizerKeys = []string{"super.users", "allow.everyone.if.no.acl.found"}
 
-// Authorizer asks the brokers, one after the other, for these settings. It is nil where none tells
-// them: those of Apache's make keep them to themselves.
+// Authorizer returns the authorizer settings of the first broker that responds. It returns nil if the settings are unavailable; Apache Kafka brokers
+// do not report them.
 func (c *Cluster) Authorizer(ctx context.Context) *Authorizer {
 	brokers, err := c.registered(ctx)
 	if err != nil {
@@ -33,7 +33,7 @@ func (c *Cluster) Authorizer(ctx context.Context) *Authorizer {
 	}
 	for i := range brokers {
 		req := brokerConfigsRequest(brokers[i].ID, authorizerKeys...)
-		resp, err := ask[*kmsg.DescribeConfigsResponse](ctx, brokers[i].address(), patience, req, c.access.reach()...)
+		resp, err := sendRequest[*kmsg.DescribeConfigsResponse](ctx, brokers[i].address(), responseTimeout, req, c.access.connectOptions()...)
 		if err == nil {
 			return authorizerOf(resp)
 		}
@@ -42,14 +42,14 @@ func (c *Cluster) Authorizer(ctx context.Context) *Authorizer {
 }
 
 func authorizerOf(resp *kmsg.DescribeConfigsResponse) *Authorizer {
-	told := toldConfigs(resp)
+	told := configValues(resp)
 	if len(told) < len(authorizerKeys) {
 		return nil
 	}
 	return &Authorizer{SuperUsers: principals(told["super.users"]), AllowEveryone: told["allow.everyone.if.no.acl.found"] == "true"}
 }
 
-// principals are those of super.users.
+// principals parses the value of super.users.
 func principals(text string) (all []string) {
 	for user := range strings.SplitSeq(text, ";") {
 		if user = strings.TrimSpace(user); user != "" {
@@ -59,8 +59,8 @@ func principals(text string) (all []string) {
 	return all
 }
 
-// May reports whether who asks may do an operation on the cluster. Controllers give their log to those alone who may do
-// CLUSTER_ACTION.
+// May reports whether the caller's principal is authorized for an operation on the cluster resource. For example, fetching the metadata log from the
+// controllers requires CLUSTER_ACTION.
 func (c *Cluster) May(ctx context.Context, operation kmsg.ACLOperation) (bool, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeClusterAuthorizedOperations = true
@@ -69,36 +69,36 @@ func (c *Cluster) May(ctx context.Context, operation kmsg.ACLOperation) (bool, e
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
-		return false, fmt.Errorf("ask the cluster what you may do: %w", err)
+		return false, fmt.Errorf("describe the authorized cluster operations: %w", err)
 	}
 	return resp.ClusterAuthorizedOperations&(1<<operation) != 0, nil
 }
 
-// Ruling is whether a principal may do something, and by what.
+// Ruling is an authorization decision and its reason.
 type Ruling struct {
 	Operation kmsg.ACLOperation    `json:"operation"`
 	Type      kmsg.ACLResourceType `json:"resource_type"`
 	Name      string               `json:"resource"`
 	Allowed   bool                 `json:"allowed"`
-	// By is what decided.
+	// By is the reason for the decision.
 	By Reason `json:"by"`
-	// ACL is the entry that decided, where one did.
+	// ACL is the deciding ACL, if any.
 	ACL *ACL `json:"acl,omitempty"`
 }
 
-// Reason is what a ruling rests on.
+// Reason is the basis of a Ruling.
 type Reason string
 
-// The reasons.
+// Reasons for a Ruling.
 const (
 	ByACL     Reason = "acl"
 	BySuper   Reason = "super.users"
 	ByDefault Reason = "allow.everyone.if.no.acl.found"
-	ByNothing Reason = "nothing" // that allows it
+	ByNothing Reason = "nothing" // denied because nothing allows it
 )
 
-// Rule decides by entries as brokers do: whether a principal may do each of some things from a
-// host, which is empty for one that no entry names. a may be nil.
+// Rule evaluates ACLs as a broker does. It returns one Ruling for each element of things, which specifies a resource and an operation. Pass an empty
+// host for a host that no ACL names. The receiver may be nil.
 func (a *Authorizer) Rule(entries []ACL, principal, host string, things []ACL) []Ruling {
 	if a == nil {
 		a = &Authorizer{}
@@ -108,7 +108,7 @@ func (a *Authorizer) Rule(entries []ACL, principal, host string, things []ACL) [
 	for i, t := range things {
 		answer := rules.Authorize(acls, security.Question{
 			Principal: principal, Host: host, Operation: int8(t.Operation), ResourceType: int8(t.Type), Resource: t.Name,
-			Secured: true, // who has a name has logged in, or shown a certificate
+			Secured: true, // a named principal has authenticated with SASL or a certificate
 		})
 		r := Ruling{Operation: t.Operation, Type: t.Type, Name: t.Name, Allowed: answer.Allowed, By: ByNothing}
 		switch {
@@ -124,13 +124,13 @@ func (a *Authorizer) Rule(entries []ACL, principal, host string, things []ACL) [
 	return rulings
 }
 
-// Open reports whether everybody gets at a resource, because no entry is about it.
+// Open reports whether every principal can access a resource because no ACL applies to it and AllowEveryone is set.
 func (a *Authorizer) Open(entries []ACL, r ACLResource) bool {
 	thing := ACL{ACLResource: r, Operation: kmsg.ACLOperationRead}
 	return a != nil && a.AllowEveryone && a.Rule(entries, "", "", []ACL{thing})[0].By == ByDefault
 }
 
-// indexed gives entries the order in which they are found, and ids, which answers do not have.
+// indexed builds the lookup index for ACLs. It generates ACL IDs, which responses do not include.
 func indexed(entries []ACL) security.ACLs {
 	all := make([]*image.ACL, len(entries))
 	for i, e := range entries {

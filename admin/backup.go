@@ -19,34 +19,33 @@ import (
 	"kvorum/snapshot"
 )
 
-// backupFile describes a backup, in its directory.
+// backupFile is the name of the manifest in a backup directory.
 const backupFile = "backup.json"
 
-// Backup is a copy of a cluster's metadata: a snapshot in Kafka's format, and what is in it.
+// Backup describes a backup of a cluster's metadata, which is stored as a snapshot in Kafka's format.
 type Backup struct {
 	ClusterID string `json:"cluster_id"`
-	// File is the snapshot's name, SHA256 the hash of it in hex.
+	// File is the name of the snapshot file, and SHA256 is its hex-encoded checksum.
 	File      string            `json:"file"`
 	SHA256    string            `json:"sha256"`
 	EndOffset kafka.Offset      `json:"end_offset"`
 	LastEpoch kafka.LeaderEpoch `json:"last_epoch"`
-	TakenMs   int64             `json:"taken_ms"` // milliseconds since 1970
+	TakenMs   int64             `json:"taken_ms"` // Unix milliseconds
 	Topics    int               `json:"topics"`
-	// Partitions to Quotas count what is in it.
+	// Partitions, ACLs, Users and Quotas count the objects in the backup.
 	Partitions int `json:"partitions"`
 	ACLs       int `json:"acls"`
 	Users      int `json:"users"`
 	Quotas     int `json:"quotas"`
-	// WithoutSecrets: no users, tokens and configs that are sensitive.
+	// WithoutSecrets is set if the backup omits SCRAM credentials, delegation tokens and sensitive configs.
 	WithoutSecrets bool `json:"without_secrets"`
 }
 
-// Backup writes what the controllers have committed into a directory, which must be new or empty and is
-// for its owner only. A's Brokers are controllers, unless it has ThroughBrokers. What is there when backup.json is there is
-// whole and on the disk.
+// Backup writes the committed metadata to dir, which must be empty or not exist, and makes dir accessible only to its owner. a.Brokers must be
+// controller addresses unless a.ThroughBrokers is set. backup.json is written last: if it exists, the backup is complete and durable.
 func (a Access) Backup(ctx context.Context, dir string, withoutSecrets bool) (*Backup, error) {
 	if entries, err := os.ReadDir(dir); len(entries) > 0 || err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("%s must be an empty directory or a new one", dir)
+		return nil, fmt.Errorf("%s must be an empty directory or not exist", dir)
 	}
 	quorum, err := a.Quorum(ctx)
 	if err != nil {
@@ -66,7 +65,7 @@ func (a Access) Backup(ctx context.Context, dir string, withoutSecrets bool) (*B
 	return b, nil
 }
 
-// Write writes a state into a directory, and completes what b says of it.
+// Write writes s to dir as a backup and fills in the fields of b that describe it.
 func (b *Backup) Write(dir string, s *State) error {
 	at := s.Image.At()
 	id := kafka.EpochOffset{Offset: at.Offset + 1, Epoch: at.Epoch}
@@ -129,7 +128,7 @@ func hashOf(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer file.Close() // only read
+	defer file.Close() // opened read-only
 	h := sha256.New()
 	if _, err := io.Copy(h, file); err != nil {
 		return "", err
@@ -137,11 +136,11 @@ func hashOf(path string) (string, error) {
 	return hex.EncodeToString(h.Sum(nil)), nil
 }
 
-// ReadBackup reads a backup, and checks that it is whole.
+// ReadBackup reads the backup in dir and verifies its checksum.
 func ReadBackup(dir string) (*Backup, *State, error) {
 	text, err := os.ReadFile(filepath.Join(dir, backupFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil, fmt.Errorf("%s has no %s: it is no backup, or one that was interrupted", dir, backupFile)
+		return nil, nil, fmt.Errorf("%s has no %s: it is not a backup, or the backup was interrupted", dir, backupFile)
 	}
 	b := new(Backup)
 	if err == nil {
@@ -152,13 +151,13 @@ func ReadBackup(dir string) (*Backup, *State, error) {
 	}
 	path := filepath.Join(dir, filepath.Base(b.File))
 	if sum, err := hashOf(path); err != nil || sum != b.SHA256 {
-		return nil, nil, errors.Join(fmt.Errorf("%s is not what the backup has written", path), err)
+		return nil, nil, errors.Join(fmt.Errorf("%s is unreadable or does not match the backup's checksum", path), err)
 	}
 	m, err := OpenMetadata(path)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer m.Close() // only read
+	defer m.Close() // opened read-only
 	state, err := m.StateAt(EndOfLog)
 	return b, state, err
 }

@@ -12,44 +12,43 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Balance says what is spread over which brokers.
+// Balance holds the options for Cluster.PlanBalance.
 type Balance struct {
-	Topics []string // none for all
-	// Onto are the brokers that shall have all replicas, none for all brokers, and
-	// Without those that shall have none. A broker that is missing and not named here is
-	// refused: it may come back, and its data would have been copied for nothing.
+	Topics []string // empty means all topics
+	// Onto lists the brokers that receive the replicas; empty means all live brokers. Without lists brokers that must end up with no replicas. If Onto
+	// is empty, a broker that has replicas, is down and is not in Without causes a MissingBrokersError: the broker may return, and copying its data
+	// would be wasted.
 	Onto, Without []int32
-	// Replicas is how many each partition shall have, 0 for as many as it has.
+	// Replicas is the target replication factor; 0 keeps the current one.
 	Replicas int
-	// Bytes evens out the bytes that brokers have, and not the number of replicas.
+	// Bytes balances the bytes per broker instead of the replica count.
 	Bytes bool
 }
 
-// Load is what a broker has of the partitions that are balanced.
+// Load is a broker's share of the partitions being balanced.
 type Load struct {
 	Broker   int32
 	Replicas int
-	First    int // partitions of which it is the first replica, and would lead them
+	First    int // partitions for which the broker is the preferred leader
 	Bytes    int64
 }
 
-// BalancePlan is what balancing wants.
+// BalancePlan is the replica assignment that PlanBalance proposes.
 type BalancePlan struct {
-	Wanted map[string]map[int32][]int32 // for PlanMoves
-	// Before and After have the same brokers.
+	Wanted map[string]map[int32][]int32 // input for PlanMoves
+	// Before and After list the same brokers.
 	Before, After []Load
 }
 
-// PlanBalance wants replicas spread evenly, with as few moves as a replica by replica
-// exchange finds: from the fullest broker to the emptiest, until that evens nothing out
-// any more; then the preferred leaders in the same way, by reordering replicas. A
-// partition never gets into fewer racks for it, and gets into more where it can.
+// PlanBalance proposes an even replica assignment that needs few reassignments. It moves one replica at a time from the most loaded broker to the
+// least loaded one until the balance stops improving. It then balances the preferred leaders in the same way by reordering replicas. The plan never
+// reduces the number of racks that a partition spans, and increases it if possible.
 func (c *Cluster) PlanBalance(ctx context.Context, o Balance) (*BalancePlan, error) {
 	m, all, err := c.toBalance(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	brokers, err := o.room(all, m.Brokers.NodeIDs())
+	brokers, err := o.targetBrokers(all, m.Brokers.NodeIDs())
 	if err != nil {
 		return nil, err
 	}
@@ -60,15 +59,15 @@ func (c *Cluster) PlanBalance(ctx context.Context, o Balance) (*BalancePlan, err
 		}
 	}
 	plan := &BalancePlan{Wanted: map[string]map[int32][]int32{}, Before: loads(all, m.Brokers.NodeIDs())}
-	f := &floor{brokers: brokers, racks: racks, weight: alike}
+	f := &balancer{brokers: brokers, racks: racks, weight: unitWeight}
 	if o.Bytes {
 		if f.slack, err = weigh(all, len(brokers)); err != nil {
 			return nil, err
 		}
-		f.weight = (*placed).weight
+		f.weight = (*assignment).weight
 	}
 	f.spread(all, o.Replicas)
-	lead(all)
+	balanceLeaders(all)
 	for _, p := range all {
 		add(plan.Wanted, p.topic, p.partition, p.replicas)
 	}
@@ -80,8 +79,8 @@ func (c *Cluster) PlanBalance(ctx context.Context, o Balance) (*BalancePlan, err
 	return plan, nil
 }
 
-// toBalance reads the partitions that are balanced, none of which may move already.
-func (c *Cluster) toBalance(ctx context.Context, o Balance) (m kadm.Metadata, all []*placed, err error) {
+// toBalance returns the partitions to balance. It fails if any of them is being reassigned.
+func (c *Cluster) toBalance(ctx context.Context, o Balance) (m kadm.Metadata, all []*assignment, err error) {
 	if err := c.known(ctx, o.Topics); err != nil {
 		return m, nil, err
 	}
@@ -96,25 +95,25 @@ func (c *Cluster) toBalance(ctx context.Context, o Balance) (m kadm.Metadata, al
 	for _, t := range m.Topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
 			if len(o.Topics) == 0 || slices.Contains(o.Topics, t.Topic) {
-				all = append(all, &placed{topic: t.Topic, partition: p.Partition, replicas: slices.Clone(p.Replicas), isr: p.ISR, bytes: -1})
+				all = append(all, &assignment{topic: t.Topic, partition: p.Partition, replicas: slices.Clone(p.Replicas), isr: p.ISR, bytes: -1})
 				set.Add(t.Topic, p.Partition)
 			}
 		}
 	}
-	if err := refuseMoving(moving, set.Lookup); err != nil {
+	if err := checkNotMoving(moving, set.Lookup); err != nil {
 		return m, nil, err
 	}
 	sizes := c.sizes(ctx, set)
 	for _, p := range all {
-		for _, size := range sizes[place{p.topic, p.partition}] {
+		for _, size := range sizes[topicPartition{p.topic, p.partition}] {
 			p.bytes = max(p.bytes, size)
 		}
 	}
 	return m, all, nil
 }
 
-// loads are what brokers have; those that are named are there without replicas, too.
-func loads(all []*placed, named []int32) []Load {
+// loads returns the load of each broker. The named brokers are included even if they have no replicas.
+func loads(all []*assignment, named []int32) []Load {
 	found := map[int32]*Load{}
 	of := func(b int32) *Load {
 		if found[b] == nil {
@@ -139,8 +138,8 @@ func loads(all []*placed, named []int32) []Load {
 	return out
 }
 
-// room are the brokers to spread partitions over, in order.
-func (o Balance) room(all []*placed, live []int32) ([]int32, error) {
+// targetBrokers returns the sorted IDs of the brokers that receive the replicas.
+func (o Balance) targetBrokers(all []*assignment, live []int32) ([]int32, error) {
 	brokers := slices.Clone(o.Onto)
 	if len(brokers) == 0 {
 		missing := []int32{}
@@ -154,15 +153,15 @@ func (o Balance) room(all []*placed, live []int32) ([]int32, error) {
 		brokers = live
 	}
 	for _, b := range o.Without {
-		if !slices.Contains(live, b) && !slices.ContainsFunc(all, func(p *placed) bool { return slices.Contains(p.replicas, b) }) {
-			return nil, advise(ListBrokers, "there is no broker %d to be emptied, and no replica on it", b)
+		if !slices.Contains(live, b) && !slices.ContainsFunc(all, func(p *assignment) bool { return slices.Contains(p.replicas, b) }) {
+			return nil, advise(ListBrokers, "cannot drain broker %d: it is not a live broker and has no replicas", b)
 		}
 	}
 	brokers = without(brokers, o.Without)
 	slices.Sort(brokers)
 	brokers = slices.Compact(brokers)
 	if len(brokers) == 0 && len(all) > 0 {
-		return nil, errors.New("no broker would be left to put the replicas on: start another one first")
+		return nil, errors.New("no broker would remain to host the replicas: start another broker first")
 	}
 	for _, p := range all {
 		if n := max(o.Replicas, 0); n > len(brokers) || n == 0 && len(p.replicas) > len(brokers) {
@@ -172,25 +171,23 @@ func (o Balance) room(all []*placed, live []int32) ([]int32, error) {
 	return brokers, nil
 }
 
-// MissingBrokersError is of brokers that have replicas, are not there, and are not in
-// Balance.Without.
+// MissingBrokersError lists brokers that have replicas, are down, and are not in Balance.Without.
 type MissingBrokersError struct{ Brokers []int32 }
 
 func (e *MissingBrokersError) Error() string {
-	return fmt.Sprintf("broker %s has replicas and is down: start it, or, if it is gone for good, give its replicas to others", idList(e.Brokers))
+	return fmt.Sprintf("broker %s has replicas and is down: start it or, if it is permanently lost, reassign its replicas to other brokers", idList(e.Brokers))
 }
 
-// TooFewBrokersError is of a partition that shall have more replicas than there are brokers
-// to put them on.
+// TooFewBrokersError means that a partition's replication factor exceeds the number of available brokers.
 type TooFewBrokersError struct {
 	Topic     string
 	Partition int32
-	// Replicas is how many it shall have, Brokers how many there are.
+	// Replicas is the required replication factor, and Brokers is the number of available brokers.
 	Replicas, Brokers int
 }
 
 func (e *TooFewBrokersError) Error() string {
-	return fmt.Sprintf("%s-%d needs %d replicas, and there are only %d brokers to put them on: use more brokers, or give it fewer replicas",
+	return fmt.Sprintf("%s-%d needs %d replicas, but only %d brokers are available: use more brokers or lower the replication factor",
 		e.Topic, e.Partition, e.Replicas, e.Brokers)
 }
 

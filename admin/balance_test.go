@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestBalance balances any placement: replicas of a partition stay distinct and as
-// many, all are on the brokers, and no broker could give one to another.
+// TestBalance balances random assignments. Each partition must keep its replication factor and distinct replicas, all replicas must be on the target
+// brokers, and the replica counts must differ by at most one.
 func TestBalance(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		old := rapid.IntRange(1, 8).Draw(t, "old brokers")
@@ -20,13 +20,13 @@ func TestBalance(t *testing.T) {
 		slices.Sort(brokers)
 		brokers = slices.Compact(brokers)
 		factor := rapid.IntRange(1, min(old, len(brokers))).Draw(t, "replicas")
-		all := make([]*placed, rapid.IntRange(1, 40).Draw(t, "partitions"))
+		all := make([]*assignment, rapid.IntRange(1, 40).Draw(t, "partitions"))
 		for i := range all {
 			ids := rapid.Permutation([]int32{1, 2, 3, 4, 5, 6, 7, 8}[:old]).Draw(t, "placement")
-			all[i] = &placed{topic: "t", partition: int32(i), replicas: slices.Clone(ids[:factor])}
+			all[i] = &assignment{topic: "t", partition: int32(i), replicas: slices.Clone(ids[:factor])}
 		}
-		(&floor{brokers: brokers, weight: alike}).spread(all, 0)
-		lead(all)
+		(&balancer{brokers: brokers, weight: unitWeight}).spread(all, 0)
+		balanceLeaders(all)
 		count := map[int32]int{}
 		for _, p := range all {
 			if len(p.replicas) != factor || len(slices.Compact(slices.Sorted(slices.Values(p.replicas)))) != factor {
@@ -34,7 +34,7 @@ func TestBalance(t *testing.T) {
 			}
 			for _, r := range p.replicas {
 				if !slices.Contains(brokers, r) {
-					t.Fatalf("partition %d is on %d, not one of %v", p.partition, r, brokers)
+					t.Fatalf("partition %d is on broker %d, want one of %v", p.partition, r, brokers)
 				}
 				count[r]++
 			}
@@ -49,8 +49,7 @@ func TestBalance(t *testing.T) {
 	})
 }
 
-// TestBalanceRacks balances over brokers in racks: no partition gets into fewer than it
-// was in, and each is in as many as it can be.
+// TestBalanceRacks checks that each partition spans as many racks as possible after balancing.
 func TestBalanceRacks(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		brokers, racks, names := []int32{1, 2, 3, 4, 5, 6}, map[int32]string{}, map[string]bool{}
@@ -58,29 +57,28 @@ func TestBalanceRacks(t *testing.T) {
 			racks[b] = rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "rack")
 			names[racks[b]] = true
 		}
-		all := make([]*placed, rapid.IntRange(1, 40).Draw(t, "partitions"))
+		all := make([]*assignment, rapid.IntRange(1, 40).Draw(t, "partitions"))
 		for i := range all {
-			all[i] = &placed{topic: "t", partition: int32(i),
+			all[i] = &assignment{topic: "t", partition: int32(i),
 				replicas: slices.Clone(rapid.Permutation(brokers).Draw(t, "placement")[:rapid.IntRange(1, 4).Draw(t, "replicas")])}
 		}
-		(&floor{brokers: brokers, racks: racks, weight: alike}).spread(all, 0)
+		(&balancer{brokers: brokers, racks: racks, weight: unitWeight}).spread(all, 0)
 		for _, p := range all {
 			if got, want := p.inRacks(0, p.replicas[0], racks), min(len(p.replicas), len(names)); got != want {
-				t.Fatalf("replicas %v are in %d racks of %v, and could be in %d", p.replicas, got, racks, want)
+				t.Fatalf("replicas %v span %d racks of %v, want %d", p.replicas, got, racks, want)
 			}
 		}
 	})
 }
 
-// TestBalanceBytes evens bytes out: no replica is on a broker that has more than another
-// one would have with it, but for the twentieth that is not worth a move.
+// TestBalanceBytes checks that no further move would improve the balance by more than the 5% slack.
 func TestBalanceBytes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		brokers := []int32{1, 2, 3, 4}
-		all := make([]*placed, rapid.IntRange(1, 40).Draw(t, "partitions"))
+		all := make([]*assignment, rapid.IntRange(1, 40).Draw(t, "partitions"))
 		total := int64(0)
 		for i := range all {
-			all[i] = &placed{topic: "t", partition: int32(i), replicas: slices.Clone(rapid.Permutation(brokers).Draw(t, "placement")[:2]),
+			all[i] = &assignment{topic: "t", partition: int32(i), replicas: slices.Clone(rapid.Permutation(brokers).Draw(t, "placement")[:2]),
 				bytes: rapid.Int64Range(0, 1000).Draw(t, "bytes")}
 			total += 2 * all[i].bytes
 		}
@@ -88,7 +86,7 @@ func TestBalanceBytes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		(&floor{brokers: brokers, weight: (*placed).weight, slack: slack}).spread(all, 0)
+		(&balancer{brokers: brokers, weight: (*assignment).weight, slack: slack}).spread(all, 0)
 		load := map[int32]int64{}
 		for _, b := range loads(all, brokers) {
 			load[b.Broker] = b.Bytes
@@ -97,20 +95,19 @@ func TestBalanceBytes(t *testing.T) {
 			for _, r := range p.replicas {
 				for _, b := range brokers {
 					if !slices.Contains(p.replicas, b) && p.bytes > 0 && load[r] > load[b]+p.bytes+total/4/20 {
-						t.Fatalf("brokers have %v, and %d bytes of %d would be better on %d", load, p.bytes, r, b)
+						t.Fatalf("loads are %v, but moving %d bytes from broker %d to %d would improve them", load, p.bytes, r, b)
 					}
 				}
 			}
 		}
 		all[0].bytes = -1
-		if _, err := weigh(all, len(brokers)); err == nil || !strings.Contains(err.Error(), "is not known") {
-			t.Fatalf("balanced without sizes: %v", err)
+		if _, err := weigh(all, len(brokers)); err == nil || !strings.Contains(err.Error(), "is unknown") {
+			t.Fatalf("balancing without sizes: got %v", err)
 		}
 	})
 }
 
-// TestBalanceReplicas: replicas are added in other racks, and those go that are missed
-// least.
+// TestBalanceReplicas checks that new replicas go to other racks and that the least valuable replicas are removed.
 func TestBalanceReplicas(t *testing.T) {
 	racks := map[int32]string{1: "a", 2: "a", 3: "b", 4: "b"}
 	for _, c := range []struct {
@@ -121,25 +118,25 @@ func TestBalanceReplicas(t *testing.T) {
 		want          []int32
 	}{
 		{"more", []int32{1}, []int32{1}, []int32{1, 2, 3}, 2, []int32{1, 3}},
-		{"one that is behind goes", []int32{1, 3, 4}, []int32{1, 4}, []int32{1, 2, 3, 4}, 2, []int32{1, 4}},
-		{"one in a rack with another goes", []int32{1, 2, 3}, []int32{1, 2, 3}, []int32{1, 2, 3, 4}, 2, []int32{1, 3}},
-		{"one of a broker that is left goes", []int32{1, 3}, []int32{1, 3}, []int32{2, 3}, 1, []int32{3}},
+		{"removes an out-of-sync replica", []int32{1, 3, 4}, []int32{1, 4}, []int32{1, 2, 3, 4}, 2, []int32{1, 4}},
+		{"removes a replica that shares a rack", []int32{1, 2, 3}, []int32{1, 2, 3}, []int32{1, 2, 3, 4}, 2, []int32{1, 3}},
+		{"removes a replica on a drained broker", []int32{1, 3}, []int32{1, 3}, []int32{2, 3}, 1, []int32{3}},
 	} {
-		p := &placed{topic: "t", replicas: slices.Clone(c.replicas), isr: c.isr}
-		f := &floor{brokers: c.brokers, racks: racks, weight: alike}
-		if f.spread([]*placed{p}, c.count); !slices.Equal(p.replicas, c.want) {
+		p := &assignment{topic: "t", replicas: slices.Clone(c.replicas), isr: c.isr}
+		f := &balancer{brokers: c.brokers, racks: racks, weight: unitWeight}
+		if f.spread([]*assignment{p}, c.count); !slices.Equal(p.replicas, c.want) {
 			t.Errorf("%s: replicas %v become %v, want %v", c.name, c.replicas, p.replicas, c.want)
 		}
 	}
 }
 
-// TestBalanceNeedsABroker: a cluster's last broker cannot be emptied, and nobody is told to use no replicas.
+// TestBalanceNeedsABroker checks that the last broker cannot be drained, and that the error asks for another broker instead of fewer replicas.
 func TestBalanceNeedsABroker(t *testing.T) {
-	all := []*placed{{topic: "t", replicas: []int32{1}}}
-	if _, err := (Balance{Without: []int32{1}}).room(all, []int32{1}); err == nil || !strings.Contains(err.Error(), "start another one first") {
-		t.Errorf("the only broker is emptied: %v", err)
+	all := []*assignment{{topic: "t", replicas: []int32{1}}}
+	if _, err := (Balance{Without: []int32{1}}).targetBrokers(all, []int32{1}); err == nil || !strings.Contains(err.Error(), "start another broker first") {
+		t.Errorf("draining the only broker: got %v", err)
 	}
-	if got, err := (Balance{Without: []int32{1}}).room(all, []int32{1, 2}); err != nil || !slices.Equal(got, []int32{2}) {
-		t.Errorf("one of two is emptied: replicas go to %v: %v", got, err)
+	if got, err := (Balance{Without: []int32{1}}).targetBrokers(all, []int32{1, 2}); err != nil || !slices.Equal(got, []int32{2}) {
+		t.Errorf("draining one of two brokers: got targets %v, %v", got, err)
 	}
 }

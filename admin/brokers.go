@@ -15,21 +15,19 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// BrokerState is how a broker is: by its own word, since it is asked, and by the
-// controllers', who fence those that do not do their work. Neither is enough. Of a
-// broker that has just died the controllers do not know, and where no controller lives
-// the others go on naming it.
+// BrokerState combines two observations: whether the broker responds to a request, and whether the controller has fenced it. Neither is sufficient
+// alone. The controller does not yet know about a broker that has just failed, and without an active controller the other brokers keep listing it.
 type BrokerState string
 
-// The states of a broker.
+// Broker states.
 const (
 	BrokerUp     BrokerState = "up"
-	BrokerSilent BrokerState = "no answer" // and not fenced: it still has its leaderships
-	BrokerFenced BrokerState = "fenced"    // it answers: it starts, or waits for a controller
-	BrokerDown   BrokerState = "down"      // it is fenced and does not answer
+	BrokerSilent BrokerState = "no answer" // unresponsive but not fenced, so it still leads partitions
+	BrokerFenced BrokerState = "fenced"    // responds, but is starting or waiting for a controller
+	BrokerDown   BrokerState = "down"      // fenced and unresponsive
 )
 
-// BrokerInfo is one broker that is registered.
+// BrokerInfo describes a registered broker.
 type BrokerInfo struct {
 	ID      int32       `json:"id"`
 	Host    string      `json:"host"`
@@ -37,35 +35,34 @@ type BrokerInfo struct {
 	Rack    string      `json:"rack,omitempty"`
 	State   BrokerState `json:"state"`
 	Leaders int         `json:"leaders"`
-	// Replicas counts the partitions that it has a copy of.
+	// Replicas is the number of replicas that the broker hosts.
 	Replicas int `json:"replicas"`
 }
 
-// Answers reports whether the broker has answered.
+// Answers reports whether the broker responded.
 func (b *BrokerInfo) Answers() bool { return b.State == BrokerUp || b.State == BrokerFenced }
 
 func (b *BrokerInfo) address() string { return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))) }
 
-// Brokers lists all brokers that are registered, by id, and asks each how it is.
-// Brokers before Kafka 4.0 do not name fenced ones.
+// Brokers returns all registered brokers, sorted by ID, and probes each one for its state. Apache Kafka before 4.0 does not list fenced brokers.
 func (c *Cluster) Brokers(ctx context.Context) ([]BrokerInfo, error) {
 	brokers, err := c.registered(ctx)
-	eachBroker(brokers, func(_ int, b *BrokerInfo) { c.look(ctx, b) })
+	eachBroker(brokers, func(_ int, b *BrokerInfo) { c.probe(ctx, b) })
 	return brokers, err
 }
 
-// Answers reports whether a broker is there.
+// Answers reports whether the broker with the given ID is registered and responds.
 func (c *Cluster) Answers(ctx context.Context, id int32) (bool, error) {
 	brokers, err := c.registered(ctx)
 	i := slices.IndexFunc(brokers, func(b BrokerInfo) bool { return b.ID == id })
 	if err != nil || i < 0 {
 		return false, err
 	}
-	c.look(ctx, &brokers[i])
+	c.probe(ctx, &brokers[i])
 	return brokers[i].Answers(), nil
 }
 
-// described is the cluster as the broker says that answered first.
+// described returns the DescribeCluster response of the bootstrap broker that responded first.
 func (c *Cluster) described(ctx context.Context) (*kmsg.DescribeClusterResponse, error) {
 	within, cancel := c.within(ctx)
 	defer cancel()
@@ -76,12 +73,12 @@ func (c *Cluster) described(ctx context.Context) (*kmsg.DescribeClusterResponse,
 		err = errors.Code(got.(*kmsg.DescribeClusterResponse).ErrorCode).Err()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list the brokers: %w", err)
+		return nil, fmt.Errorf("list brokers: %w", err)
 	}
 	return got.(*kmsg.DescribeClusterResponse), nil
 }
 
-// registered lists its brokers.
+// registered returns the registered brokers, sorted by ID, without probing them.
 func (c *Cluster) registered(ctx context.Context) ([]BrokerInfo, error) {
 	got, err := c.described(ctx)
 	if err != nil {
@@ -102,11 +99,10 @@ func (c *Cluster) registered(ctx context.Context) ([]BrokerInfo, error) {
 	return brokers, nil
 }
 
-// look asks a broker for what each can answer.
-func (c *Cluster) look(ctx context.Context, b *BrokerInfo) {
-	// The dialer gives up first, and keeps the other requests of this command from a
-	// broker that hangs.
-	_, err := ask[*kmsg.ApiVersionsResponse](ctx, b.address(), 3*patience, kmsg.NewPtrApiVersionsRequest(), c.access.reach()...)
+// probe sends ApiVersions to a broker and updates its state.
+func (c *Cluster) probe(ctx context.Context, b *BrokerInfo) {
+	// The dialer times out first, and then keeps this client's other requests away from the hung broker.
+	_, err := sendRequest[*kmsg.ApiVersionsResponse](ctx, b.address(), 3*responseTimeout, kmsg.NewPtrApiVersionsRequest(), c.access.connectOptions()...)
 	switch {
 	case err == nil:
 	case b.State == BrokerFenced:
@@ -116,15 +112,15 @@ func (c *Cluster) look(ctx context.Context, b *BrokerInfo) {
 	}
 }
 
-// eachBroker does something with all brokers, with some at a time.
+// eachBroker calls do for every broker, with limited concurrency.
 func eachBroker(brokers []BrokerInfo, do func(int, *BrokerInfo)) {
 	var group errgroup.Group
-	group.SetLimit(nodesAtOnce)
+	group.SetLimit(nodeConcurrency)
 	for i := range brokers {
 		group.Go(func() error {
 			do(i, &brokers[i])
 			return nil
 		})
 	}
-	_ = group.Wait() // there are none
+	_ = group.Wait() // the goroutines return no errors
 }

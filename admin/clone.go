@@ -13,13 +13,13 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// TopicClone is a copy of a topic under another name, or in another cluster: its configs, its partitions, and its
-// records with their keys, values, headers and timestamps in the same order. Records of aborted transactions are left
-// out. Offsets are others where the topic does not begin with 0, or has gaps.
+// TopicClone is a plan to copy a topic to another name or another cluster. The copy has the same configs and partitions, and the same records in the
+// same order, with their keys, values, headers and timestamps. Records of aborted transactions are omitted. Offsets differ if the source does not
+// start at offset 0 or has gaps.
 type TopicClone struct {
 	From       string            `json:"topic"`
 	To         string            `json:"copy"`
-	Exists     bool              `json:"exists"` // and is gone on with
+	Exists     bool              `json:"exists"` // the target exists, and Run resumes the copy
 	Replicas   int               `json:"replicas"`
 	Configs    map[string]string `json:"configs,omitempty"`
 	Partitions []ClonePartition  `json:"partitions"`
@@ -30,15 +30,16 @@ type TopicClone struct {
 // ClonePartition is one partition of a TopicClone.
 type ClonePartition struct {
 	Partition int32 `json:"partition"`
-	// Start and End are the offsets of the topic between which records are copied.
+	// Start and End are the range of source offsets to copy.
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
-	// There is how many records the copy had, and Copied how many were written behind them.
+	// There is the number of records that the target already had, and Copied is the number that Run appended.
 	There  int64 `json:"there"`
 	Copied int64 `json:"copied"`
 }
 
-// PlanClone says what Run would do. target may be c itself; replicas is -1 for as many as the topic has.
+// PlanClone plans a copy of topic to the topic name in target, which may be c itself. Pass -1 for replicas to keep the replication factor of the
+// source. Call Run on the result to make the copy.
 func (c *Cluster) PlanClone(ctx context.Context, topic string, target *Cluster, name string, replicas int) (*TopicClone, error) {
 	t := c.Topics()
 	defer t.Close()
@@ -54,32 +55,32 @@ func (c *Cluster) PlanClone(ctx context.Context, topic string, target *Cluster, 
 	if replicas < 0 {
 		plan.Replicas = len(described[0].Partitions[0].Replicas)
 	}
-	delete(plan.Configs, leaderReplicas) // of a move that is under way
+	delete(plan.Configs, leaderReplicas) // throttle of a reassignment in progress
 	delete(plan.Configs, followerReplicas)
 	for _, p := range b.partitions(topic) {
 		plan.Partitions = append(plan.Partitions, ClonePartition{Partition: p, Start: b.start[topic][p].Offset, End: b.end[topic][p].Offset})
 	}
-	return plan, plan.look(ctx)
+	return plan, plan.inspectTarget(ctx)
 }
 
-// look finds out what there is of the copy.
-func (t *TopicClone) look(ctx context.Context) error {
-	here, err := t.from.metadata(ctx, t.From)
+// inspectTarget checks whether the target topic exists and how much has already been copied.
+func (t *TopicClone) inspectTarget(ctx context.Context) error {
+	source, err := t.from.metadata(ctx, t.From)
 	if err != nil {
 		return err
 	}
-	there, err := t.to.metadata(ctx)
+	target, err := t.to.metadata(ctx)
 	if err != nil {
 		return err
 	}
-	if here.Cluster == there.Cluster && t.From == t.To {
-		return fmt.Errorf("topic %s cannot be copied onto itself: name the copy otherwise, or another cluster", t.From)
+	if source.Cluster == target.Cluster && t.From == t.To {
+		return fmt.Errorf("cannot copy topic %s onto itself: choose another name or another cluster", t.From)
 	}
-	if _, t.Exists = there.Topics[t.To]; !t.Exists {
+	if _, t.Exists = target.Topics[t.To]; !t.Exists {
 		return nil
 	}
-	if n := len(there.Topics[t.To].Partitions); n != len(t.Partitions) {
-		return fmt.Errorf("topic %s is there, and no copy of %s: its number of partitions is %d, not %d", t.To, t.From, n, len(t.Partitions))
+	if n := len(target.Topics[t.To].Partitions); n != len(t.Partitions) {
+		return fmt.Errorf("topic %s already exists and is not a copy of %s: it has %d partitions, expected %d", t.To, t.From, n, len(t.Partitions))
 	}
 	b, err := t.to.bounds(ctx, false, t.To)
 	if err != nil {
@@ -91,8 +92,8 @@ func (t *TopicClone) look(ctx context.Context) error {
 	return t.compare(ctx)
 }
 
-// compare makes sure that what is there is the beginning of a copy: the last record of each partition has to be the one
-// that stands in its place in the topic. Nothing was written yet that would have to be taken back.
+// compare verifies that the existing target is a prefix of the source: the last record of each target partition must equal the source record at the
+// same position. It runs before anything is written, so a mismatch leaves nothing to undo.
 func (t *TopicClone) compare(ctx context.Context) error {
 	last := map[int32]*kgo.Record{}
 	var begun []int32
@@ -118,12 +119,12 @@ func (t *TopicClone) compare(ctx context.Context) error {
 				return t.noCopy(r.Partition)
 			}
 			if left--; left == 0 {
-				return errEnough
+				return errReadComplete
 			}
 		}
 		return nil
 	}, none)
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errReadComplete) {
 		return nil
 	}
 	if err != nil || ctx.Err() != nil {
@@ -138,7 +139,8 @@ func (t *TopicClone) compare(ctx context.Context) error {
 }
 
 func (t *TopicClone) noCopy(partition int32) error {
-	return fmt.Errorf("topic %s is there, and what partition %d has is not how %s begins: delete it, or name the copy otherwise", t.To, partition, t.From)
+	return fmt.Errorf("topic %s already exists, and its partition %d does not match the start of %s: delete the topic or choose another name", t.To, partition,
+		t.From)
 }
 
 func (t *TopicClone) at(partition int32) *ClonePartition {
@@ -146,7 +148,7 @@ func (t *TopicClone) at(partition int32) *ClonePartition {
 	return &t.Partitions[i]
 }
 
-// reads is how the topic is read: nil is all partitions.
+// reads returns the options for consuming the source topic. nil means all partitions.
 func (t *TopicClone) reads(partitions []int32) *Consume {
 	end := EndOfPartition
 	return &Consume{Topics: []string{t.From}, Partitions: partitions, Span: Span{From: StartOfPartition, To: &end}, ReadCommitted: true}
@@ -156,15 +158,14 @@ func sameRecord(a, b *kgo.Record) bool {
 	if b == nil || !bytes.Equal(a.Key, b.Key) || !bytes.Equal(a.Value, b.Value) || (a.Value == nil) != (b.Value == nil) {
 		return false
 	}
-	appended := b.Attrs.TimestampType() == 1 // the copy's broker has set it
+	appended := b.Attrs.TimestampType() == 1 // LogAppendTime, set by the target's broker
 	return (appended || a.Timestamp.Equal(b.Timestamp)) && slices.EqualFunc(a.Headers, b.Headers, func(a, b kgo.RecordHeader) bool {
 		return a.Key == b.Key && bytes.Equal(a.Value, b.Value)
 	})
 }
 
-// Run makes the copy, or goes on with it. Interrupted or failed, it can be planned and run again. Records are compressed
-// by the codec of that name; maxBytes bounds one before it is, and is 0 for the copy's max.message.bytes. progress is told
-// how far the topic is read.
+// Run copies the topic or resumes an earlier copy. After an interruption or a failure, plan and run the clone again. compression names the codec.
+// maxBytes limits the uncompressed size of a record; 0 uses the target's max.message.bytes. progress receives the read progress.
 func (t *TopicClone) Run(ctx context.Context, compression string, maxBytes int64, progress func(ConsumeProgress)) error {
 	topics := t.to.Topics()
 	defer topics.Close()
@@ -207,12 +208,12 @@ func (t *TopicClone) Run(ctx context.Context, compression string, maxBytes int64
 		return err
 	}
 	if ctx.Err() != nil {
-		return errors.New("interrupted: the same command goes on with what is left")
+		return errors.New("interrupted: run the copy again to resume it")
 	}
 	return nil
 }
 
-// read hands on the records that the copy has not.
+// read sends the source records that the target does not have yet.
 func (t *TopicClone) read(ctx context.Context, to chan<- *kgo.Record, progress func(ConsumeProgress)) error {
 	o := t.reads(nil)
 	o.Progress = progress
@@ -230,7 +231,7 @@ func (t *TopicClone) read(ctx context.Context, to chan<- *kgo.Record, progress f
 	}, func() error { return nil })
 }
 
-// largestBatch is what Produce.MaxBytes is for a topic, by its max.message.bytes.
+// largestBatch returns the Produce.MaxBytes that fits a topic's max.message.bytes.
 func (t *Topics) largestBatch(ctx context.Context, topic string) (int64, error) {
 	const key = "max.message.bytes"
 	changes, err := t.ConfigChanges(ctx, topic, nil, []string{key})

@@ -13,19 +13,19 @@ import (
 	"kvorum/security/login"
 )
 
-// Access says how a cluster is reached.
+// Access holds the settings for connecting to a cluster.
 type Access struct {
-	// Brokers are asked first, HOST:PORT; they name the others.
+	// Brokers are the bootstrap addresses, as HOST:PORT.
 	Brokers []string
-	// Timeout bounds one answer, retries included.
+	// Timeout limits each request, including retries.
 	Timeout time.Duration
-	// Security is how brokers are reached that want TLS or a login; nil for others.
+	// Security holds the TLS and SASL settings; nil means plaintext without authentication.
 	Security *login.Settings
-	// Schemas is where the schemas of records are, for Consume.Decode; nil for nowhere.
+	// Schemas is the schema registry for Consume.Decode; it may be nil.
 	Schemas *schemas.Registry
-	// dialer is what the clients of one command share, nil for one of their own.
+	// dialer is shared by all clients of one Cluster. If it is nil, each client creates its own.
 	dialer *dialer
-	// ThroughBrokers says that questions about the quorum go to Brokers, which ask the active controller.
+	// ThroughBrokers sends quorum requests to Brokers, which forward them to the active controller.
 	ThroughBrokers bool
 	// ControllerSecurity and Controllers apply only with ThroughBrokers, to requests that the brokers cannot forward. The
 	// client then connects to the controllers with ControllerSecurity, at the addresses that the brokers report or, if
@@ -34,29 +34,28 @@ type Access struct {
 	Controllers        []string
 }
 
-// clientID is what brokers know the command line by, in quotas and request logs.
+// clientID is the client.id that brokers use for this client in quotas and request logs.
 const clientID = "kvorum-cli"
 
-// Cluster is the way to the brokers of a cluster.
+// Cluster is a client for the brokers of a cluster. Create it with Connect and release it with Close.
 //
-// kafka-go changes topics (Topics). franz-go does the rest, for want in kafka-go of the
-// requests (DeleteRecords, DescribeLogDirs, the group states of ListGroups), of an
-// idempotent producer, of following leaders and coordinators that move (offsets and
-// groups), or of the ids of brokers that are gone (metadata).
+// Topic changes (Topics) use kafka-go. Everything else uses franz-go, because kafka-go lacks some requests (DeleteRecords, DescribeLogDirs, the state
+// filter of ListGroups) and an idempotent producer, does not follow leader and coordinator changes (offsets and groups), and omits the IDs of offline
+// brokers (metadata).
 type Cluster struct {
-	access Access // its Brokers are the one that answered first
+	access Access // Brokers holds only the broker that responded first
 	client *kgo.Client
 	admin  *kadm.Client
-	// controlled are the requests under way that wait for a controller.
-	controlled controlled
-	rates      throttleMemory
+	// forwardedTracker tracks the in-flight requests that need the active controller.
+	forwardedTracker forwardedTracker
+	rates            throttleState
 }
 
-// Connect opens the way to a cluster and sees that somebody answers.
+// Connect returns a client for a cluster. It fails if none of a.Brokers responds.
 func Connect(ctx context.Context, a Access) (*Cluster, error) {
 	c := &Cluster{access: a}
 	c.access.dialer = newDialer(a.Security)
-	client, address, err := c.access.Open(ctx, kgo.WithHooks(&c.controlled))
+	client, address, err := c.access.Open(ctx, kgo.WithHooks(&c.forwardedTracker))
 	if err != nil {
 		return nil, err
 	}
@@ -65,11 +64,11 @@ func Connect(ctx context.Context, a Access) (*Cluster, error) {
 	return c, nil
 }
 
-// Open makes a client, and returns the broker that it knows: the one that answered
-// first. Whoever of the others hangs or is gone keeps nobody waiting.
+// Open returns a franz-go client and the address of its seed broker, which is the first of a.Brokers to respond. Brokers that hang or are down do not
+// delay it.
 func (a Access) Open(ctx context.Context, more ...kgo.Opt) (*kgo.Client, string, error) {
 	if len(a.Brokers) == 0 {
-		return nil, "", advise(NameBrokers, "no brokers are named")
+		return nil, "", advise(NameBrokers, "no brokers specified")
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
@@ -77,7 +76,7 @@ func (a Access) Open(ctx context.Context, more ...kgo.Opt) (*kgo.Client, string,
 		client  *kgo.Client
 		address string
 	}
-	got, failed := first(ctx, a.Brokers, func(ctx context.Context, address string) (opened, error) {
+	got, failed := firstSuccess(ctx, a.Brokers, func(ctx context.Context, address string) (opened, error) {
 		one := a
 		one.Brokers = []string{address}
 		client, err := kgo.NewClient(one.options(more...)...)
@@ -85,31 +84,30 @@ func (a Access) Open(ctx context.Context, more ...kgo.Opt) (*kgo.Client, string,
 			return opened{}, err
 		}
 		req := kmsg.NewPtrMetadataRequest()
-		req.Topics = []kmsg.MetadataRequestTopic{} // none
+		req.Topics = []kmsg.MetadataRequestTopic{} // empty requests no topics
 		if _, err := client.SeedBrokers()[0].Request(ctx, req); err != nil {
 			client.Close()
-			return opened{}, closedBy(ctx, address, err, one.reach()...)
+			return opened{}, explainClosed(ctx, address, err, one.connectOptions()...)
 		}
 		return opened{client, address}, nil
 	}, func(o opened) { o.client.Close() })
 	if failed != nil {
-		return nil, "", unreached(a.Brokers, failed)
+		return nil, "", unreachableError(a.Brokers, failed)
 	}
 	return got.client, got.address, nil
 }
 
-// options are those of every franz-go client.
+// options returns the options that all franz-go clients share.
 func (a Access) options(more ...kgo.Opt) []kgo.Opt {
 	return slices.Concat([]kgo.Opt{
 		kgo.SeedBrokers(a.Brokers...), kgo.ClientID(clientID), kgo.RetryTimeout(a.Timeout),
-		// A topic that was just made must be seen at once by who asks a second time.
+		// A repeated request must see a newly created topic immediately.
 		kgo.MetadataMinAge(100 * time.Millisecond),
-	}, a.reach(), more)
+	}, a.connectOptions(), more)
 }
 
-// reach is how a client connects: by the dialer that a command shares, and as whom
-// Security says.
-func (a Access) reach() []kgo.Opt {
+// connectOptions returns the options for connecting: the shared dialer and the SASL mechanism from Security.
+func (a Access) connectOptions() []kgo.Opt {
 	if a.dialer == nil {
 		a.dialer = newDialer(a.Security)
 	}
@@ -120,5 +118,5 @@ func (a Access) reach() []kgo.Opt {
 	return options
 }
 
-// Close ends what Connect began.
+// Close closes the connections to the cluster.
 func (c *Cluster) Close() { c.client.Close() }

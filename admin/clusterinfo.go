@@ -14,22 +14,21 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// ClusterInfo is a cluster at a glance.
+// ClusterInfo is a summary of a cluster.
 type ClusterInfo struct {
 	ClusterID string `json:"cluster_id"`
-	// Controller is the broker that answers for the controllers, as Kafka's
-	// Metadata has it: any live broker, which forwards.
+	// Controller is the controller ID from the Metadata response. It is an arbitrary live broker, which forwards requests to the active controller.
 	Controller int32        `json:"controller"`
 	Brokers    []BrokerInfo `json:"brokers"`
 	Features   []Feature    `json:"features"`
-	// FeaturesEpoch is the metadata offset of the last change of a feature.
+	// FeaturesEpoch is the metadata offset of the last feature change.
 	FeaturesEpoch int64 `json:"features_epoch"`
 	Topics        int   `json:"topics"`
 	Partitions    int   `json:"partitions"`
 	Replicas      int   `json:"replicas"`
 }
 
-// Feature is a finalized feature, and what brokers support.
+// Feature is a finalized feature level and the range of levels that the broker supports.
 type Feature struct {
 	Name  string `json:"name"`
 	Level int16  `json:"level"`
@@ -37,20 +36,20 @@ type Feature struct {
 	Max   int16  `json:"supported_max"`
 }
 
-// metadata asks for the whole cluster, or with names for these topics.
+// metadata returns the metadata of the given topics, or of all topics if none is given.
 func (c *Cluster) metadata(ctx context.Context, topics ...string) (kadm.Metadata, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	// A plan goes by what is true now. Without this option the client answers by what it has
-	// heard a moment ago, when a broker was still there or a partition elsewhere.
+	// Plans need current metadata. Without this option the client may return cached metadata, in which a broker or a partition assignment is out of
+	// date.
 	m, err := c.admin.Metadata(kadm.WithAuthorizedOps(ctx), topics...)
 	if err != nil {
-		return m, fmt.Errorf("read the cluster's metadata: %w", err)
+		return m, fmt.Errorf("fetch cluster metadata: %w", err)
 	}
 	return m, nil
 }
 
-// Info tells of the cluster and its brokers.
+// Info returns a summary of the cluster and its brokers.
 func (c *Cluster) Info(ctx context.Context) (*ClusterInfo, error) {
 	brokers, err := c.Brokers(ctx)
 	if err != nil {
@@ -69,7 +68,7 @@ func (c *Cluster) Info(ctx context.Context) (*ClusterInfo, error) {
 	return info, c.features(ctx, info)
 }
 
-// countReplicas fills in what each broker leads and keeps.
+// countReplicas sets the leader and replica counts of each broker.
 func countReplicas(brokers []BrokerInfo, topics kadm.TopicDetails) {
 	leaders, replicas := map[int32]int{}, map[int32]int{}
 	topics.EachPartition(func(p kadm.PartitionDetail) {
@@ -84,8 +83,7 @@ func countReplicas(brokers []BrokerInfo, topics kadm.TopicDetails) {
 	}
 }
 
-// features asks one broker for them; all brokers have the finalized ones of the
-// metadata log.
+// features fills in the finalized features. One broker is enough, because all brokers read them from the metadata log.
 func (c *Cluster) features(ctx context.Context, info *ClusterInfo) error {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
@@ -93,7 +91,7 @@ func (c *Cluster) features(ctx context.Context, info *ClusterInfo) error {
 	req.ClientSoftwareName, req.ClientSoftwareVersion = clientID, "1"
 	resp, err := req.RequestWith(ctx, c.client)
 	if err != nil {
-		return fmt.Errorf("ask for the features: %w", err)
+		return fmt.Errorf("describe features: %w", err)
 	}
 	info.FeaturesEpoch = resp.FinalizedFeaturesEpoch
 	for _, f := range resp.FinalizedFeatures {
@@ -109,21 +107,19 @@ func (c *Cluster) features(ctx context.Context, info *ClusterInfo) error {
 	return nil
 }
 
-// BrokerConfig is one config of a broker or of all of them.
+// BrokerConfig is a config of one broker, or a cluster-wide default.
 type BrokerConfig struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
-	// Source says where it was set: DYNAMIC_BROKER_CONFIG for this broker,
-	// DYNAMIC_DEFAULT_BROKER_CONFIG for all, STATIC_BROKER_CONFIG in
+	// Source is where the value was set: DYNAMIC_BROKER_CONFIG for this broker, DYNAMIC_DEFAULT_BROKER_CONFIG for all brokers, STATIC_BROKER_CONFIG for
 	// server.properties, or DEFAULT_CONFIG.
 	Source string `json:"source"`
-	// Default is Kafka's, if it is known and another one counts.
+	// Default is the default value, if it is known and differs from Value.
 	Default   string `json:"default,omitempty"`
 	Sensitive bool   `json:"sensitive,omitempty"`
 }
 
-// BrokerConfigs describes the configs of a broker, or with a negative id those
-// that are set for all brokers.
+// BrokerConfigs returns the configs of a broker, or the cluster-wide defaults if broker is negative.
 func (c *Cluster) BrokerConfigs(ctx context.Context, broker int32) ([]BrokerConfig, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
@@ -154,8 +150,8 @@ func brokerConfig(f kadm.Config) BrokerConfig {
 	return b
 }
 
-// AlterBrokerConfigs sets and removes configs of a broker, or with a negative id
-// of all of them. dryRun only checks that it could.
+// AlterBrokerConfigs sets and removes configs of a broker, or cluster-wide defaults if broker is negative. If dryRun is set, it only validates the
+// change.
 func (c *Cluster) AlterBrokerConfigs(ctx context.Context, broker int32, set map[string]string, remove []string, dryRun bool) error {
 	var changes []kadm.AlterConfig
 	for _, key := range slices.Sorted(maps.Keys(set)) {
@@ -183,7 +179,7 @@ func (c *Cluster) AlterBrokerConfigs(ctx context.Context, broker int32, set map[
 	return errors.Join(all...)
 }
 
-// orNoBroker is err, or that there is no broker of this id if that is why.
+// orNoBroker returns a broker-not-found error if id is not registered, and err otherwise.
 func (c *Cluster) orNoBroker(ctx context.Context, id int32, err error) error {
 	if id < 0 {
 		return err

@@ -10,15 +10,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ConfigChange is one config before and after a change. Old and New are nil where nothing is set and there is no
-// default, as for what all brokers have in common, and "(hidden)" for secrets.
+// ConfigChange holds the value of a config before and after a change. Old or New is nil if the config is unset and has no default, as with
+// cluster-wide broker configs. Both are "(hidden)" for a sensitive config.
 type ConfigChange struct {
 	Key string  `json:"key"`
 	Old *string `json:"old"`
 	New *string `json:"new"`
 }
 
-// ConfigChanges says what AlterConfigs would change of a topic.
+// ConfigChanges returns the changes that AlterConfigs would make to a topic.
 func (t *Topics) ConfigChanges(ctx context.Context, topic string, set map[string]string, remove []string) ([]ConfigChange, error) {
 	ctx, cancel := t.cluster.within(ctx)
 	defer cancel()
@@ -26,7 +26,7 @@ func (t *Topics) ConfigChanges(ctx context.Context, topic string, set map[string
 	return changesOf(all, err, kmsg.ConfigSourceDynamicTopicConfig, set, remove)
 }
 
-// BrokerConfigChanges says what AlterBrokerConfigs would change.
+// BrokerConfigChanges returns the changes that AlterBrokerConfigs would make.
 func (c *Cluster) BrokerConfigChanges(ctx context.Context, broker int32, set map[string]string, remove []string) ([]ConfigChange, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
@@ -38,13 +38,13 @@ func (c *Cluster) BrokerConfigChanges(ctx context.Context, broker int32, set map
 	return changesOf(all, err, source, set, remove)
 }
 
-// changesOf compares the configs of one resource with what is to be set there and removed.
+// changesOf compares the current configs of one resource with the configs to set and remove.
 func changesOf(all kadm.ResourceConfigs, err error, source kmsg.ConfigSource, set map[string]string, remove []string) ([]ConfigChange, error) {
 	if err == nil && len(all) == 1 {
 		err = refused(all[0].Err, all[0].ErrMessage)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("describe the configs: %w", err)
+		return nil, fmt.Errorf("describe configs: %w", err)
 	}
 	there := map[string]kadm.Config{}
 	for _, resource := range all {
@@ -71,8 +71,8 @@ func configChanged(from kadm.Config, key string, to *string) ConfigChange {
 	return ConfigChange{Key: key, Old: from.Value, New: to}
 }
 
-// configWithout is the value that counts when the one of a source is gone: that of the next source, which
-// may have it under another name and in another unit.
+// configWithout returns the effective value after the value from source is removed. That is the value from the next source, which may use another
+// config name and unit.
 func configWithout(config kadm.Config, source kmsg.ConfigSource) *string {
 	if config.Source != source {
 		return config.Value

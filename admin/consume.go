@@ -11,56 +11,52 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Consume says which records are read.
+// Consume holds the options for Cluster.Consume.
 //
-// franz-go reads them: its one client follows many partitions, patterns and
-// leaders, and knows what a record format may show (leader epoch, producer,
-// attributes), where kafka-go's Reader has one partition and none of these.
+// Consuming uses franz-go, because one franz-go client follows many partitions, patterns and leaders, and exposes the fields that a record format can
+// print (leader epoch, producer, attributes). kafka-go's Reader reads one partition and exposes none of them.
 type Consume struct {
-	// Topics are names and patterns with * and ?, or with Regex regular expressions that match a whole name.
+	// Topics are topic names or glob patterns with * and ?. If Regex is set, they are regular expressions that must match the whole name.
 	Topics []string
 	Regex  bool
-	// Partitions are those to read of every topic; nil is all.
+	// Partitions are the partitions to read from each topic; nil means all.
 	Partitions []int32
-	// Span is what is read of each partition. In a group only its beginning counts,
-	// for partitions without a committed offset.
+	// Span is the range to read from each partition. With a Group, only the start is used, and only for partitions without a committed offset.
 	Span Span
-	// Count is how many records are read; 0 is no limit.
+	// Count limits the number of records; 0 means no limit.
 	Count int
-	// For is how long records are read; 0 is no limit.
+	// For limits the duration of the read; 0 means no limit.
 	For time.Duration
-	// Group commits what was read, and shares partitions with its other members.
+	// Group is the consumer group to join, if any. The consumer commits its offsets and shares the partitions with the other members.
 	Group string
-	// Share says that Group is a share group: each record goes to one of its members, which accepts it once it was passed on.
-	// Where the group begins and what it sees is in its configs: of the other fields Topics, Regex, Count and For count.
+	// Share makes Group a share group: each record is delivered to one member, which acknowledges the record after processing it. The group's configs
+	// set the start offset and the isolation level. Of the other fields that select records, only Topics, Regex, Count and For apply.
 	Share bool
-	// ReadCommitted leaves out records of transactions that are open or aborted.
+	// ReadCommitted omits the records of open and aborted transactions.
 	ReadCommitted bool
-	// Control shows control records too.
+	// Control includes control records.
 	Control bool
-	// Filter passes on, and counts, only some of the records.
+	// Filter selects the records that are delivered and counted.
 	Filter RecordFilter
-	// Decode makes JSON of keys and values that carry the id of a schema (Access.Schemas), before the filter sees them.
-	// SchemaNotes says what became of them.
+	// Decode converts keys and values that carry a schema ID to JSON, using Access.Schemas, before Filter is applied. SchemaNotes reports the outcome
+	// for a record.
 	Decode bool
-	// Progress is told five times a second at most how far the read is; nil for nobody.
+	// Progress, if set, is called at most five times per second.
 	Progress func(ConsumeProgress)
 
-	// from are the partitions that are read, and where each begins, in the place of Partitions and Span.From.
+	// from, if set, holds the partitions to read and their start offsets. It replaces Partitions and Span.From.
 	from map[string]map[int32]int64
 }
 
 var (
-	// errEnough ends a loop over records: everything that was asked for was read.
-	errEnough = errors.New("enough")
-	// errNextPartition says that of one partition enough was read, in a read with an end.
-	errNextPartition = errors.New("enough of this partition")
+	// errReadComplete stops a loop over records once all requested records have been read.
+	errReadComplete = errors.New("enough")
+	// errNextPartition stops reading one partition in a bounded read.
+	errNextPartition = errors.New("finished reading the partition")
 )
 
-// Consume calls each for the records, in order within a partition, until all that
-// was asked for was read, ctx ends, which is no error, or each returns an error. It
-// calls polled when there are no more for now; only what came before that is
-// committed.
+// Consume calls each for every record, in order within a partition. It returns when all requested records have been read, when each returns an error,
+// or when ctx ends, which is not an error. It calls polled after the records of each poll, and commits those records only if polled succeeds.
 func (c *Cluster) Consume(ctx context.Context, o *Consume, each func(*kgo.FetchPartition, *kgo.Record) error, polled func() error) error {
 	names, err := ParseTopicNames(o.Topics, o.Regex)
 	if err != nil {
@@ -73,13 +69,13 @@ func (c *Cluster) Consume(ctx context.Context, o *Consume, each func(*kgo.FetchP
 	if o.Share {
 		return c.consumeShared(ctx, o, topics, each, polled)
 	}
-	// A marker may be the last record before the end, and an error that passes for the client
-	// may be damage.
+	// Control records are needed because a transaction marker may be the last record before the end offset. Retriable errors are needed because they may
+	// indicate corruption.
 	options := []kgo.Opt{kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors()}
 	if o.ReadCommitted {
 		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
-	r := &reading{Consume: o, cluster: c, each: each, polled: polled, unknown: map[place]int{}}
+	r := &reading{Consume: o, cluster: c, each: each, polled: polled, unknown: map[topicPartition]int{}}
 	if o.Group != "" {
 		options = append(options, groupOptions(o, names)...)
 	} else {
@@ -88,7 +84,7 @@ func (c *Cluster) Consume(ctx context.Context, o *Consume, each func(*kgo.FetchP
 			return err
 		}
 		if r.bounded && len(r.ends) == 0 {
-			return nil // there is nothing between the bounds
+			return nil // the range is empty
 		}
 		options = append(options, kgo.ConsumePartitions(from))
 	}
@@ -102,13 +98,13 @@ func (c *Cluster) Consume(ctx context.Context, o *Consume, each func(*kgo.FetchP
 		committing, cancel := c.within(context.WithoutCancel(ctx))
 		defer cancel()
 		if failed := client.CommitMarkedOffsets(committing); failed != nil {
-			err = errors.Join(err, fmt.Errorf("commit for group %s: %w", o.Group, failed))
+			err = errors.Join(err, fmt.Errorf("commit offsets for group %s: %w", o.Group, failed))
 		}
 	}
 	return err
 }
 
-// consumed are the topics that exist of those that are asked for.
+// consumed returns the existing topics that match the requested names.
 func (c *Cluster) consumed(ctx context.Context, o *Consume, names TopicNames) ([]string, error) {
 	if !names.Patterns() {
 		return o.Topics, c.known(ctx, o.Topics)
@@ -117,7 +113,7 @@ func (c *Cluster) consumed(ctx context.Context, o *Consume, names TopicNames) ([
 	defer cancel()
 	listed, err := c.admin.ListTopics(within)
 	if err != nil {
-		return nil, fmt.Errorf("list the topics: %w", err)
+		return nil, fmt.Errorf("list topics: %w", err)
 	}
 	var all []Topic
 	for _, d := range listed.Sorted() {
@@ -147,39 +143,36 @@ func groupOptions(o *Consume, names TopicNames) []kgo.Opt {
 		initial = kgo.NewOffset().AfterMilli(at.n)
 	}
 	options := []kgo.Opt{kgo.ConsumerGroup(o.Group), kgo.ConsumeResetOffset(initial), kgo.AutoCommitMarks()}
-	if names.Patterns() { // topics that are made later, too
+	if names.Patterns() { // also matches topics that are created later
 		return append(options, kgo.ConsumeRegex(), kgo.ConsumeTopics(names.expressions()...))
 	}
 	return append(options, kgo.ConsumeTopics(o.Topics...))
 }
 
-// reading is a Consume that is under way.
+// reading holds the state of a Consume call.
 type reading struct {
 	*Consume
 	cluster *Cluster
 	each    func(*kgo.FetchPartition, *kgo.Record) error
 	polled  func() error
 	read    int
-	passed  []*kgo.Record // the last one of each partition since polled was called
+	passed  []*kgo.Record // last delivered record of each partition in the current poll
 
-	// ends are the offsets before which the partitions that are still read stop.
-	// bounded says that there are such ends.
+	// ends holds the exclusive end offset of each unfinished partition. bounded reports whether the read has end offsets.
 	ends    map[string]map[int32]int64
 	bounded bool
-	// next is the offset after the last record that was read, and at first that of
-	// the span's beginning; only of partitions with an end.
+	// next holds the offset after the last record read, initially the start of the span. It is maintained only for partitions with an end offset.
 	next map[string]map[int32]int64
 
-	progress ConsumeProgress
-	total    int64 // offsets between the bounds
-	told     time.Time
+	progress   ConsumeProgress
+	total      int64 // number of offsets in the range
+	lastReport time.Time
 
 	positions Positions
-	unknown   map[place]int // answers in a row that a partition's topic is another one
+	unknown   map[topicPartition]int // consecutive UNKNOWN_TOPIC_ID errors per partition
 }
 
-// plan resolves the span to offsets, and leaves out partitions that have nothing
-// in it.
+// plan resolves the span to offsets and omits partitions whose range is empty.
 func (r *reading) plan(ctx context.Context, c *Cluster, topics []string) (map[string]map[int32]kgo.Offset, error) {
 	b, err := c.bounds(ctx, r.ReadCommitted, topics...)
 	if err != nil {
@@ -232,7 +225,7 @@ func add[V any](m map[string]map[int32]V, topic string, partition int32, v V) {
 	m[topic][partition] = v
 }
 
-// pollFor is poll for as long as is asked for.
+// pollFor runs the poll loop for at most Consume.For.
 func (r *reading) pollFor(ctx context.Context, client *kgo.Client) error {
 	if r.For > 0 {
 		var cancel context.CancelFunc
@@ -241,7 +234,7 @@ func (r *reading) pollFor(ctx context.Context, client *kgo.Client) error {
 	}
 	err := r.poll(ctx, client)
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-		return nil // in the middle of a question
+		return nil // canceled during a request
 	}
 	return err
 }
@@ -257,10 +250,10 @@ func (r *reading) poll(ctx context.Context, client *kgo.Client) error {
 				return err
 			}
 			Pause(ctx, fetches)
-			quiet = r.bounded // others may be at their end
+			quiet = r.bounded // other partitions may have reached their end
 		}
 		if quiet {
-			if err := r.passGaps(ctx, client); errors.Is(err, errEnough) {
+			if err := r.skipGaps(ctx, client); errors.Is(err, errReadComplete) {
 				return nil
 			} else if err != nil {
 				return err
@@ -268,14 +261,14 @@ func (r *reading) poll(ctx context.Context, client *kgo.Client) error {
 			continue
 		}
 		err := r.take(ctx, fetches)
-		r.tell()
+		r.reportProgress()
 		if failed := r.polled(); failed != nil {
 			return failed
 		}
 		if r.Group != "" {
 			client.MarkCommitRecords(r.passed...)
 		}
-		if errors.Is(err, errEnough) {
+		if errors.Is(err, errReadComplete) {
 			return nil
 		}
 		if err == nil {
@@ -287,14 +280,14 @@ func (r *reading) poll(ctx context.Context, client *kgo.Client) error {
 	}
 }
 
-// mostUnknown is how often the leader of a partition may not know a topic that was just made.
-const mostUnknown = 5
+// maxUnknownTopicErrors is the number of consecutive UNKNOWN_TOPIC_ID errors to tolerate. A leader may not know a newly created topic yet.
+const maxUnknownTopicErrors = 5
 
-// failure is the first error that does not pass.
+// failure returns the first error in fetches that should not be retried.
 func (r *reading) failure(ctx context.Context, client *kgo.Client, fetches kgo.Fetches) (failed error) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		_, wanted := r.ends[p.Topic][p.Partition]
-		at := place{p.Topic, p.Partition}
+		at := topicPartition{p.Topic, p.Partition}
 		if p.Err == nil || len(p.Records) > 0 {
 			delete(r.unknown, at)
 		}
@@ -302,13 +295,13 @@ func (r *reading) failure(ctx context.Context, client *kgo.Client, fetches kgo.F
 			return
 		}
 		if failed = r.positions.Judge(ctx, client, p); failed != nil || p.Err == nil || len(p.Records) > 0 {
-			return // with records an error comes again
+			return // an error that arrives with records recurs in the next fetch
 		}
 		if errors.Is(p.Err, kerr.UnknownTopicID) {
 			r.unknown[at]++
 		}
 		switch {
-		case kerr.IsRetriable(p.Err) && r.unknown[at] <= mostUnknown:
+		case kerr.IsRetriable(p.Err) && r.unknown[at] <= maxUnknownTopicErrors:
 		case p.Topic == "":
 			failed = p.Err
 		default:
@@ -318,7 +311,7 @@ func (r *reading) failure(ctx context.Context, client *kgo.Client, fetches kgo.F
 	return failed
 }
 
-// take passes the records on that are wanted.
+// take delivers the fetched records that match the options.
 func (r *reading) take(ctx context.Context, fetches kgo.Fetches) error {
 	var failed error
 	r.passed = r.passed[:0]
@@ -328,14 +321,14 @@ func (r *reading) take(ctx context.Context, fetches kgo.Fetches) error {
 			if failed != nil {
 				break
 			}
-			if failed = r.one(ctx, &p.FetchPartition, record); failed == nil || errors.Is(failed, errEnough) {
+			if failed = r.one(ctx, &p.FetchPartition, record); failed == nil || errors.Is(failed, errReadComplete) {
 				last = record
 			}
 		}
 		if last != nil {
 			r.passed = append(r.passed, last)
 		}
-		// The rest of the partition may have been deleted meanwhile.
+		// The rest of the range may have been deleted since the read started.
 		if end, ok := r.ends[p.Topic][p.Partition]; ok && p.LogStartOffset >= end && failed == nil {
 			failed = r.ended(p.Topic, p.Partition)
 		}
@@ -343,8 +336,7 @@ func (r *reading) take(ctx context.Context, fetches kgo.Fetches) error {
 	return failed
 }
 
-// one passes a record on and ends its partition, or everything, where it is the
-// last one.
+// one delivers a record. If it is the last requested record, one finishes the partition or the whole read.
 func (r *reading) one(ctx context.Context, p *kgo.FetchPartition, record *kgo.Record) error {
 	r.progress.Records++
 	r.progress.Time = record.Timestamp
@@ -353,7 +345,7 @@ func (r *reading) one(ctx context.Context, p *kgo.FetchPartition, record *kgo.Re
 		r.next[record.Topic][record.Partition] = record.Offset + 1
 	}
 	if r.bounded && !limited {
-		return nil // read beyond the end
+		return nil // the partition is already finished
 	}
 	if !limited || record.Offset < end {
 		r.cluster.decode(ctx, r.Consume, record)
@@ -366,7 +358,7 @@ func (r *reading) one(ctx context.Context, p *kgo.FetchPartition, record *kgo.Re
 				return err
 			}
 			if r.read++; r.Count > 0 && r.read >= r.Count {
-				return errEnough
+				return errReadComplete
 			}
 		}
 	}
@@ -383,5 +375,5 @@ func (r *reading) ended(topic string, partition int32) error {
 			return nil
 		}
 	}
-	return errEnough
+	return errReadComplete
 }

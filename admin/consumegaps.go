@@ -11,34 +11,33 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// quietAfter is how long a bounded read waits for records before it asks whether
-// any are left before its ends. It decides nothing but when the question comes.
-const quietAfter = 300 * time.Millisecond
+// gapCheckDelay is how long a bounded read waits for records before it checks whether any remain before the end offsets. It affects only the timing of
+// that check.
+const gapCheckDelay = 300 * time.Millisecond
 
-// fetch waits for records; quiet says that a bounded read got none for a while.
+// fetch polls for records. quiet reports whether a bounded read received none within gapCheckDelay.
 func (r *reading) fetch(ctx context.Context, client *kgo.Client) (fetches kgo.Fetches, quiet bool) {
 	if !r.bounded {
 		return client.PollRecords(ctx, 1000), false
 	}
-	waiting, cancel := context.WithTimeout(ctx, quietAfter)
+	waiting, cancel := context.WithTimeout(ctx, gapCheckDelay)
 	defer cancel()
 	fetches = client.PollRecords(waiting, 1000)
 	return fetches, waiting.Err() != nil && fetches.NumRecords() == 0
 }
 
-// passGaps ends the partitions that have no record between the last one that was
-// read and their end: compaction may have taken those, and the client, which does
-// go over the gap, tells nobody.
-func (r *reading) passGaps(ctx context.Context, client *kgo.Client) error {
+// skipGaps finishes the partitions that have no record between the current position and the end offset. Compaction can leave such a gap, and the
+// client skips it without notifying the caller.
+func (r *reading) skipGaps(ctx context.Context, client *kgo.Client) error {
 	within, cancel := r.cluster.within(ctx)
 	defer cancel()
 	m, err := r.cluster.admin.Metadata(within, slices.Collect(maps.Keys(r.ends))...)
 	if err != nil {
-		return fmt.Errorf("look for the leaders: %w", err)
+		return fmt.Errorf("find partition leaders: %w", err)
 	}
 	start, err := r.cluster.admin.ListStartOffsets(within, slices.Collect(maps.Keys(r.ends))...)
 	if err != nil {
-		return fmt.Errorf("list the first offsets: %w", err)
+		return fmt.Errorf("list start offsets: %w", err)
 	}
 	for _, topic := range slices.Sorted(maps.Keys(r.ends)) {
 		t := m.Topics[topic]
@@ -46,9 +45,9 @@ func (r *reading) passGaps(ctx context.Context, client *kgo.Client) error {
 			leader := t.Partitions[partition].Leader
 			first, _ := start.Lookup(topic, partition)
 			if leader < 0 || first.Err != nil {
-				continue // it will have one
+				continue // check again once the partition has a leader
 			}
-			// What is below the first offset was deleted meanwhile.
+			// Records below the log start offset were deleted after the read started.
 			g := gap{topic: topic, id: t.ID, partition: partition, from: max(r.next[topic][partition], first.Offset),
 				to: r.ends[topic][partition], committed: r.ReadCommitted}
 			if !g.empty(within, client.Broker(int(leader))) {
@@ -62,7 +61,7 @@ func (r *reading) passGaps(ctx context.Context, client *kgo.Client) error {
 	return nil
 }
 
-// gap is a run of offsets, to exclusive, that may have no record.
+// gap is an offset range [from, to) that may contain no records.
 type gap struct {
 	topic     string
 	id        [16]byte
@@ -71,14 +70,13 @@ type gap struct {
 	committed bool
 }
 
-// gapBytes bounds what one question reads: whole batches, at least one.
+// gapBytes limits the size of one fetch. A response contains at least one complete batch.
 const gapBytes = 1 << 20
 
-// empty reads on from the start of the gap, and says that it has no record that a
-// consumer gets. Where anything is doubtful it says no: the question comes again.
+// empty reports whether the gap contains no record that a consumer would receive. It returns false if in doubt, because the check is repeated.
 func (g *gap) empty(ctx context.Context, leader *kgo.Broker) bool {
 	for at := g.from; at < g.to; {
-		p := answerOf(ctx, leader, g.request(at))
+		p := fetchPartition(ctx, leader, g.request(at))
 		if p == nil || p.ErrorCode != 0 {
 			return false
 		}
@@ -94,8 +92,8 @@ func (g *gap) empty(ctx context.Context, leader *kgo.Broker) bool {
 	return true
 }
 
-// answerOf asks a leader for one partition; nil: there is no answer for it.
-func answerOf(ctx context.Context, leader *kgo.Broker, req *kmsg.FetchRequest) *kmsg.FetchResponseTopicPartition {
+// fetchPartition sends a fetch request for one partition. It returns nil if the request fails or the response lacks the partition.
+func fetchPartition(ctx context.Context, leader *kgo.Broker, req *kmsg.FetchRequest) *kmsg.FetchResponseTopicPartition {
 	resp, err := leader.RetriableRequest(ctx, req)
 	if err != nil {
 		return nil
@@ -107,8 +105,7 @@ func answerOf(ctx context.Context, leader *kgo.Broker, req *kmsg.FetchRequest) *
 	return &fetched.Topics[0].Partitions[0]
 }
 
-// records are those of an answer from an offset on, control records too, and the offset
-// after them.
+// records decodes the records of a response from offset at, including control records, and returns them with the next offset.
 func (g *gap) records(at int64, p *kmsg.FetchResponseTopicPartition) (kgo.FetchPartition, int64) {
 	isolation := kgo.ReadUncommitted()
 	if g.committed {
@@ -121,7 +118,7 @@ func (g *gap) records(at int64, p *kmsg.FetchResponseTopicPartition) (kgo.FetchP
 
 func (g *gap) request(at int64) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = 0, 0, gapBytes, -1 // no session
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = 0, 0, gapBytes, -1 // no fetch session
 	if g.committed {
 		req.IsolationLevel = 1
 	}

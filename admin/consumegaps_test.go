@@ -13,8 +13,7 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// records writes ten records of one key and one of another, each in a segment of
-// its own, to a topic that is compacted.
+// records creates a compacted topic and writes ten records with one key and one with another, each in its own segment.
 func records(ctx context.Context, t *testing.T, c *admin.Cluster, topic string) {
 	t.Helper()
 	value := func(s string) *string { return &s }
@@ -32,7 +31,7 @@ func records(ctx context.Context, t *testing.T, c *admin.Cluster, topic string) 
 		if n == 10 {
 			key = "b"
 		}
-		// One at a time, so that each is a batch.
+		// Produce one at a time, so that each record is its own batch.
 		r := &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(strconv.Itoa(n)), Timestamp: start.Add(time.Duration(n) * time.Second)}
 		if err := client.ProduceSync(ctx, r).FirstErr(); err != nil {
 			t.Fatal(err)
@@ -51,7 +50,7 @@ func connected(ctx context.Context, t *testing.T) *admin.Cluster {
 	return c
 }
 
-// TestCompactedOffsetsAreAGap asks a broker for offsets that compaction took.
+// TestCompactedOffsetsAreAGap checks the detection of offset ranges that compaction has emptied.
 func TestCompactedOffsetsAreAGap(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -64,7 +63,7 @@ func TestCompactedOffsetsAreAGap(t *testing.T) {
 		}
 		return is
 	}
-	for !empty(0, 9, false) { // until the cleaner was there
+	for !empty(0, 9, false) { // wait for the log cleaner
 		time.Sleep(20 * time.Millisecond)
 	}
 	for _, g := range []struct {
@@ -73,14 +72,14 @@ func TestCompactedOffsetsAreAGap(t *testing.T) {
 	}{{0, 10, false}, {3, 9, true}, {9, 10, false}, {10, 11, false}, {11, 12, false}} {
 		for _, committed := range []bool{false, true} {
 			if got := empty(g.from, g.to, committed); got != g.empty {
-				t.Errorf("offsets %d to %d (committed %v) are empty: %v", g.from, g.to, committed, got)
+				t.Errorf("offsets %d to %d (committed %v): got empty = %v", g.from, g.to, committed, got)
 			}
 		}
 	}
 }
 
-// TestDeletedMeanwhile deletes all records after the ends of a read were settled.
-func TestDeletedMeanwhile(t *testing.T) {
+// TestConsumeEndsIfRecordsAreDeleted deletes all records after the end offsets of a read have been resolved.
+func TestConsumeEndsIfRecordsAreDeleted(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c := connected(ctx, t)
@@ -95,7 +94,7 @@ func TestDeletedMeanwhile(t *testing.T) {
 			t.Error(err, deleted.Error())
 		}
 	}, func(_ *kgo.FetchPartition, r *kgo.Record) error {
-		t.Errorf("record %d was read", r.Offset)
+		t.Errorf("read deleted record %d", r.Offset)
 		return nil
 	})
 	if err != nil || ctx.Err() != nil {

@@ -2,23 +2,23 @@ package admin
 
 import "time"
 
-// ConsumeProgress is how far a Consume is.
+// ConsumeProgress is the progress of a Consume call.
 type ConsumeProgress struct {
-	// Records are those that were read, and Matched those of them that the filter wanted.
+	// Records counts the records read, and Matched counts the records that passed the filter.
 	Records, Matched int64
-	// Time is the timestamp of the last one.
+	// Time is the timestamp of the last record read.
 	Time time.Time
-	// Offsets are those that are behind the read, of Total between its bounds; Total is 0 without an end. There may be
-	// fewer records: compaction and transactions leave gaps.
+	// Offsets is the number of offsets read, out of Total in the range. Total is 0 for an unbounded read. The number of records may be lower, because
+	// compaction and transactions leave gaps.
 	Offsets, Total int64
 }
 
-// tell reports the progress if it is time.
-func (r *reading) tell() {
-	if r.Progress == nil || time.Since(r.told) < 200*time.Millisecond {
+// reportProgress calls Progress, at most every 200 ms.
+func (r *reading) reportProgress() {
+	if r.Progress == nil || time.Since(r.lastReport) < 200*time.Millisecond {
 		return
 	}
-	r.told = time.Now()
+	r.lastReport = time.Now()
 	p := r.progress
 	p.Matched, p.Total = int64(r.read), r.total
 	if r.total > 0 {

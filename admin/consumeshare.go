@@ -9,15 +9,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// mostShared is how many records a member of a share group takes at a time.
-const mostShared = 500
+// maxShareRecords is the maximum number of records that a share consumer acquires at a time.
+const maxShareRecords = 500
 
-// consumeShared is Consume as a member of a share group. Records that each has taken are accepted once polled has returned,
-// others are given back.
+// consumeShared implements Consume for a share group. Records that the callback has processed are accepted after polled returns. All other records
+// are released.
 func (c *Cluster) consumeShared(ctx context.Context, o *Consume, topics []string,
 	each func(*kgo.FetchPartition, *kgo.Record) error, polled func() error,
 ) error {
-	most := mostShared
+	most := maxShareRecords
 	if o.Count > 0 {
 		most = min(most, o.Count)
 	}
@@ -32,7 +32,7 @@ func (c *Cluster) consumeShared(ctx context.Context, o *Consume, topics []string
 		limited, cancel = context.WithTimeout(ctx, o.For)
 	}
 	defer cancel()
-	s := &sharing{Consume: o, polled: polled, each: func(p *kgo.FetchPartition, r *kgo.Record) error {
+	s := &shareConsumer{Consume: o, polled: polled, each: func(p *kgo.FetchPartition, r *kgo.Record) error {
 		c.decode(limited, o, r)
 		return each(p, r)
 	}}
@@ -43,27 +43,27 @@ func (c *Cluster) consumeShared(ctx context.Context, o *Consume, topics []string
 		}
 		err = s.take(client, fetches)
 	}
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errReadComplete) {
 		err = nil
 	}
 	flushing, cancel := c.within(context.WithoutCancel(ctx))
 	defer cancel()
 	if failed := client.FlushAcks(flushing); failed != nil {
-		err = errors.Join(err, fmt.Errorf("accept records for group %s: %w", o.Group, failed))
+		err = errors.Join(err, fmt.Errorf("acknowledge records for group %s: %w", o.Group, failed))
 	}
 	return err
 }
 
-// sharing is a consumeShared that is under way.
-type sharing struct {
+// shareConsumer holds the state of a consumeShared call.
+type shareConsumer struct {
 	*Consume
 	each   func(*kgo.FetchPartition, *kgo.Record) error
 	polled func() error
 	read   int
 }
 
-// take passes records on and tells the broker what came of them.
-func (s *sharing) take(client *kgo.Client, fetches kgo.Fetches) error {
+// take delivers the fetched records and marks each one as accepted or released.
+func (s *shareConsumer) take(client *kgo.Client, fetches kgo.Fetches) error {
 	var failed error
 	var taken, left []*kgo.Record
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
@@ -80,14 +80,14 @@ func (s *sharing) take(client *kgo.Client, fetches kgo.Fetches) error {
 			}
 			taken = append(taken, r)
 			if s.read++; s.Count > 0 && s.read >= s.Count {
-				failed = errEnough
+				failed = errReadComplete
 			}
 		}
 	})
 	if err := s.polled(); err != nil {
 		failed, taken, left = err, nil, append(left, taken...)
 	}
-	// Without records the client would mark all that it has given out.
+	// With no records as arguments, MarkAcks would mark every record that the client has returned.
 	if len(taken) > 0 {
 		client.MarkAcks(kgo.AckAccept, taken...)
 	}

@@ -13,8 +13,8 @@ import (
 	"kvorum/internal/clock"
 )
 
-// Declare plans what has to change so that the cluster has what files declare. Nothing is changed.
-// With prune, what the files own and do not name goes, too.
+// Declare plans the changes that bring the cluster to the declared state. It changes nothing. If prune is set, the plan also deletes resources that
+// the declaration owns but does not list.
 func (c *Cluster) Declare(ctx context.Context, want *declared.Desired, prune bool) (*declared.Plan, error) {
 	have, err := c.DeclaredState(ctx, want.Needs())
 	if err != nil {
@@ -49,8 +49,8 @@ func (c *Cluster) forecastDeletions(ctx context.Context, plan *declared.Plan) {
 	}
 }
 
-// DeclaredState is what the cluster has of what files can declare. It reads what is needed, and asks
-// for nothing else: who may change topics may often not see users.
+// DeclaredState returns the current state of the resources that can be declared. It requests only the parts in needs, because a principal that may
+// change topics often may not describe users.
 func (c *Cluster) DeclaredState(ctx context.Context, needs declared.Needs) (*declared.State, error) {
 	state := &declared.State{}
 	topics := func(ctx context.Context, s *declared.State) error { return c.declaredTopics(ctx, s, needs.Topic) }
@@ -67,7 +67,7 @@ func (c *Cluster) DeclaredState(ctx context.Context, needs declared.Needs) (*dec
 	return state, nil
 }
 
-// declaredTopics reads those that are needed; nil is all.
+// declaredTopics reads the topics that needed selects, or all topics if needed is nil.
 func (c *Cluster) declaredTopics(ctx context.Context, state *declared.State, needed func(string) bool) error {
 	topics := c.Topics()
 	defer topics.Close()
@@ -86,7 +86,7 @@ func (c *Cluster) declaredTopics(ctx context.Context, state *declared.State, nee
 		return nil
 	}
 	described, err := topics.Describe(ctx, names)
-	if err != nil && !errors.As(err, new(Failures)) { // some were deleted meanwhile
+	if err != nil && !errors.As(err, new(Failures)) { // Failures means that some topics were just deleted
 		return err
 	}
 	moving, err := c.movingTo(ctx)
@@ -96,7 +96,7 @@ func (c *Cluster) declaredTopics(ctx context.Context, state *declared.State, nee
 	for _, t := range described {
 		one := declared.TopicState{Internal: t.Internal, Configs: t.Configs}
 		for _, p := range t.Partitions {
-			replicas, moves := moving[place{t.Name, p.ID}]
+			replicas, moves := moving[topicPartition{t.Name, p.ID}]
 			if !moves {
 				replicas = p.Replicas
 			}
@@ -107,16 +107,16 @@ func (c *Cluster) declaredTopics(ctx context.Context, state *declared.State, nee
 	return nil
 }
 
-// movingTo are the replicas that partitions shall have which are being moved. Until then they have
-// the old ones as well, and more than anybody has declared. Where the cluster refuses to tell there are none.
-func (c *Cluster) movingTo(ctx context.Context) (map[place][]int32, error) {
+// movingTo returns the target replicas of the partitions that are being reassigned. Until a reassignment completes, a partition also has its old
+// replicas, and thus more than were declared. If the cluster rejects the request, the result is empty.
+func (c *Cluster) movingTo(ctx context.Context) (map[topicPartition][]int32, error) {
 	moving, err := c.Moves(ctx)
 	if err != nil && !errors.As(err, new(*kerr.Error)) {
 		return nil, err
 	}
-	to := map[place][]int32{}
+	to := map[topicPartition][]int32{}
 	for _, m := range moving {
-		to[place{m.Topic, m.Partition}] = m.Move().To
+		to[topicPartition{m.Topic, m.Partition}] = m.Move().To
 	}
 	return to, nil
 }
@@ -145,7 +145,7 @@ func (c *Cluster) declaredACLs(ctx context.Context, state *declared.State) error
 	return err
 }
 
-// DeclaredACL is an entry of a plan.
+// DeclaredACL converts an ACL from a plan.
 func DeclaredACL(a declared.ACL) ACL {
 	return ACL{ACLResource(a.Resource), a.Principal, a.Host, a.Operation, a.Permission}
 }
@@ -159,8 +159,8 @@ func (c *Cluster) declaredQuotas(ctx context.Context, state *declared.State) err
 	return err
 }
 
-// DeclaredMoves are the moves that give topics as many replicas as a plan says, or those that it
-// names. Partitions that the plan is yet to make are left out.
+// DeclaredMoves returns the reassignments that give topics the replication factor or the replica assignment in a plan. It omits partitions that the
+// plan has not created yet.
 func (c *Cluster) DeclaredMoves(ctx context.Context, p *declared.Plan) ([]Move, error) {
 	wanted, byReplicas := map[string]map[int32][]int32{}, map[int][]string{}
 	m, err := c.metadata(ctx)
@@ -190,8 +190,7 @@ func (c *Cluster) DeclaredMoves(ctx context.Context, p *declared.Plan) ([]Move, 
 	return c.PlanMoves(ctx, wanted)
 }
 
-// awaitPartitions waits until brokers tell of the partitions that a plan has made, whose replicas
-// it is yet to move.
+// awaitPartitions waits until the new partitions that a plan still has to reassign appear in the broker's metadata.
 func (c *Cluster) awaitPartitions(ctx context.Context, p *declared.Plan) error {
 	const enough = 10 * time.Second
 	missing := func() (bool, error) {

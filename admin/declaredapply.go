@@ -10,29 +10,29 @@ import (
 	"kvorum/admin/declared"
 )
 
-// Declaring carries a plan out.
+// Declaring applies a plan from Cluster.Declare. Call Check, then Apply.
 type Declaring struct {
 	Cluster *Cluster
 	Plan    *declared.Plan
-	// Password reads one that has to be set.
+	// Password returns the password for a user that the plan creates or changes.
 	Password func(declared.UserChange) (string, error)
-	// Done is told what became of each thing.
+	// Done is called with the outcome of each change.
 	Done func(action declared.Action, name string, err error)
 
 	passwords map[string]string // by user
 }
 
-// checksAtOnce is how many questions are under way while a plan is checked.
-const checksAtOnce = 8
+// checkConcurrency is the maximum number of concurrent requests during Check.
+const checkConcurrency = 8
 
-// Check asks the cluster whether it would make the changes, as far as it answers that without
-// making them, and reads the passwords. The error is Failures, by the names of topics and users.
+// Check validates the changes that the cluster can validate without applying them, and reads the passwords. The error is Failures, keyed by the name
+// of the topic, quota or user.
 func (d *Declaring) Check(ctx context.Context) error {
 	topics := d.Cluster.Topics()
 	defer topics.Close()
 	failed, errs := Failures{}, make([]error, len(d.Plan.Topics))
 	group := errgroup.Group{}
-	group.SetLimit(checksAtOnce)
+	group.SetLimit(checkConcurrency)
 	for i, change := range d.Plan.Topics {
 		group.Go(func() error {
 			errs[i] = topics.declare(ctx, change, true)
@@ -64,9 +64,8 @@ func (d *Declaring) Check(ctx context.Context) error {
 	return failed.err()
 }
 
-// Apply makes all changes of a plan that was checked, but the moves of replicas. Nobody reaches a
-// topic before it is said who may, and deletions are last. What fails does not keep the rest from
-// being done: the same files find what is left.
+// Apply makes all changes of a checked plan except reassignments. It creates ACLs before topics, so that a new topic is never unprotected, and it
+// deletes last. A failed change does not stop the others; planning again from the same files finds the remaining changes.
 func (d *Declaring) Apply(ctx context.Context) error {
 	topics := d.Cluster.Topics()
 	defer topics.Close()
@@ -109,10 +108,10 @@ func (d *Declaring) users(ctx context.Context, deletions bool) {
 	}
 }
 
-// entriesAtOnce bounds a request: controllers refuse more than 10,000 records at once.
-const entriesAtOnce = 5000
+// aclsPerRequest limits the ACLs per request. Controllers reject a request that generates more than 10,000 records.
+const aclsPerRequest = 5000
 
-// acls makes entries together, or removes some.
+// acls creates the plan's new ACLs in bulk or, if deletions is set, deletes its obsolete ACLs.
 func (d *Declaring) acls(ctx context.Context, deletions bool) {
 	var entries []ACL
 	for _, a := range d.Plan.ACLs {
@@ -120,7 +119,7 @@ func (d *Declaring) acls(ctx context.Context, deletions bool) {
 			entries = append(entries, DeclaredACL(a.ACL))
 		}
 	}
-	for some := range slices.Chunk(entries, entriesAtOnce) {
+	for some := range slices.Chunk(entries, aclsPerRequest) {
 		action, err := declared.Create, error(nil)
 		if deletions {
 			action = declared.Delete
@@ -134,7 +133,7 @@ func (d *Declaring) acls(ctx context.Context, deletions bool) {
 	}
 }
 
-// outcomeOf is what became of one of several things.
+// outcomeOf returns the error for one resource from the error of a bulk request.
 func outcomeOf(err error, name string) error {
 	var failed Failures
 	if errors.As(err, &failed) {
@@ -155,14 +154,13 @@ func (d *Declaring) quota(ctx context.Context, change declared.QuotaChange, dryR
 	return d.Cluster.AlterQuota(ctx, QuotaEntity(change.QuotaEntity), set, remove, dryRun)
 }
 
-// topicsAtOnce and partitionsAtOnce bound a request for new topics, each of which is a record, as
-// is each config.
+// topicsPerCreate and partitionsPerCreate limit a CreateTopics request. Each topic, partition and config generates a metadata record.
 const (
-	topicsAtOnce     = 200
-	partitionsAtOnce = 2000
+	topicsPerCreate     = 200
+	partitionsPerCreate = 2000
 )
 
-// create makes new topics, many in a request: that takes a tenth of the time.
+// create creates the new topics in bulk, which is about ten times as fast as one request per topic.
 func (d *Declaring) create(ctx context.Context, topics *Topics) {
 	var some []NewTopic
 	partitions := 0
@@ -180,7 +178,7 @@ func (d *Declaring) create(ctx context.Context, topics *Topics) {
 		if change.Action != declared.Create {
 			continue
 		}
-		if n := max(1, change.Partitions.To); len(some) == topicsAtOnce || partitions+n > partitionsAtOnce {
+		if n := max(1, change.Partitions.To); len(some) == topicsPerCreate || partitions+n > partitionsPerCreate {
 			flush()
 		}
 		some, partitions = append(some, newTopic(change)), partitions+max(1, change.Partitions.To)
@@ -188,15 +186,15 @@ func (d *Declaring) create(ctx context.Context, topics *Topics) {
 	flush()
 }
 
-// declare makes what a plan says of a topic, or with dryRun only checks that it could.
+// declare applies the planned change to a topic, or only validates it if dryRun is set.
 func (t *Topics) declare(ctx context.Context, change declared.TopicChange, dryRun bool) error {
 	switch change.Action {
 	case declared.Create:
 		return outcomeOf(t.Create(ctx, []NewTopic{newTopic(change)}, dryRun), change.Name)
 	case declared.Delete:
-		return nil // there is no deletion that only checks
+		return nil // DeleteTopics has no validate-only mode
 	}
-	// New partitions begin with the configs that they shall have.
+	// Configs are changed first, so that new partitions start with them.
 	if set, remove := configChanges(change); len(set)+len(remove) > 0 {
 		if err := t.AlterConfigs(ctx, change.Name, set, remove, dryRun); err != nil {
 			return err
@@ -208,8 +206,8 @@ func (t *Topics) declare(ctx context.Context, change declared.TopicChange, dryRu
 	return nil
 }
 
-// newTopic is the request for a topic that a plan creates. One that is to be at certain brokers is
-// moved there while it is empty.
+// newTopic returns the specification of a topic that a plan creates. A topic with an explicit replica assignment is reassigned afterwards, while it
+// is still empty.
 func newTopic(change declared.TopicChange) NewTopic {
 	n := NewTopic{Name: change.Name, Partitions: -1, ReplicationFactor: -1}
 	if to := max(change.Partitions.To, len(change.Placement)); to > 0 {
@@ -222,7 +220,7 @@ func newTopic(change declared.TopicChange) NewTopic {
 	return n
 }
 
-// configChanges are the configs that a plan sets on a topic, and those that it takes away.
+// configChanges returns the configs that a plan sets on a topic and the configs that it removes.
 func configChanges(change declared.TopicChange) (set map[string]string, remove []string) {
 	set = map[string]string{}
 	for _, c := range change.Configs {

@@ -16,43 +16,43 @@ import (
 	"kvorum/security/login"
 )
 
-// dialer connects to brokers, and soon gives up one that takes the connection and says
-// nothing. Clients ask any broker that they know of, also one that hangs and has not
-// been fenced yet; without this each question to it would take all the time there is.
+// dialer connects to brokers and quickly gives up on a broker that accepts the connection but does not respond. Clients send requests to any known
+// broker, including a hung broker that is not fenced yet. Without this dialer, each such request would use up its whole timeout.
 type dialer struct {
 	mu sync.Mutex
-	// silent has until when an address is not tried again, for those that said nothing.
+	// silent maps each unresponsive address to the time until which it is not dialed.
 	silent map[string]time.Time
-	// security is nil where brokers want none.
+	// security is nil for plaintext without authentication.
 	security *login.Settings
 }
 
-// avoided is how long a silent address is left alone: other brokers are asked in that
-// time, and a command that runs for long comes back to it.
-const avoided = 3 * patience
+// unresponsiveBackoff is how long an unresponsive address is skipped. Other brokers serve requests during that time, and a long-running client
+// eventually retries
+// the address.
+const unresponsiveBackoff = 3 * responseTimeout
 
 func newDialer(security *login.Settings) *dialer {
 	return &dialer{silent: map[string]time.Time{}, security: security}
 }
 
-// errSilent is the error of a dial that is not tried.
-var errSilent = errors.New("it has taken a connection before and said nothing")
+// errUnresponsive is the error for a dial that was skipped.
+var errUnresponsive = errors.New("the node accepted an earlier connection but did not respond")
 
 func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	d.mu.Lock()
 	avoid := time.Now().Before(d.silent[address])
 	d.mu.Unlock()
 	if avoid {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: errSilent} // clients go on to the next broker after this one
+		return nil, &net.OpError{Op: "dial", Net: network, Err: errUnresponsive} // a dial error makes clients try the next broker
 	}
-	conn, err := (&net.Dialer{Timeout: patience}).DialContext(ctx, network, address)
+	conn, err := (&net.Dialer{Timeout: responseTimeout}).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
-	return d.secure(ctx, address, &greeting{Conn: conn, owner: d, address: address, until: time.Now().Add(patience)})
+	return d.secure(ctx, address, &deadlineConn{Conn: conn, owner: d, address: address, until: time.Now().Add(responseTimeout)})
 }
 
-// secure does the handshake of TLS where the brokers want one.
+// secure performs the TLS handshake if TLS is configured.
 func (d *dialer) secure(ctx context.Context, address string, conn net.Conn) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -62,7 +62,7 @@ func (d *dialer) secure(ctx context.Context, address string, conn net.Conn) (net
 	if config == nil {
 		return conn, nil
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(patience)) // fails on a closed socket, as the handshake will
+	_ = conn.SetReadDeadline(time.Now().Add(responseTimeout)) // fails only on a closed socket, which also fails the handshake
 	over := tls.Client(conn, config)
 	if err := over.HandshakeContext(ctx); err != nil {
 		return nil, errors.Join(handshakeError(err), conn.Close())
@@ -70,61 +70,59 @@ func (d *dialer) secure(ctx context.Context, address string, conn net.Conn) (net
 	return over, conn.SetReadDeadline(time.Time{})
 }
 
-// handshakeError says what is most often behind an error that Go words for those who know TLS.
+// handshakeError adds the most common cause to an obscure TLS error.
 func handshakeError(err error) error {
 	if errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-		return fmt.Errorf("the broker does not speak TLS at this port (security.protocol): %w", err)
+		return fmt.Errorf("the listener does not appear to use TLS (check security.protocol): %w", err)
 	}
 	return err
 }
 
-// greeting is a connection on which the first answer has to come soon. That is the one
-// to ApiVersions, which needs neither disk nor controller.
-type greeting struct {
+// deadlineConn is a connection with a short deadline for the first response. That response is to ApiVersions, which needs neither the disk nor a
+// controller.
+type deadlineConn struct {
 	net.Conn
-	owner   *dialer
-	address string
-	until   time.Time
-	heard   atomic.Bool
+	owner    *dialer
+	address  string
+	until    time.Time
+	received atomic.Bool
 
 	mu      sync.Mutex
-	allowed time.Duration // until the last deadline that was set; what has come renews it
+	allowed time.Duration // duration of the last read deadline, renewed whenever data arrives
 }
 
-// SetReadDeadline is what the client bounds each answer with. It bounds how long nothing
-// of one comes: a large answer takes its time on a slow network.
-func (g *greeting) SetReadDeadline(t time.Time) error {
+// SetReadDeadline treats the client's deadline for a response as an idle timeout, because a large response takes long on a slow network.
+func (g *deadlineConn) SetReadDeadline(t time.Time) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.allowed = 0; !t.IsZero() {
 		g.allowed = time.Until(t)
 	}
-	if !g.heard.Load() && (t.IsZero() || t.After(g.until)) {
+	if !g.received.Load() && (t.IsZero() || t.After(g.until)) {
 		t = g.until
 	}
 	return g.Conn.SetReadDeadline(t)
 }
 
-func (g *greeting) Read(p []byte) (int, error) {
+func (g *deadlineConn) Read(p []byte) (int, error) {
 	n, err := g.Conn.Read(p)
 	if n > 0 {
-		g.heard.Store(true)
+		g.received.Store(true)
 		g.renew()
 	}
-	if errors.Is(err, os.ErrDeadlineExceeded) && !g.heard.Load() && !time.Now().Before(g.until) {
+	if errors.Is(err, os.ErrDeadlineExceeded) && !g.received.Load() && !time.Now().Before(g.until) {
 		g.owner.mu.Lock()
-		g.owner.silent[g.address] = time.Now().Add(avoided)
+		g.owner.silent[g.address] = time.Now().Add(unresponsiveBackoff)
 		g.owner.mu.Unlock()
 	}
 	return n, err
 }
 
-// renew gives the rest of an answer as much time as all of it had. A deadline that has
-// passed already is how the client ends a read.
-func (g *greeting) renew() {
+// renew restarts the idle timeout. It keeps a deadline that was set in the past, because the client uses one to cancel a read.
+func (g *deadlineConn) renew() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.allowed > 0 {
-		_ = g.Conn.SetReadDeadline(time.Now().Add(g.allowed)) // fails on a closed socket, as the read will
+		_ = g.Conn.SetReadDeadline(time.Now().Add(g.allowed)) // fails only on a closed socket, which also fails the read
 	}
 }

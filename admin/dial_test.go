@@ -13,8 +13,8 @@ import (
 	"kvorum/security/login"
 )
 
-// TestSilentHandshake: a broker that takes the connection and says nothing of TLS is given up
-// as soon as one without TLS, and not asked again at once.
+// TestSilentHandshake checks that a broker that stalls the TLS handshake times out as quickly as an unresponsive plaintext broker, and is not dialed
+// again immediately.
 func TestSilentHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		security, err := login.FromProperties(map[string]string{"security.protocol": "SSL"})
@@ -25,12 +25,12 @@ func TestSilentHandshake(t *testing.T) {
 		go func() { _, _ = io.Copy(io.Discard, theirs) }()
 		d, began := newDialer(security), time.Now()
 		const address = "broker:9092"
-		_, err = d.secure(context.Background(), address, &greeting{Conn: ours, owner: d, address: address, until: began.Add(patience)})
-		if !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != patience {
-			t.Errorf("after %s the handshake ends with %v", time.Since(began), err)
+		_, err = d.secure(context.Background(), address, &deadlineConn{Conn: ours, owner: d, address: address, until: began.Add(responseTimeout)})
+		if !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != responseTimeout {
+			t.Errorf("the handshake ended after %s with %v", time.Since(began), err)
 		}
 		if !time.Now().Before(d.silent[address]) {
-			t.Error("the broker is asked again at once")
+			t.Error("the broker was not marked as unresponsive")
 		}
 	})
 }

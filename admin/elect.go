@@ -13,17 +13,16 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// Election is the leader of a partition before and who is to lead it.
+// Election is a planned leader election, with the partition's current leader and its preferred replica.
 type Election struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Leader    int32  `json:"leader"` // -1: none
+	Leader    int32  `json:"leader"` // -1 if there is no leader
 	Preferred int32  `json:"preferred"`
 }
 
-// PlanElect finds partitions that an election would change: those that are not led
-// by their preferred replica though it is in sync, or with unclean those without a
-// leader.
+// PlanElect returns the partitions whose preferred replica is in sync but is not the leader. If unclean is set, it returns the partitions without a
+// leader instead. An empty topics means all topics.
 func (c *Cluster) PlanElect(ctx context.Context, topics []string, unclean bool) ([]Election, error) {
 	if err := c.known(ctx, topics); err != nil {
 		return nil, err
@@ -75,8 +74,8 @@ func (c *Cluster) DescribeUnclean(ctx context.Context, plan []Election) ([]Uncle
 	return described, nil
 }
 
-// Elect holds the elections of a plan. One that somebody else has held meanwhile is no
-// error. Where some fail, the error is Failures, by TOPIC-PARTITION.
+// Elect runs the elections of a plan. An election that is no longer needed is not an error. If only some elections fail, the error is Failures, keyed
+// by TOPIC-PARTITION.
 func (c *Cluster) Elect(ctx context.Context, plan []Election, unclean bool) error {
 	how := kadm.ElectPreferredReplica
 	if unclean {
@@ -97,7 +96,7 @@ func (c *Cluster) Elect(ctx context.Context, plan []Election, unclean bool) erro
 		for id, r := range partitions {
 			if r.Err != nil && !errors.Is(r.Err, kerr.ElectionNotNeeded) {
 				name := nameOfPartition(topic, id)
-				failed[name] = fmt.Errorf("elect a leader of %s: %w", name, refused(r.Err, r.ErrMessage))
+				failed[name] = fmt.Errorf("elect a leader for %s: %w", name, refused(r.Err, r.ErrMessage))
 			}
 		}
 	}

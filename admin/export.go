@@ -13,25 +13,20 @@ import (
 	"kvorum/snapshot"
 )
 
-// Export writes the metadata of a stopped kvorum controller as a log directory
-// that an Apache Kafka controller starts on.
-// It is the way back from an import.
+// Export writes the metadata of a stopped kvorum controller as a log directory that an Apache Kafka controller can start from. It reverses an Import.
 type Export struct {
-	// Source is the controller's log directory, To the directory to write, which
-	// must not exist or be empty.
+	// Source is the controller's log directory. To is the directory to write, which must be empty or not exist.
 	Source, To string
-	// NodeID is the controller whose directory it becomes: a voter of the log.
+	// NodeID is the controller that will use the new directory. It must be a voter in the log.
 	NodeID kafka.NodeID
-	// SegmentBytes is the size of a .log file; 0 is Kafka's default.
+	// SegmentBytes is the size of a .log file; 0 means Kafka's default.
 	SegmentBytes int64
-	// TakePending takes along the changes at the end of the raft log that Source does not
-	// know to be committed, and does without a raft log that cannot be read. It is right for
-	// the controller with the longest log, where the controllers cannot be started any more;
-	// without it both are errors.
+	// TakePending includes the changes at the end of the Raft log that Source does not know to be committed, and ignores an unreadable Raft log. Without
+	// it, both conditions are errors. Set it only if the controllers can no longer be started, and use the controller with the longest log.
 	TakePending bool
 }
 
-// ExportResult says what was written.
+// ExportResult describes what Export wrote.
 type ExportResult struct {
 	ClusterID   string            `json:"cluster_id"`
 	NodeID      kafka.NodeID      `json:"node_id"`
@@ -39,17 +34,16 @@ type ExportResult struct {
 	LogStart    kafka.Offset      `json:"log_start"`
 	EndOffset   kafka.Offset      `json:"end_offset"`
 	LastEpoch   kafka.LeaderEpoch `json:"last_epoch"`
-	// QuorumEpoch is what the new quorum's epochs are above: brokers refuse lower ones than
-	// they have seen, and those of the last elections may be on other controllers only.
+	// QuorumEpoch is the epoch that the new quorum's elections start above. Brokers reject epochs lower than the highest they have seen, and the latest
+	// elections may be recorded only on other controllers.
 	QuorumEpoch kafka.LeaderEpoch `json:"quorum_epoch"`
 	Checkpoints []string          `json:"checkpoints"`
-	// Doubt says why changes that were acknowledged may be missing, "" if none can be.
+	// Doubt explains why acknowledged changes may be missing. It is empty if none can be missing.
 	Doubt string `json:"doubt,omitempty"`
 }
 
-// Run exports. The whole log is folded first, so that nothing is written of a
-// log that is damaged; meta.properties is written last, so that an interrupted
-// export leaves nothing that a controller would start on.
+// Run performs the export. It folds the whole log first, so it writes nothing if the log is corrupt. It writes meta.properties last, so a controller
+// cannot start from an interrupted export.
 func (e *Export) Run() (_ *ExportResult, err error) {
 	m, err := openPath(e.Source, e.TakePending)
 	if err != nil {
@@ -61,10 +55,10 @@ func (e *Export) Run() (_ *ExportResult, err error) {
 	}
 	doubt := m.Complete()
 	if doubt != nil && !e.TakePending {
-		return nil, advise(TakePending, "export: %w; if they cannot be started any more, take what the longest log has", doubt)
+		return nil, advise(TakePending, "export: %w; if the controllers can no longer be started, export the longest log with its pending changes", doubt)
 	}
 	if m.stopped.Epoch > math.MaxInt32-2*epochMargin {
-		return nil, fmt.Errorf("export: epoch %d leaves no room for later ones", m.stopped.Epoch)
+		return nil, fmt.Errorf("export: epoch %d is too close to the maximum epoch", m.stopped.Epoch)
 	}
 	meta, err := nodedir.ReadMeta(filepath.Dir(m.Path))
 	if err != nil {
@@ -75,7 +69,7 @@ func (e *Export) Run() (_ *ExportResult, err error) {
 		return nil, fmt.Errorf("export: %w", err)
 	}
 	if entries, err := os.ReadDir(e.To); len(entries) > 0 || err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("export: %s must be an empty directory or a new one", e.To)
+		return nil, fmt.Errorf("export: %s must be an empty directory or not exist", e.To)
 	}
 	result := &ExportResult{
 		ClusterID: meta.ClusterID, NodeID: e.NodeID, DirectoryID: own.DirectoryID,
@@ -90,7 +84,7 @@ func (e *Export) Run() (_ *ExportResult, err error) {
 	return result, nil
 }
 
-// voter folds the log and finds the node among its voters.
+// voter folds the log and returns the voter with e.NodeID.
 func (e *Export) voter(m *Metadata) (own nodedir.Voter, err error) {
 	state, err := m.StateAt(EndOfLog)
 	if err != nil {
@@ -102,7 +96,7 @@ func (e *Export) voter(m *Metadata) (own nodedir.Voter, err error) {
 	}
 	own, ok := voterOf(voters, e.NodeID)
 	if !ok {
-		return own, fmt.Errorf("node %d is not among the controllers %v of the log", e.NodeID, voterIDs(voters))
+		return own, fmt.Errorf("node %d is not one of the voters %v in the metadata log", e.NodeID, voterIDs(voters))
 	}
 	return own, nil
 }
@@ -118,7 +112,7 @@ func (e *Export) write(m *Metadata, r *ExportResult) error {
 	}
 	checkpoints := e.checkpoints(m, r)
 	if r.LogStart > 0 && len(checkpoints) == 0 {
-		return fmt.Errorf("the log begins at offset %d, and no whole checkpoint holds what was before", r.LogStart)
+		return fmt.Errorf("the log starts at offset %d, and no intact checkpoint covers the earlier records", r.LogStart)
 	}
 	if err := copyCheckpoints(checkpoints, dir); err != nil {
 		return err
@@ -132,8 +126,8 @@ func (e *Export) write(m *Metadata, r *ExportResult) error {
 	return nodedir.WriteMeta(e.To, &nodedir.MetaProperties{Version: 1, ClusterID: r.ClusterID, NodeID: r.NodeID, DirectoryID: r.DirectoryID})
 }
 
-// checkpoints are those that belong to the log and are whole: Apache's
-// controller does not start with a newer one that is damaged.
+// checkpoints returns the intact checkpoints within the log's offset range. An Apache Kafka controller fails to start if its latest checkpoint is
+// corrupt.
 func (e *Export) checkpoints(m *Metadata, r *ExportResult) (out []checkpoint) {
 	for _, c := range m.checkpoints {
 		if c.id.Offset >= r.LogStart && c.id.Offset <= r.EndOffset && verifyCheckpoint(c) == nil {
@@ -143,7 +137,7 @@ func (e *Export) checkpoints(m *Metadata, r *ExportResult) (out []checkpoint) {
 	return out
 }
 
-// copyCheckpoints writes checkpoints to dir, verified and durable.
+// copyCheckpoints verifies the checkpoints and writes them durably to dir.
 func copyCheckpoints(checkpoints []checkpoint, dir string) error {
 	target, err := snapshot.OpenDir(nil, dir)
 	if err != nil {
@@ -161,9 +155,8 @@ func copyCheckpoints(checkpoints []checkpoint, dir string) error {
 	return nil
 }
 
-// quorumStateText is the file of a node that knows the epoch and neither leads
-// nor has voted in it (QuorumStateData version 1, of kraft.version 1). The first
-// election goes above the epoch.
+// quorumStateText returns the quorum-state file of a node that knows the epoch but neither leads nor has voted in it (QuorumStateData version 1, for
+// kraft.version 1). The first election uses a higher epoch.
 func quorumStateText(epoch kafka.LeaderEpoch) []byte {
 	text, err := json.Marshal(struct {
 		LeaderID         kafka.NodeID      `json:"leaderId"`
@@ -173,7 +166,7 @@ func quorumStateText(epoch kafka.LeaderEpoch) []byte {
 		DataVersion      int               `json:"data_version"`
 	}{kafka.NoNode, epoch, kafka.NoNode, kafka.ZeroUUID, 1})
 	if err != nil {
-		panic("admin: " + err.Error()) // numbers and ids
+		panic("admin: " + err.Error()) // marshaling numbers and IDs cannot fail
 	}
 	return text
 }

@@ -11,8 +11,7 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// TestExportOfAnImport: what was imported and exported again is the old log, byte
-// for byte, and the directory of the old controller.
+// TestExportOfAnImport checks that exporting an import reproduces the original log byte for byte, with the original controller's identity.
 func TestExportOfAnImport(t *testing.T) {
 	dirs := threeControllers(t)
 	i := importer(t, 1, dirs...)
@@ -35,12 +34,12 @@ func TestExportOfAnImport(t *testing.T) {
 			t.Fatalf("%+v, %v", s, err)
 		}
 		if got, err := os.ReadFile(s.segments[0].path); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("the log is\n%x\nand was\n%x (%v)", got, want, err)
+			t.Errorf("got log\n%x\nwant\n%x (%v)", got, want, err)
 		}
 	}
 }
 
-func TestExportRefusals(t *testing.T) {
+func TestExportErrors(t *testing.T) {
 	dirs := threeControllers(t)
 	i := importer(t, 1, dirs...)
 	if _, err := i.Run(); err != nil {
@@ -53,14 +52,14 @@ func TestExportRefusals(t *testing.T) {
 		want string
 	}{
 		{Export{Source: dirs[0], To: t.TempDir(), NodeID: 1}, "is not a kvorum controller's"},
-		{Export{Source: i.MetadataLogDir, To: t.TempDir(), NodeID: 9}, "node 9 is not among the controllers [1 2 3]"},
+		{Export{Source: i.MetadataLogDir, To: t.TempDir(), NodeID: 9}, "node 9 is not one of the voters [1 2 3]"},
 		{Export{Source: i.MetadataLogDir, To: full, NodeID: 1}, "must be an empty directory"},
 	} {
 		if _, err := c.e.Run(); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%+v: %v, want %q", c.e, err, c.want)
+			t.Errorf("%+v: got %v, want %q", c.e, err, c.want)
 		}
 		if _, err := os.Stat(filepath.Join(c.e.To, nodedir.MetadataDir)); err == nil {
-			t.Errorf("%+v: something was written", c.e)
+			t.Errorf("%+v: the failed export wrote files", c.e)
 		}
 	}
 }

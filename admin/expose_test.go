@@ -7,22 +7,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// What tests with a broker need, which cannot be of this package: the broker's test
-// package imports it.
+// This file exports internals for the tests that need a broker. Those tests are in an external package, because the broker's test package imports
+// this one.
 
-// Admin is the client of c.
+// Admin returns the clients of c.
 func (c *Cluster) Admin() (*kgo.Client, *kadm.Client) { return c.client, c.admin }
 
-// Gap says whether offsets of partition 0 have no record, by the broker 1.
+// Gap reports whether an offset range of partition 0 on broker 1 has no records.
 func (c *Cluster) Gap(ctx context.Context, topic string, from, to int64, committed bool) (bool, error) {
 	m, err := c.metadata(ctx)
 	g := gap{topic: topic, id: m.Topics[topic].ID, from: from, to: to, committed: committed}
 	return g.empty(ctx, c.client.Broker(1)), err
 }
 
-// ConsumeAfter settles the ends of a read, and reads when between returns.
+// ConsumeAfter resolves the end offsets of a read, calls between, and then reads.
 func (c *Cluster) ConsumeAfter(ctx context.Context, o *Consume, between func(), each func(*kgo.FetchPartition, *kgo.Record) error) error {
-	r := &reading{Consume: o, cluster: c, each: each, polled: func() error { return nil }, unknown: map[place]int{}}
+	r := &reading{Consume: o, cluster: c, each: each, polled: func() error { return nil }, unknown: map[topicPartition]int{}}
 	from, err := r.plan(ctx, c, o.Topics)
 	if err != nil {
 		return err
@@ -36,12 +36,14 @@ func (c *Cluster) ConsumeAfter(ctx context.Context, o *Consume, between func(), 
 	return r.poll(ctx, client)
 }
 
-// Again is again.
-func Again[T any](ctx context.Context, ask func() (T, error)) (T, error) { return again(ctx, ask) }
+// Again exports the retry loop.
+func Again[T any](ctx context.Context, send func() (T, error)) (T, error) {
+	return withRetry(ctx, send)
+}
 
-// DeleteEach is deleteEach.
+// DeleteEach exports deleteEach.
 func DeleteEach(
-	ctx context.Context, names []string, ask func(context.Context, ...string) (kadm.DeleteGroupResponses, error),
+	ctx context.Context, names []string, send func(context.Context, ...string) (kadm.DeleteGroupResponses, error),
 ) (kadm.DeleteGroupResponses, error) {
-	return deleteEach(ctx, names, ask)
+	return deleteEach(ctx, names, send)
 }

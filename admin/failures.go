@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// Failures is the error of a request for several things of which some were refused:
-// why, by the names of the things. What was asked for and is not named was done.
+// Failures is the error of a bulk operation that failed for some resources. It maps the name of each failed resource to its error. The operation
+// succeeded for all other resources.
 type Failures map[string]error
 
-// Error has a line for each, in order of name.
+// Error returns one line per failure, sorted by resource name.
 func (f Failures) Error() string {
 	var lines []string
 	for _, err := range f.Unwrap() {
@@ -19,7 +19,7 @@ func (f Failures) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Unwrap returns the errors in order of name.
+// Unwrap returns the errors, sorted by resource name.
 func (f Failures) Unwrap() []error {
 	all := make([]error, 0, len(f))
 	for _, name := range slices.Sorted(maps.Keys(f)) {
@@ -28,7 +28,7 @@ func (f Failures) Unwrap() []error {
 	return all
 }
 
-// err is f, or nil where nothing failed.
+// err returns f, or nil if f is empty.
 func (f Failures) err() error {
 	if len(f) == 0 {
 		return nil

@@ -21,7 +21,7 @@ import (
 // not be. The Access is always usable.
 func (a Access) Fallback(ctx context.Context, key protocol.Key, addresses []string) (_ Access, clusterID string, declined error) {
 	probe := a
-	probe.Timeout = min(a.Timeout, patience)
+	probe.Timeout = min(a.Timeout, responseTimeout)
 	if _, err := probe.route(ctx, key); err == nil {
 		return a, "", nil
 	}
@@ -82,12 +82,12 @@ func (a Access) probeControllers(ctx context.Context) []error {
 
 // clusterID returns the cluster ID from the first of a.Brokers that responds, or else the error of each address.
 func (a Access) clusterID(ctx context.Context, controllers bool) (string, []error) {
-	return first(ctx, a.Brokers, func(ctx context.Context, address string) (string, error) {
+	return firstSuccess(ctx, a.Brokers, func(ctx context.Context, address string) (string, error) {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		if controllers {
 			req.EndpointType = 2
 		}
-		resp, err := ask[*kmsg.DescribeClusterResponse](ctx, address, min(a.Timeout, patience), req, a.reach()...)
+		resp, err := sendRequest[*kmsg.DescribeClusterResponse](ctx, address, min(a.Timeout, responseTimeout), req, a.connectOptions()...)
 		if err != nil {
 			return "", err
 		}

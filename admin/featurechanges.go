@@ -15,32 +15,32 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Direction is which way levels go.
+// Direction is the kind of a feature level change.
 type Direction int8
 
-// The directions, as UpdateFeatures has them.
+// Directions, with the values of the upgrade types in UpdateFeatures: upgrade, safe downgrade and unsafe downgrade.
 const (
 	Raise         Direction = 1
 	Lower         Direction = 2
 	LowerWithLoss Direction = 3
 )
 
-// FeatureChange is another level for a feature.
+// FeatureChange is a change of a feature's level.
 type FeatureChange struct {
 	Name string       `json:"name"`
 	From FeatureLevel `json:"from"`
 	To   FeatureLevel `json:"to"`
-	// Brings are the levels on the way up.
+	// Brings describes the levels that an upgrade enables.
 	Brings []LevelNews `json:"brings,omitempty"`
 }
 
-// ForGood reports whether there is no way back.
+// ForGood reports whether the change is irreversible.
 func (f *FeatureChange) ForGood() bool {
 	return slices.ContainsFunc(f.Brings, func(n LevelNews) bool { return n.ForGood })
 }
 
-// PlanFeatures settles which levels change, by name; without names, all that can be raised to what
-// a new cluster of Kafka's would have, and that all brokers serve.
+// PlanFeatures returns the changes that set features to the wanted levels. If wanted is empty, it plans an upgrade of every feature that all brokers
+// serve, up to the default level of a new Apache Kafka cluster.
 func (c *Cluster) PlanFeatures(ctx context.Context, wanted map[string]int16) ([]FeatureChange, error) {
 	if len(wanted) == 0 {
 		report, err := c.Features(ctx)
@@ -64,7 +64,7 @@ func (c *Cluster) PlanFeatures(ctx context.Context, wanted map[string]int16) ([]
 
 func changeOf(name string, from, to int16) FeatureChange {
 	f := FeatureChange{Name: name, From: LevelOf(name, from), To: LevelOf(name, to)}
-	for _, n := range newsAbove(name, from) {
+	for _, n := range levelsAbove(name, from) {
 		if n.Level.Number <= to {
 			f.Brings = append(f.Brings, n)
 		}
@@ -72,8 +72,7 @@ func changeOf(name string, from, to int16) FeatureChange {
 	return f
 }
 
-// raisable are the changes to what Kafka's new clusters have, at the metadata.version that this one
-// can be at.
+// raisable returns the upgrades to Apache Kafka's default levels for the highest metadata.version that this cluster supports.
 func raisable(report *FeatureReport) []FeatureChange {
 	changes, usual := []FeatureChange{}, map[string]int16{}
 	for _, f := range report.Features {
@@ -92,8 +91,7 @@ func raisable(report *FeatureReport) []FeatureChange {
 	return changes
 }
 
-// ChangeFeatures has the active controller change all of these levels, or none. dryRun only asks
-// whether it would.
+// ChangeFeatures applies all of the changes atomically. If dryRun is set, the active controller only validates them.
 func (c *Cluster) ChangeFeatures(ctx context.Context, changes []FeatureChange, d Direction, dryRun bool) error {
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	req.ValidateOnly, req.TimeoutMillis = dryRun, int32(min(c.access.Timeout, time.Hour).Milliseconds())
@@ -104,14 +102,14 @@ func (c *Cluster) ChangeFeatures(ctx context.Context, changes []FeatureChange, d
 	}
 	within, cancel := c.within(ctx)
 	defer cancel()
-	resp, err := c.access.UpdateFeatures(within, c.access.Brokers[0], req, kgo.WithHooks(&c.controlled))
+	resp, err := c.access.UpdateFeatures(within, c.access.Brokers[0], req, kgo.WithHooks(&c.forwardedTracker))
 	if err != nil {
 		return err
 	}
 	return FeaturesRefused(resp)
 }
 
-// FeaturesRefused is why a change of features was refused, nil if it was not.
+// FeaturesRefused returns the error in an UpdateFeatures response, or nil if the update succeeded.
 func FeaturesRefused(resp *kmsg.UpdateFeaturesResponse) error {
 	said := func(text *string) string {
 		if text == nil {
@@ -122,7 +120,7 @@ func FeaturesRefused(resp *kmsg.UpdateFeaturesResponse) error {
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return refused(err, said(resp.ErrorMessage))
 	}
-	for _, r := range resp.Results { // of Kafka before 4.0
+	for _, r := range resp.Results { // Apache Kafka before 4.0
 		if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
 			return refused(err, said(r.ErrorMessage))
 		}
@@ -130,8 +128,8 @@ func FeaturesRefused(resp *kmsg.UpdateFeaturesResponse) error {
 	return nil
 }
 
-// UpdateFeatures sends a request to a broker, which hands it on, or to the active controller. The
-// first version of the request knows no validation: Kafka before 3.3 would do what is only asked.
+// UpdateFeatures sends req to address, which is a broker or the active controller. It fails for Apache Kafka before 3.3, because version 0 of the
+// request has no validate-only mode and would apply a dry run.
 func (a Access) UpdateFeatures(ctx context.Context, address string, req *kmsg.UpdateFeaturesRequest, more ...kgo.Opt) (
 	*kmsg.UpdateFeaturesResponse, error,
 ) {
@@ -141,22 +139,22 @@ func (a Access) UpdateFeatures(ctx context.Context, address string, req *kmsg.Up
 	}
 	i := slices.IndexFunc(served.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == req.Key() })
 	if i < 0 || served.ApiKeys[i].MaxVersion < 1 {
-		return nil, fmt.Errorf("%s runs Kafka of before 3.3, whose features are changed by its own tools", address)
+		return nil, fmt.Errorf("%s runs Apache Kafka older than 3.3: use that release's tools to change features", address)
 	}
-	resp, err := ask[*kmsg.UpdateFeaturesResponse](ctx, address, a.Timeout, req, append(a.reach(), more...)...)
+	resp, err := sendRequest[*kmsg.UpdateFeaturesResponse](ctx, address, a.Timeout, req, append(a.connectOptions(), more...)...)
 	if err != nil {
 		return nil, fmt.Errorf("change features: %w", err)
 	}
 	return resp, nil
 }
 
-// Which node NodeAddress looks for, besides ids.
+// Special node IDs for NodeAddress.
 const (
 	AnyNode          int32 = -1
 	ActiveController int32 = -2
 )
 
-// NodeAddress is where a node is, of the brokers or of the controllers.
+// NodeAddress returns the address of a broker or, if controllers is set, of a controller.
 func (a Access) NodeAddress(ctx context.Context, controllers bool, id int32) (string, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	if controllers {
@@ -166,8 +164,8 @@ func (a Access) NodeAddress(ctx context.Context, controllers bool, id int32) (st
 		from  string
 		known *kmsg.DescribeClusterResponse
 	}
-	got, failed := first(ctx, a.Brokers, func(ctx context.Context, address string) (answer, error) {
-		resp, err := ask[*kmsg.DescribeClusterResponse](ctx, address, min(a.Timeout, patience), req, a.reach()...)
+	got, failed := firstSuccess(ctx, a.Brokers, func(ctx context.Context, address string) (answer, error) {
+		resp, err := sendRequest[*kmsg.DescribeClusterResponse](ctx, address, min(a.Timeout, responseTimeout), req, a.connectOptions()...)
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
@@ -175,7 +173,7 @@ func (a Access) NodeAddress(ctx context.Context, controllers bool, id int32) (st
 	}, func(answer) {})
 	switch {
 	case failed != nil:
-		return "", unreached(a.Brokers, failed)
+		return "", unreachableError(a.Brokers, failed)
 	case id == AnyNode:
 		return got.from, nil
 	case id == ActiveController:
@@ -183,7 +181,7 @@ func (a Access) NodeAddress(ctx context.Context, controllers bool, id int32) (st
 	}
 	address, there := addressesOf(got.known)[kafka.NodeID(id)]
 	if !there {
-		return "", fmt.Errorf("no node %d is known at %s", id, got.from)
+		return "", fmt.Errorf("node %d not found in the cluster metadata from %s", id, got.from)
 	}
 	return address, nil
 }

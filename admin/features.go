@@ -19,34 +19,33 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// FeatureReport is at which levels a cluster is, and how far it could go (KIP-584).
+// FeatureReport holds a cluster's feature levels and the available upgrades (KIP-584).
 type FeatureReport struct {
 	Features []FeatureState `json:"features"`
 	Nodes    []NodeFeatures `json:"nodes"`
 }
 
-// FeatureState is one feature of a cluster.
+// FeatureState describes one feature of a cluster.
 type FeatureState struct {
 	Name  string       `json:"name"`
 	Level FeatureLevel `json:"level"`
-	// Highest is what it can be raised to now: Level itself where it cannot be.
+	// Highest is the highest level that the feature can be upgraded to now. It equals Level if no upgrade is possible.
 	Highest FeatureLevel `json:"highest"`
-	// InTheWay says who supports less than others do, or what the controllers say.
+	// InTheWay explains what blocks a higher level: the nodes that do not support it, or the controller's error.
 	InTheWay string `json:"in_the_way,omitempty"`
-	// UnservedBy are brokers that can be in the cluster at such a level and yet do not have
-	// what clients know the feature for.
+	// UnservedBy lists the brokers that accept the feature being enabled but do not serve its client API.
 	UnservedBy []int32 `json:"unserved_by,omitempty"`
-	// Next are the levels above, with what each brings.
+	// Next describes the higher levels.
 	Next []LevelNews `json:"next,omitempty"`
 }
 
-// FeatureLevel is a level as JSON has it, with its name where it has one.
+// FeatureLevel is a level's number and its name, if it has one.
 type FeatureLevel struct {
 	Number int16  `json:"number"`
 	Name   string `json:"name,omitempty"`
 }
 
-// String is what people call the level.
+// String returns the level's name, or its number if it has no name.
 func (l FeatureLevel) String() string {
 	if l.Name == "" {
 		return fmt.Sprint(l.Number)
@@ -54,7 +53,7 @@ func (l FeatureLevel) String() string {
 	return l.Name
 }
 
-// LevelOf is a level of a feature.
+// LevelOf returns the FeatureLevel for a level number of a feature.
 func LevelOf(feature string, number int16) FeatureLevel {
 	l := FeatureLevel{Number: number}
 	if feature == image.FeatureMetadataVersion && number > 0 {
@@ -63,41 +62,41 @@ func LevelOf(feature string, number int16) FeatureLevel {
 	return l
 }
 
-// LevelNews is what a level brings.
+// LevelNews describes what a level enables.
 type LevelNews struct {
 	Level  FeatureLevel `json:"level"`
 	Brings string       `json:"brings"`
-	// ForGood says that there is no way back from it.
+	// ForGood is set if the upgrade to this level is irreversible.
 	ForGood bool `json:"for_good"`
 }
 
-// NodeFeatures is what one node supports.
+// NodeFeatures holds the feature levels that one node supports.
 type NodeFeatures struct {
 	ID        int32                   `json:"id"`
-	Role      string                  `json:"role"` // broker or controller; a node that is both is a broker
+	Role      string                  `json:"role"` // "broker" or "controller"; a combined node counts as a broker
 	Supported map[string]FeatureRange `json:"supported,omitempty"`
-	Error     string                  `json:"error,omitempty"` // it was not asked, or has not answered
+	Error     string                  `json:"error,omitempty"` // why the node could not be queried
 
-	unserved []string // features without the request that clients know them for
+	unserved []string // features whose client API the node does not serve
 }
 
-// FeatureRange are the levels from one to another.
+// FeatureRange is an inclusive range of levels.
 type FeatureRange struct {
 	Min int16 `json:"min"`
 	Max int16 `json:"max"`
 }
 
-// knownFor is the request by which clients use a feature.
-var knownFor = map[string]kmsg.Key{
+// featureAPIs maps a feature to the API through which clients use it.
+var featureAPIs = map[string]kmsg.Key{
 	image.FeatureTransactionVersion: kmsg.EndTxn, image.FeatureGroupVersion: kmsg.ConsumerGroupHeartbeat,
 	image.FeatureShareVersion: kmsg.ShareGroupHeartbeat, image.FeatureStreamsVersion: kmsg.StreamsGroupHeartbeat,
 }
 
-// controllerPatience is how long controllers are asked: from where people are they often
-// cannot be reached, and the active one speaks for them all the same.
-const controllerPatience = 2 * time.Second
+// controllerTimeout is the timeout for querying controllers directly. It is short because controllers are often unreachable from an operator's
+// machine, and the active controller validates upgrades for all of them anyway.
+const controllerTimeout = 2 * time.Second
 
-// Features tells of all features, and asks each node for what it supports.
+// Features returns the state of all features and the levels that each node supports.
 func (c *Cluster) Features(ctx context.Context) (*FeatureReport, error) {
 	levels, err := c.finalized(ctx)
 	if err != nil {
@@ -116,13 +115,13 @@ func (c *Cluster) Features(ctx context.Context) (*FeatureReport, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		f := stateOf(name, levels[name], nodes)
-		c.try(ctx, &f)
+		c.validateUpgrade(ctx, &f)
 		report.Features = append(report.Features, f)
 	}
 	return report, nil
 }
 
-// finalized are the levels of the cluster, as the broker says that answered first.
+// finalized returns the cluster's finalized feature levels, as reported by the bootstrap broker.
 func (c *Cluster) finalized(ctx context.Context) (map[string]int16, error) {
 	resp, err := c.access.Versions(ctx, c.access.Brokers[0])
 	if err != nil {
@@ -135,22 +134,22 @@ func (c *Cluster) finalized(ctx context.Context) (map[string]int16, error) {
 	return levels, nil
 }
 
-// Versions asks one node, a broker or a controller, which requests it serves, which features it
-// supports, and at which levels the cluster is.
+// Versions sends ApiVersions to one broker or controller. The response lists the node's APIs, its supported features and the cluster's finalized
+// levels.
 func (a Access) Versions(ctx context.Context, address string) (*kmsg.ApiVersionsResponse, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = clientID, "1"
-	resp, err := ask[*kmsg.ApiVersionsResponse](ctx, address, min(a.Timeout, patience), req, a.reach()...)
+	resp, err := sendRequest[*kmsg.ApiVersionsResponse](ctx, address, min(a.Timeout, responseTimeout), req, a.connectOptions()...)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("ask %s for its features: %w", address, err)
+		return nil, fmt.Errorf("describe the features of %s: %w", address, err)
 	}
 	return resp, nil
 }
 
-// nodesFeatures asks every broker, and the controllers that are none.
+// nodesFeatures queries every broker and every dedicated controller.
 func (c *Cluster) nodesFeatures(ctx context.Context) ([]NodeFeatures, error) {
 	brokers, err := c.registered(ctx)
 	if err != nil {
@@ -161,7 +160,7 @@ func (c *Cluster) nodesFeatures(ctx context.Context) ([]NodeFeatures, error) {
 	for i := range brokers {
 		nodes, addresses = append(nodes, NodeFeatures{ID: brokers[i].ID, Role: "broker"}), append(addresses, brokers[i].address())
 	}
-	soon, cancel := context.WithTimeout(ctx, controllerPatience)
+	soon, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 	for id, address := range c.controllerAddresses(soon) {
 		if !slices.ContainsFunc(brokers, func(b BrokerInfo) bool { return b.ID == id }) {
@@ -175,7 +174,7 @@ func (c *Cluster) nodesFeatures(ctx context.Context) ([]NodeFeatures, error) {
 			if nodes[i].Role == "controller" {
 				within = soon
 			}
-			nodes[i].ask(within, c.access, addresses[i])
+			nodes[i].query(within, c.access, addresses[i])
 		})
 	}
 	all.Wait()
@@ -183,12 +182,12 @@ func (c *Cluster) nodesFeatures(ctx context.Context) ([]NodeFeatures, error) {
 	return nodes, nil
 }
 
-// controllerAddresses are those that the quorum tells of, none where it does not (before Kafka 3.9).
+// controllerAddresses returns the controller addresses from DescribeQuorum. Apache Kafka before 3.9 reports none.
 func (c *Cluster) controllerAddresses(ctx context.Context) map[int32]string {
 	found := map[int32]string{}
-	quorum, _, err := quorumFrom(ctx, c.access.Brokers[0], false, controllerPatience, c.access.reach()...)
+	quorum, _, err := quorumFrom(ctx, c.access.Brokers[0], false, controllerTimeout, c.access.connectOptions()...)
 	if err != nil {
-		return found // the active controller is asked for more, and then it is told
+		return found // a later request to the active controller reports the failure
 	}
 	for _, n := range quorum.Nodes {
 		if len(n.Listeners) > 0 {
@@ -198,11 +197,10 @@ func (c *Cluster) controllerAddresses(ctx context.Context) map[int32]string {
 	return found
 }
 
-// Unserved reports whether a broker can be in a cluster where a feature is on, and does not have
-// the request that clients know it for.
+// Unserved reports whether the broker accepts the feature being enabled but does not serve its client API.
 func (n *NodeFeatures) Unserved(feature string) bool { return slices.Contains(n.unserved, feature) }
 
-func (n *NodeFeatures) ask(ctx context.Context, a Access, address string) {
+func (n *NodeFeatures) query(ctx context.Context, a Access, address string) {
 	resp, err := a.Versions(ctx, address)
 	if err != nil {
 		n.Error = reason(errors.Unwrap(err))
@@ -212,23 +210,23 @@ func (n *NodeFeatures) ask(ctx context.Context, a Access, address string) {
 	for _, f := range resp.SupportedFeatures {
 		n.Supported[f.Name] = FeatureRange{f.MinVersion, f.MaxVersion}
 	}
-	for _, name := range slices.Sorted(maps.Keys(knownFor)) {
-		served := slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == int16(knownFor[name]) })
+	for _, name := range slices.Sorted(maps.Keys(featureAPIs)) {
+		served := slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == int16(featureAPIs[name]) })
 		if n.Role == "broker" && n.Supported[name].Max > 0 && !served {
 			n.unserved = append(n.unserved, name)
 		}
 	}
 }
 
-// stateOf is what the nodes that have answered say of a feature.
+// stateOf returns the state of a feature according to the nodes that responded.
 func stateOf(name string, level int16, nodes []NodeFeatures) FeatureState {
-	f := FeatureState{Name: name, Level: LevelOf(name, level), Next: newsAbove(name, level)}
-	newest, least := level, int16(-1)
+	f := FeatureState{Name: name, Level: LevelOf(name, level), Next: levelsAbove(name, level)}
+	latest, least := level, int16(-1)
 	if len(f.Next) > 0 {
-		newest = f.Next[len(f.Next)-1].Level.Number
+		latest = f.Next[len(f.Next)-1].Level.Number
 	}
 	for _, n := range nodes {
-		newest = max(newest, n.Supported[name].Max)
+		latest = max(latest, n.Supported[name].Max)
 	}
 	behind := map[int16][]string{}
 	for _, n := range nodes {
@@ -239,7 +237,7 @@ func stateOf(name string, level int16, nodes []NodeFeatures) FeatureState {
 		if least < 0 || most < least {
 			least = most
 		}
-		if most < newest {
+		if most < latest {
 			behind[most] = append(behind[most], fmt.Sprintf("%s %d", n.Role, n.ID))
 		}
 		if n.Unserved(name) {
@@ -249,35 +247,35 @@ func stateOf(name string, level int16, nodes []NodeFeatures) FeatureState {
 	f.Highest = LevelOf(name, max(level, least))
 	var all []string
 	for _, most := range slices.Sorted(maps.Keys(behind)) {
-		all = append(all, fmt.Sprintf("%s: not above %s", strings.Join(behind[most], ", "), LevelOf(name, most)))
+		all = append(all, fmt.Sprintf("%s: highest supported level is %s", strings.Join(behind[most], ", "), LevelOf(name, most)))
 	}
 	f.InTheWay = strings.Join(all, "; ")
 	return f
 }
 
-// try has the active controller say whether a feature can be raised as far as the nodes say that
-// have answered, or how far: it knows them all.
-func (c *Cluster) try(ctx context.Context, f *FeatureState) {
+// validateUpgrade lowers f.Highest to the highest level that the active controller accepts in a dry run. The controller also knows the nodes that did not
+// respond.
+func (c *Cluster) validateUpgrade(ctx context.Context, f *FeatureState) {
 	for to := f.Highest.Number; to > f.Level.Number; to-- {
 		err := c.ChangeFeatures(ctx, []FeatureChange{{Name: f.Name, To: LevelOf(f.Name, to)}}, Raise, true)
-		if err == nil || !errors.Is(err, kerr.InvalidUpdateVersion) { // who may not ask is told what the nodes say
+		if err == nil || !errors.Is(err, kerr.InvalidUpdateVersion) { // if the caller may not validate, trust the nodes
 			f.Highest = LevelOf(f.Name, to)
 			return
 		}
-		f.Highest, f.InTheWay = f.Level, wordsOf(err)
+		f.Highest, f.InTheWay = f.Level, controllerReason(err)
 	}
 }
 
-// wordsOf are the controller's own about the feature in question.
-func wordsOf(err error) string {
-	said := err.Error()
+// controllerReason extracts the controller's explanation from an UpdateFeatures error.
+func controllerReason(err error) string {
+	message := err.Error()
 	for _, before := range []string{"the following feature had an error: ", "for feature "} {
-		if _, after, found := strings.Cut(said, before); found {
-			said = after
+		if _, after, found := strings.Cut(message, before); found {
+			message = after
 		}
 	}
-	if _, after, found := strings.Cut(said, ". "); found && !strings.HasPrefix(said, "Unsupported") {
-		said = after
+	if _, after, found := strings.Cut(message, ". "); found && !strings.HasPrefix(message, "Unsupported") {
+		message = after
 	}
-	return said
+	return message
 }

@@ -19,35 +19,32 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// Format is the formatting of one node's directories.
+// Format holds the settings for formatting one node's directories.
 type Format struct {
 	ClusterID string
 	NodeID    kafka.NodeID
-	// LogDirs are log.dirs; MetadataLogDir is the one that holds the metadata log
-	// (metadata.log.dir, by default the first of log.dirs).
+	// LogDirs is log.dirs. MetadataLogDir is the directory that holds the metadata log (metadata.log.dir, by default the first of log.dirs).
 	LogDirs        []string
 	MetadataLogDir string
-	// Controller is true if the node is a controller. Then Voters is its quorum,
-	// itself included, unless it Joins one that runs, which it finds by its configuration.
+	// Controller is true if the node is a controller. Voters then lists the quorum, including this node. If Joins is set, the node instead joins a
+	// running quorum, which it finds through its configuration.
 	Controller bool
 	Voters     []nodedir.Voter
 	Joins      bool
-	// Bootstrap are the records that an empty log begins with
-	// (controller.NewBootstrap).
+	// Bootstrap holds the initial records of an empty metadata log (see controller.NewBootstrap).
 	Bootstrap []record.Message
-	// IgnoreFormatted leaves directories alone that are formatted for this cluster
-	// and node.
+	// IgnoreFormatted skips directories that are already formatted for this cluster and node.
 	IgnoreFormatted bool
 }
 
-// FormatResult says what was done with each directory.
+// FormatResult is the outcome for one directory.
 type FormatResult struct {
 	Directory   string            `json:"directory"`
 	DirectoryID kafka.DirectoryID `json:"directory_id"`
-	Formatted   bool              `json:"formatted"` // false: it was formatted before
+	Formatted   bool              `json:"formatted"` // false if it was already formatted
 }
 
-// Plan checks everything and says what Run would do; nothing is written.
+// Plan validates the settings and returns what Run would do. It writes nothing.
 func (f *Format) Plan() ([]FormatResult, error) {
 	if err := f.validate(); err != nil {
 		return nil, err
@@ -72,8 +69,8 @@ func (f *Format) Plan() ([]FormatResult, error) {
 	return results, nil
 }
 
-// Run formats the directories, that of the metadata log first. meta.properties is written
-// last in each: a formatting that was interrupted leaves an unformatted directory.
+// Run formats the directories, starting with the metadata log directory. It writes meta.properties last in each, so an interruption leaves the
+// directory unformatted.
 func (f *Format) Run() ([]FormatResult, error) {
 	results, err := f.Plan()
 	if err != nil {
@@ -84,9 +81,9 @@ func (f *Format) Run() ([]FormatResult, error) {
 		if err != nil {
 			return nil, err
 		}
-		defer func() { _ = lock.Close() }() // the file stays
+		defer func() { _ = lock.Close() }() // the lock file remains
 		if results, err = f.Plan(); err != nil {
-			return nil, err // another process has formatted it meanwhile
+			return nil, err // another process formatted it before the lock was acquired
 		}
 	}
 	for i := range results {
@@ -95,7 +92,7 @@ func (f *Format) Run() ([]FormatResult, error) {
 			continue
 		}
 		if _, err := nodedir.ReadMeta(r.Directory); err == nil {
-			return nil, fmt.Errorf("%s is another name of a directory that has just been formatted: name it once", r.Directory)
+			return nil, fmt.Errorf("%s is an alias of a directory that was just formatted: list each directory only once", r.Directory)
 		}
 		if r.DirectoryID, err = f.directoryID(r.Directory); err != nil {
 			return nil, err
@@ -107,22 +104,22 @@ func (f *Format) Run() ([]FormatResult, error) {
 	return results, nil
 }
 
-// lock keeps two processes from formatting one directory at once.
+// lock prevents two processes from formatting the same directory concurrently.
 func (f *Format) lock() (io.Closer, error) {
 	if err := os.MkdirAll(f.MetadataLogDir, 0o755); err != nil {
 		return nil, fmt.Errorf("create log directory: %w", err)
 	}
 	lock, err := vfs.Default.Lock(filepath.Join(f.MetadataLogDir, nodedir.LockFile))
 	if refused := (*fs.PathError)(nil); errors.As(err, &refused) {
-		return nil, fmt.Errorf("log directory %s cannot be written: %w", f.MetadataLogDir, err)
+		return nil, fmt.Errorf("log directory %s is not writable: %w", f.MetadataLogDir, err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("log directory %s: another process has it open (%w)", f.MetadataLogDir, err)
+		return nil, fmt.Errorf("log directory %s is in use by another process (%w)", f.MetadataLogDir, err)
 	}
 	return lock, nil
 }
 
-// dirs are all directories of the node, that of the metadata log first.
+// dirs returns all directories of the node, starting with the metadata log directory.
 func (f *Format) dirs() []string {
 	dirs := []string{f.MetadataLogDir}
 	for _, d := range f.LogDirs {
@@ -136,7 +133,7 @@ func (f *Format) dirs() []string {
 func (f *Format) validate() error {
 	if n := len(f.ClusterID); n == 0 || n > kafka.MaxClusterID || f.ClusterID != strings.TrimSpace(f.ClusterID) ||
 		strings.ContainsFunc(f.ClusterID, unicode.IsControl) {
-		return advise(MakeClusterID, "cluster id %q must have 1 to %d bytes, none of them a control character, and no blanks around it",
+		return advise(MakeClusterID, "invalid cluster ID %q: it must be 1 to %d bytes long, without control characters or surrounding whitespace",
 			f.ClusterID, kafka.MaxClusterID)
 	}
 	if f.MetadataLogDir == "" {
@@ -146,7 +143,7 @@ func (f *Format) validate() error {
 		return nil
 	}
 	if n := len(f.Voters); len(f.Bootstrap) > 0 && n != 1 && n != 3 && n != 5 {
-		return fmt.Errorf("a new quorum has 1, 3 or 5 controllers, not %d", n)
+		return fmt.Errorf("a new quorum must have 1, 3 or 5 controllers, not %d", n)
 	}
 	if !slices.ContainsFunc(f.Voters, func(v nodedir.Voter) bool { return v.ID == f.NodeID }) {
 		return fmt.Errorf("node.id %d is not among the initial controllers", f.NodeID)
@@ -154,8 +151,7 @@ func (f *Format) validate() error {
 	return nil
 }
 
-// directoryID is the id that the quorum knows the metadata directory by, and a
-// new one for every other directory.
+// directoryID returns the voter's directory ID for the metadata directory, if one is given, and a random ID otherwise.
 func (f *Format) directoryID(dir string) (kafka.DirectoryID, error) {
 	if f.Controller && dir == f.MetadataLogDir {
 		for _, v := range f.Voters {
@@ -173,7 +169,7 @@ func (f *Format) formatDir(r *FormatResult) error {
 	}
 	if r.Directory == f.MetadataLogDir {
 		metadata := filepath.Join(r.Directory, nodedir.MetadataDir)
-		if err := refuseLeftovers(metadata); err != nil {
+		if err := checkNoMetadataLog(metadata); err != nil {
 			return err
 		}
 		if err := f.writeIdentity(metadata, r.DirectoryID); err != nil {
@@ -185,7 +181,7 @@ func (f *Format) formatDir(r *FormatResult) error {
 	})
 }
 
-// writeIdentity writes what a controller keeps beside meta.properties.
+// writeIdentity writes the identity file that a controller needs in addition to meta.properties.
 func (f *Format) writeIdentity(metadata string, own kafka.DirectoryID) error {
 	if !f.Controller {
 		return nil
@@ -197,21 +193,19 @@ func (f *Format) writeIdentity(metadata string, own kafka.DirectoryID) error {
 	return nodedir.WriteIdentity(metadata, identity)
 }
 
-// refuseLeftovers keeps a formatting from making a fresh-looking node out of a directory
-// that still holds a metadata log: a controller would have forgotten its votes, and a
-// broker would go on with the log of another cluster. What an interrupted formatting left
-// is no obstacle.
-func refuseLeftovers(metadata string) error {
+// checkNoMetadataLog returns an error if the directory still holds a metadata log. If it were formatted, a controller would forget its votes, and a
+// broker would continue with the log of another cluster. Files left by an interrupted format are allowed.
+func checkNoMetadataLog(metadata string) error {
 	entries, err := os.ReadDir(metadata)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("look into the metadata directory: %w", err)
+		return fmt.Errorf("read the metadata directory: %w", err)
 	}
 	for _, e := range entries {
 		if !nodedir.FormattingFile(e.Name()) {
-			return fmt.Errorf("%s holds %s of an earlier metadata log: move it away before formatting", metadata, e.Name())
+			return fmt.Errorf("%s contains %s from an earlier metadata log: move it away before formatting", metadata, e.Name())
 		}
 	}
 	return nil
@@ -238,12 +232,12 @@ func (f *Format) identity(own kafka.DirectoryID) (*nodedir.Identity, error) {
 	return id, nil
 }
 
-// randomInstance draws a formatting instance; 0 stands for none.
+// randomInstance generates a random format instance ID. It never returns 0, which means none.
 func randomInstance(random io.Reader) (uint64, error) {
 	for {
 		var b [8]byte
 		if _, err := io.ReadFull(random, b[:]); err != nil {
-			return 0, fmt.Errorf("draw a formatting instance: %w", err)
+			return 0, fmt.Errorf("generate a format instance ID: %w", err)
 		}
 		if n := binary.BigEndian.Uint64(b[:]); n != 0 {
 			return n, nil

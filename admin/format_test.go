@@ -31,7 +31,7 @@ func TestFormatWritesIdentity(t *testing.T) {
 		t.Fatalf("Plan() = %v, %v", plan, err)
 	}
 	if _, err := os.Stat(f.MetadataLogDir); err == nil {
-		t.Fatal("Plan wrote something")
+		t.Fatal("Plan created the directory")
 	}
 	if _, err := f.Run(); err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestFormatWritesIdentity(t *testing.T) {
 		t.Errorf("bootstrap records read back as %v", records)
 	}
 	if _, err := f.Run(); !advises(err, KeepFormatted) {
-		t.Errorf("second Run = %v, want a refusal", err)
+		t.Errorf("second Run = %v, want an already-formatted error", err)
 	}
 	f.IgnoreFormatted = true
 	if results, err := f.Run(); err != nil || results[0].Formatted {
@@ -64,23 +64,23 @@ func TestFormatWritesIdentity(t *testing.T) {
 	}
 }
 
-// TestOneDirectoryByTwoNames: it is formatted once, so that its controller stays who it is.
-func TestOneDirectoryByTwoNames(t *testing.T) {
+// TestFormatRejectsAliasedDirectory checks that an aliased directory is formatted only once, so that the controller keeps its directory ID.
+func TestFormatRejectsAliasedDirectory(t *testing.T) {
 	f := testFormat(t)
 	mustMkdir(f.MetadataLogDir)
 	if err := os.Symlink(f.MetadataLogDir, f.LogDirs[1]); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.Run(); err == nil || !strings.Contains(err.Error(), f.LogDirs[1]+" is another name") {
-		t.Errorf("Run() = %v, want an error that names the second one", err)
+	if _, err := f.Run(); err == nil || !strings.Contains(err.Error(), f.LogDirs[1]+" is an alias") {
+		t.Errorf("Run() = %v, want an error that names the alias", err)
 	}
 	if meta, err := nodedir.ReadMeta(f.MetadataLogDir); err != nil || meta.DirectoryID != f.Voters[0].DirectoryID {
 		t.Errorf("meta.properties = %+v, %v", meta, err)
 	}
 }
 
-// TestFormattingTwiceAtOnce: of two processes that begin at once one formats the directory.
-func TestFormattingTwiceAtOnce(t *testing.T) {
+// TestConcurrentFormat checks that exactly one of two concurrent formats succeeds.
+func TestConcurrentFormat(t *testing.T) {
 	f := testFormat(t)
 	errs := make(chan error, 2)
 	for range cap(errs) {
@@ -90,7 +90,7 @@ func TestFormattingTwiceAtOnce(t *testing.T) {
 		}()
 	}
 	if first, second := <-errs, <-errs; (first == nil) == (second == nil) {
-		t.Errorf("they end with %v and %v, want one error", first, second)
+		t.Errorf("got %v and %v, want exactly one error", first, second)
 	}
 	if _, err := nodedir.ReadIdentity(filepath.Join(f.MetadataLogDir, nodedir.MetadataDir)); err != nil {
 		t.Error(err)
@@ -102,7 +102,7 @@ func advises(err error, step Step) bool {
 	return errors.As(err, &advising) && advising.Advice().Step == step
 }
 
-// TestFormatToJoin: a controller that joins a cluster knows no quorum, and begins no log.
+// TestFormatToJoin checks that a joining controller is formatted without voters or bootstrap records.
 func TestFormatToJoin(t *testing.T) {
 	f := testFormat(t)
 	f.Joins, f.Voters, f.Bootstrap = true, nil, nil
@@ -111,21 +111,21 @@ func TestFormatToJoin(t *testing.T) {
 	}
 	id, err := nodedir.ReadIdentity(filepath.Join(f.MetadataLogDir, nodedir.MetadataDir))
 	if err != nil || !id.Joins || id.Instance == 0 || len(id.Bootstrap) != 0 {
-		t.Errorf("its identity is %+v, %v", id, err)
+		t.Errorf("got identity %+v, %v", id, err)
 	}
 }
 
-func TestFormatRefuses(t *testing.T) {
+func TestFormatErrors(t *testing.T) {
 	for name, test := range map[string]struct {
 		change func(*Format)
 		want   string
 	}{
-		"bad cluster id":     {func(f *Format) { f.ClusterID = "x\n" }, "control character"},
-		"two controllers":    {func(f *Format) { f.Voters = append(f.Voters, f.Voters[0]) }, "1, 3 or 5"},
-		"not in the quorum":  {func(f *Format) { f.NodeID = 9 }, "node.id 9"},
-		"no log dirs":        {func(f *Format) { f.MetadataLogDir = "" }, "log.dirs"},
-		"leftovers of a log": {func(f *Format) { mustMkdir(filepath.Join(f.MetadataLogDir, nodedir.MetadataDir, "kvorum-store")) }, "earlier metadata log"},
-		"a broker's copy of one": {func(f *Format) {
+		"invalid cluster ID":    {func(f *Format) { f.ClusterID = "x\n" }, "control character"},
+		"two controllers":       {func(f *Format) { f.Voters = append(f.Voters, f.Voters[0]) }, "1, 3 or 5"},
+		"not in the quorum":     {func(f *Format) { f.NodeID = 9 }, "node.id 9"},
+		"no log dirs":           {func(f *Format) { f.MetadataLogDir = "" }, "log.dirs"},
+		"existing metadata log": {func(f *Format) { mustMkdir(filepath.Join(f.MetadataLogDir, nodedir.MetadataDir, "kvorum-store")) }, "earlier metadata log"},
+		"existing metadata log of a broker": {func(f *Format) {
 			f.Controller = false
 			mustMkdir(filepath.Join(f.MetadataLogDir, nodedir.MetadataDir, nodedir.StoreDir))
 		}, "earlier metadata log"},
@@ -144,7 +144,7 @@ func TestFormatRefuses(t *testing.T) {
 			}
 			if name != "another cluster" {
 				if _, err := nodedir.ReadMeta(f.MetadataLogDir); err == nil {
-					t.Error("a refused formatting left a formatted directory")
+					t.Error("a failed format left a formatted directory")
 				}
 			}
 		})

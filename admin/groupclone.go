@@ -9,38 +9,39 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// FoundBy says how the offset of a copy was found that stands for an offset of the original.
+// FoundBy is the method that translated an offset in a source topic to an offset in its copy.
 type FoundBy string
 
 const (
-	// FoundByOffset is for the same topic: the offset is the same.
+	// FoundByOffset means that source and target are the same topic, so the offset is unchanged.
 	FoundByOffset FoundBy = "offset"
-	// FoundByRecord is for a copy that has the record at which the group goes on, or the last one that it has read.
+	// FoundByRecord means that the copy contains the group's next record or its last consumed record.
 	FoundByRecord FoundBy = "record"
-	// FoundByTime is for a copy that has not: the first record that is not older.
+	// FoundByTime means that the copy contains neither record. The result is the first record that is not older.
 	FoundByTime FoundBy = "time"
-	// FoundNothing is for an original without records: the start of the copy.
+	// FoundNothing means that the source has no records. The result is the start of the copy.
 	FoundNothing FoundBy = "start"
 )
 
-// ClonedOffset is one committed offset of a group that gets the offsets of another one. Old and New are the group's.
+// ClonedOffset is a planned offset for the target group of a clone. Old and New refer to the target group.
 type ClonedOffset struct {
 	Seek
-	// Committed is what the other group has committed.
+	// Committed is the committed offset of the source group.
 	Committed int64   `json:"committed"`
 	FoundBy   FoundBy `json:"found_by"`
 }
 
-// PlanGroupClone says which offsets the group named name of target, which may be c itself, gets from a group of c; Seek of
-// target then commits them. topics are those that count, each with its name at target, nil for all under their own names.
-// A group that has members is refused. Topics that target has not are Failures; the others are planned all the same.
+// PlanGroupClone translates the committed offsets of group in c for the group name in target, which may be c itself. Commit the result with
+// target.Seek. topics maps each topic to include to its name in target; nil means all topics under the same names.
+//
+// The target group must have no members. Topics that target lacks are reported as Failures, and the other topics are still planned.
 func (c *Cluster) PlanGroupClone(ctx context.Context, group string, target *Cluster, name string, topics map[string]string) ([]ClonedOffset, error) {
 	committed, err := c.committed(ctx, group)
 	if err != nil {
 		return nil, err
 	}
 	if len(committed) == 0 {
-		return nil, advise(ListGroups, "there is no group %s, or it has no committed offsets", group)
+		return nil, advise(ListGroups, "group %s not found, or it has no committed offsets", group)
 	}
 	if err := c.sameKind(ctx, group, target, name); err != nil {
 		return nil, err
@@ -52,7 +53,7 @@ func (c *Cluster) PlanGroupClone(ctx context.Context, group string, target *Clus
 			t.names[topic] = topic
 		}
 	}
-	missing, err := t.look(ctx, group, name)
+	missing, err := t.inspectTarget(ctx, group, name)
 	if err != nil {
 		return nil, err
 	}
@@ -69,66 +70,67 @@ func (c *Cluster) PlanGroupClone(ctx context.Context, group string, target *Clus
 	return t.explain(plan), missing.err()
 }
 
-// sameKind refuses to make a consumer group of one that shares records: that would read other records than its like.
+// sameKind rejects cloning a share group into a consumer group, which would consume different records than the source group.
 func (c *Cluster) sameKind(ctx context.Context, group string, target *Cluster, name string) error {
 	within, cancel := c.within(ctx)
 	defer cancel()
 	if from, err := c.describeNewer(within, group); err != nil || from.Type != shareType {
-		return nil // whoever may not describe it may fetch its offsets all the same
+		return nil // a principal without DESCRIBE may still fetch the offsets
 	}
 	if to, err := target.describeNewer(within, name); err != nil || to.Type != shareType {
-		return fmt.Errorf("group %s shares records, and %s is no group that does: let a member of it begin first, and stop", group, name)
+		return fmt.Errorf("group %s is a share group, but %s is not: create it by starting and stopping a share consumer first", group, name)
 	}
 	return nil
 }
 
-// translation finds the places in copies of topics that stand for committed offsets.
+// translation maps committed offsets to the corresponding offsets in copies of the topics.
 type translation struct {
 	from, to    *Cluster
 	sameCluster bool
-	names       map[string]string // of the copies, by topic
+	names       map[string]string // name of the copy, by source topic
 	committed   map[string]map[int32]int64
-	found       map[place]foundPlace // by the original's place
+	found       map[topicPartition]translatedOffset // by source partition
 }
 
-type foundPlace struct {
+type translatedOffset struct {
 	offset int64
 	by     FoundBy
 }
 
-// look finds out what there is of the copies, and leaves out what cannot be committed.
-func (t *translation) look(ctx context.Context, group, name string) (Failures, error) {
-	here, err := t.from.metadata(ctx, slices.Collect(maps.Keys(t.committed))...)
+// inspectTarget checks the target topics and drops those for which no offsets can be committed.
+func (t *translation) inspectTarget(ctx context.Context, group, name string) (Failures, error) {
+	sourceMeta, err := t.from.metadata(ctx, slices.Collect(maps.Keys(t.committed))...)
 	if err != nil {
 		return nil, err
 	}
-	there, err := t.to.metadata(ctx)
+	targetMeta, err := t.to.metadata(ctx)
 	if err != nil {
 		return nil, err
 	}
-	t.sameCluster = here.Cluster == there.Cluster
+	t.sameCluster = sourceMeta.Cluster == targetMeta.Cluster
 	renamed := false
 	for topic, copied := range t.names {
 		renamed = renamed || topic != copied
 	}
 	if t.sameCluster && group == name && !renamed {
-		return nil, fmt.Errorf("group %s cannot be cloned onto itself: name the clone otherwise, or another cluster", group)
+		return nil, fmt.Errorf("cannot clone group %s onto itself: choose another name or another cluster", group)
 	}
-	return t.leaveOut(group, here, there), nil
+	return t.dropUnusable(group, sourceMeta, targetMeta), nil
 }
 
-// leaveOut takes away what cannot be committed: topics of which the group has no offsets, and those without a copy.
-func (t *translation) leaveOut(group string, here, there kadm.Metadata) Failures {
+// dropUnusable drops the topics that have no committed offsets or no copy, and returns an error for each.
+func (t *translation) dropUnusable(group string, sourceMeta, targetMeta kadm.Metadata) Failures {
 	missing := Failures{}
 	for topic, copied := range t.names {
-		copyOf, has := there.Topics[copied]
-		switch wants := len(here.Topics[topic].Partitions); {
+		copyOf, has := targetMeta.Topics[copied]
+		switch wants := len(sourceMeta.Topics[topic].Partitions); {
 		case t.committed[topic] == nil:
-			missing[topic] = fmt.Errorf("group %s has no committed offsets of %s", group, topic)
+			missing[topic] = fmt.Errorf("group %s has no committed offsets for %s", group, topic)
 		case !has:
-			missing[topic] = fmt.Errorf("%s is left out: there is no topic %s to commit offsets for", topic, copied)
+			missing[topic] = fmt.Errorf("skipped %s: target topic %s not found", topic, copied)
 		case len(copyOf.Partitions) < wants:
-			missing[topic] = fmt.Errorf("%s is left out: topic %s has %d partitions, not %d, and is no copy of it", topic, copied, len(copyOf.Partitions), wants)
+			missing[topic] = fmt.Errorf("skipped %s: target topic %s is not a copy of it: it has %d partitions, expected %d", topic, copied, len(copyOf.Partitions),
+				wants)
 		default:
 			continue
 		}
@@ -137,7 +139,7 @@ func (t *translation) leaveOut(group string, here, there kadm.Metadata) Failures
 	return missing
 }
 
-// offsets are those that were found, by the copies' names.
+// offsets returns the translated offsets, keyed by target topic.
 func (t *translation) offsets() map[string]map[int32]int64 {
 	offsets := map[string]map[int32]int64{}
 	for at, found := range t.found {
@@ -146,15 +148,15 @@ func (t *translation) offsets() map[string]map[int32]int64 {
 	return offsets
 }
 
-// explain adds to a plan where its offsets come from.
+// explain adds the source offset and the translation method to each entry of a plan.
 func (t *translation) explain(plan []Seek) []ClonedOffset {
-	bySeek := map[place]place{}
+	bySeek := map[topicPartition]topicPartition{}
 	for at := range t.found {
-		bySeek[place{t.names[at.topic], at.partition}] = at
+		bySeek[topicPartition{t.names[at.topic], at.partition}] = at
 	}
 	cloned := make([]ClonedOffset, len(plan))
 	for i, s := range plan {
-		at := bySeek[place{s.Topic, s.Partition}]
+		at := bySeek[topicPartition{s.Topic, s.Partition}]
 		cloned[i] = ClonedOffset{Seek: s, Committed: t.committed[at.topic][at.partition], FoundBy: t.found[at].by}
 	}
 	return cloned

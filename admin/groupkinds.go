@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// assigned says which member has a partition, by topic; how many it has is not counted there.
+// assigned maps a topic and partition to its group member. The partition counts in those members are incomplete.
 type assigned map[string]map[int32]GroupMember
 
 func (a assigned) give(m GroupMember, topic string, partitions []int32) {
@@ -23,7 +23,7 @@ func (a assigned) give(m GroupMember, topic string, partitions []int32) {
 	}
 }
 
-// describeNewer describes a group of a protocol that DescribeGroups does not know.
+// describeNewer describes a group whose protocol DescribeGroups does not support.
 func (c *Cluster) describeNewer(ctx context.Context, name string) (Group, error) {
 	g, reads, err := c.newerGroup(ctx, name)
 	switch {
@@ -37,18 +37,17 @@ func (c *Cluster) describeNewer(ctx context.Context, name string) (Group, error)
 	return g, err
 }
 
-// newerGroup is a group of consumers of KIP-848, of Kafka Streams (KIP-1071) or a share group
-// (KIP-932), without its offsets. The error is GROUP_ID_NOT_FOUND if it is none of them, or if the
-// brokers have no such groups.
+// newerGroup describes a consumer group (KIP-848), a streams group (KIP-1071) or a share group (KIP-932), without its offsets. The error is
+// GROUP_ID_NOT_FOUND if the group is none of these or the brokers do not support them.
 func (c *Cluster) newerGroup(ctx context.Context, name string) (g Group, reads assigned, err error) {
-	g, err = again(ctx, func() (Group, error) {
-		g, reads, err = c.askNewerGroup(ctx, name)
+	g, err = withRetry(ctx, func() (Group, error) {
+		g, reads, err = c.requestNewerGroup(ctx, name)
 		return g, err
 	})
 	return g, reads, err
 }
 
-func (c *Cluster) askNewerGroup(ctx context.Context, name string) (Group, assigned, error) {
+func (c *Cluster) requestNewerGroup(ctx context.Context, name string) (Group, assigned, error) {
 	at := c.admin.FindGroupCoordinators(ctx, name)[name]
 	if at.Err != nil {
 		return Group{}, nil, at.Err
@@ -93,8 +92,7 @@ func describeConsumers(ctx context.Context, coordinator *kgo.Broker, g *Group) (
 	return reads, nil
 }
 
-// describeStreams counts tasks as partitions: each reads one of every topic of its part of the
-// topology.
+// describeStreams counts tasks as partitions. Each task reads one partition of every topic in its subtopology.
 func describeStreams(ctx context.Context, coordinator *kgo.Broker, g *Group) (assigned, error) {
 	req := kmsg.NewPtrStreamsGroupDescribeRequest()
 	req.Groups = []string{g.Name}
@@ -140,7 +138,7 @@ func memberOf(id string, instance *string, client, host string) GroupMember {
 	return m
 }
 
-// addOffsets adds how far the group is in the partitions that it reads or has read.
+// addOffsets adds the offsets and lag of the partitions that are assigned to the group or have a committed offset.
 func (c *Cluster) addOffsets(ctx context.Context, g *Group, reads assigned) error {
 	fetched := c.offsetsOf(ctx, g.Name)[g.Name]
 	if fetched.Err != nil {
@@ -167,13 +165,13 @@ func (c *Cluster) addOffsets(ctx context.Context, g *Group, reads assigned) erro
 		for _, p := range t.Partitions {
 			at, read := fetched.Fetched.Lookup(t.Topic, p)
 			if _, there := topics[t.Topic].Partitions[p]; !there && !read && topics[t.Topic].Err == nil {
-				continue // a task of Streams may read a partition of one topic, and another topic has fewer
+				continue // the topics of a Streams task may have different partition counts
 			}
 			o := GroupOffset{Topic: t.Topic, Partition: p, Committed: -1, Start: -1, End: -1, Lag: -1}
 			if read && at.Err == nil {
 				o.Committed = at.At
 			}
-			o.place(logs)
+			o.setBounds(logs)
 			if m, ok := reads[t.Topic][p]; ok {
 				o.Member, o.ClientID, o.Host = m.ID, m.ClientID, m.Host
 			}
@@ -184,7 +182,7 @@ func (c *Cluster) addOffsets(ctx context.Context, g *Group, reads assigned) erro
 	return nil
 }
 
-// reached are the offsets of the partitions of the topics whose leaders answer.
+// reached returns the start and end offsets of the partitions whose leaders respond.
 func (c *Cluster) reached(ctx context.Context, topics ...string) (b bounds, err error) {
 	if b.start, err = Answered(c.admin.ListStartOffsets(ctx, topics...)); err == nil {
 		b.end, err = Answered(c.admin.ListEndOffsets(ctx, topics...))
@@ -192,8 +190,8 @@ func (c *Cluster) reached(ctx context.Context, topics ...string) (b bounds, err 
 	return b, err
 }
 
-// Answered passes on what kadm has found where only a part of the brokers has answered, or some partitions have no
-// leader: they lack there, which is no error.
+// Answered returns a kadm result with a nil error if the request failed only for some brokers or for partitions without a leader. Those partitions
+// are missing from the result. Other errors are returned unchanged.
 func Answered[T any](found T, err error) (T, error) {
 	if _, some := errors.AsType[*kadm.ShardErrors](err); some {
 		err = nil
@@ -201,15 +199,14 @@ func Answered[T any](found T, err error) (T, error) {
 	return found, err
 }
 
-// errNoLeader is the error of a partition of which nobody tells anything.
-var errNoLeader = errors.New("its leader does not answer")
+// errNoLeader is the error for a partition that is missing from all responses.
+var errNoLeader = errors.New("no response from the partition leader")
 
-// place says where a partition begins and ends, and how far behind the group is. Where it has
-// committed nothing all records are ahead of it.
-func (o *GroupOffset) place(logs bounds) {
+// setBounds sets the start offset, end offset and lag of the partition. Without a committed offset, all records count as lag.
+func (o *GroupOffset) setBounds(logs bounds) {
 	start, reached := logs.start.Lookup(o.Topic, o.Partition)
 	end, ok := logs.end.Lookup(o.Topic, o.Partition)
-	switch err := errors.Join(logs.end[o.Topic][-1].Err, start.Err, end.Err); { // -1 stands for a topic that is not there
+	switch err := errors.Join(logs.end[o.Topic][-1].Err, start.Err, end.Err); { // partition -1 holds the error for an unknown topic
 	case err != nil:
 		o.Error = err.Error()
 	case !ok || !reached:

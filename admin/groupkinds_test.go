@@ -11,9 +11,8 @@ import (
 	"kvorum/admin"
 )
 
-// TestGroupOfConsumers: a group of the new protocol is described as classic ones are, and its
-// members keep its offsets from being moved.
-func TestGroupOfConsumers(t *testing.T) {
+// TestDescribeConsumerGroup checks that a KIP-848 group is described like a classic group, and that its offsets cannot be reset while it has members.
+func TestDescribeConsumerGroup(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c := connected(ctx, t)
@@ -47,10 +46,10 @@ func TestGroupOfConsumers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.PlanSeek(ctx, "billing", []string{"orders"}, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "has 1 members") {
-		t.Errorf("seek while somebody reads: %v", err)
+	if _, err := c.PlanSeek(ctx, "billing", []string{"orders"}, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "has 1 active members") {
+		t.Errorf("PlanSeek with an active member: got %v", err)
 	}
-	if _, err := c.DescribeGroups(ctx, "nobody"); err == nil || !strings.Contains(err.Error(), "there is no such group") {
-		t.Errorf("of no group: %v", err)
+	if _, err := c.DescribeGroups(ctx, "missing"); err == nil || !strings.Contains(err.Error(), "group not found") {
+		t.Errorf("describing an unknown group: got %v", err)
 	}
 }

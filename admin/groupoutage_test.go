@@ -14,8 +14,8 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestDescribeGroupsInAnOutage: of a group that reads a partition without a leader, and a topic that is gone, all the rest is
-// told, whatever its protocol is (KAFKA-19435, KAFKA-17218).
+// TestDescribeGroupsInAnOutage checks that an offline partition and a deleted topic do not hide the rest of a group's description, for either group
+// protocol (KAFKA-19435, KAFKA-17218).
 func TestDescribeGroupsInAnOutage(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -70,19 +70,19 @@ func TestDescribeGroupsInAnOutage(t *testing.T) {
 				t.Errorf("%s: %+v", g.Name, o)
 			case o.Error == "" && o.Lag == 1:
 				known++
-			case o.Error != "its leader does not answer" || o.End != -1 || o.Lag != -1:
+			case o.Error != "no response from the partition leader" || o.End != -1 || o.Lag != -1:
 				t.Errorf("%s: %+v", g.Name, o)
 			}
 		}
 		if len(g.Offsets) != 2 || known != 1 || g.TotalLag != 1 {
-			t.Errorf("%s: the lag is %d, of %+v", g.Name, g.TotalLag, g.Offsets)
+			t.Errorf("%s: got total lag %d, offsets %+v", g.Name, g.TotalLag, g.Offsets)
 		}
 	}
 	if all, err := c.Totals(ctx); err != nil || all.Lag != 2 || all.Ends["orders"] != 2 {
-		t.Errorf("together: %+v, %v", all, err)
+		t.Errorf("Totals() = %+v, %v", all, err)
 	}
 	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.ListGroups}, Error: kerr.CoordinatorLoadInProgress, Times: 1})
 	if listed, err := c.ListGroups(ctx); err != nil || len(listed) != 2 {
-		t.Errorf("while a coordinator loads: %+v, %v", listed, err)
+		t.Errorf("ListGroups while a coordinator is loading: got %+v, %v", listed, err)
 	}
 }

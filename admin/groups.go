@@ -13,23 +13,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Group is what describe tells of a group.
+// Group describes a group, its members and its offsets.
 type Group struct {
 	Name        string `json:"group"`
 	Coordinator int32  `json:"coordinator"`
 	State       string `json:"state"`
 	Type        string `json:"protocol_type"`
 	Assignor    string `json:"assignor,omitempty"`
-	// Epoch rises when something changes that matters for who reads what. Members are on the way
-	// to the assignment of AssignmentEpoch. Classic groups have neither.
+	// Epoch increases with every change that affects the assignment. Members are converging on the assignment of AssignmentEpoch. Classic groups have
+	// neither epoch.
 	Epoch           int32         `json:"epoch,omitempty"`
 	AssignmentEpoch int32         `json:"assignment_epoch,omitempty"`
 	Members         []GroupMember `json:"members"`
 	Offsets         []GroupOffset `json:"offsets"`
-	// TotalLag is of all partitions with a committed offset.
+	// TotalLag is the sum of the lag of all partitions whose lag is known.
 	TotalLag int64 `json:"total_lag"`
-	// Rebalances are the last ones, the newest at the end. Only kvorum's brokers tell them, each
-	// of the time since it coordinates the group.
+	// Rebalances lists the recent rebalances, oldest first. Only kvorum brokers report them, and only since they became the group's coordinator.
 	Rebalances []GroupRebalance `json:"rebalances,omitempty"`
 }
 
@@ -39,17 +38,16 @@ type GroupMember struct {
 	InstanceID string `json:"instance_id,omitempty"`
 	ClientID   string `json:"client_id"`
 	Host       string `json:"host"`
-	// Partitions is how many are assigned to it, or tasks of Kafka Streams, and Assigned which:
-	// topic-partition, or subtopology_partition.
+	// Partitions is the number of assigned partitions or Kafka Streams tasks. Assigned lists them as topic-partition or subtopology_partition.
 	Partitions int      `json:"partitions"`
 	Assigned   []string `json:"assigned,omitempty"`
-	// Epoch is that of the assignment that it has reached; 0: it has none.
+	// Epoch is the assignment epoch that the member has reached, or 0 if it has none.
 	Epoch int32 `json:"epoch,omitempty"`
-	// Lag is that of all partitions that it reads.
+	// Lag is the total lag of the member's partitions.
 	Lag int64 `json:"lag"`
 }
 
-// has adds partitions of a topic to what the member reads.
+// has adds partitions of a topic to the member's assignment.
 func (m *GroupMember) has(topic, between string, partitions []int32) {
 	m.Partitions += len(partitions)
 	for _, p := range partitions {
@@ -57,7 +55,7 @@ func (m *GroupMember) has(topic, between string, partitions []int32) {
 	}
 }
 
-// share gives each member the lag of what it reads.
+// share sets the lag of each member from the lag of its partitions.
 func (g *Group) share() {
 	lags := map[string]int64{}
 	for _, o := range g.Offsets {
@@ -68,21 +66,21 @@ func (g *Group) share() {
 	}
 }
 
-// GroupOffset is how far a group is in one partition.
+// GroupOffset is a group's position in one partition.
 type GroupOffset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Committed int64  `json:"committed"` // -1 if there is none
 	Start     int64  `json:"start"`
 	End       int64  `json:"end"`
-	Lag       int64  `json:"lag"` // -1 if it is not known
+	Lag       int64  `json:"lag"` // -1 if unknown
 	Member    string `json:"member_id,omitempty"`
 	ClientID  string `json:"client_id,omitempty"`
 	Host      string `json:"host,omitempty"`
 	Error     string `json:"error,omitempty"`
 }
 
-// ListedGroup is one group of a list.
+// ListedGroup is an entry in the result of ListGroups.
 type ListedGroup struct {
 	Name        string `json:"group"`
 	Coordinator int32  `json:"coordinator"`
@@ -90,14 +88,14 @@ type ListedGroup struct {
 	State       string `json:"state"`
 }
 
-// ListGroups lists all groups, or those in one of the states. It asks every
-// broker, and for the state, both of which kafka-go's ListGroups does not.
+// ListGroups returns all groups, or only the groups in the given states. Unlike kafka-go's ListGroups, it queries every broker and requests the
+// state.
 func (c *Cluster) ListGroups(ctx context.Context, states ...string) ([]ListedGroup, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	groups, err := c.listGroups(ctx, states...)
 	if err != nil {
-		return nil, fmt.Errorf("list the groups: %w", err)
+		return nil, fmt.Errorf("list groups: %w", err)
 	}
 	out := []ListedGroup{}
 	for _, g := range groups.Sorted() {
@@ -109,8 +107,8 @@ func (c *Cluster) ListGroups(ctx context.Context, states ...string) ([]ListedGro
 // stateDead is the state of a group that does not exist.
 const stateDead = "Dead"
 
-// DescribeGroups describes groups with their members and lag. Where some do not exist it
-// returns the others, and the error is Failures.
+// DescribeGroups describes groups with their members and lag. If some groups do not exist or cannot be described, it returns the others together with
+// Failures.
 func (c *Cluster) DescribeGroups(ctx context.Context, names ...string) ([]Group, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
@@ -142,9 +140,9 @@ func (c *Cluster) DescribeGroups(ctx context.Context, names ...string) ([]Group,
 }
 
 func (c *Cluster) lags(ctx context.Context, names []string) (lags kadm.DescribedGroupLags, err error) {
-	// What is wrong with one of the groups is not the error of all.
-	_, _ = again(ctx, func() (kadm.DescribedGroupLags, error) {
-		lags, err = c.admin.Lag(ctx, slices.Clone(names)...) // it puts them into another order
+	// Per-group errors can trigger a retry, but do not fail the whole call.
+	_, _ = withRetry(ctx, func() (kadm.DescribedGroupLags, error) {
+		lags, err = c.admin.Lag(ctx, slices.Clone(names)...) // Lag reorders its arguments
 		all := err
 		for _, l := range lags {
 			all = errors.Join(all, l.Error())
@@ -154,15 +152,15 @@ func (c *Cluster) lags(ctx context.Context, names []string) (lags kadm.Described
 	return lags, err
 }
 
-// groupError says what a group's error means for a person.
+// groupError converts a group's error to a readable message.
 func groupError(verb, group string, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, kerr.GroupIDNotFound):
-		return advise(ListGroups, "%s group %s: there is no such group", verb, group)
+		return advise(ListGroups, "%s group %s: group not found", verb, group)
 	case errors.Is(err, kerr.NonEmptyGroup):
-		return fmt.Errorf("%s group %s: it has members: stop them first", verb, group)
+		return fmt.Errorf("%s group %s: the group has active members: stop them first", verb, group)
 	}
 	return fmt.Errorf("%s group %s: %w", verb, group, err)
 }
@@ -184,7 +182,7 @@ func groupOf(l kadm.DescribedGroupLag) Group {
 		}
 		if refused := new(kerr.Error); errors.As(p.Err, &refused) {
 			o.Error = refused.Error()
-		} else if p.Err != nil { // kadm has found no partition of the name that has a leader
+		} else if p.Err != nil { // kadm found no such partition with a leader
 			o.Error = errNoLeader.Error()
 		}
 		if o.Lag > 0 {
@@ -196,7 +194,7 @@ func groupOf(l kadm.DescribedGroupLag) Group {
 	return g
 }
 
-// classicGroup is a group without its offsets.
+// classicGroup converts a DescribeGroups result to a Group without offsets.
 func classicGroup(d *kadm.DescribedGroup) Group {
 	g := Group{Name: d.Group, Coordinator: d.Coordinator.NodeID, State: d.State, Type: d.ProtocolType, Assignor: d.Protocol,
 		Members: []GroupMember{}, Offsets: []GroupOffset{}}
@@ -212,8 +210,7 @@ func classicGroup(d *kadm.DescribedGroup) Group {
 	return g
 }
 
-// DeleteGroups deletes groups that have no members, with their offsets. Where some are
-// refused and the others are gone, the error is Failures.
+// DeleteGroups deletes groups and their offsets. A group must have no members. If only some deletions fail, the error is Failures.
 func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) error {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
@@ -230,14 +227,14 @@ func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) error {
 	return failed.err()
 }
 
-// deleteEach asks again for those groups alone that have no answer yet: the others are gone, and their
-// coordinators would say that there are no such groups.
+// deleteEach deletes groups and retries only the groups that have no result yet. The other groups may already be deleted, and a retry would report
+// them as not found.
 func deleteEach(
-	ctx context.Context, names []string, ask func(context.Context, ...string) (kadm.DeleteGroupResponses, error),
+	ctx context.Context, names []string, send func(context.Context, ...string) (kadm.DeleteGroupResponses, error),
 ) (kadm.DeleteGroupResponses, error) {
 	all, left := kadm.DeleteGroupResponses{}, slices.Clone(names)
-	return again(ctx, func() (kadm.DeleteGroupResponses, error) {
-		answers, err := ask(ctx, left...)
+	return withRetry(ctx, func() (kadm.DeleteGroupResponses, error) {
+		answers, err := send(ctx, left...)
 		maps.Copy(all, answers)
 		left = slices.DeleteFunc(left, func(name string) bool { _, answered := all[name]; return answered })
 		return all, err

@@ -10,37 +10,37 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// HangingTransaction is open in a partition, and nobody will end it: its coordinator does not
-// know of it. Readers of committed records come no further than its first record.
+// HangingTransaction is a transaction that is open in a partition but unknown to its coordinator, so it never ends on its own. Consumers with
+// read_committed isolation cannot advance past its first record.
 type HangingTransaction struct {
 	Topic         string `json:"topic"`
 	Partition     int32  `json:"partition"`
 	StartOffset   int64  `json:"start_offset"`
 	ProducerID    int64  `json:"producer_id"`
 	ProducerEpoch int16  `json:"producer_epoch"`
-	// CoordinatorEpoch is that of the producer's last marker in the partition, -1 if there is none.
+	// CoordinatorEpoch is the coordinator epoch of the producer's last marker in the partition, or -1 if there is none.
 	CoordinatorEpoch int32 `json:"coordinator_epoch"`
-	// LastWriteMs is when the producer last wrote, in milliseconds since 1970.
+	// LastWriteMs is the time of the producer's last write, in Unix milliseconds.
 	LastWriteMs int64 `json:"last_write_ms"`
-	// Groups counts the consumer groups that have not read beyond it; -1 if that is not known.
+	// Groups counts the consumer groups that have not read past the start of the transaction, or is -1 if unknown.
 	Groups int `json:"groups"`
 }
 
-// written is a partition that a producer has written to.
+// written identifies a producer and a partition that it has written to.
 type written struct {
 	producer int64
-	place
+	topicPartition
 }
 
 func (t *HangingTransaction) written() written {
-	return written{t.ProducerID, place{t.Topic, t.Partition}}
+	return written{t.ProducerID, topicPartition{t.Topic, t.Partition}}
 }
 
-// HangingTransactions finds the hanging transactions of some topics, or of all. Partitions
-// are asked before the coordinators are and after it: what ends in between does not hang.
-// Coordinators say nothing of transactional ids that the caller may not describe, so that
-// their transactions look as if they hung. The error may come with what was found: it is of
-// partitions that could not be asked.
+// HangingTransactions finds the hanging transactions in the given topics, or in all topics if none is given. It queries the partitions both before
+// and after the coordinators, so a transaction that ends in between is not reported.
+//
+// Coordinators omit transactional IDs that the caller may not describe, so those transactions appear to hang. If some partitions cannot be queried,
+// HangingTransactions returns the results for the others together with an error.
 func (c *Cluster) HangingTransactions(ctx context.Context, topics ...string) ([]HangingTransaction, error) {
 	m, err := c.metadata(ctx, topics...)
 	if err != nil {
@@ -51,44 +51,44 @@ func (c *Cluster) HangingTransactions(ctx context.Context, topics ...string) ([]
 			return nil, noTopic(name)
 		}
 	}
-	open, unasked := c.openTransactions(ctx, m.Topics.TopicsSet())
+	open, queryErr := c.openTransactions(ctx, m.Topics.TopicsSet())
 	coordinated, err := c.coordinated(ctx, open)
 	if err != nil {
 		return nil, err
 	}
 	suspects := slices.DeleteFunc(open, func(t HangingTransaction) bool { return coordinated[t.written()] })
 	if len(suspects) == 0 {
-		return suspects, unasked
+		return suspects, queryErr
 	}
-	var again kadm.TopicsSet
+	var suspectPartitions kadm.TopicsSet
 	for _, t := range suspects {
-		again.Add(t.Topic, t.Partition)
+		suspectPartitions.Add(t.Topic, t.Partition)
 	}
-	still, err := c.openTransactions(ctx, again)
+	still, err := c.openTransactions(ctx, suspectPartitions)
 	hanging := slices.DeleteFunc(suspects, func(t HangingTransaction) bool {
 		return !slices.ContainsFunc(still, func(s HangingTransaction) bool {
 			return s.written() == t.written() && s.StartOffset == t.StartOffset
 		})
 	})
 	c.countGroups(ctx, hanging)
-	return hanging, errors.Join(unasked, err)
+	return hanging, errors.Join(queryErr, err)
 }
 
-// openTransactions are all that are open in these partitions, by the word of their leaders.
+// openTransactions returns the open transactions that the leaders of the given partitions report.
 func (c *Cluster) openTransactions(ctx context.Context, in kadm.TopicsSet) ([]HangingTransaction, error) {
 	open := []HangingTransaction{}
 	if len(in) == 0 {
-		return open, nil // none would mean all
+		return open, nil // an empty set would request all partitions
 	}
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	described, err := c.admin.DescribeProducers(ctx, in)
 	if err != nil {
-		err = fmt.Errorf("ask for the open transactions: %w", err)
+		err = fmt.Errorf("describe open transactions: %w", err)
 	}
 	for _, p := range described.SortedPartitions() {
 		if p.Err != nil {
-			err = errors.Join(err, fmt.Errorf("ask for the open transactions of %s-%d: %w", p.Topic, p.Partition, p.Err))
+			err = errors.Join(err, fmt.Errorf("describe open transactions in %s-%d: %w", p.Topic, p.Partition, p.Err))
 		}
 		for _, t := range p.ActiveProducers.Sorted() {
 			if t.CurrentTxnStartOffset >= 0 {
@@ -102,12 +102,11 @@ func (c *Cluster) openTransactions(ctx context.Context, in kadm.TopicsSet) ([]Ha
 	return open, err
 }
 
-// coordinated are the partitions that coordinators know to be in transactions of the same
-// producers.
+// coordinated returns the producer and partition pairs that the coordinators know, for the producers in open.
 func (c *Cluster) coordinated(ctx context.Context, open []HangingTransaction) (map[written]bool, error) {
 	known := map[written]bool{}
 	if len(open) == 0 {
-		return known, nil // no producer would mean all
+		return known, nil // an empty filter would list all producers
 	}
 	var producers []int64
 	for _, t := range open {
@@ -118,25 +117,25 @@ func (c *Cluster) coordinated(ctx context.Context, open []HangingTransaction) (m
 	defer cancel()
 	listed, err := c.admin.ListTransactions(ctx, slices.Compact(producers), nil)
 	if err != nil {
-		return nil, fmt.Errorf("list the transactions: %w", err)
+		return nil, fmt.Errorf("list transactions: %w", err)
 	}
 	if len(listed) == 0 {
 		return known, nil
 	}
 	described, err := c.admin.DescribeTransactions(ctx, listed.TransactionalIDs()...)
 	if err != nil {
-		return nil, fmt.Errorf("describe the transactions: %w", err)
+		return nil, fmt.Errorf("describe transactions: %w", err)
 	}
 	for _, t := range described {
 		if t.Err != nil && !errors.Is(t.Err, kerr.TransactionalIDNotFound) {
-			return nil, fmt.Errorf("describe transactional id %s: %w", t.TxnID, t.Err)
+			return nil, fmt.Errorf("describe transactional ID %s: %w", t.TxnID, t.Err)
 		}
-		t.Topics.Each(func(topic string, p int32) { known[written{t.ProducerID, place{topic, p}}] = true })
+		t.Topics.Each(func(topic string, p int32) { known[written{t.ProducerID, topicPartition{topic, p}}] = true })
 	}
 	return known, nil
 }
 
-// countGroups finds out whom transactions hold up.
+// countGroups counts the groups that each transaction blocks.
 func (c *Cluster) countGroups(ctx context.Context, hanging []HangingTransaction) {
 	if len(hanging) == 0 {
 		return
@@ -165,7 +164,7 @@ func (c *Cluster) countGroups(ctx context.Context, hanging []HangingTransaction)
 	}
 }
 
-// HangingAt is the hanging transaction that begins at an offset of a partition.
+// HangingAt returns the hanging transaction that starts at an offset of a partition.
 func (c *Cluster) HangingAt(ctx context.Context, topic string, partition int32, start int64) (HangingTransaction, error) {
 	all, err := c.HangingTransactions(ctx, topic)
 	for _, t := range all {
@@ -174,19 +173,19 @@ func (c *Cluster) HangingAt(ctx context.Context, topic string, partition int32, 
 		}
 	}
 	if err == nil {
-		err = advise(FindHanging, "no hanging transaction begins at offset %d of %s-%d", start, topic, partition)
+		err = advise(FindHanging, "no hanging transaction starts at offset %d of %s-%d", start, topic, partition)
 	}
 	return HangingTransaction{}, err
 }
 
-// Abort is the marker that aborts the transaction.
+// Abort returns the marker that aborts the transaction. It does not write the marker.
 func (t *HangingTransaction) Abort() kadm.TxnMarkers {
 	var in kadm.TopicsSet
 	in.Add(t.Topic, t.Partition)
 	return kadm.TxnMarkers{ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: t.CoordinatorEpoch, Topics: in}
 }
 
-// AbortHanging aborts a hanging transaction by a marker in its partition.
+// AbortHanging aborts a hanging transaction by writing an abort marker to its partition.
 func (c *Cluster) AbortHanging(ctx context.Context, t HangingTransaction) error {
 	if err := c.mark(ctx, t.Abort()); err != nil {
 		return fmt.Errorf("abort the transaction at offset %d of %s-%d: %w", t.StartOffset, t.Topic, t.Partition, err)

@@ -10,34 +10,31 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Health is what is wrong with a cluster.
+// Health is the result of a cluster health check.
 type Health struct {
 	Healthy bool `json:"healthy"`
-	// Brokers are those that do their work, Missing those that are registered or have
-	// replicas and do not.
+	// Brokers lists the brokers that are up. Missing lists the brokers that are registered or have replicas but are not up.
 	Brokers    []int32   `json:"brokers"`
 	Missing    []int32   `json:"missing_brokers"`
 	Partitions int       `json:"partitions"`
 	Findings   []Finding `json:"findings"`
-	// Warnings are of what works now and will not always, or is less safe than it seems; they
-	// alone are not unhealthy.
+	// Warnings describe conditions that will cause a failure later or that reduce safety. Warnings alone do not make the cluster unhealthy.
 	Warnings []Finding `json:"warnings"`
-	// NotPreferred counts partitions that are led by another replica than the first,
-	// which is in sync and could lead; it alone is not unhealthy.
+	// NotPreferred counts the partitions whose preferred replica is in sync but is not the leader. It does not make the cluster unhealthy.
 	NotPreferred int `json:"not_led_by_preferred"`
 
 	fenced []int32 // the Missing brokers that are running
 }
 
-// Finding is one thing that is wrong.
+// Finding is one problem that the health check found.
 type Finding struct {
-	// Of says with what: OfPartitions, or another one of the Of constants.
+	// Of is the kind of object affected: OfPartitions or another Of constant.
 	Of      string `json:"of"`
 	Problem string `json:"problem"`
-	// Meaning says what does not work, and Remedy what to do.
+	// Meaning describes the impact, and Remedy describes the fix.
 	Meaning    string   `json:"meaning"`
 	Remedy     string   `json:"remedy"`
-	Advice     []Advice `json:"-"` // the steps of Remedy that this package has
+	Advice     []Advice `json:"-"` // the steps of Remedy that this package supports
 	Partitions []string `json:"partitions"`
 
 	// Brokers are the brokers involved, such as the replicas that offline partitions wait for.
@@ -50,10 +47,10 @@ type Finding struct {
 	// OmittedPartitions counts the affected partitions that did not fit in a node's report.
 	OmittedPartitions int `json:"omitted_partitions,omitempty"`
 
-	certificate certificate // that it is about, if any
+	certificate certificate // the affected certificate, if any
 }
 
-// What findings are of.
+// Values of Finding.Of.
 const (
 	OfControllers = "controllers"
 	OfBroker      = "broker"
@@ -63,20 +60,19 @@ const (
 // problems are the conditions of partitions that have a leader, worst first. Each partition is listed under the first
 // that applies.
 var problems = []Finding{
-	{Of: OfPartitions, Problem: "under min ISR", Meaning: "acks=all is refused"},
-	{Of: OfPartitions, Problem: "at min ISR", Meaning: "the loss of one more replica stops acks=all"},
-	{Of: OfPartitions, Problem: "under-replicated", Meaning: "a replica is behind or gone, so that there are fewer copies than asked for"},
+	{Of: OfPartitions, Problem: "under min ISR", Meaning: "produce requests with acks=all are rejected"},
+	{Of: OfPartitions, Problem: "at min ISR", Meaning: "if one more replica fails, produce requests with acks=all fail"},
+	{Of: OfPartitions, Problem: "under-replicated", Meaning: "a replica is lagging or offline, so the ISR is smaller than the replication factor"},
 }
 
-// Health looks at the controllers, every broker, its disks, and every partition. What the brokers
-// tell of partitions is only as new as the last word that they have of a controller, and
-// they go on telling it when nobody lives: so each is asked whether it is there.
+// Health checks the controllers, every broker and its disks, and every partition. A broker's partition metadata is only as recent as its last update
+// from a controller, and the broker keeps serving it after other nodes have failed. Health therefore also probes every broker directly.
 func (c *Cluster) Health(ctx context.Context) (*Health, error) {
 	var quorum quorumView
-	var asked sync.WaitGroup
-	asked.Go(func() { quorum = c.lookAtQuorum(ctx) })
+	var wg sync.WaitGroup
+	wg.Go(func() { quorum = c.inspectQuorum(ctx) })
 	brokers, err := c.Brokers(ctx)
-	asked.Wait()
+	wg.Wait()
 	if err != nil {
 		return nil, err
 	}
@@ -100,8 +96,8 @@ func (c *Cluster) Health(ctx context.Context) (*Health, error) {
 // health is Health once the brokers and the quorum are known. The list of findings starts with the given ones.
 func (c *Cluster) health(ctx context.Context, brokers []BrokerInfo, quorum *quorumView, findings ...Finding) (*Health, error) {
 	h := &Health{Brokers: []int32{}, Missing: []int32{}, Findings: append([]Finding{}, findings...), Warnings: []Finding{}}
-	if quorum.wrong != nil {
-		h.Findings = append(h.Findings, *quorum.wrong)
+	if quorum.finding != nil {
+		h.Findings = append(h.Findings, *quorum.finding)
 	}
 	m, err := c.metadata(ctx)
 	if err != nil {
@@ -111,38 +107,38 @@ func (c *Cluster) health(ctx context.Context, brokers []BrokerInfo, quorum *quor
 	if err != nil {
 		return nil, err
 	}
-	adding := map[place]int{}
-	if quorum.active { // else nothing moves, and nobody could tell
+	adding := map[topicPartition]int{}
+	if quorum.active { // reassignments can neither progress nor be listed without a controller
 		moving, err := c.Moves(ctx)
 		if err != nil {
 			return nil, err
 		}
 		for _, one := range moving {
-			adding[place{one.Topic, one.Partition}] = len(one.Adding)
+			adding[topicPartition{one.Topic, one.Partition}] = len(one.Adding)
 		}
 	}
-	h.lookAtBrokers(brokers, m.Topics)
-	disks, offline := c.lookAtDisks(ctx, brokers)
-	controllers := quorum.beside(brokers)
-	h.Findings = append(append(h.Findings, disks...), c.lookAtControllerDisks(ctx, controllers)...) // not null in JSON
-	h.lookAtSecurity(ctx, c, brokers, controllers)
+	h.checkBrokerStates(brokers, m.Topics)
+	disks, offline := c.checkDisks(ctx, brokers)
+	controllers := quorum.dedicatedControllers(brokers)
+	h.Findings = append(append(h.Findings, disks...), c.checkControllerDisks(ctx, controllers)...) // never null in JSON
+	h.checkSecurity(ctx, c, brokers, controllers)
 	h.addReports(c.collectProblems(ctx, brokers, controllers, quorum))
-	h.lookAtOffline(m.Topics, &outage{
+	h.checkOffline(m.Topics, &outage{
 		reported: h.takeElectionReports(), eligible: c.eligibleReplicas(ctx, m.Topics), failedDisks: offline, noController: !quorum.active,
 	})
-	h.lookAtPartitions(m.Topics, needed, adding, offline)
+	h.checkPartitions(m.Topics, needed, adding, offline)
 	if quorum.active {
-		if err := h.lookAtLeftovers(ctx, c, m.Topics, throttled); err != nil {
+		if err := h.checkLatentProblems(ctx, c, m.Topics, throttled); err != nil {
 			return nil, err
 		}
 	}
 	if quorum.active && len(h.Missing) == 0 {
-		if err := h.lookAtDurability(ctx, c, m.Topics, needed); err != nil {
+		if err := h.checkDurability(ctx, c, m.Topics, needed); err != nil {
 			return nil, err
 		}
 	}
-	h.lookAtTransactions(ctx, c, m.Topics)
-	h.lookAtGroups(ctx, c, brokers)
+	h.checkTransactions(ctx, c, m.Topics)
+	h.checkGroups(ctx, c, brokers)
 	if !quorum.active {
 		h.postponeChanges()
 	}
@@ -164,15 +160,14 @@ func (h *Health) postponeChanges() {
 	}
 }
 
-// lookAtPartitions finds what is wrong with each partition that has a leader.
-// adding counts the replicas that moves
-// add, and offline are the brokers with a log directory that has failed.
-func (h *Health) lookAtPartitions(topics kadm.TopicDetails, needed map[string]int, adding map[place]int, offline []int32) {
+// checkPartitions adds the findings for partitions that have a leader. adding counts the replicas that reassignments are adding, and offline lists
+// the brokers with a failed log directory.
+func (h *Health) checkPartitions(topics kadm.TopicDetails, needed map[string]int, adding map[topicPartition]int, offline []int32) {
 	found, lacking := make([][]string, len(problems)), make([][]int32, len(problems))
 	for _, t := range topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
 			h.Partitions++
-			if i := worstProblem(p, needed[t.Topic], adding[place{p.Topic, p.Partition}]); i >= 0 {
+			if i := worstProblem(p, needed[t.Topic], adding[topicPartition{p.Topic, p.Partition}]); i >= 0 {
 				found[i], lacking[i] = append(found[i], nameOfPartition(p.Topic, p.Partition)), append(lacking[i], without(p.Replicas, p.ISR)...)
 			}
 			if p.Leader >= 0 && len(p.Replicas) > 0 && p.Leader != p.Replicas[0] && slices.Contains(p.ISR, p.Replicas[0]) {
@@ -183,15 +178,15 @@ func (h *Health) lookAtPartitions(topics kadm.TopicDetails, needed map[string]in
 	for i, partitions := range found {
 		if len(partitions) > 0 {
 			f := problems[i]
-			f.Partitions, f.Remedy = partitions, h.bringBack(lacking[i], offline)
+			f.Partitions, f.Remedy = partitions, h.replicaRemedy(lacking[i], offline)
 			f.Advice = []Advice{{Step: ShowReplicas, Topic: partitions[0][:strings.LastIndexByte(partitions[0], '-')]}}
 			h.Findings = append(h.Findings, f)
 		}
 	}
 }
 
-// bringBack says how the replicas of some brokers come back.
-func (h *Health) bringBack(brokers, offline []int32) string {
+// replicaRemedy returns the remedy that brings the replicas on the given brokers back into the ISR.
+func (h *Health) replicaRemedy(brokers, offline []int32) string {
 	brokers = slices.Sorted(slices.Values(brokers))
 	var missing, fenced, failed, behind []string
 	for _, id := range slices.Compact(brokers) {
@@ -208,16 +203,16 @@ func (h *Health) bringBack(brokers, offline []int32) string {
 	}
 	var steps []string
 	if len(missing) > 0 {
-		steps = append(steps, "start the brokers that are missing (broker "+strings.Join(missing, ", ")+")")
+		steps = append(steps, "start the missing brokers (broker "+strings.Join(missing, ", ")+")")
 	}
 	if len(fenced) > 0 {
 		steps = append(steps, "wait for the fenced brokers to rejoin, or check their logs (broker "+strings.Join(fenced, ", ")+")")
 	}
 	if len(failed) > 0 {
-		steps = append(steps, "repair or replace the failed disk (broker "+strings.Join(failed, ", ")+"), and start the broker again")
+		steps = append(steps, "repair or replace the failed disk (broker "+strings.Join(failed, ", ")+") and restart the broker")
 	}
 	if len(behind) > 0 {
-		steps = append(steps, "wait for replicas that catch up, or look for a slow disk or network (broker "+strings.Join(behind, ", ")+")")
+		steps = append(steps, "wait for the replicas to catch up, or check for a slow disk or network (broker "+strings.Join(behind, ", ")+")")
 	}
 	return strings.Join(steps, "; ")
 }
@@ -226,20 +221,19 @@ func nameOfPartition(topic string, partition int32) string {
 	return topic + "-" + strconv.Itoa(int(partition))
 }
 
-// worstProblem is the index of the worst one, -1 for none or for an offline partition.
-// One replica with
-// min.insync.replicas 1 is what was asked for, and not at its minimum. Replicas that a
-// move adds are not missing before it ends.
+// worstProblem returns the index in problems of a partition's worst condition, or -1 if the partition is healthy or offline. A partition with
+// replication factor 1 and min.insync.replicas=1 is as configured and does not count as at min ISR. Replicas that a reassignment is adding do not
+// count as missing.
 func worstProblem(p kadm.PartitionDetail, needed, adding int) int {
-	asked := len(p.Replicas) - adding
-	needed = min(max(needed, 1), len(p.Replicas)) // as the leader counts it (Partition.effectiveMinIsr)
+	replicationFactor := len(p.Replicas) - adding
+	needed = min(max(needed, 1), len(p.Replicas)) // as the leader computes it (Partition.effectiveMinIsr)
 	switch isr := len(p.ISR); {
 	case p.Leader < 0:
 	case isr < needed:
 		return 0
-	case isr == needed && isr < asked:
+	case isr == needed && isr < replicationFactor:
 		return 1
-	case isr < asked:
+	case isr < replicationFactor:
 		return 2
 	}
 	return -1

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestHowReplicasComeBack: nobody is told to start a broker that runs.
-func TestHowReplicasComeBack(t *testing.T) {
-	const missing, failed = "start the brokers that are missing (broker 1)", "repair or replace the failed disk (broker 2), and start the broker again"
-	const behind = "wait for replicas that catch up, or look for a slow disk or network (broker 3)"
+// TestReplicaRemedies checks that the remedy matches each broker's state, and never suggests starting a running broker.
+func TestReplicaRemedies(t *testing.T) {
+	const missing, failed = "start the missing brokers (broker 1)", "repair or replace the failed disk (broker 2) and restart the broker"
+	const behind = "wait for the replicas to catch up, or check for a slow disk or network (broker 3)"
 	for _, c := range []struct {
 		what              string
 		leader            int32
@@ -28,9 +28,9 @@ func TestHowReplicasComeBack(t *testing.T) {
 		p := kadm.PartitionDetail{Topic: "orders", Leader: c.leader, Replicas: []int32{1, 2, 3}, ISR: c.isr}
 		topics := kadm.TopicDetails{"orders": {Topic: "orders", Partitions: kadm.PartitionDetails{0: p}}}
 		h := &Health{Missing: []int32{1}}
-		h.lookAtPartitions(topics, map[string]int{"orders": 2}, nil, []int32{2})
+		h.checkPartitions(topics, map[string]int{"orders": 2}, nil, []int32{2})
 		if len(h.Findings) != 1 || h.Findings[0].Problem != c.problem || h.Findings[0].Remedy != c.remedies {
-			t.Errorf("%s: %+v; want %s, and %q to do", c.what, h.Findings, c.problem, c.remedies)
+			t.Errorf("%s: got %+v; want %s with remedy %q", c.what, h.Findings, c.problem, c.remedies)
 		}
 	}
 }
@@ -44,15 +44,15 @@ func TestOfflineAdvice(t *testing.T) {
 		offline       []int32 // replicas in a failed directory
 		outage        outage
 		awaited       []int32
-		remedy        string // its beginning
+		remedy        string // expected prefix
 		elect         bool
 	}{
 		{what: "the ISR", replicas: []int32{1, 2, 3}, isr: []int32{2}, awaited: []int32{2}, elect: true,
-			remedy: "start the brokers that are missing (broker 2). Only if broker 2 cannot return, elect a reachable replica, which may be behind or empty"},
-		{what: "the ELR", replicas: []int32{1, 2, 3}, outage: outage{eligible: map[place][]int32{{"orders", 0}: {1}}}, awaited: []int32{1}, elect: true,
-			remedy: "start the brokers that are missing (broker 1)."},
+			remedy: "start the missing brokers (broker 2). Only if broker 2 cannot return, elect a reachable replica, which may be behind or empty"},
+		{what: "the ELR", replicas: []int32{1, 2, 3}, outage: outage{eligible: map[topicPartition][]int32{{"orders", 0}: {1}}}, awaited: []int32{1}, elect: true,
+			remedy: "start the missing brokers (broker 1)."},
 		{what: "no eligible replica is known", replicas: []int32{1, 2, 3}, awaited: []int32{1, 2}, elect: true,
-			remedy: "start the brokers that are missing (broker 1, 2)."},
+			remedy: "start the missing brokers (broker 1, 2)."},
 		{what: "the controller's report", replicas: []int32{1, 2, 3}, outage: outage{reported: []Finding{report}}, awaited: []int32{1, 2}, elect: true,
 			remedy: "start them. Only if broker 1, 2 cannot return, elect the best reachable replica. This permanently loses"},
 		{what: "a running replica does not report", replicas: []int32{3, 4}, awaited: []int32{4}, elect: true,
@@ -61,13 +61,13 @@ func TestOfflineAdvice(t *testing.T) {
 		{what: "a failed disk", replicas: []int32{3, 4}, isr: []int32{4}, offline: []int32{4}, outage: outage{failedDisks: []int32{4}},
 			awaited: []int32{4}, elect: true, remedy: "repair or replace the failed disk (broker 4)"},
 		{what: "no reachable replica", replicas: []int32{1, 2}, isr: []int32{1}, awaited: []int32{1},
-			remedy: "start the brokers that are missing (broker 1). No replica is reachable"},
+			remedy: "start the missing brokers (broker 1). No replica is reachable"},
 		{what: "no controller", replicas: []int32{1, 3}, isr: []int32{1}, outage: outage{noController: true}, awaited: []int32{1},
-			remedy: "start the brokers that are missing (broker 1). No leader can be elected until"},
+			remedy: "start the missing brokers (broker 1). No leader can be elected until"},
 	} {
 		p := kadm.PartitionDetail{Topic: "orders", Leader: -1, Replicas: c.replicas, ISR: c.isr, OfflineReplicas: c.offline}
 		h := &Health{Brokers: []int32{3, 4}, Missing: []int32{1, 2}}
-		h.lookAtOffline(kadm.TopicDetails{"orders": {Topic: "orders", Partitions: kadm.PartitionDetails{0: p}}}, &c.outage)
+		h.checkOffline(kadm.TopicDetails{"orders": {Topic: "orders", Partitions: kadm.PartitionDetails{0: p}}}, &c.outage)
 		if len(h.Findings) != 1 {
 			t.Fatalf("%s: %+v", c.what, h.Findings)
 		}
@@ -90,14 +90,14 @@ func TestLaggingControllersDoNotHideTheActiveOne(t *testing.T) {
 		}
 		p.CurrentVoters[1].LastCaughtUpTimestamp = -1
 		topic := kmsg.DescribeQuorumResponseTopic{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{p}}
-		if v := viewOf(&kmsg.DescribeQuorumResponse{Topics: []kmsg.DescribeQuorumResponseTopic{topic}}); v.wrong == nil || v.wrong.Meaning != want {
-			t.Errorf("with %d voters: %+v", voters, v.wrong)
+		if v := viewOf(&kmsg.DescribeQuorumResponse{Topics: []kmsg.DescribeQuorumResponseTopic{topic}}); v.finding == nil || v.finding.Meaning != want {
+			t.Errorf("with %d voters: %+v", voters, v.finding)
 		}
 	}
 }
 
-// TestControllersBesideBrokers: a node of both roles tells of itself as a broker.
-func TestControllersBesideBrokers(t *testing.T) {
+// TestDedicatedControllers checks that a combined node is not listed as a dedicated controller.
+func TestDedicatedControllers(t *testing.T) {
 	v := quorumView{}
 	for id := range int32(3) {
 		n := kmsg.NewDescribeQuorumResponseNode()
@@ -109,24 +109,24 @@ func TestControllersBesideBrokers(t *testing.T) {
 		}
 		v.nodes = append(v.nodes, n)
 	}
-	if got := v.beside([]BrokerInfo{{ID: 1}}); len(got) != 1 || got[0].ID != 2 || got[0].address() != "c:9092" {
-		t.Errorf("beside broker 1 are the controllers %+v", got)
+	if got := v.dedicatedControllers([]BrokerInfo{{ID: 1}}); len(got) != 1 || got[0].ID != 2 || got[0].address() != "c:9092" {
+		t.Errorf("got dedicated controllers %+v, want only controller 2", got)
 	}
 }
 
-// TestCoordinatorsTopicsHaveFewReplicas: they are made once, and the cluster may have grown since.
-func TestCoordinatorsTopicsHaveFewReplicas(t *testing.T) {
+// TestLowReplicationFactorOfInternalTopics covers internal topics that were created before the cluster grew.
+func TestLowReplicationFactorOfInternalTopics(t *testing.T) {
 	for _, c := range []struct {
 		topic    string
 		brokers  int
-		replicas []int // of each partition
+		replicas []int // replication factor of each partition
 		want     string
 	}{
 		{"__share_group_state", 1, []int{1, 1}, ""},
-		{"__share_group_state", 2, []int{2, 1}, "__share_group_state-1: it has 1 where the brokers could keep 2; 2"},
+		{"__share_group_state", 2, []int{2, 1}, "__share_group_state-1: its replication factor is 1 although the brokers allow 2; 2"},
 		{"__share_group_state", 5, []int{3, 3}, ""},
-		{"__consumer_offsets", 5, []int{1, 2}, "__consumer_offsets-0 __consumer_offsets-1: it has 1 where the brokers could keep 3; 3"},
-		{"__transaction_state", 3, []int{2}, "__transaction_state-0: it has 2 where the brokers could keep 3; 3"},
+		{"__consumer_offsets", 5, []int{1, 2}, "__consumer_offsets-0 __consumer_offsets-1: its replication factor is 1 although the brokers allow 3; 3"},
+		{"__transaction_state", 3, []int{2}, "__transaction_state-0: its replication factor is 2 although the brokers allow 3; 3"},
 		{"orders", 3, []int{1}, ""},
 		{"__share_group_state", 0, []int{1}, ""},
 	} {
@@ -135,14 +135,14 @@ func TestCoordinatorsTopicsHaveFewReplicas(t *testing.T) {
 		for i, n := range c.replicas {
 			partitions[int32(i)] = kadm.PartitionDetail{Topic: c.topic, Partition: int32(i), Replicas: make([]int32, n)}
 		}
-		h.lookAtStateTopics(kadm.TopicDetails{c.topic: {Topic: c.topic, Partitions: partitions}})
+		h.checkStateTopics(kadm.TopicDetails{c.topic: {Topic: c.topic, Partitions: partitions}})
 		got := ""
 		for _, f := range h.Warnings {
 			has, _, _ := strings.Cut(f.Meaning, ";")
 			got += fmt.Sprintf("%s: %s; %d", strings.Join(f.Partitions, " "), has, f.Advice[0].Replicas)
 		}
 		if got != c.want || len(h.Findings) > 0 {
-			t.Errorf("%s with %v replicas, %d brokers: %q, want %q", c.topic, c.replicas, c.brokers, got, c.want)
+			t.Errorf("%s with %v replicas, %d brokers: got %q, want %q", c.topic, c.replicas, c.brokers, got, c.want)
 		}
 	}
 }

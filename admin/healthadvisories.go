@@ -17,11 +17,11 @@ const (
 	namedTopics = 5
 )
 
-// lookAtDurability warns about settings under which one failure loses records, and about unused brokers. The caller
-// skips it while a broker or the quorum is down, because the recommended commands would fail.
-func (h *Health) lookAtDurability(ctx context.Context, c *Cluster, topics kadm.TopicDetails, minISR map[string]int) error {
-	h.lookAtStateTopics(topics)
-	h.lookAtSingleReplicas(topics)
+// checkDurability warns about settings under which one failure loses records, and about unused brokers. The caller skips it while a broker or the
+// quorum is down, because the recommended steps would fail.
+func (h *Health) checkDurability(ctx context.Context, c *Cluster, topics kadm.TopicDetails, minISR map[string]int) error {
+	h.checkStateTopics(topics)
+	h.checkSingleReplicas(topics)
 	var weak []string
 	for _, t := range topics.Sorted() {
 		if minISR[t.Topic] == 1 && slices.ContainsFunc(t.Partitions.Sorted(), func(p kadm.PartitionDetail) bool { return len(p.Replicas) >= safeReplicas }) {
@@ -35,13 +35,13 @@ func (h *Health) lookAtDurability(ctx context.Context, c *Cluster, topics kadm.T
 	if err != nil {
 		return err
 	}
-	h.lookAtMinISR(topics, weak, overridden)
-	h.lookAtEmptyBrokers(topics)
+	h.checkMinISR(topics, weak, overridden)
+	h.checkEmptyBrokers(topics)
 	return nil
 }
 
-// lookAtSingleReplicas warns about topics with one replica. lookAtStateTopics covers the coordinators' topics.
-func (h *Health) lookAtSingleReplicas(topics kadm.TopicDetails) {
+// checkSingleReplicas warns about topics with one replica. checkStateTopics covers the coordinators' topics.
+func (h *Health) checkSingleReplicas(topics kadm.TopicDetails) {
 	if len(h.Brokers) < 2 {
 		return
 	}
@@ -55,7 +55,7 @@ func (h *Health) lookAtSingleReplicas(topics kadm.TopicDetails) {
 			}
 		}
 		if len(single) > 0 && !isStateTopic(t.Topic) {
-			// The command sets the replication factor of every partition, and must not lower any.
+			// The recommended step sets the replication factor of every partition, and must not lower any.
 			names, partitions, replicas = append(names, t.Topic), append(partitions, single...), max(replicas, most)
 		}
 	}
@@ -71,9 +71,9 @@ func (h *Health) lookAtSingleReplicas(topics kadm.TopicDetails) {
 	h.Warnings = append(h.Warnings, f)
 }
 
-// lookAtMinISR warns about the weak topics, which have min.insync.replicas=1 although they have three replicas. A
+// checkMinISR warns about the weak topics, which have min.insync.replicas=1 although they have three replicas. A
 // cluster-level config does not affect the overridden ones.
-func (h *Health) lookAtMinISR(topics kadm.TopicDetails, weak []string, overridden map[string]bool) {
+func (h *Health) checkMinISR(topics kadm.TopicDetails, weak []string, overridden map[string]bool) {
 	if len(weak) == 0 {
 		return
 	}
@@ -103,8 +103,8 @@ func (h *Health) lookAtMinISR(topics kadm.TopicDetails, weak []string, overridde
 	h.Warnings = append(h.Warnings, f)
 }
 
-// lookAtEmptyBrokers warns about brokers without replicas in a cluster that has partitions.
-func (h *Health) lookAtEmptyBrokers(topics kadm.TopicDetails) {
+// checkEmptyBrokers warns about brokers without replicas in a cluster that has partitions.
+func (h *Health) checkEmptyBrokers(topics kadm.TopicDetails) {
 	replicas, most := map[int32]int{}, 0
 	topics.EachPartition(func(p kadm.PartitionDetail) {
 		for _, id := range p.Replicas {

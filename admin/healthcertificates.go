@@ -15,19 +15,19 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// notice is how long before its end a certificate is told of, as nodes do in their logs.
-const notice = 30 * 24 * time.Hour
+// expiryWarningPeriod is how long before its expiry a certificate is reported. Nodes use the same period for their log warnings.
+const expiryWarningPeriod = 30 * 24 * time.Hour
 
-// lookAtSecurity finds certificates that have ended, and warns of those that will soon and of
-// open ports that an authorizer should have closed.
-func (h *Health) lookAtSecurity(ctx context.Context, c *Cluster, brokers, controllers []BrokerInfo) {
-	h.Warnings = append(h.Warnings, c.lookAtOpenPorts(ctx, brokers)...)
+// checkSecurity reports expired certificates. It also warns about certificates that expire soon and about unauthenticated listeners that bypass the
+// authorizer.
+func (h *Health) checkSecurity(ctx context.Context, c *Cluster, brokers, controllers []BrokerInfo) {
+	h.Warnings = append(h.Warnings, c.checkOpenPorts(ctx, brokers)...)
 	if c.access.Security.TLS("") == nil {
-		return // nobody shows a certificate to who does not want one
+		return // without TLS, the client sees no certificates
 	}
 	nodes := slices.Concat(brokers, controllers)
 	shown := make([]time.Time, len(nodes))
-	eachBroker(nodes, func(i int, b *BrokerInfo) { shown[i] = c.certificateEnd(ctx, b.address()) })
+	eachBroker(nodes, func(i int, b *BrokerInfo) { shown[i] = c.certificateExpiry(ctx, b.address()) })
 	for i, ends := range shown {
 		if !ends.IsZero() {
 			h.addCertificate(certificate{Node: kafka.NodeID(nodes[i].ID), Ends: ends}, time.Now())
@@ -35,16 +35,15 @@ func (h *Health) lookAtSecurity(ctx context.Context, c *Cluster, brokers, contro
 	}
 }
 
-// certificateEnd is when the certificate ends that a node shows to this client; zero where none
-// is shown.
-func (c *Cluster) certificateEnd(ctx context.Context, address string) (ends time.Time) {
+// certificateExpiry returns the earliest expiry time in the certificate chain that a node presents, or the zero time if it presents none.
+func (c *Cluster) certificateExpiry(ctx context.Context, address string) (ends time.Time) {
 	conn, err := c.access.dialer.dial(ctx, "tcp", address)
 	var invalid x509.CertificateInvalidError
 	if stderrors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.NotAfter.Before(time.Now()) {
 		return invalid.Cert.NotAfter
 	}
 	if err != nil {
-		return ends // which is a finding itself, where it matters
+		return ends // other checks report unreachable nodes
 	}
 	defer func() { _ = conn.Close() }()
 	if over, ok := conn.(*tls.Conn); ok {
@@ -57,57 +56,57 @@ func (c *Cluster) certificateEnd(ctx context.Context, address string) (ends time
 	return ends
 }
 
-// certificate is one of a node, and when it ends.
+// certificate identifies a node's certificate and its expiry time.
 type certificate struct {
 	Node kafka.NodeID
-	Port string // that shows it; empty where this client has seen it for itself
+	Port string // the listener that presents it; empty if this client observed it directly
 	Ends time.Time
 }
 
-// addCertificate tells of a certificate that has ended, or will soon; once, where two ports have
-// the same.
+// addCertificate adds a finding for an expired certificate, or a warning for one that expires soon. A certificate that two listeners share is
+// reported once.
 func (h *Health) addCertificate(c certificate, now time.Time) {
 	known := func(f Finding) bool {
 		return f.certificate.Node == c.Node && f.certificate.Ends.Equal(c.Ends) && c.Port != raftPort
 	}
-	if c.Ends.After(now.Add(notice)) || slices.ContainsFunc(h.Findings, known) || slices.ContainsFunc(h.Warnings, known) {
+	if c.Ends.After(now.Add(expiryWarningPeriod)) || slices.ContainsFunc(h.Findings, known) || slices.ContainsFunc(h.Warnings, known) {
 		return
 	}
 	of := fmt.Sprintf("node %d", c.Node)
 	if c.Port != "" {
-		of = c.Port + " of " + of
+		of = c.Port + " on " + of
 	}
 	f := Finding{
 		Of: OfBroker, Partitions: []string{}, certificate: c,
-		Problem: fmt.Sprintf("the certificate of %s ends on %s", of, c.Ends.Format(time.DateOnly)),
-		Meaning: "from then on nobody can connect there, neither clients nor other nodes",
-		Remedy:  "renew it, and put the new one into its file, which listeners read again by themselves",
+		Problem: fmt.Sprintf("the certificate of %s expires on %s", of, c.Ends.Format(time.DateOnly)),
+		Meaning: "after that date, clients and other nodes cannot connect with TLS",
+		Remedy:  "renew the certificate and replace its file; listeners reload the file automatically",
 		Advice:  []Advice{{Step: RenewCertificate, Broker: int32(c.Node)}},
 	}
 	if c.Port == raftPort {
-		f.Of, f.Meaning = OfControllers, "from then on it cannot connect to the other controllers"
-		f.Remedy = "renew it, and put the new one into its file, which the controller reads again by itself"
+		f.Of, f.Meaning = OfControllers, "after that date, the controller cannot connect to the other controllers"
+		f.Remedy = "renew the certificate and replace its file; the controller reloads the file automatically"
 	}
 	if c.Ends.After(now) {
 		h.Warnings = append(h.Warnings, f)
 		return
 	}
-	f.Problem = strings.Replace(f.Problem, " ends on ", " has ended on ", 1)
-	f.Meaning = strings.Replace(f.Meaning, "from then on ", "", 1)
+	f.Problem = strings.Replace(f.Problem, " expires on ", " expired on ", 1)
+	f.Meaning = strings.Replace(f.Meaning, "after that date, ", "", 1)
 	h.Findings, h.Healthy = append(h.Findings, f), false
 }
 
-// The metrics that say when certificates end, and what is told of the one that is no listener's.
+// The metrics that hold certificate expiry times, and the display name of the Raft port, which has no listener name.
 const (
-	listenerEnds = "kvorum_listener_certificate_expiration_timestamp_seconds"
-	raftEnds     = "kvorum_raft_certificate_expiration_timestamp_seconds"
-	raftPort     = "the Raft port"
+	listenerExpiryMetric = "kvorum_listener_certificate_expiration_timestamp_seconds"
+	raftExpiryMetric     = "kvorum_raft_certificate_expiration_timestamp_seconds"
+	raftPort             = "the Raft port"
 )
 
-// readCertificate takes a certificate's end from a metric, if it is one that says that.
+// readCertificate records a certificate's expiry time if metric is one of the expiry metrics.
 func (n *NodeState) readCertificate(metric, text string) {
 	name, labels, _ := strings.Cut(metric, "{")
-	if name != listenerEnds && name != raftEnds {
+	if name != listenerExpiryMetric && name != raftExpiryMetric {
 		return
 	}
 	seconds, err := strconv.ParseFloat(text, 64)
@@ -115,15 +114,15 @@ func (n *NodeState) readCertificate(metric, text string) {
 		return
 	}
 	port := raftPort
-	if name == listenerEnds {
+	if name == listenerExpiryMetric {
 		_, after, _ := strings.Cut(labels, `listener="`)
 		listener, _, _ := strings.Cut(after, `"`)
-		port = "the listener " + listener
+		port = "listener " + listener
 	}
 	n.certificates = append(n.certificates, certificate{Node: n.ID, Port: port, Ends: time.Unix(int64(seconds), 0)})
 }
 
-// AddNodes adds what nodes tell of ports that no client sees: the ends of their certificates.
+// AddNodes adds findings for the certificate expiry times in the nodes' metrics. These include ports that clients cannot reach.
 func (h *Health) AddNodes(nodes []NodeState) {
 	for _, n := range nodes {
 		for _, c := range n.certificates {
@@ -132,10 +131,9 @@ func (h *Health) AddNodes(nodes []NodeState) {
 	}
 }
 
-// lookAtOpenPorts warns of brokers whose authorizer lets everybody do everything who comes by a
-// port that asks for neither a certificate nor a password. Nothing is said of a broker that does
-// not tell.
-func (c *Cluster) lookAtOpenPorts(ctx context.Context, brokers []BrokerInfo) []Finding {
+// checkOpenPorts warns about brokers that have an authorizer but grant access to unauthenticated clients on a PLAINTEXT listener. It skips brokers
+// that do not report the relevant configs.
+func (c *Cluster) checkOpenPorts(ctx context.Context, brokers []BrokerInfo) []Finding {
 	open := make([]string, len(brokers))
 	eachBroker(brokers, func(i int, b *BrokerInfo) {
 		if b.State == BrokerUp {
@@ -150,16 +148,16 @@ func (c *Cluster) lookAtOpenPorts(ctx context.Context, brokers []BrokerInfo) []F
 		}
 		warnings = append(warnings, Finding{
 			Of: OfBroker, Partitions: []string{},
-			Problem: fmt.Sprintf("broker %d has an authorizer and an open port: %s", brokers[i].ID, ports),
-			Meaning: "whoever reaches it can act as a node of the cluster, and so in the name of any user",
-			Remedy:  "move clients and nodes to closed listeners, and take this one away: docs/operate/security.md#close-a-cluster-that-runs has the steps",
+			Problem: fmt.Sprintf("broker %d has an authorizer and an unauthenticated listener: %s", brokers[i].ID, ports),
+			Meaning: "any client that can reach the listener can act as a cluster node, and therefore as any user",
+			Remedy:  "move clients and nodes to secured listeners, then remove this listener; see docs/operate/security.md#close-a-cluster-that-runs",
 		})
 	}
 	return warnings
 }
 
-// openPorts are the PLAINTEXT listeners of a broker whose authorizer allows everything to those
-// who come there; empty if there are none.
+// openPorts returns the PLAINTEXT listeners of a broker whose authorizer allows anonymous access, through super.users or
+// allow.everyone.if.no.acl.found. It returns "" if there are none.
 func openPorts(values map[string]string) string {
 	anonymous := slices.Contains(principals(values["super.users"]), "User:ANONYMOUS")
 	if values["authorizer.class.name"] == "" || values["allow.everyone.if.no.acl.found"] != "true" && !anonymous {

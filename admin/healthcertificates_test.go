@@ -6,26 +6,26 @@ import (
 	"time"
 )
 
-// TestCertificatesAreToldOfInTime: a certificate that ends within 30 days is a warning, and one
-// that has ended a fault; two ports with the same one are told of once, but for the Raft port.
-func TestCertificatesAreToldOfInTime(t *testing.T) {
+// TestCertificateExpiryFindings checks that a certificate that expires within 30 days is a warning and an expired one is a finding. A certificate
+// that two listeners share is reported once, but the Raft port is reported separately.
+func TestCertificateExpiryFindings(t *testing.T) {
 	now := time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC)
 	in := func(days int) time.Time { return now.AddDate(0, 0, days) }
 	h := &Health{Healthy: true}
 	for _, c := range []certificate{
-		{Node: 1, Ends: in(31)}, {Node: 2, Ends: in(29)}, {Node: 2, Port: "the listener CLIENTS", Ends: in(29)},
-		{Node: 2, Port: "the listener INSIDE", Ends: in(5)}, {Node: 2, Port: raftPort, Ends: in(29)},
+		{Node: 1, Ends: in(31)}, {Node: 2, Ends: in(29)}, {Node: 2, Port: "listener CLIENTS", Ends: in(29)},
+		{Node: 2, Port: "listener INSIDE", Ends: in(5)}, {Node: 2, Port: raftPort, Ends: in(29)},
 	} {
 		h.addCertificate(c, now)
 	}
-	want := "the certificate of node 2 ends on 2027-01-20\nthe certificate of the listener INSIDE of node 2 ends on 2026-12-27\n" +
-		"the certificate of the Raft port of node 2 ends on 2027-01-20"
+	want := "the certificate of node 2 expires on 2027-01-20\nthe certificate of listener INSIDE on node 2 expires on 2026-12-27\n" +
+		"the certificate of the Raft port on node 2 expires on 2027-01-20"
 	if got := problemsOf(h.Warnings); got != want || !h.Healthy || len(h.Findings) != 0 {
-		t.Errorf("%+v warns of\n%s\nwant\n%s", h, got, want)
+		t.Errorf("%+v: got warnings\n%s\nwant\n%s", h, got, want)
 	}
 	h.addCertificate(certificate{Node: 3, Ends: in(-1)}, now)
-	if got := problemsOf(h.Findings); got != "the certificate of node 3 has ended on 2026-12-21" || h.Healthy {
-		t.Errorf("%+v: the faults are %q", h, got)
+	if got := problemsOf(h.Findings); got != "the certificate of node 3 expired on 2026-12-21" || h.Healthy {
+		t.Errorf("%+v: got findings %q", h, got)
 	}
 }
 
@@ -37,7 +37,7 @@ func problemsOf(findings []Finding) string {
 	return strings.Join(all, "\n")
 }
 
-// TestCertificatesInMetrics reads what nodes tell of their ports.
+// TestCertificatesInMetrics reads certificate expiry times from a node's metrics.
 func TestCertificatesInMetrics(t *testing.T) {
 	n := &NodeState{ID: 7}
 	metrics := "# HELP kvorum_raft_certificate_expiration_timestamp_seconds When\n" +
@@ -46,13 +46,13 @@ func TestCertificatesInMetrics(t *testing.T) {
 	if err := n.readProcess(strings.NewReader(metrics)); err != nil || n.OpenFiles != 12 {
 		t.Errorf("%+v, %v", n, err)
 	}
-	want := []certificate{{7, "the listener CLIENTS", time.Unix(1.8e9, 0)}, {7, raftPort, time.Unix(1.7e9, 0)}}
+	want := []certificate{{7, "listener CLIENTS", time.Unix(1.8e9, 0)}, {7, raftPort, time.Unix(1.7e9, 0)}}
 	if len(n.certificates) != 2 || n.certificates[0] != want[0] || n.certificates[1] != want[1] {
-		t.Errorf("the certificates are %+v, want %+v", n.certificates, want)
+		t.Errorf("got certificates %+v, want %+v", n.certificates, want)
 	}
 }
 
-// TestOpenPorts: where everybody may do everything, a port that asks nobody who they are is told of.
+// TestOpenPorts checks that PLAINTEXT listeners are reported if the authorizer allows anonymous access.
 func TestOpenPorts(t *testing.T) {
 	const authorizer, everyone, users, listeners, protocols = "authorizer.class.name", "allow.everyone.if.no.acl.found", "super.users",
 		"listeners", "listener.security.protocol.map"
@@ -63,16 +63,17 @@ func TestOpenPorts(t *testing.T) {
 		want   string
 	}{
 		{"no authorizer", map[string]string{everyone: "true", listeners: both}, ""},
-		{"only ACLs allow", map[string]string{authorizer: "Standard", listeners: both, users: "User:admin"}, ""},
-		{"everybody is allowed", map[string]string{authorizer: "Standard", everyone: "true", listeners: both,
+		{"access only through ACLs", map[string]string{authorizer: "Standard", listeners: both, users: "User:admin"}, ""},
+		{"allow.everyone.if.no.acl.found", map[string]string{authorizer: "Standard", everyone: "true", listeners: both,
 			protocols: "INSIDE:PLAINTEXT,CLIENTS:SASL_SSL,CONTROLLER:PLAINTEXT"}, "INSIDE, Controller"},
-		{"strangers are super users", map[string]string{authorizer: "Standard", users: "User:admin; User:ANONYMOUS", listeners: "PLAINTEXT://:9092"},
+		{"ANONYMOUS is a super user", map[string]string{authorizer: "Standard", users: "User:admin; User:ANONYMOUS", listeners: "PLAINTEXT://:9092"},
 			"PLAINTEXT"},
-		{"all is closed", map[string]string{authorizer: "Standard", everyone: "true", listeners: both, protocols: "INSIDE:SSL,CLIENTS:SASL_SSL,CONTROLLER:SSL"}, ""},
-		{"nothing is told", nil, ""},
+		{"all listeners are secured",
+			map[string]string{authorizer: "Standard", everyone: "true", listeners: both, protocols: "INSIDE:SSL,CLIENTS:SASL_SSL,CONTROLLER:SSL"}, ""},
+		{"no configs reported", nil, ""},
 	} {
 		if got := openPorts(c.values); got != c.want {
-			t.Errorf("%s: %q are open, want %q", c.what, got, c.want)
+			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
 		}
 	}
 }

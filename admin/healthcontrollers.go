@@ -15,17 +15,15 @@ import (
 	"kvorum/internal/problem"
 )
 
-// reachTime is how long a controller may take: many clients cannot reach them at all, and
-// wait for nothing.
-const reachTime = 2 * time.Second
+// controllerProbeTimeout is the timeout for direct requests to a controller. It is short because many clients cannot reach the controllers at all.
+const controllerProbeTimeout = 2 * time.Second
 
-// lookAtControllerDisks finds controllers with hardly any room. kvorum's tell how full their
-// disks are; of Apache's, and of those that this client cannot reach, nothing is said. A
-// node that is a broker, too, has told of its disks as one, and is not among them.
-func (c *Cluster) lookAtControllerDisks(ctx context.Context, controllers []BrokerInfo) []Finding {
+// checkControllerDisks finds dedicated controllers that are low on disk space. It skips Apache Kafka controllers, which do not report disk usage,
+// and controllers that this client cannot reach. Combined nodes are checked as brokers.
+func (c *Cluster) checkControllerDisks(ctx context.Context, controllers []BrokerInfo) []Finding {
 	found := make([]*Finding, len(controllers))
 	eachBroker(controllers, func(i int, b *BrokerInfo) {
-		if d := controllerDisk(ctx, b.address(), c.access.reach()...); d != nil {
+		if d := controllerDisk(ctx, b.address(), c.access.connectOptions()...); d != nil {
 			found[i] = controllerDiskFinding(b.ID, d, c.diskLimits(ctx, b))
 		}
 	})
@@ -38,9 +36,9 @@ func (c *Cluster) lookAtControllerDisks(ctx context.Context, controllers []Broke
 	return all
 }
 
-// controllerDisk asks a controller for its disk; nil: it does not tell.
+// controllerDisk returns a controller's disk usage, or nil if the controller does not report it.
 func controllerDisk(ctx context.Context, address string, more ...kgo.Opt) *kmsg.DescribeLogDirsResponseDir {
-	dirs := logDirs(ctx, address, reachTime, more...)
+	dirs := logDirs(ctx, address, controllerProbeTimeout, more...)
 	if len(dirs) != 1 {
 		return nil
 	}
@@ -49,27 +47,27 @@ func controllerDisk(ctx context.Context, address string, more ...kgo.Opt) *kmsg.
 
 // withCauses replaces the errors of controllers that know of no active controller with the cause, if they report one.
 func (a Access) withCauses(ctx context.Context, failed []error) []error {
-	said := slices.Clone(failed)
-	var asked sync.WaitGroup
+	causes := slices.Clone(failed)
+	var wg sync.WaitGroup
 	for i, err := range failed {
 		var none *NoController
 		if !stderrors.As(err, &none) {
 			continue
 		}
-		asked.Go(func() {
+		wg.Go(func() {
 			if cause := a.whyNotElecting(ctx, a.Brokers[i]); cause != "" {
-				said[i] = &NoController{Said: cause}
+				causes[i] = &NoController{Said: cause}
 			}
 		})
 	}
-	asked.Wait()
-	return said
+	wg.Wait()
+	return causes
 }
 
 // whyNotElecting returns what keeps a running controller out of elections, or "" if it reports nothing.
 func (a Access) whyNotElecting(ctx context.Context, address string) string {
-	if d := controllerDisk(ctx, address, a.reach()...); d != nil && diskFinding(0, d, limitsOf(defaultLimits())) != nil {
-		return "it runs, and its disk is full: " + freeOf(d) + " for " + d.Dir
+	if d := controllerDisk(ctx, address, a.connectOptions()...); d != nil && diskFinding(0, d, limitsOf(defaultLimits())) != nil {
+		return "running, but low on disk space: " + freeOf(d) + " for " + d.Dir
 	}
 	problems, _ := a.controllerProblems(ctx, address) // The caller has a less specific error.
 	for _, p := range problems {
@@ -80,7 +78,7 @@ func (a Access) whyNotElecting(ctx context.Context, address string) string {
 	return ""
 }
 
-// controllerDiskFinding judges the disk of a controller; nil: it has room.
+// controllerDiskFinding returns the finding for a controller's disk, or nil if the disk has enough space.
 func controllerDiskFinding(controller int32, d *kmsg.DescribeLogDirsResponseDir, limits diskspace.Limits) *Finding {
 	f := diskFinding(controller, d, limits)
 	if f == nil {
@@ -88,8 +86,8 @@ func controllerDiskFinding(controller int32, d *kmsg.DescribeLogDirsResponseDir,
 	}
 	return &Finding{
 		Of: OfControllers, Partitions: []string{},
-		Problem: fmt.Sprintf("the disk of controller %d is full: %s for %s", controller, freeOf(d), d.Dir),
-		Meaning: "it leaves the lead to others and falls behind, or will soon; without a majority that can write nothing is created or changed",
-		Remedy:  "make room on the disk, or enlarge it: the controller goes on by itself",
+		Problem: fmt.Sprintf("controller %d is low on disk space: %s for %s", controller, freeOf(d), d.Dir),
+		Meaning: "the controller gives up leadership and falls behind, or will soon; metadata changes require a majority of controllers that can write",
+		Remedy:  "free up disk space or enlarge the disk; the controller resumes automatically",
 	}
 }

@@ -15,17 +15,15 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// lookAtDisks finds log directories that have failed and disks with hardly any room, on
-// brokers of any make: those from Kafka 3.3 on tell how full a disk is. What a broker
-// does not tell, or not to this client, is nothing that is wrong. offline are the brokers
-// with a directory that has failed.
-func (c *Cluster) lookAtDisks(ctx context.Context, brokers []BrokerInfo) (all []Finding, offline []int32) {
+// checkDisks finds failed log directories and disks that are low on space. kvorum and Apache Kafka 3.3 or later report disk usage. A broker that
+// does not report it, or not to this client, causes no finding. offline lists the brokers with a failed log directory.
+func (c *Cluster) checkDisks(ctx context.Context, brokers []BrokerInfo) (all []Finding, offline []int32) {
 	found, failed := make([][]Finding, len(brokers)), make([]bool, len(brokers))
 	eachBroker(brokers, func(i int, b *BrokerInfo) {
 		if b.State != BrokerUp {
-			return // which is a finding itself
+			return // checkBrokerStates reports it
 		}
-		dirs := logDirs(ctx, b.address(), c.access.Timeout, c.access.reach()...)
+		dirs := logDirs(ctx, b.address(), c.access.Timeout, c.access.connectOptions()...)
 		if len(dirs) == 0 {
 			return
 		}
@@ -45,20 +43,18 @@ func (c *Cluster) lookAtDisks(ctx context.Context, brokers []BrokerInfo) (all []
 	return all, offline
 }
 
-// logDirs asks a node for its log directories, without what is in them; nil: it does not
-// tell.
+// logDirs returns a node's log directories without their partitions, or nil if the request fails.
 func logDirs(ctx context.Context, address string, timeout time.Duration, more ...kgo.Opt) []kmsg.DescribeLogDirsResponseDir {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
-	req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // none: nil would be all
-	resp, err := ask[*kmsg.DescribeLogDirsResponse](ctx, address, timeout, req, more...)
+	req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // empty requests no topics; nil would request all
+	resp, err := sendRequest[*kmsg.DescribeLogDirsResponse](ctx, address, timeout, req, more...)
 	if err != nil || resp.ErrorCode != 0 {
 		return nil
 	}
 	return resp.Dirs
 }
 
-// The keys of a broker's limits; one of another make has none, and its disks are judged
-// by the defaults.
+// The configs for a broker's disk limits. Apache Kafka brokers do not have them and are checked against the defaults.
 const minFreeKey, reserveKey = "kvorum.disk.min.free.bytes", "kvorum.disk.reserve.bytes"
 
 func defaultLimits() map[string]string {
@@ -73,7 +69,7 @@ func defaultLimits() map[string]string {
 
 func limitsOf(values map[string]string) diskspace.Limits {
 	number := func(name string) int64 {
-		n, _ := strconv.ParseInt(values[name], 10, 64) // 0 is no limit
+		n, _ := strconv.ParseInt(values[name], 10, 64) // 0 means no limit
 		return n
 	}
 	return diskspace.Limits{MinFree: number(minFreeKey), Reserve: number(reserveKey)}
@@ -85,13 +81,13 @@ func (c *Cluster) diskLimits(ctx context.Context, b *BrokerInfo) diskspace.Limit
 	return limitsOf(values)
 }
 
-// configsOf asks a broker for some of its configs; what it does not tell is left out.
+// configsOf returns the named configs of a broker. Configs that the broker does not report are omitted.
 func (c *Cluster) configsOf(ctx context.Context, b *BrokerInfo, names ...string) map[string]string {
-	resp, err := ask[*kmsg.DescribeConfigsResponse](ctx, b.address(), c.access.Timeout, brokerConfigsRequest(b.ID, names...), c.access.reach()...)
+	resp, err := sendRequest[*kmsg.DescribeConfigsResponse](ctx, b.address(), c.access.Timeout, brokerConfigsRequest(b.ID, names...), c.access.connectOptions()...)
 	if err != nil {
 		return nil
 	}
-	return toldConfigs(resp)
+	return configValues(resp)
 }
 
 func brokerConfigsRequest(broker int32, names ...string) *kmsg.DescribeConfigsRequest {
@@ -101,8 +97,8 @@ func brokerConfigsRequest(broker int32, names ...string) *kmsg.DescribeConfigsRe
 	return req
 }
 
-// toldConfigs are the values that a broker tells.
-func toldConfigs(resp *kmsg.DescribeConfigsResponse) map[string]string {
+// configValues returns the non-null config values in a response.
+func configValues(resp *kmsg.DescribeConfigsResponse) map[string]string {
 	values := map[string]string{}
 	for _, r := range resp.Resources {
 		for _, f := range r.Configs {
@@ -114,13 +110,13 @@ func toldConfigs(resp *kmsg.DescribeConfigsResponse) map[string]string {
 	return values
 }
 
-// diskFinding judges one log directory; nil: it is well.
+// diskFinding returns the finding for one log directory, or nil if the directory is healthy.
 func diskFinding(broker int32, d *kmsg.DescribeLogDirsResponseDir, limits diskspace.Limits) *Finding {
 	if err := errors.Code(d.ErrorCode).Err(); err != nil {
 		return &Finding{
 			Of: OfBroker, Problem: fmt.Sprintf("log directory %s of broker %d is offline", d.Dir, broker), Partitions: []string{},
-			Meaning: "the replicas in it can be neither written nor read",
-			Remedy:  "see the broker's log; mend or replace the disk, and start the broker again",
+			Meaning: "the replicas in this directory cannot be read or written",
+			Remedy:  "check the broker's log, repair or replace the disk, and restart the broker",
 		}
 	}
 	if d.TotalBytes <= 0 || d.UsableBytes < 0 {
@@ -132,19 +128,19 @@ func diskFinding(broker int32, d *kmsg.DescribeLogDirsResponseDir, limits disksp
 	}
 	return &Finding{
 		Of: OfBroker, Partitions: []string{},
-		Problem: fmt.Sprintf("the disk of broker %d is full: %s for log directory %s", broker, freeOf(d), d.Dir),
-		Meaning: "the broker refuses what producers write, or will soon; what it follows falls behind",
-		Remedy: "enlarge the disk, or make room: delete topics, records or other files, shorten retention, move replicas away; " +
-			"meanwhile other brokers can lead",
+		Problem: fmt.Sprintf("broker %d is low on disk space: %s for log directory %s", broker, freeOf(d), d.Dir),
+		Meaning: "the broker rejects produce requests, or will soon, and its follower replicas fall behind",
+		Remedy: "enlarge the disk or free up space: delete topics, records or other files, shorten retention, or reassign replicas; until then, move leadership " +
+			"to other brokers",
 		Advice: []Advice{{Step: TrimTopics}, {Step: MovePartitions}, {Step: LeadElsewhere, Broker: broker}},
 	}
 }
 
-// freeOf says how much room a disk has.
+// freeOf describes the free space on a disk.
 func freeOf(d *kmsg.DescribeLogDirsResponseDir) string {
-	free := fmt.Sprintf("%s of %s are free", diskspace.Size(d.UsableBytes), diskspace.Size(d.TotalBytes))
+	free := fmt.Sprintf("%s of %s free", diskspace.Size(d.UsableBytes), diskspace.Size(d.TotalBytes))
 	if d.UsableBytes == 0 {
-		free += ", or no inodes (`df -i`),"
+		free += ", or out of inodes (`df -i`),"
 	}
 	return free
 }

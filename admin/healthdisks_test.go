@@ -20,17 +20,17 @@ func TestDiskFinding(t *testing.T) {
 		code          int16
 		usable, total int64
 		limits        diskspace.Limits
-		want          string // a part of the problem; empty for none
+		want          string // substring of the problem; empty if no finding is expected
 	}{
-		{"room", 0, 100 * gib, 500 * gib, byDefault, ""},
+		{"enough space", 0, 100 * gib, 500 * gib, byDefault, ""},
 		{"a broker before Kafka 3.3", 0, -1, -1, byDefault, ""},
-		{"refused", 0, 50 * mib, 500 * gib, byDefault, "the disk of broker 3 is full: 50.0 MiB of 500.0 GiB are free for log directory /data"},
-		{"not taken again yet", 0, 100 * mib, 500 * gib, byDefault, "100.0 MiB"},
-		{"a small disk with room", 0, 5 * mib, 64 * mib, byDefault, ""},
+		{"below the limit", 0, 50 * mib, 500 * gib, byDefault, "broker 3 is low on disk space: 50.0 MiB of 500.0 GiB free for log directory /data"},
+		{"below the resume threshold", 0, 100 * mib, 500 * gib, byDefault, "100.0 MiB"},
+		{"a small disk with enough space", 0, 5 * mib, 64 * mib, byDefault, ""},
 		{"a small disk", 0, mib, 64 * mib, byDefault, "1.0 MiB of 64.0 MiB"},
-		{"a limit of its own", 0, 10 * gib, 500 * gib, diskspace.Limits{MinFree: 12 * gib}, "10.0 GiB"},
+		{"a custom limit", 0, 10 * gib, 500 * gib, diskspace.Limits{MinFree: 12 * gib}, "10.0 GiB"},
 		{"no limits", 0, mib, 500 * gib, diskspace.Limits{}, ""},
-		{"nothing left without limits", 0, 0, 500 * gib, diskspace.Limits{}, "0 bytes of 500.0 GiB"},
+		{"no free space and no limits", 0, 0, 500 * gib, diskspace.Limits{}, "0 bytes of 500.0 GiB"},
 		{"failed", 56, -1, -1, byDefault, "log directory /data of broker 3 is offline"},
 	} {
 		d := kmsg.NewDescribeLogDirsResponseDir()
@@ -38,31 +38,29 @@ func TestDiskFinding(t *testing.T) {
 		f := diskFinding(3, &d, c.limits)
 		switch {
 		case f == nil && c.want != "":
-			t.Errorf("%s: nothing found", c.name)
+			t.Errorf("%s: got no finding", c.name)
 		case f != nil && (c.want == "" || !strings.Contains(f.Problem, c.want)):
-			t.Errorf("%s: found %q", c.name, f.Problem)
+			t.Errorf("%s: got finding %q", c.name, f.Problem)
 		}
 	}
 }
 
-// TestControllerDiskFinding: a controller's disk is judged as a broker's, and named as a
-// controller's.
+// TestControllerDiskFinding checks that a controller's disk has the same thresholds as a broker's, and that the finding names the controller.
 func TestControllerDiskFinding(t *testing.T) {
 	d := kmsg.NewDescribeLogDirsResponseDir()
 	d.Dir, d.TotalBytes = "/meta", 500<<30
 	for usable, want := range map[int64]string{
-		100 << 30: "", 1 << 20: "the disk of controller 2 is full: 1.0 MiB of 500.0 GiB are free for /meta", 0: "or no inodes (`df -i`)",
+		100 << 30: "", 1 << 20: "controller 2 is low on disk space: 1.0 MiB of 500.0 GiB free for /meta", 0: "or out of inodes (`df -i`)",
 	} {
 		d.UsableBytes = usable
 		f := controllerDiskFinding(2, &d, diskspace.Limits{MinFree: 64 << 20, Reserve: 32 << 20})
 		if (f == nil) != (want == "") || f != nil && (!strings.Contains(f.Problem, want) || f.Of != OfControllers) {
-			t.Errorf("with %d bytes: %+v, want %q", usable, f, want)
+			t.Errorf("with %d bytes: got %+v, want %q", usable, f, want)
 		}
 	}
 }
 
-// TestFullDisksWithoutALeader: where no controller is active, those whose disks are full
-// say so, and nobody is told to start what runs.
+// TestFullDisksWithoutALeader checks that the error for a quorum without a leader shows which controllers are running and which have full disks.
 func TestFullDisksWithoutALeader(t *testing.T) {
 	var addresses []string
 	for _, usable := range []int64{0, 100 << 30} {
@@ -81,9 +79,9 @@ func TestFullDisksWithoutALeader(t *testing.T) {
 		})
 		addresses = append(addresses, serveController(t, h))
 	}
-	_, err := Quorum(t.Context(), strings.Join(addresses, ","), patience)
-	full, room := addresses[0]+" (it runs, and its disk is full: 0 bytes of 500.0 GiB are free", addresses[1]+" (it runs, and knows of no active one)"
-	if err == nil || !strings.Contains(err.Error(), full) || !strings.Contains(err.Error(), room) {
-		t.Errorf("the error is %v; want %q and %q in it", err, full, room)
+	_, err := Quorum(t.Context(), strings.Join(addresses, ","), responseTimeout)
+	full, healthy := addresses[0]+" (running, but low on disk space: 0 bytes of 500.0 GiB free", addresses[1]+" (running, but knows of no active controller)"
+	if err == nil || !strings.Contains(err.Error(), full) || !strings.Contains(err.Error(), healthy) {
+		t.Errorf("got error %v; want it to contain %q and %q", err, full, healthy)
 	}
 }

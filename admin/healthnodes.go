@@ -16,11 +16,11 @@ import (
 	"kvorum/protocol"
 )
 
-// quorumView is what a broker tells of the controllers.
+// quorumView is the state of the controller quorum as a broker reports it.
 type quorumView struct {
-	wrong  *Finding // nil if nothing is
-	active bool     // one is, or nobody can tell
-	nodes  []kmsg.DescribeQuorumResponseNode
+	finding *Finding // nil if the quorum is healthy
+	active  bool     // a controller is active, or the state is unknown
+	nodes   []kmsg.DescribeQuorumResponseNode
 	// leader is the active controller, and reportsProblems is true if it serves DescribeProblems.
 	leader          int32
 	reportsProblems bool
@@ -28,12 +28,12 @@ type quorumView struct {
 	through string
 }
 
-// lookAtQuorum finds the controllers, and what is wrong with them. It looks twice if
-// something is: one that has just become active has not heard of the others yet.
-func (c *Cluster) lookAtQuorum(ctx context.Context) quorumView {
+// inspectQuorum returns the state of the quorum. If it finds a problem, it checks again after a second, because a newly elected controller has not
+// been contacted by the other voters yet.
+func (c *Cluster) inspectQuorum(ctx context.Context) quorumView {
 	seed := c.access.Brokers[0]
-	found := c.askForControllers(ctx, seed)
-	if found.wrong == nil || !clock.Rest(ctx, time.Second) {
+	found := c.quorumThrough(ctx, seed)
+	if found.finding == nil || !clock.Rest(ctx, time.Second) {
 		return found
 	}
 	var other describedQuorum
@@ -41,30 +41,29 @@ func (c *Cluster) lookAtQuorum(ctx context.Context) quorumView {
 		other, _ = c.access.quorumElsewhere(ctx)
 	}
 	// The first broker is asked last, so that an election in the meantime does not make it look isolated.
-	if found = c.askForControllers(ctx, seed); !found.active && other.quorum != nil {
+	if found = c.quorumThrough(ctx, seed); !found.active && other.quorum != nil {
 		found = viewOf(other.quorum)
 		found.through = other.address
 	}
 	return found
 }
 
-// askForControllers asks a broker for the controllers, through the active one. What other
-// answers than of the quorum mean, such as of a cluster that still runs on ZooKeeper,
-// is nothing that is wrong.
-func (c *Cluster) askForControllers(ctx context.Context, address string) quorumView {
-	resp, _, err := quorumFrom(ctx, address, false, patience, c.access.reach()...)
+// quorumThrough describes the quorum through a broker. Errors other than NoController, such as from a cluster that still uses ZooKeeper, are not
+// findings.
+func (c *Cluster) quorumThrough(ctx context.Context, address string) quorumView {
+	resp, _, err := quorumFrom(ctx, address, false, responseTimeout, c.access.connectOptions()...)
 	var none *NoController
 	if errors.As(err, &none) {
 		f := &Finding{
 			Of: OfControllers, Problem: "no controller is active", Partitions: []string{},
-			Meaning: "brokers serve by the last metadata that they have; nothing can be created or changed, and a broker that dies is not replaced as leader",
-			Remedy:  "start a majority of the controllers, with free space on their disks",
+			Meaning: "brokers keep serving with their last known metadata, but metadata cannot change, and partitions get no new leader if a broker fails",
+			Remedy:  "start a majority of the controllers, and check that they have free disk space",
 			Advice:  []Advice{{Step: ShowControllers}},
 		}
 		if none.Said != "" {
 			f.Problem += " (" + none.Said + ")"
 		}
-		return quorumView{wrong: f}
+		return quorumView{finding: f}
 	}
 	if err != nil {
 		return quorumView{active: true}
@@ -85,8 +84,8 @@ func viewOf(resp *kmsg.DescribeQuorumResponse) quorumView {
 	if spare := current - (len(status.Voters)/2 + 1); spare > 0 {
 		margin = fmt.Sprintf("the quorum is lost after %d more failures", spare+1)
 	}
-	found.wrong = &Finding{
-		Of: OfControllers, Problem: "controllers are behind or gone: " + strings.Join(behind, ", "), Partitions: []string{},
+	found.finding = &Finding{
+		Of: OfControllers, Problem: "lagging or unreachable controllers: " + strings.Join(behind, ", "), Partitions: []string{},
 		Meaning: fmt.Sprintf("controller %d is active and %d of %d controllers are up to date; %s", status.Leader, current, len(status.Voters), margin),
 		Remedy:  "start the stopped controllers. If one is running, check its log and /health for a full disk or a network failure",
 		Advice:  []Advice{{Step: ShowQuorum}},
@@ -94,8 +93,8 @@ func viewOf(resp *kmsg.DescribeQuorumResponse) quorumView {
 	return found
 }
 
-// beside are the controllers that are no brokers.
-func (v *quorumView) beside(brokers []BrokerInfo) []BrokerInfo {
+// dedicatedControllers returns the dedicated controllers: the quorum nodes that are not among brokers.
+func (v *quorumView) dedicatedControllers(brokers []BrokerInfo) []BrokerInfo {
 	var others []BrokerInfo
 	for _, n := range v.nodes {
 		isBroker := slices.ContainsFunc(brokers, func(b BrokerInfo) bool { return b.ID == n.NodeID })
@@ -106,37 +105,36 @@ func (v *quorumView) beside(brokers []BrokerInfo) []BrokerInfo {
 	return others
 }
 
-// lookAtBrokers finds the brokers that do not do their work, and those that nobody
-// knows any more and that still have replicas.
-func (h *Health) lookAtBrokers(brokers []BrokerInfo, topics kadm.TopicDetails) {
-	leads, keeps := map[int32][]string{}, map[int32][]string{}
+// checkBrokerStates reports the brokers that are not up, and the brokers that are no longer registered but still have replicas.
+func (h *Health) checkBrokerStates(brokers []BrokerInfo, topics kadm.TopicDetails) {
+	leads, hosts := map[int32][]string{}, map[int32][]string{}
 	widest := 0 // the highest replication factor
 	for _, t := range topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
 			leads[p.Leader] = append(leads[p.Leader], nameOfPartition(p.Topic, p.Partition))
 			widest = max(widest, len(p.Replicas))
 			for _, r := range p.Replicas {
-				keeps[r] = append(keeps[r], nameOfPartition(p.Topic, p.Partition))
+				hosts[r] = append(hosts[r], nameOfPartition(p.Topic, p.Partition))
 			}
 		}
 	}
 	for _, b := range brokers {
 		if b.State == BrokerUp {
 			h.Brokers = append(h.Brokers, b.ID)
-			delete(keeps, b.ID)
+			delete(hosts, b.ID)
 			continue
 		}
 		if h.Missing = append(h.Missing, b.ID); b.State == BrokerFenced {
 			h.fenced = append(h.fenced, b.ID)
 		}
-		h.Findings = append(h.Findings, brokerFinding(&b, leads[b.ID], keeps[b.ID]))
-		delete(keeps, b.ID)
+		h.Findings = append(h.Findings, brokerFinding(&b, leads[b.ID], hosts[b.ID]))
+		delete(hosts, b.ID)
 	}
-	for _, id := range slices.Sorted(maps.Keys(keeps)) {
+	for _, id := range slices.Sorted(maps.Keys(hosts)) {
 		h.Missing = append(h.Missing, id)
 		f := Finding{
-			Of: OfBroker, Problem: fmt.Sprintf("broker %d is not registered and has replicas", id), Partitions: keeps[id],
-			Meaning: "these partitions have fewer copies than asked for",
+			Of: OfBroker, Problem: fmt.Sprintf("broker %d has replicas but is not registered", id), Partitions: hosts[id],
+			Meaning: "these partitions have fewer available replicas than their replication factor",
 			Remedy:  "start the broker, or start another one that can take over its replicas",
 		}
 		if widest <= len(h.Brokers) {
@@ -147,25 +145,25 @@ func (h *Health) lookAtBrokers(brokers []BrokerInfo, topics kadm.TopicDetails) {
 	slices.Sort(h.Missing)
 }
 
-func brokerFinding(b *BrokerInfo, leads, keeps []string) Finding {
-	f := Finding{Of: OfBroker, Partitions: keeps, Meaning: "its partitions have fewer copies than asked for",
-		Remedy: "start it; if it runs, see what its log says"}
+func brokerFinding(b *BrokerInfo, leads, hosts []string) Finding {
+	f := Finding{Of: OfBroker, Partitions: hosts, Meaning: "the broker's partitions have fewer available replicas than their replication factor",
+		Remedy: "start the broker; if it is running, check its log"}
 	switch b.State {
 	case BrokerSilent:
-		f.Problem = fmt.Sprintf("broker %d does not answer at %s", b.ID, b.address())
+		f.Problem = fmt.Sprintf("broker %d is not responding at %s", b.ID, b.address())
 		if len(leads) > 0 {
-			f.Partitions, f.Meaning = leads, "what it leads can be neither written nor read until it is back, or a controller gives it another leader"
+			f.Partitions, f.Meaning = leads, "the partitions that it leads cannot be read or written until it recovers or the controller elects new leaders"
 		}
 	case BrokerFenced:
-		f.Problem = fmt.Sprintf("broker %d runs and is fenced", b.ID)
-		f.Remedy = "wait if it has just been started; else its log and /ready of its kvorum.metrics.listener say what it waits for"
+		f.Problem = fmt.Sprintf("broker %d is running but fenced", b.ID)
+		f.Remedy = "wait if the broker has just started; otherwise check its log and /ready on its kvorum.metrics.listener to see what it is waiting for"
 	default:
 		f.Problem = fmt.Sprintf("broker %d is down", b.ID)
 	}
-	if len(keeps) == 0 {
-		f.Partitions, f.Meaning = []string{}, "it has no replicas, and can take none"
+	if len(hosts) == 0 {
+		f.Partitions, f.Meaning = []string{}, "the broker has no replicas and cannot host new ones"
 		if !b.Answers() {
-			f.Remedy = "start it, or if it is gone for good, let the cluster forget it"
+			f.Remedy = "start the broker, or unregister it if it is permanently removed"
 			f.Advice = []Advice{{Step: Unregister, Broker: b.ID}}
 		}
 	}

@@ -18,7 +18,7 @@ type outage struct {
 	// reported are the active controller's explanations, of kind problem.AwaitingReplicas.
 	reported []Finding
 	// eligible has the ELR of each partition or, if that is empty, its last known ELR.
-	eligible map[place][]int32
+	eligible map[topicPartition][]int32
 	// failedDisks are the brokers with an offline log directory.
 	failedDisks []int32
 	// noController is true if no controller is active, so that no election is possible.
@@ -50,8 +50,8 @@ func (h *Health) takeElectionReports() (reports []Finding) {
 
 // eligibleReplicas reads outage.eligible for the offline partitions. The result is incomplete if the brokers do not
 // serve DescribeTopicPartitions; those brokers have no ELR either.
-func (c *Cluster) eligibleReplicas(ctx context.Context, topics kadm.TopicDetails) map[place][]int32 {
-	eligible, offline := map[place][]int32{}, map[string]bool{}
+func (c *Cluster) eligibleReplicas(ctx context.Context, topics kadm.TopicDetails) map[topicPartition][]int32 {
+	eligible, offline := map[topicPartition][]int32{}, map[string]bool{}
 	topics.EachPartition(func(p kadm.PartitionDetail) {
 		if p.Leader < 0 {
 			offline[p.Topic] = true
@@ -70,7 +70,7 @@ func (c *Cluster) eligibleReplicas(ctx context.Context, topics kadm.TopicDetails
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				at := place{text(t.Topic), p.Partition}
+				at := topicPartition{text(t.Topic), p.Partition}
 				if eligible[at] = p.EligibleLeaderReplicas; len(eligible[at]) == 0 {
 					eligible[at] = p.LastKnownELR
 				}
@@ -83,8 +83,8 @@ func (c *Cluster) eligibleReplicas(ctx context.Context, topics kadm.TopicDetails
 	return eligible
 }
 
-// lookAtOffline adds a finding for each group of partitions without a leader.
-func (h *Health) lookAtOffline(topics kadm.TopicDetails, o *outage) {
+// checkOffline adds a finding for each group of partitions without a leader.
+func (h *Health) checkOffline(topics kadm.TopicDetails, o *outage) {
 	reports := map[string]*Finding{}
 	for i := range o.reported {
 		for _, name := range o.reported[i].Partitions {
@@ -103,7 +103,7 @@ func (h *Health) lookAtOffline(topics kadm.TopicDetails, o *outage) {
 			if g.report != nil {
 				g.awaited = g.report.Brokers
 				g.unreported = len(g.awaited) > 0 && len(without(g.awaited, reachable)) == 0
-			} else if g.awaited = without(slices.Concat(p.ISR, o.eligible[place{p.Topic, p.Partition}]), reachable); len(g.awaited) == 0 {
+			} else if g.awaited = without(slices.Concat(p.ISR, o.eligible[topicPartition{p.Topic, p.Partition}]), reachable); len(g.awaited) == 0 {
 				g.awaited = without(p.Replicas, reachable)
 			}
 			g.awaited = slices.Compact(slices.Sorted(slices.Values(g.awaited)))
@@ -129,7 +129,7 @@ func reachableReplicas(p kadm.PartitionDetail, live []int32) []int32 {
 func (h *Health) offlineFinding(g *offlineGroup, o *outage) Finding {
 	f := Finding{
 		Of: OfPartitions, Problem: "offline", Partitions: g.partitions, Brokers: g.awaited,
-		Meaning: "without a leader nothing can be written or read", Remedy: h.bringBack(g.awaited, o.failedDisks),
+		Meaning: "these partitions have no leader and cannot be read or written", Remedy: h.replicaRemedy(g.awaited, o.failedDisks),
 	}
 	names, elected := "broker "+commaList(g.awaited), "a reachable replica, which may be behind or empty"
 	switch {
@@ -162,19 +162,19 @@ func (h *Health) offlineFinding(g *offlineGroup, o *outage) Finding {
 		default:
 			f.Remedy += ". As a last resort, elect " + elected + ". This loses the acknowledged records that the new leader lacks"
 		}
-		f.Remedy += ". The command applies to every offline partition of its topics, and a dry run lists them"
+		f.Remedy += ". The election applies to every offline partition of these topics, and a dry run lists them"
 		f.Advice = []Advice{{Step: ElectUnclean, Topic: f.topicsArgument(slices.Compact(g.topics))}}
 	}
 	return f
 }
 
-// maxAdvisedTopics keeps a recommended command within the length that a shell accepts.
+// maxAdvisedTopics limits Advice.Topic to a length that a shell accepts as an argument.
 const maxAdvisedTopics = 100
 
 // topicsArgument joins topics for Advice.Topic. If it has to omit some, it says so in the remedy.
 func (f *Finding) topicsArgument(topics []string) string {
 	if len(topics) > maxAdvisedTopics {
-		f.Remedy += fmt.Sprintf(". The command covers %d of the %d topics; check again for the rest", maxAdvisedTopics, len(topics))
+		f.Remedy += fmt.Sprintf(". The suggested step covers %d of the %d topics; check again for the rest", maxAdvisedTopics, len(topics))
 	}
 	return strings.Join(topics[:min(len(topics), maxAdvisedTopics)], ",")
 }

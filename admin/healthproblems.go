@@ -38,9 +38,9 @@ func (c *Cluster) collectProblems(ctx context.Context, brokers, controllers []Br
 	eachBroker(brokers, func(i int, b *BrokerInfo) {
 		r := &fromBrokers[i]
 		if r.node = b.ID; !b.Answers() {
-			return // lookAtBrokers reports it
+			return // checkBrokerStates reports it
 		}
-		if serving[i], r.err = c.access.servesOwn(ctx, b.address(), patience, protocol.KeyDescribeProblems); serving[i] {
+		if serving[i], r.err = c.access.servesOwn(ctx, b.address(), responseTimeout, protocol.KeyDescribeProblems); serving[i] {
 			r.problems, r.err = c.access.describeProblems(ctx, b.address(), protocol.ProblemsQuery{})
 		}
 	})
@@ -58,7 +58,8 @@ func (c *Cluster) collectProblems(ctx context.Context, brokers, controllers []Br
 	return slices.Concat(fromBrokers, fromControllers, []nodeReport{active})
 }
 
-// dedicatedControllerReport is empty if the controller does not admit this client, as is usual on a secured cluster.
+// dedicatedControllerReport requests a dedicated controller's problems. The report is empty if the controller rejects this client, as is usual on a
+// secured cluster.
 func (c *Cluster) dedicatedControllerReport(ctx context.Context, controller *BrokerInfo) nodeReport {
 	r := nodeReport{node: controller.ID, controller: true}
 	r.problems, r.err = c.access.controllerProblems(ctx, controller.address())
@@ -70,7 +71,7 @@ func (c *Cluster) dedicatedControllerReport(ctx context.Context, controller *Bro
 
 // controllerProblems returns nothing if the controller at address is unreachable or does not support the request.
 func (a Access) controllerProblems(ctx context.Context, address string) ([]problem.Problem, error) {
-	if serves, _ := a.servesOwn(ctx, address, reachTime, protocol.KeyDescribeProblems); !serves {
+	if serves, _ := a.servesOwn(ctx, address, controllerProbeTimeout, protocol.KeyDescribeProblems); !serves {
 		return nil, nil
 	}
 	return a.describeProblems(ctx, address, protocol.ProblemsQuery{})
@@ -81,7 +82,7 @@ func (a Access) servesOwn(ctx context.Context, address string, timeout time.Dura
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = clientID, "1"
 	protocol.QueryOwnRequests(&req.UnknownTags)
-	resp, err := ask[*kmsg.ApiVersionsResponse](ctx, address, timeout, req, a.reach()...)
+	resp, err := sendRequest[*kmsg.ApiVersionsResponse](ctx, address, timeout, req, a.connectOptions()...)
 	return err == nil && protocol.ServesOwnRequest(&resp.UnknownTags, key), err
 }
 
@@ -90,8 +91,8 @@ func (a Access) describeProblems(ctx context.Context, address string, q protocol
 	if err != nil {
 		return nil, err
 	}
-	a.Timeout = min(a.Timeout, 2*patience)
-	body, err := a.askNode(ctx, "node", address, protocol.NewDocumentRequest(protocol.KeyDescribeProblems, "", document))
+	a.Timeout = min(a.Timeout, 2*responseTimeout)
+	body, err := a.queryNode(ctx, "node", address, protocol.NewDocumentRequest(protocol.KeyDescribeProblems, "", document))
 	if err != nil {
 		return nil, err
 	}

@@ -8,11 +8,11 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// stateTopics are the topics of coordinators, each with what is lost with its last replica.
-var stateTopics = []struct{ name, of, keeps string }{
+// stateTopics lists the coordinators' internal topics and the data that each one stores.
+var stateTopics = []struct{ name, of, stores string }{
 	{kafka.OffsetsTopic, OfGroups, "committed offsets"},
 	{kafka.TransactionsTopic, OfTransactions, "open transactions"},
-	{kafka.ShareStateTopic, OfGroups, "the positions of share groups"},
+	{kafka.ShareStateTopic, OfGroups, "share group offsets"},
 }
 
 func isStateTopic(name string) bool {
@@ -24,9 +24,9 @@ func isStateTopic(name string) bool {
 	return false
 }
 
-// lookAtStateTopics warns of coordinators' topics that have fewer replicas than the brokers that live could keep, as
-// after a cluster has grown: such topics are made once, by the first client that needs them.
-func (h *Health) lookAtStateTopics(topics kadm.TopicDetails) {
+// checkStateTopics warns about coordinator topics whose replication factor is lower than the live brokers allow. This happens after a cluster has
+// grown, because these topics are created once, when a client first needs them.
+func (h *Health) checkStateTopics(topics kadm.TopicDetails) {
 	could := min(safeReplicas, len(h.Brokers))
 	for _, topic := range stateTopics {
 		few, found := could, []string{}
@@ -39,9 +39,10 @@ func (h *Health) lookAtStateTopics(topics kadm.TopicDetails) {
 			continue
 		}
 		h.Warnings = append(h.Warnings, Finding{
-			Of: topic.of, Problem: fmt.Sprintf("%s has few replicas", topic.name), Partitions: found,
-			Meaning: fmt.Sprintf("it has %d where the brokers could keep %d; when the last one is lost, so are %s", few, could, topic.keeps),
-			Remedy:  "give it more replicas", Advice: []Advice{{Step: Replicate, Topic: topic.name, Replicas: could}},
+			Of: topic.of, Problem: fmt.Sprintf("%s has a low replication factor", topic.name), Partitions: found,
+			Meaning: fmt.Sprintf("its replication factor is %d although the brokers allow %d; losing the last replica of a partition loses %s", few, could,
+				topic.stores),
+			Remedy: "increase its replication factor", Advice: []Advice{{Step: Replicate, Topic: topic.name, Replicas: could}},
 		})
 	}
 }

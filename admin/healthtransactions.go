@@ -13,33 +13,32 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// OfTransactions is what findings about transactions are of.
+// OfTransactions is the Finding.Of value for findings about transactions.
 const OfTransactions = "transactions"
 
 const (
-	// overdueAfter is how long after its timeout a transaction is late: coordinators of Apache's
-	// look for them every ten seconds, and a partition may be without a leader for a moment.
+	// overdueAfter is how long after its timeout a transaction counts as late. Apache Kafka coordinators check for timeouts every ten seconds, and a
+	// partition may briefly have no leader.
 	overdueAfter = time.Minute
-	// silentAfter is how long after a producer's last record its transaction is late whatever its
-	// timeout is: transaction.max.timeout.ms is 15 minutes, and Apache's brokers count so, too
-	// (PartitionsWithLateTransactionsCount).
+	// silentAfter is how long after the producer's last record a transaction counts as late, regardless of its timeout. transaction.max.timeout.ms
+	// defaults to 15 minutes, and Apache Kafka uses the same threshold for PartitionsWithLateTransactionsCount.
 	silentAfter = 20 * time.Minute
 )
 
-// lookAtTransactions warns of transactions that should have ended: readers of committed records
-// come no further in their partitions. Who cannot be asked is told of elsewhere.
-func (h *Health) lookAtTransactions(ctx context.Context, c *Cluster, topics kadm.TopicDetails) {
+// checkTransactions warns about transactions that should have ended, because they block read_committed consumers. It ignores unreachable brokers,
+// which other checks report.
+func (h *Health) checkTransactions(ctx context.Context, c *Cluster, topics kadm.TopicDetails) {
 	if !topics.Has(kafka.TransactionsTopic) {
-		return // there has never been one
+		return // the cluster has never had a transaction
 	}
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	var unknown []string
-	var asking sync.WaitGroup
-	asking.Go(func() { unknown = c.listed(ctx, -1, stateUnknown) })
+	var wg sync.WaitGroup
+	wg.Go(func() { unknown = c.listed(ctx, -1, stateUnknown) })
 	late := append(c.overdue(ctx), c.silent(ctx)...)
-	asking.Wait()
-	h.tellUnknown(unknown)
+	wg.Wait()
+	h.warnUnknownTransactions(unknown)
 	slices.Sort(late)
 	if late = slices.Compact(late); len(late) == 0 {
 		return
@@ -50,13 +49,13 @@ func (h *Health) lookAtTransactions(ctx context.Context, c *Cluster, topics kadm
 	}
 	h.Warnings = append(h.Warnings, Finding{
 		Of: OfTransactions, Problem: "late transactions", Partitions: late,
-		Meaning: "readers of committed records stop at transactions that should have ended long ago, in " + where,
-		Remedy:  "end those that nobody else will end", Advice: []Advice{{Step: FindHanging}},
+		Meaning: "read_committed consumers are blocked by transactions that should have ended long ago, in " + where,
+		Remedy:  "find the hanging transactions and abort them", Advice: []Advice{{Step: FindHanging}},
 	})
 }
 
-// listed are the transactional ids in some states whose transactions have begun so long
-// ago (-1: any), at the coordinators that answer.
+// listed returns the transactional IDs in the given states whose transactions have run for more than longerThanMs (-1 for any duration). It skips
+// coordinators that do not respond.
 func (c *Cluster) listed(ctx context.Context, longerThanMs int64, states ...string) (ids []string) {
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.StateFilters, req.DurationFilterMillis = states, longerThanMs
@@ -70,11 +69,11 @@ func (c *Cluster) listed(ctx context.Context, longerThanMs int64, states ...stri
 	return ids
 }
 
-// overdue are the partitions of transactions whose coordinators have not ended them in time.
+// overdue returns the partitions of transactions that their coordinators have not ended in time.
 func (c *Cluster) overdue(ctx context.Context) (partitions []string) {
 	ids := c.listed(ctx, overdueAfter.Milliseconds(), stateOngoing, "PrepareCommit", "PrepareAbort")
 	if len(ids) == 0 {
-		return nil // no id would mean all
+		return nil // an empty list would describe all transactions
 	}
 	described, _ := c.admin.DescribeTransactions(ctx, ids...)
 	now := time.Now()
@@ -88,14 +87,14 @@ func (c *Cluster) overdue(ctx context.Context) (partitions []string) {
 	return partitions
 }
 
-// silent are the partitions with a transaction that is open, and whose producer has not written
-// for long. Only where committed records end before the others there can be one.
+// silent returns the partitions with an open transaction whose producer has not written for silentAfter. It checks only partitions whose last stable
+// offset is below the high watermark.
 func (c *Cluster) silent(ctx context.Context) (partitions []string) {
-	newest, _ := c.admin.ListEndOffsets(ctx)
+	latest, _ := c.admin.ListEndOffsets(ctx)
 	committed, _ := c.admin.ListCommittedOffsets(ctx)
 	var held kadm.TopicsSet
 	committed.Each(func(o kadm.ListedOffset) {
-		if end, ok := newest.Lookup(o.Topic, o.Partition); ok && o.Err == nil && end.Err == nil && o.Offset < end.Offset {
+		if end, ok := latest.Lookup(o.Topic, o.Partition); ok && o.Err == nil && end.Err == nil && o.Offset < end.Offset {
 			held.Add(o.Topic, o.Partition)
 		}
 	})

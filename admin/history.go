@@ -11,9 +11,9 @@ import (
 	"kvorum/snapshot"
 )
 
-// When finds a place in the metadata log: an offset, "now", or a time as ParseOffsetAt reads it,
-// behind an @. Controllers' clocks may differ, and the log may have been at a time more than
-// once; all places are returned then, oldest first. Each is the last offset of its time.
+// When resolves text to offsets in the metadata log. text is an offset, "now", or @ followed by a time in a format that ParseOffsetAt accepts. A time
+// resolves to the last offset written at or before it. Because controller clocks may differ, the log can pass a time more than once; When then
+// returns every match, oldest first.
 func (m *Metadata) When(text string, now time.Time) ([]kafka.Offset, error) {
 	if text == "now" {
 		return []kafka.Offset{EndOfLog}, nil
@@ -26,7 +26,7 @@ func (m *Metadata) When(text string, now time.Time) ([]kafka.Offset, error) {
 	}
 	ms, err := parseTimestamp(strings.TrimPrefix(text, "@"), now)
 	if err != nil {
-		return nil, fmt.Errorf("%q is neither an offset nor a time: use an offset, now, @2006-01-02T15:04:05Z or @-1h", text)
+		return nil, fmt.Errorf("invalid offset or time %q: use an offset, now, @2006-01-02T15:04:05Z or @-1h", text)
 	}
 	var found []kafka.Offset
 	last, err := m.beginning(ms)
@@ -47,12 +47,12 @@ func (m *Metadata) When(text string, now time.Time) ([]kafka.Offset, error) {
 		found = append(found, last)
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("%s does not go back to %s", m.Path, time.UnixMilli(ms).Format(time.RFC3339))
+		return nil, fmt.Errorf("%s has no history as early as %s", m.Path, time.UnixMilli(ms).Format(time.RFC3339))
 	}
 	return found, nil
 }
 
-// reaches is an error if the log ends before an offset. A checkpoint by itself has one state.
+// reaches returns an error if the log ends before offset at. A standalone checkpoint has a single state, so it accepts any offset.
 func (m *Metadata) reaches(at kafka.Offset) error {
 	if m.alone || len(m.checkpoints) > 0 && m.checkpoints[len(m.checkpoints)-1].id.Offset > at {
 		return nil
@@ -65,7 +65,7 @@ func (m *Metadata) reaches(at kafka.Offset) error {
 	return fmt.Errorf("the log ends before offset %d", at)
 }
 
-// beginning is the last offset of the oldest checkpoint if that was there at a time.
+// beginning returns the last offset of the oldest checkpoint if its last record is not later than ms, and kafka.NoOffset otherwise.
 func (m *Metadata) beginning(ms int64) (kafka.Offset, error) {
 	if len(m.checkpoints) == 0 {
 		return kafka.NoOffset, nil
@@ -75,22 +75,22 @@ func (m *Metadata) beginning(ms int64) (kafka.Offset, error) {
 	if err != nil {
 		return kafka.NoOffset, err
 	}
-	defer file.Close() // only read
+	defer file.Close() // opened read-only
 	if file.Header().LastContainedLogTimestampMs > ms {
 		return kafka.NoOffset, nil
 	}
 	return oldest.id.Offset - 1, nil
 }
 
-// Difference is a value of the tree that is not the same in two states; nil where it is not there.
+// Difference is a value in the metadata tree that differs between two states. Before or After is nil if the value is absent from that state.
 type Difference struct {
 	Path   string  `json:"path"`
 	Before *string `json:"before"`
 	After  *string `json:"after"`
 }
 
-// Diff calls each for every value at or below a path that two states have not in common, in the
-// order of the tree: first what is new or another, then what is gone.
+// Diff calls each for every value at or below path that differs between two states. It reports added and changed values first and then removed
+// values, each in tree order.
 func Diff(before, after *State, path string, each func(Difference) error) error {
 	old := map[string]string{}
 	var gone []string
@@ -126,8 +126,8 @@ func Diff(before, after *State, path string, each func(Difference) error) error 
 	return nil
 }
 
-// leavesAt walks the values at or below a path; there are none where the state has no such path.
-// Where the log is differs in any two states, and who got the last producer ids is not in snapshots: both are left out.
+// leavesAt calls each for the values at or below path, if the path exists. It skips the log position, which differs between any two states, and the
+// owner of the last producer ID block, which snapshots do not store.
 func leavesAt(s *State, path string, each func(path, value string) error) error {
 	node, err := s.Tree().Find(path)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// TestWhen: a time is the last offset of that time, in each epoch that the log had it.
+// TestWhen checks that a time resolves to the last offset at or before it, once for each time that the log passes it.
 func TestWhen(t *testing.T) {
 	var log []byte
 	for i, at := range []struct{ epoch, ms int64 }{{1, 1000}, {1, 2000}, {2, 1500}, {2, 3000}} { // the second leader's clock is behind
@@ -35,12 +35,12 @@ func TestWhen(t *testing.T) {
 		"2": {2}, "now": {EndOfLog}, "@1000": {0}, "@1700": {0, 2}, "@2000": {2}, "@-1s": {3}, "@9000": {3}, "@500": nil, "x": nil, "3": {3}, "4": nil,
 	} {
 		if got, err := m.When(text, now); !slices.Equal(got, want) || (err != nil) != (want == nil) {
-			t.Errorf("%s is at %v, %v; want %v", text, got, err, want)
+			t.Errorf("When(%s) = %v, %v; want %v", text, got, err, want)
 		}
 	}
 }
 
-// TestDiffAndChanges: what two states have not in common is what the records between them say.
+// TestDiffAndChanges checks the differences between two states and the records that caused them.
 func TestDiffAndChanges(t *testing.T) {
 	m := openMetadata(t, apacheDir(t, "4.3.1-main"))
 	before, err := m.StateAt(20)
@@ -59,7 +59,7 @@ func TestDiffAndChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d := differences["/topics/t-plain/0"]; d.Before != nil || d.After == nil || len(differences) < 20 {
-		t.Errorf("%d differences, of a topic %+v", len(differences), d)
+		t.Errorf("got %d differences; the new partition's is %+v", len(differences), d)
 	}
 	if err := Diff(after, after, "/", func(d Difference) error { return fmt.Errorf("%+v", d) }); err != nil {
 		t.Error(err)
@@ -79,7 +79,7 @@ func TestDiffAndChanges(t *testing.T) {
 	all := 0
 	if err := log.Changes("/", true, func(c Change) error {
 		if strings.Contains(c.Path, "//") || !strings.HasPrefix(c.Path, "/") {
-			t.Errorf("a record without a place: %+v", c)
+			t.Errorf("a record has an invalid path: %+v", c)
 		}
 		all++
 		return nil
@@ -88,14 +88,14 @@ func TestDiffAndChanges(t *testing.T) {
 	}
 }
 
-// TestAuthors finds who asked for a change: the one of that resource and time.
+// TestAuthors checks that a change is matched to the audit event with the same resource and the closest time.
 func TestAuthors(t *testing.T) {
 	line := func(ms int64, who, operation, kind, name, outcome string) string {
 		return fmt.Sprintf(`{"class_uid":6003,"activity_id":3,"status_code":%q,"time":%d,"actor":{"user":{"uid":%q}},"api":{"operation":%q},`+
 			`"resources":[{"type":%q,"name":%q}],"src_endpoint":{"ip":"10.1.2.3"}}`+"\n", outcome, ms, who, operation, kind, name)
 	}
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
-	cut := line(5002, "User:mallory", "CreateTopics", "topic", "a", "ok")[:60] + "\n" // by a power cut, after which the node goes on
+	cut := line(5002, "User:mallory", "CreateTopics", "topic", "a", "ok")[:60] + "\n" // partial line from a power loss, followed by more lines
 	text := line(5100, "User:other", "CreateTopics", "topic", "b", "ok") + cut + line(5200, "User:late", "AlterConfigs", "TOPIC", "a", "ok") +
 		line(5050, "User:alice", "CreateTopics", "topic", "a", "ok") + line(5001, "User:eve", "CreateTopics", "topic", "a", "denied") +
 		line(5003, "User:bob", "CreateTopics", "topic", "a", "failed") + line(5300, "User:bob", "CreateTopics", "topic", "d", "failed")
@@ -113,16 +113,16 @@ func TestAuthors(t *testing.T) {
 	}{{5000, "a", "User:alice"}, {5000, "b", "User:other"}, {5000, "c", ""}, {5290, "d", "User:bob"}, {50_000, "a", ""}, {5190, "a", "User:late"}} {
 		got := authors.Of(&Change{TimeMs: c.ms, about: resourceName{"topic", c.name}})
 		if (got == nil) != (c.want == "") || got != nil && (got.Principal != c.want || got.Client != "10.1.2.3") {
-			t.Errorf("topic %s at %d was changed by %+v, want %q", c.name, c.ms, got, c.want)
+			t.Errorf("topic %s at %d: got author %+v, want %q", c.name, c.ms, got, c.want)
 		}
 	}
 	if _, err := ReadAuthors([]string{filepath.Join(goldenLogs, "4.3.1-main", "00000000000000000000.log")}); err == nil {
-		t.Error("a log is read as an audit")
+		t.Error("a metadata log was accepted as an audit log")
 	}
 }
 
-// TestLoggedAuthors: the log says who has asked for which records, and not for those of the next epoch, where some of
-// his were lost.
+// TestLoggedAuthors checks that an author in the log applies to the following records, but not to records of the next epoch if some of the author's
+// records were lost.
 func TestLoggedAuthors(t *testing.T) {
 	var log []byte
 	var at kafka.Offset
@@ -143,7 +143,7 @@ func TestLoggedAuthors(t *testing.T) {
 	}
 	alice := record.Author{Principal: "User:alice", Client: "10.1.2.3", Forwarder: "10.1.0.7", Request: 19, Records: 3}
 	write(1, topic(0), alice.NoOp(), topic(1))
-	write(1, topic(2)) // her third one was lost
+	write(1, topic(2)) // the author's third record was lost
 	write(2, topic(3))
 	path := filepath.Join(t.TempDir(), "00000000000000000000.log")
 	if err := os.WriteFile(path, log, 0o600); err != nil {
@@ -161,12 +161,12 @@ func TestLoggedAuthors(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := "User:alice CreateTopics 10.1.0.7"; !slices.Equal(who, []string{"-", want, want, "-"}) {
-		t.Errorf("the authors are %q", who)
+		t.Errorf("got authors %q", who)
 	}
 }
 
-// TestFetchHistory: from a leader whose log begins behind a snapshot of a lower epoch than its first
-// batch, the oldest snapshot is fetched and not the newest.
+// TestFetchHistory checks that the oldest snapshot is fetched, not the latest, if the leader's log starts after a snapshot with a lower epoch than
+// its first batch.
 func TestFetchHistory(t *testing.T) {
 	dir := apacheDir(t, "4.3.1-main")
 	whole := openMetadata(t, dir)
@@ -189,27 +189,27 @@ func TestFetchHistory(t *testing.T) {
 	}
 	h := protocol.NewHandlers[listener.Handler](protocol.Controller)
 	h.Bind(protocol.Key(kmsg.Fetch), func(_ context.Context, r *listener.Request) (listener.Response, error) {
-		asked := r.Body.(*kmsg.FetchRequest).Topics[0]
+		requested := r.Body.(*kmsg.FetchRequest).Topics[0]
 		part := kmsg.NewFetchResponseTopicPartition()
 		part.LogStartOffset, part.HighWatermark, part.RecordBatches = int64(oldest.id.Offset), int64(end), []byte{}
 		part.CurrentLeader.LeaderEpoch = int32(first.Epoch())
-		switch from := kafka.Offset(asked.Partitions[0].FetchOffset); {
+		switch from := kafka.Offset(requested.Partitions[0].FetchOffset); {
 		case from < oldest.id.Offset:
-			part.SnapshotID.EndOffset, part.SnapshotID.Epoch = 1<<40, 9 // one that is not served
+			part.SnapshotID.EndOffset, part.SnapshotID.Epoch = 1<<40, 9 // a snapshot that is not served
 		case from <= first.LastOffset():
 			part.RecordBatches = log
 		}
 		topic := kmsg.NewFetchResponseTopic()
-		topic.Topic, topic.TopicID, topic.Partitions = asked.Topic, asked.TopicID, []kmsg.FetchResponseTopicPartition{part}
+		topic.Topic, topic.TopicID, topic.Partitions = requested.Topic, requested.TopicID, []kmsg.FetchResponseTopicPartition{part}
 		resp := kmsg.NewPtrFetchResponse()
 		resp.Topics = append(resp.Topics, topic)
 		return listener.Reply(resp), nil
 	})
 	h.Bind(protocol.Key(kmsg.FetchSnapshot), func(_ context.Context, r *listener.Request) (listener.Response, error) {
-		asked := r.Body.(*kmsg.FetchSnapshotRequest).Topics[0].Partitions[0]
+		requested := r.Body.(*kmsg.FetchSnapshotRequest).Topics[0].Partitions[0]
 		part := kmsg.NewFetchSnapshotResponseTopicPartition()
-		part.Position, part.Size, part.Bytes = asked.Position, int64(len(image)), image[asked.Position:]
-		if asked.SnapshotID.EndOffset != int64(oldest.id.Offset) || asked.SnapshotID.Epoch != int32(oldest.id.Epoch) {
+		part.Position, part.Size, part.Bytes = requested.Position, int64(len(image)), image[requested.Position:]
+		if requested.SnapshotID.EndOffset != int64(oldest.id.Offset) || requested.SnapshotID.Epoch != int32(oldest.id.Epoch) {
 			part.ErrorCode, part.Bytes = 98, []byte{} // SNAPSHOT_NOT_FOUND
 		}
 		topic := kmsg.NewFetchSnapshotResponseTopic()
@@ -227,7 +227,7 @@ func TestFetchHistory(t *testing.T) {
 	}
 	got := openMetadata(t, to)
 	if len(got.checkpoints) != 1 || got.checkpoints[0].id != oldest.id {
-		t.Errorf("checkpoints %+v", got.checkpoints)
+		t.Errorf("got checkpoints %+v", got.checkpoints)
 	}
 	if s, err := got.StateAt(EndOfLog); err != nil || s.Image.At().Offset < oldest.id.Offset {
 		t.Errorf("%+v, %v", s, err)

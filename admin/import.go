@@ -15,48 +15,44 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Import formats one controller with the metadata of an Apache Kafka quorum that
-// is stopped. Every controller runs it with the same sources, or copies of them, and comes to the same log; raft
-// compares the logs before the quorum starts. The sources are only read.
+// Import formats one controller with the metadata of a stopped Apache Kafka quorum. Run it on every controller with the same sources, or with copies
+// of them. All controllers then have the same log, which Raft verifies before the quorum starts. The sources are not modified.
 type Import struct {
 	// Sources are the log directories (metadata.log.dir) of a majority of the old
 	// controllers.
 	Sources []string
-	// ClusterID, if given, is what the sources must belong to.
+	// ClusterID, if set, is the cluster that the sources must belong to.
 	ClusterID string
-	// NodeID, LogDirs and MetadataLogDir are as in Format. The node must be a voter
-	// of the imported log, whose own directory need not be among the sources.
+	// NodeID, LogDirs and MetadataLogDir are as in Format. The node must be a voter in the imported log, but its own directory does not have to be a
+	// source.
 	NodeID         kafka.NodeID
 	LogDirs        []string
 	MetadataLogDir string
-	// StaticVoters (controller.quorum.voters) and Listener, the name of the
-	// controllers' listener, say where the voters are in a log of kraft.version 0,
-	// which has no voters in it. Controllers, if given, names their directory ids
-	// too; it is needed for those whose directory is not among the sources.
+	// StaticVoters (controller.quorum.voters) and Listener (the controller listener's name) supply the voter addresses for a log with kraft.version 0,
+	// which does not record them. Controllers, if set, also supplies the directory IDs. It is required if the directory of any voter is not among the
+	// sources.
 	StaticVoters []config.Voter
 	Listener     string
 	Controllers  []nodedir.Voter
 }
 
-// epochMargin is how far the new quorum's epochs are above every one that was
-// seen: a controller whose directory is lost may have campaigned in higher ones,
-// and a broker that has heard of those would never follow us.
+// epochMargin is the gap between the highest known epoch and the new quorum's epochs. A controller whose directory is lost may have campaigned in
+// higher epochs, and a broker that saw them would never follow the new quorum.
 const epochMargin = 1000
 
-// ImportPlan is what an import takes and what becomes of it.
+// ImportPlan describes what an import reads and what it writes.
 type ImportPlan struct {
 	ClusterID string         `json:"cluster_id"`
 	Sources   []ImportSource `json:"sources"`
-	// TakenFrom is the source whose log is taken: of the highest last epoch, then
-	// of the highest end (the rule of an Apache election).
+	// TakenFrom is the source whose log is imported: the one with the highest last epoch, then the highest end offset, as in a KRaft election.
 	TakenFrom   string            `json:"taken_from"`
 	LogStart    kafka.Offset      `json:"log_start"`
 	EndOffset   kafka.Offset      `json:"end_offset"`
 	LastEpoch   kafka.LeaderEpoch `json:"last_epoch"`
 	Checkpoints []string          `json:"checkpoints"`
-	// Digest is of the batches that are taken; it is the same on every controller.
+	// Digest is a hash of the imported batches. It must be the same on every controller.
 	Digest string `json:"digest"`
-	// EpochBase is what the new quorum's epochs are above.
+	// EpochBase is the epoch that the new quorum's epochs start above.
 	EpochBase       kafka.LeaderEpoch `json:"epoch_base"`
 	KRaftVersion    int16             `json:"kraft_version"`
 	Voters          []nodedir.Voter   `json:"voters"`
@@ -67,16 +63,15 @@ type ImportPlan struct {
 	Notes           []string          `json:"notes,omitempty"`
 
 	taken *source
-	// recovery is the one that has written the sources, nil if they are Apache's; kept are directories of
-	// this node that go on.
-	recovery *begun
+	// recovery is the quorum recovery that wrote the sources, or nil if Apache Kafka wrote them. kept lists the existing directories of this node that
+	// remain in use.
+	recovery *recoveryManifest
 	kept     []string
-	// upgrade is the batch that brings a log of kraft.version 0 to 1, nil if there
-	// is none to write.
+	// upgrade is the batch that upgrades a log from kraft.version 0 to 1, or nil if none is needed.
 	upgrade []byte
 }
 
-// Plan reads the sources, decides and checks everything; nothing is written.
+// Plan reads and validates the sources and returns what Run would do. It writes nothing.
 func (i *Import) Plan() (*ImportPlan, error) {
 	if i.MetadataLogDir == "" {
 		return nil, errors.New("import: neither log.dirs nor metadata.log.dir is set")
@@ -87,14 +82,14 @@ func (i *Import) Plan() (*ImportPlan, error) {
 	}
 	plan := &ImportPlan{ClusterID: sources[0].meta.ClusterID, recovery: sources[0].recovery}
 	if i.ClusterID != "" && i.ClusterID != plan.ClusterID {
-		return nil, fmt.Errorf("import: %s is of cluster %s, not of %s", sources[0].dir, plan.ClusterID, i.ClusterID)
+		return nil, fmt.Errorf("import: %s belongs to cluster %s, not %s", sources[0].dir, plan.ClusterID, i.ClusterID)
 	}
 	if err := plan.choose(sources); err != nil {
 		return nil, fmt.Errorf("import: %w", err)
 	}
 	state, err := plan.fold()
 	if err == nil {
-		err = i.settleVoters(plan, sources, state)
+		err = i.resolveVoters(plan, sources, state)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("import the log of %s: %w", plan.TakenFrom, err)
@@ -105,10 +100,8 @@ func (i *Import) Plan() (*ImportPlan, error) {
 	return plan, nil
 }
 
-// choose takes the log that an Apache election among these voters would make the
-// leader's: the highest last epoch, then the highest end. Logs that agree in both
-// hold the same records; the one that reaches back furthest is taken, and the
-// lowest node id's, so that every controller takes the same.
+// choose selects the log that would win a KRaft election among the sources: the highest last epoch, then the highest end offset. Logs that match in
+// both hold the same records. Ties go to the lowest start offset and then the lowest node ID, so every controller selects the same log.
 func (p *ImportPlan) choose(sources []*source) error {
 	best, highest := sources[0], kafka.LeaderEpoch(0)
 	for _, s := range sources {
@@ -120,10 +113,10 @@ func (p *ImportPlan) choose(sources []*source) error {
 		p.Notes = append(p.Notes, s.notes...)
 	}
 	if best.end.Offset == 0 {
-		return advise(FormatEmpty, "no directory holds a record: there is nothing to import")
+		return advise(FormatEmpty, "nothing to import: no source directory contains a record")
 	}
 	if highest > 1<<31-1-2*epochMargin {
-		return fmt.Errorf("epoch %d leaves no room for later ones", highest)
+		return fmt.Errorf("epoch %d is too close to the maximum epoch", highest)
 	}
 	p.taken, p.TakenFrom, p.EpochBase = best, best.dir, highest+epochMargin
 	p.LogStart, p.EndOffset, p.LastEpoch = best.start, best.end.Offset, best.end.Epoch
@@ -133,8 +126,7 @@ func (p *ImportPlan) choose(sources []*source) error {
 	return nil
 }
 
-// fold proves that the log can be understood from its start to its end, and
-// that kvorum runs at its features.
+// fold replays the whole log to verify that it is readable and that kvorum supports its feature levels.
 func (p *ImportPlan) fold() (*State, error) {
 	m := p.taken.metadata()
 	state, err := m.StateAt(p.EndOffset - 1)
@@ -148,16 +140,14 @@ func (p *ImportPlan) fold() (*State, error) {
 	p.KRaftVersion, p.MetadataVersion = state.KRaftVersion, im.MetadataVersion().String()
 	p.Topics, p.Partitions, p.Brokers = im.TopicCount(), im.PartitionCount(), im.BrokerCount()
 	if state.OpenTransaction != kafka.NoOffset {
-		p.Notes = append(p.Notes, fmt.Sprintf("the metadata transaction that began at offset %d is open: the first active controller aborts it",
+		p.Notes = append(p.Notes, fmt.Sprintf("the metadata transaction that started at offset %d is still open: the first active controller will abort it",
 			state.OpenTransaction))
 	}
 	return state, kraft.Supported(im)
 }
 
-// Run imports: it plans, and writes this node's directories. The log is written
-// beside its place and moved there when it is whole and durable, and
-// meta.properties is written last, so that an interrupted import leaves an
-// unformatted directory, in which it can be run again.
+// Run plans the import and writes this node's directories. It builds the log in a temporary directory, renames that directory once it is complete and
+// durable, and writes meta.properties last. An interrupted import therefore leaves an unformatted directory and can be run again.
 func (i *Import) Run() (*ImportPlan, error) {
 	plan, err := i.Plan()
 	if err != nil {
@@ -165,12 +155,12 @@ func (i *Import) Run() (*ImportPlan, error) {
 	}
 	own, ok := voterOf(plan.Voters, i.NodeID)
 	if !ok {
-		panic(fmt.Sprintf("admin: node %d is no voter of the plan", i.NodeID))
+		panic(fmt.Sprintf("admin: node %d is not a voter in the plan", i.NodeID))
 	}
 	target := filepath.Join(i.MetadataLogDir, nodedir.MetadataDir)
 	building := target + ".import"
 	if err := clearBuilding(building, target); err != nil {
-		return nil, fmt.Errorf("import: remove what an earlier import left: %w", err)
+		return nil, fmt.Errorf("import: remove the files of an earlier import: %w", err)
 	}
 	if err := plan.write(building); err != nil {
 		return nil, fmt.Errorf("import the log of %s: %w", plan.TakenFrom, err)
@@ -189,7 +179,7 @@ func (i *Import) Run() (*ImportPlan, error) {
 	}
 	for _, dir := range i.dirs() {
 		if slices.Contains(plan.kept, dir) {
-			continue // who rewrote meta.properties would make another broker of it
+			continue // rewriting meta.properties would change the broker's identity
 		}
 		id := own.DirectoryID
 		if dir != i.MetadataLogDir {
@@ -205,13 +195,13 @@ func (i *Import) Run() (*ImportPlan, error) {
 	return plan, nil
 }
 
-// dirs are all directories of the node, that of the metadata log last.
+// dirs returns all directories of the node, with the metadata log directory last.
 func (i *Import) dirs() []string {
 	dirs := slices.DeleteFunc(slices.Clone(i.LogDirs), func(d string) bool { return d == i.MetadataLogDir })
 	return append(dirs, i.MetadataLogDir)
 }
 
-// batchAfter is the batch that follows the imported log.
+// batchAfter builds a control batch to append to the imported log.
 func batchAfter(end kafka.Offset, epoch kafka.LeaderEpoch, timestampMs int64, controls ...record.Control) ([]byte, error) {
 	encoded, err := record.EncodeControls(controls...)
 	if err != nil {
@@ -220,8 +210,7 @@ func batchAfter(end kafka.Offset, epoch kafka.LeaderEpoch, timestampMs int64, co
 	return batch.AppendControl(nil, end, epoch, timestampMs, encoded), nil
 }
 
-// write makes the metadata directory: the store and the checkpoints. All of it
-// is durable when it returns.
+// write creates the metadata directory with the store and the checkpoints. All of it is durable when write returns.
 func (p *ImportPlan) write(dir string) error {
 	store, err := metadatalog.Open(filepath.Join(dir, nodedir.StoreDir), metadatalog.Options{})
 	if err != nil {
@@ -229,7 +218,7 @@ func (p *ImportPlan) write(dir string) error {
 	}
 	err = p.taken.copyLog(store)
 	if err == nil && (store.EndOffset() != p.EndOffset || store.LastEpoch() != p.LastEpoch) {
-		err = fmt.Errorf("%s has changed while it was read: it ended at offset %d in epoch %d, and now at %d in %d: stop its controller",
+		err = fmt.Errorf("%s changed while it was being read: it ended at offset %d in epoch %d and now ends at offset %d in epoch %d: stop its controller",
 			p.TakenFrom, p.EndOffset, p.LastEpoch, store.EndOffset(), store.LastEpoch())
 	}
 	if err == nil && p.upgrade != nil {

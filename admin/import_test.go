@@ -22,8 +22,7 @@ const oldCluster = "oldOldOldOldOldOldOldA"
 
 func directoryID(n int) kafka.DirectoryID { return kafka.UUID{0: 1, 15: byte(n)} }
 
-// oldController writes the directory of one controller of Apache's: a log of the
-// batches that grow makes, and a quorum-state of the epoch given.
+// oldController writes the directory of an Apache Kafka controller, with the log that grow builds and a quorum-state file with the given epoch.
 func oldController(t *testing.T, node int, epoch int, grow func(l *oldLog)) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), fmt.Sprintf("controller-%d", node))
@@ -50,14 +49,14 @@ func write(t *testing.T, path string, content []byte) {
 	}
 }
 
-// oldLog is a log being made.
+// oldLog builds a metadata log.
 type oldLog struct {
 	t    *testing.T
 	data []byte
 	end  kafka.Offset
 }
 
-// begin writes what the first leader of a dynamic quorum of nodes 1 to 3 writes.
+// begin writes the records of the first leader of a dynamic quorum with nodes 1 to 3.
 func (l *oldLog) begin() *oldLog {
 	voters := record.KRaftVoters{}
 	for n := 1; n <= 3; n++ {
@@ -93,15 +92,14 @@ func topic(name string) record.Message {
 	return record.Message{Record: &record.TopicRecord{Name: name, TopicID: kafka.UUID{0: 9, 1: name[0]}}}
 }
 
-// importer imports sources into a new directory of a node.
+// importer returns an Import of sources into a new directory of a node.
 func importer(t *testing.T, node int, sources ...string) *Import {
 	dir := filepath.Join(t.TempDir(), "new")
 	return &Import{Sources: sources, NodeID: kafka.NodeID(node), LogDirs: []string{dir}, MetadataLogDir: dir, Listener: "CONTROLLER"}
 }
 
-// threeControllers are logs that an election decides between: 1 has the longest
-// log of an old epoch, 2 and 3 are in the last epoch, 3 with an uncommitted record
-// more. Controller 1 has heard of a higher epoch.
+// threeControllers returns three diverging logs. Controller 1 has the longest log, but its last epoch is old. Controllers 2 and 3 are in the latest
+// epoch, and 3 has one more uncommitted record. Controller 1 has seen a higher epoch.
 func threeControllers(t *testing.T) []string {
 	old := func(l *oldLog) *oldLog { return l.begin().records(1, topic("a")) }
 	return []string{
@@ -111,7 +109,7 @@ func threeControllers(t *testing.T) []string {
 	}
 }
 
-func TestImportTakesTheElectionsLog(t *testing.T) {
+func TestImportSelectsMostRecentLog(t *testing.T) {
 	dirs := threeControllers(t)
 	for _, c := range []struct {
 		name   string
@@ -148,15 +146,14 @@ func TestImportTakesTheElectionsLog(t *testing.T) {
 				names = append(names, topic.Name)
 			}
 			if got := strings.Join(names, " "); got != c.topics {
-				t.Errorf("topics %s, want %s", got, c.topics)
+				t.Errorf("got topics %s, want %s", got, c.topics)
 			}
 		})
 	}
 }
 
-// TestImportIsTheSameEverywhere: each controller comes to the same bytes under
-// its own name, and the sources are as they were.
-func TestImportIsTheSameEverywhere(t *testing.T) {
+// TestImportIsDeterministic checks that every controller gets the same log under its own identity, and that the sources are unchanged.
+func TestImportIsDeterministic(t *testing.T) {
 	dirs := threeControllers(t)
 	before := contents(t, dirs...)
 	var first string
@@ -185,7 +182,7 @@ func TestImportIsTheSameEverywhere(t *testing.T) {
 			t.Errorf("node %d has\n%s\nand node 1\n%s", node, got, first)
 		}
 		if _, err := i.Run(); err == nil || !strings.Contains(err.Error(), "already formatted") {
-			t.Errorf("imported twice: %v", err)
+			t.Errorf("second import: got %v", err)
 		}
 	}
 	if contents(t, dirs...) != before {
@@ -212,7 +209,7 @@ func contents(t *testing.T, dirs ...string) string {
 	return out.String()
 }
 
-func TestImportRefusals(t *testing.T) {
+func TestImportErrors(t *testing.T) {
 	dirs := threeControllers(t)
 	foreign := oldController(t, 2, 1, func(l *oldLog) { l.begin() })
 	if err := nodedir.WriteMeta(foreign, &nodedir.MetaProperties{Version: 1, ClusterID: "another", NodeID: 2, DirectoryID: directoryID(2)}); err != nil {
@@ -237,27 +234,28 @@ func TestImportRefusals(t *testing.T) {
 		sources []string
 		want    string
 	}{
-		{"none", 1, nil, "no directory"},
+		{"none", 1, nil, "no source directory specified"},
 		{"a minority", 1, dirs[:1], "not a majority"},
-		{"one twice", 1, []string{dirs[0], dirs[0]}, "both of node 1"},
-		{"of two clusters", 1, []string{dirs[0], foreign}, "of cluster another"},
-		{"a stranger", 7, dirs, "node 7 is not a controller"},
-		{"a fourth", 1, append(slices.Clone(dirs), oldController(t, 4, 1, func(l *oldLog) { l.begin() })), "of node 4, which is not among"},
+		{"the same source twice", 1, []string{dirs[0], dirs[0]}, "both belong to node 1"},
+		{"two clusters", 1, []string{dirs[0], foreign}, "belongs to cluster another"},
+		{"target is not a voter", 7, dirs, "node 7 is not one of the voters"},
+		{"source is not a voter", 1, append(slices.Clone(dirs), oldController(t, 4, 1, func(l *oldLog) { l.begin() })),
+			"belongs to node 4, which is not one of the voters"},
 		{"a replaced disk", 1, []string{dirs[0], replaced}, "was replaced"},
-		{"damage", 1, []string{dirs[0], damaged}, "batch is corrupt"},
-		{"a quorum-state of the future", 1, []string{dirs[0], odd}, "quorum-state cannot be understood"},
+		{"corrupt log", 1, []string{dirs[0], damaged}, "batch is corrupt"},
+		{"unknown quorum-state version", 1, []string{dirs[0], odd}, "invalid quorum-state file"},
 		{"nothing", 1, []string{oldController(t, 1, 0, func(*oldLog) {}), oldController(t, 2, 0, func(*oldLog) {})}, "nothing to import"},
 		{"too old", 1, []string{oldController(t, 1, 0, level(4)), oldController(t, 2, 0, level(4))}, "metadata.version is 3.3-IV0"},
 		{"too new", 1, []string{oldController(t, 1, 0, level(34)), oldController(t, 2, 0, level(34))}, "metadata.version 34"},
 		{"migrating", 1, []string{oldController(t, 1, 0, migrating), oldController(t, 2, 0, migrating)}, "migration from ZooKeeper"},
-		{"no directory at all", 1, []string{t.TempDir()}, "not formatted"},
+		{"unformatted directory", 1, []string{t.TempDir()}, "not formatted"},
 	} {
 		i := importer(t, c.node, c.sources...)
 		if _, err := i.Run(); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, want %q", c.name, err, c.want)
+			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 		}
 		if _, err := os.Stat(i.MetadataLogDir); err == nil {
-			t.Errorf("%s: something was written", c.name)
+			t.Errorf("%s: the failed import wrote files", c.name)
 		}
 	}
 }
@@ -266,7 +264,7 @@ func migrating(l *oldLog) {
 	l.begin().records(1, record.Message{Record: &record.ZkMigrationStateRecord{ZkMigrationState: 1}})
 }
 
-// TestImportTornTail: what Apache would cut off is left out, and said.
+// TestImportTornTail checks that a torn tail, which Apache Kafka would truncate, is skipped and reported.
 func TestImportTornTail(t *testing.T) {
 	whole := oldController(t, 1, 4, func(l *oldLog) { l.begin() })
 	torn := oldController(t, 2, 4, func(l *oldLog) {
@@ -283,10 +281,9 @@ func TestImportTornTail(t *testing.T) {
 	}
 }
 
-// TestImportStartsAtACheckpoint: a log whose start has moved, and one that a
-// checkpoint from a leader has overtaken.
+// TestImportStartsAtACheckpoint checks that a checkpoint beyond the end of the log replaces the log.
 func TestImportStartsAtACheckpoint(t *testing.T) {
-	golden := apacheDir(t, "4.3.1-small") // logs from 0 and checkpoints up to 497
+	golden := apacheDir(t, "4.3.1-small") // log from offset 0, and checkpoints up to 497
 	meta := &nodedir.MetaProperties{Version: 1, ClusterID: oldCluster, NodeID: 1, DirectoryID: directoryID(1)}
 	if err := nodedir.WriteMeta(golden, meta); err != nil {
 		t.Fatal(err)
@@ -310,13 +307,13 @@ func TestImportStartsAtACheckpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	overtaken, err := readSource(golden)
-	newest := s.checkpoints[len(s.checkpoints)-1].id
-	if err != nil || overtaken.end != newest || overtaken.start != newest.Offset || len(overtaken.checkpoints) != 1 || overtaken.segments != nil {
-		t.Errorf("overtaken by %v: %+v, %v", newest, overtaken, err)
+	latest := s.checkpoints[len(s.checkpoints)-1].id
+	if err != nil || overtaken.end != latest || overtaken.start != latest.Offset || len(overtaken.checkpoints) != 1 || overtaken.segments != nil {
+		t.Errorf("with checkpoint %v beyond the log: got %+v, %v", latest, overtaken, err)
 	}
 }
 
-// TestImportOfStaticQuorum imports a log that Apache wrote with kraft.version 0.
+// TestImportOfStaticQuorum imports a log that Apache Kafka wrote with kraft.version 0.
 func TestImportOfStaticQuorum(t *testing.T) {
 	golden := apacheDir(t, "3.9.2-old")
 	meta := &nodedir.MetaProperties{Version: 1, ClusterID: oldCluster, NodeID: 1, DirectoryID: directoryID(1)}
@@ -344,19 +341,19 @@ func TestImportOfStaticQuorum(t *testing.T) {
 		t.Errorf("%+v, %v", state, err)
 	}
 	if got := dumped(t, m, DumpText, 343, EndOfLog); !strings.Contains(got, "epoch: 1002 isControl: true") {
-		t.Errorf("the log's end is\n%s", got)
+		t.Errorf("the log ends with\n%s", got)
 	}
 	var imported, original bytes.Buffer
 	if err := openMetadata(t, golden).Dump(&original, DumpText, 0, 343); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.Dump(&imported, DumpText, 0, 343); err != nil || imported.String() != original.String() {
-		t.Errorf("the imported log is not the old one: %v", err)
+		t.Errorf("the imported log differs from the original: %v", err)
 	}
 	i.Controllers = []nodedir.Voter{{ID: 1, DirectoryID: directoryID(5), Host: "h", Port: 1, Listener: "C"}}
 	i.LogDirs, i.MetadataLogDir = []string{t.TempDir()}, t.TempDir()
-	if _, err := i.Plan(); err == nil || !strings.Contains(err.Error(), "knows controller 1 by") {
-		t.Errorf("with another directory id: %v", err)
+	if _, err := i.Plan(); err == nil || !strings.Contains(err.Error(), "has controller 1 with directory ID") {
+		t.Errorf("with another directory ID: %v", err)
 	}
 }
 

@@ -21,17 +21,17 @@ import (
 
 // source is the directory of one old controller.
 type source struct {
-	dir         string // its log directory
+	dir         string // log directory
 	metadataDir string
 	meta        *nodedir.MetaProperties
 	segments    []logSegment
-	checkpoints []checkpoint // whole ones that belong to the log, oldest first
+	checkpoints []checkpoint // intact checkpoints within the log, oldest first
 	start       kafka.Offset
-	end         kafka.EpochOffset // of the log, as Apache would open it
-	highest     kafka.LeaderEpoch // of every epoch that its files know
-	staticIDs   []kafka.NodeID    // the voters of its quorum-state, with kraft.version 0
+	end         kafka.EpochOffset // end of the log after Apache Kafka's log recovery
+	highest     kafka.LeaderEpoch // highest epoch in any of its files
+	staticIDs   []kafka.NodeID    // voters in its quorum-state file (kraft.version 0 only)
 	notes       []string
-	recovery    *begun // that has written it, nil for none
+	recovery    *recoveryManifest // the quorum recovery that wrote it, or nil
 }
 
 // ImportSource describes one source.
@@ -48,17 +48,16 @@ func (s *source) summary() ImportSource {
 	return ImportSource{s.dir, s.meta.NodeID, s.start, s.end.Offset, s.end.Epoch, s.highest}
 }
 
-// better is the order in which logs are taken.
+// better reports whether the log of s is preferred over the log of o.
 func (s *source) better(o *source) bool {
 	return cmp.Or(cmp.Compare(s.end.Epoch, o.end.Epoch), cmp.Compare(s.end.Offset, o.end.Offset),
 		cmp.Compare(o.start, s.start), cmp.Compare(o.meta.NodeID, s.meta.NodeID)) > 0
 }
 
-// readSources reads all sources, which must be of one cluster and of different
-// nodes, none of which runs.
+// readSources reads all sources. They must belong to different, stopped nodes of one cluster.
 func readSources(dirs []string) ([]*source, error) {
 	if len(dirs) == 0 {
-		return nil, errors.New("no directory to import is named")
+		return nil, errors.New("no source directory specified")
 	}
 	var sources []*source
 	for _, dir := range dirs {
@@ -69,11 +68,11 @@ func readSources(dirs []string) ([]*source, error) {
 		for _, o := range sources {
 			switch {
 			case o.meta.ClusterID != s.meta.ClusterID:
-				return nil, fmt.Errorf("%s is of cluster %s, but %s of cluster %s", s.dir, s.meta.ClusterID, o.dir, o.meta.ClusterID)
+				return nil, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s", s.dir, s.meta.ClusterID, o.dir, o.meta.ClusterID)
 			case (o.recovery == nil) != (s.recovery == nil) || o.recovery != nil && o.recovery.Recovery != s.recovery.Recovery:
-				return nil, fmt.Errorf("%s and %s are not of one recovery", o.dir, s.dir)
+				return nil, fmt.Errorf("%s and %s were not written by the same quorum recovery", o.dir, s.dir)
 			case o.meta.NodeID == s.meta.NodeID:
-				return nil, fmt.Errorf("%s and %s are both of node %d: name one directory of each controller", o.dir, s.dir, s.meta.NodeID)
+				return nil, fmt.Errorf("%s and %s both belong to node %d: specify one directory per controller", o.dir, s.dir, s.meta.NodeID)
 			}
 		}
 		sources = append(sources, s)
@@ -90,18 +89,18 @@ func readSource(dir string) (*source, error) {
 	if s.meta, err = nodedir.ReadMeta(dir); err != nil {
 		return nil, err
 	}
-	if s.recovery, err = begunIn(dir); err != nil {
+	if s.recovery, err = manifestIn(dir); err != nil {
 		return nil, err
 	}
 	if isDir(filepath.Join(s.metadataDir, nodedir.StoreDir)) {
-		return nil, fmt.Errorf("%s is a kvorum controller's: only directories of Apache Kafka are imported", dir)
+		return nil, fmt.Errorf("%s belongs to a kvorum controller: only Apache Kafka directories can be imported", dir)
 	}
 	if err := checkStopped(dir); err != nil {
 		return nil, err
 	}
 	var found []checkpoint
 	if s.segments, found, err = listMetadataDir(s.metadataDir); err != nil {
-		return nil, fmt.Errorf("%s has no metadata log: name the metadata.log.dir (or first log.dirs) of a controller: %w", dir, err)
+		return nil, fmt.Errorf("%s has no metadata log: specify a controller's metadata.log.dir (or the first of its log.dirs): %w", dir, err)
 	}
 	if err := s.readQuorumState(); err != nil {
 		return nil, err
@@ -112,8 +111,7 @@ func readSource(dir string) (*source, error) {
 	return s, s.readCheckpoints(found)
 }
 
-// quorumState is the file in which a KRaft node keeps its vote; version 0 is
-// written while kraft.version is 0.
+// quorumState is the file in which a KRaft node stores its vote. Data version 0 is written while kraft.version is 0.
 type quorumState struct {
 	LeaderEpoch   kafka.LeaderEpoch `json:"leaderEpoch"`
 	CurrentVoters []struct {
@@ -122,7 +120,7 @@ type quorumState struct {
 	DataVersion int `json:"data_version"`
 }
 
-// maxQuorumState bounds what is read of the file: a line for a few voters.
+// maxQuorumState limits the size of the file, which is normally one line with a few voters.
 const maxQuorumState = 64 << 10
 
 func (s *source) readQuorumState() error {
@@ -133,7 +131,7 @@ func (s *source) readQuorumState() error {
 		return nil
 	}
 	if err == nil && info.Size() > maxQuorumState {
-		err = fmt.Errorf("%s has %d bytes, far more than such a file has", path, info.Size())
+		err = fmt.Errorf("%s is too large for a quorum-state file (%d bytes)", path, info.Size())
 	}
 	if err != nil {
 		return err
@@ -144,7 +142,7 @@ func (s *source) readQuorumState() error {
 	}
 	var q quorumState
 	if err := json.Unmarshal(text, &q); err != nil || q.DataVersion > 1 || q.LeaderEpoch < 0 {
-		return fmt.Errorf("%s cannot be understood (version %d, epoch %d): %w", path, q.DataVersion, q.LeaderEpoch, err)
+		return fmt.Errorf("invalid quorum-state file %s (version %d, epoch %d): %w", path, q.DataVersion, q.LeaderEpoch, err)
 	}
 	s.highest = q.LeaderEpoch
 	for _, v := range q.CurrentVoters {
@@ -153,8 +151,7 @@ func (s *source) readQuorumState() error {
 	return nil
 }
 
-// readLog checks every batch of the segments and finds the log's end. A torn
-// tail is left out, as Apache leaves it out when it opens the log.
+// readLog verifies every batch in the segments and finds the end of the log. It ignores a torn tail, as Apache Kafka does when it opens the log.
 func (s *source) readLog() error {
 	if len(s.segments) == 0 {
 		return nil
@@ -166,12 +163,12 @@ func (s *source) readLog() error {
 	for v, err := range m.segmentBatches(s.start) {
 		switch {
 		case errors.As(err, &torn) && torn.Offset >= s.segments[len(s.segments)-1].base:
-			s.notes = append(s.notes, fmt.Sprintf("%v: what follows is left out, as Apache Kafka would leave it out", err))
+			s.notes = append(s.notes, fmt.Sprintf("%v: ignoring the rest of the segment, as Apache Kafka would", err))
 			return nil
 		case err != nil:
 			return err
 		case v.Epoch() < s.end.Epoch:
-			return fmt.Errorf("%s: the batch at offset %d is of epoch %d, after one of epoch %d: the log is damaged",
+			return fmt.Errorf("%s: the log is corrupt: the batch at offset %d has epoch %d but follows a batch with epoch %d",
 				s.metadataDir, v.BaseOffset(), v.Epoch(), s.end.Epoch)
 		}
 		s.end = kafka.EpochOffset{Offset: v.EndOffset(), Epoch: v.Epoch()}
@@ -180,9 +177,8 @@ func (s *source) readLog() error {
 	return nil
 }
 
-// readCheckpoints keeps the whole checkpoints of the log. One that is beyond the
-// log's end was fetched from a leader, and the log begins anew at it
-// (KafkaRaftLog's constructor).
+// readCheckpoints collects the intact checkpoints of the log. A checkpoint beyond the end of the log was fetched from a leader, and the log restarts
+// at it (as in KafkaRaftLog's constructor).
 func (s *source) readCheckpoints(found []checkpoint) error {
 	sorting.By(found, func(a, b checkpoint) int {
 		return cmp.Or(cmp.Compare(a.id.Epoch, b.id.Epoch), cmp.Compare(a.id.Offset, b.id.Offset))
@@ -190,7 +186,7 @@ func (s *source) readCheckpoints(found []checkpoint) error {
 	for _, c := range found {
 		s.highest = max(s.highest, c.id.Epoch)
 		if err := verifyCheckpoint(c); errors.Is(err, snapshot.ErrDamaged) {
-			s.notes = append(s.notes, err.Error()+": it is left out")
+			s.notes = append(s.notes, err.Error()+": skipping this checkpoint")
 			continue
 		} else if err != nil {
 			return err
@@ -203,7 +199,7 @@ func (s *source) readCheckpoints(found []checkpoint) error {
 		}
 	}
 	if s.start > 0 && len(s.checkpoints) == 0 {
-		return fmt.Errorf("%s begins at offset %d, and no whole checkpoint holds what was before", s.metadataDir, s.start)
+		return fmt.Errorf("%s starts at offset %d, and no intact checkpoint covers the earlier records", s.metadataDir, s.start)
 	}
 	return nil
 }
@@ -213,23 +209,22 @@ func verifyCheckpoint(c checkpoint) error {
 	if err != nil {
 		return err
 	}
-	defer r.Close() // it was only read
+	defer r.Close() // opened read-only
 	if err := r.Verify(); err != nil {
 		return fmt.Errorf("%s: %w", c.path, err)
 	}
 	if r.Epoch() != c.id.Epoch {
-		return fmt.Errorf("%s: %w: its batches are of epoch %d", c.path, snapshot.ErrDamaged, r.Epoch())
+		return fmt.Errorf("%s: %w: its batches have epoch %d", c.path, snapshot.ErrDamaged, r.Epoch())
 	}
 	return nil
 }
 
-// metadata is the source as something to read.
+// metadata returns a reader for the source.
 func (s *source) metadata() *Metadata {
 	return &Metadata{Path: s.metadataDir, segments: s.segments, checkpoints: s.checkpoints}
 }
 
-// digest is over the batches and over the names of the checkpoints that are
-// taken: short enough to compare by eye.
+// digest hashes the imported batches and checkpoint names. The result is short enough to compare by eye.
 func digest(m *Metadata, s *source) (string, error) {
 	sum := sha256.New()
 	for _, c := range s.checkpoints {
@@ -251,8 +246,7 @@ func (s *source) copyLog(store *metadatalog.Store) error {
 			return err
 		}
 	}
-	// Small batches are written together: one write each would take a disk's flush
-	// for every record.
+	// Small batches are written together, because separate writes would cost one disk flush per record.
 	const chunk = 4 << 20
 	var pending []byte
 	write := func(last bool) error {
@@ -272,9 +266,8 @@ func (s *source) copyLog(store *metadatalog.Store) error {
 	return write(true)
 }
 
-// epochBefore is the epoch of the record before the log's start: that of the
-// checkpoint that ends there, or else the highest that it can be, that of the
-// first batch.
+// epochBefore returns the epoch of the record before the log start offset. That is the epoch of the checkpoint that ends there or, without such a
+// checkpoint, its upper bound: the epoch of the first batch.
 func (s *source) epochBefore() kafka.LeaderEpoch {
 	for _, c := range s.checkpoints {
 		if c.id.Offset == s.start {

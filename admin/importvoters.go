@@ -15,14 +15,12 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// settleVoters finds the quorum and checks that the sources are a majority of it
-// and this node a member. The voters of a log with kraft.version 1 are those of
-// its last KRaftVoters record. A log of kraft.version 0 has none: they come from
-// the configuration, and the import appends the records that Apache's upgrade to
-// kraft.version 1 writes, since kvorum's brokers find their controllers by them.
-// They get an epoch of their own, above all old ones, so that a broker that has
-// fetched something else at that offset, which no majority has, cuts it off.
-func (i *Import) settleVoters(p *ImportPlan, sources []*source, state *State) error {
+// resolveVoters determines the voters, and checks that the sources are a majority of them and that this node is one of them.
+//
+// With kraft.version 1, the voters come from the last KRaftVoters record. With kraft.version 0, they come from the configuration, and the import
+// appends the records of Apache Kafka's upgrade to kraft.version 1, because kvorum brokers use those records to find the controllers. The appended
+// records get a new epoch above all old ones, so a broker that fetched different, uncommitted records at that offset truncates them.
+func (i *Import) resolveVoters(p *ImportPlan, sources []*source, state *State) error {
 	var err error
 	if state.KRaftVersion > 0 {
 		p.Voters, err = votersOfLog(state.Voters)
@@ -36,7 +34,7 @@ func (i *Import) settleVoters(p *ImportPlan, sources []*source, state *State) er
 		return err
 	}
 	if _, ok := voterOf(p.Voters, i.NodeID); !ok {
-		return fmt.Errorf("node %d is not a controller of the imported quorum, which has the nodes %v: node.id must stay what it was",
+		return fmt.Errorf("node %d is not one of the voters %v of the imported quorum: node.id must not change",
 			i.NodeID, voterIDs(p.Voters))
 	}
 	if state.KRaftVersion > 0 {
@@ -51,7 +49,7 @@ func (i *Import) settleVoters(p *ImportPlan, sources []*source, state *State) er
 
 func votersOfLog(set *record.KRaftVoters) ([]nodedir.Voter, error) {
 	if set == nil || len(set.Voters) == 0 {
-		return nil, errors.New("the log has kraft.version 1 and no voters")
+		return nil, errors.New("the log has kraft.version 1 but no voters")
 	}
 	var out []nodedir.Voter
 	for _, v := range set.Voters {
@@ -70,11 +68,10 @@ func votersOfLog(set *record.KRaftVoters) ([]nodedir.Voter, error) {
 	return out, nil
 }
 
-// staticVoters are the voters of a quorum with kraft.version 0: the ids of
-// quorum-state, where they listen by the configuration, and their directory ids
-// by their own directories or the list of controllers.
+// staticVoters returns the voters of a quorum with kraft.version 0. The IDs must match quorum-state, the addresses come from the configuration, and
+// the directory IDs come from the sources or from i.Controllers.
 func (i *Import) staticVoters(sources []*source, taken *source) ([]nodedir.Voter, error) {
-	const remedy = "set controller.quorum.voters as it was, or name all controllers"
+	const remedy = "set controller.quorum.voters to its previous value, or specify all controllers"
 	voters := slices.Clone(i.Controllers)
 	if len(voters) == 0 {
 		for _, v := range i.StaticVoters {
@@ -82,7 +79,7 @@ func (i *Import) staticVoters(sources []*source, taken *source) ([]nodedir.Voter
 		}
 	}
 	if len(voters) == 0 {
-		return nil, advise(NameInitialVoters, "the log has kraft.version 0, which says nothing of where the controllers are: "+remedy)
+		return nil, advise(NameInitialVoters, "the log has kraft.version 0, which does not record the controller addresses: "+remedy)
 	}
 	sorting.By(voters, func(a, b nodedir.Voter) int { return int(a.ID) - int(b.ID) })
 	known := slices.Sorted(slices.Values(taken.staticIDs))
@@ -97,28 +94,29 @@ func (i *Import) staticVoters(sources []*source, taken *source) ([]nodedir.Voter
 			}
 		}
 		if v.DirectoryID.Reserved() {
-			return nil, advise(NameInitialVoters, "the directory id of controller %d is not known, and the log has kraft.version 0, which does not say it: "+
-				"import its directory too (one that Kafka 3.7 or newer has run on), or name all controllers", v.ID)
+			return nil, advise(NameInitialVoters, "the directory ID of controller %d is unknown, because a log with kraft.version 0 does not record it: import that "+
+				"controller's directory too (Apache Kafka 3.7 or later must have run on it), or specify all controllers", v.ID)
 		}
 	}
 	return voters, nil
 }
 
-// checkMajority: a majority of the voters has every record that was ever
-// committed, in one of them; a smaller part may have none of the last ones.
+// checkMajority returns an error unless the sources are a majority of the voters. Every committed record is on at least one member of any majority,
+// but a minority may lack the latest records.
 func checkMajority(voters []nodedir.Voter, sources []*source) error {
 	for _, s := range sources {
 		v, ok := voterOf(voters, s.meta.NodeID)
 		if !ok {
-			return fmt.Errorf("%s is of node %d, which is not among the controllers %v: leave it out", s.dir, s.meta.NodeID, voterIDs(voters))
+			return fmt.Errorf("%s belongs to node %d, which is not one of the voters %v: omit it from the sources", s.dir, s.meta.NodeID, voterIDs(voters))
 		}
 		if !s.meta.DirectoryID.IsZero() && v.DirectoryID != s.meta.DirectoryID {
-			return fmt.Errorf("%s has directory id %s, but the quorum knows controller %d by %s: that directory was replaced, leave it out",
+			return fmt.Errorf("%s has directory ID %s, but the quorum has controller %d with directory ID %s: this directory was replaced, so omit it from the sources",
 				s.dir, s.meta.DirectoryID, v.ID, v.DirectoryID)
 		}
 	}
 	if need := len(voters)/2 + 1; len(sources) < need {
-		return fmt.Errorf("%d of the controllers %v are not a majority: the newest records may be only on the others; name the directories of %d",
+		return fmt.Errorf("%d of the controllers %v is not a majority, so the latest records may exist only on the others: specify the directories of at least "+
+			"%d controllers",
 			len(sources), voterIDs(voters), need)
 	}
 	return nil
@@ -141,8 +139,8 @@ func voterIDs(voters []nodedir.Voter) (ids []kafka.NodeID) {
 	return ids
 }
 
-// writeIdentity writes what kvorum keeps of the node beside meta.properties. An
-// imported log has its bootstrap records in it.
+// writeIdentity writes the identity file that kvorum needs in addition to meta.properties. It has no bootstrap records, because an imported log
+// already contains them.
 func (i *Import) writeIdentity(p *ImportPlan, dir string) error {
 	instance, err := randomInstance(rand.Reader)
 	if err != nil {
@@ -151,7 +149,7 @@ func (i *Import) writeIdentity(p *ImportPlan, dir string) error {
 	return nodedir.WriteIdentity(dir, &nodedir.Identity{Instance: instance, Voters: p.Voters, Bootstrap: [][]byte{}, EpochBase: p.EpochBase})
 }
 
-// randomDirectory makes a log directory and an id for it.
+// randomDirectory creates a log directory and returns a random ID for it.
 func randomDirectory(dir string) (kafka.DirectoryID, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return kafka.ZeroUUID, fmt.Errorf("create log directory: %w", err)
@@ -159,8 +157,8 @@ func randomDirectory(dir string) (kafka.DirectoryID, error) {
 	return kafka.RandomUUID(rand.Reader)
 }
 
-// moveInto gives a finished directory its name, durably. What formatting left at
-// that name is removed; refuseLeftovers has seen that there is nothing else.
+// moveInto durably renames a finished directory to its final name. It removes the files that formatting left there; checkNoMetadataLog has verified that
+// there are no others.
 func moveInto(from, to string) error {
 	if err := os.RemoveAll(to); err != nil {
 		return err

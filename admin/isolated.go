@@ -20,8 +20,8 @@ type describedQuorum struct {
 // firstQuorum asks all addresses concurrently and returns the first description. If there is none, it returns the
 // error of each address.
 func (a Access) firstQuorum(ctx context.Context, addresses []string, controllers bool) (describedQuorum, []error) {
-	return first(ctx, addresses, func(ctx context.Context, address string) (describedQuorum, error) {
-		quorum, cluster, err := quorumFrom(ctx, address, controllers, a.Timeout, a.reach()...)
+	return firstSuccess(ctx, addresses, func(ctx context.Context, address string) (describedQuorum, error) {
+		quorum, cluster, err := quorumFrom(ctx, address, controllers, a.Timeout, a.connectOptions()...)
 		return describedQuorum{quorum, cluster, address}, err
 	}, func(describedQuorum) {})
 }
@@ -29,18 +29,18 @@ func (a Access) firstQuorum(ctx context.Context, addresses []string, controllers
 // quorumElsewhere describes the quorum through a broker that is not one of a.Brokers. A broker that reports no active
 // controller may only be isolated from it, so that report counts only if no other broker contradicts it.
 func (a Access) quorumElsewhere(ctx context.Context) (_ describedQuorum, ok bool) {
-	a.Timeout = min(a.Timeout, patience)
-	cluster, failed := first(ctx, a.Brokers, func(ctx context.Context, address string) (*kmsg.DescribeClusterResponse, error) {
+	a.Timeout = min(a.Timeout, responseTimeout)
+	cluster, failed := firstSuccess(ctx, a.Brokers, func(ctx context.Context, address string) (*kmsg.DescribeClusterResponse, error) {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		req.IncludeFencedBrokers = true // An isolated broker's metadata may be out of date.
-		return ask[*kmsg.DescribeClusterResponse](ctx, address, a.Timeout, req, a.reach()...)
+		return sendRequest[*kmsg.DescribeClusterResponse](ctx, address, a.Timeout, req, a.connectOptions()...)
 	}, func(*kmsg.DescribeClusterResponse) {})
 	if failed != nil {
 		return describedQuorum{}, false
 	}
 	var others []string
 	for _, b := range cluster.Brokers {
-		if address := kafka.HostPort(b.Host, uint16(b.Port)); !slices.Contains(a.Brokers, address) && len(others) < nodesAtOnce {
+		if address := kafka.HostPort(b.Host, uint16(b.Port)); !slices.Contains(a.Brokers, address) && len(others) < nodeConcurrency {
 			others = append(others, address)
 		}
 	}

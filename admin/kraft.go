@@ -18,24 +18,23 @@ import (
 	"kvorum/security/login"
 )
 
-// KRaft is a cluster whose controllers, Apache's or kvorum's, hold their metadata in a
-// log of their own.
+// KRaft holds the settings for reaching a cluster with a KRaft quorum of Apache Kafka or kvorum controllers.
 type KRaft struct {
-	// Controllers are running controllers, HOST:PORT by commas.
+	// Controllers is a comma-separated list of running controllers, as HOST:PORT.
 	Controllers string
-	// Bootstrap are brokers to ask, HOST:PORT by commas; "" asks those that the metadata
-	// names, at a listener that speaks what Security does.
+	// Bootstrap is a comma-separated list of brokers, as HOST:PORT. If it is empty, the brokers in the metadata are used, at a listener whose protocol
+	// matches Security.
 	Bootstrap string
-	// Security is how brokers and controllers are reached that want TLS or a login; nil for
-	// others. ControllerSecurity is that of the controllers where they have another way.
+	// Security holds the TLS and SASL settings; nil means plaintext without authentication. ControllerSecurity, if set, overrides it for the
+	// controllers.
 	Security, ControllerSecurity *login.Settings
-	// Timeout bounds each request.
+	// Timeout limits each request.
 	Timeout time.Duration
 	// ThroughBrokers, if not nil, reaches the quorum and its metadata log in place of Controllers.
 	ThroughBrokers *Access
 }
 
-// quorum is the access to the quorum's state and its metadata log.
+// quorum returns the access to the quorum's state and its metadata log.
 func (k *KRaft) quorum() Access {
 	if k.ThroughBrokers != nil {
 		return *k.ThroughBrokers
@@ -43,14 +42,13 @@ func (k *KRaft) quorum() Access {
 	return k.controllers()
 }
 
-// controllers is the way to those that run.
+// controllers returns direct access to the running controllers.
 func (k *KRaft) controllers() Access {
 	return Access{Brokers: strings.Split(k.Controllers, ","), Timeout: k.Timeout, Security: cmp.Or(k.ControllerSecurity, k.Security)}
 }
 
-// Plan reads the running controllers' metadata and asks the brokers, changes nothing, and
-// says what a move to kvorum's controllers will do and what stands in its way. What a
-// broker does not answer is a finding of the plan.
+// Plan reports what a migration to kvorum controllers will do and what blocks it. It reads the metadata from the running controllers and queries the
+// brokers, and it changes nothing. A failed broker request becomes a finding in the plan.
 func (k *KRaft) Plan(ctx context.Context) (*kraft.Plan, error) {
 	quorum, err := k.quorum().Quorum(ctx)
 	if err != nil {
@@ -62,23 +60,23 @@ func (k *KRaft) Plan(ctx context.Context) (*kraft.Plan, error) {
 		return nil, err
 	}
 	f := &kraft.Facts{ClusterID: quorum.ClusterID, Image: state.Image, KRaftVersion: state.KRaftVersion, ReadTime: time.Since(began)}
-	f.Controllers = k.askVoters(ctx, quorum.Voters)
+	f.Controllers = k.voterConfigs(ctx, quorum.Voters)
 	var ids []kafka.BrokerID
 	for b := range state.Image.Brokers() {
 		ids = append(ids, b.ID)
 	}
-	f.Asked = askCluster(ctx, Access{Brokers: k.brokers(state.Image), Timeout: k.Timeout, Security: k.Security}, ids)
+	f.Asked = queryCluster(ctx, Access{Brokers: k.brokers(state.Image), Timeout: k.Timeout, Security: k.Security}, ids)
 	return kraft.NewPlan(f), ctx.Err()
 }
 
-// Verify compares what a stopped controller's directory, or a .checkpoint, holds at its
-// end with the metadata of the running controllers; it changes nothing.
+// Verify compares the final state in a stopped controller's directory, or in a .checkpoint file, with the metadata of the running controllers. It
+// changes nothing.
 func (k *KRaft) Verify(ctx context.Context, path string) (*kraft.Comparison, error) {
 	metadata, err := OpenMetadata(path)
 	if err != nil {
 		return nil, err
 	}
-	defer metadata.Close() // only read
+	defer metadata.Close() // opened read-only
 	if err := metadata.Complete(); err != nil {
 		return nil, err
 	}
@@ -94,26 +92,26 @@ func (k *KRaft) Verify(ctx context.Context, path string) (*kraft.Comparison, err
 	return &c, nil
 }
 
-// askVoters asks each controller what its server.properties has.
-func (k *KRaft) askVoters(ctx context.Context, voters []QuorumReplica) []kraft.Controller {
+// voterConfigs fetches the static configs of each controller.
+func (k *KRaft) voterConfigs(ctx context.Context, voters []QuorumReplica) []kraft.Controller {
 	out := make([]kraft.Controller, len(voters))
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, v := range voters {
 		out[i] = kraft.Controller{ID: v.ID, DirectoryID: v.DirectoryID, Address: v.Address}
-		asked.Go(func() { out[i].Static, out[i].Err = k.fileOf(ctx, &v) })
+		wg.Go(func() { out[i].Static, out[i].Err = k.staticConfigsOf(ctx, &v) })
 	}
-	asked.Wait()
+	wg.Wait()
 	return out
 }
 
-// fileOf is what a controller says of its server.properties. Secrets are empty.
-func (k *KRaft) fileOf(ctx context.Context, v *QuorumReplica) (map[string]string, error) {
+// staticConfigsOf returns the configs that a controller reports from its server.properties. Sensitive values are empty.
+func (k *KRaft) staticConfigsOf(ctx context.Context, v *QuorumReplica) (map[string]string, error) {
 	if v.Address == "" {
-		return nil, errors.New("its address is not known")
+		return nil, errors.New("the controller's address is unknown")
 	}
 	req, way := brokerConfigsRequest(int32(v.ID)), k.controllers()
 	req.IncludeSynonyms = true
-	resp, err := ask[*kmsg.DescribeConfigsResponse](ctx, v.Address, k.Timeout, req, way.reach()...)
+	resp, err := sendRequest[*kmsg.DescribeConfigsResponse](ctx, v.Address, k.Timeout, req, way.connectOptions()...)
 	if err != nil {
 		return nil, errors.New(reason(err))
 	}
@@ -133,7 +131,7 @@ func (k *KRaft) fileOf(ctx context.Context, v *QuorumReplica) (map[string]string
 	return static, nil
 }
 
-// currentState is the metadata of running controllers, up to the end of what is committed.
+// currentState returns the committed metadata of the running controllers.
 func currentState(ctx context.Context, controllers Access) (*State, error) {
 	dir, err := os.MkdirTemp("", "kvorum-metadata-")
 	if err != nil {
@@ -147,11 +145,11 @@ func currentState(ctx context.Context, controllers Access) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer metadata.Close() // only read
+	defer metadata.Close() // opened read-only
 	return metadata.StateAt(EndOfLog)
 }
 
-// brokers are where to begin to ask.
+// brokers returns the bootstrap addresses.
 func (k *KRaft) brokers(im *image.Image) []string {
 	if k.Bootstrap != "" {
 		return strings.Split(k.Bootstrap, ",")
@@ -159,7 +157,7 @@ func (k *KRaft) brokers(im *image.Image) []string {
 	var out []string
 	for b := range im.Brokers() {
 		for _, e := range b.Endpoints {
-			if at := e.At(); at.Security == spoken(k.Security) {
+			if at := e.At(); at.Security == securityProtocolOf(k.Security) {
 				out = append(out, at.String())
 				break
 			}

@@ -14,49 +14,47 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Locate asks where on disk a record is. It reads the files alone, so that the
-// broker may run or not.
+// Locate finds the position of a record on disk. It only reads files, so it works whether or not the broker is running.
 type Locate struct {
 	// LogDirs are searched for the partition.
 	LogDirs []string
-	// Topic is a name; TopicID, if it is not zero, is taken instead, and found in the
-	// partition.metadata of each directory.
+	// Topic is the topic name. TopicID, if not zero, is used instead and is matched against the partition.metadata file of each directory.
 	Topic     string
 	TopicID   kafka.TopicID
 	Partition kafka.PartitionID
 	Offset    kafka.Offset
 }
 
-// Location is the way from a record's address to its bytes.
+// Location describes the directory, segment, index entry and batch that hold a record.
 type Location struct {
 	Topic     string            `json:"topic"`
 	TopicID   string            `json:"topic_id,omitempty"`
 	Partition kafka.PartitionID `json:"partition"`
 	Offset    kafka.Offset      `json:"offset"`
 	Directory string            `json:"directory"`
-	// Segment is the base offset that gives the file its name.
+	// Segment is the segment's base offset, after which the file is named.
 	Segment kafka.Offset `json:"segment_base_offset"`
 	File    string       `json:"file"`
 	Index   string       `json:"index"`
-	// IndexOffset is the last entry of the index that is not after the offset, and
-	// IndexPosition where it leads; -1 and 0 where the search begins with the file.
+	// IndexOffset is the last index entry at or before the offset, and IndexPosition is its file position. They are -1 and 0 if the search starts at the
+	// beginning of the file.
 	IndexOffset   kafka.Offset `json:"index_offset"`
 	IndexPosition int64        `json:"index_position"`
-	// The batch.
+	// The following fields describe the batch.
 	Position   int64             `json:"batch_position"`
 	Size       int64             `json:"batch_bytes"`
 	First      kafka.Offset      `json:"batch_first_offset"`
 	Last       kafka.Offset      `json:"batch_last_offset"`
 	Epoch      kafka.LeaderEpoch `json:"leader_epoch"`
 	Codec      string            `json:"compression"`
-	ProducerID kafka.ProducerID  `json:"producer_id"` // -1: none
+	ProducerID kafka.ProducerID  `json:"producer_id"` // -1 if there is none
 	Control    bool              `json:"control"`
-	// The record: its place in the batch from 0. Found is false if it was compacted
-	// away; what is described then is the batch that follows.
+	// Record is the zero-based index of the record in the batch. Found is false if compaction removed the record; the batch fields then describe the
+	// next batch.
 	Found      bool  `json:"found"`
 	Record     int   `json:"record"`
-	Timestamp  int64 `json:"timestamp"` // milliseconds since 1970
-	KeyBytes   int   `json:"key_bytes"` // -1: null
+	Timestamp  int64 `json:"timestamp"` // Unix milliseconds
+	KeyBytes   int   `json:"key_bytes"` // -1 for null
 	ValueBytes int   `json:"value_bytes"`
 }
 
@@ -81,7 +79,7 @@ func (l *Locate) Run() (*Location, error) {
 	return where, where.read()
 }
 
-// directory finds the partition's directory, and its topic's name and id.
+// directory returns the partition's directory and its topic's name and ID.
 func (l *Locate) directory() (dir, topic string, id kafka.TopicID, err error) {
 	for _, logDir := range l.LogDirs {
 		partitions, err := partitionDirs(logDir)
@@ -105,8 +103,8 @@ func (l *Locate) directory() (dir, topic string, id kafka.TopicID, err error) {
 	if l.TopicID != (kafka.TopicID{}) {
 		name = l.TopicID.String()
 	}
-	return "", "", id, advise(ShowReplicas, "no directory of %v holds partition %d of topic %s: is another broker its replica?",
-		l.LogDirs, l.Partition, name)
+	return "", "", id, advise(ShowReplicas, "partition %d of topic %s not found in %v: check that this broker hosts a replica",
+		l.Partition, name, l.LogDirs)
 }
 
 // read reads the batch and finds the record in it.
@@ -116,7 +114,7 @@ func (w *Location) read() (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	// The size is of a batch that lies within its file.
+	// LocateIn has checked that the batch lies within the file.
 	data, err := io.ReadAll(io.NewSectionReader(f, w.Position, w.Size))
 	if err != nil {
 		return err
@@ -126,7 +124,7 @@ func (w *Location) read() (err error) {
 		err = b.CheckCRC()
 	}
 	if err != nil {
-		return fmt.Errorf("the batch at position %d of %s: %w", w.Position, w.File, err)
+		return fmt.Errorf("batch at position %d of %s: %w", w.Position, w.File, err)
 	}
 	w.Codec, w.ProducerID, w.Control = b.Codec().String(), b.ProducerID(), b.Control()
 	i := 0
@@ -138,7 +136,7 @@ func (w *Location) read() (err error) {
 		return !w.Found
 	})
 	if err != nil {
-		return fmt.Errorf("the batch at position %d of %s: %w", w.Position, w.File, err)
+		return fmt.Errorf("batch at position %d of %s: %w", w.Position, w.File, err)
 	}
 	return nil
 }
@@ -156,8 +154,7 @@ type partitionDir struct {
 	partition kafka.TopicPartition
 }
 
-// partitionDirs lists the partitions of a log directory, in order; a directory
-// that is a partition's itself is its only one.
+// partitionDirs lists the partition directories in a log directory, sorted by name. If dir is itself a partition directory, it is the only result.
 func partitionDirs(dir string) ([]partitionDir, error) {
 	if p, ok := storage.PartitionOf(filepath.Base(filepath.Clean(dir))); ok {
 		if segments, _ := filepath.Glob(filepath.Join(dir, "*.log")); len(segments) > 0 {

@@ -13,33 +13,32 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// LogDir is one log directory of a broker; or, with an Error and no Dir, a broker that
-// does not tell of its directories.
+// LogDir describes one log directory of a broker. If Error is set and Dir is empty, the broker did not report its directories.
 type LogDir struct {
 	Broker int32  `json:"broker"`
 	Dir    string `json:"dir"`
 	Error  string `json:"error,omitempty"`
-	// TotalBytes and UsableBytes are of the disk, -1 where that is not known.
+	// TotalBytes and UsableBytes describe the disk. They are -1 if unknown.
 	TotalBytes  int64         `json:"total_bytes"`
 	UsableBytes int64         `json:"usable_bytes"`
-	Bytes       int64         `json:"bytes"` // of all partitions
+	Bytes       int64         `json:"bytes"` // total size of all partitions
 	Partitions  int           `json:"partitions"`
 	Topics      []LogDirTopic `json:"topics"`
 }
 
-// LogDirTopic is what a topic takes of a directory.
+// LogDirTopic is a topic's disk usage in one directory.
 type LogDirTopic struct {
 	Topic      string `json:"topic"`
 	Partitions int    `json:"partitions"`
 	Bytes      int64  `json:"bytes"`
-	// Moving counts the partitions that move into this directory from another one.
+	// Moving counts the partitions that are being moved into this directory from another one.
 	Moving int `json:"moving,omitempty"`
-	// Lag is that of the partition that is furthest behind, in records.
+	// Lag is the largest offset lag among the partitions.
 	Lag int64 `json:"lag"`
 }
 
-// LogDirs describes the log directories of some brokers, nil for all that are
-// registered. One that does not answer is in the result, with its error.
+// LogDirs describes the log directories of the wanted brokers, or of all registered brokers if wanted is empty. A broker that does not respond
+// appears in the result with its error.
 func (c *Cluster) LogDirs(ctx context.Context, wanted []int32) ([]LogDir, error) {
 	brokers, err := c.Brokers(ctx)
 	if err != nil {
@@ -64,14 +63,14 @@ func (c *Cluster) LogDirs(ctx context.Context, wanted []int32) ([]LogDir, error)
 	return slices.Concat(found...), nil
 }
 
-// errNoAnswer is of a broker that is gone or hangs.
-var errNoAnswer = stderrors.New("the broker does not answer")
+// errNoResponse is the error for a broker that is down or hung.
+var errNoResponse = stderrors.New("the broker is not responding")
 
 func (c *Cluster) logDirsOf(ctx context.Context, b *BrokerInfo) ([]LogDir, error) {
 	if !b.Answers() {
-		return nil, errNoAnswer
+		return nil, errNoResponse
 	}
-	resp, err := ask[*kmsg.DescribeLogDirsResponse](ctx, b.address(), c.access.Timeout, kmsg.NewPtrDescribeLogDirsRequest(), c.access.reach()...)
+	resp, err := sendRequest[*kmsg.DescribeLogDirsResponse](ctx, b.address(), c.access.Timeout, kmsg.NewPtrDescribeLogDirsRequest(), c.access.connectOptions()...)
 	if err == nil {
 		err = errors.Code(resp.ErrorCode).Err()
 	}

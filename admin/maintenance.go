@@ -9,40 +9,32 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Maintenance is a broker that is to lead nothing while somebody works on it, or is
-// to lead its share again.
+// Maintenance is a plan to move leadership off a broker before maintenance, or to give the broker its share of leadership back afterwards.
 //
-// It is done by what any Kafka controller does, so that it needs no state of its
-// own: the order of a partition's replicas says who leads it first, and an election
-// follows that order. A broker that is last in all of its partitions leads none
-// whose other replicas live and are in sync, after its restart neither, and no data
-// moves.
+// The plan uses only standard controller features and stores no state of its own: elections follow the order of a partition's replicas. A broker that
+// is last in every replica list leads no partition that has another live in-sync replica, even after a restart. No data is moved.
 type Maintenance struct {
 	Broker int32 `json:"broker"`
-	// Live says that the broker answers for itself.
+	// Live reports whether the cluster metadata lists the broker as live.
 	Live bool `json:"live"`
-	// Replicas counts the partitions that it has a copy of, Leads those that it leads.
+	// Replicas counts the broker's replicas, and Leads counts the partitions that it leads.
 	Replicas int `json:"replicas"`
 	Leads    int `json:"leads"`
-	// Preferred counts those of which it is the first replica among several: it would
-	// lead them again.
+	// Preferred counts the partitions with several replicas whose preferred leader is this broker. The broker would regain their leadership.
 	Preferred int `json:"preferred"`
-	// Alone are partitions that would be offline without it: it is the only replica,
-	// or the only one in sync.
+	// Alone lists the partitions that would go offline without the broker, because no other replica is in sync.
 	Alone []string `json:"alone"`
-	// Short are partitions, not of Alone, that producers with acks=all could not write
-	// to without it: too few others are in sync for min.insync.replicas.
+	// Short lists the other partitions that would fall below min.insync.replicas without the broker, and would reject produce requests with acks=all.
 	Short []string `json:"short"`
-	// Reordered are the changes of the replicas' order that are planned or made.
+	// Reordered lists the planned or completed changes to the replica order.
 	Reordered []Move `json:"reordered"`
 }
 
-// Off says that the broker leads nothing and would lead nothing again, that others
-// could lead instead.
+// Off reports whether the broker leads no partition and is not the preferred leader of any partition that has other replicas.
 func (m *Maintenance) Off() bool { return m.Leads == 0 && m.Preferred == 0 }
 
-// Maintenance looks at a broker, and plans how it leads nothing (start) or its share
-// (!start) of the partitions that it has a copy of.
+// Maintenance inspects a broker and plans a new replica order. If start is set, the plan moves leadership off the broker. Otherwise it restores the
+// broker's share of leadership.
 func (c *Cluster) Maintenance(ctx context.Context, broker int32, start bool) (*Maintenance, error) {
 	m, err := c.metadata(ctx)
 	if err != nil {
@@ -53,28 +45,28 @@ func (c *Cluster) Maintenance(ctx context.Context, broker int32, start bool) (*M
 		return nil, err
 	}
 	report := &Maintenance{Broker: broker, Live: slices.Contains(m.Brokers.NodeIDs(), broker), Alone: []string{}, Short: []string{}}
-	var all []*placed
+	var all []*assignment
 	for _, t := range m.Topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
 			if slices.Contains(p.Replicas, broker) {
-				report.look(p, needed[t.Topic])
+				report.addPartition(p, needed[t.Topic])
 			}
-			all = append(all, &placed{topic: t.Topic, partition: p.Partition, replicas: slices.Clone(p.Replicas)})
+			all = append(all, &assignment{topic: t.Topic, partition: p.Partition, replicas: slices.Clone(p.Replicas)})
 		}
 	}
 	if report.Replicas == 0 && !report.Live {
-		return nil, advise(ListBrokers, "there is no broker %d, and no partition has a replica on it", broker)
+		return nil, advise(ListBrokers, "broker %d not found: it is not a live broker and has no replicas", broker)
 	}
 	if start {
 		putLast(all, broker, m.Topics)
 	} else {
-		leadAgain(all, broker, m.Brokers.NodeIDs())
+		restoreLeadership(all, broker, m.Brokers.NodeIDs())
 	}
 	report.Reordered = reordered(all, m.Topics)
 	return report, nil
 }
 
-func (r *Maintenance) look(p kadm.PartitionDetail, needed int) {
+func (r *Maintenance) addPartition(p kadm.PartitionDetail, needed int) {
 	name := p.Topic + "-" + strconv.Itoa(int(p.Partition))
 	r.Replicas++
 	if p.Leader == r.Broker {
@@ -95,10 +87,9 @@ func (r *Maintenance) look(p kadm.PartitionDetail, needed int) {
 	}
 }
 
-// putLast puts a broker behind the other replicas, whose order stays but where the
-// first of them is not in sync: then one that is comes first, or the broker would
-// lead on.
-func putLast(all []*placed, broker int32, now kadm.TopicDetails) {
+// putLast moves a broker to the end of each replica list. The other replicas keep their order, except that an in-sync replica moves to the front if
+// the first one is out of sync. Otherwise the broker would remain the leader.
+func putLast(all []*assignment, broker int32, now kadm.TopicDetails) {
 	for _, p := range all {
 		i := slices.Index(p.replicas, broker)
 		if i < 0 || len(p.replicas) == 1 {
@@ -114,10 +105,9 @@ func putLast(all []*placed, broker int32, now kadm.TopicDetails) {
 	}
 }
 
-// leadAgain puts a broker first where that makes the counts of preferred leaders
-// more even, and changes nothing else.
-func leadAgain(all []*placed, broker int32, live []int32) {
-	first, from := map[int32]int{}, map[int32][]*placed{} // from has what each live broker could give
+// restoreLeadership moves a broker to the front of replica lists as long as that evens out the preferred leader counts. It changes nothing else.
+func restoreLeadership(all []*assignment, broker int32, live []int32) {
+	first, from := map[int32]int{}, map[int32][]*assignment{} // from holds the partitions that each live broker could give up
 	for _, p := range all {
 		now := p.replicas[0]
 		first[now]++
@@ -125,11 +115,11 @@ func leadAgain(all []*placed, broker int32, live []int32) {
 			from[now] = append(from[now], p)
 		}
 	}
-	givers := slices.Sorted(maps.Keys(from))
+	donors := slices.Sorted(maps.Keys(from))
 	for {
-		// From the broker that is preferred most often, so that the share comes from all.
+		// Take from the broker with the most preferred leaderships, so that all brokers contribute.
 		most := broker
-		for _, id := range givers {
+		for _, id := range donors {
 			if len(from[id]) > 0 && first[id] > max(first[most], first[broker]+1) {
 				most = id
 			}
@@ -146,8 +136,8 @@ func leadAgain(all []*placed, broker int32, live []int32) {
 	}
 }
 
-// reordered are the partitions whose replicas have another order than now.
-func reordered(all []*placed, now kadm.TopicDetails) []Move {
+// reordered returns the partitions whose planned replica order differs from the current one.
+func reordered(all []*assignment, now kadm.TopicDetails) []Move {
 	moves := []Move{}
 	for _, p := range all {
 		if from := now[p.topic].Partitions[p.partition].Replicas; !slices.Equal(from, p.replicas) {
@@ -157,15 +147,14 @@ func reordered(all []*placed, now kadm.TopicDetails) []Move {
 	return moves
 }
 
-// Reorder gives partitions the order of replicas that a Maintenance planned. done is
-// called with how many have it. A partition that is being moved is refused: it would
-// lose its move.
+// Reorder applies the replica order that a Maintenance planned, and calls done with the number of partitions reordered so far. It fails if any of the
+// partitions is being reassigned, because reordering would replace that reassignment.
 func (c *Cluster) Reorder(ctx context.Context, m *Maintenance, done func(int)) error {
 	moving, err := c.Moves(ctx)
 	if err != nil {
 		return err
 	}
-	if err := refuseMoving(moving, partitionsOf(m.Reordered).Lookup); err != nil {
+	if err := checkNotMoving(moving, partitionsOf(m.Reordered).Lookup); err != nil {
 		return err
 	}
 	n := 0
@@ -179,9 +168,8 @@ func (c *Cluster) Reorder(ctx context.Context, m *Maintenance, done func(int)) e
 	return nil
 }
 
-// ElectFor holds elections where broker leads and another replica is preferred and
-// in sync, or, with back, where broker is preferred and in sync and does not lead.
-// It tells how many elections there were to hold.
+// ElectFor runs preferred leader elections for the partitions that broker leads although another in-sync replica is preferred. If back is set, it
+// instead runs them for the partitions where broker is preferred and in sync but not the leader. It returns the number of elections attempted.
 func (c *Cluster) ElectFor(ctx context.Context, broker int32, back bool) (held int, err error) {
 	plan, err := c.PlanElect(ctx, nil, false)
 	if err != nil {

@@ -19,26 +19,25 @@ import (
 	"kvorum/snapshot"
 )
 
-// Metadata is metadata on disk that is only read: the directory of a kvorum or
-// an Apache controller, one .log segment, or one .checkpoint. Nothing is changed
-// in it. It has one user at a time.
+// Metadata is a read-only view of metadata on disk: the directory of a kvorum or Apache Kafka controller, one .log segment, or one .checkpoint file.
+// It is not safe for concurrent use.
 type Metadata struct {
-	// Path is what was opened.
+	// Path is the opened file or directory.
 	Path string
 
-	store       *metadatalog.Store // of a kvorum controller, else nil
-	stopped     *raft.Stopped      // whose store it is
-	segments    []logSegment       // of Apache's log, oldest first
-	checkpoints []checkpoint       // oldest first; a file that was opened by itself is the only one
-	alone       bool               // Path is a checkpoint
+	store       *metadatalog.Store // nil unless this is a kvorum controller's directory
+	stopped     *raft.Stopped      // owner of store
+	segments    []logSegment       // Apache Kafka's log segments, oldest first
+	checkpoints []checkpoint       // oldest first; if alone is set, only the opened file
+	alone       bool               // Path is a checkpoint file
 }
 
 // errNoMetadataLog is wrapped by the error for a directory without a store, segments or checkpoints.
-var errNoMetadataLog = errors.New("holds no metadata log")
+var errNoMetadataLog = errors.New("contains no metadata log")
 
 // logSegment is one .log file.
 type logSegment struct {
-	base kafka.Offset // kafka.NoOffset if the file's name does not say
+	base kafka.Offset // kafka.NoOffset if the file name is not a segment name
 	path string
 }
 
@@ -48,16 +47,14 @@ type checkpoint struct {
 	path string
 }
 
-// OpenMetadata opens what path names. A directory may be a log directory or the
-// __cluster_metadata-0 within one. The store of a running controller gives an
-// error that wraps metadatalog.ErrLocked.
+// OpenMetadata opens the metadata at path. A directory may be a log directory or the __cluster_metadata-0 directory within one. If a controller is
+// running on the directory, the error wraps metadatalog.ErrLocked.
 //
-// Of a kvorum controller that was killed it holds all that the controller knows to be
-// committed; Complete tells whether that is everything that was acknowledged.
+// If a kvorum controller was killed, the result contains everything that the controller knew to be committed. Call Complete to check whether that
+// includes every acknowledged change.
 func OpenMetadata(path string) (*Metadata, error) { return openPath(path, false) }
 
-// openPath is OpenMetadata; pending takes along what raft's log has and may not be
-// committed.
+// openPath implements OpenMetadata. If pending is set, it includes Raft log entries that may be uncommitted.
 func openPath(path string, pending bool) (*Metadata, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -99,14 +96,14 @@ func (m *Metadata) openDir(dir string, pending bool) error {
 	store := filepath.Join(dir, nodedir.StoreDir)
 	if !isDir(store) {
 		if len(m.segments) == 0 && len(m.checkpoints) == 0 {
-			return fmt.Errorf("%s %w: name a controller's metadata.log.dir or log.dirs, a .log or a .checkpoint", dir, errNoMetadataLog)
+			return fmt.Errorf("%s %w: specify a controller's metadata.log.dir or log.dirs, a .log file or a .checkpoint file", dir, errNoMetadataLog)
 		}
 		return nil
 	}
 	m.segments = nil
 	m.stopped, err = raft.OpenStopped(dir, pending)
 	if errors.Is(err, metadatalog.ErrLocked) {
-		return fmt.Errorf("%w: a controller runs on this directory: stop it, or read one of its .checkpoint files, which can be read at any time", err)
+		return fmt.Errorf("%w: a controller is running on this directory: stop it, or read one of its .checkpoint files, which can be read at any time", err)
 	}
 	if err != nil {
 		return err
@@ -115,18 +112,17 @@ func (m *Metadata) openDir(dir string, pending bool) error {
 	return nil
 }
 
-// Complete is an error if changes that were acknowledged may be missing from the end of
-// the log, because a controller was killed and its disk alone does not say what became of
-// them; it says what to do.
+// Complete returns an error if acknowledged changes may be missing from the end of the log. This happens if a controller was killed and its disk
+// alone does not show whether those changes were committed.
 func (m *Metadata) Complete() error {
 	if m.stopped == nil || m.stopped.Doubt == nil {
 		return nil
 	}
-	return advise(ShowQuorum, "%s may lack changes that were acknowledged: %w: "+
-		"start the controllers once, until one is active, and stop them with SIGTERM", m.Path, m.stopped.Doubt)
+	return advise(ShowQuorum, "%s may be missing acknowledged changes: %w: start the controllers, wait until one is active, and stop them with SIGTERM", m.Path,
+		m.stopped.Doubt)
 }
 
-// Close ends what OpenMetadata began.
+// Close releases the resources that OpenMetadata acquired.
 func (m *Metadata) Close() error {
 	if m.stopped == nil {
 		return nil
@@ -144,8 +140,8 @@ func hasMetadataLog(logDir string) (bool, error) {
 	return len(segments)+len(checkpoints) > 0 || isDir(filepath.Join(dir, nodedir.StoreDir)), err
 }
 
-// listMetadataDir finds the segments and snapshots of a __cluster_metadata-0,
-// without the checkpoint 0-0, which holds the first voters and no state.
+// listMetadataDir lists the segments and snapshots in a __cluster_metadata-0 directory. It omits the bootstrap checkpoint 0-0, which holds the
+// initial voters and no state.
 func listMetadataDir(dir string) (segments []logSegment, checkpoints []checkpoint, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -160,12 +156,11 @@ func listMetadataDir(dir string) (segments []logSegment, checkpoints []checkpoin
 			checkpoints = append(checkpoints, checkpoint{id: id, path: path})
 		}
 	}
-	// The names have leading zeroes, so that ReadDir's order is that of offsets.
+	// The names are zero-padded, so ReadDir returns them in offset order.
 	return segments, checkpoints, nil
 }
 
-// segmentBase is the first offset by a segment's name, kafka.NoOffset if the
-// name is no segment's.
+// segmentBase returns the base offset in a segment's file name, or kafka.NoOffset if the name is not a segment name.
 func segmentBase(path string) kafka.Offset {
 	name := filepath.Base(path)
 	n, err := strconv.ParseInt(strings.TrimSuffix(name, ".log"), 10, 64)
@@ -180,10 +175,8 @@ func isDir(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// Batches iterates over the batches that hold offsets from from on and below to,
-// oldest first. A batch is valid until the next step; one is in memory at a time,
-// or 1 MiB of a store. Offsets of a checkpoint are places in the file. An error
-// names the file and the offset.
+// Batches iterates over the batches that contain offsets in [from, to), oldest first. A batch is valid only until the next iteration. The iterator
+// holds one batch in memory, or 1 MiB for a kvorum store. In a checkpoint, offsets are relative to the file. Errors include the file and the offset.
 func (m *Metadata) Batches(from, to kafka.Offset) iter.Seq2[batch.View, error] {
 	return func(yield func(batch.View, error) bool) {
 		for v, err := range m.everything(from, to) {
@@ -194,14 +187,13 @@ func (m *Metadata) Batches(from, to kafka.Offset) iter.Seq2[batch.View, error] {
 			case v.EndOffset() <= from:
 				continue
 			case v.BaseOffset() >= to || !yield(v, nil) || v.EndOffset() >= to:
-				return // what lies after to is not read at all, and may be damaged
+				return // batches after the range are not read, so corruption in them is ignored
 			}
 		}
 	}
 }
 
-// everything iterates over all batches of a file, and over those of a store or
-// of several segments that may hold offsets from from on.
+// everything iterates over all batches of a single file. For a store or several segments, it skips ahead to the batches that may contain offset from.
 func (m *Metadata) everything(from, to kafka.Offset) iter.Seq2[batch.View, error] {
 	switch {
 	case m.store != nil:
@@ -239,15 +231,15 @@ func (m *Metadata) storeBatches(from, to kafka.Offset) iter.Seq2[batch.View, err
 	}
 }
 
-// segmentBatches reads the segments in order, from the last one that begins at
-// or below from on, and sees to it that there is no gap between them.
+// segmentBatches reads the segments in order, starting with the last one whose base offset is at most from. It checks that there are no gaps between
+// segments.
 func (m *Metadata) segmentBatches(from kafka.Offset) iter.Seq2[batch.View, error] {
 	return func(yield func(batch.View, error) bool) {
 		first, _ := slices.BinarySearchFunc(m.segments, from+1, func(s logSegment, at kafka.Offset) int { return int(max(-1, min(1, s.base-at))) })
 		next := kafka.NoOffset
 		for _, s := range m.segments[max(0, first-1):] {
 			if next != kafka.NoOffset && s.base != next {
-				yield(nil, fmt.Errorf("%s begins at offset %d, but the segment before it ends at %d: a segment is missing or damaged", s.path, s.base, next))
+				yield(nil, fmt.Errorf("%s starts at offset %d, but the previous segment ends at %d: a segment is missing or corrupt", s.path, s.base, next))
 				return
 			}
 			next = s.base
@@ -261,8 +253,7 @@ func (m *Metadata) segmentBatches(from kafka.Offset) iter.Seq2[batch.View, error
 	}
 }
 
-// fileBatches reads a segment or a checkpoint, whose first offset must be base
-// unless that is kafka.NoOffset, and which may have no gaps.
+// fileBatches reads a segment or a checkpoint. Its offsets must be contiguous and must start at base, unless base is kafka.NoOffset.
 func fileBatches(path string, base kafka.Offset) iter.Seq2[batch.View, error] {
 	return func(yield func(batch.View, error) bool) {
 		f, err := vfs.Default.Open(path)
@@ -274,7 +265,7 @@ func fileBatches(path string, base kafka.Offset) iter.Seq2[batch.View, error] {
 		next := base
 		for v, err := range metadatalog.Batches(f) {
 			if err == nil && next != kafka.NoOffset && v.BaseOffset() != next {
-				err = fmt.Errorf("%w: the batch after offset %d begins at %d", batch.ErrCorrupt, next-1, v.BaseOffset())
+				err = fmt.Errorf("%w: the batch after offset %d starts at %d", batch.ErrCorrupt, next-1, v.BaseOffset())
 			}
 			if err != nil {
 				yield(nil, fmt.Errorf("%s: %w", path, err))

@@ -11,19 +11,19 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// fuzzSeeds are a log and checkpoints that Apache wrote, and pieces of them.
+// fuzzSeeds adds prefixes of a log and of checkpoints that Apache Kafka wrote, and one complete checkpoint.
 func fuzzSeeds(f *testing.F) {
 	for _, pattern := range []string{filepath.Join(goldenLogs, "4.3.1-small", "*.log"), filepath.Join(goldenCheckpoints, "4.3.1-main", "*.checkpoint")} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
-			f.Fatalf("no files %s: %v", pattern, err)
+			f.Fatalf("no files match %s: %v", pattern, err)
 		}
 		for _, file := range files {
 			content, err := os.ReadFile(file)
 			if err != nil {
 				f.Fatal(err)
 			}
-			// Short ones: the fuzzer shrinks what it finds, and takes a minute for a long one.
+			// Seeds are short because the fuzzer takes a minute to minimize a long input.
 			f.Add(content[:min(len(content), 300)])
 			f.Add(content[:min(len(content), 1200)])
 		}
@@ -36,9 +36,8 @@ func fuzzSeeds(f *testing.F) {
 	f.Add([]byte{})
 }
 
-// FuzzMetadataFile: whatever lies in a .log or .checkpoint, reading it ends
-// without a panic, and what is dumped as JSON is no more than a small multiple of
-// the file.
+// FuzzMetadataFile checks that reading any .log or .checkpoint file terminates without a panic, and that the size of the JSON dump is linear in the
+// size of the file.
 func FuzzMetadataFile(f *testing.F) {
 	fuzzSeeds(f)
 	f.Fuzz(func(t *testing.T, content []byte) {
@@ -55,7 +54,7 @@ func FuzzMetadataFile(f *testing.F) {
 			var out bytes.Buffer
 			dumpErr := m.Dump(&out, DumpJSON, 0, EndOfLog)
 			if out.Len() > 1000+400*len(content) {
-				t.Errorf("%d bytes of %d", out.Len(), len(content))
+				t.Errorf("dumped %d bytes for a file of %d bytes", out.Len(), len(content))
 			}
 			state, err := m.StateAt(EndOfLog)
 			if err == nil {
@@ -63,15 +62,14 @@ func FuzzMetadataFile(f *testing.F) {
 					t.Error(err)
 				}
 				if dumpErr != nil {
-					t.Errorf("a file that cannot be dumped has a state: %v", dumpErr)
+					t.Errorf("StateAt succeeded on a file that cannot be dumped: %v", dumpErr)
 				}
 			}
 		}
 	})
 }
 
-// FuzzQuorumState: a file is understood, with an epoch and nothing odd, or
-// refused by its name.
+// FuzzQuorumState checks that a quorum-state file is either accepted with a valid epoch or rejected with an error that names the file.
 func FuzzQuorumState(f *testing.F) {
 	f.Add([]byte(`{"clusterId":"","leaderId":1,"leaderEpoch":2,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}`))
 	f.Add([]byte(`{"leaderId":-1,"leaderEpoch":5,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}`))

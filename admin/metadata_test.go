@@ -17,13 +17,13 @@ import (
 	"kvorum/snapshot"
 )
 
-// Logs and checkpoints that Apache Kafka wrote lie in the packages that read them.
+// The logs and checkpoints that Apache Kafka wrote are stored in the packages that parse them.
 const (
 	goldenLogs        = "../protocol/batch/testdata/golden"
 	goldenCheckpoints = "../metadatalog/image/testdata/golden"
 )
 
-// apacheDir lays the golden files of one run out as Apache's controller had them.
+// apacheDir arranges the golden files of one run in the directory layout of an Apache Kafka controller.
 func apacheDir(t testing.TB, name string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -34,7 +34,7 @@ func apacheDir(t testing.TB, name string) string {
 	for _, pattern := range []string{filepath.Join(goldenLogs, name, "*.log"), filepath.Join(goldenCheckpoints, name, "0*.checkpoint")} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
-			t.Fatalf("no files %s: %v", pattern, err)
+			t.Fatalf("no files match %s: %v", pattern, err)
 		}
 		for _, f := range files {
 			copyFile(t, f, filepath.Join(metadata, filepath.Base(f)))
@@ -89,8 +89,7 @@ baseOffset: 14 `
 	}
 }
 
-// TestDumpJSON: each line is an object of one record, every record is there, and
-// no secret of the golden logs is.
+// TestDumpJSON checks that each line is one record, that no record is missing, and that all secrets are redacted.
 func TestDumpJSON(t *testing.T) {
 	for _, name := range []string{"3.9.2-main", "3.9.2-old", "4.3.1-main", "4.3.1-old", "4.3.1-small"} {
 		m := openMetadata(t, apacheDir(t, name))
@@ -115,7 +114,7 @@ func TestDumpJSON(t *testing.T) {
 			}
 		}
 		if !types["LeaderChange"] && name != "4.3.1-small" || len(types) < 5 {
-			t.Errorf("%s: only %v", name, types)
+			t.Errorf("%s: got only the record types %v", name, types)
 		}
 	}
 }
@@ -130,13 +129,12 @@ func TestSecretConfigs(t *testing.T) {
 		{4, "listener.name.internal.ssl.keystore.password", true}, {4, "my.own.plugin.token", true}, {16, "interval.ms", false}, {99, "x", true},
 	} {
 		if got := secretConfig(image.ResourceType(c.kind), c.name); got != c.secret {
-			t.Errorf("config %s of type %d: secret %t", c.name, c.kind, got)
+			t.Errorf("config %s of type %d: got secret = %t", c.name, c.kind, got)
 		}
 	}
 }
 
-// TestStateFromLogOrCheckpoint: the state at an offset is the same by the log
-// alone and by a checkpoint and the rest.
+// TestStateFromLogOrCheckpoint checks that replaying only the log gives the same state as loading a checkpoint and replaying the rest.
 func TestStateFromLogOrCheckpoint(t *testing.T) {
 	for _, name := range []string{"3.9.2-main", "3.9.2-old", "4.3.1-main", "4.3.1-old"} {
 		dir := apacheDir(t, name)
@@ -155,9 +153,9 @@ func TestStateFromLogOrCheckpoint(t *testing.T) {
 				}
 				trees[i] = out.String()
 			}
-			// A snapshot does not say who got the last block of producer ids.
+			// A snapshot does not record which broker got the last producer ID block.
 			if cut := cutProducer(trees[0]); cut != cutProducer(trees[1]) || len(cut) < 500 {
-				t.Errorf("%s at %d: by the log\n%s\nby a checkpoint\n%s", name, at, trees[0], trees[1])
+				t.Errorf("%s at %d: from the log\n%s\nfrom a checkpoint\n%s", name, at, trees[0], trees[1])
 			}
 		}
 	}
@@ -179,8 +177,8 @@ func TestTreeFind(t *testing.T) {
 	if err != nil || !strings.Contains(n.Value, `"replicas":[12,11]`) {
 		t.Errorf("%v, %v", n, err)
 	}
-	if _, err := s.Tree().Find("/topics/none"); err == nil || !strings.Contains(err.Error(), "/topics has no none") {
-		t.Errorf("a topic that is not there: %v", err)
+	if _, err := s.Tree().Find("/topics/none"); err == nil || !strings.Contains(err.Error(), "/topics has no entry none") {
+		t.Errorf("unknown topic: got %v", err)
 	}
 	leaves := 0
 	if err := s.Tree().Leaves("/", func(path, _ string) error {
@@ -194,12 +192,12 @@ func TestTreeFind(t *testing.T) {
 	}
 }
 
-// TestOneCheckpoint: a checkpoint can be dumped and folded by itself.
+// TestOneCheckpoint checks that a standalone checkpoint can be dumped and folded.
 func TestOneCheckpoint(t *testing.T) {
 	m := openMetadata(t, filepath.Join(goldenCheckpoints, "4.3.1-main", "00000000000000000267-0000000001.checkpoint"))
 	got := dumped(t, m, DumpText, 0, EndOfLog)
 	if !strings.Contains(got, `"type":"SnapshotHeader"`) || !strings.Contains(got, `"type":"SnapshotFooter"`) {
-		t.Errorf("a checkpoint without its ends:\n%s", got)
+		t.Errorf("the dump lacks the snapshot header or footer:\n%s", got)
 	}
 	s, err := m.StateAt(EndOfLog)
 	if err != nil || s.Image.At().Offset != 266 || s.Voters == nil || s.Image.TopicByName("t-plain") == nil {
@@ -207,8 +205,7 @@ func TestOneCheckpoint(t *testing.T) {
 	}
 }
 
-// TestStoreOfAController: a kvorum store is read like a log, and refused while
-// its controller runs.
+// TestStoreOfAController checks that a kvorum store is read like a log, and is rejected while its controller is running.
 func TestStoreOfAController(t *testing.T) {
 	dir, source := t.TempDir(), filepath.Join(goldenLogs, "4.3.1-main")
 	metadata := filepath.Join(dir, nodedir.MetadataDir)
@@ -227,21 +224,21 @@ func TestStoreOfAController(t *testing.T) {
 	}
 	m, want := openMetadata(t, dir), openMetadata(t, filepath.Join(source, "00000000000000000000.log"))
 	if dumped(t, m, DumpText, 0, EndOfLog) != dumped(t, want, DumpText, 0, EndOfLog) {
-		t.Error("the store's dump is not the segment's")
+		t.Error("the dumps of the store and the segment differ")
 	}
 	if got := dumped(t, m, DumpText, 31, 32); !strings.Contains(got, "| offset: 31 ") || strings.Contains(got, "| offset: 30 ") {
-		t.Errorf("a part of the store:\n%s", got)
+		t.Errorf("dump of offset 31:\n%s", got)
 	}
 }
 
-// TestBadMetadata: each error names the file and says where.
+// TestBadMetadata checks that each error names the file and the position.
 func TestBadMetadata(t *testing.T) {
 	log, err := os.ReadFile(filepath.Join(goldenLogs, "4.3.1-main", "00000000000000000000.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	broken := bytes.Clone(log)
-	broken[300] ^= 1 // in the batch from offset 3 on
+	broken[300] ^= 1 // in the batch that starts at offset 3
 	gap := append(bytes.Clone(log[:174]), log[797:]...)
 	dir := t.TempDir()
 	for _, c := range []struct {
@@ -250,8 +247,8 @@ func TestBadMetadata(t *testing.T) {
 	}{
 		{"00000000000000000000.log", "offset 3, byte 174", broken},
 		{"00000000000000000000.log", "torn at offset 3, byte 174", log[:500]},
-		{"00000000000000000000.log", "the batch after offset 2 begins at 14", gap},
-		{"00000000000000000007.log", "begins at 0", log},
+		{"00000000000000000000.log", "the batch after offset 2 starts at 14", gap},
+		{"00000000000000000007.log", "starts at 0", log},
 		{"x.checkpoint", "size of 2147483646 bytes", append(make([]byte, 8), append([]byte{0x7f, 0xff, 0xff, 0xf2}, make([]byte, 100)...)...)},
 		{"x.txt", "neither a directory nor", log},
 	} {
@@ -264,22 +261,22 @@ func TestBadMetadata(t *testing.T) {
 			err = m.Dump(&bytes.Buffer{}, DumpText, 0, EndOfLog)
 		}
 		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), c.name) {
-			t.Errorf("%s: %v, want %q", c.name, err, c.want)
+			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 		}
 	}
-	if _, err := OpenMetadata(t.TempDir()); err == nil || !strings.Contains(err.Error(), "holds no metadata log") {
+	if _, err := OpenMetadata(t.TempDir()); err == nil || !strings.Contains(err.Error(), "contains no metadata log") {
 		t.Errorf("an empty directory: %v", err)
 	}
 	if _, err := openMetadata(t, filepath.Join(dir, "00000000000000000007.log")).StateAt(EndOfLog); err == nil {
-		t.Error("a state came of a log with a false name")
+		t.Error("StateAt succeeded on a misnamed segment")
 	}
 }
 
-// TestDamagedCheckpointIsPassedOver: the state comes from an older one.
-func TestDamagedCheckpointIsPassedOver(t *testing.T) {
+// TestCorruptCheckpointIsSkipped checks that the state is loaded from an older checkpoint if the latest one is corrupt.
+func TestCorruptCheckpointIsSkipped(t *testing.T) {
 	dir := apacheDir(t, "4.3.1-main")
-	newest := filepath.Join(dir, nodedir.MetadataDir, "00000000000000000267-0000000001.checkpoint")
-	if err := os.Truncate(newest, 3000); err != nil {
+	latest := filepath.Join(dir, nodedir.MetadataDir, "00000000000000000267-0000000001.checkpoint")
+	if err := os.Truncate(latest, 3000); err != nil {
 		t.Fatal(err)
 	}
 	s, err := openMetadata(t, dir).StateAt(EndOfLog)
@@ -288,7 +285,7 @@ func TestDamagedCheckpointIsPassedOver(t *testing.T) {
 	}
 }
 
-func TestSegmentsMustBeWhole(t *testing.T) {
+func TestMissingSegment(t *testing.T) {
 	dir := t.TempDir()
 	first := batch.AppendData(nil, 0, 1, 5, [][]byte{{1, 20, 0, 0}})
 	third := batch.AppendData(nil, 2, 1, 5, [][]byte{{1, 20, 0, 0}})
@@ -299,10 +296,10 @@ func TestSegmentsMustBeWhole(t *testing.T) {
 	}
 	m := openMetadata(t, dir)
 	if err := m.Dump(&bytes.Buffer{}, DumpText, 0, EndOfLog); err == nil ||
-		!strings.Contains(err.Error(), "begins at offset 2, but the segment before it ends at 1") {
+		!strings.Contains(err.Error(), "starts at offset 2, but the previous segment ends at 1") {
 		t.Errorf("a missing segment: %v", err)
 	}
 	if got := dumped(t, m, DumpText, 2, 3); !strings.Contains(got, "| offset: 2 ") {
-		t.Errorf("the last segment alone: %s", got)
+		t.Errorf("dump of the last segment: %s", got)
 	}
 }

@@ -15,20 +15,17 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// DumpFormat is how a dump is written.
+// DumpFormat is the output format of Metadata.Dump.
 type DumpFormat int
 
-// The formats: lines for people with one for each batch and record, or one JSON
-// object a line for each record.
+// DumpText writes one human-readable line per batch and per record. DumpJSON writes one JSON object per record, each on its own line.
 const (
 	DumpText DumpFormat = iota
 	DumpJSON
 )
 
-// Dump writes the batches and records from offset from on and below to. Records
-// have the names of Kafka's schemas and dump-log; secrets (SCRAM keys, delegation
-// tokens, sensitive configs) are replaced by record.Redacted. What came before an
-// error has been written.
+// Dump writes the batches and records with offsets in [from, to). Records use the names in Kafka's schemas, as Apache Kafka's log dump does. Secrets
+// (SCRAM keys, delegation tokens, sensitive configs) are replaced by record.Redacted. If Dump fails, all output before the error has been written.
 func (m *Metadata) Dump(w io.Writer, format DumpFormat, from, to kafka.Offset) error {
 	d := dump{w: w, format: format, from: from, to: to}
 	for v, err := range m.Batches(from, to) {
@@ -89,8 +86,7 @@ func (d *dump) record(v batch.View, at kafka.Offset, text []byte) error {
 	return err
 }
 
-// recordJSON is a record as {"type":...,"version":...,"data":...}; a control
-// record has the name of its schema as its type.
+// recordJSON formats a record as {"type":...,"version":...,"data":...}. The type of a control record is the name of its schema.
 func recordJSON(control bool, key, value []byte) ([]byte, error) {
 	if control {
 		c, err := record.DecodeControl(key, value)
@@ -107,7 +103,7 @@ func recordJSON(control bool, key, value []byte) ([]byte, error) {
 	return m.AppendJSON(nil, secretFields(m.Record)...), nil
 }
 
-// secretFields names the fields of a record that are not shown.
+// secretFields returns the fields of a record that must be redacted.
 func secretFields(r record.Record) []string {
 	switch r := r.(type) {
 	case *record.UserScramCredentialRecord:
@@ -122,7 +118,7 @@ func secretFields(r record.Record) []string {
 	return nil
 }
 
-// configScopes are where the keys of a resource type are found.
+// configScopes maps a resource type to the scope that defines its configs.
 var configScopes = map[image.ResourceType]config.Scope{
 	image.ResourceTopic:         config.ScopeTopic,
 	image.ResourceBroker:        config.ScopeBroker,
@@ -130,8 +126,8 @@ var configScopes = map[image.ResourceType]config.Scope{
 	image.ResourceGroup:         config.ScopeGroup,
 }
 
-// secretConfig reports whether a config's value is hidden. A key that is not
-// known may be anything, also a password (KafkaConfigSchema.isSensitive).
+// secretConfig reports whether a config's value must be redacted. An unknown config counts as sensitive because it could be a password
+// (KafkaConfigSchema.isSensitive).
 func secretConfig(resource image.ResourceType, name string) bool {
 	scope, ok := configScopes[resource]
 	if !ok {
@@ -141,8 +137,7 @@ func secretConfig(resource image.ResourceType, name string) bool {
 	return key == nil || key.Sensitive()
 }
 
-// JSONText is text as a JSON string, and itself where it is a JSON object
-// already.
+// JSONText returns text unchanged if it is a JSON object, and encoded as a JSON string otherwise.
 func JSONText(text string) string {
 	if strings.HasPrefix(text, "{") && json.Valid([]byte(text)) {
 		return text
@@ -150,7 +145,7 @@ func JSONText(text string) string {
 	return plainJSON(text)
 }
 
-// plainJSON is a value in JSON on one line.
+// plainJSON encodes a value as JSON on one line.
 func plainJSON(value any) string {
 	var out bytes.Buffer
 	e := json.NewEncoder(&out)

@@ -20,28 +20,28 @@ import (
 	"kvorum/snapshot"
 )
 
-// FetchMetadata copies the committed metadata log of running controllers, of kvorum's or
-// Apache's make, into an empty directory, which OpenMetadata reads: the newest snapshot
-// and everything after it, up to the end of the log at some time after the call. It
-// fetches as an observer without an id, which changes nothing. bootstrap are controllers,
-// HOST:PORT by commas; timeout bounds each request, and the search for the active one.
+// FetchMetadata copies the committed metadata log from running kvorum or Apache Kafka controllers into an empty directory, which OpenMetadata can
+// then read. The copy holds the latest snapshot and all later records, including at least those committed before the call. FetchMetadata fetches as
+// an observer without an ID, which does not affect the quorum.
+//
+// bootstrap is a comma-separated list of controllers, as HOST:PORT. timeout limits each request and the search for the active controller.
 func FetchMetadata(ctx context.Context, bootstrap string, timeout time.Duration, dir string) error {
 	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.FetchMetadata(ctx, dir)
 }
 
-// FetchMetadata is the function of that name, for controllers that want TLS or a login, too:
-// Brokers are those. With ThroughBrokers they are brokers, and the principal needs CLUSTER_ACTION on the cluster.
+// FetchMetadata is like the FetchMetadata function, but supports TLS and SASL. a.Brokers are controller addresses, or broker addresses if
+// a.ThroughBrokers is set. The principal needs CLUSTER_ACTION on the cluster.
 func (a Access) FetchMetadata(ctx context.Context, dir string) error {
 	return a.fetchMetadata(ctx, dir, false)
 }
 
-func (a Access) fetchMetadata(ctx context.Context, dir string, whole bool) error {
+func (a Access) fetchMetadata(ctx context.Context, dir string, fullHistory bool) error {
 	a, err := a.route(ctx, protocol.KeyReadMetadataLog)
 	if err != nil {
 		return err
 	}
 	a.dialer = cmp.Or(a.dialer, newDialer(a.Security))
-	f := &metadataFetch{access: a, dir: dir, target: kafka.NoOffset, whole: whole}
+	f := &metadataFetch{access: a, dir: dir, target: kafka.NoOffset, fullHistory: fullHistory}
 	for {
 		done, err := f.step(ctx)
 		if err != nil || done {
@@ -50,56 +50,55 @@ func (a Access) fetchMetadata(ctx context.Context, dir string, whole bool) error
 	}
 }
 
-// metadataFetch is one FetchMetadata.
+// metadataFetch holds the state of a FetchMetadata call.
 type metadataFetch struct {
 	access  Access
-	next    int // the index of the address that is asked
+	next    int // index of the address to try
 	dir     string
-	epoch   kafka.LeaderEpoch // of the leader, as far as known
-	failing time.Time         // since when nobody serves the log, zero if somebody does
+	epoch   kafka.LeaderEpoch // latest known leader epoch
+	failing time.Time         // start of the current run of failures; zero after a success
 
-	// whole: it begins where the log does, and not with the newest snapshot.
-	whole  bool
-	end    kafka.EpochOffset // of what is copied
-	log    string            // the file of it
-	target kafka.Offset      // the high watermark of the first answer
+	// fullHistory starts the copy at the beginning of the log instead of at the latest snapshot.
+	fullHistory bool
+	end         kafka.EpochOffset // end of the copy so far
+	log         string            // path of the copied log file
+	target      kafka.Offset      // high watermark in the first response
 }
 
 const (
-	// fetchPause is between two controllers that do not serve the log.
+	// fetchPause is the backoff before trying the next controller.
 	fetchPause = 100 * time.Millisecond
-	// maxSnapshotBytes bounds what is copied of one snapshot: a million partitions have
-	// a tenth of it.
+	// maxSnapshotBytes limits the size of a snapshot. A snapshot of a million partitions is about a tenth of this.
 	maxSnapshotBytes = 4 << 30
 )
 
-// step is one Fetch and what it asks for.
+// step sends one Fetch and handles the response.
 func (f *metadataFetch) step(ctx context.Context) (done bool, err error) {
 	address := f.access.Brokers[f.next%len(f.access.Brokers)]
-	part, err := f.ask(ctx, address, f.end)
+	part, err := f.fetch(ctx, address, f.end)
 	if errors.CodeOf(err) == errors.ClusterAuthorizationFailed {
-		return false, fmt.Errorf("fetch the metadata log from %s: only nodes and super users of the controllers may read it: "+
-			"log in as one of them, or as who is allowed CLUSTER_ACTION on the cluster (%w)", address, err)
+		return false, fmt.Errorf("fetch the metadata log from %s: not authorized: authenticate as a node, a super user of the controllers, or a principal with "+
+			"CLUSTER_ACTION on the cluster (%w)", address, err)
 	}
 	if err != nil {
-		return false, f.another(ctx, fmt.Errorf("fetch the metadata log from %s: %w", address, err))
+		return false, f.nextController(ctx, fmt.Errorf("fetch the metadata log from %s: %w", address, err))
 	}
-	if told := kafka.LeaderEpoch(part.CurrentLeader.LeaderEpoch); told > f.epoch {
-		f.epoch = told
-		return false, nil // ask for what it leads by
+	if reported := kafka.LeaderEpoch(part.CurrentLeader.LeaderEpoch); reported > f.epoch {
+		f.epoch = reported
+		return false, nil // retry with the new leader epoch
 	}
 	err = errors.Code(part.ErrorCode).Err()
 	if err == nil && part.HighWatermark < 0 {
-		// Apache's LeaderState, until a majority has fetched from a new leader. That is not
-		// an empty log: who took it for one would say that everything is missing.
-		err = stderrors.New("it was elected just now, and does not know yet what is committed")
+		// Apache Kafka's LeaderState has no high watermark until a majority has fetched from a new leader. Treating that as an empty log would report all
+		// metadata as missing.
+		err = stderrors.New("the controller was just elected and has no high watermark yet")
 	}
 	if err != nil {
-		return false, f.another(ctx, fmt.Errorf("fetch the metadata log from %s: %w", address, err))
+		return false, f.nextController(ctx, fmt.Errorf("fetch the metadata log from %s: %w", address, err))
 	}
 	f.failing = time.Time{}
-	if f.whole {
-		f.whole = false
+	if f.fullHistory {
+		f.fullHistory = false
 		return false, f.oldest(ctx, address, part)
 	}
 	switch {
@@ -107,14 +106,14 @@ func (f *metadataFetch) step(ctx context.Context) (done bool, err error) {
 		return false, f.snapshot(ctx,
 			address, kafka.EpochOffset{Offset: kafka.Offset(part.SnapshotID.EndOffset), Epoch: kafka.LeaderEpoch(part.SnapshotID.Epoch)})
 	case part.DivergingEpoch.Epoch >= 0:
-		return false, fmt.Errorf("fetch the metadata log from %s: it has no offset %d of epoch %d any more, which was committed",
+		return false, fmt.Errorf("fetch the metadata log from %s: the controller's log no longer contains committed offset %d of epoch %d",
 			address, f.end.Offset, f.end.Epoch)
 	}
-	return f.keep(part)
+	return f.appendCommitted(part)
 }
 
-// another goes on to the next controller, for as long as the timeout.
-func (f *metadataFetch) another(ctx context.Context, err error) error {
+// nextController switches to the next controller. It returns err once requests have been failing for longer than the timeout.
+func (f *metadataFetch) nextController(ctx context.Context, err error) error {
 	f.next++
 	if f.failing.IsZero() {
 		f.failing = time.Now()
@@ -125,15 +124,15 @@ func (f *metadataFetch) another(ctx context.Context, err error) error {
 	return nil
 }
 
-// ask is one Fetch of what follows at.
-func (f *metadataFetch) ask(ctx context.Context, address string, at kafka.EpochOffset) (*kmsg.FetchResponseTopicPartition, error) {
+// fetch requests the records that follow at.
+func (f *metadataFetch) fetch(ctx context.Context, address string, at kafka.EpochOffset) (*kmsg.FetchResponseTopicPartition, error) {
 	body, err := f.access.readMetadataLog(ctx, address, protocol.MetadataLogQuery{LeaderEpoch: f.epoch, Offset: at.Offset, Epoch: at.Epoch})
 	resp, _ := body.(*kmsg.FetchResponse)
 	if err == nil {
 		err = errors.Code(resp.ErrorCode).Err()
 	}
 	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
-		err = stderrors.New("the answer has not the one partition that was asked for")
+		err = stderrors.New("the response does not contain exactly one partition")
 	}
 	if err != nil {
 		return nil, err
@@ -141,8 +140,8 @@ func (f *metadataFetch) ask(ctx context.Context, address string, at kafka.EpochO
 	return &resp.Topics[0].Partitions[0], nil
 }
 
-// keep appends what is committed of an answer.
-func (f *metadataFetch) keep(part *kmsg.FetchResponseTopicPartition) (done bool, err error) {
+// appendCommitted appends the committed batches of a response to the copy.
+func (f *metadataFetch) appendCommitted(part *kmsg.FetchResponseTopicPartition) (done bool, err error) {
 	high := kafka.Offset(part.HighWatermark)
 	if f.target == kafka.NoOffset {
 		f.target = high
@@ -151,11 +150,11 @@ func (f *metadataFetch) keep(part *kmsg.FetchResponseTopicPartition) (done bool,
 	for rest := part.RecordBatches; len(rest) > 0; {
 		v, after, err := batch.Next(rest)
 		if err != nil || v.EndOffset() > high {
-			break // cut off at the end of the answer, or not committed yet
+			break // truncated at the end of the response, or not committed yet
 		}
 		if err := v.CheckCRC(); err != nil || v.BaseOffset() != f.end.Offset {
-			return false, fmt.Errorf("fetch the metadata log: a batch at offset %d, after offset %d: %w",
-				v.BaseOffset(), f.end.Offset, stderrors.Join(err, stderrors.New("it is damaged or does not follow")))
+			return false, fmt.Errorf("fetch the metadata log: batch at offset %d (expected offset %d): %w",
+				v.BaseOffset(), f.end.Offset, stderrors.Join(err, stderrors.New("the batch is corrupt or out of sequence")))
 		}
 		f.end = kafka.EpochOffset{Offset: v.EndOffset(), Epoch: v.Epoch()}
 		n += v.Size()
@@ -167,7 +166,7 @@ func (f *metadataFetch) keep(part *kmsg.FetchResponseTopicPartition) (done bool,
 	return f.end.Offset >= f.target, nil
 }
 
-// write appends to the log. It is not fsynced: the copy is of use to this process only.
+// write appends to the copied log. It does not fsync, because only this process uses the copy.
 func (f *metadataFetch) write(data []byte) error {
 	if len(data) == 0 {
 		return nil
@@ -191,20 +190,20 @@ func appendFile(path string, data []byte) error {
 	return stderrors.Join(err, file.Close())
 }
 
-// snapshot copies a snapshot, with which the log goes on.
+// snapshot copies a snapshot. Fetching continues at the snapshot's end offset.
 func (f *metadataFetch) snapshot(ctx context.Context, address string, id kafka.EpochOffset) error {
 	path := filepath.Join(f.dir, snapshot.Name(id))
 	if id.Offset <= f.end.Offset || f.log != "" {
-		return fmt.Errorf("fetch the metadata log from %s: it begins a snapshot of offset %d after offset %d was fetched: try again",
+		return fmt.Errorf("fetch the metadata log from %s: the controller offered a snapshot at offset %d after the log was fetched up to offset %d: try again",
 			address, id.Offset, f.end.Offset)
 	}
 	for position, size := int64(0), int64(1); position < size; {
 		piece, err := f.piece(ctx, address, id, position)
 		if err != nil {
-			return fmt.Errorf("fetch the snapshot of offset %d from %s: %w", id.Offset, address, err)
+			return fmt.Errorf("fetch the snapshot at offset %d from %s: %w", id.Offset, address, err)
 		}
 		if size = piece.Size; size > maxSnapshotBytes {
-			return fmt.Errorf("the snapshot of offset %d of %s has %d bytes, more than %d", id.Offset, address, size, int64(maxSnapshotBytes))
+			return fmt.Errorf("the snapshot at offset %d from %s is %d bytes, which exceeds the limit of %d", id.Offset, address, size, int64(maxSnapshotBytes))
 		}
 		if err := appendFile(path, piece.Bytes); err != nil {
 			return err
@@ -215,7 +214,7 @@ func (f *metadataFetch) snapshot(ctx context.Context, address string, id kafka.E
 	return nil
 }
 
-// piece is a part of a snapshot; it is not empty.
+// piece fetches a non-empty chunk of a snapshot.
 func (f *metadataFetch) piece(ctx context.Context, address string, id kafka.EpochOffset, position int64) (*kmsg.FetchSnapshotResponseTopicPartition, error) {
 	q := protocol.MetadataLogQuery{LeaderEpoch: f.epoch, Offset: id.Offset, Epoch: id.Epoch, Snapshot: true, Position: position}
 	body, err := f.access.readMetadataLog(ctx, address, q)
@@ -227,14 +226,14 @@ func (f *metadataFetch) piece(ctx context.Context, address string, id kafka.Epoc
 		return nil, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, stderrors.New("the answer has not the one partition that was asked for")
+		return nil, stderrors.New("the response does not contain exactly one partition")
 	}
-	answer := &resp.Topics[0].Partitions[0]
-	if err := errors.Code(answer.ErrorCode).Err(); err != nil {
+	partition := &resp.Topics[0].Partitions[0]
+	if err := errors.Code(partition.ErrorCode).Err(); err != nil {
 		return nil, err
 	}
-	if answer.Position != position || len(answer.Bytes) == 0 {
-		return nil, fmt.Errorf("%d bytes at position %d came, asked for was position %d", len(answer.Bytes), answer.Position, position)
+	if partition.Position != position || len(partition.Bytes) == 0 {
+		return nil, fmt.Errorf("received %d bytes at position %d, expected data at position %d", len(partition.Bytes), partition.Position, position)
 	}
-	return answer, nil
+	return partition, nil
 }

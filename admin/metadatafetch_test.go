@@ -17,12 +17,11 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// newLeader serves a log of Apache's at a controller's listener. Its first answers are
-// those of a leader that no majority has fetched from yet, with the records and without a
-// high watermark, as Apache's LeaderState gives them.
+// newLeader serves an Apache Kafka log on a controller listener. Its first responses have records but no high watermark, as Apache Kafka's
+// LeaderState returns them until a majority has fetched.
 func newLeader(t *testing.T, log []byte, unknown int) (address string) {
 	t.Helper()
-	var end int64 // of the log, all of which is committed
+	var end int64 // log end offset; the whole log is committed
 	for rest := log; len(rest) > 0; {
 		v, after, err := batch.Next(rest)
 		if err != nil {
@@ -32,17 +31,17 @@ func newLeader(t *testing.T, log []byte, unknown int) (address string) {
 	}
 	h := protocol.NewHandlers[listener.Handler](protocol.Controller)
 	h.Bind(protocol.Key(kmsg.Fetch), func(_ context.Context, r *listener.Request) (listener.Response, error) {
-		asked := r.Body.(*kmsg.FetchRequest).Topics[0]
+		requested := r.Body.(*kmsg.FetchRequest).Topics[0]
 		part := kmsg.NewFetchResponseTopicPartition()
 		part.HighWatermark = -1
-		if asked.Partitions[0].FetchOffset == 0 {
+		if requested.Partitions[0].FetchOffset == 0 {
 			part.RecordBatches = log
 		}
 		if unknown--; unknown < 0 {
 			part.HighWatermark = end
 		}
 		topic := kmsg.NewFetchResponseTopic()
-		topic.Topic, topic.TopicID, topic.Partitions = asked.Topic, asked.TopicID, []kmsg.FetchResponseTopicPartition{part}
+		topic.Topic, topic.TopicID, topic.Partitions = requested.Topic, requested.TopicID, []kmsg.FetchResponseTopicPartition{part}
 		resp := kmsg.NewPtrFetchResponse()
 		resp.Topics = append(resp.Topics, topic)
 		return listener.Reply(resp), nil
@@ -50,7 +49,7 @@ func newLeader(t *testing.T, log []byte, unknown int) (address string) {
 	return serveController(t, h)
 }
 
-// serveController answers at a controller's listener until the test ends.
+// serveController serves h on a controller listener until the test ends.
 func serveController(t *testing.T, h *protocol.Handlers[listener.Handler]) (address string) {
 	t.Helper()
 	l, err := listener.New(t.Context(), listener.Config{Name: "CONTROLLER", Addr: "127.0.0.1:0",
@@ -67,27 +66,26 @@ func serveController(t *testing.T, h *protocol.Handlers[listener.Handler]) (addr
 	return l.Addr().String()
 }
 
-// A leader that was elected just now does not say what is committed: its log is not
-// empty, and is asked for again.
+// TestFetchFromANewLeader checks that a response without a high watermark is retried and not treated as an empty log.
 func TestFetchFromANewLeader(t *testing.T) {
 	log, err := os.ReadFile(filepath.Join(goldenLogs, "4.3.1-main", "00000000000000000000.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Run("that learns it", func(t *testing.T) {
+	t.Run("high watermark arrives", func(t *testing.T) {
 		dir := t.TempDir()
 		if err := FetchMetadata(t.Context(), newLeader(t, log, 2), time.Minute, dir); err != nil {
 			t.Fatal(err)
 		}
 		copied, err := os.ReadFile(filepath.Join(dir, "00000000000000000000.log"))
 		if err != nil || !bytes.Equal(copied, log) {
-			t.Errorf("%d bytes of %d are copied: %v", len(copied), len(log), err)
+			t.Errorf("copied %d of %d bytes: %v", len(copied), len(log), err)
 		}
 	})
-	t.Run("that does not", func(t *testing.T) {
-		const want = "does not know yet what is committed"
+	t.Run("high watermark never arrives", func(t *testing.T) {
+		const want = "has no high watermark yet"
 		var err error
-		for _, within := range []time.Duration{300 * time.Millisecond, 10 * time.Second} { // longer on a busy machine
+		for _, within := range []time.Duration{300 * time.Millisecond, 10 * time.Second} { // retry with a longer timeout on a busy machine
 			if err = FetchMetadata(t.Context(), newLeader(t, log, 1<<30), within, t.TempDir()); err == nil || strings.Contains(err.Error(), want) {
 				break
 			}

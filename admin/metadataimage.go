@@ -14,27 +14,23 @@ import (
 	"kvorum/snapshot"
 )
 
-// State is metadata folded to one offset.
+// State is the metadata as of one offset.
 type State struct {
 	Image *image.Image
-	// KRaftVersion and Voters are those of the last control records; Voters is nil
-	// where the log has none (kraft.version 0).
+	// KRaftVersion and Voters come from the latest control records. Voters is nil if the log has none (kraft.version 0).
 	KRaftVersion int16
 	Voters       *record.KRaftVoters
-	// OpenTransaction is the first offset of a metadata transaction that has not
-	// ended, none of which is in Image; kafka.NoOffset if there is none.
+	// OpenTransaction is the first offset of an unfinished metadata transaction, whose records are not in Image, or kafka.NoOffset if there is none.
 	OpenTransaction kafka.Offset
-	// Damaged are checkpoints that were passed over for an older one.
+	// Damaged holds the errors of corrupt checkpoints that were skipped.
 	Damaged []error
 }
 
-// EndOfLog stands for the end of the metadata, whatever that is.
+// EndOfLog is an offset that stands for the end of the metadata.
 const EndOfLog = kafka.Offset(1<<63 - 1)
 
-// StateAt folds the metadata up to the batch that holds offset at, inclusive;
-// EndOfLog takes everything. It begins at the newest whole checkpoint that ends
-// at or before at+1, or at offset 0. A checkpoint by itself has one state, that
-// of its end.
+// StateAt folds the metadata up to and including the batch that contains offset at. Pass EndOfLog for the latest state. StateAt starts from the
+// latest intact checkpoint that ends at or before at+1, or from offset 0. For a standalone checkpoint, it always returns the checkpoint's state.
 func (m *Metadata) StateAt(at kafka.Offset) (*State, error) {
 	s := &State{OpenTransaction: kafka.NoOffset}
 	r := replay.New(s.observe)
@@ -47,7 +43,7 @@ func (m *Metadata) StateAt(at kafka.Offset) (*State, error) {
 	}
 	for v, err := range m.Batches(r.NextOffset(), max(at, at+1)) { // EndOfLog+1 overflows
 		if err == nil && v.BaseOffset() > r.NextOffset() {
-			err = fmt.Errorf("%s begins at offset %d, and there is no whole checkpoint of what was before: name the directory with both",
+			err = fmt.Errorf("%s starts at offset %d, and no intact checkpoint covers the earlier records: specify the directory that contains both",
 				m.Path, v.BaseOffset())
 		}
 		if err == nil {
@@ -62,7 +58,7 @@ func (m *Metadata) StateAt(at kafka.Offset) (*State, error) {
 	}
 	s.Image = r.Image()
 	if at != EndOfLog && s.Image.At().Offset < 0 {
-		return nil, fmt.Errorf("%s has nothing up to offset %d", m.Path, at)
+		return nil, fmt.Errorf("%s has no records up to offset %d", m.Path, at)
 	}
 	return s, nil
 }
@@ -76,7 +72,7 @@ func (s *State) observe(_ kafka.Offset, _ kafka.LeaderEpoch, c record.Control) {
 	}
 }
 
-// loadCheckpoint loads the newest whole checkpoint that may be begun with.
+// loadCheckpoint loads the latest intact checkpoint that contains no offset after at.
 func (m *Metadata) loadCheckpoint(s *State, r *replay.Replayer, at kafka.Offset) error {
 	for _, c := range slices.Backward(m.checkpoints) {
 		if !m.alone && c.id.Offset-1 > at {
@@ -94,14 +90,14 @@ func (m *Metadata) loadCheckpoint(s *State, r *replay.Replayer, at kafka.Offset)
 	return nil
 }
 
-// loadCheckpointFile loads one file, to its footer. A file without the name of a
-// checkpoint has no place in a log: it is loaded as if it ended at 0.
+// loadCheckpointFile loads one file, including its footer. A file without a valid checkpoint name has no known log position, so it is loaded as if it
+// ended at offset 0.
 func loadCheckpointFile(c checkpoint, r *replay.Replayer) error {
 	file, err := snapshot.OpenFile(vfs.Default, c.path)
 	if err != nil {
 		return err
 	}
-	defer file.Close() // it was only read
+	defer file.Close() // opened read-only
 	s, err := loader.ReadSnapshot(c.id, file)
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.path, err)

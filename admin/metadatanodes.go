@@ -11,7 +11,7 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// What the leaves of the tree say. Names are those of Kafka's records.
+// This file builds the leaves of the metadata tree. Field names follow Kafka's records.
 
 func endpointsJSON(endpoints []image.Endpoint) []map[string]any {
 	out := []map[string]any{}
@@ -60,7 +60,7 @@ func features(im *image.Image) iter.Seq[Node] {
 	})
 }
 
-// topicNode is a topic: its id and a leaf for each partition.
+// topicNode returns the directory of a topic, with its ID and a leaf for each partition.
 func topicNode(t *image.Topic) Node {
 	return directory(t.Name, func(yield func(Node) bool) {
 		if !yield(leaf("id", t.ID.String())) {
@@ -91,7 +91,7 @@ func partitionJSON(p *image.Partition) any {
 		p.PartitionEpoch, p.Recovery}
 }
 
-// configTypes groups the configurations, which come ordered by type and name.
+// configTypes groups the configs by resource type. It relies on their being sorted by type and name.
 func configTypes(im *image.Image) iter.Seq[Node] {
 	return func(yield func(Node) bool) {
 		last := image.ResourceType(-1)
@@ -176,7 +176,7 @@ func scramNode(c *image.ScramCredential) Node {
 	}{c.Iterations, record.Redacted})
 }
 
-// tokenNode hides the token's id: its HMAC is computed from that.
+// tokenNode redacts the token ID, because the token's HMAC is computed from it.
 func tokenNode(t *image.DelegationToken) Node {
 	return leaf(record.Redacted, struct {
 		Owner     string   `json:"owner"`

@@ -11,15 +11,14 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// FetchHistory is FetchMetadata for all that the controllers still have: their oldest snapshot and
-// everything after it.
+// FetchHistory is like FetchMetadata, but copies everything that the controllers still have: their oldest snapshot and all later records.
 func (a Access) FetchHistory(ctx context.Context, dir string) error {
 	return a.fetchMetadata(ctx, dir, true)
 }
 
-// History gives the metadata log of running controllers, as far back as it goes, to a function.
+// History fetches the full metadata log of the running controllers and passes it to do. The copy is deleted when do returns.
 func (a Access) History(ctx context.Context, do func(*Metadata) error) error {
-	return inTemporary(func(dir string) error {
+	return withTempDir(func(dir string) error {
 		if err := a.FetchHistory(ctx, dir); err != nil {
 			return err
 		}
@@ -27,32 +26,31 @@ func (a Access) History(ctx context.Context, do func(*Metadata) error) error {
 		if err != nil {
 			return err
 		}
-		defer m.Close() // only read
+		defer m.Close() // opened read-only
 		m.Path = "the controllers' metadata"
 		return do(m)
 	})
 }
 
-// oldest begins the copy where the log begins. A replica that has nothing is sent the newest
-// snapshot, so that this asks for the second offset of the log, as if it had followed the leader up
-// to there, and gets the batch with the first one. Of the snapshot before that the epoch has to be found: it is
-// that of the batch, or an earlier one.
-func (f *metadataFetch) oldest(ctx context.Context, address string, told *kmsg.FetchResponseTopicPartition) error {
-	start := kafka.Offset(told.LogStartOffset)
-	if start < 0 || told.SnapshotID.EndOffset < 0 {
-		return nil // nothing was cut off yet: it goes on from offset 0
+// oldest starts the copy at the log start offset. A leader sends its latest snapshot to an empty replica, so oldest fetches from the second offset of
+// the log, as if it had replicated up to there. It then searches for the epoch of the snapshot that precedes the log, which is the epoch of the first
+// batch or an earlier one.
+func (f *metadataFetch) oldest(ctx context.Context, address string, resp *kmsg.FetchResponseTopicPartition) error {
+	start := kafka.Offset(resp.LogStartOffset)
+	if start < 0 || resp.SnapshotID.EndOffset < 0 {
+		return nil // the log has not been truncated, so fetch from offset 0
 	}
-	part, err := f.ask(ctx, address, kafka.EpochOffset{Offset: start + 1, Epoch: f.epoch})
+	part, err := f.fetch(ctx, address, kafka.EpochOffset{Offset: start + 1, Epoch: f.epoch})
 	if err != nil {
-		return fmt.Errorf("fetch the beginning of the metadata log from %s: %w", address, err)
+		return fmt.Errorf("fetch the start of the metadata log from %s: %w", address, err)
 	}
 	first, _, err := batch.Next(part.RecordBatches)
 	if err != nil {
-		return nil // the log has one record behind its last snapshot
+		return nil // the log has only one record after its last snapshot
 	}
 	if start == 0 {
 		if first.BaseOffset() == 0 {
-			_, err = f.keep(part)
+			_, err = f.appendCommitted(part)
 		}
 		return err
 	}
@@ -61,9 +59,9 @@ func (f *metadataFetch) oldest(ctx context.Context, address string, told *kmsg.F
 		if errors.CodeOf(err) != errors.SnapshotNotFound {
 			return err
 		}
-		lower, err := f.ask(ctx, address, kafka.EpochOffset{Offset: start + 1, Epoch: epoch - 1})
+		lower, err := f.fetch(ctx, address, kafka.EpochOffset{Offset: start + 1, Epoch: epoch - 1})
 		if err != nil || lower.DivergingEpoch.Epoch < 0 || kafka.LeaderEpoch(lower.DivergingEpoch.Epoch) >= epoch {
-			return nil // the newest snapshot will do
+			return nil // fall back to the latest snapshot
 		}
 		epoch = kafka.LeaderEpoch(lower.DivergingEpoch.Epoch)
 	}

@@ -11,19 +11,18 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// Node is one name in the tree of an image: a directory, or a leaf with a value.
-// Children are made when they are asked for, so that a tree of a million
-// partitions takes no memory of its own.
+// Node is an entry in the metadata tree: a directory, or a leaf with a value. Children are generated on demand, so a tree of a million partitions
+// needs no additional memory.
 type Node struct {
 	Name     string
-	Value    string // of a leaf: JSON or plain text on one line
+	Value    string // for a leaf, one line of JSON or plain text
 	children iter.Seq[Node]
 }
 
 // Directory reports whether the node may have children.
 func (n Node) Directory() bool { return n.children != nil }
 
-// Children iterates over what is below a directory, in a fixed order.
+// Children iterates over the entries of a directory, in a deterministic order.
 func (n Node) Children() iter.Seq[Node] {
 	if n.children == nil {
 		return func(func(Node) bool) {}
@@ -31,8 +30,7 @@ func (n Node) Children() iter.Seq[Node] {
 	return n.children
 }
 
-// Find returns the node at a path such as /topics/orders/0. A topic's name has no
-// slash in it, other names have theirs written as %2F.
+// Find returns the node at a path such as /topics/orders/0. Write a slash within a name as %2F; topic names never contain one.
 func (n Node) Find(path string) (Node, error) {
 	at, walked := n, ""
 	for _, name := range strings.Split(strings.Trim(path, "/"), "/") {
@@ -41,7 +39,7 @@ func (n Node) Find(path string) (Node, error) {
 		}
 		next, ok := at.child(name)
 		if !ok {
-			return Node{}, advise(ListMetadata, "%s has no %s", orRoot(walked), name)
+			return Node{}, advise(ListMetadata, "%s has no entry %s", orRoot(walked), name)
 		}
 		at, walked = next, walked+"/"+name
 	}
@@ -64,8 +62,7 @@ func orRoot(path string) string {
 	return path
 }
 
-// WriteTree writes the names at and below n with their values, indented, to the
-// depth given; 0 is no limit.
+// WriteTree writes n and its descendants with their values as an indented tree, up to depth levels; 0 means no limit.
 func (n Node) WriteTree(w io.Writer, depth int) error { return n.writeTree(w, "", depth) }
 
 func (n Node) writeTree(w io.Writer, indent string, depth int) error {
@@ -90,7 +87,7 @@ func (n Node) writeTree(w io.Writer, indent string, depth int) error {
 	return nil
 }
 
-// Leaves calls f for every leaf at or below n, with its path below the path of n.
+// Leaves calls f for every leaf at or below n. path is the path of n and is the prefix of each leaf's path.
 func (n Node) Leaves(path string, f func(path, value string) error) error {
 	if !n.Directory() {
 		return f(path, n.Value)
@@ -106,7 +103,7 @@ func (n Node) Leaves(path string, f func(path, value string) error) error {
 func leaf(name string, value any) Node {
 	text, ok := value.(string)
 	if !ok || strings.ContainsFunc(text, unicode.IsControl) {
-		text = plainJSON(value) // on one line
+		text = plainJSON(value) // keeps the value on one line
 	}
 	return Node{Name: escaped(name), Value: text}
 }
@@ -127,7 +124,7 @@ func nodes(list ...Node) iter.Seq[Node] {
 	}
 }
 
-// each makes one node of each value of a sequence.
+// each maps a sequence of values to a sequence of nodes.
 func each[T any](values iter.Seq[T], node func(T) Node) iter.Seq[Node] {
 	return func(yield func(Node) bool) {
 		for v := range values {
@@ -138,7 +135,7 @@ func each[T any](values iter.Seq[T], node func(T) Node) iter.Seq[Node] {
 	}
 }
 
-// Tree is the state as a tree, in the manner of Apache's metadata-shell.
+// Tree returns the state as a tree, similar to the tree in Apache Kafka's metadata shell.
 func (s *State) Tree() Node {
 	im := s.Image
 	return Node{Name: "/", children: nodes(

@@ -28,51 +28,46 @@ import (
 	"kvorum/security/login"
 )
 
-// Migration is a cluster on ZooKeeper that shall leave it.
+// Migration holds the settings for migrating a cluster from ZooKeeper to KRaft.
 type Migration struct {
 	// ZooKeeper is the brokers' zookeeper.connect, with the chroot if there is one.
 	ZooKeeper string
-	// Entrance is how this machine gets into a closed ZooKeeper. TLS and Digest, where they
-	// are set, go before what it has.
+	// Entrance holds the security settings for connecting to ZooKeeper. TLS and Digest, if set, override the corresponding settings in it.
 	Entrance zk.Security
 	TLS      *tls.Config
 	Digest   string
-	// Bootstrap are brokers to ask, HOST:PORT by commas; "" asks those that
-	// ZooKeeper names.
+	// Bootstrap is a comma-separated list of brokers, as HOST:PORT. If it is empty, the brokers registered in ZooKeeper are used.
 	Bootstrap string
-	// Controllers are the controllers that shall take over, HOST:PORT by commas; ""
-	// leaves out what only they can tell.
+	// Controllers is a comma-separated list of the target controllers, as HOST:PORT. If it is empty, the checks that need the controllers are skipped.
 	Controllers string
-	// Security is how brokers and controllers are reached that want TLS or a login; nil for
-	// others. ControllerSecurity is that of the controllers where they have another way.
+	// Security holds the TLS and SASL settings; nil means plaintext without authentication. ControllerSecurity, if set, overrides it for the
+	// controllers.
 	Security, ControllerSecurity *login.Settings
 	// ControllerAccess, if not nil, replaces Controllers and ControllerSecurity. It may have ThroughBrokers.
 	ControllerAccess *Access
 	// ControllersSkipped, if not nil, makes the controllers optional for Plan: if they cannot be queried, Plan calls it
 	// with the reason instead of reporting a blocker.
 	ControllersSkipped func(error)
-	// PasswordSecret is the brokers' password.encoder.secret, "" for none.
+	// PasswordSecret is the brokers' password.encoder.secret, or "" if they have none.
 	PasswordSecret string
-	// Timeout bounds the connection to ZooKeeper and each request to a broker.
+	// Timeout limits connecting to ZooKeeper and each request to a broker.
 	Timeout time.Duration
-	// Progress, if not nil, is told how many nodes of ZooKeeper have been read.
+	// Progress, if not nil, is called with the number of znodes read so far.
 	Progress func(nodes int)
 }
 
-// Plan reads ZooKeeper and asks the brokers, changes nothing, and says what a
-// migration will do and what stands in its way. What a broker or controller does
-// not answer is a finding of the plan; the error is for a ZooKeeper that cannot be
-// read.
+// Plan reports what a migration will do and what blocks it. It reads ZooKeeper and queries the brokers, and it changes nothing. A failed request to a
+// broker or controller becomes a finding in the plan. Plan returns an error only if ZooKeeper cannot be read or ctx ends.
 func (m *Migration) Plan(ctx context.Context) (*migration.Plan, error) {
 	f := &migration.Facts{Connect: m.ZooKeeper, Secret: m.PasswordSecret != ""}
 	tree, err := m.readZooKeeper(ctx, f)
 	if err != nil {
 		return nil, err
 	}
-	m.askBrokers(ctx, f)
+	m.queryBrokers(ctx, f)
 	m.convert(f)
 	if m.Controllers != "" || m.ControllerAccess != nil {
-		f.Controllers = m.askControllers(ctx)
+		f.Controllers = m.queryControllers(ctx)
 		if v := f.Snapshot.Migration; v != nil && v.Value.Copied() && f.Controllers.Err == nil {
 			f.Controllers.OnlyInLog, f.Controllers.Err = m.onlyInLog(ctx, tree)
 		}
@@ -84,7 +79,7 @@ func (m *Migration) Plan(ctx context.Context) (*migration.Plan, error) {
 	return migration.NewPlan(f), ctx.Err()
 }
 
-// controllers is the way to the controllers that shall take over.
+// controllers returns the access to the target controllers.
 func (m *Migration) controllers() Access {
 	if m.ControllerAccess != nil {
 		return *m.ControllerAccess
@@ -93,18 +88,18 @@ func (m *Migration) controllers() Access {
 }
 
 func (m *Migration) openZooKeeper(ctx context.Context) (*zk.Client, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no answer came within %v", m.Timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("timed out after %v", m.Timeout))
 	defer cancel()
-	entrance := m.Entrance
+	security := m.Entrance
 	if m.TLS != nil {
-		entrance.TLS = func(host string) *tls.Config {
+		security.TLS = func(host string) *tls.Config {
 			c := m.TLS.Clone()
 			c.ServerName = cmp.Or(c.ServerName, host)
 			return c
 		}
 	}
-	entrance.Digest = cmp.Or(m.Digest, entrance.Digest)
-	return zk.Open(ctx, zk.Config{Connect: m.ZooKeeper, Security: entrance})
+	security.Digest = cmp.Or(m.Digest, security.Digest)
+	return zk.Open(ctx, zk.Config{Connect: m.ZooKeeper, Security: security})
 }
 
 func (m *Migration) readZooKeeper(ctx context.Context, f *migration.Facts) (*znode.Tree, error) {
@@ -127,8 +122,7 @@ func (m *Migration) readZooKeeper(ctx context.Context, f *migration.Facts) (*zno
 	return tree, nil
 }
 
-// onlyInLog is what the running controllers' metadata has and ZooKeeper cannot hold, or did
-// not take.
+// onlyInLog returns the metadata on the running controllers that ZooKeeper cannot store or has rejected.
 func (m *Migration) onlyInLog(ctx context.Context, tree *znode.Tree) ([]string, error) {
 	state, err := currentState(ctx, m.controllers())
 	if err != nil {
@@ -137,11 +131,11 @@ func (m *Migration) onlyInLog(ctx context.Context, tree *znode.Tree) ([]string, 
 	return mirror.Unheld(tree, state.Image, m.PasswordSecret), nil
 }
 
-// convert makes the records of the copy, and keeps only what they tell.
+// convert generates the records that the migration would write, and keeps only their count and the conversion problems.
 func (m *Migration) convert(f *migration.Facts) {
 	mv, ok := migration.MetadataVersion(f.Brokers)
 	if !ok {
-		mv = image.MV39IV0 // the protocol is a finding of its own
+		mv = image.MV39IV0 // a separate finding reports the protocol version
 	}
 	records, problems := convert.Records(f.Snapshot, convert.Options{MetadataVersion: mv, Secret: m.PasswordSecret, NewID: randomID})
 	f.Records, f.Conversion = len(records), problems
@@ -155,69 +149,69 @@ func randomID() kafka.UUID {
 	return id
 }
 
-// askBrokers asks every broker that ZooKeeper has for its configuration, and the
-// transaction coordinators for their transactions.
-func (m *Migration) askBrokers(ctx context.Context, f *migration.Facts) {
+// queryBrokers collects the configs, record formats and client information of every broker registered in ZooKeeper.
+func (m *Migration) queryBrokers(ctx context.Context, f *migration.Facts) {
 	var ids []kafka.BrokerID
 	for _, b := range f.Snapshot.Brokers {
 		ids = append(ids, b.ID)
 	}
 	a := m.brokers()
 	if m.Bootstrap == "" {
-		a.Brokers = listening(f.Snapshot, spoken(m.Security))
+		a.Brokers = listenerAddresses(f.Snapshot, securityProtocolOf(m.Security))
 	}
-	f.Asked = askCluster(ctx, a, ids)
+	f.Asked = queryCluster(ctx, a, ids)
 }
 
-// askCluster asks brokers for what is not in their metadata; what they do not answer is
-// said in its place. The way's timeout bounds each request, and three times as long all of them.
-func askCluster(ctx context.Context, way Access, ids []kafka.BrokerID) migration.Asked {
+// queryCluster queries the brokers for facts that are not in the metadata. A failed request is recorded in place of its result. access.Timeout limits
+// each request, and three times that limits all of them together.
+func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID) migration.Asked {
 	fail := func(err error) (a migration.Asked) {
 		for _, id := range ids {
 			a.Brokers = append(a.Brokers, migration.BrokerFacts{ID: id, Err: err})
 		}
 		return a
 	}
-	if len(way.Brokers) == 0 {
-		return fail(fmt.Errorf("no broker has a listener that speaks %s: name a way to log in to another", spoken(way.Security)))
+	if len(access.Brokers) == 0 {
+		return fail(fmt.Errorf("no broker has a listener with security protocol %s: specify the client settings for another listener",
+			securityProtocolOf(access.Security)))
 	}
-	client, err := kgo.NewClient(way.options(kgo.RequestTimeoutOverhead(way.Timeout))...)
+	client, err := kgo.NewClient(access.options(kgo.RequestTimeoutOverhead(access.Timeout))...)
 	if err != nil {
 		return fail(err)
 	}
 	defer client.Close()
-	asked, cancel := context.WithTimeout(ctx, 3*way.Timeout)
+	limited, cancel := context.WithTimeout(ctx, 3*access.Timeout)
 	defer cancel()
 	adm := kadm.NewClient(client)
-	versions, versionsErr := adm.ApiVersions(asked)
+	versions, versionsErr := adm.ApiVersions(limited)
 	var a migration.Asked
 	for _, id := range ids {
-		facts := askBroker(asked, adm, id)
+		facts := queryBroker(limited, adm, id)
 		if v, ok := versions[int32(id)]; ok && versionsErr == nil {
 			facts.Version = v.VersionGuess()
 		}
 		a.Brokers = append(a.Brokers, facts)
 	}
-	a.Formats = askFormats(asked, client)
-	a.Clients = askClients(asked, client, ids)
+	a.Formats = queryFormats(limited, client)
+	a.Clients = queryClients(limited, client, ids)
 	return a
 }
 
-// spoken is what brokers speak on the listeners for which a way to log in is.
-func spoken(s *login.Settings) kafka.SecurityProtocol {
-	switch encrypted, known := s.TLS("") != nil, s.SASL() != nil; {
-	case encrypted && known:
+// securityProtocolOf returns the security protocol that client settings use.
+func securityProtocolOf(s *login.Settings) kafka.SecurityProtocol {
+	switch encrypted, sasl := s.TLS("") != nil, s.SASL() != nil; {
+	case encrypted && sasl:
 		return kafka.SASLSSL
 	case encrypted:
 		return kafka.SSL
-	case known:
+	case sasl:
 		return kafka.SASLPlaintext
 	}
 	return kafka.Plaintext
 }
 
-// listening are the brokers' listeners that speak a protocol, the first of each.
-func listening(s *znode.Snapshot, protocol kafka.SecurityProtocol) []string {
+// listenerAddresses returns the address of each broker's first listener with the given protocol.
+func listenerAddresses(s *znode.Snapshot, protocol kafka.SecurityProtocol) []string {
 	var out []string
 	for _, b := range s.Brokers {
 		if i := slices.IndexFunc(b.Endpoints, func(e znode.Endpoint) bool { return e.Protocol == protocol.String() }); i >= 0 {
@@ -227,7 +221,7 @@ func listening(s *znode.Snapshot, protocol kafka.SecurityProtocol) []string {
 	return out
 }
 
-func askBroker(ctx context.Context, adm *kadm.Client, id kafka.BrokerID) migration.BrokerFacts {
+func queryBroker(ctx context.Context, adm *kadm.Client, id kafka.BrokerID) migration.BrokerFacts {
 	f := migration.BrokerFacts{ID: id, Configs: map[string]string{}, Static: map[string]string{}, Hidden: map[string]bool{}}
 	all, err := adm.DescribeBrokerConfigs(ctx, int32(id))
 	if err != nil {
@@ -255,7 +249,7 @@ func askBroker(ctx context.Context, adm *kadm.Client, id kafka.BrokerID) migrati
 	return f
 }
 
-func (m *Migration) askControllers(ctx context.Context) *migration.ControllerFacts {
+func (m *Migration) queryControllers(ctx context.Context) *migration.ControllerFacts {
 	a, err := m.controllers().route(ctx, protocol.KeyDescribeMigration)
 	if err != nil {
 		return &migration.ControllerFacts{Err: err}

@@ -14,13 +14,12 @@ import (
 	"kvorum/migration"
 )
 
-// requestLogger is the logger of the brokers' request log. At INFO it has the requests
-// whose version brokers of 4.x refuse, at DEBUG all.
+// requestLogger is the brokers' request logger. At INFO it logs the request versions that 4.x brokers reject, and at DEBUG it logs all requests.
 const requestLogger = "kafka.request.logger"
 
-// askClients finds what brokers say of old clients: members of groups that subscribe as
-// clients from before Kafka 2.4 did, and whether the request log would name others.
-func askClients(ctx context.Context, client *kgo.Client, brokers []kafka.BrokerID) (f migration.ClientFacts) {
+// queryClients collects evidence of old clients: group members that use the subscription format of clients before Apache Kafka 2.4, and brokers whose
+// request log level is too low to reveal other old clients.
+func queryClients(ctx context.Context, client *kgo.Client, brokers []kafka.BrokerID) (f migration.ClientFacts) {
 	for _, id := range brokers {
 		if level, ok := requestLogLevel(ctx, client, id); ok && !slices.Contains([]string{"INFO", "DEBUG", "TRACE", "ALL"}, level) {
 			f.Silent = append(f.Silent, id)
@@ -38,18 +37,18 @@ func askClients(ctx context.Context, client *kgo.Client, brokers []kafka.BrokerI
 	return f
 }
 
-// requestLogLevel is the level of a broker's request log; ok is false if it does not say.
+// requestLogLevel returns the level of a broker's request logger. ok is false if the broker does not report it.
 func requestLogLevel(ctx context.Context, client *kgo.Client, id kafka.BrokerID) (level string, ok bool) {
-	asked := kmsg.NewDescribeConfigsRequestResource()
-	asked.ResourceType, asked.ResourceName = kmsg.ConfigResourceTypeBrokerLogger, strconv.Itoa(int(id))
-	asked.ConfigNames = []string{requestLogger}
+	resource := kmsg.NewDescribeConfigsRequestResource()
+	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeBrokerLogger, strconv.Itoa(int(id))
+	resource.ConfigNames = []string{requestLogger}
 	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = []kmsg.DescribeConfigsRequestResource{asked}
-	answer, err := client.Broker(int(id)).Request(ctx, req)
+	req.Resources = []kmsg.DescribeConfigsRequestResource{resource}
+	resp, err := client.Broker(int(id)).Request(ctx, req)
 	if err != nil {
 		return "", false
 	}
-	for _, r := range answer.(*kmsg.DescribeConfigsResponse).Resources {
+	for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
 		for _, c := range r.Configs {
 			if c.Name == requestLogger && c.Value != nil {
 				return *c.Value, r.ErrorCode == 0

@@ -14,9 +14,8 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Export writes every node that Kafka keeps in ZooKeeper to a file, which must not exist:
-// it holds secrets, and only its owner may read it. It is fsynced when Export returns; after
-// an error there is no file. Nothing in ZooKeeper is changed.
+// Export writes all of Kafka's znodes to file, which must not exist. The file contains secrets and is readable only by its owner. It is fsynced when
+// Export returns, and it does not exist after an error. Export does not modify ZooKeeper.
 func (m *Migration) Export(ctx context.Context, file string) (_ *export.Export, err error) {
 	z, err := m.openZooKeeper(ctx)
 	if err != nil {
@@ -30,7 +29,7 @@ func (m *Migration) Export(ctx context.Context, file string) (_ *export.Export, 
 		}
 		v, err := znode.DecodeMigration(n.Data)
 		if err != nil {
-			return kafka.NoOffset, nil // it is in the export as it is
+			return kafka.NoOffset, nil // the znode is exported unchanged
 		}
 		return v.Offset, nil
 	}
@@ -46,9 +45,9 @@ func (m *Migration) Export(ctx context.Context, file string) (_ *export.Export, 
 		return nil, err
 	}
 	e.ClusterID = znode.Decode(tree).ClusterID
-	err = writeWhole(file, func(w io.Writer) error { return e.Write(w, tree) })
+	err = writeAtomically(file, func(w io.Writer) error { return e.Write(w, tree) })
 	if errors.Is(err, os.ErrExist) {
-		return nil, fmt.Errorf("%s is there already: name another file, or move it away", file)
+		return nil, fmt.Errorf("%s already exists: choose another file name, or move the file away", file)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("export ZooKeeper to %s: %w", file, err)
@@ -56,9 +55,8 @@ func (m *Migration) Export(ctx context.Context, file string) (_ *export.Export, 
 	return e, nil
 }
 
-// writeWhole writes a new file that only its owner may read. It is there when all of it is,
-// and fsynced: whoever is killed before leaves one of another name.
-func writeWhole(file string, write func(io.Writer) error) error {
+// writeAtomically atomically creates an fsynced file that only its owner can read. A crash leaves at most a temporary file with another name.
+func writeAtomically(file string, write func(io.Writer) error) error {
 	if _, err := os.Lstat(file); err == nil {
 		return os.ErrExist
 	}
@@ -71,24 +69,23 @@ func writeWhole(file string, write func(io.Writer) error) error {
 	if err := errors.Join(write(w), w.Flush(), out.Sync(), out.Close()); err != nil {
 		return err
 	}
-	err = os.Link(out.Name(), file) // over nothing that has come meanwhile
+	err = os.Link(out.Name(), file) // unlike a rename, never overwrites a file created concurrently
 	if err != nil && !errors.Is(err, os.ErrExist) {
-		err = os.Rename(out.Name(), file) // the file system has no links
+		err = os.Rename(out.Name(), file) // the file system does not support hard links
 	}
 	return err
 }
 
-// ReadZooKeeperExport reads a file that Export has written, all of it into memory. A file that was
-// cut off or changed is an error that names the line.
+// ReadZooKeeperExport reads a file written by Migration.Export into memory. If the file is truncated or modified, the error includes the line number.
 func ReadZooKeeperExport(file string) (*export.Export, *znode.Tree, error) {
 	f, err := os.Open(file)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer f.Close() // only read
+	defer f.Close() // opened read-only
 	e, tree, err := export.Read(f)
 	if err != nil {
-		return nil, nil, fmt.Errorf("the export %s: %w", file, err)
+		return nil, nil, fmt.Errorf("read ZooKeeper export %s: %w", file, err)
 	}
 	e.File = file
 	return e, tree, nil

@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// formatsAtOnce bounds the partitions of one Fetch.
-	formatsAtOnce = 500
-	// formatBytes is asked for of each partition: a broker answers with nothing if the
-	// first batch is larger, but for the first partition of the request.
+	// partitionsPerFormatFetch limits the number of partitions in one Fetch.
+	partitionsPerFormatFetch = 500
+	// formatBytes is the fetch size per partition. If the first batch is larger, a broker returns nothing, except for the first partition of the
+	// request.
 	formatBytes = 16 << 10
-	// magicAt is where a batch, and a message of before 0.11, has its format.
+	// magicAt is the position of the magic byte, both in a batch and in a pre-0.11 message.
 	magicAt = 16
 )
 
-// firstBatch is a partition and where its records begin.
+// firstBatch identifies a partition and its log start offset.
 type firstBatch struct {
 	topic     string
 	id        [16]byte
@@ -33,9 +33,9 @@ type firstBatch struct {
 	offset    int64
 }
 
-// askFormats looks at the first batch of every partition that has records: formats
-// only ever went up, so the first is in the oldest.
-func askFormats(ctx context.Context, client *kgo.Client) (f migration.FormatFacts) {
+// queryFormats checks the record format of the first batch of every non-empty partition. Formats are only ever upgraded, so the first batch has the
+// oldest one.
+func queryFormats(ctx context.Context, client *kgo.Client) (f migration.FormatFacts) {
 	adm := kadm.NewClient(client)
 	left, err := firstBatches(ctx, adm)
 	if err != nil {
@@ -43,26 +43,26 @@ func askFormats(ctx context.Context, client *kgo.Client) (f migration.FormatFact
 	}
 	for len(left) > 0 {
 		leader := left[0].leader
-		var asked, others []firstBatch
+		var requested, others []firstBatch
 		for _, p := range left {
-			if p.leader == leader && len(asked) < formatsAtOnce {
-				asked = append(asked, p)
+			if p.leader == leader && len(requested) < partitionsPerFormatFetch {
+				requested = append(requested, p)
 			} else {
 				others = append(others, p)
 			}
 		}
-		magics, err := fetchMagics(ctx, client, asked)
+		magics, err := fetchMagics(ctx, client, requested)
 		if err == nil && len(magics) == 0 {
-			err = fmt.Errorf("broker %d sent nothing of %s-%d", leader, asked[0].topic, asked[0].partition)
+			err = fmt.Errorf("broker %d returned no records for %s-%d", leader, requested[0].topic, requested[0].partition)
 		}
 		if err != nil {
 			f.Unknown, f.Err = len(left), err
 			break
 		}
-		for _, p := range asked {
+		for _, p := range requested {
 			switch magic, ok := magics[fmt.Sprint(p.topic, "-", p.partition)]; {
 			case !ok:
-				others = append(others, p) // too large for this answer: it is a first one soon
+				others = append(others, p) // too large for this response; retried until it is first in a request
 			case magic < 2:
 				f.Old = append(f.Old, fmt.Sprint(p.topic, "-", p.partition))
 			}
@@ -73,7 +73,7 @@ func askFormats(ctx context.Context, client *kgo.Client) (f migration.FormatFact
 	return f
 }
 
-// firstBatches are the partitions that have records.
+// firstBatches returns the non-empty partitions.
 func firstBatches(ctx context.Context, adm *kadm.Client) ([]firstBatch, error) {
 	topics, err := adm.ListTopicsWithInternal(ctx)
 	if err != nil {
@@ -103,13 +103,12 @@ func firstBatches(ctx context.Context, adm *kadm.Client) ([]firstBatch, error) {
 	return out, nil
 }
 
-// fetchMagics asks one leader for the first batches of partitions, and returns the
-// format of those that it sent.
-func fetchMagics(ctx context.Context, client *kgo.Client, asked []firstBatch) (map[string]byte, error) {
+// fetchMagics fetches the first batches of partitions from one leader and returns the magic byte of each batch that it receives.
+func fetchMagics(ctx context.Context, client *kgo.Client, requested []firstBatch) (map[string]byte, error) {
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = 0, 0, formatBytes*formatsAtOnce, -1
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = 0, 0, formatBytes*partitionsPerFormatFetch, -1
 	names := map[[16]byte]string{}
-	for _, p := range asked {
+	for _, p := range requested {
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.topic {
 			topic := kmsg.NewFetchRequestTopic()
 			topic.Topic, topic.TopicID = p.topic, p.id
@@ -121,7 +120,7 @@ func fetchMagics(ctx context.Context, client *kgo.Client, asked []firstBatch) (m
 		last := &req.Topics[len(req.Topics)-1]
 		last.Partitions = append(last.Partitions, partition)
 	}
-	resp, err := req.RequestWith(ctx, client.Broker(int(asked[0].leader)))
+	resp, err := req.RequestWith(ctx, client.Broker(int(requested[0].leader)))
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,7 @@ import (
 	"kvorum/migration/znode"
 )
 
-// brokers is the access to the brokers in Bootstrap.
+// brokers returns the access to the brokers in Bootstrap.
 func (m *Migration) brokers() Access {
 	return Access{Brokers: strings.Split(m.Bootstrap, ","), Timeout: m.Timeout, Security: m.Security}
 }
@@ -25,10 +25,10 @@ func (m *Migration) LocateZooKeeper(ctx context.Context) (string, error) {
 	defer cancel()
 	metadata, err := c.admin.BrokerMetadata(within)
 	if err != nil {
-		return "", fmt.Errorf("list the brokers: %w", err)
+		return "", fmt.Errorf("list brokers: %w", err)
 	}
 	for _, id := range metadata.Brokers.NodeIDs() {
-		if connect := askBroker(within, c.admin, kafka.BrokerID(id)).Configs["zookeeper.connect"]; connect != "" {
+		if connect := queryBroker(within, c.admin, kafka.BrokerID(id)).Configs["zookeeper.connect"]; connect != "" {
 			return connect, nil
 		}
 	}
@@ -44,7 +44,7 @@ func (m *Migration) CheckCluster(ctx context.Context) error {
 	brokers := m.brokers()
 	got, failed := brokers.clusterID(ctx, false)
 	if failed != nil {
-		return unreached(brokers.Brokers, failed)
+		return unreachableError(brokers.Brokers, failed)
 	}
 	z, err := m.openZooKeeper(ctx)
 	if err != nil {

@@ -14,37 +14,33 @@ import (
 	"kvorum/migration/znode"
 )
 
-// ZooKeeperRestore is what it takes to bring ZooKeeper to what a metadata log says after
-// the end of a migration.
+// ZooKeeperRestore describes the changes that bring ZooKeeper up to date with the metadata log after a finalized migration.
 type ZooKeeperRestore struct {
-	// Offset is the end of the metadata log that ZooKeeper is brought to.
+	// Offset is the metadata log offset that ZooKeeper is restored to.
 	Offset kafka.Offset `json:"offset"`
-	// FromExport says that ZooKeeper had no cluster, and that its nodes are the export's.
+	// FromExport is set if ZooKeeper no longer held the cluster, so the znodes come from the export.
 	FromExport bool `json:"from_export"`
-	// Changed is what the metadata log has changed since: what is written.
+	// Changed lists the later changes in the metadata log, which the restore writes to ZooKeeper.
 	Changed []mirror.Difference `json:"changed"`
-	// Lost is what the metadata log holds and ZooKeeper, or a broker on it, has no place for.
+	// Lost lists the metadata that ZooKeeper, or a broker in ZooKeeper mode, cannot represent.
 	Lost []string `json:"lost"`
-	// Created and Written are the nodes that were created from the export, and those that were
-	// written since; 0 if nothing was to be carried out.
+	// Created counts the znodes created from the export, and Written counts the writes for later changes. Both are 0 in a dry run.
 	Created int `json:"created"`
 	Written int `json:"written"`
 }
 
-// restorer is the node that has claimed ZooKeeper while it is restored: nobody's.
+// restorer is the node ID that claims ZooKeeper during a restore. No real node has this ID.
 const restorer kafka.NodeID = math.MaxInt32
 
-// Restore brings ZooKeeper to the end of a metadata log whose migration is finalized, so
-// that brokers can start in ZooKeeper mode again: from what ZooKeeper still holds, or from
-// the export that finalize has kept, and what was changed since. path is the log directory
-// of a controller that is stopped, the one that was active last; export may be "" if
-// ZooKeeper still has the cluster. Without execute nothing is changed, and the result says
-// what would be.
+// Restore updates ZooKeeper to the end of the metadata log of a finalized migration, so that brokers can start in ZooKeeper mode again. It starts
+// from ZooKeeper's current contents, or from the export that was saved when the migration was finalized, and applies the later changes.
 //
-// Nobody may run meanwhile, neither controllers nor brokers: what they change is lost. A
-// broker in ZooKeeper mode and a controller that is a broker are errors. It may be repeated
-// after an error. What is written is durable on a majority of the ZooKeeper servers when it
-// returns.
+// path is the log directory of the last active controller, which must be stopped. export may be "" if ZooKeeper still holds the cluster. Unless
+// execute is set, Restore only reports what it would change.
+//
+// Stop all controllers and brokers first, because changes that they make during the restore are lost. Restore fails if a broker is running in
+// ZooKeeper mode or is the ZooKeeper controller. It is safe to retry after an error. When it returns, its writes are durable on a majority of the
+// ZooKeeper servers.
 func (m *Migration) Restore(ctx context.Context, path, export string, execute bool) (*ZooKeeperRestore, error) {
 	im, cluster, err := finalizedImage(path)
 	if err != nil {
@@ -65,14 +61,14 @@ func (m *Migration) Restore(ctx context.Context, path, export string, execute bo
 			return nil, err
 		}
 		r.FromExport = true
-	} else if err := nobodyRuns(tree); err != nil {
+	} else if err := checkNoBrokersRunning(tree); err != nil {
 		return nil, err
 	}
 	if has := znode.Decode(tree).ClusterID; cluster != "" && cluster != has {
-		return nil, advise(CorrectSources, "ZooKeeper's cluster is %s, and the metadata log's is %s", has, cluster)
+		return nil, advise(CorrectSources, "ZooKeeper belongs to cluster %s, but the metadata log belongs to cluster %s", has, cluster)
 	}
 	compared := mirror.Compare(tree, im, m.PasswordSecret)
-	r.Changed, r.Lost = compared.Differences, append(compared.OnlyInLog, lost(im)...)
+	r.Changed, r.Lost = compared.Differences, append(compared.OnlyInLog, lostInRestore(im)...)
 	if !execute {
 		return r, nil
 	}
@@ -81,18 +77,18 @@ func (m *Migration) Restore(ctx context.Context, path, export string, execute bo
 			return nil, fmt.Errorf("restore ZooKeeper from %s: %w", export, err)
 		}
 	}
-	r.Written, err = m.giveTo(ctx, z, tree, im)
+	r.Written, err = m.writeBack(ctx, z, tree, im)
 	return r, err
 }
 
-// finalizedImage is the end of a metadata log of a finalized migration, and the id of the
-// cluster whose it is; "" for a checkpoint, which does not say.
+// finalizedImage returns the final image in the metadata log of a finalized migration, and the cluster ID. The ID is "" for a checkpoint, which does
+// not record it.
 func finalizedImage(path string) (im *image.Image, cluster string, err error) {
 	metadata, err := OpenMetadata(path)
 	if err != nil {
 		return nil, "", err
 	}
-	defer metadata.Close() // only read
+	defer metadata.Close() // opened read-only
 	if err := metadata.Complete(); err != nil {
 		return nil, "", err
 	}
@@ -101,7 +97,8 @@ func finalizedImage(path string) (im *image.Image, cluster string, err error) {
 	case err != nil:
 		return nil, "", err
 	case state.Image.ZkMigrationState() != image.ZkPostMigration:
-		return nil, "", advise(RollMigrationBack, "%s is not of a migration that was finalized: before that it is rolled back while the controllers run", path)
+		return nil, "",
+			advise(RollMigrationBack, "%s does not contain a finalized migration: roll back an unfinished migration while the controllers are running", path)
 	case metadata.store == nil:
 		return state.Image, "", nil
 	}
@@ -112,52 +109,51 @@ func finalizedImage(path string) (im *image.Image, cluster string, err error) {
 	return state.Image, meta.ClusterID, nil
 }
 
-// exportedTree is what an export holds that is not of after the image.
+// exportedTree returns the znodes in an export. It fails if the export is newer than the image.
 func exportedTree(file string, im *image.Image) (*znode.Tree, error) {
 	if file == "" {
 		return nil, advise(NameZooKeeperExport,
-			"ZooKeeper has no /cluster/id: name the file that the end of the migration has kept, or correct ZooKeeper's address")
+			"ZooKeeper has no /cluster/id: specify the export that was saved when the migration was finalized, or correct the ZooKeeper address")
 	}
 	e, tree, err := ReadZooKeeperExport(file)
 	if err != nil {
 		return nil, err
 	}
 	if e.OffsetAfter > im.At().Offset {
-		return nil, fmt.Errorf("%s is of offset %d, and the metadata log ends at %d: "+
-			"it is of another migration, or the log is of a controller that was behind", file, e.OffsetAfter, im.At().Offset)
+		return nil, fmt.Errorf("%s was exported at offset %d, but the metadata log ends at %d: the export is from another migration, or the log is from a "+
+			"lagging controller", file, e.OffsetAfter, im.At().Offset)
 	}
 	return tree, nil
 }
 
-// nobodyRuns makes sure that no broker has ZooKeeper.
-func nobodyRuns(tree *znode.Tree) error {
+// checkNoBrokersRunning returns an error if a broker is registered in ZooKeeper or is the ZooKeeper controller.
+func checkNoBrokersRunning(tree *znode.Tree) error {
 	for _, id := range tree.Children(znode.BrokerIDsPath) {
 		if n, _ := tree.Get(znode.BrokerIDsPath + "/" + id); n.Ephemeral {
-			return fmt.Errorf("broker %s runs in ZooKeeper mode: stop it, and wait until its session has ended (zookeeper.session.timeout.ms)", id)
+			return fmt.Errorf("broker %s is running in ZooKeeper mode: stop it and wait for its session to expire (zookeeper.session.timeout.ms)", id)
 		}
 	}
 	if c := znode.Decode(tree).Controller; c != nil && c.Value.KRaftEpoch < 0 {
-		return fmt.Errorf("/controller is broker %d's: ZooKeeper is its brokers' already", c.Value.ID)
+		return fmt.Errorf("broker %d holds /controller: the cluster is already in ZooKeeper mode", c.Value.ID)
 	}
 	return nil
 }
 
-// lost is what every restore loses, and what of this metadata no broker of 3.9 knows.
-func lost(im *image.Image) []string {
+// lostInRestore lists what every restore loses, and any metadata in im that an Apache Kafka 3.9 broker does not support.
+func lostInRestore(im *image.Image) []string {
 	out := []string{
-		"the log directories of replicas: brokers find them where they are",
-		"the registrations of brokers in KRaft mode, fenced or shut down in order: brokers register anew",
+		"log directory assignments of replicas: brokers find their replicas on disk",
+		"KRaft broker registrations, including the fenced and clean shutdown states: brokers register again",
 	}
 	if im.MetadataVersion() > image.MV39IV0 {
-		out = append(out, fmt.Sprintf("metadata.version %v: a broker of Kafka 3.9 in ZooKeeper mode knows nothing that came after 3.9, "+
-			"and may not start on what was written with it", im.MetadataVersion()))
+		out = append(out, fmt.Sprintf("metadata.version %v: an Apache Kafka 3.9 broker in ZooKeeper mode does not support later features, and may fail to start "+
+			"on data written with them", im.MetadataVersion()))
 	}
 	return out
 }
 
-// giveTo claims ZooKeeper, writes what is different, and leaves it without a controller, at
-// an epoch at which the brokers' own may elect.
-func (m *Migration) giveTo(ctx context.Context, z *zk.Client, tree *znode.Tree, im *image.Image) (written int, err error) {
+// writeBack claims ZooKeeper, writes the differences, and releases it with a controller epoch at which the brokers can elect their own controller.
+func (m *Migration) writeBack(ctx context.Context, z *zk.Client, tree *znode.Tree, im *image.Image) (written int, err error) {
 	epoch := im.At().Epoch + 1
 	floor := epoch
 	s := znode.Decode(tree)

@@ -16,26 +16,24 @@ import (
 	"kvorum/protocol"
 )
 
-// verifyTries is how often Verify looks at a ZooKeeper that is being written.
+// verifyTries is the maximum number of times that Verify reads a ZooKeeper that is being modified.
 const verifyTries = 5
 
-// errMoved is in the chain when ZooKeeper was written to while it was read.
-var errMoved = errors.New("ZooKeeper was written to while it was read")
+// errZooKeeperChanged is wrapped by the error for a ZooKeeper that changed during the read.
+var errZooKeeperChanged = errors.New("ZooKeeper was modified while it was being read")
 
-// Verify compares what ZooKeeper holds with the metadata log, at the offset that
-// ZooKeeper's /migration names; it changes nothing. path is what OpenMetadata takes; ""
-// is for the log of the running controllers that m names.
+// Verify compares ZooKeeper's contents with the metadata log at the offset recorded in /migration. It changes nothing. path is as for OpenMetadata;
+// "" uses the log of the running controllers in m.
 //
-// A ZooKeeper has no snapshot: if the metadata changed while it was read, or differs from
-// running controllers', it is read again, some times, and the error or the differences are
-// those of the last look.
+// ZooKeeper has no snapshot reads. If the metadata changes during the read, or differs from the running controllers' metadata, Verify retries a few
+// times and returns the result of the last attempt.
 func (m *Migration) Verify(ctx context.Context, path string) (*mirror.Comparison, error) {
-	if path != "" { // what cannot be opened is said before anything is read
+	if path != "" { // fail before the slow read of ZooKeeper
 		metadata, err := OpenMetadata(path)
 		if err != nil {
 			return nil, err
 		}
-		_ = metadata.Close() // only read
+		_ = metadata.Close() // opened read-only
 	} else if _, err := m.controllers().route(ctx, protocol.KeyReadMetadataLog); err != nil {
 		return nil, err
 	}
@@ -46,17 +44,17 @@ func (m *Migration) Verify(ctx context.Context, path string) (*mirror.Comparison
 	defer z.Close()
 	for try := 1; ; try++ {
 		c, err := m.compare(ctx, z, path)
-		again := errors.Is(err, errMoved) || err == nil && path == "" && !c.Equal()
-		if !again || try == verifyTries || !clock.Rest(ctx, verifyPause) {
+		retry := errors.Is(err, errZooKeeperChanged) || err == nil && path == "" && !c.Equal()
+		if !retry || try == verifyTries || !clock.Rest(ctx, verifyPause) {
 			return c, err
 		}
 	}
 }
 
-// verifyPause lets controllers end what they write.
+// verifyPause gives the controllers time to finish their writes.
 const verifyPause = 300 * time.Millisecond
 
-// compare is one look of Verify.
+// compare is one attempt of Verify.
 func (m *Migration) compare(ctx context.Context, z *zk.Client, path string) (*mirror.Comparison, error) {
 	before, err := mirroredOffset(ctx, z)
 	if err != nil {
@@ -83,25 +81,25 @@ func (m *Migration) compare(ctx context.Context, z *zk.Client, path string) (*mi
 	if err != nil {
 		return nil, err
 	}
-	defer metadata.Close() // only read
+	defer metadata.Close() // opened read-only
 	im, err := imageAt(metadata, at)
 	if err != nil {
 		return nil, err
 	}
-	if before != at { // controllers write down that nothing happened, too
+	if before != at { // no-op records also advance the offset
 		was, err := imageAt(metadata, before)
 		if err != nil {
 			return nil, err
 		}
 		if !was.Equal(im) {
-			return nil, fmt.Errorf("%w: /migration has moved from offset %d to %d: try again, or while the controllers are stopped", errMoved, before, at)
+			return nil, fmt.Errorf("%w: /migration advanced from offset %d to %d: try again, or stop the controllers first", errZooKeeperChanged, before, at)
 		}
 	}
 	c := mirror.Compare(tree, im, m.PasswordSecret)
 	return &c, nil
 }
 
-// imageAt is the state at an offset that ZooKeeper names.
+// imageAt returns the image at exactly the offset that ZooKeeper has recorded.
 func imageAt(metadata *Metadata, at kafka.Offset) (*image.Image, error) {
 	state, err := metadata.StateAt(at)
 	if err != nil {
@@ -110,31 +108,31 @@ func imageAt(metadata *Metadata, at kafka.Offset) (*image.Image, error) {
 	switch has := state.Image.At().Offset; {
 	case has < at:
 		return nil, errors.Join(advise(AskControllers,
-			"ZooKeeper holds the metadata up to offset %d, and %s ends at offset %d: it is of a controller that was behind; "+
-				"name the directory of the one that was active, or ask the running controllers", at, metadata.Path, has),
+			"ZooKeeper has the metadata up to offset %d, but %s ends at offset %d, so it is from a lagging controller: specify the directory of the last active "+
+				"controller, or query the running controllers", at, metadata.Path, has),
 			metadata.Complete())
 	case has > at:
-		return nil, fmt.Errorf("ZooKeeper holds the metadata up to offset %d, and %s gives the state at offset %d: "+
-			"name the directory of a controller that has both, or a checkpoint that ends there", at, metadata.Path, has)
+		return nil, fmt.Errorf("ZooKeeper has the metadata up to offset %d, but %s provides the state at offset %d: specify a controller directory that covers "+
+			"ZooKeeper's offset, or a checkpoint that ends there", at, metadata.Path, has)
 	}
 	return state.Image, nil
 }
 
-// mirroredOffset is up to where ZooKeeper holds the metadata log.
+// mirroredOffset returns the metadata log offset up to which ZooKeeper has been updated.
 func mirroredOffset(ctx context.Context, z *zk.Client) (kafka.Offset, error) {
 	n, ok, err := z.Get(ctx, znode.MigrationPath)
 	if err != nil {
 		return 0, err
 	}
 	if !ok {
-		return 0, errors.New("ZooKeeper has no /migration: no controller has begun a migration, or it was rolled back")
+		return 0, errors.New("ZooKeeper has no /migration: no migration was started, or it was rolled back")
 	}
 	v, err := znode.DecodeMigration(n.Data)
 	switch {
 	case err != nil:
 		return 0, fmt.Errorf("%s: %w", znode.MigrationPath, err)
 	case v.Offset < 0:
-		return 0, errors.New("the metadata has not been copied yet: ZooKeeper's /migration names no offset")
+		return 0, errors.New("the metadata has not been copied yet: /migration in ZooKeeper has no offset")
 	}
 	return v.Offset, nil
 }

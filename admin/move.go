@@ -11,33 +11,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Move is one partition's replicas before and after. The first replica is the
-// preferred leader.
+// Move is a partition reassignment from one replica list to another. The first replica is the preferred leader.
 type Move struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
 	From      []int32 `json:"from"`
 	To        []int32 `json:"to"`
-	// Bytes is what each new replica has to fetch, -1 if it is not known.
+	// Bytes is the amount that each new replica must fetch, or -1 if unknown.
 	Bytes int64 `json:"bytes"`
-	// Replaces are the replicas that a move under way would give it, which this one
-	// takes the place of.
+	// Replaces is the target of a reassignment in progress that this one supersedes.
 	Replaces []int32 `json:"replaces,omitempty"`
 
-	seen *sight // nil: nobody has looked
+	seen *planSnapshot // nil unless PlanMoves created the Move
 }
 
-// New are the replicas that are new, and fetch everything.
+// New returns the added replicas, which must fetch the whole partition.
 func (m Move) New() []int32 { return without(m.To, m.From) }
 
-// PlanFile is the file of Apache's kafka-reassign-partitions.
+// PlanFile is the JSON file format of Apache Kafka's kafka-reassign-partitions.
 type PlanFile struct {
 	Version    int             `json:"version"`
 	Partitions []PlanPartition `json:"partitions"`
 }
 
-// PlanPartition is one partition of a PlanFile. LogDirs is written by Apache's
-// tool; only "any" can be obeyed here.
+// PlanPartition is one partition in a PlanFile. Apache Kafka's tool writes LogDirs; only the value "any" is supported.
 type PlanPartition struct {
 	Topic     string   `json:"topic"`
 	Partition int32    `json:"partition"`
@@ -45,32 +42,32 @@ type PlanPartition struct {
 	LogDirs   []string `json:"log_dirs,omitempty"`
 }
 
-// ParsePlan reads a plan file.
+// ParsePlan parses a PlanFile and returns the target replicas by topic and partition.
 func ParsePlan(text []byte) (map[string]map[int32][]int32, error) {
-	file := PlanFile{Version: 1} // Apache's tool takes a file without it, too
+	file := PlanFile{Version: 1} // Apache Kafka's tool also accepts a file without a version
 	if err := json.Unmarshal(text, &file); err != nil {
-		return nil, fmt.Errorf("read the plan: %w", err)
+		return nil, fmt.Errorf("parse the plan: %w", err)
 	}
 	if file.Version != 1 || len(file.Partitions) == 0 {
-		return nil, fmt.Errorf("the plan has version %d and %d partitions: "+
-			"want {\"version\":1,\"partitions\":[{\"topic\":...,\"partition\":...,\"replicas\":[...]}]}", file.Version, len(file.Partitions))
+		return nil, fmt.Errorf("invalid plan with version %d and %d partitions: expected "+
+			"{\"version\":1,\"partitions\":[{\"topic\":...,\"partition\":...,\"replicas\":[...]}]}", file.Version, len(file.Partitions))
 	}
 	plan := map[string]map[int32][]int32{}
 	for _, p := range file.Partitions {
 		switch {
 		case p.Topic == "" || len(p.Replicas) == 0:
-			return nil, fmt.Errorf("the plan has a partition without topic or replicas: %+v", p)
+			return nil, fmt.Errorf("the plan has a partition without a topic or replicas: %+v", p)
 		case slices.ContainsFunc(p.LogDirs, func(d string) bool { return d != "any" }):
-			return nil, fmt.Errorf("the plan moves %s-%d into a certain directory, which this command does not: use \"any\"", p.Topic, p.Partition)
+			return nil, fmt.Errorf("the plan assigns %s-%d to a specific log directory, which is not supported: use \"any\"", p.Topic, p.Partition)
 		case plan[p.Topic][p.Partition] != nil:
-			return nil, fmt.Errorf("the plan has %s-%d twice", p.Topic, p.Partition)
+			return nil, fmt.Errorf("the plan lists %s-%d twice", p.Topic, p.Partition)
 		}
 		add(plan, p.Topic, p.Partition, p.Replicas)
 	}
 	return plan, nil
 }
 
-// ReassignmentOf is a plan file for moves, to their new replicas or back.
+// ReassignmentOf returns the PlanFile that applies moves or, if back is set, reverts them.
 func ReassignmentOf(moves []Move, back bool) PlanFile {
 	file := PlanFile{Version: 1, Partitions: []PlanPartition{}}
 	for _, m := range moves {
@@ -83,9 +80,8 @@ func ReassignmentOf(moves []Move, back bool) PlanFile {
 	return file
 }
 
-// PlanMoves says what the wanted replicas change. Partitions that have them
-// already are left out. A partition that is being moved comes from the replicas that
-// it had before, which a plan of the way back names.
+// PlanMoves returns the reassignments that produce the wanted replicas. It omits partitions that already have them. For a partition that is being
+// reassigned, From holds the original replicas, so that a rollback plan restores those.
 func (c *Cluster) PlanMoves(ctx context.Context, wanted map[string]map[int32][]int32) ([]Move, error) {
 	m, err := c.metadata(ctx)
 	if err != nil {
@@ -95,9 +91,9 @@ func (c *Cluster) PlanMoves(ctx context.Context, wanted map[string]map[int32][]i
 	if err != nil {
 		return nil, err
 	}
-	under, seen := map[place]Move{}, sightOf(m.Topics)
+	under, seen := map[topicPartition]Move{}, planSnapshotOf(m.Topics)
 	for _, one := range moving {
-		under[place{one.Topic, one.Partition}] = one.Move()
+		under[topicPartition{one.Topic, one.Partition}] = one.Move()
 	}
 	moves := []Move{}
 	for _, topic := range slices.Sorted(maps.Keys(wanted)) {
@@ -107,7 +103,7 @@ func (c *Cluster) PlanMoves(ctx context.Context, wanted map[string]map[int32][]i
 			if !ok {
 				return nil, advise(ListPartitions, "partition %s-%d does not exist", topic, id)
 			}
-			if err := canHave(p, to, m.Brokers.NodeIDs()); err != nil {
+			if err := validateReplicas(p, to, m.Brokers.NodeIDs()); err != nil {
 				return nil, err
 			}
 			if one, changes := moveOf(p, to, under); changes {
@@ -116,25 +112,24 @@ func (c *Cluster) PlanMoves(ctx context.Context, wanted map[string]map[int32][]i
 			}
 		}
 	}
-	c.weighMoves(ctx, moves)
+	c.fillMoveSizes(ctx, moves)
 	return moves, nil
 }
 
-// weighMoves fills in what each new replica has to fetch, as far as brokers tell.
-func (c *Cluster) weighMoves(ctx context.Context, moves []Move) {
+// fillMoveSizes sets Bytes for each move, if the brokers report the partition's size.
+func (c *Cluster) fillMoveSizes(ctx context.Context, moves []Move) {
 	sizes := c.sizes(ctx, partitionsOf(moves))
 	for i, m := range moves {
-		for _, size := range sizes[place{m.Topic, m.Partition}] {
+		for _, size := range sizes[topicPartition{m.Topic, m.Partition}] {
 			moves[i].Bytes = max(moves[i].Bytes, size)
 		}
 	}
 }
 
-// moveOf is the move of a partition to replicas, and reports whether it changes
-// anything. under are the moves under way.
-func moveOf(p kadm.PartitionDetail, to []int32, under map[place]Move) (Move, bool) {
+// moveOf returns the Move of a partition to the given replicas and reports whether it changes anything. under holds the reassignments in progress.
+func moveOf(p kadm.PartitionDetail, to []int32, under map[topicPartition]Move) (Move, bool) {
 	m := Move{Topic: p.Topic, Partition: p.Partition, From: p.Replicas, To: to, Bytes: -1}
-	old, moving := under[place{p.Topic, p.Partition}]
+	old, moving := under[topicPartition{p.Topic, p.Partition}]
 	if !moving {
 		return m, !slices.Equal(p.Replicas, to)
 	}
@@ -145,31 +140,32 @@ func moveOf(p kadm.PartitionDetail, to []int32, under map[place]Move) (Move, boo
 	return m, true
 }
 
-// canHave says why a partition cannot get the replicas.
-func canHave(p kadm.PartitionDetail, replicas, live []int32) error {
+// validateReplicas returns an error if replicas is not a valid assignment for the partition.
+func validateReplicas(p kadm.PartitionDetail, replicas, live []int32) error {
 	for i, b := range replicas {
 		switch {
 		case slices.Contains(replicas[:i], b):
-			return fmt.Errorf("move %s-%d: broker %d is named twice, and has one replica of a partition at most", p.Topic, p.Partition, b)
+			return fmt.Errorf("reassign %s-%d: broker %d is listed twice", p.Topic, p.Partition, b)
 		case !slices.Contains(live, b) && !slices.Contains(p.Replicas, b):
-			return advise(ListBrokers, "move %s-%d: there is no live broker %d", p.Topic, p.Partition, b)
+			return advise(ListBrokers, "reassign %s-%d: broker %d is not a live broker", p.Topic, p.Partition, b)
 		}
 	}
 	return nil
 }
 
-// movesPerRequest bounds one AlterPartitionReassignments: controllers refuse more
-// than 10,000 records at once.
+// movesPerRequest limits the partitions per AlterPartitionReassignments request. Controllers reject a request that generates more than 10,000
+// records.
 const movesPerRequest = 1000
 
-// Move starts the moves; they go on when it has returned. bytesPerSecond limits
-// what a broker gives and takes for them (Throttle); 0 is no limit. Where they are
-// refused, the throttle goes again. With atOnce above 0 only so many begin, and the
-// others are returned for Begin or Continue, which throttle them in the same way.
-func (c *Cluster) Move(ctx context.Context, moves []Move, atOnce int, bytesPerSecond int64) (later []Move, err error) {
+// Move starts the reassignments and returns without waiting for them. bytesPerSecond throttles the reassignment traffic that each broker sends and
+// receives (see Throttle); 0 means no limit. If the reassignments are rejected, the throttle is removed.
+//
+// If maxConcurrent is positive, Move starts only that many reassignments and returns the rest. Pass those to Begin or Continue, which apply the same
+// throttle.
+func (c *Cluster) Move(ctx context.Context, moves []Move, maxConcurrent int, bytesPerSecond int64) (later []Move, err error) {
 	now := moves
-	if atOnce > 0 {
-		now = moves[:min(atOnce, len(moves))]
+	if maxConcurrent > 0 {
+		now = moves[:min(maxConcurrent, len(moves))]
 	}
 	later = moves[len(now):]
 	c.rates.promise(moves, bytesPerSecond > 0)
@@ -186,14 +182,13 @@ func (c *Cluster) Move(ctx context.Context, moves []Move, atOnce int, bytesPerSe
 	return later, err
 }
 
-// Begin starts moves as they are. Those whose partitions are no longer as From and
-// Replaces say are ErrOvertaken, and none of them begins; without From nobody looks.
+// Begin starts the given reassignments. If a partition no longer matches its From and Replaces, Begin returns ErrOvertaken and does not start them. A
+// Move with a nil From is not checked.
 func (c *Cluster) Begin(ctx context.Context, moves []Move) error {
 	return c.begin(ctx, moves, nil)
 }
 
-// begin starts moves, after a look at them and at those of the same plan that have
-// begun.
+// begin starts moves after checking that they, and the already started moves of the same plan, are still valid.
 func (c *Cluster) begin(ctx context.Context, moves, begun []Move) error {
 	for some := range slices.Chunk(moves, movesPerRequest) {
 		if err := c.overtaken(ctx, some, begun); err != nil {

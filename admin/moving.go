@@ -16,50 +16,49 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// Moving is a partition that is being moved.
+// Moving is a reassignment in progress.
 type Moving struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	// Replicas are those that it shall have, and behind them those that go at the end.
+	// Replicas lists the target replicas, followed by the replicas that are removed on completion.
 	Replicas []int32 `json:"replicas"`
 	Adding   []int32 `json:"adding"`
 	Removing []int32 `json:"removing"`
-	// What follows is filled in by Measure. CaughtUp are the added replicas that are in
-	// sync; Bytes is what all added ones have to fetch, Copied what they have of it, and
-	// both are -1 while that is not known.
+	// Measure sets the remaining fields. CaughtUp lists the added replicas that are in sync. Bytes is the total that the added replicas must fetch, and
+	// Copied is the part that they have. Both are -1 if unknown.
 	CaughtUp []int32 `json:"caught_up"`
 	Bytes    int64   `json:"bytes"`
 	Copied   int64   `json:"copied_bytes"`
 }
 
-// Before are the replicas without those that are added: what a cancelled move leaves.
+// Before returns the original replicas, which remain if the reassignment is canceled.
 func (m Moving) Before() []int32 { return without(m.Replicas, m.Adding) }
 
-// Move is the move that is under way.
+// Move returns the reassignment as a Move.
 func (m Moving) Move() Move {
 	return Move{Topic: m.Topic, Partition: m.Partition, From: m.Before(), To: without(m.Replicas, m.Removing), Bytes: -1}
 }
 
-func without(ids, those []int32) []int32 {
-	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(those, id) })
+func without(ids, exclude []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(exclude, id) })
 }
 
-// Moves lists the moves under way, by topic and partition.
+// Moves returns the reassignments in progress, sorted by topic and partition.
 func (c *Cluster) Moves(ctx context.Context) ([]Moving, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	return ListMoves(ctx, c.client)
 }
 
-// ListMoves is Moves by any client. The request is made here because kadm's
-// ListPartitionReassignments asks nobody when no topic is named.
+// ListMoves is like Cluster.Moves for any franz-go client. It does not use kadm's ListPartitionReassignments, which sends no request if no topic is
+// given.
 func ListMoves(ctx context.Context, client *kgo.Client) ([]Moving, error) {
 	resp, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, client)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list the moves under way: %w", err)
+		return nil, fmt.Errorf("list reassignments: %w", err)
 	}
 	moving := []Moving{}
 	for _, t := range resp.Topics {
@@ -79,7 +78,7 @@ func ListMoves(ctx context.Context, client *kgo.Client) ([]Moving, error) {
 	return moving, nil
 }
 
-// MovesOf lists the moves of topics, none for all, and how far they are.
+// MovesOf returns the reassignments of the given topics with their progress. An empty topics means all topics.
 func (c *Cluster) MovesOf(ctx context.Context, topics []string) ([]Moving, error) {
 	if err := c.known(ctx, topics); err != nil {
 		return nil, err
@@ -97,10 +96,10 @@ func (c *Cluster) MovesOf(ctx context.Context, topics []string) ([]Moving, error
 	return moving, c.Measure(ctx, moving)
 }
 
-// Measure fills in how far the moves are.
+// Measure sets the progress fields of each reassignment.
 func (c *Cluster) Measure(ctx context.Context, moving []Moving) error {
 	if len(moving) == 0 {
-		return nil // no name would mean all topics
+		return nil // an empty list would request all topics
 	}
 	var set kadm.TopicsSet
 	for _, m := range moving {
@@ -110,18 +109,17 @@ func (c *Cluster) Measure(ctx context.Context, moving []Moving) error {
 	defer cancel()
 	topics, err := c.admin.ListTopics(within, set.Topics()...)
 	if err != nil {
-		return fmt.Errorf("read the metadata of the topics that move: %w", err)
+		return fmt.Errorf("fetch metadata for the topics being reassigned: %w", err)
 	}
 	sizes := c.sizes(ctx, set)
 	for i := range moving {
 		m := &moving[i]
-		m.measure(topics[m.Topic].Partitions[m.Partition], sizes[place{m.Topic, m.Partition}])
+		m.measure(topics[m.Topic].Partitions[m.Partition], sizes[topicPartition{m.Topic, m.Partition}])
 	}
 	return nil
 }
 
-// measure compares the added replicas with the leader's, or with the largest one where
-// the leader's is not known.
+// measure compares the size of the added replicas with the leader's size or, if that is unknown, with the largest original replica.
 func (m *Moving) measure(p kadm.PartitionDetail, sizes map[int32]int64) {
 	full, known := sizes[p.Leader]
 	if !known {
@@ -146,9 +144,8 @@ func (m *Moving) measure(p kadm.PartitionDetail, sizes map[int32]int64) {
 	}
 }
 
-// CancelMoves takes moves back; the partitions keep the replicas they had. Where another
-// move has taken the place of one of them it is ErrOvertaken, and none of its step is
-// taken back.
+// CancelMoves cancels reassignments, so the partitions keep their original replicas. If one of them has been superseded by another reassignment,
+// CancelMoves returns ErrOvertaken and cancels nothing more, including the rest of the same request.
 func (c *Cluster) CancelMoves(ctx context.Context, moving []Moving) error {
 	for some := range slices.Chunk(moving, movesPerRequest) {
 		if err := c.replaced(ctx, some); err != nil {
@@ -165,13 +162,12 @@ func (c *Cluster) CancelMoves(ctx context.Context, moving []Moving) error {
 	return nil
 }
 
-// Undone are those of the moves, none of which is under way, that did not end as
-// planned: somebody has cancelled them or has given the partition other replicas, which
-// are in From. Brokers hear of the end of a move a moment after the controllers, so they
-// are asked again for a while.
+// Undone returns the finished moves that did not end as planned, because they were canceled or superseded. From holds the actual replicas. None of
+// the moves may be in progress. Brokers learn of a completed reassignment shortly after the controller, so Undone retries briefly before it reports a
+// difference.
 func (c *Cluster) Undone(ctx context.Context, moves []Move) ([]Move, error) {
-	const patience = 2 * time.Second
-	for deadline := time.Now().Add(patience); ; {
+	const timeout = 2 * time.Second
+	for deadline := time.Now().Add(timeout); ; {
 		m, err := c.metadata(ctx)
 		if err != nil {
 			return nil, err
@@ -191,8 +187,8 @@ func (c *Cluster) Undone(ctx context.Context, moves []Move) ([]Move, error) {
 	}
 }
 
-// place names a partition.
-type place struct {
+// topicPartition identifies a partition.
+type topicPartition struct {
 	topic     string
 	partition int32
 }
@@ -205,25 +201,23 @@ func partitionsOf(moves []Move) kadm.TopicsSet {
 	return set
 }
 
-// sizesPatience bounds the wait for sizes: they are good to know, and no reason to
-// wait for a broker that does not answer.
-const sizesPatience = 3 * time.Second
+// sizesTimeout is the timeout for fetching partition sizes. Sizes are informational and not worth waiting for an unresponsive broker.
+const sizesTimeout = 3 * time.Second
 
-// sizes are the bytes of partitions' replicas by broker. Those of brokers that do not
-// answer are missing.
-func (c *Cluster) sizes(ctx context.Context, set kadm.TopicsSet) map[place]map[int32]int64 {
-	found := map[place]map[int32]int64{}
+// sizes returns the size in bytes of each replica, by partition and broker. It omits brokers that do not respond.
+func (c *Cluster) sizes(ctx context.Context, set kadm.TopicsSet) map[topicPartition]map[int32]int64 {
+	found := map[topicPartition]map[int32]int64{}
 	if len(set) == 0 {
-		return found // an empty set would mean all partitions
+		return found // an empty set would request all partitions
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(c.access.Timeout, sizesPatience))
+	ctx, cancel := context.WithTimeout(ctx, min(c.access.Timeout, sizesTimeout))
 	defer cancel()
-	all, _ := c.admin.DescribeAllLogDirs(ctx, set) // the error is of brokers that are missing
+	all, _ := c.admin.DescribeAllLogDirs(ctx, set) // an error only means that some brokers are missing
 	all.Each(func(d kadm.DescribedLogDir) {
 		d.Topics.Each(func(p kadm.DescribedLogDirPartition) {
-			at := place{p.Topic, p.Partition}
+			at := topicPartition{p.Topic, p.Partition}
 			if p.IsFuture {
-				return // a copy in another directory of the same broker
+				return // a future replica in another directory of the same broker
 			}
 			if found[at] == nil {
 				found[at] = map[int32]int64{}
@@ -234,11 +228,11 @@ func (c *Cluster) sizes(ctx context.Context, set kadm.TopicsSet) map[place]map[i
 	return found
 }
 
-// refuseMoving is an error if one of the partitions is being moved.
-func refuseMoving(moving []Moving, has func(topic string, partition int32) bool) error {
+// checkNotMoving returns an error if a partition that has selects is being reassigned.
+func checkNotMoving(moving []Moving, has func(topic string, partition int32) bool) error {
 	for _, m := range moving {
 		if has(m.Topic, m.Partition) {
-			return advise(EndMoves, "%s-%d is being moved: wait for it, or take it back", m.Topic, m.Partition)
+			return advise(EndMoves, "%s-%d is being reassigned: wait for the reassignment to finish, or cancel it", m.Topic, m.Partition)
 		}
 	}
 	return nil

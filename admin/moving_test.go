@@ -16,12 +16,12 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// crawl is a throttle under which 4 MB do not arrive within a test, also on a slow machine:
-// these brokers remember for half a minute what they have copied.
-const crawl = 1000
+// slowRate is a throttle rate at which 4 MB cannot be copied during a test, even on a slow machine. The test brokers measure the rate over half a
+// minute.
+const slowRate = 1000
 
-// three are three brokers.
-func three(ctx context.Context, t *testing.T, opts ...kvorumtest.Option) (*kvorumtest.Cluster, *admin.Cluster) {
+// startThreeBrokers starts a cluster of three brokers and connects to it.
+func startThreeBrokers(ctx context.Context, t *testing.T, opts ...kvorumtest.Option) (*kvorumtest.Cluster, *admin.Cluster) {
 	t.Helper()
 	brokers := kvorumtest.StartCluster(t, 3, append(opts, kvorumtest.Property("replication.quota.window.size.seconds", "3"))...)
 	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{brokers.Bootstrap}, Timeout: 20 * time.Second})
@@ -32,8 +32,8 @@ func three(ctx context.Context, t *testing.T, opts ...kvorumtest.Option) (*kvoru
 	return brokers, c
 }
 
-// fill makes a topic of two partitions with these replicas, and writes 4 MB to each: a
-// follower takes four fetches for them, of which a throttle lets the first pass.
+// fill creates a topic with two partitions on the given replicas and writes 4 MB to each. A follower needs four fetches for that, and a throttle lets
+// only the first one through.
 func fill(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, replicas ...int32) {
 	t.Helper()
 	client, a := c.Admin()
@@ -42,7 +42,7 @@ func fill(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, rep
 	}
 	finish(ctx, t, c, start(ctx, t, c, topic, 0, 0, replicas...))
 	finish(ctx, t, c, start(ctx, t, c, topic, 1, 0, replicas...))
-	noise := rand.NewChaCha8([32]byte{}) // does not compress
+	noise := rand.NewChaCha8([32]byte{}) // incompressible
 	var records []*kgo.Record
 	for n := range 80 {
 		r := &kgo.Record{Topic: topic, Key: fmt.Append(nil, n), Value: make([]byte, 100_000)}
@@ -54,13 +54,12 @@ func fill(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, rep
 	}
 }
 
-// twoTopics are three brokers with the topics a and b, filled: a on the brokers 1 and 2, b
-// on those that are named.
+// twoTopics starts three brokers with two filled topics: a on brokers 1 and 2, and b on the given brokers.
 func twoTopics(t *testing.T, b ...int32) (context.Context, *kvorumtest.Cluster, *admin.Cluster) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
-	brokers, c := three(ctx, t)
+	brokers, c := startThreeBrokers(ctx, t)
 	fill(ctx, t, c, "a", 1, 2)
 	fill(ctx, t, c, "b", b...)
 	return ctx, brokers, c
@@ -73,7 +72,7 @@ func plan(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, par
 		if err == nil {
 			return moves
 		}
-		if !strings.Contains(err.Error(), "does not exist") || ctx.Err() != nil { // the client's metadata is from before the topic
+		if !strings.Contains(err.Error(), "does not exist") || ctx.Err() != nil { // the client's metadata may predate the topic
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Millisecond)
@@ -89,7 +88,7 @@ func start(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, pa
 	return moves
 }
 
-// finish waits until the moves have ended as planned.
+// finish waits until the reassignments have completed as planned.
 func finish(ctx context.Context, t *testing.T, c *admin.Cluster, moves []admin.Move) {
 	t.Helper()
 	for {
@@ -105,15 +104,14 @@ func finish(ctx context.Context, t *testing.T, c *admin.Cluster, moves []admin.M
 		time.Sleep(10 * time.Millisecond)
 	}
 	if undone, err := c.Undone(ctx, moves); err != nil || len(undone) > 0 {
-		t.Fatalf("not done: %+v: %v", undone, err)
+		t.Fatalf("reassignments did not complete as planned: %+v: %v", undone, err)
 	}
 	for !allKnow(ctx, t, c, moves) {
 		time.Sleep(10 * time.Millisecond)
 	}
 }
 
-// allKnow reports whether each live broker shows partitions where moves have brought them:
-// the next question may go to any, and one may hear late.
+// allKnow reports whether every live broker shows the reassigned replicas. The next request may go to any broker, and some may lag.
 func allKnow(ctx context.Context, t *testing.T, c *admin.Cluster, moves []admin.Move) bool {
 	t.Helper()
 	client, a := c.Admin()
@@ -127,7 +125,7 @@ func allKnow(ctx context.Context, t *testing.T, c *admin.Cluster, moves []admin.
 			t.Fatal(ctx.Err())
 		}
 		if err != nil {
-			return false // it may have died just now
+			return false // the broker may have just stopped
 		}
 		shown := map[string][]int32{}
 		for _, topic := range resp.Topics {
@@ -142,32 +140,31 @@ func allKnow(ctx context.Context, t *testing.T, c *admin.Cluster, moves []admin.
 	return true
 }
 
-// TestThrottledMoves: a move is seen while it lasts, with what it has copied; others
-// begin and end beside it without taking its throttle; who cancels it gets back what
-// was there; and no throttle is left at the end.
+// TestThrottledMoves checks that a reassignment in progress is listed with its progress, that other reassignments start and end without removing its
+// throttle, that canceling restores the original replicas, and that no throttle remains at the end.
 func TestThrottledMoves(t *testing.T) {
 	ctx, _, c := twoTopics(t, 1, 2)
-	start(ctx, t, c, "a", 0, crawl, 3, 2)
+	start(ctx, t, c, "a", 0, slowRate, 3, 2)
 	moving, err := c.MovesOf(ctx, []string{"a"})
-	for err == nil && len(moving) == 1 && moving[0].Bytes < 0 { // sizes that come late are left out
+	for err == nil && len(moving) == 1 && moving[0].Bytes < 0 { // sizes are omitted if a broker responds late
 		moving, err = c.MovesOf(ctx, []string{"a"})
 	}
 	if err != nil || len(moving) != 1 {
-		t.Fatalf("under way: %+v: %v", moving, err)
+		t.Fatalf("in progress: %+v: %v", moving, err)
 	}
 	if m := moving[0]; !slices.Equal(m.Move().From, []int32{2, 1}) || !slices.Equal(m.Move().To, []int32{3, 2}) || m.Bytes < 3e6 ||
 		m.Copied >= m.Bytes || len(m.CaughtUp) > 0 {
-		t.Errorf("under way: %+v", m)
+		t.Errorf("in progress: %+v", m)
 	}
-	wantProblems(ctx, t, c) // a move is none
+	wantProblems(ctx, t, c) // a reassignment is not a health problem
 	throttles := func(want ...string) { t.Helper(); wantThrottles(ctx, t, c, "then", want...) }
 	first := []string{"a leader.replication.throttled.replicas=00:1,00:2", "a follower.replication.throttled.replicas=00:3"}
 	rates := []string{"1 leader.replication.throttled.rate=01000"}
 	throttles(slices.Concat(first, rates)...)
 
-	// Another partition of the topic, and another topic, whose moves are cancelled.
-	start(ctx, t, c, "a", 1, crawl, 3, 2)
-	start(ctx, t, c, "b", 0, crawl, 3, 2)
+	// Start and cancel reassignments of another partition and of another topic.
+	start(ctx, t, c, "a", 1, slowRate, 3, 2)
+	start(ctx, t, c, "b", 0, slowRate, 3, 2)
 	both := []string{"a leader.replication.throttled.replicas=00:1,00:2,01:1,01:2", "a follower.replication.throttled.replicas=00:3,01:3"}
 	throttles(slices.Concat(both, []string{"b leader.replication.throttled.replicas=00:1,00:2", "b follower.replication.throttled.replicas=00:3"}, rates)...)
 	for _, m := range [][]admin.Move{plan(ctx, t, c, "a", 1, 3, 2), plan(ctx, t, c, "b", 0, 3, 2)} {
@@ -180,29 +177,29 @@ func TestThrottledMoves(t *testing.T) {
 	}
 	b := []admin.Move{{Topic: "b", To: []int32{3, 2}}}
 	if undone, err := c.Undone(ctx, b); err != nil || len(undone) != 1 || !slices.Equal(undone[0].From, []int32{2, 1}) {
-		t.Errorf("cancelled, and the replicas are %+v: %v", undone, err)
+		t.Errorf("after canceling: got %+v: %v", undone, err)
 	}
 	throttles(slices.Concat(first, rates)...)
 
-	// The way back of a move under way is not where it passes through.
-	again := plan(ctx, t, c, "a", 0, 3, 2)
-	if len(again) != 1 || !slices.Equal(again[0].From, []int32{2, 1}) || again[0].Replaces != nil {
-		t.Errorf("planned again: %+v", again)
+	// The rollback target of a reassignment in progress is its original replicas, not the intermediate ones.
+	replanned := plan(ctx, t, c, "a", 0, 3, 2)
+	if len(replanned) != 1 || !slices.Equal(replanned[0].From, []int32{2, 1}) || replanned[0].Replaces != nil {
+		t.Errorf("same target: got plan %+v", replanned)
 	}
 	if other := plan(ctx, t, c, "a", 0, 1, 3); len(other) != 1 || !slices.Equal(other[0].Replaces, []int32{3, 2}) {
-		t.Errorf("planned anew: %+v", other)
+		t.Errorf("different target: got plan %+v", other)
 	}
-	if err := c.Throttle(ctx, again, 1<<40); err != nil {
+	if err := c.Throttle(ctx, replanned, 1<<40); err != nil {
 		t.Fatal(err)
 	}
-	finish(ctx, t, c, again)
+	finish(ctx, t, c, replanned)
 	if err := c.Unthrottle(ctx, []string{"a"}); err != nil {
 		t.Fatal(err)
 	}
 	throttles()
 }
 
-// throttles are the configs of throttles of the topics a and b and of broker 1.
+// throttles returns the throttle configs of topics a and b and of broker 1.
 func throttles(ctx context.Context, t *testing.T, c *admin.Cluster) []string {
 	t.Helper()
 	_, a := c.Admin()
@@ -236,36 +233,34 @@ func throttles(ctx context.Context, t *testing.T, c *admin.Cluster) []string {
 	return found
 }
 
-// TestReorderWhileMoving: maintenance of a broker does not take moves away that are
-// under way, and balancing waits for them.
+// TestReorderWhileMoving checks that maintenance and balancing fail instead of replacing a reassignment in progress.
 func TestReorderWhileMoving(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	_, c := three(ctx, t)
+	_, c := startThreeBrokers(ctx, t)
 	fill(ctx, t, c, "a", 1, 2)
-	start(ctx, t, c, "a", 0, crawl, 1, 3)
+	start(ctx, t, c, "a", 0, slowRate, 1, 3)
 	m, err := c.Maintenance(ctx, 1, true)
 	if err != nil || len(m.Reordered) != 2 {
 		t.Fatalf("planned %+v: %v", m, err)
 	}
-	if err := c.Reorder(ctx, m, func(int) {}); err == nil || !strings.Contains(err.Error(), "a-0 is being moved") {
-		t.Errorf("reordered: %v", err)
+	if err := c.Reorder(ctx, m, func(int) {}); err == nil || !strings.Contains(err.Error(), "a-0 is being reassigned") {
+		t.Errorf("Reorder: got %v", err)
 	}
-	if _, err := c.PlanBalance(ctx, admin.Balance{}); err == nil || !strings.Contains(err.Error(), "a-0 is being moved") {
-		t.Errorf("balanced: %v", err)
+	if _, err := c.PlanBalance(ctx, admin.Balance{}); err == nil || !strings.Contains(err.Error(), "a-0 is being reassigned") {
+		t.Errorf("PlanBalance: got %v", err)
 	}
 }
 
-// TestDeadBroker: what a dead broker had is not copied away unless that is asked for,
-// and then goes with a throttle, too.
+// TestDeadBroker checks that a dead broker's replicas are reassigned only on request, and that such a reassignment can be throttled.
 func TestDeadBroker(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	brokers, c := three(ctx, t)
+	brokers, c := startThreeBrokers(ctx, t)
 	fill(ctx, t, c, "a", 2, 3)
 	brokers.Stop(3)
 	client, _ := c.Admin()
-	for id := 1; id < 3; { // until each of the others knows that it is fenced
+	for id := 1; id < 3; { // wait until the other brokers know that it is fenced
 		known, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, client.Broker(id))
 		if err != nil {
 			t.Fatal(err)
@@ -278,11 +273,11 @@ func TestDeadBroker(t *testing.T) {
 	}
 	if _, err := c.PlanBalance(ctx, admin.Balance{Topics: []string{"a"}}); err == nil ||
 		!strings.Contains(err.Error(), "broker 3 has replicas and is down") || strings.Contains(err.Error(), "--") {
-		t.Errorf("balanced without broker 3: %v", err)
+		t.Errorf("PlanBalance while broker 3 is down: got %v", err)
 	}
 	balance := admin.Balance{Topics: []string{"a"}, Without: []int32{3}, Bytes: true}
 	balanced, err := c.PlanBalance(ctx, balance)
-	for err == nil && balanced.After[0].Bytes < 7e6 && ctx.Err() == nil { // sizes that come late are left out
+	for err == nil && balanced.After[0].Bytes < 7e6 && ctx.Err() == nil { // sizes are omitted if a broker responds late
 		balanced, err = c.PlanBalance(ctx, balance)
 	}
 	if err != nil {
@@ -303,19 +298,19 @@ func TestDeadBroker(t *testing.T) {
 	finish(ctx, t, c, moves)
 }
 
-// TestUnreachableBroker: a broker that nobody reaches, and that the controllers have
-// for alive, hides what it has and nothing else.
+// TestUnreachableBroker checks that an unreachable but unfenced broker does not prevent planning for partitions on other brokers.
 func TestUnreachableBroker(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	_, c := three(ctx, t, kvorumtest.PropertyOf(3, "advertised.listeners", "PLAINTEXT://127.0.0.1:1"))
+	_, c := startThreeBrokers(ctx, t, kvorumtest.PropertyOf(3, "advertised.listeners", "PLAINTEXT://127.0.0.1:1"))
 	_, a := c.Admin()
 	for topic, on := range map[string]int32{"near": 1, "far": 3} {
 		if _, err := a.CreateTopic(ctx, 1, 1, nil, topic); err != nil {
 			t.Fatal(err)
 		}
 		err := c.Begin(ctx, plan(ctx, t, c, topic, 0, on))
-		for err != nil && strings.Contains(err.Error(), "plan anew") && ctx.Err() == nil { // the first topic's move had not ended when the second was planned
+		for err != nil && strings.Contains(err.Error(), "plan again") && ctx.Err() == nil {
+			// the first topic's reassignment was still running when the second was planned
 			err = c.Begin(ctx, plan(ctx, t, c, topic, 0, on))
 		}
 		if err != nil {
@@ -323,7 +318,7 @@ func TestUnreachableBroker(t *testing.T) {
 		}
 	}
 	moves := plan(ctx, t, c, "near", 0, 2)
-	for len(moves) == 1 && moves[0].Bytes < 0 && ctx.Err() == nil { // the other brokers may be late, too
+	for len(moves) == 1 && moves[0].Bytes < 0 && ctx.Err() == nil { // the other brokers may also respond late
 		moves = plan(ctx, t, c, "near", 0, 2)
 	}
 	if len(moves) != 1 {
@@ -331,8 +326,7 @@ func TestUnreachableBroker(t *testing.T) {
 	}
 }
 
-// TestUnknownTopics: a topic that is not there is an error of everything that names
-// topics, and not a plan without partitions.
+// TestUnknownTopics checks that every call that takes topic names fails for an unknown topic instead of returning an empty plan.
 func TestUnknownTopics(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

@@ -20,50 +20,47 @@ import (
 	"kvorum/security/login"
 )
 
-// NodeState is what one node says of itself at its kvorum.metrics.listener.
+// NodeState is the status that a node reports on its kvorum.metrics.listener.
 type NodeState struct {
 	Address string       `json:"address"`
 	ID      kafka.NodeID `json:"node"`
 	Roles   []string     `json:"roles,omitempty"`
-	// Reached is whether it answered; Error says why not, and the rest is empty then.
+	// Reached reports whether the node responded. If it did not, Error has the reason and the other fields are unset.
 	Reached bool   `json:"reached"`
 	Error   string `json:"error,omitempty"`
-	// Alive is whether its loops turn, Ready whether it does all its work; Reasons say
-	// why not. Active is the active controller.
+	// Alive reports whether the node's event loops are running, and Ready reports whether it is fully operational. Reasons explains a false value.
+	// Active is set for the active controller.
 	Alive   bool     `json:"alive"`
 	Ready   bool     `json:"ready"`
 	Active  bool     `json:"active"`
 	Reasons []string `json:"reasons,omitempty"`
-	// MetadataOffset is the last offset of the metadata log that it acts on, Behind by
-	// how much the furthest of the nodes that were asked is ahead of it.
+	// MetadataOffset is the last metadata log offset that the node has applied. Behind is its lag relative to the most advanced of the queried nodes.
 	MetadataOffset kafka.Offset `json:"metadata_offset"`
 	Behind         int64        `json:"behind"`
-	// ResidentBytes and OpenFiles are its process's, -1 where the system does not tell.
+	// ResidentBytes is the process's RSS, and OpenFiles is its number of file descriptors. They are -1 if the system does not report them.
 	ResidentBytes int64 `json:"resident_bytes"`
 	OpenFiles     int64 `json:"open_files"`
-	// UpSeconds is how long the process has run.
+	// UpSeconds is the uptime of the process.
 	UpSeconds int64 `json:"up_seconds"`
 
 	certificates []certificate
 }
 
 const (
-	// nodesAtOnce bounds how many nodes are asked at a time.
-	nodesAtOnce = 16
-	// maxHealthBytes bounds a health answer, maxMetricsBytes the metrics of a node,
-	// which grow with its partitions; they are read line by line and not kept.
+	// nodeConcurrency limits the number of nodes that are queried concurrently.
+	nodeConcurrency = 16
+	// maxHealthBytes limits a /health response. maxMetricsBytes limits a /metrics response, which grows with the node's partitions and is streamed line
+	// by line.
 	maxHealthBytes, maxMetricsBytes = 1 << 20, 256 << 20
 )
 
-// Nodes asks each address, a node's kvorum.metrics.listener, and returns the
-// answers in the same order. within bounds each; one that does not answer is no
-// error but says so.
+// Nodes queries each address, which must be a node's kvorum.metrics.listener, and returns the results in the same order. within is the timeout per
+// node. A node that does not respond has Reached false and Error set.
 func Nodes(ctx context.Context, addresses []string, within time.Duration) []NodeState {
 	return nodeStates(ctx, addresses, within, nil)
 }
 
-// Nodes is the function of that name, for nodes whose port may speak TLS (https://HOST:PORT): it
-// trusts whom the cluster's clients trust, and shows the certificate that they have.
+// Nodes is like the Nodes function, but uses the cluster's CA and client certificate for addresses of the form https://HOST:PORT.
 func (c *Cluster) Nodes(ctx context.Context, addresses []string, within time.Duration) []NodeState {
 	return nodeStates(ctx, addresses, within, c.access.Security)
 }
@@ -81,12 +78,12 @@ func nodeStates(ctx context.Context, addresses []string, within time.Duration, s
 	defer client.CloseIdleConnections()
 	nodes := make([]NodeState, len(addresses))
 	var group errgroup.Group
-	group.SetLimit(nodesAtOnce)
+	group.SetLimit(nodeConcurrency)
 	for i, address := range addresses {
 		group.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, within)
 			defer cancel()
-			n, err := askNode(ctx, client, address)
+			n, err := fetchNodeState(ctx, client, address)
 			if err != nil {
 				n = NodeState{Error: err.Error(), MetadataOffset: kafka.NoOffset, ID: kafka.NoNode, ResidentBytes: -1, OpenFiles: -1}
 			}
@@ -95,7 +92,7 @@ func nodeStates(ctx context.Context, addresses []string, within time.Duration, s
 			return nil
 		})
 	}
-	_ = group.Wait() // each error is in its node
+	_ = group.Wait() // the errors are in nodes
 	furthest := kafka.NoOffset
 	for i := range nodes {
 		furthest = max(furthest, nodes[i].MetadataOffset)
@@ -108,7 +105,7 @@ func nodeStates(ctx context.Context, addresses []string, within time.Duration, s
 	return nodes
 }
 
-func askNode(ctx context.Context, client *http.Client, address string) (NodeState, error) {
+func fetchNodeState(ctx context.Context, client *http.Client, address string) (NodeState, error) {
 	n := NodeState{Reached: true, ResidentBytes: -1, OpenFiles: -1}
 	err := getFrom(ctx, client, address, "/health", func(r io.Reader) error {
 		var h struct {
@@ -126,10 +123,10 @@ func askNode(ctx context.Context, client *http.Client, address string) (NodeStat
 			} `json:"broker"`
 		}
 		if err := json.NewDecoder(io.LimitReader(r, maxHealthBytes)).Decode(&h); err != nil || h.Node == nil {
-			return fmt.Errorf("what answers there is no kvorum node (its /health: %v)", err)
+			return fmt.Errorf("the response is not from a kvorum node (/health: %v)", err)
 		}
 		n.ID, n.Roles, n.Alive, n.Ready, n.Reasons = *h.Node, h.Roles, h.Alive, h.Ready, h.Reasons
-		switch { // a node of both roles acts on what its controller has
+		switch { // a combined node uses its controller's metadata
 		case h.Controller != nil:
 			n.Active, n.MetadataOffset = h.Controller.Active, h.Controller.Offset
 		case h.Broker != nil:
@@ -143,7 +140,7 @@ func askNode(ctx context.Context, client *http.Client, address string) (NodeStat
 	return n, err
 }
 
-// readProcess takes what it needs of metrics in Prometheus' text format.
+// readProcess extracts the process and certificate metrics from the Prometheus text format.
 func (n *NodeState) readProcess(r io.Reader) error {
 	lines := bufio.NewScanner(io.LimitReader(r, maxMetricsBytes))
 	for lines.Scan() {
@@ -154,7 +151,7 @@ func (n *NodeState) readProcess(r io.Reader) error {
 		}
 		value, err := strconv.ParseFloat(text, 64)
 		if err != nil || math.IsNaN(value) {
-			continue // of another form: not one of these
+			continue // not a plain sample, so not one of the metrics below
 		}
 		switch name {
 		case "process_resident_memory_bytes":
@@ -168,7 +165,7 @@ func (n *NodeState) readProcess(r io.Reader) error {
 	return lines.Err()
 }
 
-// getFrom reads one page of a node. 503 is an answer, too: of one that is not well.
+// getFrom fetches one path from a node. Status 503 is a valid response from an unhealthy node.
 func getFrom(ctx context.Context, client *http.Client, address, path string, read func(io.Reader) error) error {
 	url := address + path
 	if !strings.Contains(address, "://") {
@@ -176,18 +173,18 @@ func getFrom(ctx context.Context, client *http.Client, address, path string, rea
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return fmt.Errorf("ask node %s: %w", address, err)
+		return fmt.Errorf("query node %s: %w", address, err)
 	}
 	resp, err := client.Do(req)
 	if err != nil {
-		return fmt.Errorf("ask node %s: %w", address, err)
+		return fmt.Errorf("query node %s: %w", address, err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusServiceUnavailable {
-		return fmt.Errorf("ask node %s for %s: it answers %s", address, path, resp.Status)
+		return fmt.Errorf("query node %s for %s: unexpected status %s", address, path, resp.Status)
 	}
 	if err := read(resp.Body); err != nil {
-		return fmt.Errorf("ask node %s for %s: %w", address, path, err)
+		return fmt.Errorf("query node %s for %s: %w", address, path, err)
 	}
 	return nil
 }

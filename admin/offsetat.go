@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// OffsetAt names a place in a partition the way people do.
+// OffsetAt is a position in a partition: absolute, relative to either end, or by timestamp.
 type OffsetAt struct {
 	from offsetFrom
-	n    int64 // records, or milliseconds since 1970
+	n    int64 // an offset, a number of offsets, or Unix milliseconds
 }
 
 type offsetFrom int
 
 const (
-	fromStart offsetFrom = iota // n records after the first
-	fromEnd                     // n records before the end
+	fromStart offsetFrom = iota // n offsets after the start
+	fromEnd                     // n offsets before the end
 	fromZero                    // offset n
-	fromTime                    // the first record of timestamp n or later
+	fromTime                    // the first record with timestamp n or later
 )
 
 // StartOfPartition and EndOfPartition are the two ends of a partition.
@@ -28,8 +28,8 @@ var (
 	EndOfPartition   = OffsetAt{from: fromEnd}
 )
 
-// ParseOffsetAt reads start, end, N, +N (after the start), -N (before the end) or
-// @TIMESTAMP (milliseconds since 1970, a date, RFC 3339, or -DURATION before now).
+// ParseOffsetAt parses start, end, N, +N (after the start), -N (before the end) or @TIMESTAMP. A timestamp is Unix milliseconds, a date, an RFC 3339
+// time, or -DURATION before now.
 func ParseOffsetAt(text string, now time.Time) (OffsetAt, error) {
 	switch {
 	case text == "start" || text == "earliest":
@@ -48,12 +48,12 @@ func ParseOffsetAt(text string, now time.Time) (OffsetAt, error) {
 	}
 	n, err := strconv.ParseUint(digits, 10, 63)
 	if err != nil {
-		return OffsetAt{}, fmt.Errorf("%q is no offset: use start, end, N, +N, -N or @TIMESTAMP", text)
+		return OffsetAt{}, fmt.Errorf("invalid offset %q: use start, end, N, +N, -N or @TIMESTAMP", text)
 	}
 	return OffsetAt{kind, int64(n)}, nil
 }
 
-// timeLayouts are the dates that a timestamp may be; a date without a zone is UTC.
+// timeLayouts are the accepted timestamp formats. A time without a zone is UTC.
 var timeLayouts = []string{time.RFC3339Nano, "2006-01-02T15:04:05.999", "2006-01-02T15:04", "2006-01-02"}
 
 func parseTimestamp(text string, now time.Time) (int64, error) {
@@ -70,19 +70,18 @@ func parseTimestamp(text string, now time.Time) (int64, error) {
 			return t.UnixMilli(), nil
 		}
 	}
-	return 0, fmt.Errorf("%q is no time: use milliseconds since 1970, 2006-01-02, 2006-01-02T15:04:05Z or -1h", text)
+	return 0, fmt.Errorf("invalid time %q: use Unix milliseconds, 2006-01-02, 2006-01-02T15:04:05Z or -1h", text)
 }
 
-// Span is a run of offsets, the end exclusive.
+// Span is a range of offsets. The end is exclusive.
 type Span struct {
 	From OffsetAt
-	// To is nil for records without end.
+	// To is nil for an unbounded range.
 	To *OffsetAt
 }
 
-// ParseSpan reads what ParseOffsetAt does, or two of them with a colon between
-// them: A:B. An end without a start, :B, begins at the start. A timestamp with
-// colons in it needs none of A:B.
+// ParseSpan parses one position, as ParseOffsetAt does, or a range A:B of two positions. The form :B starts at the beginning of the partition. Colons
+// within a timestamp need no escaping.
 func ParseSpan(text string, now time.Time) (Span, error) {
 	from, err := ParseOffsetAt(text, now)
 	if err == nil {
@@ -102,5 +101,5 @@ func ParseSpan(text string, now time.Time) (Span, error) {
 			return Span{a, &b}, nil
 		}
 	}
-	return Span{}, fmt.Errorf("%w, or a range A:B of two of them", err)
+	return Span{}, fmt.Errorf("%w, or a range A:B", err)
 }

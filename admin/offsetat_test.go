@@ -26,11 +26,11 @@ func TestParseSpan(t *testing.T) {
 		"5:-1":                       "{{2 5} {1 1}}",
 		"@2001-09-09T01:46:@-1m":     "{{3 999999960000} {3 999999940000}}",
 		"@2001-09-09T01:46:40Z:end":  "{{3 1000000000000} {1 0}}",
-		"soon":                       "no offset",
-		"5:":                         "no offset",
-		"":                           "no offset",
-		"@soon":                      "no time",
-		"99999999999999999999999999": "no offset",
+		"soon":                       "invalid offset",
+		"5:":                         "invalid offset",
+		"":                           "invalid offset",
+		"@soon":                      "invalid time",
+		"99999999999999999999999999": "invalid offset",
 	} {
 		span, err := ParseSpan(text, now)
 		got := fmt.Sprintf("{%v <nil>}", span.From)
@@ -41,7 +41,7 @@ func TestParseSpan(t *testing.T) {
 			got = err.Error()
 		}
 		if !contains(got, want) {
-			t.Errorf("%q is %s, want %s", text, got, want)
+			t.Errorf("ParseSpan(%q) = %s, want %s", text, got, want)
 		}
 	}
 }

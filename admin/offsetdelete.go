@@ -15,16 +15,15 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// PlanForget says which of a group's offsets DeleteOffsets would delete: those of the partitions of topics, nil for all
-// partitions of the topic. The names may be patterns, which are compared with the topics that the group has offsets of.
-// New is -1 in each.
+// PlanForget returns the committed offsets of a group that DeleteOffsets would delete, each with New set to -1. topics maps a topic to its
+// partitions; nil means all partitions. A topic name may be a pattern, which is matched against the topics that the group has offsets for.
 func (c *Cluster) PlanForget(ctx context.Context, group string, topics map[string][]int32) ([]Seek, error) {
 	old, err := c.committed(ctx, group)
 	if err != nil {
 		return nil, err
 	}
 	if len(old) == 0 {
-		return nil, advise(ListGroups, "there is no group %s, or it has no committed offsets", group)
+		return nil, advise(ListGroups, "group %s not found, or it has no committed offsets", group)
 	}
 	var all []Topic
 	for _, name := range slices.Sorted(maps.Keys(old)) {
@@ -38,14 +37,14 @@ func (c *Cluster) PlanForget(ctx context.Context, group string, topics map[strin
 		}
 		found, _ := names.Select(all, false)
 		if len(found) == 0 {
-			failed[word] = fmt.Errorf("group %s has no committed offsets of %s", group, word)
+			failed[word] = fmt.Errorf("group %s has no committed offsets for %s", group, word)
 		}
 		for _, topic := range found {
-			plan = append(plan, forgotten(topic.Name, partitions, old[topic.Name])...)
+			plan = append(plan, offsetsToDelete(topic.Name, partitions, old[topic.Name])...)
 		}
 		for _, p := range partitions {
 			if len(found) > 0 && !slices.ContainsFunc(plan, func(s Seek) bool { return s.Partition == p && names[0].matches(Topic{Name: s.Topic}, false) }) {
-				failed[nameOfPartition(word, p)] = fmt.Errorf("group %s has no committed offset of %s-%d", group, word, p)
+				failed[nameOfPartition(word, p)] = fmt.Errorf("group %s has no committed offset for %s-%d", group, word, p)
 			}
 		}
 	}
@@ -55,7 +54,7 @@ func (c *Cluster) PlanForget(ctx context.Context, group string, topics map[strin
 	return slices.CompactFunc(plan, func(a, b Seek) bool { return a.Topic == b.Topic && a.Partition == b.Partition }), failed.err()
 }
 
-func forgotten(topic string, partitions []int32, committed map[int32]int64) (plan []Seek) {
+func offsetsToDelete(topic string, partitions []int32, committed map[int32]int64) (plan []Seek) {
 	for p, offset := range committed {
 		if partitions == nil || slices.Contains(partitions, p) {
 			plan = append(plan, Seek{Topic: topic, Partition: p, Old: offset, New: -1})
@@ -64,13 +63,13 @@ func forgotten(topic string, partitions []int32, committed map[int32]int64) (pla
 	return plan
 }
 
-// DeleteOffsets deletes the offsets that a plan of PlanForget names. Where some are refused the error is Failures, by
-// TOPIC-PARTITION. Share groups forget whole topics only.
+// DeleteOffsets deletes the offsets in a plan from PlanForget. If only some deletions fail, the error is Failures, keyed by TOPIC-PARTITION. A share
+// group's offsets can be deleted only for whole topics.
 func (c *Cluster) DeleteOffsets(ctx context.Context, group string, plan []Seek) error {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	if is, err := c.describeNewer(ctx, group); err == nil && is.Type == shareType {
-		return c.forgetShares(ctx, group, plan)
+		return c.deleteShareOffsets(ctx, group, plan)
 	}
 	var set kadm.TopicsSet
 	for _, s := range plan {
@@ -83,20 +82,20 @@ func (c *Cluster) DeleteOffsets(ctx context.Context, group string, plan []Seek) 
 	failed := Failures{}
 	for _, s := range plan {
 		if err, _ := answers.Lookup(s.Topic, s.Partition); err != nil {
-			failed[nameOfPartition(s.Topic, s.Partition)] = keptOffset(group, s, err)
+			failed[nameOfPartition(s.Topic, s.Partition)] = deleteOffsetError(group, s, err)
 		}
 	}
 	return failed.err()
 }
 
-func keptOffset(group string, s Seek, err error) error {
+func deleteOffsetError(group string, s Seek, err error) error {
 	if errors.Is(err, kerr.GroupSubscribedToTopic) {
-		return fmt.Errorf("%s-%d: members of group %s read the topic: stop them first", s.Topic, s.Partition, group)
+		return fmt.Errorf("%s-%d: group %s has members that are subscribed to the topic: stop them first", s.Topic, s.Partition, group)
 	}
 	return fmt.Errorf("%s-%d: %w", s.Topic, s.Partition, err)
 }
 
-func (c *Cluster) forgetShares(ctx context.Context, group string, plan []Seek) error {
+func (c *Cluster) deleteShareOffsets(ctx context.Context, group string, plan []Seek) error {
 	all, err := c.committedShares(ctx, group)
 	if err != nil {
 		return err
@@ -111,22 +110,22 @@ func (c *Cluster) forgetShares(ctx context.Context, group string, plan []Seek) e
 	}
 	for topic, n := range planned {
 		if n < len(all[topic]) {
-			return fmt.Errorf("group %s shares records, and can forget topic %s only as a whole: name no partitions", group, topic)
+			return fmt.Errorf("group %s is a share group, so its offsets can be deleted only for all of topic %s: do not specify partitions", group, topic)
 		}
 	}
-	answer, err := req.RequestWith(ctx, c.client)
+	resp, err := req.RequestWith(ctx, c.client)
 	if err == nil {
-		err = kerr.ErrorForCode(answer.ErrorCode)
+		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
 		return groupError("delete offsets of", group, err)
 	}
 	failed := Failures{}
-	for _, t := range answer.Topics {
+	for _, t := range resp.Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
 			for _, s := range plan {
 				if s.Topic == t.Topic {
-					failed[nameOfPartition(s.Topic, s.Partition)] = keptOffset(group, s, err)
+					failed[nameOfPartition(s.Topic, s.Partition)] = deleteOffsetError(group, s, err)
 				}
 			}
 		}

@@ -15,33 +15,32 @@ import (
 	"kvorum/internal/clock"
 )
 
-// bounds are the offsets of the partitions of some topics.
+// bounds holds the start and end offsets of partitions.
 type bounds struct{ start, end kadm.ListedOffsets }
 
-// bounds asks for the first and the end offset of every partition of the topics.
-// committed ends them at the first transaction that is open (the last stable
-// offset).
+// bounds returns the start and end offsets of every partition of the topics. If committed is set, the end is the last stable offset.
 func (c *Cluster) bounds(ctx context.Context, committed bool, topics ...string) (bounds, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	start, err := settled(ctx, c.admin.ListStartOffsets, topics...)
+	start, err := listOffsetsWithRetry(ctx, c.admin.ListStartOffsets, topics...)
 	if err != nil {
-		return bounds{}, fmt.Errorf("list the first offsets of %s: %w", strings.Join(topics, ", "), err)
+		return bounds{}, fmt.Errorf("list the start offsets of %s: %w", strings.Join(topics, ", "), err)
 	}
 	ends := c.admin.ListEndOffsets
 	if committed {
 		ends = c.admin.ListCommittedOffsets
 	}
-	end, err := settled(ctx, ends, topics...)
+	end, err := listOffsetsWithRetry(ctx, ends, topics...)
 	if err != nil {
 		return bounds{}, fmt.Errorf("list the end offsets of %s: %w", strings.Join(topics, ", "), err)
 	}
 	return bounds{start, end}, nil
 }
 
-// settled lists offsets. A leader that was just elected does not know its end for some
-// milliseconds, until its followers have fetched: it is asked again, as by Java's clients.
-func settled(
+// listOffsetsWithRetry calls list and retries on OFFSET_NOT_AVAILABLE, as the Java client does. A newly elected leader does not know its high
+// watermark for a few
+// milliseconds, until its followers have fetched.
+func listOffsetsWithRetry(
 	ctx context.Context, list func(context.Context, ...string) (kadm.ListedOffsets, error), topics ...string,
 ) (found kadm.ListedOffsets, err error) {
 	for {
@@ -54,10 +53,10 @@ func settled(
 	}
 }
 
-// partitions are the partitions of a topic, in order.
+// partitions returns the sorted partitions of a topic.
 func (b bounds) partitions(topic string) []int32 { return slices.Sorted(maps.Keys(b.start[topic])) }
 
-// lacks is an error if no topic has one of the partitions.
+// lacks returns an error if one of the partitions exists in none of the topics.
 func (b bounds) lacks(partitions []int32) error {
 	for _, p := range partitions {
 		topics := slices.Sorted(maps.Keys(b.start))
@@ -67,25 +66,25 @@ func (b bounds) lacks(partitions []int32) error {
 		if len(topics) == 1 {
 			return noPartition(topics[0], p, len(b.start[topics[0]]))
 		}
-		return fmt.Errorf("none of the topics %s has a partition %d", strings.Join(topics, ", "), p)
+		return fmt.Errorf("none of the topics %s has partition %d", strings.Join(topics, ", "), p)
 	}
 	return nil
 }
 
-// noPartition is the error of a partition that a topic of so many does not have.
+// noPartition returns the error for a partition that is beyond a topic's partition count.
 func noPartition(topic string, partition int32, has int) error {
 	return fmt.Errorf("topic %s has no partition %d: its partitions are 0 to %d", topic, partition, has-1)
 }
 
-// resolve turns a place into an offset of every partition within the bounds.
+// resolve converts a position to an offset for every partition, clamped to the bounds.
 func (c *Cluster) resolve(ctx context.Context, b bounds, at OffsetAt) (map[string]map[int32]int64, error) {
 	var timed kadm.ListedOffsets
 	if at.from == fromTime {
 		ctx, cancel := c.within(ctx)
 		defer cancel()
 		var err error
-		// A timestamp after the last record's gives the end.
-		timed, err = settled(ctx, func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
+		// A timestamp after the last record resolves to the end offset.
+		timed, err = listOffsetsWithRetry(ctx, func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
 			return c.admin.ListOffsetsAfterMilli(ctx, at.n, topics...)
 		}, slices.Sorted(maps.Keys(b.start))...)
 		if err != nil {
@@ -111,7 +110,7 @@ func (c *Cluster) resolve(ctx context.Context, b bounds, at OffsetAt) (map[strin
 	return found, nil
 }
 
-// clamp takes offsets outside of the bounds as the nearest end.
+// clamp limits offsets to the bounds of their partitions.
 func (b bounds) clamp(offsets map[string]map[int32]int64) map[string]map[int32]int64 {
 	within := map[string]map[int32]int64{}
 	for topic, partitions := range offsets {
@@ -122,19 +121,19 @@ func (b bounds) clamp(offsets map[string]map[int32]int64) map[string]map[int32]i
 	return within
 }
 
-// known says which of the named topics do not exist.
+// known returns an error if one of the topics does not exist.
 func (c *Cluster) known(ctx context.Context, topics []string) error {
 	if len(topics) == 0 {
-		return nil // no name would mean all topics
+		return nil // an empty list would request all topics
 	}
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	found, err := c.admin.ListTopics(ctx, topics...)
 	if err != nil {
-		return fmt.Errorf("look for topics: %w", err)
+		return fmt.Errorf("look up topics: %w", err)
 	}
 	for _, t := range topics {
-		if !found.Has(t) || errors.Is(found[t].Err, kerr.InvalidTopicException) { // most likely it is a pattern
+		if !found.Has(t) || errors.Is(found[t].Err, kerr.InvalidTopicException) { // an invalid name is most likely a pattern
 			return noTopic(t)
 		}
 	}

@@ -12,33 +12,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Produce says how records are written.
+// Produce holds the options for Cluster.Produce.
 //
-// franz-go writes them: it is idempotent, where a retry of kafka-go's Writer may
-// put a batch into the log twice.
+// Producing uses franz-go because it is idempotent. A retry by kafka-go's Writer can write a batch twice.
 type Produce struct {
-	// Topic is that of records that name none.
+	// Topic is the topic for records that do not specify one.
 	Topic string
-	// Partition is that of every record; -1 lets the key choose, as Java's clients
-	// do (murmur2).
+	// Partition is the partition for all records. -1 partitions by key, as the Java client does (murmur2).
 	Partition int32
-	// Placed leaves records in the partitions that they name.
+	// Placed uses the partition that is set in each record.
 	Placed bool
-	// Acks is none, leader or all. With all, the producer is idempotent: a retry
-	// after a lost answer neither doubles a record nor changes the order.
+	// Acks is none, leader or all. With all, the producer is idempotent: a retry after a lost response neither duplicates nor reorders records.
 	Acks string
 	// Compression is none, gzip, snappy, lz4 or zstd.
 	Compression string
-	// MaxBytes bounds one record; Kafka's own bound is message.max.bytes.
+	// MaxBytes limits the size of one record. The broker also enforces message.max.bytes.
 	MaxBytes int64
-	// CreateTopics lets the broker make a topic that is not there, where it may.
+	// CreateTopics allows the broker to create missing topics, if its configuration permits.
 	CreateTopics bool
 }
 
-// readAhead is how many records are read before they are given to the client.
+// readAhead is the number of records that are read ahead of the client.
 const readAhead = 1000
 
-// produceMemory bounds what waits for answers; one record of any size fits.
+// produceMemory limits the bytes of unacknowledged records. The limit is raised if one record needs more.
 const produceMemory = 64 << 20
 
 var acks = map[string]kgo.Acks{"none": kgo.NoAck(), "leader": kgo.LeaderAck(), "all": kgo.AllISRAcks()}
@@ -46,30 +43,28 @@ var acks = map[string]kgo.Acks{"none": kgo.NoAck(), "leader": kgo.LeaderAck(), "
 var compressions = map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
 	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
 
-// options are those of the client that writes, whose refusals go to refusals.
-func (p *Produce) options(access Access, refusals *retried) ([]kgo.Opt, error) {
+// options returns the options of the producer client, which records retriable errors in rejections.
+func (p *Produce) options(access Access, rejections *produceErrors) ([]kgo.Opt, error) {
 	required, ok := acks[p.Acks]
 	if !ok {
-		return nil, fmt.Errorf("acks %q is neither none, leader nor all", p.Acks)
+		return nil, fmt.Errorf("invalid acks %q: use none, leader or all", p.Acks)
 	}
 	codec, ok := compressions[p.Compression]
 	if !ok {
-		return nil, fmt.Errorf("compression %q is neither none, gzip, snappy, lz4 nor zstd", p.Compression)
+		return nil, fmt.Errorf("invalid compression %q: use none, gzip, snappy, lz4 or zstd", p.Compression)
 	}
 	if p.MaxBytes < 1 || p.MaxBytes > 1<<30 {
-		return nil, fmt.Errorf("a largest record of %d bytes is not between 1 and 2^30", p.MaxBytes)
+		return nil, fmt.Errorf("invalid maximum record size %d: it must be between 1 and 2^30 bytes", p.MaxBytes)
 	}
 	options := access.options(
 		kgo.RequiredAcks(required), kgo.ProducerBatchCompression(codec),
 		kgo.ProducerBatchMaxBytes(int32(p.MaxBytes)+batchOverhead), kgo.BrokerMaxWriteBytes(int32(max(100<<20, p.MaxBytes+2*batchOverhead))),
 		kgo.MaxBufferedBytes(max(produceMemory, 2*int(p.MaxBytes))),
-		// The client's own timeout counts from a record's timestamp, which may be of
-		// any time: see writing.watch.
+		// The client's delivery timeout is not used, because it counts from the record's timestamp, which can be arbitrary. See producer.watch.
 		kgo.ProducerLinger(0),
-		// Nothing is written again after a record that failed, so that failing it
-		// doubles nothing.
+		// Nothing is produced after a failed record, so failing it cannot cause duplicates.
 		kgo.AllowIdempotentProduceCancellation(),
-		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), kgo.Dialer(refusals.dialer(p.Acks, access.dialer.dial)),
+		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), kgo.Dialer(rejections.dialer(p.Acks, access.dialer.dial)),
 	)
 	if p.Acks != "all" {
 		options = append(options, kgo.DisableIdempotentWrite())
@@ -83,17 +78,15 @@ func (p *Produce) options(access Access, refusals *retried) ([]kgo.Opt, error) {
 	return options, nil
 }
 
-// batchOverhead is more than what a batch of one record takes besides its key and
-// value; franz-go wants a batch of 512 bytes at least.
+// batchOverhead is an upper bound on the size of a one-record batch without its key and value. It is also franz-go's minimum batch size.
 const batchOverhead = 512
 
-// Produce writes the records that next returns until it returns io.EOF or ctx
-// ends, and calls written for each acknowledged one, with its partition, offset
-// and timestamp, in order within a partition. It stops at the first error: what
-// was called for is in the log, and what was not may be.
+// Produce writes the records that next returns, until next returns io.EOF or ctx ends. It calls written for each acknowledged record, with its
+// partition, offset and timestamp set, in order within a partition. Produce stops at the first error. Records that were not passed to written may or
+// may not be in the log.
 func (c *Cluster) Produce(ctx context.Context, p *Produce, next func() (*kgo.Record, error), written func(*kgo.Record) error) error {
-	var refusals retried
-	options, err := p.options(c.access, &refusals)
+	var rejections produceErrors
+	options, err := p.options(c.access, &rejections)
 	if err != nil {
 		return err
 	}
@@ -104,10 +97,10 @@ func (c *Cluster) Produce(ctx context.Context, p *Produce, next func() (*kgo.Rec
 	if err != nil {
 		return err
 	}
-	defer client.Close() // what failed is given up
+	defer client.Close() // abandons failed records
 	producing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	w := &writing{Produce: p, client: client, written: written, refusals: &refusals, failed: make(chan struct{}), cancel: cancel}
+	w := &producer{Produce: p, client: client, written: written, rejections: &rejections, failed: make(chan struct{}), cancel: cancel}
 	var watch sync.WaitGroup
 	watch.Go(func() { w.watch(producing, c.access.Timeout) })
 	defer watch.Wait()
@@ -121,13 +114,13 @@ func (c *Cluster) Produce(ctx context.Context, p *Produce, next func() (*kgo.Rec
 		return err
 	}
 	if ctx.Err() != nil {
-		return nil // the reader may sit in a read that nothing ends: it goes with the process
+		return nil // the reader may be blocked indefinitely; it ends with the process
 	}
 	return <-ended
 }
 
-// producible says before anything is read if the topic has no such partition. Whether
-// there is such a topic the client finds out, which asks again for one that is new.
+// producible checks that the requested partition exists, before any input is read. It leaves a missing topic to the client, which retries in case the
+// topic was just created.
 func (c *Cluster) producible(ctx context.Context, p *Produce) error {
 	if p.Topic == "" || p.Partition < 0 {
 		return nil
@@ -136,7 +129,7 @@ func (c *Cluster) producible(ctx context.Context, p *Produce) error {
 	defer cancel()
 	found, err := c.admin.ListTopicsWithInternal(within, p.Topic)
 	if err != nil {
-		return fmt.Errorf("look for topic %s: %w", p.Topic, err)
+		return fmt.Errorf("look up topic %s: %w", p.Topic, err)
 	}
 	if n := len(found[p.Topic].Partitions); n > 0 && int(p.Partition) >= n {
 		return noPartition(p.Topic, p.Partition, n)
@@ -144,24 +137,24 @@ func (c *Cluster) producible(ctx context.Context, p *Produce) error {
 	return nil
 }
 
-// writing is a Produce that is under way.
-type writing struct {
+// producer holds the state of a Produce call.
+type producer struct {
 	*Produce
 	client  *kgo.Client
 	written func(*kgo.Record) error
-	// refusals has why records that wait are written again and again.
-	refusals *retried
-	once     sync.Once
-	failed   chan struct{} // closed after err is set
-	err      error
-	cancel   context.CancelFunc // ends what waits for the client
+	// rejections holds the last error that caused a retry.
+	rejections *produceErrors
+	once       sync.Once
+	failed     chan struct{} // closed after err is set
+	err        error
+	cancel     context.CancelFunc // cancels calls that are blocked in the client
 
 	mu      sync.Mutex
-	waiting int       // records without an answer
-	since   time.Time // of the last answer, or of the first record that waits
+	waiting int       // unacknowledged records
+	since   time.Time // time of the last response, or when the first unacknowledged record was sent
 }
 
-func (w *writing) fail(err error) {
+func (w *producer) fail(err error) {
 	w.once.Do(func() {
 		w.err = err
 		close(w.failed)
@@ -169,15 +162,15 @@ func (w *writing) fail(err error) {
 	})
 }
 
-// watch fails the writing when records wait and none was answered for timeout.
-func (w *writing) watch(ctx context.Context, timeout time.Duration) {
-	look := time.NewTicker(max(timeout/10, 10*time.Millisecond))
-	defer look.Stop()
+// watch fails the call if records are pending and none has been acknowledged for timeout.
+func (w *producer) watch(ctx context.Context, timeout time.Duration) {
+	ticker := time.NewTicker(max(timeout/10, 10*time.Millisecond))
+	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-look.C:
+		case <-ticker.C:
 		}
 		w.mu.Lock()
 		waiting, late := w.waiting, w.waiting > 0 && time.Since(w.since) > timeout
@@ -188,20 +181,20 @@ func (w *writing) watch(ctx context.Context, timeout time.Duration) {
 	}
 }
 
-// late says why records have waited for too long.
-func (w *writing) late(waiting int, timeout time.Duration) error {
+// late returns the error for records that timed out.
+func (w *producer) late(waiting int, timeout time.Duration) error {
 	records := "1 record was"
 	if waiting != 1 {
 		records = fmt.Sprintf("%d records were", waiting)
 	}
-	if why := w.refusals.why(); why != nil {
+	if why := w.rejections.why(); why != nil {
 		return advise(WaitLonger, "%s not acknowledged within %v: %w", records, timeout, why)
 	}
-	return advise(WaitLonger, "%s not acknowledged: no answer came for %v: is the leader of their partitions there?", records, timeout)
+	return advise(WaitLonger, "%s not acknowledged: no response within %v: check that the partition leaders are available", records, timeout)
 }
 
-// count adds to the records without an answer.
-func (w *writing) count(n int) {
+// count adds n to the number of unacknowledged records.
+func (w *producer) count(n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.waiting += n; n < 0 || w.waiting == n {
@@ -209,9 +202,9 @@ func (w *writing) count(n int) {
 	}
 }
 
-// all writes what comes out of the queue, and waits for the answers. What was read
-// is written also when Ctrl-C says to read no more.
-func (w *writing) all(ctx, producing context.Context, queue <-chan *kgo.Record) error {
+// all produces the queued records and waits for their acknowledgments. If ctx ends, the records that were already passed to the client are still
+// flushed.
+func (w *producer) all(ctx, producing context.Context, queue <-chan *kgo.Record) error {
 	for more := true; more; {
 		select {
 		case r, ok := <-queue:
@@ -224,7 +217,7 @@ func (w *writing) all(ctx, producing context.Context, queue <-chan *kgo.Record) 
 			return w.err
 		}
 	}
-	err := w.client.Flush(producing) // a failure ends it
+	err := w.client.Flush(producing) // a failure cancels the flush
 	select {
 	case <-w.failed:
 		return w.err
@@ -233,8 +226,8 @@ func (w *writing) all(ctx, producing context.Context, queue <-chan *kgo.Record) 
 	}
 }
 
-// write gives a record to the client, and waits while that has enough.
-func (w *writing) write(ctx context.Context, r *kgo.Record) {
+// write passes a record to the client. It blocks while the client's buffer is full.
+func (w *producer) write(ctx context.Context, r *kgo.Record) {
 	if !w.Placed {
 		r.Partition = max(w.Partition, 0)
 	}
@@ -246,7 +239,7 @@ func (w *writing) write(ctx context.Context, r *kgo.Record) {
 		return
 	}
 	w.count(1)
-	w.client.Produce(ctx, r, func(r *kgo.Record, err error) { // one call at a time
+	w.client.Produce(ctx, r, func(r *kgo.Record, err error) { // callbacks run serially
 		w.count(-1)
 		select {
 		case <-w.failed:
@@ -264,14 +257,14 @@ func (w *writing) write(ctx context.Context, r *kgo.Record) {
 	})
 }
 
-// explain says what to do about a record that was not acknowledged.
-func (w *writing) explain(r *kgo.Record, err error) error {
+// explain returns an actionable error for a record that was not acknowledged.
+func (w *producer) explain(r *kgo.Record, err error) error {
 	switch {
 	case errors.Is(err, kerr.MessageTooLarge):
-		return advise(SendLarger, "a record of %d bytes for topic %s is larger than the limit of %d, or than the topic's max.message.bytes",
+		return advise(SendLarger, "a record of %d bytes for topic %s exceeds the limit of %d bytes or the topic's max.message.bytes",
 			len(r.Key)+len(r.Value), r.Topic, w.MaxBytes)
 	case errors.Is(err, kerr.InvalidTopicException):
-		return fmt.Errorf("no topic can be named %q", r.Topic)
+		return fmt.Errorf("invalid topic name %q", r.Topic)
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return advise(CreateTopic, "topic %s does not exist", r.Topic)
 	case w.Partition >= 0:
@@ -280,7 +273,7 @@ func (w *writing) explain(r *kgo.Record, err error) error {
 	return fmt.Errorf("a record for topic %s was not acknowledged: %w", r.Topic, err)
 }
 
-// read puts the records into the queue and closes it at the end.
+// read sends the records from next to the queue and then closes the queue.
 func read(ctx context.Context, next func() (*kgo.Record, error), queue chan<- *kgo.Record) error {
 	defer close(queue)
 	for {

@@ -10,10 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// WouldProduce reads what Produce would write, and calls each for every record. It says what is wrong with the topics and
-// writes nothing.
+// WouldProduce is a dry run of Produce. It validates the options, the topics and the record sizes, calls each for every record, and writes nothing.
 func (c *Cluster) WouldProduce(ctx context.Context, p *Produce, next func() (*kgo.Record, error), each func(*kgo.Record) error) error {
-	if _, err := p.options(c.access, &retried{}); err != nil {
+	if _, err := p.options(c.access, &produceErrors{}); err != nil {
 		return err
 	}
 	if err := c.producible(ctx, p); err != nil {
@@ -30,7 +29,7 @@ func (c *Cluster) WouldProduce(ctx context.Context, p *Produce, next func() (*kg
 		case r.Topic == "":
 			r.Topic = p.Topic
 		}
-		w := writing{Produce: p}
+		w := producer{Produce: p}
 		if int64(len(r.Key)+len(r.Value)) > p.MaxBytes {
 			return w.explain(r, kerr.MessageTooLarge)
 		}
@@ -38,7 +37,7 @@ func (c *Cluster) WouldProduce(ctx context.Context, p *Produce, next func() (*kg
 			within, cancel := c.within(ctx)
 			found, err := c.admin.ListTopicsWithInternal(within, r.Topic)
 			if cancel(); err != nil {
-				return fmt.Errorf("look for topic %s: %w", r.Topic, err)
+				return fmt.Errorf("look up topic %s: %w", r.Topic, err)
 			}
 			if err := found[r.Topic].Err; err != nil {
 				return w.explain(r, err)

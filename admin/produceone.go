@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Write writes one record, of which the key, the value and the headers count, and returns it as it is in the log.
+// Write produces one record with the key, value and headers of r, and returns the record as it was written.
 func (c *Cluster) Write(ctx context.Context, p *Produce, r *Record) (written Record, err error) {
 	record := &kgo.Record{Topic: p.Topic, Key: bytesOf(r.Key, r.KeyBase64), Value: bytesOf(r.Value, r.ValueBase64)}
 	for _, h := range r.Headers {
@@ -28,7 +28,7 @@ func (c *Cluster) Write(ctx context.Context, p *Produce, r *Record) (written Rec
 	return written, err
 }
 
-// bytesOf is what textOrBytes was given.
+// bytesOf is the inverse of textOrBytes.
 func bytesOf(text *string, bytes []byte) []byte {
 	if text != nil {
 		return []byte(*text)

@@ -18,8 +18,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// QuorumStatus is the state of the metadata quorum, as its active controller
-// tells it.
+// QuorumStatus is the state of the metadata quorum, as reported by the active controller.
 type QuorumStatus struct {
 	ClusterID     string            `json:"cluster_id"`
 	Leader        kafka.NodeID      `json:"leader"`
@@ -27,15 +26,14 @@ type QuorumStatus struct {
 	HighWatermark kafka.Offset      `json:"high_watermark"`
 	Voters        []QuorumReplica   `json:"voters"`
 	Observers     []QuorumReplica   `json:"observers"`
-	// Changed is true when controllers have been added or removed: those of releases that cannot
-	// follow do not start since. It is nil where the controllers are Apache's, or older.
+	// Changed is true once controllers have been added or removed. Controllers of releases that do not support voter changes then fail to start. It is
+	// nil for Apache Kafka controllers and older releases.
 	Changed *bool `json:"changed,omitempty"`
-	// Registered are the controllers that can be unregistered, as kvorum's controllers tell from
-	// metadata.version 4.4-IV2 on. Those that have no vote and do not run have left.
+	// Registered lists the controllers that can be unregistered. kvorum controllers report it from metadata.version 4.4-IV2 on. See also Left.
 	Registered []kafka.NodeID `json:"registered,omitempty"`
 }
 
-// Left are the controllers that are registered still, and neither have a vote nor run.
+// Left returns the controllers that are still registered but are neither voters nor running.
 func (s *QuorumStatus) Left(now time.Time) (ids []kafka.NodeID) {
 	for _, id := range s.Registered {
 		if s.voter(id) < 0 && !s.follows(id, now) {
@@ -49,36 +47,36 @@ func (s *QuorumStatus) voter(id kafka.NodeID) int {
 	return slices.IndexFunc(s.Voters, func(r QuorumReplica) bool { return r.ID == id })
 }
 
-// follows reports whether a node without a vote runs.
+// follows reports whether id is an observer that has fetched recently.
 func (s *QuorumStatus) follows(id kafka.NodeID, now time.Time) bool {
 	at := s.observer(id)
 	return at >= 0 && now.Sub(time.UnixMilli(s.Observers[at].LastFetchMs)) < stoppedAfter
 }
 
-// QuorumReplica is one copy of the metadata log.
+// QuorumReplica is a voter or an observer of the metadata log.
 type QuorumReplica struct {
 	ID           kafka.NodeID      `json:"id"`
 	DirectoryID  kafka.DirectoryID `json:"directory_id"`
-	LogEndOffset kafka.Offset      `json:"log_end_offset"` // -1 if the leader has not heard of it
-	Lag          kafka.Offset      `json:"lag"`            // -1 if it is not known
-	LastFetchMs  int64             `json:"last_fetch_ms"`  // milliseconds since 1970, -1 for never
+	LogEndOffset kafka.Offset      `json:"log_end_offset"` // -1 if the replica has not contacted the leader
+	Lag          kafka.Offset      `json:"lag"`            // -1 if unknown
+	LastFetchMs  int64             `json:"last_fetch_ms"`  // Unix milliseconds, or -1 for never
 	CaughtUpMs   int64             `json:"last_caught_up_ms"`
 	Address      string            `json:"address,omitempty"`
 }
 
-// Healthy says what is wrong with the quorum, nil if nothing is: without a
-// majority of voters that follow closely the next failure stops the cluster.
+// Healthy returns an error if no controller is active or if any voter is lagging. Each lagging voter reduces the number of failures that the quorum
+// tolerates.
 func (s *QuorumStatus) Healthy(now time.Time) error {
 	if s.Leader < 0 {
 		return stderrors.New("no controller is active")
 	}
 	if behind := s.behind(now); len(behind) > 0 {
-		return fmt.Errorf("%d of %d controllers are current; behind or gone: %s", len(s.Voters)-len(behind), len(s.Voters), strings.Join(behind, ", "))
+		return fmt.Errorf("%d of %d controllers are up to date; lagging or unreachable: %s", len(s.Voters)-len(behind), len(s.Voters), strings.Join(behind, ", "))
 	}
 	return nil
 }
 
-// behind are the ids of the controllers that do not follow the active one closely.
+// behind returns the IDs of the voters that have not caught up with the active controller within staleAfter.
 func (s *QuorumStatus) behind(now time.Time) []string {
 	var ids []string
 	for _, v := range s.Voters {
@@ -89,31 +87,28 @@ func (s *QuorumStatus) behind(now time.Time) []string {
 	return ids
 }
 
-// staleAfter is how long a controller may not have been seen at the end of the
-// log: several of its half-second exchanges.
+// staleAfter is how long after it last caught up a voter counts as lagging. It spans many of the half-second replication intervals.
 const staleAfter = 10 * time.Second
 
-// stoppedAfter is how long a node without a vote has not fetched when it counts as stopped.
+// stoppedAfter is how long after its last fetch an observer counts as stopped.
 const stoppedAfter = 5 * time.Second
 
-// Quorum asks the controllers at bootstrap (HOST:PORT, separated by commas) for
-// the state of the quorum.
+// Quorum returns the state of the quorum from the controllers at bootstrap, a comma-separated list of HOST:PORT.
 func Quorum(ctx context.Context, bootstrap string, timeout time.Duration) (*QuorumStatus, error) {
 	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.Quorum(ctx)
 }
 
-// Quorum is the function of that name, for controllers that want TLS or a login, too: they stand
-// in the place of the brokers.
+// Quorum is like the Quorum function, but supports TLS and SASL. a.Brokers are controller addresses unless a.ThroughBrokers is set.
 func (a Access) Quorum(ctx context.Context) (*QuorumStatus, error) {
 	if len(a.Brokers) == 0 || a.Brokers[0] == "" {
-		return nil, advise(NameControllers, "no controllers are named")
+		return nil, advise(NameControllers, "no controllers specified")
 	}
 	resp, found, err := a.DescribeQuorum(ctx, !a.ThroughBrokers)
 	if err != nil {
 		return nil, err
 	}
 	addresses := addressesOf(found)
-	if a.ThroughBrokers { // found has the brokers
+	if a.ThroughBrokers { // found lists brokers, not controllers
 		addresses = map[kafka.NodeID]string{}
 		for _, n := range resp.Nodes {
 			if len(n.Listeners) > 0 {
@@ -137,18 +132,16 @@ func (a Access) Quorum(ctx context.Context) (*QuorumStatus, error) {
 	return status, nil
 }
 
-// DescribeQuorum asks for the state of the quorum, of which the answer describes
-// one partition, and for the cluster. bootstrap (HOST:PORT, separated by commas)
-// names controllers, or else brokers, which ask the active controller by
-// themselves; whoever has an answer first is heard.
+// DescribeQuorum returns the DescribeQuorum response, which has exactly one partition, and the DescribeCluster response. bootstrap is a
+// comma-separated list of HOST:PORT. The addresses are controllers if controllers is set, and otherwise brokers, which forward the request to the
+// active controller. The first successful response is used.
 func DescribeQuorum(ctx context.Context, bootstrap string, controllers bool, timeout time.Duration) (
 	*kmsg.DescribeQuorumResponse, *kmsg.DescribeClusterResponse, error,
 ) {
 	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.DescribeQuorum(ctx, controllers)
 }
 
-// DescribeQuorum is the function of that name, for nodes that want TLS or a login, too.
-// Brokers are the controllers where those are asked.
+// DescribeQuorum is like the DescribeQuorum function, but supports TLS and SASL. a.Brokers are controller addresses if controllers is set.
 func (a Access) DescribeQuorum(ctx context.Context, controllers bool) (
 	*kmsg.DescribeQuorumResponse, *kmsg.DescribeClusterResponse, error,
 ) {
@@ -180,35 +173,35 @@ func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) 
 	case !controllers && stderrors.As(stderrors.Join(failed...), &none):
 		return none
 	case !controllers && slices.ContainsFunc(failed, func(err error) bool { return errors.CodeOf(err) == errors.ClusterAuthorizationFailed }):
-		return &refusal{kerr.ClusterAuthorizationFailed, "the state of the quorum is for those who may DESCRIBE the cluster", stderrors.Join(failed...)}
+		return &brokerError{kerr.ClusterAuthorizationFailed, "describing the quorum requires the DESCRIBE permission on the cluster", stderrors.Join(failed...)}
 	case !controllers:
-		return unreached(addresses, failed)
+		return unreachableError(addresses, failed)
 	case stderrors.As(stderrors.Join(failed...), &none):
 		return fmt.Errorf("no controller is active: %s. A majority of the controllers must be running and have free disk space: "+
 			"start the controllers that are down. Brokers that were already serving clients continue to do so",
 			reasons(addresses, a.withCauses(ctx, failed)))
-	case slices.ContainsFunc(failed, refusedLogin):
-		return fmt.Errorf("no controller lets this client in at %s: are the name, the password and the mechanism right?", all)
+	case slices.ContainsFunc(failed, isAuthenticationError):
+		return fmt.Errorf("authentication with the controllers failed at %s: check the username, password and SASL mechanism", all)
 	}
-	return advise(ShowHealth, "no controller answers at %s: are they running, and %w? "+
-		"A majority has to run; brokers go on serving without them", all, advise(CorrectControllers, "are the addresses right"))
+	return advise(ShowHealth, "no controller is reachable at %s: %w and that a majority of the controllers is running; brokers keep serving clients without them",
+		all, advise(CorrectControllers, "check the addresses"))
 }
 
-// ErrOnZooKeeper is why brokers in ZooKeeper mode say nothing of the quorum.
-var ErrOnZooKeeper = advise(ConfigureControllers, "these brokers run in ZooKeeper mode and do not know the controllers")
+// ErrOnZooKeeper is returned for quorum requests to brokers in ZooKeeper mode.
+var ErrOnZooKeeper = advise(ConfigureControllers, "the brokers run in ZooKeeper mode and do not know the controllers")
 
-// withoutQuorum reports whether a broker answers, and no question about the quorum.
+// withoutQuorum reports whether a broker responds but does not serve DescribeQuorum.
 func withoutQuorum(ctx context.Context, address string, more ...kgo.Opt) bool {
 	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = clientID, "1" // who does not say it is told nothing
-	served, err := ask[*kmsg.ApiVersionsResponse](ctx, address, patience, req, more...)
+	req.ClientSoftwareName, req.ClientSoftwareVersion = clientID, "1" // without these, the response lists no APIs
+	served, err := sendRequest[*kmsg.ApiVersionsResponse](ctx, address, responseTimeout, req, more...)
 	return err == nil && len(served.ApiKeys) > 0 &&
 		!slices.ContainsFunc(served.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == int16(kmsg.DescribeQuorum) })
 }
 
-// NoController says that who was asked answers, and that no controller is active.
+// NoController is the error returned if a node responds but no controller is active.
 type NoController struct {
-	// Said is what the node said of it, which may be nothing.
+	// Said is the node's explanation. It may be empty.
 	Said string
 	// Isolated and Connected are set if only the broker at Isolated reaches no controller, and the one at Connected does.
 	Isolated, Connected string
@@ -216,16 +209,16 @@ type NoController struct {
 
 func (e *NoController) Error() string {
 	if e.Connected != "" {
-		return fmt.Sprintf("the broker at %s cannot reach the active controller, but the broker at %s can: connect to that one", e.Isolated, e.Connected)
+		return fmt.Sprintf("the broker at %s cannot reach the active controller, but the broker at %s can: connect to that broker instead", e.Isolated, e.Connected)
 	}
 	text := "no controller is active"
 	if e.Said != "" {
 		text += " (" + e.Said + ")"
 	}
-	return text + ", and this needs one. Brokers go on serving"
+	return text + ", and this operation requires one; brokers keep serving clients"
 }
 
-// Advice is to ask the controllers themselves, or to use another broker.
+// Advice suggests checking the controllers directly, or using another broker.
 func (e *NoController) Advice() Advice {
 	if e.Connected != "" {
 		return Advice{Step: NameBrokers}
@@ -233,8 +226,8 @@ func (e *NoController) Advice() Advice {
 	return Advice{Step: ShowControllers}
 }
 
-// quorumFrom asks the broker at address; or the controller there who is active,
-// and that one.
+// quorumFrom describes the quorum through the broker at address. If controllers is set, address is a controller, and quorumFrom looks up the active
+// controller there and queries it.
 func quorumFrom(ctx context.Context, address string, controllers bool, timeout time.Duration, more ...kgo.Opt) (
 	*kmsg.DescribeQuorumResponse, *kmsg.DescribeClusterResponse, error,
 ) {
@@ -242,7 +235,7 @@ func quorumFrom(ctx context.Context, address string, controllers bool, timeout t
 	if controllers {
 		cluster.EndpointType = 2
 	}
-	found, err := ask[*kmsg.DescribeClusterResponse](ctx, address, timeout, cluster, more...)
+	found, err := sendRequest[*kmsg.DescribeClusterResponse](ctx, address, timeout, cluster, more...)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -262,7 +255,7 @@ func quorumFrom(ctx context.Context, address string, controllers bool, timeout t
 	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
 	req.Topics = append(req.Topics, topic)
 	protocol.QueryOwnRequests(&req.UnknownTags)
-	resp, err := ask[*kmsg.DescribeQuorumResponse](ctx, address, timeout, req, more...)
+	resp, err := sendRequest[*kmsg.DescribeQuorumResponse](ctx, address, timeout, req, more...)
 	if err == nil {
 		err = checkQuorum(resp)
 	}
@@ -273,23 +266,23 @@ func quorumFrom(ctx context.Context, address string, controllers bool, timeout t
 		}
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("describe the quorum: ask %s: %w", address, err)
+		return nil, nil, fmt.Errorf("describe the quorum at %s: %w", address, err)
 	}
 	return resp, found, nil
 }
 
-// notActive is a NoController where err comes of that: the node at address has just
-// answered for itself, or was named as active by one that has.
+// notActive converts err to a NoController if that is its cause. The node at address has just responded, or a node that responded has reported it as
+// the active controller.
 func notActive(resp *kmsg.DescribeQuorumResponse, err error, controllers bool, address string) error {
 	code := errors.CodeOf(err)
 	switch {
-	case code == errors.NotController, code == errors.NotLeaderOrFollower: // it was active, and has lost its majority
+	case code == errors.NotController, code == errors.NotLeaderOrFollower: // it was active but has lost its majority
 		return &NoController{}
 	case controllers && code == errors.UnknownServerError:
-		return &NoController{Said: fmt.Sprintf("it takes the one at %s for active: %s", address, reason(err))}
+		return &NoController{Said: fmt.Sprintf("it reports the controller at %s as active, but the request to that controller failed: %s", address, reason(err))}
 	case !controllers && code == errors.RequestTimedOut && resp.ErrorMessage != nil:
-		_, said, _ := strings.Cut(*resp.ErrorMessage, "no controller is active: ")
-		return &NoController{Said: said}
+		_, cause, _ := strings.Cut(*resp.ErrorMessage, "no controller is active: ")
+		return &NoController{Said: cause}
 	case !controllers && (timedOut(err) || code == errors.RequestTimedOut):
 		return &NoController{}
 	}
@@ -309,13 +302,13 @@ func checkQuorum(resp *kmsg.DescribeQuorumResponse) error {
 		return err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return stderrors.New("the answer does not describe the metadata log")
+		return stderrors.New("the response does not describe the metadata log")
 	}
 	return errors.Code(resp.Topics[0].Partitions[0].ErrorCode).Err()
 }
 
-// fill takes what came as an answer at now. Its times are by the clock of the active controller, which the
-// time of that one's own copy tells: here they are by the clock of who asks.
+// fill sets the status from a response that was received at now. It converts timestamps from the active controller's clock to the local clock, using
+// the leader's own caught-up time as the reference.
 func (status *QuorumStatus) fill(p *kmsg.DescribeQuorumResponseTopicPartition, addresses map[kafka.NodeID]string, now time.Time) {
 	status.Leader, status.Epoch, status.HighWatermark = kafka.NodeID(p.LeaderID), kafka.LeaderEpoch(p.LeaderEpoch), kafka.Offset(p.HighWatermark)
 	ahead := int64(0)

@@ -16,24 +16,23 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// DefaultQuota stands for all users, clients or addresses that have no quota of their own.
+// DefaultQuota is the entity name for all users, client IDs or IP addresses without a quota of their own.
 const DefaultQuota = "<default>"
 
-// QuotaEntity is whom a quota is for: a user, a client id, both together, or an address. A field
-// may be DefaultQuota.
+// QuotaEntity is the subject of a quota: a user, a client ID, both, or an IP address. Any field may be DefaultQuota.
 type QuotaEntity struct {
 	User     string `json:"user,omitempty"`
 	ClientID string `json:"client_id,omitempty"`
 	IP       string `json:"ip,omitempty"`
 }
 
-// Quota are the limits of an entity, by their keys.
+// Quota holds the limits of an entity, keyed by quota name.
 type Quota struct {
 	QuotaEntity
 	Limits map[string]float64 `json:"limits"`
 }
 
-// parts are the fields that are set, as Kafka calls them.
+// parts returns the non-empty fields as Kafka entity components.
 func (e QuotaEntity) parts() []kadm.ClientQuotaEntityComponent {
 	var parts []kadm.ClientQuotaEntityComponent
 	for _, p := range []struct{ kind, name string }{{record.QuotaUser, e.User}, {record.QuotaClientID, e.ClientID}, {record.QuotaIP, e.IP}} {
@@ -48,7 +47,7 @@ func (e QuotaEntity) parts() []kadm.ClientQuotaEntityComponent {
 	return parts
 }
 
-// String names the entity.
+// String describes the entity, as in "user alice, default client-id".
 func (e QuotaEntity) String() string {
 	var names []string
 	for _, p := range e.parts() {
@@ -61,7 +60,7 @@ func (e QuotaEntity) String() string {
 	return strings.Join(names, ", ")
 }
 
-// Quotas lists the quotas that name at least what of does; an empty one lists all.
+// Quotas returns the quotas whose entity matches every non-empty field of the filter. An empty filter matches all quotas.
 func (c *Cluster) Quotas(ctx context.Context, of QuotaEntity) ([]Quota, error) {
 	var wanted []kadm.DescribeClientQuotaComponent
 	for _, p := range of.parts() {
@@ -75,7 +74,7 @@ func (c *Cluster) Quotas(ctx context.Context, of QuotaEntity) ([]Quota, error) {
 	defer cancel()
 	described, err := c.admin.DescribeClientQuotas(ctx, false, wanted)
 	if err != nil {
-		return nil, fmt.Errorf("list the quotas: %w", err)
+		return nil, fmt.Errorf("list quotas: %w", err)
 	}
 	quotas := []Quota{}
 	for _, d := range described {
@@ -97,7 +96,7 @@ func (c *Cluster) Quotas(ctx context.Context, of QuotaEntity) ([]Quota, error) {
 	return quotas, nil
 }
 
-// AlterQuota sets limits of an entity and removes others. dryRun only checks that it could.
+// AlterQuota sets and removes limits of an entity. If dryRun is set, it only validates the change.
 func (c *Cluster) AlterQuota(ctx context.Context, of QuotaEntity, set map[string]float64, remove []string, dryRun bool) error {
 	entry := kadm.AlterClientQuotaEntry{Entity: of.parts()}
 	for _, key := range slices.Sorted(maps.Keys(set)) {

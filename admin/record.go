@@ -8,21 +8,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Record is a record as one JSON object. A key or value that is no UTF-8 is in base64 under
-// another name; null is null.
+// Record is the JSON representation of a record. A key or value that is not valid UTF-8 is stored in the corresponding Base64 field instead. A null
+// key or value leaves both fields nil.
 type Record struct {
 	Topic       string         `json:"topic"`
 	Partition   int32          `json:"partition"`
 	Offset      int64          `json:"offset"`
-	Timestamp   int64          `json:"timestamp"` // milliseconds since 1970
+	Timestamp   int64          `json:"timestamp"` // Unix milliseconds
 	Key         *string        `json:"key,omitempty"`
 	KeyBase64   []byte         `json:"key_base64,omitempty"`
 	Value       *string        `json:"value"`
 	ValueBase64 []byte         `json:"value_base64,omitempty"`
 	Headers     []RecordHeader `json:"headers,omitempty"`
 
-	// KeySchema and ValueSchema are the ids that key and value carry, if schemas are looked for; KeyProblem and
-	// ValueProblem say why one was not decoded, and is as it was written.
+	// KeySchema and ValueSchema are the schema IDs in the key and value, if decoding is enabled. KeyProblem and ValueProblem explain why the key or
+	// value could not be decoded and was left unchanged.
 	KeySchema    string `json:"key_schema,omitempty"`
 	KeyProblem   string `json:"key_problem,omitempty"`
 	ValueSchema  string `json:"value_schema,omitempty"`
@@ -36,7 +36,7 @@ type RecordHeader struct {
 	ValueBase64 []byte  `json:"value_base64,omitempty"`
 }
 
-// RecordOf is what r is in JSON.
+// RecordOf converts r to a Record.
 func RecordOf(r *kgo.Record) Record {
 	j := Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli()}
 	j.Key, j.KeyBase64 = textOrBytes(r.Key)
@@ -51,15 +51,15 @@ func RecordOf(r *kgo.Record) Record {
 	return j
 }
 
-// Records calls each for the records that o asks for until it wants no more.
+// Records calls each for the records that o selects, until each returns false.
 func (c *Cluster) Records(ctx context.Context, o *Consume, each func(Record) (more bool)) error {
 	err := c.Consume(ctx, o, func(_ *kgo.FetchPartition, r *kgo.Record) error {
 		if !each(RecordOf(r)) {
-			return errEnough
+			return errReadComplete
 		}
 		return nil
 	}, func() error { return nil })
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errReadComplete) {
 		return nil
 	}
 	return err

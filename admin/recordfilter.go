@@ -11,15 +11,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// RecordFilter says which records are wanted: those for which all its terms hold. The zero
-// value wants all.
+// RecordFilter selects the records that match all of its terms. The zero value matches every record.
 type RecordFilter []recordTerm
 
 // recordTerm compares one part of a record.
 type recordTerm struct {
 	part   recordPart
 	header string   // for partHeader
-	path   []string // into JSON; nil for the whole part
+	path   []string // JSON path; nil for the whole part
 	holds  func([]byte) bool
 	not    bool
 }
@@ -32,8 +31,8 @@ const (
 	partHeader
 )
 
-// ParseRecordFilter reads terms PART=TEXT (equal), PART*=TEXT (contains) and PART~REGEXP, or with ! before = and ~ the
-// opposite. PART is key, value, header.NAME, or a path into JSON: value.customer.id, value.items.0.
+// ParseRecordFilter parses terms of the form PART=TEXT (equals), PART*=TEXT (contains) and PART~REGEXP (matches). The operators != and !~ negate the
+// comparison. PART is key, value, header.NAME, or a JSON path such as value.customer.id or value.items.0.
 func ParseRecordFilter(terms []string) (RecordFilter, error) {
 	var filter RecordFilter
 	for _, text := range terms {
@@ -49,7 +48,7 @@ func ParseRecordFilter(terms []string) (RecordFilter, error) {
 func parseRecordTerm(text string) (term recordTerm, err error) {
 	at := strings.IndexAny(text, "=~")
 	if at < 0 {
-		return term, fmt.Errorf("there is no comparison: use =, *=, ~, != or !~")
+		return term, fmt.Errorf("missing comparison operator: use =, *=, ~, != or !~")
 	}
 	part, wanted := text[:at], text[at+1:]
 	switch {
@@ -70,12 +69,12 @@ func parseRecordTerm(text string) (term recordTerm, err error) {
 	return term, term.of(part)
 }
 
-// of says what the term is about.
+// of sets the record part that the term compares.
 func (t *recordTerm) of(part string) error {
 	name, path, deeper := strings.Cut(part, ".")
 	switch {
 	case deeper && path == "":
-		return fmt.Errorf("nothing stands after %q", part)
+		return fmt.Errorf("missing name after %q", part)
 	case name == "header" && deeper:
 		t.part, t.header = partHeader, path
 		return nil
@@ -84,7 +83,7 @@ func (t *recordTerm) of(part string) error {
 	case name == "value":
 		t.part = partValue
 	default:
-		return fmt.Errorf("%q is no part of a record: use key, value, header.NAME, or a path into JSON as in value.customer.id", part)
+		return fmt.Errorf("invalid record part %q: use key, value, header.NAME, or a JSON path such as value.customer.id", part)
 	}
 	if deeper {
 		t.path = strings.Split(path, ".")
@@ -92,7 +91,7 @@ func (t *recordTerm) of(part string) error {
 	return nil
 }
 
-// Matches reports whether a record is wanted.
+// Matches reports whether a record matches all terms of the filter.
 func (f RecordFilter) Matches(r *kgo.Record) bool {
 	for i := range f {
 		if f[i].found(r) == f[i].not {
@@ -102,7 +101,7 @@ func (f RecordFilter) Matches(r *kgo.Record) bool {
 	return true
 }
 
-// found reports whether the record has what is looked for, whatever the term makes of it.
+// found reports whether the record satisfies the comparison, ignoring negation.
 func (t *recordTerm) found(r *kgo.Record) bool {
 	switch t.part {
 	case partKey:
@@ -118,7 +117,7 @@ func (t *recordTerm) found(r *kgo.Record) bool {
 	return false
 }
 
-// foundIn looks into bytes, of which none at all are null, as in JSON.
+// foundIn applies the comparison to b. A nil b is treated as the JSON value null.
 func (t *recordTerm) foundIn(b []byte) bool {
 	if b == nil {
 		b = []byte("null")
@@ -138,7 +137,7 @@ func (t *recordTerm) foundIn(b []byte) bool {
 	return t.holds(b)
 }
 
-// jsonStep is the member of an object, or of an array by its number; nil for none.
+// jsonStep returns an object's member by name or an array's element by index, or nil if there is none.
 func jsonStep(b []byte, step string) json.RawMessage {
 	b = bytes.TrimLeft(b, " \t\r\n")
 	switch {

@@ -48,17 +48,17 @@ func TestRecordFilter(t *testing.T) {
 			continue
 		}
 		if a, b := filter.Matches(order), filter.Matches(deleted); a != c.order || b != c.deleted {
-			t.Errorf("%s: %v and %v, want %v and %v", c.terms, a, b, c.order, c.deleted)
+			t.Errorf("%s: got %v and %v, want %v and %v", c.terms, a, b, c.order, c.deleted)
 		}
 	}
 	for _, text := range []string{"", "key", "key~(", "header=x", "header.=x", "value.=x", "offset=1", "=x", "key*~x"} {
 		if _, err := ParseRecordFilter([]string{text}); err == nil {
-			t.Errorf("%q was taken", text)
+			t.Errorf("invalid filter %q was accepted", text)
 		}
 	}
 }
 
-// FuzzRecordFilter: whatever is typed and read, a filter is refused or answers, and a term and its opposite never agree.
+// FuzzRecordFilter checks that a term is either rejected or evaluates without a panic, and that it never agrees with its negation.
 func FuzzRecordFilter(f *testing.F) {
 	f.Add("value.a.0=x", []byte(`{"a":["x"]}`))
 	f.Add("key~^.", []byte(nil))
@@ -72,7 +72,7 @@ func FuzzRecordFilter(f *testing.F) {
 		opposite := RecordFilter{is[0]}
 		opposite[0].not = !is[0].not
 		if is.Matches(r) == opposite.Matches(r) {
-			t.Errorf("%q and its opposite agree about %q", text, value)
+			t.Errorf("%q and its negation agree on %q", text, value)
 		}
 	})
 }

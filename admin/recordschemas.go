@@ -11,10 +11,10 @@ import (
 
 type schemaNotes struct{ key, value schemas.Note }
 
-// schemaNotesKey is where a record's context has its notes.
+// schemaNotesKey is the context key for a record's schemaNotes.
 type schemaNotesKey struct{}
 
-// SchemaNotes says what Consume.Decode has made of a record's key and value.
+// SchemaNotes returns the outcome of Consume.Decode for a record's key and value.
 func SchemaNotes(r *kgo.Record) (key, value schemas.Note) {
 	if r.Context == nil {
 		return schemas.Note{}, schemas.Note{}
@@ -23,7 +23,7 @@ func SchemaNotes(r *kgo.Record) (key, value schemas.Note) {
 	return n.key, n.value
 }
 
-// decode makes JSON of a record's key and value if o asks for it and a registry is known.
+// decode converts a record's key and value to JSON if o.Decode is set and a registry is configured.
 func (c *Cluster) decode(ctx context.Context, o *Consume, r *kgo.Record) {
 	if !o.Decode || c.access.Schemas == nil || r.Attrs.IsControl() {
 		return
@@ -38,7 +38,7 @@ func (c *Cluster) decode(ctx context.Context, o *Consume, r *kgo.Record) {
 	r.Context = context.WithValue(r.Context, schemaNotesKey{}, n)
 }
 
-// lastHeader is the last one of a name, which counts; nil for none.
+// lastHeader returns the value of the last header with the given name, which takes precedence, or nil if there is none.
 func lastHeader(r *kgo.Record, name string) (found []byte) {
 	for _, h := range r.Headers {
 		if h.Key == name {
@@ -48,11 +48,11 @@ func lastHeader(r *kgo.Record, name string) (found []byte) {
 	return found
 }
 
-// Encoding makes keys and values of JSON by schemas, for records that Produce writes.
+// Encoding serializes JSON keys and values with schemas, for records that are passed to Produce.
 type Encoding struct {
-	// Key and Value say by which schemas; a nil one leaves keys or values as they are.
+	// Key and Value select the schemas. A nil choice leaves keys or values unchanged.
 	Key, Value *schemas.Choice
-	// DryRun registers none.
+	// DryRun disables schema registration.
 	DryRun bool
 
 	registry *schemas.Registry
@@ -64,10 +64,10 @@ type encoderOf struct {
 	key   bool
 }
 
-// ErrNoRegistry is that of records to encode where no schema registry is known.
-var ErrNoRegistry = errors.New("no schema registry is named")
+// ErrNoRegistry is returned if encoding needs a schema registry and none is configured.
+var ErrNoRegistry = errors.New("no schema registry is configured")
 
-// Encoding begins one by the registry of the cluster's Access. It is for one goroutine.
+// Encoding returns an Encoding that uses the registry in Access.Schemas. The result is not safe for concurrent use.
 func (c *Cluster) Encoding(key, value *schemas.Choice, dryRun bool) (*Encoding, error) {
 	if c.access.Schemas == nil && (key != nil || value != nil) {
 		return nil, ErrNoRegistry
@@ -75,8 +75,8 @@ func (c *Cluster) Encoding(key, value *schemas.Choice, dryRun bool) (*Encoding, 
 	return &Encoding{Key: key, Value: value, DryRun: dryRun, registry: c.access.Schemas, encoders: map[encoderOf]*schemas.Encoder{}}, nil
 }
 
-// Encoder is that of a topic's keys or values, nil if they stay as they are. The registry is asked once for each. A schema that
-// is yet to be registered is when a record has been encoded by it.
+// Encoder returns the encoder for a topic's keys or values, or nil if they are left unchanged. Encoders are cached, so the registry is queried once
+// for each. A new schema is registered only after a record has been encoded with it.
 func (e *Encoding) Encoder(ctx context.Context, topic string, key bool) (*schemas.Encoder, error) {
 	of, choice := encoderOf{topic, key}, e.Value
 	if key {
@@ -92,20 +92,20 @@ func (e *Encoding) Encoder(ctx context.Context, topic string, key bool) (*schema
 	return found, err
 }
 
-// UnfitError is that of a key or value that does not fit its schema.
+// UnfitError is the error for a key or value that does not match its schema.
 type UnfitError struct {
-	Part string // key or value
+	Part string // "key" or "value"
 	Err  error
 }
 
 // Error implements error.
 func (e *UnfitError) Error() string { return e.Part + ": " + e.Err.Error() }
 
-// Unwrap is for errors.Is and errors.As.
+// Unwrap returns the underlying error.
 func (e *UnfitError) Unwrap() error { return e.Err }
 
-// Encode makes a record's key and value as their schemas want them. Null stays null, which deletes a key of a compacted
-// topic. The error is an *UnfitError if another record may do better: nothing is registered for one that does not fit.
+// Encode serializes a record's key and value in place. A null value stays null, so that it remains a tombstone, and so does a null key. If the record
+// does not match its schema, the error is an *UnfitError, no schema is registered, and other records may still succeed.
 func (e *Encoding) Encode(ctx context.Context, r *kgo.Record) error {
 	key, value, err := e.encoded(ctx, r)
 	if err != nil {
@@ -114,7 +114,7 @@ func (e *Encoding) Encode(ctx context.Context, r *kgo.Record) error {
 	if registered, err := e.register(ctx, r); err != nil {
 		return err
 	} else if registered {
-		if key, value, err = e.encoded(ctx, r); err != nil { // with the ids now
+		if key, value, err = e.encoded(ctx, r); err != nil { // encode again with the new schema IDs
 			return err
 		}
 	}
@@ -122,7 +122,7 @@ func (e *Encoding) Encode(ctx context.Context, r *kgo.Record) error {
 	return nil
 }
 
-// encoded are a record's key and value as they are written.
+// encoded returns a record's serialized key and value.
 func (e *Encoding) encoded(ctx context.Context, r *kgo.Record) (key, value []byte, err error) {
 	key, value = r.Key, r.Value
 	for _, part := range []struct {
@@ -143,8 +143,8 @@ func (e *Encoding) encoded(ctx context.Context, r *kgo.Record) (key, value []byt
 	return key, value, nil
 }
 
-// register registers the schemas by which a record is the first one. That of values is more likely to be refused, as it changes
-// more often: it goes first, so that the other one is not left behind.
+// register registers the schemas that r is the first record to use. The value schema goes first because it changes more often and is more likely to
+// be rejected, which would otherwise leave an unused key schema behind.
 func (e *Encoding) register(ctx context.Context, r *kgo.Record) (some bool, err error) {
 	for _, part := range []struct {
 		key  bool
@@ -162,22 +162,22 @@ func (e *Encoding) register(ctx context.Context, r *kgo.Record) (some bool, err 
 	return some, nil
 }
 
-// Encoded is a key or value as it is written.
+// Encoded is a serialized key or value.
 type Encoded struct {
 	Data []byte
-	// Text is how it will be read, and By says by which schema; empty for none.
+	// Text is the data as a consumer decodes it. By describes the schema, and is empty if there is none.
 	Text, By string
 }
 
-// Encode makes one key or value for a topic. schema names one as schemas.ParseChoice takes it, but no file, and message is
-// that of a Protobuf one; with an empty schema the text stays as it is.
+// Encode serializes one key or value for a topic. schema has the format of schemas.ParseChoice but must not name a file. message selects the message
+// of a Protobuf schema. If schema is empty, the text is returned unchanged.
 func (c *Cluster) Encode(ctx context.Context, topic string, key bool, text, schema, message string) (e Encoded, err error) {
 	if schema == "" {
 		return Encoded{Data: []byte(text), Text: text}, nil
 	}
 	choice, err := schemas.ParseChoice(schema)
 	if err == nil && choice.File != "" {
-		err = errors.New("a file cannot be read here: register its schema, and name the subject")
+		err = errors.New("schema files are not supported here: register the schema and specify its subject")
 	}
 	if err == nil && c.access.Schemas == nil {
 		err = ErrNoRegistry

@@ -13,52 +13,50 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// Recovery begins a new quorum with what copies of the metadata have, where a majority of the
-// controllers is lost for good. Every broker has such a copy. See
-// docs/internals/design/0011-lost-majority.md.
+// Recovery creates a new quorum from copies of the metadata after a majority of the controllers has been permanently lost. Every broker has such a
+// copy. See docs/internals/design/0011-lost-majority.md.
 type Recovery struct {
-	// FromBrokers has the broker that knows most give its copy.
+	// FromBrokers fetches the copy of the running broker with the latest metadata.
 	FromBrokers bool
 	// Copies are .checkpoint files under their own names, backups, log directories of stopped nodes, and
 	// log directories of Apache Kafka brokers, which may be running. They may also be log directories of stopped
 	// nodes that have lost their metadata log but not their partitions.
 	Copies []string
-	// Take is the copy that is taken though others know more; "" for the one that knows most.
+	// Take selects a copy even if other copies are more recent; "" selects the latest copy.
 	Take string
-	// ClusterID is that of copies that do not say it.
+	// ClusterID is the cluster ID to use if no copy records one.
 	ClusterID string
-	// Controllers are the new quorum, as ID@HOST:PORT:DIRECTORY-ID,...; empty for the ids and
-	// addresses of the old one. Those whose directories are among Copies keep them, others get new ones.
+	// Controllers lists the new quorum as ID@HOST:PORT:DIRECTORY-ID,... If it is empty, the old quorum's IDs and addresses are used. Controllers whose
+	// directories are among Copies then keep their directory IDs, and the others get new ones.
 	Controllers string
-	// Lost are brokers that do not answer, and that nobody waits for.
+	// Lost lists unresponsive brokers that the recovery does not wait for.
 	Lost []kafka.BrokerID
-	// To is where a directory is written for each controller, which is formatted by importing all.
+	// To is the output directory. It receives one subdirectory per controller. Format each controller by importing all of them.
 	To string
 }
 
-// RecoveryPlan is what a recovery takes, and what becomes of it.
+// RecoveryPlan describes the input and the outcome of a recovery.
 type RecoveryPlan struct {
 	ClusterID string         `json:"cluster_id"`
 	Copies    []RecoveryCopy `json:"copies"`
 	TakenFrom string         `json:"taken_from"`
-	// Lost is what the copy that knows most has, and the one that is taken has not.
+	// Lost lists the changes that the latest copy has and the selected copy lacks.
 	Lost    []Difference     `json:"lost,omitempty"`
 	Brokers []RecoveryBroker `json:"brokers"`
-	// LastAnswerMs is when a controller has answered a broker last, in milliseconds since 1970. What the
-	// controllers have decided after that no copy has. 0: no broker says it.
+	// LastAnswerMs is the last time that any broker received a response from a controller, in Unix milliseconds, or 0 if no broker reports it. No copy
+	// contains changes made after that time.
 	LastAnswerMs int64 `json:"last_answer_ms,omitempty"`
-	// Recovery tells this recovery from others.
+	// Recovery is the unique ID of this recovery.
 	Recovery kafka.UUID `json:"recovery"`
-	// NewOffset is where the new log begins, NewEpoch the epoch before its own.
+	// NewOffset is the start offset of the new log, and NewEpoch is the epoch before the new quorum's first.
 	NewOffset   kafka.Offset      `json:"new_offset"`
 	NewEpoch    kafka.LeaderEpoch `json:"new_epoch"`
 	Controllers []nodedir.Voter   `json:"controllers"`
 	Topics      int               `json:"topics"`
 	Partitions  int               `json:"partitions"`
-	// Moved is how many partitions are led by the replica with the longest log, as their leader is lost.
+	// Moved counts the partitions whose leader is lost and is replaced by the replica with the longest log.
 	Moved int `json:"moved"`
-	// Doubtful are partitions of which acknowledged records may be lost, with a broker that is; Offline
-	// are those without a leader.
+	// Doubtful lists the partitions that may have lost acknowledged records with a lost broker. Offline lists the partitions without a leader.
 	Doubtful []string `json:"partitions_in_doubt"`
 	Offline  []string `json:"partitions_offline"`
 	// Deferred counts the partitions whose leader the new quorum elects by comparing the logs of the replicas.
@@ -73,21 +71,21 @@ type RecoveryPlan struct {
 	Unverified []kafka.BrokerID `json:"brokers_unverified,omitempty"`
 	// WithoutSecrets is true if the copy is a backup that has no users, delegation tokens or sensitive configs.
 	WithoutSecrets bool `json:"without_secrets,omitempty"`
-	// Problem says why nothing can be written yet, "" if it can.
+	// Problem explains why the recovery cannot be written yet. It is empty if the recovery can proceed.
 	Problem string   `json:"problem,omitempty"`
 	Written []string `json:"written,omitempty"`
 
-	refusal error             // Problem, with its advice
-	heard   kafka.LeaderEpoch // the highest of any copy or broker
-	image   *image.Image
+	refusal      error             // Problem, with its advice
+	highestEpoch kafka.LeaderEpoch // highest epoch of any copy or broker
+	image        *image.Image
 	// committed is image without the records that its controller did not know to be committed; nil if there are none.
-	committed *image.Image
-	bare      []bareDirectory
-	odd       recovery.Brokers
-	ends      logEnds
+	committed    *image.Image
+	bare         []bareDirectory
+	brokerStates recovery.Brokers
+	ends         logEnds
 }
 
-// Refusal is why nothing can be written yet, nil if it can.
+// Refusal returns the reason why the recovery cannot be written yet, or nil if it can proceed.
 func (p *RecoveryPlan) Refusal() error { return p.refusal }
 
 // Plan reads the copies, and asks the brokers in the latest copy for their metadata offsets. Nothing is written.
@@ -98,7 +96,7 @@ func (r *Recovery) Plan(ctx context.Context, a Access) (*RecoveryPlan, error) {
 		return nil, err
 	}
 	if plan.ClusterID == "" {
-		return nil, advise(NameCluster, "no copy says which cluster it is of")
+		return nil, advise(NameCluster, "no copy records the cluster ID")
 	}
 	if plan.Controllers, err = r.controllers(state, plan); err != nil {
 		return nil, err
@@ -106,15 +104,15 @@ func (r *Recovery) Plan(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	plan.image = state.Image
 	plan.Topics, plan.Partitions = plan.image.TopicCount(), plan.image.PartitionCount()
 	plan.findStrays()
-	plan.look(ctx, a, r)
+	plan.checkBrokers(ctx, a, r)
 	id, err := kafka.RandomUUID(rand.Reader)
 	if err != nil {
 		return nil, err
 	}
-	if plan.heard > math.MaxInt32-4*recovery.Jump {
-		return nil, fmt.Errorf("epoch %d leaves no room for later ones", plan.heard)
+	if plan.highestEpoch > math.MaxInt32-4*recovery.Jump {
+		return nil, fmt.Errorf("epoch %d is too close to the maximum epoch", plan.highestEpoch)
 	}
-	plan.begin(id, plan.heard+recovery.Jump)
+	plan.begin(id, plan.highestEpoch+recovery.Jump)
 	return plan, nil
 }
 
@@ -122,7 +120,7 @@ func (p *RecoveryPlan) begin(id kafka.UUID, epoch kafka.LeaderEpoch) {
 	p.Recovery, p.NewEpoch, p.NewOffset = id, epoch, recovery.Begin(p.image.At().Offset+1, id)
 }
 
-// controllers are those of the new quorum.
+// controllers returns the voters of the new quorum.
 func (r *Recovery) controllers(state *State, plan *RecoveryPlan) (voters []nodedir.Voter, err error) {
 	listener := "CONTROLLER"
 	if state.Voters != nil {
@@ -141,7 +139,7 @@ func (r *Recovery) controllers(state *State, plan *RecoveryPlan) (voters []noded
 		return named, err
 	}
 	if len(voters) == 0 {
-		return nil, advise(NameInitialVoters, "the metadata has kraft.version 0, which says nothing of where the controllers are")
+		return nil, advise(NameInitialVoters, "the metadata has kraft.version 0, which does not record the controller addresses")
 	}
 	for i := range voters {
 		if id, ok := plan.survivingDirectory(&voters[i], state.Image); ok {
@@ -155,8 +153,8 @@ func (r *Recovery) controllers(state *State, plan *RecoveryPlan) (voters []noded
 	return voters, nil
 }
 
-// survivingDirectory returns the id of a controller's metadata log directory, if the operator named that directory.
-// The new quorum keeps the id, because the broker of a combined node finds its partitions by it.
+// survivingDirectory returns the ID of a controller's metadata log directory, if the operator specified that directory. The new quorum keeps the ID,
+// because the broker of a combined node finds its partitions by it.
 func (p *RecoveryPlan) survivingDirectory(v *nodedir.Voter, im *image.Image) (kafka.DirectoryID, bool) {
 	var registered, replacements []kafka.DirectoryID
 	if b := im.Broker(kafka.BrokerID(v.ID)); b != nil {
@@ -178,11 +176,11 @@ func (p *RecoveryPlan) survivingDirectory(v *nodedir.Voter, im *image.Image) (ka
 	})
 }
 
-// judge says whether the copy that is taken will do.
+// judge classifies the brokers and decides whether the selected copy is sufficient.
 func (p *RecoveryPlan) judge(r *Recovery) {
 	last := p.image.At().Offset
 	var ahead, missing []kafka.BrokerID
-	p.odd = recovery.Brokers{
+	p.brokerStates = recovery.Brokers{
 		Gone: map[kafka.BrokerID]bool{}, Ahead: map[kafka.BrokerID]bool{}, Fenced: map[kafka.BrokerID]bool{}, Stopped: map[kafka.BrokerID]bool{},
 		GivenUp: map[kafka.BrokerID]bool{}, ELR: p.image.ELREnabled(),
 	}
@@ -193,15 +191,15 @@ func (p *RecoveryPlan) judge(r *Recovery) {
 		lost[id] = true
 	}
 	for _, b := range p.Brokers {
-		p.odd.Fenced[b.ID], p.odd.Stopped[b.ID] = b.Fenced, b.stopped
+		p.brokerStates.Fenced[b.ID], p.brokerStates.Stopped[b.ID] = b.Fenced, b.stopped
 		switch {
 		case b.lostMetadata:
-			p.odd.Ahead[b.ID] = true
+			p.brokerStates.Ahead[b.ID] = true
 		case b.Offset > last:
-			p.odd.Ahead[b.ID] = true
+			p.brokerStates.Ahead[b.ID] = true
 			ahead = append(ahead, b.ID)
 		case b.Offset == kafka.NoOffset:
-			p.odd.Gone[b.ID], p.odd.GivenUp[b.ID] = true, lost[b.ID]
+			p.brokerStates.Gone[b.ID], p.brokerStates.GivenUp[b.ID] = true, lost[b.ID]
 			if (!b.Fenced || outdated) && !lost[b.ID] {
 				missing = append(missing, b.ID)
 			}
@@ -210,11 +208,11 @@ func (p *RecoveryPlan) judge(r *Recovery) {
 	p.refusal, p.Problem = nil, ""
 	switch {
 	case len(ahead) > 0 && r.Take == "":
-		p.refusal = advise(NameBrokers, "brokers %v are ahead of the latest copy, which ends at offset %d: name the log directory of one of them "+
-			"(stop a combined node first), or fetch the copy of a running kvorum broker", ahead, last+1)
+		p.refusal = advise(NameBrokers, "brokers %v are ahead of the latest copy, which ends at offset %d: specify the log directory of one of them (stop a "+
+			"combined node first), or fetch the copy of a running kvorum broker", ahead, last+1)
 	case len(missing) > 0:
-		p.refusal = advise(NameLost, "brokers %v do not respond, and may be ahead of the latest copy: start them, "+
-			"name their log directories, or give them up if their disks are lost", missing)
+		p.refusal = advise(NameLost, "brokers %v are not responding and may be ahead of the latest copy: start them, specify their log directories, or declare "+
+			"them lost if their disks are lost", missing)
 	default:
 		return
 	}

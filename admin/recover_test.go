@@ -13,32 +13,31 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// onBroker is partition 0 of topic a with its only replica on broker 5.
+// onBroker returns partition 0 of topic a, with its only replica on broker 5.
 func onBroker() *record.PartitionRecord {
 	return &record.PartitionRecord{TopicID: kafka.UUID{0: 9, 1: 'a'}, Replicas: []kafka.BrokerID{5}, ISR: []kafka.BrokerID{5},
 		Leader: 5, LeaderEpoch: 3, PartitionEpoch: 4}
 }
 
-// TestRecovery: a new quorum begins far behind the end of the newest copy, and each of its
-// controllers imports it.
+// TestRecovery checks that the new quorum starts far beyond the end of the latest copy, and that its controllers can import it.
 func TestRecovery(t *testing.T) {
 	begun := func(l *oldLog) *oldLog { return l.begin().records(1, topic("a")) }
 	old := oldController(t, 1, 1, func(l *oldLog) { begun(l) })
-	newest := oldController(t, 2, 1, func(l *oldLog) {
+	latest := oldController(t, 2, 1, func(l *oldLog) {
 		begun(l).records(2, topic("b"), record.Message{Record: onBroker()},
 			record.Message{Record: &record.ProducerIDsRecord{BrokerID: 5, BrokerEpoch: 1, NextProducerID: 7000}})
 	})
-	r := &Recovery{Copies: []string{newest, old}, To: filepath.Join(t.TempDir(), "new")}
+	r := &Recovery{Copies: []string{latest, old}, To: filepath.Join(t.TempDir(), "new")}
 	plan, err := r.Run(t.Context(), Access{})
-	if err != nil || plan.TakenFrom != newest || plan.ClusterID != oldCluster || len(plan.Written) != 3 || plan.Topics != 2 {
+	if err != nil || plan.TakenFrom != latest || plan.ClusterID != oldCluster || len(plan.Written) != 3 || plan.Topics != 2 {
 		t.Fatalf("%+v, %v", plan, err)
 	}
-	again, err := r.Run(t.Context(), Access{}) // as after a crash
-	if err != nil || again.NewOffset != plan.NewOffset || again.NewEpoch != plan.NewEpoch || !slices.Equal(again.Controllers, plan.Controllers) {
-		t.Errorf("again: %+v, %v", again, err)
+	rerun, err := r.Run(t.Context(), Access{}) // as after a crash
+	if err != nil || rerun.NewOffset != plan.NewOffset || rerun.NewEpoch != plan.NewEpoch || !slices.Equal(rerun.Controllers, plan.Controllers) {
+		t.Errorf("second run: %+v, %v", rerun, err)
 	}
-	if _, err := (&Recovery{Copies: r.Copies, To: newest}).Run(t.Context(), Access{}); err == nil || !strings.Contains(err.Error(), "empty directory") {
-		t.Errorf("written over something: %v", err)
+	if _, err := (&Recovery{Copies: r.Copies, To: latest}).Run(t.Context(), Access{}); err == nil || !strings.Contains(err.Error(), "must be empty") {
+		t.Errorf("non-empty output directory: got %v", err)
 	}
 	i := importer(t, 3, plan.Written...)
 	imported, err := i.Run()
@@ -57,12 +56,12 @@ func TestRecovery(t *testing.T) {
 	part := im.Partition(onBroker().TopicID, 0)
 	if im.TopicCount() != 2 || im.At().Offset < last+recovery.Jump || im.ProducerIDs().Next != 7000+recovery.Jump*1000 ||
 		part == nil || part.LeaderEpoch != 3 || len(state.Voters.Voters) != 3 {
-		t.Errorf("the new quorum begins with %+v, partition %+v, voters %+v", im.At(), part, state.Voters)
+		t.Errorf("the new quorum starts at %+v, partition %+v, voters %+v", im.At(), part, state.Voters)
 	}
 }
 
-// TestRecoveryAsksWhoKnowsMore: nothing is written while a broker may know more than the copy.
-func TestRecoveryAsksWhoKnowsMore(t *testing.T) {
+// TestRecoveryRefusedIfBrokerMayBeAhead checks that a recovery is refused while a broker may be ahead of the copy.
+func TestRecoveryRefusedIfBrokerMayBeAhead(t *testing.T) {
 	dir := oldController(t, 1, 1, func(l *oldLog) { l.begin().records(1, topic("a"), record.Message{Record: onBroker()}) })
 	state, err := openMetadata(t, dir).StateAt(EndOfLog)
 	if err != nil {
@@ -71,25 +70,25 @@ func TestRecoveryAsksWhoKnowsMore(t *testing.T) {
 	last := state.Image.At().Offset
 	const jumped = 3 + recovery.Jump
 	for _, c := range []struct {
-		name   string
-		broker RecoveryBroker
-		r      Recovery
-		says   string
-		lost   int // partitions that are in doubt, and offline
-		epoch  kafka.LeaderEpoch
+		name        string
+		broker      RecoveryBroker
+		r           Recovery
+		wantProblem string
+		lost        int // number of partitions that are in doubt and offline
+		epoch       kafka.LeaderEpoch
 	}{
-		{"one that knows as much", RecoveryBroker{Offset: last}, Recovery{}, "", 0, 3},
-		{"one that knows more", RecoveryBroker{Offset: last + 1}, Recovery{}, "are ahead of", 0, jumped},
-		{"one that knows more, which is given up", RecoveryBroker{Offset: last + 1}, Recovery{Take: dir}, "", 0, jumped},
-		{"one that is silent", RecoveryBroker{Offset: kafka.NoOffset}, Recovery{}, "do not respond", 1, jumped},
-		{"one that is lost", RecoveryBroker{Offset: kafka.NoOffset}, Recovery{Lost: []kafka.BrokerID{5}}, "", 1, jumped},
-		{"one that was gone before", RecoveryBroker{Offset: kafka.NoOffset, Fenced: true}, Recovery{}, "", 1, jumped},
+		{"broker at the same offset", RecoveryBroker{Offset: last}, Recovery{}, "", 0, 3},
+		{"broker ahead", RecoveryBroker{Offset: last + 1}, Recovery{}, "are ahead of", 0, jumped},
+		{"broker ahead, copy selected explicitly", RecoveryBroker{Offset: last + 1}, Recovery{Take: dir}, "", 0, jumped},
+		{"broker unresponsive", RecoveryBroker{Offset: kafka.NoOffset}, Recovery{}, "are not responding", 1, jumped},
+		{"broker declared lost", RecoveryBroker{Offset: kafka.NoOffset}, Recovery{Lost: []kafka.BrokerID{5}}, "", 1, jumped},
+		{"broker already fenced", RecoveryBroker{Offset: kafka.NoOffset, Fenced: true}, Recovery{}, "", 1, jumped},
 	} {
 		c.broker.ID = 5
 		p := &RecoveryPlan{image: state.Image, Brokers: []RecoveryBroker{c.broker}}
 		p.judge(&c.r)
 		p.settle()
-		if !strings.Contains(p.Problem, c.says) || (p.Refusal() == nil) != (c.says == "") || len(p.Doubtful) != c.lost || len(p.Offline) != c.lost {
+		if !strings.Contains(p.Problem, c.wantProblem) || (p.Refusal() == nil) != (c.wantProblem == "") || len(p.Doubtful) != c.lost || len(p.Offline) != c.lost {
 			t.Errorf("%s: %q, in doubt %v, offline %v", c.name, p.Problem, p.Doubtful, p.Offline)
 		}
 		if r := p.carry(onBroker()).(*record.PartitionRecord); r.LeaderEpoch != c.epoch || r.PartitionEpoch-4 != kafka.PartitionEpoch(c.epoch-3) {
@@ -98,28 +97,28 @@ func TestRecoveryAsksWhoKnowsMore(t *testing.T) {
 	}
 }
 
-// TestRecoveryTakesLess: somebody may take a copy that is not the newest. The plan says all that is lost.
-func TestRecoveryTakesLess(t *testing.T) {
+// TestRecoveryFromOlderCopy checks that an older copy can be selected, and that the plan lists everything that is lost.
+func TestRecoveryFromOlderCopy(t *testing.T) {
 	older := oldController(t, 1, 1, func(l *oldLog) { l.begin().records(1, topic("a")) })
-	newest := oldController(t, 2, 1, func(l *oldLog) { l.begin().records(1, topic("a")).records(2, topic("b")) })
-	for _, copies := range [][]string{{older, newest}, {newest, older}} {
+	latest := oldController(t, 2, 1, func(l *oldLog) { l.begin().records(1, topic("a")).records(2, topic("b")) })
+	for _, copies := range [][]string{{older, latest}, {latest, older}} {
 		plan, err := (&Recovery{Copies: copies, Take: older}).Plan(t.Context(), Access{})
 		if err != nil || plan.TakenFrom != older || plan.Topics != 1 || len(plan.Lost) == 0 {
 			t.Fatalf("%+v, %v", plan, err)
 		}
 		for _, d := range plan.Lost {
 			if !strings.Contains(d.Path, "/b") && !strings.Contains(d.Path, topic("b").Record.(*record.TopicRecord).TopicID.String()) {
-				t.Errorf("%s is said to be lost: %+v", d.Path, d)
+				t.Errorf("%s is wrongly reported as lost: %+v", d.Path, d)
 			}
 		}
 	}
-	if _, err := (&Recovery{Copies: []string{newest}, Take: older}).Plan(t.Context(), Access{}); err == nil || !strings.Contains(err.Error(), "not among") {
+	if _, err := (&Recovery{Copies: []string{latest}, Take: older}).Plan(t.Context(), Access{}); err == nil || !strings.Contains(err.Error(), "not among") {
 		t.Error(err)
 	}
 }
 
-// TestRecoveryOfASurvivor: the directory of a controller that is left goes on, with its id and with the
-// partitions of the broker on the same node. Its old log is set aside, also if the import is interrupted.
+// TestRecoveryOfASurvivor checks that a surviving controller's directory keeps its ID and the partitions of the broker on the same node. Its old log
+// is set aside, even if the import is interrupted.
 func TestRecoveryOfASurvivor(t *testing.T) {
 	first := importer(t, 3, oldController(t, 3, 1, func(l *oldLog) { l.begin().records(1, topic("a")) }),
 		oldController(t, 1, 1, func(l *oldLog) { l.begin() }))
@@ -138,14 +137,14 @@ func TestRecoveryOfASurvivor(t *testing.T) {
 	}
 
 	other := &Recovery{Copies: []string{filepath.Join(oldController(t, 1, 1, func(l *oldLog) { l.begin().records(1, topic("a")) }))}, To: t.TempDir()}
-	strange, err := other.Run(t.Context(), Access{})
+	unrelated, err := other.Run(t.Context(), Access{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := importer(t, 3, strange.Written...)
+	i := importer(t, 3, unrelated.Written...)
 	i.LogDirs, i.MetadataLogDir = []string{dir}, dir
-	if _, err := i.Run(); err == nil || !strings.Contains(err.Error(), "name this directory as a copy") {
-		t.Errorf("the survivor was not named, and goes on: %v", err)
+	if _, err := i.Run(); err == nil || !strings.Contains(err.Error(), "specify this directory as a copy") {
+		t.Errorf("import into a surviving directory that was not a copy: got %v", err)
 	}
 
 	r := &Recovery{Copies: []string{dir}, To: filepath.Join(t.TempDir(), "new")}
@@ -169,7 +168,7 @@ func TestRecoveryOfASurvivor(t *testing.T) {
 			t.Fatalf("%+v, %v", state, err)
 		}
 		if !isDir(filepath.Join(target, replacedDir, nodedir.StoreDir)) {
-			t.Error("the old log is gone")
+			t.Error("the old log was not preserved")
 		}
 	}
 	now, err := os.Stat(filepath.Join(dir, nodedir.MetaFile))

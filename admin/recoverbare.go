@@ -18,7 +18,7 @@ import (
 type bareDirectory struct {
 	path string
 	meta *nodedir.MetaProperties
-	// partitions are those that have a directory in it.
+	// partitions lists the partitions that have a directory in it.
 	partitions []kafka.TopicPartition
 }
 
@@ -62,8 +62,8 @@ func partitionsIn(logDir string) (partitions []kafka.TopicPartition, err error) 
 	return partitions, nil
 }
 
-// showsNoReplicas reports whether a broker should have replicas, but none of its named directories holds a partition.
-// Either the partitions are lost, or the operator has copied only the metadata; the files cannot tell which.
+// showsNoReplicas reports whether a broker should have replicas, but none of its specified directories holds a partition. Either the partitions are
+// lost, or the operator has copied only the metadata; the files do not show which.
 func (p *RecoveryPlan) showsNoReplicas(id kafka.BrokerID) bool {
 	node := kafka.NodeID(id)
 	return !slices.ContainsFunc(p.Copies, func(c RecoveryCopy) bool { return c.node == node && c.hasPartitions }) &&
@@ -71,8 +71,8 @@ func (p *RecoveryPlan) showsNoReplicas(id kafka.BrokerID) bool {
 		p.hasReplicas(id)
 }
 
-// survivesBare reports whether a broker's bare directories are its original disks, and not empty replacements. A
-// registered directory id is no proof if the broker should have replicas: a disk can be formatted with the old id.
+// survivesBare reports whether a broker's bare directories are its original disks, and not empty replacements. A registered directory ID is no proof
+// if the broker should have replicas: a disk can be formatted with the old ID.
 func (p *RecoveryPlan) survivesBare(id kafka.BrokerID) bool {
 	registered := false
 	for _, d := range p.bare {
@@ -103,7 +103,7 @@ func (p *RecoveryPlan) hasReplicas(id kafka.BrokerID) bool {
 func (p *RecoveryPlan) findStrays() {
 	for _, d := range p.bare {
 		for _, tp := range d.partitions {
-			// A directory whose topic id cannot be read is a stray to the broker, too.
+			// The broker also treats a directory with an unreadable topic ID as a stray.
 			id, _, _ := dirfiles.ReadTopicID(vfs.Default, filepath.Join(d.path, tp.String()))
 			if part := p.image.Partition(id, tp.Partition); part == nil || !slices.Contains(part.Replicas, kafka.BrokerID(d.meta.NodeID)) {
 				p.Stray = append(p.Stray, tp.String())

@@ -62,10 +62,10 @@ func TestRecoveryDoesNotCountEmptyDisksAsSurvivors(t *testing.T) {
 	}{
 		{name: "original disk", dir: bareLogDir(t, 5, directoryID(5), "a-0"), survives: true},
 		{name: "disk that was replaced and refilled after the backup", dir: bareLogDir(t, 5, replaced, "a-0"), survives: true},
-		{name: "original disk, given up", dir: bareLogDir(t, 5, directoryID(5), "a-0"), lost: lost},
+		{name: "original disk, declared lost", dir: bareLogDir(t, 5, directoryID(5), "a-0"), lost: lost},
 		{name: "empty disk", dir: bareLogDir(t, 5, replaced), refused: true},
-		{name: "empty disk with the old id", dir: bareLogDir(t, 5, directoryID(5)), refused: true},
-		{name: "empty disk, given up", dir: bareLogDir(t, 5, replaced), lost: lost},
+		{name: "empty disk with the old ID", dir: bareLogDir(t, 5, directoryID(5)), refused: true},
+		{name: "empty disk, declared lost", dir: bareLogDir(t, 5, replaced), lost: lost},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			plan, err := (&Recovery{Copies: []string{backup, c.dir, unused}, Lost: c.lost}).Plan(t.Context(), Access{})
@@ -105,7 +105,7 @@ func TestRecoveryDoesNotVouchForPartitionsThatItCannotSee(t *testing.T) {
 	}
 	three := []kafka.BrokerID{3}
 	check("only metadata", nil, three, nil)
-	check("only metadata, given up", three, nil, []string{"a-0"})
+	check("only metadata, declared lost", three, nil, []string{"a-0"})
 	check("partitions in another directory", nil, nil, nil, bareLogDir(t, 3, directoryID(9), "a-0"))
 	if err := os.Mkdir(filepath.Join(node.MetadataLogDir, "a-0"), 0o755); err != nil {
 		t.Fatal(err)

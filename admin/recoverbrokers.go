@@ -14,31 +14,31 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// RecoveryBroker is how far a registered broker is in the metadata.
+// RecoveryBroker describes a registered broker's position in the metadata log.
 type RecoveryBroker struct {
 	ID kafka.BrokerID `json:"id"`
-	// Offset is the last one that it acts by, -1 if it does not answer; Why says why not, or how else
-	// that is known.
+	// Offset is the last metadata offset that the broker has applied, or -1 if it is unknown. Why explains a missing response, or how the offset was
+	// determined without one.
 	Offset kafka.Offset `json:"offset"`
 	Why    string       `json:"why,omitempty"`
-	// Fenced is whether it was gone before the controllers were.
+	// Fenced reports whether the broker was already fenced before the quorum was lost.
 	Fenced bool `json:"fenced"`
 
-	address string           // at which it answers
-	answer  *recovery.Answer // nil if it is not kvorum's, or a controller as well
-	// stopped is true if the broker's log directory was named. lostMetadata is true if that directory has no metadata
-	// log, so that the broker may have acted on any number of records that no copy has.
+	address string           // the address at which it responded
+	answer  *recovery.Answer // nil for an Apache Kafka broker or a combined node
+	// stopped is true if the broker's log directory was specified. lostMetadata is true if that directory has no metadata log, so the broker may have
+	// applied any number of records that no copy has.
 	stopped, lostMetadata bool
 }
 
-// look asks the brokers how far they are, and says what that means for the copy that is taken.
-func (p *RecoveryPlan) look(ctx context.Context, a Access, r *Recovery) {
-	p.Brokers, p.Unverified = a.hearBrokers(ctx, p.image, r.Lost), nil
+// checkBrokers collects the brokers' metadata offsets and evaluates the selected copy against them.
+func (p *RecoveryPlan) checkBrokers(ctx context.Context, a Access, r *Recovery) {
+	p.Brokers, p.Unverified = a.queryBrokerOffsets(ctx, p.image, r.Lost), nil
 	now := time.Now()
 	for i := range p.Brokers {
 		b := &p.Brokers[i]
 		if b.answer != nil {
-			p.heard = max(p.heard, b.answer.Heard)
+			p.highestEpoch = max(p.highestEpoch, b.answer.Heard)
 			p.LastAnswerMs = max(p.LastAnswerMs, now.UnixMilli()-b.answer.SilentMs)
 		}
 		if b.Offset == kafka.NoOffset {
@@ -46,95 +46,94 @@ func (p *RecoveryPlan) look(ctx context.Context, a Access, r *Recovery) {
 		}
 	}
 	p.judge(r)
-	p.ends = a.askEnds(ctx, p)
+	p.ends = a.queryLogEnds(ctx, p)
 	p.settle()
 }
 
-// readStopped describes a broker that does not answer by its log directories, if the operator named any. A broker
-// without a metadata log or without partitions remains gone if the operator gave it up (lost). So does a broker whose
-// disks were replaced.
+// readStopped describes an unresponsive broker from its log directories, if the operator specified any. A broker without a metadata log or without
+// partitions counts as gone if the operator declared it lost. So does a broker whose disks were replaced.
 func (p *RecoveryPlan) readStopped(b *RecoveryBroker, lost bool) {
 	node := kafka.NodeID(b.ID)
 	bare := func(is func(kafka.DirectoryID) bool) bool {
 		return slices.ContainsFunc(p.bare, func(d bareDirectory) bool { return d.meta.NodeID == node && is(d.meta.DirectoryID) })
 	}
-	// If the same directory is named both with and without a metadata log, the one with the log is an old copy of it.
+	// If the same directory is specified both with and without a metadata log, the one with the log is an old copy.
 	own := slices.IndexFunc(p.Copies, func(c RecoveryCopy) bool {
-		return c.whole && c.node == node && !bare(func(id kafka.DirectoryID) bool { return id == c.directory })
+		return c.stoppedNode && c.node == node && !bare(func(id kafka.DirectoryID) bool { return id == c.directory })
 	})
 	empty := own >= 0 && p.showsNoReplicas(b.ID)
 	switch {
 	case empty && lost:
-		b.Why = "its metadata was read, and its partitions are given up"
+		b.Why = "its metadata was read, and its partitions are declared lost"
 	case empty:
-		b.stopped, b.Offset, b.Why = true, p.Copies[own].EndOffset-1, "is stopped; its metadata was read, but the named directories hold no partitions"
+		b.stopped, b.Offset, b.Why = true, p.Copies[own].EndOffset-1, "is stopped; its metadata was read, but the specified directories contain no partitions"
 		p.Unverified = append(p.Unverified, b.ID)
 	case own >= 0:
 		b.stopped, b.Offset, b.Why = true, p.Copies[own].EndOffset-1, "is stopped, and its copy was read"
 	case !lost && p.survivesBare(b.ID):
 		b.stopped, b.lostMetadata, b.Why = true, true, "is stopped, and has its partitions but no metadata log"
 	case !lost && bare(func(kafka.DirectoryID) bool { return true }):
-		b.Why = "the named log directories hold no partitions and no metadata log"
+		b.Why = "the specified log directories contain no partitions and no metadata log"
 	}
 }
 
-// Stopped reports whether the broker does not run and its log directory was read instead.
+// Stopped reports whether the broker is not running and its log directory was read instead.
 func (b *RecoveryBroker) Stopped() bool { return b.stopped }
 
-// lostPatience is how long a broker is waited for that was given up. It counts all the same if it answers.
-const lostPatience = time.Second
+// lostBrokerTimeout is the timeout for a broker that was declared lost. If the broker responds anyway, its response counts.
+const lostBrokerTimeout = time.Second
 
-// hearBrokers asks the brokers that an image knows how far they are.
-func (a Access) hearBrokers(ctx context.Context, im *image.Image, lost []kafka.BrokerID) []RecoveryBroker {
+// queryBrokerOffsets queries the metadata offset of every broker in an image.
+func (a Access) queryBrokerOffsets(ctx context.Context, im *image.Image, lost []kafka.BrokerID) []RecoveryBroker {
 	brokers := slices.Collect(im.Brokers())
-	heard := make([]RecoveryBroker, len(brokers))
+	result := make([]RecoveryBroker, len(brokers))
 	var group errgroup.Group
-	group.SetLimit(nodesAtOnce)
+	group.SetLimit(nodeConcurrency)
 	for i, b := range brokers {
-		asking := a
+		access := a
 		if slices.Contains(lost, b.ID) {
-			asking.Timeout = min(a.Timeout, lostPatience)
+			access.Timeout = min(a.Timeout, lostBrokerTimeout)
 		}
 		group.Go(func() error {
-			heard[i] = asking.hearBroker(ctx, b)
+			result[i] = access.queryBrokerOffset(ctx, b)
 			return nil
 		})
 	}
-	_ = group.Wait() // there are none
-	return heard
+	_ = group.Wait() // the goroutines return no errors
+	return result
 }
 
-// hearBroker asks a broker for its image's offset, which is in the answer to ApiVersions
-// (docs/internals/design/0003-applied-offset.md), at whichever of its listeners answers.
-func (a Access) hearBroker(ctx context.Context, b *image.Broker) RecoveryBroker {
-	heard := RecoveryBroker{ID: b.ID, Offset: kafka.NoOffset, Fenced: b.Fenced}
+// queryBrokerOffset reads a broker's metadata offset from its ApiVersions response (docs/internals/design/0003-applied-offset.md), using the first listener
+// that responds.
+func (a Access) queryBrokerOffset(ctx context.Context, b *image.Broker) RecoveryBroker {
+	result := RecoveryBroker{ID: b.ID, Offset: kafka.NoOffset, Fenced: b.Fenced}
 	addresses := make([]string, len(b.Endpoints))
 	for i, e := range b.Endpoints {
 		addresses[i] = kafka.HostPort(e.Host, e.Port)
 	}
-	type heardAt struct {
+	type reportedOffset struct {
 		offset  kafka.Offset
 		address string
 	}
-	at, failed := first(ctx, addresses, func(ctx context.Context, address string) (none heardAt, err error) {
+	at, failed := firstSuccess(ctx, addresses, func(ctx context.Context, address string) (none reportedOffset, err error) {
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.ClientSoftwareName, req.ClientSoftwareVersion = clientID, "1"
-		resp, err := ask[*kmsg.ApiVersionsResponse](ctx, address, a.Timeout, req, a.reach()...)
+		resp, err := sendRequest[*kmsg.ApiVersionsResponse](ctx, address, a.Timeout, req, a.connectOptions()...)
 		if err != nil {
 			return none, err
 		}
 		if resp.FinalizedFeaturesEpoch < 0 {
-			return none, errors.New("it knows nothing of the cluster since its start")
+			return none, errors.New("the broker has not loaded any metadata since it started")
 		}
-		return heardAt{kafka.Offset(resp.FinalizedFeaturesEpoch), address}, nil
-	}, func(heardAt) {})
+		return reportedOffset{kafka.Offset(resp.FinalizedFeaturesEpoch), address}, nil
+	}, func(reportedOffset) {})
 	if failed != nil {
-		heard.Why = reasons(addresses, failed)
-		return heard
+		result.Why = reasons(addresses, failed)
+		return result
 	}
-	heard.Offset, heard.address = at.offset, at.address
-	if answer, _, err := a.askRecovery(ctx, at.address, recovery.Question{Do: recovery.Look}); err == nil {
-		heard.answer = &answer
+	result.Offset, result.address = at.offset, at.address
+	if answer, _, err := a.sendRecovery(ctx, at.address, recovery.Question{Do: recovery.Look}); err == nil {
+		result.answer = &answer
 	}
-	return heard
+	return result
 }

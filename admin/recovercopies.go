@@ -19,30 +19,30 @@ type RecoveryCopy struct {
 	Path         string            `json:"path"`
 	EndOffset    kafka.Offset      `json:"end_offset"`
 	LastEpoch    kafka.LeaderEpoch `json:"last_epoch"`
-	LastChangeMs int64             `json:"last_change_ms"` // milliseconds since 1970
+	LastChangeMs int64             `json:"last_change_ms"` // Unix milliseconds
 
-	highest kafka.LeaderEpoch // that its node knew of
-	cluster string            // "" if it does not say
-	// node and directory are whose it is. whole: it is the directory of a node of kvorum's that is
-	// stopped, which knows nothing else; controller: one that has voted.
-	node              kafka.NodeID
-	directory         kafka.DirectoryID
-	whole, controller bool
-	committed         *image.Image // see RecoveryPlan.committed
-	withoutSecrets    bool
-	hasPartitions     bool // its log directory holds at least one partition
+	highest kafka.LeaderEpoch // highest epoch known to the copy's node
+	cluster string            // "" if the copy does not record it
+	// node and directory identify the copy's origin. whole is set for the directory of a stopped kvorum node, which has no metadata beyond this copy.
+	// controller is set if that node was a controller.
+	node                    kafka.NodeID
+	directory               kafka.DirectoryID
+	stoppedNode, controller bool
+	committed               *image.Image // see RecoveryPlan.committed
+	withoutSecrets          bool
+	hasPartitions           bool // its log directory holds at least one partition
 }
 
 func (c *RecoveryCopy) end() kafka.EpochOffset {
 	return kafka.EpochOffset{Offset: c.EndOffset, Epoch: c.LastEpoch}
 }
 
-// gather reads the copies that are named, and that of the broker that knows most.
+// gather reads the specified copies and, with FromBrokers, the copy of the most up-to-date broker.
 func (p *RecoveryPlan) gather(ctx context.Context, a Access, r *Recovery) (taken *State, err error) {
 	if !r.FromBrokers {
 		return p.read(r.Copies, r.Take)
 	}
-	return taken, inTemporary(func(dir string) error {
+	return taken, withTempDir(func(dir string) error {
 		cluster, path, from, err := a.fetchCopy(ctx, dir)
 		if err != nil {
 			return err
@@ -51,9 +51,9 @@ func (p *RecoveryPlan) gather(ctx context.Context, a Access, r *Recovery) (taken
 		if taken, err = p.read(append(slices.Clone(r.Copies), path), r.Take); err != nil {
 			return err
 		}
-		p.Copies[len(p.Copies)-1].Path = from.called()
+		p.Copies[len(p.Copies)-1].Path = from.displayName()
 		if p.TakenFrom == path {
-			p.TakenFrom = from.called()
+			p.TakenFrom = from.displayName()
 		}
 		return nil
 	})
@@ -80,7 +80,7 @@ func (p *RecoveryPlan) read(paths []string, take string) (taken *State, err erro
 			return nil, err
 		}
 		p.Copies = append(p.Copies, c)
-		p.heard = max(p.heard, c.highest)
+		p.highestEpoch = max(p.highestEpoch, c.highest)
 		if latest == nil || kafka.Later(c.end(), longest) {
 			latest, longest = state, c.end()
 		}
@@ -89,10 +89,10 @@ func (p *RecoveryPlan) read(paths []string, take string) (taken *State, err erro
 		}
 	}
 	if latest == nil {
-		return nil, errors.New("no copy of the metadata is named: name a backup, a .checkpoint file, or a log directory that has its metadata log")
+		return nil, errors.New("no copy of the metadata was specified: specify a backup, a .checkpoint file, or a log directory that has its metadata log")
 	}
 	if taken == nil {
-		return nil, fmt.Errorf("%s is to be taken, and is not among the copies %v", take, paths)
+		return nil, fmt.Errorf("the selected copy %s is not among the copies %v", take, paths)
 	}
 	if taken == latest {
 		return taken, nil
@@ -103,10 +103,10 @@ func (p *RecoveryPlan) read(paths []string, take string) (taken *State, err erro
 	})
 }
 
-// noteCluster checks that everything the operator named belongs to one cluster. cluster is empty if path does not say.
+// noteCluster checks that all specified paths belong to one cluster. cluster is empty if path does not record it.
 func (p *RecoveryPlan) noteCluster(path, cluster string) error {
 	if cluster != "" && p.ClusterID != "" && cluster != p.ClusterID {
-		return fmt.Errorf("%s is of cluster %s, and not of %s", path, cluster, p.ClusterID)
+		return fmt.Errorf("%s belongs to cluster %s, not %s", path, cluster, p.ClusterID)
 	}
 	p.ClusterID = cmp.Or(p.ClusterID, cluster)
 	return nil
@@ -153,7 +153,8 @@ func committedImage(path string, end kafka.Offset) (_ *image.Image, err error) {
 	return state.Image, nil
 }
 
-// readLogCopy includes the records that a controller did not know to be committed: they may have been acknowledged.
+// readLogCopy reads a log directory or a checkpoint. It includes the records that a controller did not know to be committed, because they may have
+// been acknowledged.
 func readLogCopy(path string) (state *State, c RecoveryCopy, err error) {
 	m, err := openPath(path, true)
 	if err != nil {
@@ -164,12 +165,12 @@ func readLogCopy(path string) (state *State, c RecoveryCopy, err error) {
 		return nil, c, err
 	}
 	if state.Image.At().Offset < 0 {
-		return nil, c, fmt.Errorf("%s has no metadata; a .checkpoint file needs the name that it had, which says where it ends", path)
+		return nil, c, fmt.Errorf("%s contains no metadata; a .checkpoint file must keep its original name, which encodes its end offset", path)
 	}
 	c = copyOf(path, state)
 	dir := m.Path
 	if m.stopped != nil {
-		c.highest, c.whole = max(c.highest, m.stopped.Epoch), true
+		c.highest, c.stoppedNode = max(c.highest, m.stopped.Epoch), true
 		_, noController := nodedir.ReadIdentity(dir)
 		c.controller = noController == nil
 	}

@@ -16,7 +16,7 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// logEnds are where brokers say that their logs end.
+// logEnds holds the log end offset and epoch of each replica, as reported by its broker.
 type logEnds map[logKey]map[kafka.BrokerID]kafka.EpochOffset
 
 type logKey struct {
@@ -24,25 +24,24 @@ type logKey struct {
 	partition kafka.PartitionID
 }
 
-// maxLogsAsked bounds the partitions of one question: an answer has some 40 bytes for each.
-const maxLogsAsked = 10_000
+// maxLogsPerRequest limits the partitions per request. A response has about 40 bytes per partition.
+const maxLogsPerRequest = 10_000
 
-// askEnds asks where the logs of the partitions end whose leaders are gone. They stand still, since nobody
-// writes to them.
-func (a Access) askEnds(ctx context.Context, p *RecoveryPlan) logEnds {
-	questions := p.orphans()
+// queryLogEnds fetches the log ends of the partitions that orphans selects. Without a leader these logs receive no writes, so their ends are stable.
+func (a Access) queryLogEnds(ctx context.Context, p *RecoveryPlan) logEnds {
+	requests := p.logEndRequests()
 	ends, lock := logEnds{}, sync.Mutex{}
 	var group errgroup.Group
-	group.SetLimit(nodesAtOnce)
+	group.SetLimit(nodeConcurrency)
 	for _, b := range p.Brokers {
-		for _, logs := range questions[b.ID] {
+		for _, logs := range requests[b.ID] {
 			if b.address == "" {
 				break
 			}
 			group.Go(func() error {
-				answer, _, err := a.askRecovery(ctx, b.address, recovery.Question{Do: recovery.Ends, Logs: logs})
+				answer, _, err := a.sendRecovery(ctx, b.address, recovery.Question{Do: recovery.Ends, Logs: logs})
 				if err != nil {
-					return nil // Apache's brokers know no such request, and one that does not answer has not told
+					return nil // an Apache Kafka or unresponsive broker reports no log ends
 				}
 				lock.Lock()
 				defer lock.Unlock()
@@ -51,12 +50,12 @@ func (a Access) askEnds(ctx context.Context, p *RecoveryPlan) logEnds {
 			})
 		}
 	}
-	_ = group.Wait() // there are none
+	_ = group.Wait() // the goroutines return no errors
 	return ends
 }
 
-func (e logEnds) add(broker kafka.BrokerID, told []recovery.Logs) {
-	for _, logs := range told {
+func (e logEnds) add(broker kafka.BrokerID, reported []recovery.Logs) {
+	for _, logs := range reported {
 		for i, end := range logs.Ends[:min(len(logs.Ends), len(logs.Partitions))] {
 			if end.Offset == kafka.NoOffset {
 				continue
@@ -70,23 +69,24 @@ func (e logEnds) add(broker kafka.BrokerID, told []recovery.Logs) {
 	}
 }
 
-// orphans are the partitions whose leader is gone or that have a replica ahead of the copy, as questions to their replicas.
-func (p *RecoveryPlan) orphans() map[kafka.BrokerID][][]recovery.Logs {
-	questions, asked := map[kafka.BrokerID][][]recovery.Logs{}, map[kafka.BrokerID]int{}
+// logEndRequests returns, for each broker, the batched requests for its replicas of partitions whose leader is gone or that have a replica on a broker that
+// is ahead of the copy.
+func (p *RecoveryPlan) logEndRequests() map[kafka.BrokerID][][]recovery.Logs {
+	requests, count := map[kafka.BrokerID][][]recovery.Logs{}, map[kafka.BrokerID]int{}
 	for t := range p.image.Topics() {
 		for id, part := range t.Partitions() {
-			if !p.odd.Gone[part.Leader] && !slices.ContainsFunc(part.Replicas, func(b kafka.BrokerID) bool { return p.odd.Ahead[b] }) {
+			if !p.brokerStates.Gone[part.Leader] && !slices.ContainsFunc(part.Replicas, func(b kafka.BrokerID) bool { return p.brokerStates.Ahead[b] }) {
 				continue
 			}
 			for _, b := range part.Replicas {
-				if p.odd.Gone[b] {
+				if p.brokerStates.Gone[b] {
 					continue
 				}
-				if asked[b]%maxLogsAsked == 0 {
-					questions[b] = append(questions[b], nil)
+				if count[b]%maxLogsPerRequest == 0 {
+					requests[b] = append(requests[b], nil)
 				}
-				asked[b]++
-				last := &questions[b][len(questions[b])-1]
+				count[b]++
+				last := &requests[b][len(requests[b])-1]
 				if n := len(*last); n == 0 || (*last)[n-1].Topic != t.ID {
 					*last = append(*last, recovery.Logs{Topic: t.ID})
 				}
@@ -95,10 +95,10 @@ func (p *RecoveryPlan) orphans() map[kafka.BrokerID][][]recovery.Logs {
 			}
 		}
 	}
-	return questions
+	return requests
 }
 
-// settle says what becomes of the partitions.
+// settle computes the outcome for each partition and updates the plan's totals.
 func (p *RecoveryPlan) settle() {
 	p.Moved, p.Deferred, p.Doubtful, p.Offline = 0, 0, []string{}, []string{}
 	for m := range p.image.Records(0) {
@@ -125,22 +125,22 @@ func (p *RecoveryPlan) settle() {
 	}
 }
 
-// partition is a partition as the new quorum begins with it.
+// partition returns a partition's initial state in the new quorum, its outcome, and whether it may have lost acknowledged records.
 func (p *RecoveryPlan) partition(old *record.PartitionRecord) (*record.PartitionRecord, recovery.Fate, bool) {
 	minISR := 1
-	if p.odd.Concern(old.Replicas) {
+	if p.brokerStates.Concern(old.Replicas) {
 		minISR = minISROf(p.image, p.image.Topic(old.TopicID).Name)
 	}
 	if p.committed != nil {
 		if committed := p.committed.Partition(old.TopicID, old.PartitionID); committed != nil {
-			old = p.odd.KeepSurvivors(old, committed.ISR)
+			old = p.brokerStates.KeepSurvivors(old, committed.ISR)
 		}
 	}
-	return p.odd.Partition(old, minISR, p.ends[logKey{old.TopicID, old.PartitionID}])
+	return p.brokerStates.Partition(old, minISR, p.ends[logKey{old.TopicID, old.PartitionID}])
 }
 
-// minISROf is a topic's min.insync.replicas, as far as the metadata says it: what is only in the brokers'
-// server.properties counts as 1, by which more is in doubt.
+// minISROf returns a topic's min.insync.replicas according to the metadata. A value that is set only in server.properties counts as 1, which puts
+// more partitions in doubt.
 func minISROf(im *image.Image, topic string) int {
 	const key = "min.insync.replicas"
 	value, set := im.ConfigValue(image.Resource{Type: image.ResourceTopic, Name: topic}, key)

@@ -18,23 +18,22 @@ import (
 	"kvorum/snapshot"
 )
 
-// begunFile says in the directory that a recovery writes what it has begun with, so that who was
-// interrupted goes on with the same.
-const begunFile = "recovery.json"
+// manifestFile stores a recovery's parameters in its output directory, so that an interrupted recovery resumes with the same ones.
+const manifestFile = "recovery.json"
 
-// begun is its content (docs/internals/formats/recovery.md).
-type begun struct {
+// recoveryManifest is the content of manifestFile (docs/internals/formats/recovery.md).
+type recoveryManifest struct {
 	Recovery    kafka.UUID        `json:"recovery"`
 	Epoch       kafka.LeaderEpoch `json:"epoch"`
 	Controllers []nodedir.Voter   `json:"controllers"`
 	AtMs        int64             `json:"at_ms"`
 }
 
-// BegunRecovery is the id of the recovery that writes a directory.
+// BegunRecovery returns the ID of the recovery whose output directory is dir.
 func BegunRecovery(dir string) (kafka.UUID, error) {
-	b, err := readBegun(dir)
+	b, err := readManifest(dir)
 	if err == nil && b == nil {
-		err = fmt.Errorf("%s is of no recovery", dir)
+		err = fmt.Errorf("%s is not the output directory of a recovery", dir)
 	}
 	if err != nil {
 		return kafka.ZeroUUID, err
@@ -42,50 +41,49 @@ func BegunRecovery(dir string) (kafka.UUID, error) {
 	return b.Recovery, nil
 }
 
-// readBegun is nil for a directory that is new or empty.
-func readBegun(dir string) (*begun, error) {
-	b, err := begunIn(dir)
+// readManifest reads a recovery's parameters. It returns nil if dir is empty or does not exist, and an error if dir holds other files.
+func readManifest(dir string) (*recoveryManifest, error) {
+	b, err := manifestIn(dir)
 	if b != nil || err != nil {
 		return b, err
 	}
 	if entries, err := os.ReadDir(dir); len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s must be an empty directory or a new one, or that of a recovery that goes on", dir)
+		return nil, fmt.Errorf("%s must be empty, not exist, or be the output directory of a recovery to resume", dir)
 	}
 	return nil, nil
 }
 
-// begunIn is nil for a directory that no recovery has written.
-func begunIn(dir string) (*begun, error) {
-	text, err := os.ReadFile(filepath.Join(dir, begunFile))
+// manifestIn returns nil if no recovery has written to dir.
+func manifestIn(dir string) (*recoveryManifest, error) {
+	text, err := os.ReadFile(filepath.Join(dir, manifestFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	b := new(begun)
+	b := new(recoveryManifest)
 	if err == nil {
 		err = json.Unmarshal(text, b)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read what the recovery in %s has begun with: %w", dir, err)
+		return nil, fmt.Errorf("read the recovery state in %s: %w", dir, err)
 	}
 	return b, nil
 }
 
-func (b *begun) write(dir string) error {
+func (b *recoveryManifest) write(dir string) error {
 	text, err := json.MarshalIndent(b, "", "  ")
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil { // hashed passwords will be in it
+	if err := os.MkdirAll(dir, 0o700); err != nil { // it will contain SCRAM credentials
 		return err
 	}
-	return nodedir.WriteFile(filepath.Join(dir, begunFile), append(text, '\n'))
+	return nodedir.WriteFile(filepath.Join(dir, manifestFile), append(text, '\n'))
 }
 
-// Run plans, has the brokers promise to follow nobody but the new quorum, and writes a directory
-// for each controller. After a failure it can be run again with the same directory: brokers that
-// have promised something stand still, so that the choice is the same.
+// Run plans the recovery, obtains each broker's promise to follow only the new quorum, and writes a directory for each controller. After a failure,
+// run it again with the same output directory. Brokers that have promised stop fetching metadata, so the same copy is selected.
 func (r *Recovery) Run(ctx context.Context, a Access) (*RecoveryPlan, error) {
-	b, err := readBegun(r.To)
+	b, err := readManifest(r.To)
 	if err != nil {
 		return nil, err
 	}
@@ -93,8 +91,8 @@ func (r *Recovery) Run(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if b == nil || plan.forgets(b) {
-		b = &begun{plan.Recovery, plan.NewEpoch, plan.Controllers, time.Now().UnixMilli()}
+	if b == nil || plan.abandoned(b) {
+		b = &recoveryManifest{plan.Recovery, plan.NewEpoch, plan.Controllers, time.Now().UnixMilli()}
 		if err := b.write(r.To); err != nil {
 			return nil, err
 		}
@@ -103,8 +101,8 @@ func (r *Recovery) Run(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	if err := a.takePromises(ctx, plan.Brokers, b); err != nil {
 		return nil, err
 	}
-	// Brokers that have promised learn nothing any more. What came in between counts.
-	if plan.look(ctx, a, r); plan.refusal != nil {
+	// Brokers stop fetching metadata once they have promised. Check again for metadata that arrived before that.
+	if plan.checkBrokers(ctx, a, r); plan.refusal != nil {
 		if plan, err = r.decide(ctx, a); err != nil {
 			return nil, err
 		}
@@ -113,7 +111,7 @@ func (r *Recovery) Run(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	plan.begin(b.Recovery, b.Epoch)
 	for _, v := range plan.Controllers {
 		dir := filepath.Join(r.To, fmt.Sprint(v.ID))
-		err := os.RemoveAll(dir) // a part of it, if this is not the first time
+		err := os.RemoveAll(dir) // an earlier attempt may have left a partial directory
 		if err == nil {
 			err = plan.write(dir, v, b)
 		}
@@ -125,9 +123,9 @@ func (r *Recovery) Run(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	return plan, nil
 }
 
-// forgets reports whether there are brokers that could take part in a recovery, and none does: it
-// was given up, or has not come so far.
-func (p *RecoveryPlan) forgets(b *begun) bool {
+// abandoned reports whether some brokers could take part in recovery b but none does. The recovery was then abandoned, or it failed before the first
+// promise.
+func (p *RecoveryPlan) abandoned(b *recoveryManifest) bool {
 	able, takes := false, false
 	for _, broker := range p.Brokers {
 		able = able || broker.answer != nil
@@ -136,7 +134,7 @@ func (p *RecoveryPlan) forgets(b *begun) bool {
 	return able && !takes
 }
 
-// decide is Plan, and its refusal an error.
+// decide is like Plan, but returns the plan's refusal as an error.
 func (r *Recovery) decide(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	plan, err := r.Plan(ctx, a)
 	if err == nil {
@@ -145,39 +143,39 @@ func (r *Recovery) decide(ctx context.Context, a Access) (*RecoveryPlan, error) 
 	return plan, err
 }
 
-// silenceLeft is how long brokers want to hear nothing of controllers still before they promise anything.
+// silenceLeft returns how much longer the brokers must go without a controller response before they give a promise.
 func (p *RecoveryPlan) silenceLeft() (left time.Duration) {
 	for _, b := range p.Brokers {
 		if b.answer != nil && !b.answer.Promise.Held() {
-			left = max(left, recovery.MinSilence+copyPause-time.Duration(b.answer.SilentMs)*time.Millisecond)
+			left = max(left, recovery.MinSilence+brokerPollInterval-time.Duration(b.answer.SilentMs)*time.Millisecond)
 		}
 	}
 	return left
 }
 
-// takePromises has all brokers of kvorum's that answer take part. Of two recoveries at once one does not
-// get them all, and none may.
-func (a Access) takePromises(ctx context.Context, brokers []RecoveryBroker, b *begun) error {
+// takePromises obtains a promise from every kvorum broker that responded. Requiring all of them ensures that at most one of two concurrent recoveries
+// succeeds.
+func (a Access) takePromises(ctx context.Context, brokers []RecoveryBroker, b *recoveryManifest) error {
 	var refused []error
 	for _, broker := range brokers {
 		if broker.answer == nil {
 			continue
 		}
 		q := recovery.Question{Do: recovery.Give, Recovery: b.Recovery, Epoch: b.Epoch}
-		if _, _, err := a.askRecovery(ctx, broker.address, q); err != nil {
+		if _, _, err := a.sendRecovery(ctx, broker.address, q); err != nil {
 			refused = append(refused, fmt.Errorf("broker %d: %w", broker.ID, err))
 		}
 	}
 	if len(refused) > 0 {
-		return advise(GiveUpRecovery, "no controller's directory is written, as not all brokers take part in recovery %s: %w", b.Recovery,
+		return advise(GiveUpRecovery, "no controller directory was written, because not all brokers joined recovery %s: %w", b.Recovery,
 			errors.Join(refused...))
 	}
 	return nil
 }
 
-// write makes a directory as a controller of Apache's has it whose log begins with a snapshot, which is
-// the same for all; meta.properties is written last.
-func (p *RecoveryPlan) write(dir string, v nodedir.Voter, b *begun) error {
+// write creates a directory in Apache Kafka's controller format, with a log that starts with a snapshot. The snapshot is the same for all
+// controllers. meta.properties is written last.
+func (p *RecoveryPlan) write(dir string, v nodedir.Voter, b *recoveryManifest) error {
 	metadata := filepath.Join(dir, nodedir.MetadataDir)
 	if err := os.MkdirAll(metadata, 0o755); err != nil {
 		return err
@@ -201,9 +199,9 @@ func (p *RecoveryPlan) write(dir string, v nodedir.Voter, b *begun) error {
 	return nodedir.WriteMeta(dir, &nodedir.MetaProperties{Version: 1, ClusterID: p.ClusterID, NodeID: v.ID, DirectoryID: v.DirectoryID})
 }
 
-// carry is a record as the new quorum begins with it, nil for none.
+// carry returns the version of a record that the new quorum starts with, or nil if the record is dropped.
 func (p *RecoveryPlan) carry(r record.Record) record.Record {
-	return p.odd.Carry(r, func(old *record.PartitionRecord) *record.PartitionRecord {
+	return p.brokerStates.Carry(r, func(old *record.PartitionRecord) *record.PartitionRecord {
 		next, _, _ := p.partition(old)
 		return next
 	})

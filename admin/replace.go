@@ -16,9 +16,8 @@ import (
 	"kvorum/security/login"
 )
 
-// Replace prepares the replacement of a controller whose disk is lost: it asks
-// the others what there is to know and formats the new disk by it, so that nobody
-// has to copy ids. raft.Replace then makes the directory a member.
+// Replace prepares the replacement of a controller whose disk is lost. It fetches the cluster ID and the voters from the other controllers and
+// formats the new disk with them, so the operator does not have to copy IDs. raft.Replace then adds the directory to the quorum.
 type Replace struct {
 	NodeID kafka.NodeID
 	// LogDirs and MetadataLogDir are as in Format; ListenerName is the name of the
@@ -26,50 +25,48 @@ type Replace struct {
 	LogDirs        []string
 	MetadataLogDir string
 	ListenerName   string
-	// Bootstrap are the controllers to ask, HOST:PORT separated by commas.
+	// Bootstrap is a comma-separated list of running controllers, as HOST:PORT.
 	Bootstrap string
-	// Timeout is how long one answer may take.
+	// Timeout limits each request.
 	Timeout time.Duration
 	// Security has the TLS and SASL settings for the controllers; nil if they require none.
 	Security *login.Settings
 }
 
-// ReplacePlan is what a replacement does.
+// ReplacePlan describes a controller replacement.
 type ReplacePlan struct {
 	ClusterID string       `json:"cluster_id"`
 	NodeID    kafka.NodeID `json:"node_id"`
 	Directory string       `json:"directory"`
-	// OldDirectoryID is the lost one, as the quorum knows it. NewDirectoryID is
-	// zero while the directory is not formatted.
+	// OldDirectoryID is the ID of the lost directory in the quorum. NewDirectoryID is zero until the new directory is formatted.
 	OldDirectoryID kafka.DirectoryID `json:"old_directory_id"`
 	NewDirectoryID kafka.DirectoryID `json:"new_directory_id"`
-	// Format is true if the directory is to be formatted first.
+	// Format is true if the directory must be formatted first.
 	Format bool `json:"format"`
-	// Replaced is true after the deed.
+	// Replaced is true once the replacement is complete.
 	Replaced bool `json:"replaced"`
 
 	voters []nodedir.Voter
-	// lostMetadataLog is true if the directory is formatted but its metadata log is gone. It keeps its id and its
-	// partitions, and becomes a new raft replica through a new identity.
+	// lostMetadataLog is true if the directory is formatted but its metadata log is gone. It keeps its ID and its partitions, and becomes a new Raft
+	// replica through a new identity.
 	lostMetadataLog bool
 }
 
-// Plan asks the quorum and looks at the directory; nothing is written. It refuses
-// while the controller that is to be replaced still answers.
+// Plan queries the quorum and inspects the directory. It writes nothing, and it fails if the controller being replaced still responds.
 func (r *Replace) Plan(ctx context.Context) (*ReplacePlan, error) {
 	status, err := r.quorum(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("ask the running controllers, of which a majority must be there: %w", err)
+		return nil, fmt.Errorf("query the controllers (a majority must be running): %w", err)
 	}
 	plan := &ReplacePlan{ClusterID: status.ClusterID, NodeID: r.NodeID, Directory: r.MetadataLogDir}
 	i := slices.IndexFunc(status.Voters, func(v QuorumReplica) bool { return v.ID == r.NodeID })
 	if i < 0 {
-		return nil, fmt.Errorf("the quorum of cluster %s has no controller %d: node.id must be that of the controller whose disk was lost",
+		return nil, fmt.Errorf("the quorum of cluster %s has no controller %d: node.id must be the ID of the controller whose disk was lost",
 			status.ClusterID, r.NodeID)
 	}
 	old := status.Voters[i]
 	plan.OldDirectoryID = old.DirectoryID
-	if err := r.refuseRunning(ctx, status, old); err != nil {
+	if err := r.checkNotRunning(ctx, status, old); err != nil {
 		return nil, err
 	}
 	if plan.voters, err = r.voters(status); err != nil {
@@ -78,18 +75,17 @@ func (r *Replace) Plan(ctx context.Context) (*ReplacePlan, error) {
 	return plan, r.inspect(plan)
 }
 
-// askAgain is the pause between two rounds of asking.
-const askAgain = 200 * time.Millisecond
+// quorumRetryBackoff is the backoff between attempts to describe the quorum.
+const quorumRetryBackoff = 200 * time.Millisecond
 
-// quorum asks the controllers until ctx ends: after the loss of one the others may
-// be about to elect.
+// quorum describes the quorum, retrying until ctx ends. After the loss of a controller, an election may still be in progress.
 func (r *Replace) quorum(ctx context.Context) (*QuorumStatus, error) {
 	for {
 		status, err := r.quorumAt(ctx, r.Bootstrap)
 		if err == nil || r.Bootstrap == "" {
 			return status, err
 		}
-		if !clock.Rest(ctx, askAgain) {
+		if !clock.Rest(ctx, quorumRetryBackoff) {
 			return nil, err
 		}
 	}
@@ -99,16 +95,15 @@ func (r *Replace) quorumAt(ctx context.Context, addresses string) (*QuorumStatus
 	return Access{Brokers: strings.Split(addresses, ","), Timeout: r.Timeout, Security: r.Security}.Quorum(ctx)
 }
 
-// refuseRunning asks the controller that is to be replaced. One that answers has
-// not lost its disk.
-func (r *Replace) refuseRunning(ctx context.Context, status *QuorumStatus, old QuorumReplica) error {
+// checkNotRunning returns an error if the controller being replaced responds, because it then has not lost its disk.
+func (r *Replace) checkNotRunning(ctx context.Context, status *QuorumStatus, old QuorumReplica) error {
 	running := status.Leader == r.NodeID
 	if !running && old.Address != "" {
 		_, err := r.quorumAt(ctx, old.Address)
 		running = err == nil
 	}
 	if running {
-		return fmt.Errorf("controller %d answers at %s with directory %s: it is not lost; stop it before it is replaced",
+		return fmt.Errorf("controller %d is still running at %s with directory %s: stop it before replacing it",
 			r.NodeID, old.Address, old.DirectoryID)
 	}
 	return nil
@@ -124,19 +119,19 @@ func (r *Replace) inspect(plan *ReplacePlan) error {
 	case err != nil:
 		return err
 	case meta.ClusterID != plan.ClusterID || meta.NodeID != r.NodeID:
-		return fmt.Errorf("%s is formatted for node %d of cluster %s, but node %d of cluster %s is to be replaced: use an empty directory",
+		return fmt.Errorf("%s is formatted for node %d of cluster %s, but the replacement is for node %d of cluster %s: use an empty directory",
 			r.MetadataLogDir, meta.NodeID, meta.ClusterID, r.NodeID, plan.ClusterID)
 	}
 	plan.NewDirectoryID = meta.DirectoryID
 	metadata := filepath.Join(r.MetadataLogDir, nodedir.MetadataDir)
 	if _, err := nodedir.ReadIdentity(metadata); errors.Is(err, nodedir.ErrNotFormatted) {
 		plan.lostMetadataLog = true
-		return refuseLeftovers(metadata)
+		return checkNoMetadataLog(metadata)
 	}
 	return nil
 }
 
-// Format formats the directory as the plan says, which notes its new id.
+// Format formats the directory according to the plan and sets plan.NewDirectoryID.
 func (r *Replace) Format(plan *ReplacePlan) error {
 	if plan.lostMetadataLog {
 		return r.format(plan).writeIdentity(filepath.Join(r.MetadataLogDir, nodedir.MetadataDir), plan.NewDirectoryID)
@@ -152,8 +147,7 @@ func (r *Replace) Format(plan *ReplacePlan) error {
 	return nil
 }
 
-// format formats for the quorum as it is. It has no bootstrap records: the log is
-// not empty.
+// format returns the Format for the current quorum. It has no bootstrap records, because the quorum's log is not empty.
 func (r *Replace) format(plan *ReplacePlan) *Format {
 	return &Format{
 		ClusterID: plan.ClusterID, NodeID: r.NodeID, LogDirs: r.LogDirs, MetadataLogDir: r.MetadataLogDir,
@@ -161,13 +155,13 @@ func (r *Replace) format(plan *ReplacePlan) *Format {
 	}
 }
 
-// voters are the quorum's, this node's own with a new directory.
+// voters returns the quorum's voters, with the directory ID of this node cleared.
 func (r *Replace) voters(status *QuorumStatus) ([]nodedir.Voter, error) {
 	var out []nodedir.Voter
 	for _, v := range status.Voters {
-		colon := strings.LastIndexByte(v.Address, ':') // its host has no brackets
+		colon := strings.LastIndexByte(v.Address, ':') // an IPv6 host has no brackets here
 		if colon < 0 {
-			return nil, fmt.Errorf("the quorum does not say where controller %d is", v.ID)
+			return nil, fmt.Errorf("the quorum does not report the address of controller %d", v.ID)
 		}
 		port, err := strconv.ParseUint(v.Address[colon+1:], 10, 16)
 		if err != nil {
@@ -175,7 +169,7 @@ func (r *Replace) voters(status *QuorumStatus) ([]nodedir.Voter, error) {
 		}
 		voter := nodedir.Voter{ID: v.ID, DirectoryID: v.DirectoryID, Host: v.Address[:colon], Port: uint16(port), Listener: r.ListenerName}
 		if v.ID == r.NodeID {
-			voter.DirectoryID = kafka.DirectoryID{} // Format draws one
+			voter.DirectoryID = kafka.DirectoryID{} // Format generates a new ID
 		}
 		out = append(out, voter)
 	}

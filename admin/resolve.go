@@ -11,15 +11,13 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// stateUnknown is the state of a transactional id of which all replicas of __transaction_state
-// have lost records. Its producer waits, and nothing is committed or aborted, until somebody
-// says what becomes of its last transaction.
+// stateUnknown is the state of a transactional ID whose records were lost in all replicas of __transaction_state. Its producer is blocked, and its
+// last transaction is neither committed nor aborted, until an operator resolves it.
 const stateUnknown = "Unknown"
 
-// ResolveTransactions commits or aborts the last transactions of ids whose state is unknown, all
-// of them where none is named. What was decided before the records were lost stays so. The
-// producers have to begin anew. It returns the ids; where some could not be resolved the error is
-// Failures.
+// ResolveTransactions commits or aborts the last transaction of each given transactional ID whose state is Unknown, or of all such IDs if none is
+// given. An outcome that was decided before the records were lost does not change. The producers must be restarted. ResolveTransactions returns the
+// IDs. If some cannot be resolved, the error is Failures.
 func (c *Cluster) ResolveTransactions(ctx context.Context, dryRun, commit bool, ids ...string) ([]string, error) {
 	if len(ids) == 0 {
 		listed, err := c.ListTransactions(ctx, stateUnknown)
@@ -44,7 +42,7 @@ func (c *Cluster) ResolveTransactions(ctx context.Context, dryRun, commit bool, 
 		var err error
 		switch {
 		case t.State != stateUnknown:
-			err = fmt.Errorf("nothing of it is lost: the state is %s", t.State)
+			err = fmt.Errorf("its state is %s, not Unknown", t.State)
 		case !dryRun:
 			marker := kadm.TxnMarkers{ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, Commit: commit, Topics: kadm.TopicsSet{}}
 			marker.Topics.Add(kafka.TransactionsTopic, int32(statelog.PartitionOf(t.ID, int32(partitions))))
@@ -63,10 +61,9 @@ func (c *Cluster) mark(ctx context.Context, m kadm.TxnMarkers) error {
 	return Mark(ctx, c.admin, m)
 }
 
-// Mark writes the marker that ends a transaction to partitions, whoever coordinates it. The
-// error is the first partition's that has one.
+// Mark writes a transaction marker directly to partitions, bypassing the coordinator. It returns the error of the first partition that fails.
 func Mark(ctx context.Context, by *kadm.Client, m kadm.TxnMarkers) error {
-	m.CoordinatorEpoch = max(0, m.CoordinatorEpoch) // of a producer without a marker it is -1
+	m.CoordinatorEpoch = max(0, m.CoordinatorEpoch) // -1 for a producer without an earlier marker
 	answers, err := by.WriteTxnMarkers(ctx, m)
 	for _, p := range answers.SortedPartitions() {
 		if err == nil {
@@ -76,15 +73,16 @@ func Mark(ctx context.Context, by *kadm.Client, m kadm.TxnMarkers) error {
 	return err
 }
 
-// tellUnknown warns of producers that wait for an operator.
-func (h *Health) tellUnknown(ids []string) {
+// warnUnknownTransactions warns about transactions that an operator must resolve.
+func (h *Health) warnUnknownTransactions(ids []string) {
 	if len(ids) == 0 {
 		return
 	}
 	h.Warnings = append(h.Warnings, Finding{
 		Of: OfTransactions, Problem: "unknown transactions", Partitions: []string{},
-		Meaning: fmt.Sprintf("records of %s are damaged in all replicas: the producers of %d transactional ids wait, and so do readers of what they wrote",
+		Meaning: fmt.Sprintf("records in %s are corrupt in all replicas: the producers of %d transactional IDs are blocked, and so are read_committed consumers "+
+			"of their records",
 			kafka.TransactionsTopic, len(ids)),
-		Remedy: "say whether their last transactions are committed or aborted", Advice: []Advice{{Step: ResolveTransactions}},
+		Remedy: "commit or abort their last transactions", Advice: []Advice{{Step: ResolveTransactions}},
 	})
 }

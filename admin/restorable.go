@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Restorable says whether a topic can be restored after it is deleted.
+// Restorable indicates whether a topic can be restored after it is deleted.
 type Restorable int
 
 // The values are ordered from the worst to the best outcome.
@@ -60,7 +60,7 @@ func (t *Topics) ForecastRestore(ctx context.Context, names []string) map[string
 	if len(topics) == 0 {
 		return nil
 	}
-	brokers, _ := t.cluster.registered(ctx) // A broker that is not listed counts as one that could not be asked.
+	brokers, _ := t.cluster.registered(ctx) // A broker that is not listed counts as unresponsive.
 	policies := make([]restorePolicy, len(brokers))
 	eachBroker(brokers, func(i int, b *BrokerInfo) {
 		if req := sizesRequest(topics, b.ID); len(req.Topics) > 0 {
@@ -83,15 +83,15 @@ type restorePolicy struct {
 	configs map[string]string
 	dirs    []kmsg.DescribeLogDirsResponseDir
 	// dirOf maps each replica to its index in dirs.
-	dirOf map[place]int
+	dirOf map[topicPartition]int
 }
 
 func (c *Cluster) restorePolicyOf(ctx context.Context, b *BrokerInfo, replicas *kmsg.DescribeLogDirsRequest) restorePolicy {
 	ctx, cancel := context.WithTimeout(ctx, forecastTimeout)
 	defer cancel()
 	// Every broker has broker.id, so it distinguishes an Apache Kafka broker from a request that failed.
-	p := restorePolicy{configs: c.configsOf(ctx, b, "broker.id", restoreWindowKey, restoreMinFreeKey, minFreeKey, reserveKey), dirOf: map[place]int{}}
-	resp, err := ask[*kmsg.DescribeLogDirsResponse](ctx, b.address(), forecastTimeout, replicas, c.access.reach()...)
+	p := restorePolicy{configs: c.configsOf(ctx, b, "broker.id", restoreWindowKey, restoreMinFreeKey, minFreeKey, reserveKey), dirOf: map[topicPartition]int{}}
+	resp, err := sendRequest[*kmsg.DescribeLogDirsResponse](ctx, b.address(), forecastTimeout, replicas, c.access.connectOptions()...)
 	if err != nil {
 		return p
 	}
@@ -100,7 +100,7 @@ func (c *Cluster) restorePolicyOf(ctx context.Context, b *BrokerInfo, replicas *
 		for _, topic := range dir.Topics {
 			for _, partition := range topic.Partitions {
 				if !partition.IsFuture {
-					p.dirOf[place{topic.Topic, partition.Partition}] = i
+					p.dirOf[topicPartition{topic.Topic, partition.Partition}] = i
 				}
 			}
 		}
@@ -114,7 +114,7 @@ func forecastTopic(topic Topic, brokers map[int32]restorePolicy) RestoreForecast
 	for _, p := range topic.Partitions {
 		var replicas []RestoreForecast
 		for _, id := range slices.Sorted(slices.Values(p.ISR)) {
-			replicas = append(replicas, brokers[id].forecast(id, place{topic.Name, p.ID}))
+			replicas = append(replicas, brokers[id].forecast(id, topicPartition{topic.Name, p.ID}))
 		}
 		if len(replicas) == 0 {
 			replicas = append(replicas, unknownForecast("partition %d has no in-sync replica", p.ID))
@@ -132,7 +132,7 @@ func compareForecasts(a, b RestoreForecast) int {
 }
 
 // forecast predicts whether the broker retains one replica.
-func (p restorePolicy) forecast(broker int32, replica place) RestoreForecast {
+func (p restorePolicy) forecast(broker int32, replica topicPartition) RestoreForecast {
 	window, supported := p.configs[restoreWindowKey]
 	ms, _ := strconv.ParseInt(window, 10, 64) // The broker has validated its config.
 	switch {

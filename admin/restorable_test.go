@@ -23,7 +23,7 @@ func TestForecastNeedsOneRetainedReplicaOfEveryPartition(t *testing.T) {
 		disabled: kvorum("0", "20", 50), full: kvorum("86400000", "20", 15), diskUnknown: kvorum("86400000", "20"), exhausted: kvorum("86400000", "0", 0),
 	}
 	two := kvorum("86400000", "20", 15, 50)
-	two.dirOf = map[place]int{{"t", 0}: 1, {"t", 1}: 0}
+	two.dirOf = map[topicPartition]int{{"t", 0}: 1, {"t", 1}: 0}
 	brokers[twoDisks] = two
 	for _, c := range []struct {
 		isrs [][]int32

@@ -14,36 +14,36 @@ import (
 	"kvorum/protocol"
 )
 
-// RestoredKind is what a backup gives back. The order is that in which it is given back: nobody is to
-// reach a topic before it is said who may.
+// RestoredKind is a kind of resource that can be restored from a backup. Kinds are restored in the order below, so that ACLs protect a topic before
+// it exists.
 type RestoredKind string
 
-// The kinds.
+// Kinds of resources in a backup.
 const (
 	RestoreUsers   RestoredKind = "users"
 	RestoreACLs    RestoredKind = "acls"
 	RestoreQuotas  RestoredKind = "quotas"
-	RestoreConfigs RestoredKind = "configs" // of all brokers, groups and client metrics
+	RestoreConfigs RestoredKind = "configs" // cluster-wide broker, group and client metrics configs
 	RestoreTopics  RestoredKind = "topics"
 )
 
-// RestoredKinds are all of them, in that order.
+// RestoredKinds lists all kinds in restore order.
 var RestoredKinds = []RestoredKind{RestoreUsers, RestoreACLs, RestoreQuotas, RestoreConfigs, RestoreTopics}
 
-// RestoredState is what became of an item of a backup.
+// RestoredState is the outcome for one item of a backup.
 type RestoredState string
 
-// The states. What is different is left as it is in the cluster.
+// Outcomes of a restore. An item that differs from the backup is left unchanged in the cluster.
 const (
 	RestoredSame      RestoredState = "same"
 	RestoredDifferent RestoredState = "different"
 	RestoredUnknown   RestoredState = "not compared" // it exists, but the cluster does not disclose its value
-	RestoredMissing   RestoredState = "missing"      // in a dry run
+	RestoredMissing   RestoredState = "missing"      // dry run only
 	RestoredNow       RestoredState = "restored"
 	RestoredNot       RestoredState = "not restored"
 )
 
-// Restored is an item of a backup.
+// Restored is the result for one item of a backup.
 type Restored struct {
 	Kind  RestoredKind  `json:"kind"`
 	Name  string        `json:"name"`
@@ -51,9 +51,8 @@ type Restored struct {
 	Why   string        `json:"why,omitempty"`
 }
 
-// Restore gives a running cluster what it lacks of a backup's metadata, or with dryRun says what that
-// would be. Nothing is deleted or changed. Topics get new ids and places, and no records. It may be
-// run again after a failure.
+// Restore creates the resources of a backup that are missing from a running cluster. If dryRun is set, it only reports them. It never deletes or
+// changes existing resources. Topics are created empty, with new IDs and new replica assignments. Restore is safe to retry after a failure.
 func (c *Cluster) Restore(ctx context.Context, from *State, kinds []RestoredKind, dryRun bool) ([]Restored, error) {
 	r := &restoration{cluster: c, from: from.Image, dryRun: dryRun, items: []Restored{}}
 	for _, kind := range RestoredKinds {
@@ -91,12 +90,12 @@ func sameIf(equal bool) comparison {
 	return comparison{state: RestoredDifferent}
 }
 
-// note adds an item. make restores one that is missing; its error is the item's own.
-func (r *restoration) note(kind RestoredKind, name string, there bool, compared comparison, make func() error) {
+// note records the result for an item and calls create if the item is missing. An error from create fails only that item.
+func (r *restoration) note(kind RestoredKind, name string, exists bool, compared comparison, create func() error) {
 	item := Restored{Kind: kind, Name: name, State: compared.state, Why: compared.why}
-	if !there {
+	if !exists {
 		item.State, item.Why = RestoredNow, ""
-		if err := make(); err != nil {
+		if err := create(); err != nil {
 			item.State, item.Why = RestoredNot, err.Error()
 		} else if r.dryRun {
 			item.State = RestoredMissing
@@ -105,9 +104,9 @@ func (r *restoration) note(kind RestoredKind, name string, there bool, compared 
 	r.items = append(r.items, item)
 }
 
-// users get the passwords that they had, by what the backup has of these: the clusters of kvorum take it.
+// users restores the SCRAM credentials from the backup, so users keep their passwords. Only kvorum clusters support this.
 func (r *restoration) users(ctx context.Context) error {
-	there, err := r.cluster.Users(ctx)
+	current, err := r.cluster.Users(ctx)
 	if err != nil {
 		return err
 	}
@@ -121,7 +120,7 @@ func (r *restoration) users(ctx context.Context) error {
 			Mechanism: int8(c.Mechanism), Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: c.Iterations,
 		})
 	}
-	compared := r.cluster.compareUsers(ctx, there, credentials)
+	compared := r.cluster.compareUsers(ctx, current, credentials)
 	for _, name := range names {
 		result, exists := compared[name]
 		r.note(RestoreUsers, name, exists, result, func() error {
@@ -139,21 +138,21 @@ func (c *Cluster) restoreUser(ctx context.Context, name string, credentials []pr
 	if err != nil {
 		return err
 	}
-	resp, err := c.access.askNode(ctx, "broker", c.access.Brokers[0], protocol.NewDocumentRequest(protocol.KeyRestoreUser, name, document))
+	resp, err := c.access.queryNode(ctx, "broker", c.access.Brokers[0], protocol.NewDocumentRequest(protocol.KeyRestoreUser, name, document))
 	if err != nil {
-		return advise(MakeUser, "only brokers and controllers of kvorum take passwords from a backup: %w", err)
+		return advise(MakeUser, "restoring credentials from a backup requires kvorum brokers and controllers: %w", err)
 	}
 	return documentError(resp.(*protocol.DocumentResponse))
 }
 
 func (r *restoration) acls(ctx context.Context) error {
-	there, unlisted := r.cluster.ACLs(ctx, ACL{}) // a cluster without an authorizer has none
+	current, unlisted := r.cluster.ACLs(ctx, ACL{}) // fails if the cluster has no authorizer
 	for a := range r.from.ACLs() {
 		entry := ACL{
 			ACLResource{kmsg.ACLResourceType(a.ResourceType), a.ResourceName, kmsg.ACLResourcePatternType(a.PatternType)},
 			a.Principal, a.Host, kmsg.ACLOperation(a.Operation), kmsg.ACLPermissionType(a.PermissionType),
 		}
-		r.note(RestoreACLs, entry.String(), slices.Contains(there, entry), comparison{state: RestoredSame}, func() error {
+		r.note(RestoreACLs, entry.String(), slices.Contains(current, entry), comparison{state: RestoredSame}, func() error {
 			if r.dryRun || unlisted != nil {
 				return unlisted
 			}
@@ -164,14 +163,14 @@ func (r *restoration) acls(ctx context.Context) error {
 }
 
 func (r *restoration) quotas(ctx context.Context) error {
-	there, err := r.cluster.Quotas(ctx, QuotaEntity{})
+	current, err := r.cluster.Quotas(ctx, QuotaEntity{})
 	if err != nil {
 		return err
 	}
 	for q := range r.from.ClientQuotas() {
 		entity, limits := QuotaEntity{quotaPart(q.Entity.User), quotaPart(q.Entity.ClientID), quotaPart(q.Entity.IP)}, q.Values()
-		i := slices.IndexFunc(there, func(q Quota) bool { return q.QuotaEntity == entity })
-		r.note(RestoreQuotas, entity.String(), i >= 0, sameIf(i >= 0 && maps.Equal(there[i].Limits, limits)), func() error {
+		i := slices.IndexFunc(current, func(q Quota) bool { return q.QuotaEntity == entity })
+		r.note(RestoreQuotas, entity.String(), i >= 0, sameIf(i >= 0 && maps.Equal(current[i].Limits, limits)), func() error {
 			return r.cluster.AlterQuota(ctx, entity, limits, nil, r.dryRun)
 		})
 	}
@@ -185,8 +184,8 @@ func quotaPart(n image.QuotaName) string {
 	return n.Name
 }
 
-// configs are those of all brokers together, of groups and of client metrics. Those of one broker are for one that
-// this cluster may not have.
+// configs restores the cluster-wide broker configs and the configs of groups and client metrics. It skips per-broker configs, because this cluster
+// may not have those brokers.
 func (r *restoration) configs(ctx context.Context) error {
 	if err := r.otherConfigs(ctx); err != nil {
 		return err
@@ -199,13 +198,13 @@ func (r *restoration) configs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	there := map[string]BrokerConfig{}
+	current := map[string]BrokerConfig{}
 	for _, c := range all {
-		there[c.Key] = c
+		current[c.Key] = c
 	}
 	for _, key := range stored.Keys() {
 		value, _ := stored.Get(key)
-		now, set := there[key]
+		now, set := current[key]
 		compared := sameIf(now.Value == value)
 		if now.Sensitive {
 			compared = comparison{RestoredUnknown, "the cluster does not disclose sensitive configs"}
@@ -230,25 +229,25 @@ func (r *restoration) topics(ctx context.Context) error {
 			names = append(names, t.Name)
 		}
 	}
-	there := map[string]Topic{}
+	current := map[string]Topic{}
 	if len(names) > 0 {
 		described, err := topics.Describe(ctx, names)
 		if err != nil {
 			return err
 		}
 		for _, t := range described {
-			there[t.Name] = t
+			current[t.Name] = t
 		}
 	}
 	for t := range r.from.TopicsByName("") {
 		if kafka.InternalTopic(t.Name) {
-			continue // brokers make them
+			continue // brokers create internal topics
 		}
 		wanted := NewTopic{Name: t.Name, Partitions: t.PartitionCount(), ReplicationFactor: targetReplicas(t.Partition(0))}
 		if c := r.from.Config(image.Resource{Type: image.ResourceTopic, Name: t.Name}); c != nil {
 			wanted.Configs = c.Values()
 		}
-		now, exists := there[t.Name]
+		now, exists := current[t.Name]
 		r.note(RestoreTopics, t.Name, exists, compareTopic(now, t, wanted.Configs), func() error {
 			return topics.Create(ctx, []NewTopic{wanted}, r.dryRun)
 		})

@@ -48,8 +48,8 @@ func (c *Cluster) changedUsers(ctx context.Context, request protocol.CredentialC
 	if err != nil {
 		return nil, err
 	}
-	resp, failed := first(ctx, c.access.Brokers, func(ctx context.Context, address string) (kmsg.Response, error) {
-		return c.access.askNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyRestoreUser, "", document))
+	resp, failed := firstSuccess(ctx, c.access.Brokers, func(ctx context.Context, address string) (kmsg.Response, error) {
+		return c.access.queryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyRestoreUser, "", document))
 	}, func(kmsg.Response) {})
 	if failed != nil {
 		return nil, failed[0]

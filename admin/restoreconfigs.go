@@ -10,8 +10,8 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// ownConfigs are the kinds of configs that belong to nothing else in a backup, and what a broker
-// calls the source of a value that is set.
+// ownConfigs lists the config resource types that are not restored as part of another resource, with the source that a broker reports for an
+// explicitly set value.
 var ownConfigs = map[image.ResourceType]struct {
 	name   string
 	source kmsg.ConfigSource
@@ -20,20 +20,20 @@ var ownConfigs = map[image.ResourceType]struct {
 	image.ResourceClientMetrics: {"client-metrics", kmsg.ConfigSourceClientMetricsConfig},
 }
 
-// otherConfigs are those of groups, and the subscriptions to clients' metrics.
+// otherConfigs restores group configs and client metrics subscriptions.
 func (r *restoration) otherConfigs(ctx context.Context) error {
 	for c := range r.from.Configs() {
 		kind, ok := ownConfigs[c.Resource.Type]
 		if !ok {
 			continue
 		}
-		there, err := r.cluster.setConfigs(ctx, c.Resource, kind.source)
+		current, err := r.cluster.setConfigs(ctx, c.Resource, kind.source)
 		if err != nil {
 			return fmt.Errorf("describe the configs of %s %s: %w", kind.name, c.Resource.Name, err)
 		}
 		for _, key := range c.Keys() {
 			value, _ := c.Get(key)
-			now, set := there[key]
+			now, set := current[key]
 			r.note(RestoreConfigs, kind.name+" "+c.Resource.Name+" "+key, set, sameIf(now == value), func() error {
 				return r.cluster.setConfig(ctx, c.Resource, key, value, r.dryRun)
 			})
@@ -42,7 +42,7 @@ func (r *restoration) otherConfigs(ctx context.Context) error {
 	return nil
 }
 
-// setConfigs are the values that somebody has set for a resource.
+// setConfigs returns the configs that are explicitly set for a resource.
 func (c *Cluster) setConfigs(ctx context.Context, of image.Resource, source kmsg.ConfigSource) (map[string]string, error) {
 	req, one := kmsg.NewPtrDescribeConfigsRequest(), kmsg.NewDescribeConfigsRequestResource()
 	one.ResourceType, one.ResourceName = kmsg.ConfigResourceType(of.Type), of.Name

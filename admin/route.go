@@ -31,7 +31,7 @@ func (a Access) toControllers(quorum *kmsg.DescribeQuorumResponse, err error) (A
 		direct.Brokers = a.Controllers
 	}
 	if len(direct.Brokers) == 0 {
-		return direct, advise(ConfigureControllers, "the brokers do not report the addresses of the controllers, which requires Kafka 3.9")
+		return direct, advise(ConfigureControllers, "the brokers do not report the controller addresses, which requires Apache Kafka 3.9 or later")
 	}
 	return direct, nil
 }
@@ -52,7 +52,7 @@ func (a Access) route(ctx context.Context, key protocol.Key) (Access, error) {
 			a.Brokers = slices.Concat([]string{address}, slices.DeleteFunc(slices.Clone(a.Brokers), func(b string) bool { return b == address }))
 			return a, nil
 		} else if refused {
-			notForwarded = &refusal{kerr.ClusterAuthorizationFailed, "reading the metadata log through a broker requires a super user, " +
+			notForwarded = &brokerError{kerr.ClusterAuthorizationFailed, "reading the metadata log through a broker requires a super user, " +
 				"or an ACL that allows CLUSTER_ACTION on the cluster", errors.ClusterAuthorizationFailed.Err()}
 		}
 	}
@@ -61,10 +61,10 @@ func (a Access) route(ctx context.Context, key protocol.Key) (Access, error) {
 	if err != nil {
 		return direct, err
 	}
-	if spoken(direct.Security) == kafka.Plaintext && spoken(a.Security) != kafka.Plaintext && direct.RejectsClient(ctx) {
+	if securityProtocolOf(direct.Security) == kafka.Plaintext && securityProtocolOf(a.Security) != kafka.Plaintext && direct.RejectsClient(ctx) {
 		direct.Security = a.Security
 	}
-	if onZooKeeper { // The brokers have not named these controllers.
+	if onZooKeeper { // The brokers did not report these controllers.
 		return direct, a.checkSameCluster(ctx, direct)
 	}
 	failed := direct.probeControllers(ctx)
@@ -77,7 +77,7 @@ func (a Access) route(ctx context.Context, key protocol.Key) (Access, error) {
 // forwarder returns the first of the brokers that forwards a request for this principal. If there is none, refused
 // reports whether a broker knows the request and denied access.
 func (a Access) forwarder(ctx context.Context, key protocol.Key) (address string, refused bool) {
-	address, failed := first(ctx, a.Brokers, func(ctx context.Context, address string) (string, error) {
+	address, failed := firstSuccess(ctx, a.Brokers, func(ctx context.Context, address string) (string, error) {
 		serves, err := a.servesOwn(ctx, address, a.Timeout, key)
 		switch {
 		case !serves:
@@ -94,13 +94,13 @@ func (a Access) forwarder(ctx context.Context, key protocol.Key) (address string
 // the active controller through the broker at address.
 func (a Access) readMetadataLog(ctx context.Context, address string, q protocol.MetadataLogQuery) (kmsg.Response, error) {
 	if !a.ThroughBrokers {
-		return ask[kmsg.Response](ctx, address, a.Timeout, q.Request(), a.reach()...)
+		return sendRequest[kmsg.Response](ctx, address, a.Timeout, q.Request(), a.connectOptions()...)
 	}
 	document, err := json.Marshal(q)
 	if err != nil {
 		return nil, err
 	}
-	body, err := a.askNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyReadMetadataLog, "", document))
+	body, err := a.queryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyReadMetadataLog, "", document))
 	if err != nil {
 		return nil, err
 	}

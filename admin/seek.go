@@ -14,28 +14,25 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// Seek is one partition's committed offset that is to change; Old and New are -1
-// for none.
+// Seek is a planned change of one partition's committed offset. Old or New is -1 if there is no offset.
 type Seek struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Old       int64  `json:"old"`
 	New       int64  `json:"new"`
 
-	planned bool // Old is what the group had
+	planned bool // Old was read from the group
 }
 
-// SeekTo says where a group's offsets go: to a place, to another group's offsets,
-// or to those that are listed.
+// SeekTo is the target of an offset reset: a position, the offsets of another group, or explicit offsets. Set one field.
 type SeekTo struct {
 	At     *OffsetAt
 	Group  string
 	Listed map[string]map[int32]int64
 }
 
-// PlanSeek says what a seek would commit. topics is nil for those the group has
-// committed offsets of. A group that has never run gets its first offsets so. One with
-// members is refused: they would go on from where they are and commit over it.
+// PlanSeek returns the offsets that Seek would commit. A nil topics means the topics for which the group has committed offsets. It can also plan the
+// first offsets of a new group. It fails if the group has members, because they would continue from their positions and overwrite the new offsets.
 func (c *Cluster) PlanSeek(ctx context.Context, group string, topics []string, to SeekTo) ([]Seek, error) {
 	within, cancel := c.within(ctx)
 	defer cancel()
@@ -44,13 +41,13 @@ func (c *Cluster) PlanSeek(ctx context.Context, group string, topics []string, t
 		return nil, groupError("describe", group, err)
 	}
 	members, state := len(described.Members), described.State
-	if err != nil || state == stateDead { // it is no classic one
+	if err != nil || state == stateDead { // not a classic group
 		if newer, err := c.describeNewer(within, group); err == nil {
 			members, state = len(newer.Members), newer.State
 		}
 	}
 	if members > 0 {
-		return nil, fmt.Errorf("group %s has %d members and is %s: stop them first, or they go on from where they are", group, members, state)
+		return nil, fmt.Errorf("group %s has %d active members (state %s): stop them first, or they will overwrite the new offsets", group, members, state)
 	}
 	old, err := c.committed(ctx, group)
 	if err != nil {
@@ -74,7 +71,7 @@ func (c *Cluster) PlanSeek(ctx context.Context, group string, topics []string, t
 		}
 	}
 	if len(plan) == 0 {
-		return nil, fmt.Errorf("nothing to commit for group %s: there are no offsets to take over of the topics that are meant", group)
+		return nil, fmt.Errorf("nothing to commit for group %s: the source has no offsets for the selected topics", group)
 	}
 	sorting.By(plan, func(a, b Seek) int {
 		if n := strings.Compare(a.Topic, b.Topic); n != 0 {
@@ -85,10 +82,10 @@ func (c *Cluster) PlanSeek(ctx context.Context, group string, topics []string, t
 	return plan, nil
 }
 
-// describeClassic describes a group as classic ones are. A cluster that never had a group makes the topic of their
-// coordinators at the first question, which is asked again until there is one.
+// describeClassic describes a group with DescribeGroups. A cluster that has never had a group creates the offsets topic on the first request, so
+// describeClassic retries until a coordinator is available.
 func (c *Cluster) describeClassic(ctx context.Context, group string) (kadm.DescribedGroup, error) {
-	return again(ctx, func() (kadm.DescribedGroup, error) {
+	return withRetry(ctx, func() (kadm.DescribedGroup, error) {
 		described, err := c.admin.DescribeGroups(ctx, group)
 		if err == nil {
 			err = described.Error()
@@ -110,7 +107,7 @@ func (c *Cluster) targets(ctx context.Context, group string, old map[string]map[
 		}
 	}
 	if len(topics) == 0 {
-		return nil, advise(NameTopics, "there is no group %s, or it has no committed offsets: name the topics for which it gets some", group)
+		return nil, advise(NameTopics, "group %s not found, or it has no committed offsets: specify the topics to set offsets for", group)
 	}
 	if err := c.known(ctx, topics); err != nil {
 		return nil, err
@@ -125,7 +122,7 @@ func (c *Cluster) targets(ctx context.Context, group string, old map[string]map[
 func (c *Cluster) committed(ctx context.Context, group string) (map[string]map[int32]int64, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	answers, err := again(ctx, func() (kadm.OffsetResponses, error) { return c.admin.FetchOffsets(ctx, group) })
+	answers, err := withRetry(ctx, func() (kadm.OffsetResponses, error) { return c.admin.FetchOffsets(ctx, group) })
 	if err == nil {
 		err = answers.Error()
 	}
@@ -142,8 +139,7 @@ func (c *Cluster) committed(ctx context.Context, group string) (map[string]map[i
 	return found, nil
 }
 
-// exist says which of the listed partitions do not exist: nobody would ever read an
-// offset that is committed for them.
+// exist returns an error if a listed partition does not exist. No consumer would ever use an offset that is committed for it.
 func (c *Cluster) exist(ctx context.Context, listed map[string]map[int32]int64) error {
 	topics := slices.Sorted(maps.Keys(listed))
 	if err := c.known(ctx, topics); err != nil {
@@ -163,7 +159,7 @@ func (c *Cluster) exist(ctx context.Context, listed map[string]map[int32]int64) 
 	return nil
 }
 
-// unchanged is an error if the group has other offsets than when the plan was made.
+// unchanged returns an error if the group's offsets have changed since the plan was made.
 func (c *Cluster) unchanged(ctx context.Context, group string, plan []Seek) error {
 	now, err := c.committed(ctx, group)
 	if err != nil {
@@ -175,16 +171,15 @@ func (c *Cluster) unchanged(ctx context.Context, group string, plan []Seek) erro
 			is = -1
 		}
 		if s.planned && is != s.Old {
-			return fmt.Errorf("group %s has committed %d for %s-%d since the plan was made, which saw %d and wants %d: "+
-				"nothing is changed; is one of its members running?",
+			return fmt.Errorf("group %s now has offset %d for %s-%d, but the plan was to reset it from %d to %d: no offsets were changed; check for running "+
+				"group members",
 				group, is, s.Topic, s.Partition, s.Old, s.New)
 		}
 	}
 	return nil
 }
 
-// Seek commits what a plan says, unless the group has committed other offsets since
-// PlanSeek made it.
+// Seek commits the offsets in a plan. It fails if the group has committed other offsets since PlanSeek.
 func (c *Cluster) Seek(ctx context.Context, group string, plan []Seek) error {
 	if err := c.unchanged(ctx, group, plan); err != nil {
 		return err

@@ -12,8 +12,7 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestSeekOfANewGroup: a group that has never run gets its first offsets, and a plan that
-// the group has overtaken changes nothing.
+// TestSeekOfANewGroup checks that a new group gets its first offsets, and that an outdated plan changes nothing.
 func TestSeekOfANewGroup(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -24,7 +23,7 @@ func TestSeekOfANewGroup(t *testing.T) {
 	}
 	to := admin.SeekTo{Listed: map[string]map[int32]int64{"orders": {0: 0, 1: 0}}}
 	var plan []admin.Seek
-	for err := error(nil); len(plan) == 0; { // until the broker has heard of the topic
+	for err := error(nil); len(plan) == 0; { // wait until the broker knows the topic
 		if plan, err = c.PlanSeek(ctx, "billing", nil, to); err != nil && (ctx.Err() != nil || !strings.Contains(err.Error(), "orders")) {
 			t.Fatal(err)
 		}
@@ -35,8 +34,8 @@ func TestSeekOfANewGroup(t *testing.T) {
 	if err := c.Seek(ctx, "billing", plan); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Seek(ctx, "billing", plan); err == nil || !strings.Contains(err.Error(), "has committed 0 for orders-0 since the plan was made, which saw -1") {
-		t.Errorf("the plan a second time: %v", err)
+	if err := c.Seek(ctx, "billing", plan); err == nil || !strings.Contains(err.Error(), "now has offset 0 for orders-0, but the plan was to reset it from -1") {
+		t.Errorf("applying the plan again: got %v", err)
 	}
 	if got, err := a.FetchOffsets(ctx, "billing"); err != nil || len(got["orders"]) != 2 {
 		t.Errorf("%+v: %v", got, err)
@@ -45,7 +44,7 @@ func TestSeekOfANewGroup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.PlanSeek(ctx, "audit", nil, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "name the topics") {
+	if _, err := c.PlanSeek(ctx, "audit", nil, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "specify the topics") {
 		t.Errorf("without topics: %v", err)
 	}
 	if plan, err := c.PlanSeek(ctx, "audit", []string{"orders"}, admin.SeekTo{At: &start}); err != nil || len(plan) != 2 {
@@ -53,12 +52,11 @@ func TestSeekOfANewGroup(t *testing.T) {
 	}
 	to.Listed["orders"][7] = 0
 	if _, err := c.PlanSeek(ctx, "audit", nil, to); err == nil || !strings.Contains(err.Error(), "topic orders has no partition 7") {
-		t.Errorf("a partition that is not there: %v", err)
+		t.Errorf("unknown partition: got %v", err)
 	}
 }
 
-// TestHealthOfGroups: that the topic of the groups cannot be made is said before the first
-// consumer waits for it.
+// TestHealthOfGroups checks that Health reports an offsets topic that cannot be created before any consumer needs it.
 func TestHealthOfGroups(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -70,7 +68,7 @@ func TestHealthOfGroups(t *testing.T) {
 	defer c.Close()
 	h, err := c.Health(ctx)
 	if err != nil || h.Healthy || len(h.Findings) != 1 || h.Findings[0].Of != admin.OfGroups ||
-		!strings.Contains(h.Findings[0].Meaning, "3 replicas, each on a broker of its own, but the cluster has 1") {
+		!strings.Contains(h.Findings[0].Meaning, "replication factor of 3 exceeds the broker count of 1") {
 		t.Errorf("%+v: %v", h, err)
 	}
 	_, a := c.Admin()

@@ -14,8 +14,8 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestSeekOfAShareGroup: what its members had accepted is delivered again when the group is set back, by the leader that knows
-// them, too (KAFKA-20910).
+// TestSeekOfAShareGroup checks that accepted records are delivered again after an offset reset, even by a leader that has seen their acknowledgments
+// (KAFKA-20910).
 func TestSeekOfAShareGroup(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -65,8 +65,8 @@ func TestSeekOfAShareGroup(t *testing.T) {
 		if err := worker.FlushAcks(ctx); err != nil || fmt.Sprint(got) != "[a b c]" {
 			t.Fatalf("round %d: got %v, %v", round, got, err)
 		}
-		if _, err := c.PlanSeek(ctx, "workers", []string{"jobs"}, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "has 1 members") {
-			t.Errorf("while somebody works: %v", err)
+		if _, err := c.PlanSeek(ctx, "workers", []string{"jobs"}, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "has 1 active members") {
+			t.Errorf("PlanSeek with an active member: got %v", err)
 		}
 		worker.Close()
 		groups, err := c.DescribeGroups(ctx, "workers")

@@ -45,7 +45,7 @@ func (c *Cluster) ListSetAside(ctx context.Context) (SetAsideList, error) {
 }
 
 func (c *Cluster) setAsideOn(ctx context.Context, b *BrokerInfo) (copies []SetAside, err error) {
-	if serves, err := c.access.servesOwn(ctx, b.address(), patience, protocol.KeySetAsideRecords); !serves {
+	if serves, err := c.access.servesOwn(ctx, b.address(), responseTimeout, protocol.KeySetAsideRecords); !serves {
 		return nil, err
 	}
 	resp, err := c.requestSetAside(ctx, b.address(), "", protocol.SetAsideQuery{Action: protocol.ListSetAside})
@@ -83,7 +83,7 @@ func (c *Cluster) requestSetAside(ctx context.Context, address, subject string, 
 	if err != nil {
 		return nil, err
 	}
-	body, err := c.access.askNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeySetAsideRecords, subject, document))
+	body, err := c.access.queryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeySetAsideRecords, subject, document))
 	if err != nil {
 		return nil, err
 	}

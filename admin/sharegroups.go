@@ -10,20 +10,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// shareType is the type of a share group, whose offsets are with the share coordinators.
+// shareType is the type of a share group. Share coordinators store the offsets of these groups.
 const shareType = "share"
 
-// describeShare describes a share group. Several members may read a partition: then the table names
-// none of them.
+// describeShare describes a share group. If several members consume a partition, the result assigns it to none of them.
 func describeShare(ctx context.Context, coordinator *kgo.Broker, g *Group) (assigned, error) {
 	req := kmsg.NewPtrShareGroupDescribeRequest()
 	req.GroupIDs = []string{g.Name}
-	answer, err := coordinator.RetriableRequest(ctx, req)
+	resp, err := coordinator.RetriableRequest(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	reads := assigned{}
-	for _, d := range answer.(*kmsg.ShareGroupDescribeResponse).Groups {
+	for _, d := range resp.(*kmsg.ShareGroupDescribeResponse).Groups {
 		if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
 			return nil, err
 		}
@@ -51,22 +50,22 @@ func (a assigned) share(m GroupMember, topic string, partitions []int32) {
 	}
 }
 
-// shareOffsets are the partitions that a share group has begun to read.
+// shareOffsets returns the offsets of the partitions that a share group has started to consume.
 func (c *Cluster) shareOffsets(ctx context.Context, group string) ([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, error) {
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	req.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}
-	answer, err := req.RequestWith(ctx, c.client)
+	resp, err := req.RequestWith(ctx, c.client)
 	if err != nil {
 		return nil, err
 	}
-	for _, g := range answer.Groups {
+	for _, g := range resp.Groups {
 		return g.Topics, kerr.ErrorForCode(g.ErrorCode)
 	}
-	return nil, errors.New("the answer has no group")
+	return nil, errors.New("the response contains no group")
 }
 
-// addShareOffsets adds how far a share group is: the committed offset is that of the first record
-// that is not done with.
+// addShareOffsets adds a share group's offsets and lag. The committed offset is the share-partition start offset, which is the first unfinished
+// record.
 func (c *Cluster) addShareOffsets(ctx context.Context, g *Group, reads assigned) error {
 	topics, err := c.shareOffsets(ctx, g.Name)
 	if err != nil || len(topics) == 0 {
@@ -83,7 +82,7 @@ func (c *Cluster) addShareOffsets(ctx context.Context, g *Group, reads assigned)
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			o := GroupOffset{Topic: t.Topic, Partition: p.Partition, Committed: p.StartOffset, Start: -1, End: -1}
-			o.place(logs)
+			o.setBounds(logs)
 			if o.Lag = p.Lag; p.ErrorCode != 0 {
 				o.Error = kerr.ErrorForCode(p.ErrorCode).Error()
 			}
@@ -97,7 +96,7 @@ func (c *Cluster) addShareOffsets(ctx context.Context, g *Group, reads assigned)
 	return nil
 }
 
-// committedShares are the offsets of a share group, as those that others have committed.
+// committedShares returns a share group's start offsets in the same form as the committed offsets of other groups.
 func (c *Cluster) committedShares(ctx context.Context, group string) (map[string]map[int32]int64, error) {
 	topics, err := c.shareOffsets(ctx, group)
 	found := map[string]map[int32]int64{}
@@ -111,7 +110,7 @@ func (c *Cluster) committedShares(ctx context.Context, group string) (map[string
 	return found, err
 }
 
-// seekShares has a share group begin anew at other offsets.
+// seekShares resets the start offsets of a share group.
 func (c *Cluster) seekShares(ctx context.Context, group string, plan []Seek) error {
 	req := kmsg.NewPtrAlterShareGroupOffsetsRequest()
 	req.GroupID = group
@@ -122,14 +121,14 @@ func (c *Cluster) seekShares(ctx context.Context, group string, plan []Seek) err
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: s.Partition, StartOffset: s.New})
 	}
-	answer, err := req.RequestWith(ctx, c.client)
+	resp, err := req.RequestWith(ctx, c.client)
 	if err == nil {
-		err = kerr.ErrorForCode(answer.ErrorCode)
+		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
 		return groupError("set the offsets of", group, err)
 	}
-	for _, t := range answer.Topics {
+	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 				return fmt.Errorf("set the offset of group %s in %s-%d: %w", group, t.Topic, p.Partition, err)

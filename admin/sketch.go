@@ -12,16 +12,16 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// What analysis knows of streams of any length in a few MiB.
+// This file has the sketches that summarize a stream of any length in a few MiB.
 
-// distinctKept is how many hashes distinct keeps: up to so many different things it is exact, and beyond its
-// error is 1/256 (the k-th smallest of n evenly spread numbers is at k/n).
-const distinctKept = 1 << 16
+// maxDistinctHashes is the number of hashes that the distinct-value sketch keeps. Counts below it are exact. Above it, the standard error is 1/256 (the
+// k-th smallest of n uniform values is near k/n).
+const maxDistinctHashes = 1 << 16
 
-// distinct counts different things by the smallest of their hashes.
+// distinct estimates the number of distinct values from the smallest of their hashes (k minimum values).
 type distinct struct {
 	kept     map[uint64]struct{}
-	smallest hashHeap // the largest of them first
+	smallest hashHeap // max-heap
 }
 
 type hashHeap []uint64
@@ -37,7 +37,7 @@ func (h *hashHeap) Pop() any {
 }
 
 func (d *distinct) add(hash uint64) {
-	if len(d.smallest) == distinctKept && hash >= d.smallest[0] {
+	if len(d.smallest) == maxDistinctHashes && hash >= d.smallest[0] {
 		return
 	}
 	if _, there := d.kept[hash]; there {
@@ -47,7 +47,7 @@ func (d *distinct) add(hash uint64) {
 		d.kept = map[uint64]struct{}{}
 	}
 	d.kept[hash] = struct{}{}
-	if len(d.smallest) < distinctKept {
+	if len(d.smallest) < maxDistinctHashes {
 		heap.Push(&d.smallest, hash)
 		return
 	}
@@ -56,32 +56,32 @@ func (d *distinct) add(hash uint64) {
 	heap.Fix(&d.smallest, 0)
 }
 
-// count says how many there are, and whether that is exact.
+// count returns the number of distinct values and whether that number is exact.
 func (d *distinct) count() (n int64, exact bool) {
-	if len(d.smallest) < distinctKept {
+	if len(d.smallest) < maxDistinctHashes {
 		return int64(len(d.smallest)), true
 	}
-	return int64((distinctKept - 1) / (float64(d.smallest[0]) / math.MaxUint64)), false
+	return int64((maxDistinctHashes - 1) / (float64(d.smallest[0]) / math.MaxUint64)), false
 }
 
-// heaviestKept is how many keys heaviest follows: none that has more than one in 1,024 records is missed.
-const heaviestKept = 1024
+// maxTrackedKeys is the number of keys that are tracked. A key with more than 1/1,024 of the records is never missed.
+const maxTrackedKeys = 1024
 
-// shownKey is how much of a key is kept, in bytes.
-const shownKey = 128
+// maxKeyBytes is the maximum stored length of a key, in bytes.
+const maxKeyBytes = 128
 
-// heaviest finds the keys with the most records (Space-Saving: Metwally, Agrawal and El Abbadi, 2005).
-type heaviest struct {
+// topKeys finds the most frequent keys (Space-Saving: Metwally, Agrawal and El Abbadi, 2005).
+type topKeys struct {
 	byHash map[uint64]*heavyKey
 	least  heavyHeap
 }
 
-// heavyKey has between records-over and records records.
+// heavyKey is a tracked key. Its true count is between records-over and records.
 type heavyKey struct {
 	hash          uint64
 	key           []byte
 	records, over int64
-	at            int // in the heap
+	at            int // index in the heap
 }
 
 type heavyHeap []*heavyKey
@@ -90,17 +90,17 @@ func (h heavyHeap) Len() int           { return len(h) }
 func (h heavyHeap) Less(i, j int) bool { return h[i].records < h[j].records }
 func (h heavyHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i]; h[i].at, h[j].at = i, j }
 func (h *heavyHeap) Push(x any)        { k := x.(*heavyKey); k.at = len(*h); *h = append(*h, k) }
-func (h *heavyHeap) Pop() any          { panic("nothing is taken out") }
+func (h *heavyHeap) Pop() any          { panic("admin: heavyHeap does not support Pop") }
 
-func (h *heaviest) add(key []byte) uint64 {
+func (h *topKeys) add(key []byte) uint64 {
 	hash := xxh3.Hash(key)
 	if k := h.byHash[hash]; k != nil {
 		k.records++
 		heap.Fix(&h.least, k.at)
 		return hash
 	}
-	shown := key[:min(len(key), shownKey)]
-	if len(h.least) < heaviestKept {
+	shown := key[:min(len(key), maxKeyBytes)]
+	if len(h.least) < maxTrackedKeys {
 		if h.byHash == nil {
 			h.byHash = map[uint64]*heavyKey{}
 		}
@@ -118,8 +118,8 @@ func (h *heaviest) add(key []byte) uint64 {
 	return hash
 }
 
-// top are the heaviest n keys of which more is known than guessed.
-func (h *heaviest) top(n int) []*heavyKey {
+// top returns up to n of the most frequent keys. It omits keys whose possible overcount exceeds half of their count.
+func (h *topKeys) top(n int) []*heavyKey {
 	all := slices.DeleteFunc(slices.Clone(h.least), func(k *heavyKey) bool { return k.records < 2*k.over })
 	sorting.By(all, func(a, b *heavyKey) int {
 		return cmp.Or(cmp.Compare(b.records-b.over, a.records-a.over), slices.Compare(a.key, b.key))
@@ -127,7 +127,7 @@ func (h *heaviest) top(n int) []*heavyKey {
 	return all[:min(len(all), n)]
 }
 
-// sizes are many sizes in buckets, eight for each power of two.
+// sizes is a histogram with eight buckets per power of two.
 type sizes struct {
 	n, sum, largest int64
 	buckets         [64 * 8]int64
@@ -140,7 +140,7 @@ func (s *sizes) add(size int64) {
 	s.buckets[sizeBucket(size)]++
 }
 
-// sizeBucket has the three bits behind the first one as its last digits; those below 16 are exact.
+// sizeBucket returns the bucket of a size. The low bits of the index are the three bits after the leading one. Sizes below 16 are exact.
 func sizeBucket(size int64) int {
 	if size < 16 {
 		return int(size)
@@ -149,7 +149,7 @@ func sizeBucket(size int64) int {
 	return high<<3 + int(size>>high)
 }
 
-// bucketEnd is the largest size of a bucket.
+// bucketEnd returns the largest size in a bucket.
 func bucketEnd(b int) int64 {
 	if b < 16 {
 		return int64(b)
@@ -158,7 +158,7 @@ func bucketEnd(b int) int64 {
 	return (int64(b-high<<3)+1)<<high - 1
 }
 
-// below is the size that a share of all do not exceed, at most 13 % too large.
+// below returns the quantile for a share between 0 and 1. It overestimates by at most 13%.
 func (s *sizes) below(share float64) int64 {
 	left := int64(math.Ceil(share * float64(s.n)))
 	for b, n := range s.buckets {

@@ -11,7 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// TestDistinct: exact as long as all hashes are kept, and within 2 % beyond.
+// TestDistinct checks that the count is exact while all hashes are kept, and within 2% after that.
 func TestDistinct(t *testing.T) {
 	var d distinct
 	var b [8]byte
@@ -20,16 +20,16 @@ func TestDistinct(t *testing.T) {
 		d.add(xxh3.Hash(b[:]))
 		d.add(xxh3.Hash(b[:]))
 		switch got, exact := d.count(); {
-		case exact != (n < distinctKept), exact && got != n, math.Abs(float64(got-n)) > 0.02*float64(n):
-			t.Fatalf("%d things are counted as %d, exact %v", n, got, exact)
+		case exact != (n < maxDistinctHashes), exact && got != n, math.Abs(float64(got-n)) > 0.02*float64(n):
+			t.Fatalf("%d values are counted as %d, exact %v", n, got, exact)
 		}
 	}
 }
 
-// TestHeaviest: what is said of a key holds, and no key with its share is missed.
-func TestHeaviest(t *testing.T) {
+// TestTopKeys checks that the bounds of each key contain its true count, and that no frequent key is missed.
+func TestTopKeys(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	var h heaviest
+	var h topKeys
 	truth := map[string]int64{}
 	for i := range 200_000 {
 		key := fmt.Sprint("rare-", random.IntN(100_000))
@@ -41,7 +41,7 @@ func TestHeaviest(t *testing.T) {
 	}
 	for _, k := range h.least {
 		if n := truth[string(k.key)]; n > k.records || n < k.records-k.over {
-			t.Fatalf("%s has %d records, not %d to %d", k.key, n, k.records-k.over, k.records)
+			t.Fatalf("%s has %d records, outside the reported range of %d to %d", k.key, n, k.records-k.over, k.records)
 		}
 	}
 	var top []string
@@ -50,11 +50,11 @@ func TestHeaviest(t *testing.T) {
 	}
 	slices.Sort(top)
 	if want := []string{"often-0", "often-1", "often-2", "often-3"}; !slices.Equal(top, want) {
-		t.Errorf("the heaviest keys are %q, want %q", top, want)
+		t.Errorf("got top keys %q, want %q", top, want)
 	}
 }
 
-// TestSizes: each size is in the bucket that ends at it or above, by an eighth at most.
+// TestSizes checks that the upper bound of a size's bucket exceeds the size by at most an eighth.
 func TestSizes(t *testing.T) {
 	for size := int64(0); size < 1<<62; size += 1 + size/100 {
 		end := bucketEnd(sizeBucket(size))
@@ -67,6 +67,6 @@ func TestSizes(t *testing.T) {
 		s.add(n)
 	}
 	if median, most := s.below(0.5), s.below(1); median < 499 || median > 563 || most != 999 {
-		t.Errorf("half are below %d, all below %d", median, most)
+		t.Errorf("got median %d and maximum %d", median, most)
 	}
 }

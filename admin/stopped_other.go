@@ -2,5 +2,5 @@
 
 package admin
 
-// checkStopped cannot tell here.
+// checkStopped cannot detect a running node on this platform.
 func checkStopped(string) error { return nil }

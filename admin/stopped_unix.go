@@ -12,8 +12,7 @@ import (
 	"syscall"
 )
 
-// checkStopped refuses the log directory of an Apache node that runs: it holds a
-// lock on the file .lock (LogManager).
+// checkStopped returns an error if an Apache Kafka node is running on a log directory. A running node holds a lock on the .lock file (LogManager).
 func checkStopped(dir string) error {
 	path := filepath.Join(dir, ".lock")
 	f, err := os.Open(path)
@@ -23,13 +22,13 @@ func checkStopped(dir string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() // it was only asked for its lock
+	defer f.Close() // opened read-only
 	lock := syscall.Flock_t{Type: syscall.F_RDLCK, Whence: io.SeekStart}
 	if err := syscall.FcntlFlock(f.Fd(), syscall.F_GETLK, &lock); err != nil {
-		return fmt.Errorf("look whether a node runs on %s: %w", dir, err)
+		return fmt.Errorf("check whether a node is running on %s: %w", dir, err)
 	}
 	if lock.Type != syscall.F_UNLCK {
-		return fmt.Errorf("process %d runs on %s: stop every controller before the import", lock.Pid, dir)
+		return fmt.Errorf("process %d is running on %s: stop every controller before the import", lock.Pid, dir)
 	}
 	return nil
 }

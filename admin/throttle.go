@@ -12,9 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// The keys of a throttle, as Apache's tool sets and removes them: topics list the
-// replicas that are throttled, PARTITION:BROKER separated by commas or * for all, and
-// brokers have the rates that these share.
+// The replication throttle configs, as Apache Kafka's tool sets and removes them. Topic configs list the throttled replicas, as comma-separated
+// PARTITION:BROKER entries or * for all. Broker configs hold the rates that those replicas share.
 const (
 	leaderReplicas   = "leader.replication.throttled.replicas"
 	followerReplicas = "follower.replication.throttled.replicas"
@@ -23,10 +22,10 @@ const (
 	allReplicas      = "*"
 )
 
-// Throttle limits what each broker gives and takes for moves: the old replicas of each
-// partition as they are read and the new ones as they fetch. Where a topic has more of them
-// than its configs can name, all its leaders are throttled. What else is throttled stays so,
-// and shares the brokers' rates, which 0 leaves as they are. It lasts until Unthrottle.
+// Throttle limits the reassignment traffic that each broker sends and receives. It throttles the old replicas of each partition as leaders and the
+// new replicas as followers. If a topic has more replicas than its configs can list, all of its leaders are throttled. Replicas that are already
+// throttled stay throttled and share the brokers' rates. A bytesPerSecond of 0 keeps the current rates. The throttle lasts until Unthrottle is
+// called.
 func (c *Cluster) Throttle(ctx context.Context, moves []Move, bytesPerSecond int64) error {
 	added, brokers := sides(moves)
 	topics := slices.Sorted(maps.Keys(added))
@@ -37,7 +36,7 @@ func (c *Cluster) Throttle(ctx context.Context, moves []Move, bytesPerSecond int
 	for _, topic := range topics {
 		changes, fits := lists[topic].name(added[topic])
 		if !fits {
-			if changes, err = c.makeRoom(ctx, topic, lists[topic], added[topic]); err != nil {
+			if changes, err = c.compactLists(ctx, topic, lists[topic], added[topic]); err != nil {
 				return err
 			}
 		}
@@ -51,9 +50,8 @@ func (c *Cluster) Throttle(ctx context.Context, moves []Move, bytesPerSecond int
 	return c.limit(ctx, brokers, bytesPerSecond)
 }
 
-// makeRoom takes moves that have ended from the lists of a topic, and returns the changes
-// for those that are to be listed.
-func (c *Cluster) makeRoom(ctx context.Context, topic string, lists throttledReplicas, more map[string][]listed) ([]kadm.AlterConfig, error) {
+// compactLists removes finished reassignments from a topic's throttle lists and returns the changes that add the new replicas.
+func (c *Cluster) compactLists(ctx context.Context, topic string, lists throttledReplicas, more map[string][]listed) ([]kadm.AlterConfig, error) {
 	moving, err := c.Moves(ctx)
 	if err != nil {
 		return nil, err
@@ -66,13 +64,13 @@ func (c *Cluster) makeRoom(ctx context.Context, topic string, lists throttledRep
 	changes, fits := lists.name(more)
 	if !fits {
 		if changes, err = lists.widen(more); err != nil {
-			return nil, fmt.Errorf("throttle the moves of topic %s: %w", topic, err)
+			return nil, fmt.Errorf("throttle the reassignments of topic %s: %w", topic, err)
 		}
 	}
 	return changes, nil
 }
 
-// byTopic are the partitions that move.
+// byTopic returns the set of partitions being reassigned, by topic.
 func byTopic(moving []Moving) map[string]map[int32]bool {
 	found := map[string]map[int32]bool{}
 	for _, m := range moving {
@@ -81,8 +79,8 @@ func byTopic(moving []Moving) map[string]map[int32]bool {
 	return found
 }
 
-// sides are the replicas that give and take for moves, by topic and config, and their
-// brokers. A move that copies nothing has none.
+// sides returns the sending and receiving replicas of moves, by topic and config name, and their brokers. A move that copies no data contributes
+// none.
 func sides(moves []Move) (lists map[string]map[string][]listed, brokers map[int32]bool) {
 	lists, brokers = map[string]map[string][]listed{}, map[int32]bool{}
 	for _, m := range moves {
@@ -102,8 +100,7 @@ func sides(moves []Move) (lists map[string]map[string][]listed, brokers map[int3
 	return lists, brokers
 }
 
-// Throttled are the topics with replicas that are throttled: they are listed, and a broker
-// has a rate for them.
+// Throttled returns the topics that list throttled replicas. It returns none unless some broker has a throttle rate.
 func (c *Cluster) Throttled(ctx context.Context) ([]string, error) {
 	m, err := c.metadata(ctx)
 	if err != nil {
@@ -116,7 +113,7 @@ func (c *Cluster) Throttled(ctx context.Context) ([]string, error) {
 	return slices.Sorted(maps.Keys(lists)), nil
 }
 
-// listing are the topics with lists of throttled replicas, whether these have an effect or not.
+// listing returns the throttle lists of all topics that have any, whether or not a rate is in effect.
 func (c *Cluster) listing(ctx context.Context) (map[string]throttledReplicas, error) {
 	m, err := c.metadata(ctx)
 	if err != nil {
@@ -125,10 +122,9 @@ func (c *Cluster) listing(ctx context.Context) (map[string]throttledReplicas, er
 	return c.throttled(ctx, m.Topics.Names())
 }
 
-// Unthrottle takes away what Throttle did for partitions of the topics, none for all,
-// that do not move any more, and what others did for moves that MovesOf has listed. The
-// brokers' rates go with it when nothing that is throttled moves, or are again what they
-// were.
+// Unthrottle removes the throttles that Throttle set for finished reassignments of the given topics; an empty topics means all topics. It also
+// removes the throttles that other tools set for reassignments that MovesOf has returned. Once no throttled reassignment remains, it removes the
+// brokers' rates or restores their previous values.
 func (c *Cluster) Unthrottle(ctx context.Context, topics []string) error {
 	if len(topics) == 0 {
 		lists, err := c.listing(ctx)
@@ -160,9 +156,8 @@ func (c *Cluster) Unthrottle(ctx context.Context, topics []string) error {
 	return c.restoreRates(ctx)
 }
 
-// UnthrottleAll ends every throttle of replication, whatever moves: it takes away the
-// brokers' rates, and what moves have listed. What others list stays, which without rates
-// throttles nothing.
+// UnthrottleAll ends all replication throttling, even for reassignments in progress. It removes the brokers' rates and the list entries that Throttle
+// added. Entries from other tools remain, but have no effect without rates.
 func (c *Cluster) UnthrottleAll(ctx context.Context) error {
 	lists, err := c.listing(ctx)
 	if err != nil {
@@ -176,7 +171,7 @@ func (c *Cluster) UnthrottleAll(ctx context.Context) error {
 	return c.dropRates(ctx)
 }
 
-// alterTopic changes configs of a topic. One that is gone has none to change.
+// alterTopic changes the configs of a topic. It ignores a topic that has been deleted.
 func (c *Cluster) alterTopic(ctx context.Context, topic string, changes []kadm.AlterConfig) error {
 	if len(changes) == 0 {
 		return nil

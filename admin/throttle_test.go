@@ -13,9 +13,8 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestThrottlesOfAll: a topic that lists all its replicas as throttled keeps that list,
-// and brokers the rates that they had for it, whoever moves it with a throttle.
-func TestThrottlesOfAll(t *testing.T) {
+// TestWildcardThrottlesArePreserved checks that a throttled reassignment preserves a topic's * throttle lists and the brokers' existing rates.
+func TestWildcardThrottlesArePreserved(t *testing.T) {
 	ctx, _, c := twoTopics(t, 1, 2)
 	_, a := c.Admin()
 	set(ctx, t, c, map[string]string{"leader.replication.throttled.replicas": "*", "follower.replication.throttled.replicas": "*"}, "a")
@@ -38,22 +37,21 @@ func TestThrottlesOfAll(t *testing.T) {
 	kept := append(slices.Clone(standing), "1 leader.replication.throttled.rate="+rate)
 	want("rates set", kept...)
 	move(1, 2)
-	want("moved with rates of its own", kept...)
+	want("moved with existing rates", kept...)
 
-	// What a killed command leaves is named, and goes without the user's list.
+	// Health reports the throttle that a killed process leaves behind. Removing it preserves the user's list.
 	if err := c.Throttle(ctx, []admin.Move{{Topic: "b", Partition: 1, From: []int32{1, 2}, To: []int32{1, 3}}}, 1000); err != nil {
 		t.Fatal(err)
 	}
-	wantProblems(ctx, t, c, "throttled and not moving: b-1")
+	wantProblems(ctx, t, c, "throttled without a reassignment: b-1")
 	if err := c.UnthrottleAll(ctx); err != nil {
 		t.Fatal(err)
 	}
-	want("all off", standing...)
+	want("all throttles removed", standing...)
 	wantProblems(ctx, t, c)
 }
 
-// wantThrottles waits until the throttles are as wanted: brokers hear of configs a moment
-// later.
+// wantThrottles waits until the throttles match want. Brokers apply config changes asynchronously.
 func wantThrottles(ctx context.Context, t *testing.T, c *admin.Cluster, when string, want ...string) {
 	t.Helper()
 	for {
@@ -62,14 +60,14 @@ func wantThrottles(ctx context.Context, t *testing.T, c *admin.Cluster, when str
 			return
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("%s: throttles are\n%s\nwant\n%s", when, strings.Join(got, "\n"), strings.Join(want, "\n"))
+			t.Fatalf("%s: got throttles\n%s\nwant\n%s", when, strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
 }
 
-// wantProblems waits until health finds these problems and no other ones: a broker hears of
-// configs a moment later, and on a busy machine a replica may be late for a moment.
+// wantProblems waits until Health reports exactly the given problems. Brokers apply config changes asynchronously, and a replica may lag briefly on a
+// busy machine.
 func wantProblems(ctx context.Context, t *testing.T, c *admin.Cluster, want ...string) {
 	t.Helper()
 	var found []string
@@ -89,7 +87,7 @@ func wantProblems(ctx context.Context, t *testing.T, c *admin.Cluster, want ...s
 	}
 }
 
-// set gives topics configs.
+// set sets configs on topics.
 func set(ctx context.Context, t *testing.T, c *admin.Cluster, configs map[string]string, topics ...string) {
 	t.Helper()
 	var changes []kadm.AlterConfig
@@ -103,7 +101,7 @@ func set(ctx context.Context, t *testing.T, c *admin.Cluster, configs map[string
 	}
 }
 
-// another is a second command, which knows nothing of what c did.
+// another returns a second client, which shares no throttle state with the first.
 func another(ctx context.Context, t *testing.T, brokers *kvorumtest.Cluster) *admin.Cluster {
 	t.Helper()
 	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{brokers.Bootstrap}, Timeout: 20 * time.Second})
@@ -114,12 +112,12 @@ func another(ctx context.Context, t *testing.T, brokers *kvorumtest.Cluster) *ad
 	return c
 }
 
-// TestMoveWithoutThrottleAfterOneWith: a move without a throttle has none, though the same
-// partition moved with one before, and others still do.
-func TestMoveWithoutThrottleAfterOneWith(t *testing.T) {
+// TestUnthrottledMoveAfterThrottledMove checks that an unthrottled reassignment gets no throttle, even if the same partition was throttled earlier and
+// other throttled reassignments are running.
+func TestUnthrottledMoveAfterThrottledMove(t *testing.T) {
 	ctx, _, c := twoTopics(t, 1, 2)
 	finish(ctx, t, c, start(ctx, t, c, "a", 0, 1<<40, 3, 2))
-	start(ctx, t, c, "b", 0, crawl, 3, 2)
+	start(ctx, t, c, "b", 0, slowRate, 3, 2)
 	if err := c.Unthrottle(ctx, []string{"a"}); err != nil {
 		t.Fatal(err)
 	}
@@ -130,8 +128,8 @@ func TestMoveWithoutThrottleAfterOneWith(t *testing.T) {
 	wantThrottles(ctx, t, c, "moved without a throttle", others...)
 }
 
-// TestThrottlesAfterKill: whoever waits for throttled moves whose command was killed leaves
-// the topic's own lists as they were, and no rates, also where the topic was deleted.
+// TestThrottlesAfterKill checks that a second client can clean up the throttles of a killed one. It must restore the topic's own lists and remove the
+// rates, even if the topic was deleted.
 func TestThrottlesAfterKill(t *testing.T) {
 	ctx, brokers, c := twoTopics(t, 1, 2)
 	set(ctx, t, c, map[string]string{"leader.replication.throttled.replicas": "1:2,0:1", "follower.replication.throttled.replicas": "1:2"}, "a")
@@ -148,7 +146,7 @@ func TestThrottlesAfterKill(t *testing.T) {
 	}
 	wantThrottles(ctx, t, c, "after the move", own...)
 
-	start(ctx, t, c, "b", 0, crawl, 3, 2)
+	start(ctx, t, c, "b", 0, slowRate, 3, 2)
 	next = another(ctx, t, brokers)
 	if moving, err := next.MovesOf(ctx, nil); err != nil || len(moving) != 1 {
 		t.Fatalf("%+v: %v", moving, err)
@@ -165,20 +163,20 @@ func TestThrottlesAfterKill(t *testing.T) {
 	if err := next.Unthrottle(ctx, nil); err != nil {
 		t.Fatal(err)
 	}
-	wantThrottles(ctx, t, c, "after the topic is gone", own...)
+	wantThrottles(ctx, t, c, "after the topic is deleted", own...)
 }
 
-// TestThrottleOfWideTopic throttles more moves of one topic than its configs can name.
+// TestThrottleOfWideTopic throttles more reassignments of one topic than its configs can list.
 func TestThrottleOfWideTopic(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // 20 s under the race detector, and more beside others
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // takes 20 s under the race detector, and longer on a busy machine
 	defer cancel()
-	brokers, c := three(ctx, t)
+	brokers, c := startThreeBrokers(ctx, t)
 	_, a := c.Admin()
 	const partitions = 2100
 	if _, err := a.CreateTopic(ctx, partitions, 2, nil, "a"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.CreateTopic(ctx, 1, 1, nil, "b"); err != nil { // throttles looks at it, too
+	if _, err := a.CreateTopic(ctx, 1, 1, nil, "b"); err != nil { // the throttles function also reads this topic
 		t.Fatal(err)
 	}
 	set(ctx, t, c, map[string]string{"leader.replication.throttled.replicas": "7:1"}, "a")
@@ -190,7 +188,7 @@ func TestThrottleOfWideTopic(t *testing.T) {
 		t.Fatal(err)
 	}
 	for id, p := range m.Topics["a"].Partitions {
-		wanted[id] = []int32{6 - p.Replicas[0] - p.Replicas[1], p.Replicas[0]} // the third broker, and one that has it
+		wanted[id] = []int32{6 - p.Replicas[0] - p.Replicas[1], p.Replicas[0]} // the third broker and one current replica
 	}
 	moves, err := c.PlanMoves(ctx, map[string]map[int32][]int32{"a": wanted})
 	if err != nil || len(moves) != partitions {
@@ -207,32 +205,32 @@ func TestThrottleOfWideTopic(t *testing.T) {
 	wantThrottles(ctx, t, c, "after the moves", own)
 }
 
-// TestThrottleWithoutDyingBroker: a broker that does not answer and counts as live may copy
-// without a limit, which is an error, until the controllers take it for dead.
-func TestThrottleWithoutDyingBroker(t *testing.T) {
+// TestThrottleWithUnresponsiveBroker checks that Throttle fails for an unresponsive but unfenced broker, which could copy without a limit, and succeeds
+// once the broker is fenced.
+func TestThrottleWithUnresponsiveBroker(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	brokers, c := three(ctx, t, kvorumtest.PropertyOf(3, "advertised.listeners", "PLAINTEXT://127.0.0.1:1"))
+	brokers, c := startThreeBrokers(ctx, t, kvorumtest.PropertyOf(3, "advertised.listeners", "PLAINTEXT://127.0.0.1:1"))
 	moves := []admin.Move{{Topic: "a", From: []int32{3}, To: []int32{1}}}
 	short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	_, a := c.Admin()
-	for there := false; !there; { // the broker that is asked may hear late of it
+	for listed := false; !listed; { // the queried broker may learn of broker 3 late
 		live, err := a.ListBrokers(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if there = slices.Contains(live.NodeIDs(), 3); !there {
+		if listed = slices.Contains(live.NodeIDs(), 3); !listed {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
 	if err := c.Throttle(short, moves, 1000); err == nil {
-		t.Error("broker 3 has no limit, and nobody says so")
+		t.Error("got no error although broker 3 is not throttled")
 	}
 	throttled := make(chan error, 1)
 	go func() { throttled <- c.Throttle(ctx, moves, 1000) }()
 	brokers.Stop(3)
 	if err := <-throttled; err != nil {
-		t.Errorf("broker 3 is dead: %v", err)
+		t.Errorf("after broker 3 stopped: got %v", err)
 	}
 }

@@ -11,25 +11,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// The lists of throttled replicas are configs of a topic, which somebody may have set for
-// a reason of his own, and Kafka has no place for a note beside them. So what a move lists
-// has a zero before the partition's number: 07:3 is 7:3 to Kafka, and nobody writes it by
-// hand. Whoever tidies up, after a kill too, takes such entries away and no others.
+// The lists of throttled replicas are topic configs that an operator may also have set, and Kafka has no way to annotate them. This package therefore
+// marks its entries with a leading zero in the partition number: Kafka reads 07:3 as 7:3, and people do not write it that way. Cleanup removes only
+// marked entries, even after the process that added them was killed.
 
-// origin says whose an entry of a list is. It is the number of zeros that say so.
+// origin identifies the owner of a list entry. Its value is the number of leading zeros.
 type origin int
 
 const (
-	theirs origin = iota // Apache's tool's, or a person's
-	ours                 // a move's
-	// wide is a move's, among the followers of a topic of which more moves than a list can
-	// name: all leaders of this topic are listed instead (*).
-	wide
-	// kept is what others had listed of the leaders that this * has taken the place of.
-	kept
+	originExternal origin = iota // set by Apache Kafka's tool or by an operator
+	originOwn                    // set by this package for a reassignment
+	// originWildcard marks a follower entry of a topic that has more reassignments than a list can hold. The leader list of such a topic is set to *.
+	originWildcard
+	// originSaved marks an external leader entry that the * replaced. It is saved in the follower list.
+	originSaved
 )
 
-// listed is one entry of a list, PARTITION:BROKER.
+// listed is one PARTITION:BROKER entry of a list.
 type listed struct {
 	partition int32
 	broker    string
@@ -40,7 +38,7 @@ func parseListed(entry string) (listed, bool) {
 	partition, broker, ok := strings.Cut(entry, ":")
 	id, err := strconv.ParseInt(partition, 10, 32)
 	if !ok || err != nil {
-		return listed{}, false // * is none
+		return listed{}, false // * is not an entry
 	}
 	return listed{int32(id), broker, origin(len(partition) - len(strconv.FormatInt(id, 10)))}, true
 }
@@ -49,30 +47,29 @@ func (l listed) String() string {
 	return strings.Repeat("0", int(l.origin)) + strconv.Itoa(int(l.partition)) + ":" + l.broker
 }
 
-// throttledReplicas are a topic's lists by their keys.
+// throttledReplicas holds a topic's throttle lists by config name.
 type throttledReplicas map[string][]string
 
-// maxThrottled is how long lists get, in bytes. Controllers refuse configs over 32,767, and
-// the broker that tells what is listed may not have heard of the last entries yet.
+// maxThrottled is the maximum length of a list, in bytes. Controllers reject config values longer than 32,767 bytes, and the broker that reports a
+// list may not have its latest entries yet.
 const maxThrottled = 32_000
 
-// fitting counts the entries that a list has room for.
+// fitting returns how many of the entries fit into a list.
 func (r throttledReplicas) fitting(key string, entries []string) int {
-	room := maxThrottled
+	remaining := maxThrottled
 	for _, entry := range r[key] {
-		room -= len(entry) + 1
+		remaining -= len(entry) + 1
 	}
 	for i, entry := range entries {
-		if room -= len(entry) + 1; room < 0 {
+		if remaining -= len(entry) + 1; remaining < 0 {
 			return i
 		}
 	}
 	return len(entries)
 }
 
-// name are the changes of the configs after which the lists have replicas of moves, too,
-// and whether there is room for them. Where one of the lists has all replicas it bounds the
-// moves alone, and the other has as many as it can.
+// name returns the config changes that add replicas to the lists, and whether they fit. If one list is *, that list alone throttles the
+// reassignments, and the other list gets as many entries as fit.
 func (r throttledReplicas) name(more map[string][]listed) (changes []kadm.AlterConfig, fits bool) {
 	for _, key := range []string{leaderReplicas, followerReplicas} {
 		if slices.Contains(r[key], allReplicas) {
@@ -81,7 +78,7 @@ func (r throttledReplicas) name(more map[string][]listed) (changes []kadm.AlterC
 		var fresh []string
 		there := setOf(r[key])
 		for _, l := range more[key] {
-			if l.origin = ours; !there[l.String()] {
+			if l.origin = originOwn; !there[l.String()] {
 				fresh = append(fresh, l.String())
 			}
 		}
@@ -108,35 +105,35 @@ func change(op kadm.IncrementalOp, key string, entries []string) kadm.AlterConfi
 	return kadm.AlterConfig{Op: op, Name: key, Value: kadm.StringPtr(strings.Join(entries, ","))}
 }
 
-// errNoRoom is the error of moves that cannot be throttled together.
-var errNoRoom = errors.New("it lists so many replicas as throttled already that there is no room for those of the moves: " +
-	"shorten " + leaderReplicas + " and " + followerReplicas + ", or move fewer partitions at once")
+// errThrottleListsFull is the error for reassignments that cannot all be throttled.
+var errThrottleListsFull = errors.New("its lists of throttled replicas are too long to add these reassignments: shorten " + leaderReplicas + " and " +
+	followerReplicas +
+	", or reassign fewer partitions at a time")
 
-// widen are the changes where they have none: then every leader of the topic is throttled,
-// and as many followers as can be named.
+// widen returns the config changes for replicas that do not fit into the lists. It throttles every leader of the topic, and as many followers as fit.
 func (r throttledReplicas) widen(more map[string][]listed) ([]kadm.AlterConfig, error) {
 	var stay, notes, named []string
 	for _, entry := range r[leaderReplicas] {
-		if l, ok := parseListed(entry); ok && l.origin == theirs {
-			l.origin = kept
+		if l, ok := parseListed(entry); ok && l.origin == originExternal {
+			l.origin = originSaved
 			stay = append(stay, l.String())
 		}
 	}
 	for _, entry := range r[followerReplicas] {
-		if l, _ := parseListed(entry); l.origin == theirs {
+		if l, _ := parseListed(entry); l.origin == originExternal {
 			stay = append(stay, entry)
 		} else {
 			named = append(named, entry)
 		}
 	}
 	for _, l := range more[followerReplicas] {
-		l.origin = wide
+		l.origin = originWildcard
 		notes = append(notes, l.String())
 	}
 	all := slices.Concat(stay, notes, named)
 	n := throttledReplicas{}.fitting(followerReplicas, all)
-	if n <= len(stay) { // one more says that the * is ours
-		return nil, errNoRoom
+	if n <= len(stay) { // at least one marked entry must show that this package set the *
+		return nil, errThrottleListsFull
 	}
 	return []kadm.AlterConfig{
 		change(kadm.SetConfig, leaderReplicas, []string{allReplicas}),
@@ -144,14 +141,14 @@ func (r throttledReplicas) widen(more map[string][]listed) ([]kadm.AlterConfig, 
 	}, nil
 }
 
-// release are the changes of the configs after which the lists are as others have them, but
-// for partitions that move. Of foreign partitions it takes away what others have listed.
+// release returns the config changes that remove this package's entries, except the entries of moving partitions. For foreign partitions, it also removes
+// the external entries.
 func (r throttledReplicas) release(moving, foreign map[int32]bool) []kadm.AlterConfig {
 	var changes []kadm.AlterConfig
 	if back, widened := r.widened(); widened {
 		switch {
 		case len(moving) > 0:
-			return nil // they may be throttled by the * alone
+			return nil // the * may be their only throttle
 		case len(back) > 0:
 			changes = append(changes, change(kadm.SetConfig, leaderReplicas, back))
 		default:
@@ -161,7 +158,7 @@ func (r throttledReplicas) release(moving, foreign map[int32]bool) []kadm.AlterC
 	for _, key := range []string{leaderReplicas, followerReplicas} {
 		over := slices.DeleteFunc(slices.Clone(r[key]), func(entry string) bool {
 			l, ok := parseListed(entry)
-			return !ok || moving[l.partition] || l.origin == theirs && !foreign[l.partition]
+			return !ok || moving[l.partition] || l.origin == originExternal && !foreign[l.partition]
 		})
 		switch {
 		case len(over) == 0:
@@ -174,7 +171,7 @@ func (r throttledReplicas) release(moving, foreign map[int32]bool) []kadm.AlterC
 	return changes
 }
 
-// with are the lists after changes of the configs, as a controller makes them.
+// with returns the lists after applying config changes as a controller would.
 func (r throttledReplicas) with(changes []kadm.AlterConfig) throttledReplicas {
 	after := throttledReplicas{}
 	maps.Copy(after, r)
@@ -198,26 +195,26 @@ func (r throttledReplicas) with(changes []kadm.AlterConfig) throttledReplicas {
 	return after
 }
 
-// widened reports whether all leaders are listed for moves, and what others had listed.
+// widened reports whether this package set the leader list to *, and returns the external entries that the * replaced.
 func (r throttledReplicas) widened() (back []string, yes bool) {
 	if !slices.Contains(r[leaderReplicas], allReplicas) {
 		return nil, false
 	}
 	for _, entry := range r[followerReplicas] {
 		l, ok := parseListed(entry)
-		yes = yes || ok && l.origin >= wide
-		if ok && l.origin == kept {
-			l.origin = theirs
+		yes = yes || ok && l.origin >= originWildcard
+		if ok && l.origin == originSaved {
+			l.origin = originExternal
 			back = append(back, l.String())
 		}
 	}
 	return back, yes
 }
 
-// has reports whether a replica of the partition is listed.
+// has reports whether a replica of the partition is listed, explicitly or by *.
 func (r throttledReplicas) has(partition int32) bool { return r.all() || r.names(partition) }
 
-// names reports whether a replica of the partition is listed by itself.
+// names reports whether a replica of the partition is listed explicitly.
 func (r throttledReplicas) names(partition int32) bool {
 	for _, entries := range r {
 		for _, entry := range entries {
@@ -229,13 +226,13 @@ func (r throttledReplicas) names(partition int32) bool {
 	return false
 }
 
-// all reports whether one of the lists is that of all replicas.
+// all reports whether either list is *.
 func (r throttledReplicas) all() bool {
 	return slices.Contains(r[leaderReplicas], allReplicas) || slices.Contains(r[followerReplicas], allReplicas)
 }
 
-// foreign reports whether others have throttled a move: they list the replicas that it
-// adds, which nobody does for another reason.
+// foreign reports whether another tool has throttled a reassignment. It has if all added replicas have unmarked entries, which would not be set for
+// any other reason.
 func (r throttledReplicas) foreign(m Moving) bool {
 	return len(m.Adding) > 0 && !slices.ContainsFunc(m.Adding, func(b int32) bool {
 		return !slices.Contains(r[followerReplicas], fmt.Sprintf("%d:%d", m.Partition, b))

@@ -13,21 +13,20 @@ import (
 	"kvorum/config"
 )
 
-// apply changes the lists, as long as a controller would take them.
+// apply changes the lists and fails the test if a controller would reject the result.
 func (r throttledReplicas) apply(t *rapid.T, changes []kadm.AlterConfig) throttledReplicas {
 	after := r.with(changes)
 	for key, list := range after {
 		text := strings.Join(list, ",")
 		if err := config.ValidateTopic(map[string]string{key: text}, config.Layers{}); err != nil || len(text) > 32767 {
-			t.Fatalf("%s gets %d bytes, %.100s: %v", key, len(text), text, err)
+			t.Fatalf("%s would have %d bytes, %.100s: %v", key, len(text), text, err)
 		}
 	}
 	return after
 }
 
-// TestThrottleLists: whatever a topic lists, and however many of its partitions move, one
-// side of every move is throttled, no list is refused, and at the end the lists are what
-// they were.
+// TestThrottleLists uses random initial lists and reassignment counts. One side of every reassignment must be throttled, no list may be rejected, and
+// the initial lists must be restored at the end.
 func TestThrottleLists(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		entry := rapid.Custom(func(t *rapid.T) string {
@@ -69,12 +68,12 @@ func TestThrottleLists(t *testing.T) {
 			released := now.apply(t, now.release(moving, nil))
 			for _, m := range []Move{moves[0], moves[len(moves)-1]} {
 				if !released.has(m.Partition) {
-					t.Fatalf("partition %d moves without a throttle", m.Partition)
+					t.Fatalf("partition %d is reassigned without a throttle", m.Partition)
 				}
 			}
 		}
 		if now = now.apply(t, now.release(nil, nil)); !maps.EqualFunc(now, before, slices.Equal) {
-			t.Fatalf("after the moves the lists are\n%v\nand were\n%v", now, before)
+			t.Fatalf("after the reassignments, got lists\n%v\nwant\n%v", now, before)
 		}
 	})
 }

@@ -16,16 +16,17 @@ import (
 	"kvorum/internal/clock"
 )
 
-// rates are a broker's by their keys, as they are written.
+// rates holds a broker's throttle rates by config name, exactly as they were written.
 type rates map[string]string
 
-// ourMark is before the number of a rate that is for moves. As in the lists of replicas, it
-// means nothing to Kafka.
-const ourMark = "0"
+// ratePrefix is the prefix of a rate that this package set. As in the replica lists, Kafka ignores the leading zero.
+const ratePrefix = "0"
 
-func (r rates) ours(key string) bool { return len(r[key]) > 1 && strings.HasPrefix(r[key], ourMark) }
+func (r rates) marked(key string) bool {
+	return len(r[key]) > 1 && strings.HasPrefix(r[key], ratePrefix)
+}
 
-// limit gives brokers a rate for moves, and those that have one already.
+// limit sets the throttle rate on the given brokers and on the brokers that already have a rate from this package.
 func (c *Cluster) limit(ctx context.Context, brokers map[int32]bool, bytesPerSecond int64) error {
 	m, err := c.metadata(ctx)
 	if err != nil {
@@ -33,13 +34,13 @@ func (c *Cluster) limit(ctx context.Context, brokers map[int32]bool, bytesPerSec
 	}
 	now := c.ratesOf(ctx, m.Brokers.NodeIDs())
 	wanted := map[int32]map[string]*string{}
-	rate := ourMark + strconv.FormatInt(bytesPerSecond, 10)
-	for _, b := range m.Brokers.NodeIDs() { // a dead broker neither gives nor takes, and could not be told
-		if brokers[b] || now[b].ours(leaderRate) || now[b].ours(followerRate) {
+	rate := ratePrefix + strconv.FormatInt(bytesPerSecond, 10)
+	for _, b := range m.Brokers.NodeIDs() { // a dead broker has no traffic and cannot be reconfigured
+		if brokers[b] || now[b].marked(leaderRate) || now[b].marked(followerRate) {
 			wanted[b] = map[string]*string{leaderRate: &rate, followerRate: &rate}
 		}
 	}
-	before, err := c.ofOthers(ctx, now)
+	before, err := c.externalRates(ctx, now)
 	if err != nil {
 		return err
 	}
@@ -47,12 +48,12 @@ func (c *Cluster) limit(ctx context.Context, brokers map[int32]bool, bytesPerSec
 	return c.alterRates(ctx, wanted)
 }
 
-// ofOthers are the rates that are not ours and not for moves either.
-func (c *Cluster) ofOthers(ctx context.Context, now map[int32]rates) (map[int32]rates, error) {
+// externalRates returns the rates that were set neither by this package nor for another tool's reassignments.
+func (c *Cluster) externalRates(ctx context.Context, now map[int32]rates) (map[int32]rates, error) {
 	found := map[int32]rates{}
 	for b, all := range now {
 		for key, value := range all {
-			if !all.ours(key) {
+			if !all.marked(key) {
 				if found[b] == nil {
 					found[b] = rates{}
 				}
@@ -73,8 +74,7 @@ func (c *Cluster) ofOthers(ctx context.Context, now map[int32]rates) (map[int32]
 	return found, nil
 }
 
-// restoreRates takes the rates for moves away, and gives brokers back what these took the
-// place of, as far as this Cluster knows.
+// restoreRates removes the reassignment rates and restores the previous rates that this Cluster has saved.
 func (c *Cluster) restoreRates(ctx context.Context) error {
 	set, foreign := c.rates.forget()
 	m, err := c.metadata(ctx)
@@ -84,11 +84,11 @@ func (c *Cluster) restoreRates(ctx context.Context) error {
 	now := c.ratesOf(ctx, m.Brokers.NodeIDs())
 	wanted := map[int32]map[string]*string{}
 	for _, b := range m.Brokers.NodeIDs() {
-		is, answered := now[b]
+		is, responded := now[b]
 		before, own := set[b]
 		changes := map[string]*string{}
 		for _, key := range []string{leaderRate, followerRate} {
-			if is.ours(key) || foreign && is[key] != "" || !answered && own {
+			if is.marked(key) || foreign && is[key] != "" || !responded && own {
 				changes[key] = nil
 				if value, had := before[key]; had {
 					changes[key] = &value
@@ -116,8 +116,7 @@ func (c *Cluster) dropRates(ctx context.Context) error {
 	return c.alterRates(ctx, wanted)
 }
 
-// describeRates asks brokers for the rates that they have and where these are set. Those
-// that do not answer soon are missing: it is no reason to wait for them.
+// describeRates calls each with the throttle rates of the brokers and their sources. It skips brokers that do not respond quickly.
 func (c *Cluster) describeRates(ctx context.Context, brokers []int32, each func(broker int32, f kmsg.DescribeConfigsResponseResourceConfig)) {
 	if len(brokers) == 0 {
 		return
@@ -129,14 +128,14 @@ func (c *Cluster) describeRates(ctx context.Context, brokers []int32, each func(
 			ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(b)), ConfigNames: []string{leaderRate, followerRate},
 		})
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(c.access.Timeout, sizesPatience))
+	ctx, cancel := context.WithTimeout(ctx, min(c.access.Timeout, sizesTimeout))
 	defer cancel()
 	for _, shard := range c.client.RequestSharded(ctx, req) {
-		answer, ok := shard.Resp.(*kmsg.DescribeConfigsResponse)
+		resp, ok := shard.Resp.(*kmsg.DescribeConfigsResponse)
 		if shard.Err != nil || !ok {
 			continue
 		}
-		for _, r := range answer.Resources {
+		for _, r := range resp.Resources {
 			id, err := strconv.ParseInt(r.ResourceName, 10, 32)
 			if err != nil || r.ErrorCode != 0 {
 				continue
@@ -148,14 +147,14 @@ func (c *Cluster) describeRates(ctx context.Context, brokers []int32, each func(
 	}
 }
 
-// ratesOf reads the rates that were set for each broker that answers.
+// ratesOf returns the per-broker rates of each broker that responds.
 func (c *Cluster) ratesOf(ctx context.Context, brokers []int32) map[int32]rates {
 	found := map[int32]rates{}
 	c.describeRates(ctx, brokers, func(b int32, f kmsg.DescribeConfigsResponseResourceConfig) {
 		if found[b] == nil {
 			found[b] = rates{}
 		}
-		for _, s := range f.ConfigSynonyms { // the value itself may be a number written anew
+		for _, s := range f.ConfigSynonyms { // the top-level value may be normalized and lose the mark
 			if s.Name == f.Name && s.Source == kmsg.ConfigSourceDynamicBrokerConfig {
 				found[b][f.Name] = text(s.Value)
 			}
@@ -173,14 +172,13 @@ func (c *Cluster) limited(ctx context.Context, brokers []int32) bool {
 	return yes
 }
 
-// alterRates sets rates of brokers, or removes those that are nil, all at once, so that a
-// broker that does not answer keeps none of the others waiting. One that is dead needs none:
-// it is asked until the controllers take it for dead, too.
+// alterRates sets the brokers' rates and removes those that are nil. It sends the requests concurrently, so that an unresponsive broker does not
+// delay the others. It retries such a broker until the controller fences it, because a dead broker needs no rate.
 func (c *Cluster) alterRates(ctx context.Context, wanted map[int32]map[string]*string) error {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	for len(wanted) > 0 {
-		silent, err := c.askForRates(ctx, wanted)
+		silent, err := c.sendRates(ctx, wanted)
 		if err != nil {
 			return err
 		}
@@ -198,15 +196,14 @@ func (c *Cluster) alterRates(ctx context.Context, wanted map[int32]map[string]*s
 	return nil
 }
 
-// askForRates asks once, and returns why brokers did not answer. What others refuse is the
-// error.
-func (c *Cluster) askForRates(ctx context.Context, wanted map[int32]map[string]*string) (silent map[int32]error, err error) {
+// sendRates makes one attempt. It returns the errors of unresponsive brokers in silent, and rejections in err.
+func (c *Cluster) sendRates(ctx context.Context, wanted map[int32]map[string]*string) (silent map[int32]error, err error) {
 	silent = map[int32]error{}
 	var all []error
 	for _, shard := range c.client.RequestSharded(ctx, ratesRequest(wanted)) {
 		if shard.Err != nil {
 			for _, r := range shard.Req.(*kmsg.IncrementalAlterConfigsRequest).Resources {
-				id, _ := strconv.ParseInt(r.ResourceName, 10, 32) // as it was written for the request
+				id, _ := strconv.ParseInt(r.ResourceName, 10, 32) // ratesRequest formatted it
 				silent[int32(id)] = fmt.Errorf("alter the throttle of broker %d: %w", id, shard.Err)
 			}
 			continue

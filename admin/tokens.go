@@ -11,29 +11,29 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Token is a delegation token: who has it logs in as its owner.
+// Token is a delegation token. A client that authenticates with it acts as the token's owner.
 type Token struct {
 	ID        string    `json:"token_id"`
 	Owner     string    `json:"owner"`
 	Requester string    `json:"requester"`
 	Renewers  []string  `json:"renewers,omitempty"`
 	Issued    time.Time `json:"issued"`
-	// Expires is when it ends unless it is renewed, which it can be until Ends.
+	// Expires is when the token expires unless it is renewed. Ends is the limit for renewals.
 	Expires time.Time `json:"expires"`
 	Ends    time.Time `json:"ends"`
-	// HMAC is the password that belongs to the ID, which takes it in base64.
+	// HMAC is the token's secret. Its base64 encoding is the SASL password for ID.
 	HMAC []byte `json:"-"`
 }
 
-// NewToken asks for a token. An empty Owner is who asks; Life is how long it can be renewed, 0
-// for as long as the cluster allows.
+// NewToken holds the options for CreateToken. An empty Owner means the caller. Life is the token's maximum lifetime; 0 means the longest that the
+// cluster allows.
 type NewToken struct {
 	Owner    string
 	Renewers []string
 	Life     time.Duration
 }
 
-// CreateToken makes a token.
+// CreateToken creates a delegation token.
 func (c *Cluster) CreateToken(ctx context.Context, n NewToken) (Token, error) {
 	req := kadm.CreateDelegationToken{MaxLifetime: -time.Millisecond}
 	if n.Life > 0 {
@@ -55,7 +55,7 @@ func (c *Cluster) CreateToken(ctx context.Context, n NewToken) (Token, error) {
 	return tokenOf(made), nil
 }
 
-// Tokens lists the delegation tokens that who asks may see: all, or those of some owners.
+// Tokens returns the delegation tokens that the caller may describe. If owners are given, it returns only their tokens.
 func (c *Cluster) Tokens(ctx context.Context, owners ...string) ([]Token, error) {
 	var wanted []kadm.Principal
 	for _, o := range owners {
@@ -65,7 +65,7 @@ func (c *Cluster) Tokens(ctx context.Context, owners ...string) ([]Token, error)
 	defer cancel()
 	found, err := c.admin.DescribeDelegationTokens(ctx, wanted...)
 	if err != nil {
-		return nil, tokenError("list the delegation tokens", err)
+		return nil, tokenError("list delegation tokens", err)
 	}
 	tokens := []Token{}
 	for _, t := range found {
@@ -74,18 +74,17 @@ func (c *Cluster) Tokens(ctx context.Context, owners ...string) ([]Token, error)
 	return tokens, nil
 }
 
-// RenewToken lets a token go on for a while, 0 for as long as the cluster gives it, and returns
-// when it expires now.
+// RenewToken renews a token for the given period, or for the cluster's default period if by is 0. It returns the new expiry time.
 func (c *Cluster) RenewToken(ctx context.Context, id string, by time.Duration) (time.Time, error) {
 	return c.changeToken(ctx, "renew", id, by, c.admin.RenewDelegationToken)
 }
 
-// ExpireToken ends a token after a while, or at once, and returns when.
+// ExpireToken expires a token after the given period, or immediately if after is 0. It returns the new expiry time.
 func (c *Cluster) ExpireToken(ctx context.Context, id string, after time.Duration) (time.Time, error) {
 	return c.changeToken(ctx, "expire", id, after, c.admin.ExpireDelegationToken)
 }
 
-// changeToken finds the password of a token, by which alone Kafka changes one.
+// changeToken looks up a token's HMAC and passes it to change, because Kafka identifies the token to change only by its HMAC.
 func (c *Cluster) changeToken(ctx context.Context, verb, id string, by time.Duration,
 	change func(context.Context, []byte, time.Duration) (time.Time, error),
 ) (time.Time, error) {
@@ -108,18 +107,18 @@ func (c *Cluster) changeToken(ctx context.Context, verb, id string, by time.Dura
 		}
 		return until, nil
 	}
-	return time.Time{}, advise(ListTokens, "%s delegation token %s: there is no such token that you may see", verb, id)
+	return time.Time{}, advise(ListTokens, "%s delegation token %s: token not found, or you are not authorized to describe it", verb, id)
 }
 
-// tokenError says what the refusals of tokens come of, whose own words only name them.
+// tokenError adds the cause and the fix to delegation token errors.
 func tokenError(what string, err error) error {
 	switch {
 	case errors.Is(err, kerr.DelegationTokenAuthDisabled):
-		err = refused(err, "the cluster has none: set delegation.token.secret.key, the same one on all nodes")
+		err = refused(err, "delegation tokens are disabled: set delegation.token.secret.key to the same value on all nodes")
 	case errors.Is(err, kerr.DelegationTokenRequestNotAllowed):
-		err = refused(err, "log in by a password or a certificate first, and not by a token")
+		err = refused(err, "this request requires authentication with a password or a certificate, not with a token")
 	case errors.Is(err, kerr.DelegationTokenOwnerMismatch):
-		err = refused(err, "only its owner and its renewers may do that, and no super user: log in as one of them")
+		err = refused(err, "only the token's owner and renewers may do this, not even super users: authenticate as the owner or a renewer")
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// topicsPerRequest bounds one DescribeConfigs.
+// topicsPerRequest limits the number of topics in one DescribeConfigs request.
 const topicsPerRequest = 1000
 
 const minISRKey = "min.insync.replicas"
 
-// topicConfigs gives do the values of some configs of topics, where they have one. It asks for
-// these alone: a cluster may have many topics, and a topic has dozens of configs.
+// topicConfigs calls do for each of the given topic configs that has a value. It requests only those configs, because a cluster may have many topics
+// with dozens of configs each.
 func (c *Cluster) topicConfigs(ctx context.Context, topics []string, do func(topic, key, value string), keys ...string) error {
 	return c.eachTopicConfig(ctx, topics, func(topic string, config *kmsg.DescribeConfigsResponseResourceConfig) {
 		if value := text(config.Value); value != "" {
@@ -35,12 +35,12 @@ func (c *Cluster) eachTopicConfig(ctx context.Context, topics []string, do func(
 			})
 		}
 		within, cancel := c.within(ctx)
-		answer, err := req.RequestWith(within, c.client)
+		resp, err := req.RequestWith(within, c.client)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("describe the configs of the topics: %w", err)
+			return fmt.Errorf("describe topic configs: %w", err)
 		}
-		for _, r := range answer.Resources {
+		for _, r := range resp.Resources {
 			for i := range r.Configs {
 				do(r.ResourceName, &r.Configs[i])
 			}
@@ -49,13 +49,13 @@ func (c *Cluster) eachTopicConfig(ctx context.Context, topics []string, do func(
 	return nil
 }
 
-// throttled reads the lists of those of the topics that have any.
+// throttled returns the throttle lists of the given topics, omitting topics without any.
 func (c *Cluster) throttled(ctx context.Context, topics []string) (map[string]throttledReplicas, error) {
 	lists := throttleLists{}
 	return lists, c.topicConfigs(ctx, topics, lists.add, leaderReplicas, followerReplicas)
 }
 
-// throttleLists are the lists of throttled replicas of topics.
+// throttleLists holds the lists of throttled replicas by topic.
 type throttleLists map[string]throttledReplicas
 
 func (l throttleLists) add(topic, key, value string) {
@@ -65,7 +65,7 @@ func (l throttleLists) add(topic, key, value string) {
 	l[topic][key] = strings.Split(value, ",")
 }
 
-// checkedConfigs reads what Health goes by: min.insync.replicas, and the lists of throttled replicas.
+// checkedConfigs reads the configs that Health needs: min.insync.replicas and the lists of throttled replicas.
 func (c *Cluster) checkedConfigs(ctx context.Context, topics []string) (minISR map[string]int, throttled throttleLists, err error) {
 	minISR, throttled = map[string]int{}, throttleLists{}
 	err = c.topicConfigs(ctx, topics, func(topic, key, value string) {

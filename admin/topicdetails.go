@@ -12,19 +12,19 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// ReplicaSize is what a broker has of a partition.
+// ReplicaSize is the size and lag of one replica.
 type ReplicaSize struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Broker    int32  `json:"broker"`
 	Dir       string `json:"dir"`
 	Bytes     int64  `json:"bytes"`
-	// Lag is how many records the replica is behind the high watermark.
+	// Lag is the number of offsets by which the replica trails the high watermark.
 	Lag int64 `json:"lag"`
 }
 
-// Sizes asks the brokers what they have of topics, by topic, partition and broker. What a broker does not tell, or not
-// in time, is left out, and so is a copy that moves into another directory.
+// Sizes returns the size of each replica of the topics, sorted by topic, partition and broker. It omits the replicas of brokers that do not respond
+// in time, and future replicas that are being copied to another log directory.
 func (t *Topics) Sizes(ctx context.Context, topics []Topic) []ReplicaSize {
 	brokers, err := t.cluster.registered(ctx)
 	if err != nil || len(topics) == 0 {
@@ -36,7 +36,7 @@ func (t *Topics) Sizes(ctx context.Context, topics []Topic) []ReplicaSize {
 		if len(req.Topics) == 0 || b.State == BrokerFenced {
 			return
 		}
-		resp, err := ask[*kmsg.DescribeLogDirsResponse](ctx, b.address(), patience, req, t.cluster.access.reach()...)
+		resp, err := sendRequest[*kmsg.DescribeLogDirsResponse](ctx, b.address(), responseTimeout, req, t.cluster.access.connectOptions()...)
 		if err == nil {
 			found[i] = sizesOf(resp, b.ID)
 		}
@@ -48,7 +48,7 @@ func (t *Topics) Sizes(ctx context.Context, topics []Topic) []ReplicaSize {
 	return all
 }
 
-// sizesRequest names the partitions of which a broker has replicas.
+// sizesRequest builds a DescribeLogDirs request for a broker's replicas of the topics.
 func sizesRequest(topics []Topic, broker int32) *kmsg.DescribeLogDirsRequest {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
@@ -80,8 +80,8 @@ func sizesOf(resp *kmsg.DescribeLogDirsResponse, broker int32) (all []ReplicaSiz
 	return all
 }
 
-// Configs describes all configs that hold for a topic, also those that it has from the cluster, by key. Their Source is
-// DYNAMIC_TOPIC_CONFIG where they are set for the topic.
+// Configs returns all effective configs of a topic, including inherited ones, sorted by name. Configs that are set on the topic have the Source
+// DYNAMIC_TOPIC_CONFIG.
 func (t *Topics) Configs(ctx context.Context, name string) ([]BrokerConfig, error) {
 	within, cancel := t.cluster.within(ctx)
 	defer cancel()

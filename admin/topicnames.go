@@ -8,20 +8,20 @@ import (
 	"strings"
 )
 
-// TopicNames are topics as people write them: names, and patterns that stand for several.
+// TopicNames is a list of topic names and patterns.
 type TopicNames []topicName
 
-// topicName is a name, or a pattern for whole names.
+// topicName is a name, or a pattern that must match a whole name.
 type topicName struct {
 	text    string
 	pattern *regexp.Regexp // nil for a name
 }
 
-// anyOf are the characters of a pattern that no name has: * is any characters, ? is one.
+// anyOf holds the wildcards, which are invalid in a topic name: * matches any sequence and ? matches one character.
 const anyOf = "*?"
 
-// ParseTopicNames reads words that are names or have * and ? in them, or with regex are
-// regular expressions that match a whole name.
+// ParseTopicNames parses topic names and glob patterns with * and ?. If regex is set, every word is a regular expression that must match a whole
+// name.
 func ParseTopicNames(words []string, regex bool) (TopicNames, error) {
 	names := make(TopicNames, len(words))
 	for i, word := range words {
@@ -42,14 +42,13 @@ func ParseTopicNames(words []string, regex bool) (TopicNames, error) {
 	return names, nil
 }
 
-// Patterns reports whether there are any.
+// Patterns reports whether n contains a pattern.
 func (n TopicNames) Patterns() bool {
 	return slices.ContainsFunc(n, func(one topicName) bool { return one.pattern != nil })
 }
 
-// Select returns those of the topics that are meant. Patterns mean internal topics only if
-// internal says so; names mean whatever has them. The error is Failures for words that
-// mean none.
+// Select returns the topics that match n. A pattern matches internal topics only if internal is set, but an exact name always matches. If some names
+// or patterns match nothing, the error is Failures.
 func (n TopicNames) Select(topics []Topic, internal bool) ([]Topic, error) {
 	met := make([]bool, len(n))
 	found := []Topic{}
@@ -84,7 +83,7 @@ func (one topicName) matches(topic Topic, internal bool) bool {
 	return (internal || !topic.Internal) && one.pattern.MatchString(topic.Name)
 }
 
-// expressions are regular expressions for the names and patterns.
+// expressions returns a regular expression for each name and pattern.
 func (n TopicNames) expressions() []string {
 	all := make([]string, len(n))
 	for i, one := range n {
@@ -95,7 +94,7 @@ func (n TopicNames) expressions() []string {
 	return all
 }
 
-// Find returns the topics that are meant, as Select does.
+// Find returns the cluster's topics that match names, as TopicNames.Select does. Patterns do not match internal topics.
 func (t *Topics) Find(ctx context.Context, names TopicNames) ([]Topic, error) {
 	all, err := t.List(ctx, true)
 	if err != nil {

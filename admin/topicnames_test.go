@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestTopicNames: patterns match whole names, and no internal topic unless they may.
+// TestTopicNames checks that patterns match whole names, and match internal topics only on request.
 func TestTopicNames(t *testing.T) {
 	topics := []Topic{{Name: "__consumer_offsets", Internal: true}, {Name: "a.b"}, {Name: "axb"}, {Name: "orders"}, {Name: "orders-1"}}
 	for _, c := range []struct {
@@ -17,7 +17,7 @@ func TestTopicNames(t *testing.T) {
 		{words: []string{"order"}, failed: []string{"order"}},
 		{words: []string{"orders*"}, want: []string{"orders", "orders-1"}},
 		{words: []string{"orders?"}, failed: []string{"orders?"}},
-		{words: []string{"a.?"}, want: []string{"a.b"}}, // a point is one
+		{words: []string{"a.?"}, want: []string{"a.b"}}, // a dot is literal
 		{words: []string{"a.b"}, regex: true, want: []string{"a.b", "axb"}},
 		{words: []string{"rder"}, regex: true, failed: []string{"rder"}},
 		{words: []string{"orders|a"}, regex: true, want: []string{"orders"}},
@@ -42,10 +42,10 @@ func TestTopicNames(t *testing.T) {
 			slices.Sort(failed)
 		}
 		if !slices.Equal(got, c.want) || !slices.Equal(failed, c.failed) {
-			t.Errorf("%q means %q, and nothing by %q: want %q and %q", c.words, got, failed, c.want, c.failed)
+			t.Errorf("%q: got matches %q and failures %q, want %q and %q", c.words, got, failed, c.want, c.failed)
 		}
 	}
 	if _, err := ParseTopicNames([]string{"a["}, true); err == nil {
-		t.Error("a[ was taken for a regular expression")
+		t.Error("a[ was accepted as a regular expression")
 	}
 }

@@ -12,57 +12,56 @@ import (
 	"kvorum/internal/clock"
 )
 
-// The timestamps that ask for an end of a partition and for no time (KIP-79).
+// The special ListOffsets timestamps for the earliest and the latest offset (KIP-79).
 const (
-	askForStart = -2
-	askForEnd   = -1
+	earliestTimestamp = -2
+	latestTimestamp   = -1
 )
 
-// leading are the partitions of one leader, by topic.
-type leading = map[string]map[int32]*Partition
+// leaderPartitions holds the partitions of one leader, by topic.
+type leaderPartitions = map[string]map[int32]*Partition
 
-// Offsets fills in where the partitions of topics begin and end. A partition whose leader does not say it in time
-// stays without, as does one without a leader: the others are described all the same.
+// Offsets sets Start and End for the partitions of topics. They stay nil for a partition that has no leader or whose leader does not respond in time.
 func (t *Topics) Offsets(ctx context.Context, topics []Topic) {
-	asked := map[int32]leading{}
+	byLeader := map[int32]leaderPartitions{}
 	for i := range topics {
 		for j := range topics[i].Partitions {
 			p := &topics[i].Partitions[j]
 			if p.Leader < 0 {
 				continue
 			}
-			if asked[p.Leader] == nil {
-				asked[p.Leader] = leading{}
+			if byLeader[p.Leader] == nil {
+				byLeader[p.Leader] = leaderPartitions{}
 			}
-			add(asked[p.Leader], topics[i].Name, p.ID, p)
+			add(byLeader[p.Leader], topics[i].Name, p.ID, p)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(patience, t.cluster.access.Timeout))
+	ctx, cancel := context.WithTimeout(ctx, min(responseTimeout, t.cluster.access.Timeout))
 	defer cancel()
 	var all errgroup.Group
-	for leader, of := range asked {
+	for leader, of := range byLeader {
 		broker := t.cluster.client.Broker(int(leader))
 		all.Go(func() error {
-			listOffsets(ctx, broker, of, askForStart, func(p *Partition, offset int64) { p.Start = &offset })
-			listOffsets(ctx, broker, of, askForEnd, func(p *Partition, offset int64) { p.End = &offset })
+			listOffsets(ctx, broker, of, earliestTimestamp, func(p *Partition, offset int64) { p.Start = &offset })
+			listOffsets(ctx, broker, of, latestTimestamp, func(p *Partition, offset int64) { p.End = &offset })
 			return nil
 		})
 	}
-	_ = all.Wait() // none fails
+	_ = all.Wait() // the goroutines return no errors
 }
 
-// listOffsets asks one leader for one offset of each of its partitions, and for a second again for those that it does
-// not lead yet, or whose end it does not know before its followers have fetched.
-func listOffsets(ctx context.Context, leader *kgo.Broker, of leading, timestamp int64, found func(*Partition, int64)) {
+// listOffsets fetches one offset for each partition of a leader. For up to a second, it retries partitions that the broker does not lead yet or whose
+// high watermark it does not know until its followers have fetched.
+func listOffsets(ctx context.Context, leader *kgo.Broker, of leaderPartitions, timestamp int64, found func(*Partition, int64)) {
 	for range 20 {
-		if of = askOffsets(ctx, leader, of, timestamp, found); len(of) == 0 || !clock.Rest(ctx, 50*time.Millisecond) {
+		if of = requestOffsets(ctx, leader, of, timestamp, found); len(of) == 0 || !clock.Rest(ctx, 50*time.Millisecond) {
 			return
 		}
 	}
 }
 
-// askOffsets returns the partitions that are to be asked for again.
-func askOffsets(ctx context.Context, leader *kgo.Broker, of leading, timestamp int64, found func(*Partition, int64)) leading {
+// requestOffsets sends one ListOffsets request and returns the partitions to retry.
+func requestOffsets(ctx context.Context, leader *kgo.Broker, of leaderPartitions, timestamp int64, found func(*Partition, int64)) leaderPartitions {
 	req := kmsg.NewPtrListOffsetsRequest()
 	for name, partitions := range of {
 		topic := kmsg.NewListOffsetsRequestTopic()
@@ -78,17 +77,17 @@ func askOffsets(ctx context.Context, leader *kgo.Broker, of leading, timestamp i
 	if err != nil {
 		return nil
 	}
-	again := leading{}
+	retry := leaderPartitions{}
 	for _, topic := range resp.(*kmsg.ListOffsetsResponse).Topics {
-		for _, answer := range topic.Partitions {
-			switch p := of[topic.Topic][answer.Partition]; {
+		for _, result := range topic.Partitions {
+			switch p := of[topic.Topic][result.Partition]; {
 			case p == nil:
-			case answer.ErrorCode == 0 && answer.Offset >= 0:
-				found(p, answer.Offset)
-			case kerr.IsRetriable(kerr.ErrorForCode(answer.ErrorCode)):
-				add(again, topic.Topic, p.ID, p)
+			case result.ErrorCode == 0 && result.Offset >= 0:
+				found(p, result.Offset)
+			case kerr.IsRetriable(kerr.ErrorForCode(result.ErrorCode)):
+				add(retry, topic.Topic, p.ID, p)
 			}
 		}
 	}
-	return again
+	return retry
 }

@@ -21,50 +21,49 @@ type Topics struct {
 	transport *kafka.Transport
 }
 
-// Topics returns an administrator of the cluster's topics; the caller must Close it.
+// Topics returns a client for the cluster's topics. The caller must Close it.
 func (c *Cluster) Topics() *Topics {
 	t := &Topics{cluster: c, transport: &kafka.Transport{ClientID: clientID, Dial: c.dialAny}}
 	if mechanism := c.access.Security.SASL(); mechanism != nil {
-		t.transport.SASL = segmentLogin{mechanism}
+		t.transport.SASL = saslAdapter{mechanism}
 	}
 	t.client = &kafka.Client{Addr: kafka.TCP(c.access.Brokers...), Timeout: c.access.Timeout, Transport: t.transport}
 	return t
 }
 
-// Close ends the connections.
+// Close closes the client's connections.
 func (t *Topics) Close() { t.transport.CloseIdleConnections() }
 
-// dialAny connects to a broker, or to the one that answered first where that one does
-// not answer. kafka-go asks the broker that is named as the controller, which may be any,
-// also one that hangs, and does not ask another one; each hands on what is for the
-// controller.
+// dialAny connects to a broker, or to the bootstrap broker if that broker does not respond. kafka-go sends requests only to the broker that Metadata
+// names as the controller, which is arbitrary and may be hung. Any broker can forward those requests.
 func (c *Cluster) dialAny(ctx context.Context, network, address string) (net.Conn, error) {
 	known := c.access.Brokers[0]
 	if address != known {
-		if _, err := ask[*kmsg.ApiVersionsResponse](ctx, address, patience, kmsg.NewPtrApiVersionsRequest(), c.access.reach()...); err != nil {
+		if _,
+			err := sendRequest[*kmsg.ApiVersionsResponse](ctx, address, responseTimeout, kmsg.NewPtrApiVersionsRequest(), c.access.connectOptions()...); err != nil {
 			address = known
 		}
 	}
-	conn, err := (&net.Dialer{Timeout: patience}).DialContext(ctx, network, address)
+	conn, err := (&net.Dialer{Timeout: responseTimeout}).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
 	return c.access.dialer.secure(ctx, address, conn)
 }
 
-// within bounds a request of kafka-go's, all of which need a controller.
+// within returns the context for a kafka-go request. All of these requests need the active controller.
 func (t *Topics) within(ctx context.Context) (context.Context, context.CancelFunc) {
-	t.cluster.controlled.begin()
+	t.cluster.forwardedTracker.begin()
 	ctx, cancel := t.cluster.within(ctx)
-	return ctx, func() { cancel(); t.cluster.controlled.end() }
+	return ctx, func() { cancel(); t.cluster.forwardedTracker.end() }
 }
 
-// Topic is what describe and list tell of a topic.
+// Topic describes a topic.
 type Topic struct {
 	Name       string            `json:"name"`
 	Internal   bool              `json:"internal"`
 	Partitions []Partition       `json:"partitions"`
-	Configs    map[string]string `json:"configs,omitempty"` // only those that were set for the topic
+	Configs    map[string]string `json:"configs,omitempty"` // only configs that are set on the topic
 }
 
 // Partition is one partition of a Topic. Leader is -1 if it has none.
@@ -74,13 +73,12 @@ type Partition struct {
 	Replicas []int32 `json:"replicas"`
 	ISR      []int32 `json:"isr"`
 	Offline  []int32 `json:"offline_replicas,omitempty"`
-	// Start is the first offset that is there, and End the one after the last; nil where nobody has said it (Topics.Offsets).
+	// Start is the log start offset, and End is the offset after the last record. They are nil unless Topics.Offsets has set them.
 	Start *int64 `json:"start,omitempty"`
 	End   *int64 `json:"end,omitempty"`
 }
 
-// NewTopic asks for a topic. Partitions and ReplicationFactor are -1 for the
-// cluster's defaults.
+// NewTopic specifies a topic to create. Set Partitions or ReplicationFactor to -1 for the cluster's default.
 type NewTopic struct {
 	Name              string
 	Partitions        int
@@ -88,8 +86,7 @@ type NewTopic struct {
 	Configs           map[string]string
 }
 
-// Create creates topics, or with dryRun only checks that it could. Where some are
-// refused and the others are made, the error is Failures.
+// Create creates topics. If dryRun is set, it only validates them. If only some topics are rejected, the error is Failures.
 func (t *Topics) Create(ctx context.Context, topics []NewTopic, dryRun bool) error {
 	if dryRun || slices.ContainsFunc(topics, func(n NewTopic) bool { return slices.Contains(slices.Collect(maps.Values(n.Configs)), "") }) {
 		return t.createEach(ctx, topics, dryRun)
@@ -111,8 +108,7 @@ func (t *Topics) Create(ctx context.Context, topics []NewTopic, dryRun bool) err
 	return topicFailures("create", resp.Errors)
 }
 
-// createEach goes by franz-go. kafka-go waits until a topic that could be created is
-// there, and writes an empty value as none.
+// createEach creates topics with franz-go. kafka-go waits for a topic to appear even in a dry run, and it sends an empty config value as null.
 func (t *Topics) createEach(ctx context.Context, topics []NewTopic, dryRun bool) error {
 	create := t.cluster.admin.CreateTopics
 	if dryRun {
@@ -135,8 +131,7 @@ func (t *Topics) createEach(ctx context.Context, topics []NewTopic, dryRun bool)
 	return topicFailures("create", errs)
 }
 
-// Delete deletes topics. It can be undone while brokers keep what was deleted (RestoreTopic). Where some are refused
-// and the others are gone, the error is Failures.
+// Delete deletes topics. RestoreTopic can undo a deletion while the brokers retain the topic. If only some deletions fail, the error is Failures.
 func (t *Topics) Delete(ctx context.Context, names []string) error {
 	within, cancel := t.within(ctx)
 	defer cancel()
@@ -147,8 +142,7 @@ func (t *Topics) Delete(ctx context.Context, names []string) error {
 	return topicFailures("delete", resp.Errors)
 }
 
-// AddPartitions raises the number of partitions of a topic to total. dryRun only
-// checks that it could.
+// AddPartitions increases a topic's partition count to total. If dryRun is set, it only validates the change.
 func (t *Topics) AddPartitions(ctx context.Context, name string, total int32, dryRun bool) error {
 	within, cancel := t.within(ctx)
 	defer cancel()
@@ -162,8 +156,7 @@ func (t *Topics) AddPartitions(ctx context.Context, name string, total int32, dr
 	return topicFailures("add partitions to", resp.Errors)
 }
 
-// AlterConfigs sets and removes configs of a topic. dryRun only checks that it
-// could.
+// AlterConfigs sets and removes configs of a topic. If dryRun is set, it only validates the change.
 func (t *Topics) AlterConfigs(ctx context.Context, name string, set map[string]string, remove []string, dryRun bool) error {
 	var changes []kadm.AlterConfig
 	for _, key := range slices.Sorted(maps.Keys(set)) {
@@ -173,7 +166,7 @@ func (t *Topics) AlterConfigs(ctx context.Context, name string, set map[string]s
 	for _, key := range remove {
 		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
 	}
-	alter := t.cluster.admin.AlterTopicConfigs // kafka-go writes an empty value as none
+	alter := t.cluster.admin.AlterTopicConfigs // kafka-go sends an empty value as null
 	if dryRun {
 		alter = t.cluster.admin.ValidateAlterTopicConfigs
 	}
@@ -191,7 +184,7 @@ func (t *Topics) AlterConfigs(ctx context.Context, name string, set map[string]s
 	return nil
 }
 
-// List returns all topics by name, internal ones only if asked.
+// List returns all topics, sorted by name. It includes internal topics only if internal is set.
 func (t *Topics) List(ctx context.Context, internal bool) ([]Topic, error) {
 	topics, err := t.metadata(ctx, nil)
 	if err != nil || internal {
@@ -200,8 +193,7 @@ func (t *Topics) List(ctx context.Context, internal bool) ([]Topic, error) {
 	return slices.DeleteFunc(topics, func(t Topic) bool { return t.Internal }), nil
 }
 
-// Describe returns the named topics with the configs that were set for them. Where some
-// do not exist it returns the others, and the error is Failures.
+// Describe returns the named topics with the configs that are set on them. If some topics do not exist, it returns the others together with Failures.
 func (t *Topics) Describe(ctx context.Context, names []string) ([]Topic, error) {
 	topics, failed := t.metadata(ctx, names)
 	if len(topics) == 0 {
@@ -215,7 +207,7 @@ func (t *Topics) Describe(ctx context.Context, names []string) ([]Topic, error) 
 	defer cancel()
 	all, err := t.cluster.admin.DescribeTopicConfigs(within, found...)
 	if err != nil {
-		return nil, fmt.Errorf("describe the configs of the topics: %w", err)
+		return nil, fmt.Errorf("describe topic configs: %w", err)
 	}
 	for i := range topics {
 		topic := &topics[i]
@@ -238,8 +230,7 @@ func (t *Topics) Describe(ctx context.Context, names []string) ([]Topic, error) 
 	return topics, failed
 }
 
-// metadata describes the named topics, nil for all. Its error is Failures where it has
-// others.
+// metadata describes the named topics, or all topics if names is nil. If only some topics fail, the error is Failures.
 func (t *Topics) metadata(ctx context.Context, names []string) ([]Topic, error) {
 	m, err := t.cluster.metadata(ctx, names...)
 	if err != nil {
@@ -274,7 +265,7 @@ func partitionOf(p kadm.PartitionDetail) Partition {
 	return Partition{ID: p.Partition, Leader: p.Leader, Replicas: list(p.Replicas), ISR: list(p.ISR), Offline: list(p.OfflineReplicas)}
 }
 
-// topicFailures are those of the topics that have an error.
+// topicFailures converts per-topic errors to Failures. It returns nil if no topic failed.
 func topicFailures(verb string, byTopic map[string]error) error {
 	failed := Failures{}
 	for name, err := range byTopic {

@@ -10,44 +10,44 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Totals are what a cluster does, as its offsets tell at one time.
+// Totals is a snapshot of cluster activity, derived from offsets.
 type Totals struct {
 	Time time.Time
-	// Ends are the sums of the end offsets of each topic. What was written since is the difference to those of later,
-	// with the marks that end transactions.
+	// Ends holds the sum of the end offsets of each topic. The difference between two snapshots is the number of records written in between, including
+	// transaction markers.
 	Ends map[string]int64
-	// Lag is how many records all groups together have before them, of those partitions that they have read.
+	// Lag is the total lag of all groups, over the partitions for which they have committed offsets.
 	Lag int64
-	// Answer is how long a broker took for a question that costs it nothing.
+	// Answer is the latency of a trivial request to a broker.
 	Answer time.Duration
 }
 
-// offsetsOf asks the groups' coordinators what they have committed.
+// offsetsOf fetches the committed offsets of groups.
 func (c *Cluster) offsetsOf(ctx context.Context, groups ...string) kadm.FetchOffsetsResponses {
-	answers, _ := again(ctx, func() (kadm.FetchOffsetsResponses, error) {
+	answers, _ := withRetry(ctx, func() (kadm.FetchOffsetsResponses, error) {
 		answers := c.admin.FetchManyOffsets(ctx, groups...)
-		var all error // one that stays must not hide one that passes
+		var all error // joined, so that a permanent error does not hide a retriable one
 		for _, a := range answers {
 			all = errors.Join(all, a.Err)
 		}
 		return answers, all
 	})
-	return answers // each with its own error
+	return answers // each response carries its own error
 }
 
-// Totals asks all leaders and coordinators. Partitions and groups that do not answer are left out.
+// Totals queries all partition leaders and group coordinators. It omits the partitions and groups that are unavailable.
 func (c *Cluster) Totals(ctx context.Context) (*Totals, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	question := kmsg.NewPtrMetadataRequest()
-	question.Topics = []kmsg.MetadataRequestTopic{} // none
-	asked := time.Now()
-	if _, err := c.client.SeedBrokers()[0].Request(ctx, question); err != nil {
-		return nil, fmt.Errorf("ask a broker: %w", err)
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{} // empty requests no topics
+	start := time.Now()
+	if _, err := c.client.SeedBrokers()[0].Request(ctx, req); err != nil {
+		return nil, fmt.Errorf("measure broker latency: %w", err)
 	}
 	l := &Totals{Time: time.Now(), Ends: map[string]int64{}}
-	l.Answer = l.Time.Sub(asked)
-	ends, err := Answered(c.admin.ListEndOffsets(ctx)) // of partitions without a leader nothing is known
+	l.Answer = l.Time.Sub(start)
+	ends, err := Answered(c.admin.ListEndOffsets(ctx)) // omits partitions without a leader
 	if err != nil {
 		return nil, fmt.Errorf("list the end offsets: %w", err)
 	}
@@ -58,7 +58,7 @@ func (c *Cluster) Totals(ctx context.Context) (*Totals, error) {
 	})
 	groups, err := Answered(c.listGroups(ctx))
 	if err != nil {
-		return nil, fmt.Errorf("list the groups: %w", err)
+		return nil, fmt.Errorf("list groups: %w", err)
 	}
 	for _, g := range c.offsetsOf(ctx, groups.Groups()...) {
 		g.Fetched.Each(func(o kadm.OffsetResponse) {

@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/clock"
 )
 
-// ListedTransaction is one transactional id of a list.
+// ListedTransaction is an entry in the result of Cluster.ListTransactions.
 type ListedTransaction struct {
 	ID          string `json:"transactional_id"`
 	Coordinator int32  `json:"coordinator"`
@@ -22,28 +22,27 @@ type ListedTransaction struct {
 	ProducerID  int64  `json:"producer_id"`
 }
 
-// Transaction is what describe tells of a transactional id.
+// Transaction describes a transactional ID and its current transaction.
 type Transaction struct {
 	ListedTransaction
 	ProducerEpoch int16 `json:"producer_epoch"`
 	TimeoutMs     int32 `json:"timeout_ms"`
-	// StartedMs is when the transaction began that is under way, in milliseconds since 1970;
-	// -1 if there is none.
+	// StartedMs is the start time of the current transaction in Unix milliseconds, or -1 if there is none.
 	StartedMs int64 `json:"started_ms"`
-	// Partitions are those that the transaction is in, and that do not know its end yet.
+	// Partitions lists the partitions of the transaction that have not received its marker yet.
 	Partitions []string `json:"partitions"`
 }
 
-// stateOngoing is the state of a transactional id whose producer may write.
+// stateOngoing is the state of a transactional ID with an open transaction.
 const stateOngoing = "Ongoing"
 
-// ListTransactions lists all transactional ids, or those in one of the states.
+// ListTransactions returns all transactional IDs, or only the IDs in the given states.
 func (c *Cluster) ListTransactions(ctx context.Context, states ...string) ([]ListedTransaction, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	listed, err := c.admin.ListTransactions(ctx, nil, states)
 	if err != nil {
-		return nil, fmt.Errorf("list the transactions: %w", err)
+		return nil, fmt.Errorf("list transactions: %w", err)
 	}
 	out := []ListedTransaction{}
 	for _, t := range listed.Sorted() {
@@ -52,22 +51,21 @@ func (c *Cluster) ListTransactions(ctx context.Context, states ...string) ([]Lis
 	return out, nil
 }
 
-// DescribeTransactions describes transactional ids. Where some do not exist it returns the
-// others, and the error is Failures.
+// DescribeTransactions describes transactional IDs. If some do not exist, it returns the others together with Failures.
 func (c *Cluster) DescribeTransactions(ctx context.Context, ids ...string) ([]Transaction, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	described, err := c.admin.DescribeTransactions(ctx, ids...)
 	if err != nil {
-		return nil, fmt.Errorf("describe transactional ids %s: %w", strings.Join(ids, ", "), err)
+		return nil, fmt.Errorf("describe transactional IDs %s: %w", strings.Join(ids, ", "), err)
 	}
 	found, failed := []Transaction{}, Failures{}
 	for _, t := range described.Sorted() {
 		switch {
 		case errors.Is(t.Err, kerr.TransactionalIDNotFound):
-			failed[t.TxnID] = advise(ListTransactions, "describe transactional id %s: there is no such id", t.TxnID)
+			failed[t.TxnID] = advise(ListTransactions, "describe transactional ID %s: transactional ID not found", t.TxnID)
 		case t.Err != nil:
-			failed[t.TxnID] = fmt.Errorf("describe transactional id %s: %w", t.TxnID, t.Err)
+			failed[t.TxnID] = fmt.Errorf("describe transactional ID %s: %w", t.TxnID, t.Err)
 		default:
 			found = append(found, transactionOf(t))
 		}
@@ -88,9 +86,8 @@ func transactionOf(t kadm.DescribedTransaction) Transaction {
 	return out
 }
 
-// AbortTransactions aborts what producers with transactional ids have under way, and fences
-// the producers, so that they cannot go on with it. Where some have nothing under way, or
-// cannot be fenced, the error is Failures.
+// AbortTransactions aborts the open transaction of each transactional ID and fences its producer. If some IDs have no open transaction or cannot be
+// fenced, the error is Failures.
 func (c *Cluster) AbortTransactions(ctx context.Context, dryRun bool, ids ...string) error {
 	described, err := c.DescribeTransactions(ctx, ids...)
 	failed := Failures{}
@@ -99,7 +96,7 @@ func (c *Cluster) AbortTransactions(ctx context.Context, dryRun bool, ids ...str
 	}
 	for _, t := range described {
 		if t.State != stateOngoing {
-			failed[t.ID] = fmt.Errorf("abort the transaction of %s: there is none that could be aborted: the state is %s", t.ID, t.State)
+			failed[t.ID] = fmt.Errorf("abort the transaction of %s: no transaction is open (state %s)", t.ID, t.State)
 			continue
 		}
 		if dryRun {
@@ -112,13 +109,13 @@ func (c *Cluster) AbortTransactions(ctx context.Context, dryRun bool, ids ...str
 	return failed.err()
 }
 
-// fence begins as a new producer with a transactional id does, which ends what the one
-// before it has under way. It returns when that has ended.
+// fence sends InitProducerId as a new producer would, which aborts the previous producer's open transaction. It returns once that transaction has
+// ended.
 func (c *Cluster) fence(ctx context.Context, id string) error {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID, req.TransactionTimeoutMillis = &id, 1 // no transaction begins with it
+	req.TransactionalID, req.TransactionTimeoutMillis = &id, 1 // no transaction is started with this timeout
 	for {
 		res, err := req.RequestWith(ctx, c.client)
 		if err == nil {

@@ -12,28 +12,28 @@ import (
 )
 
 const (
-	// lookBack is how many offsets before a committed one are looked through for the last record that was read: behind
-	// it there may be markers of transactions.
-	lookBack = 100
-	// lookOn is how many records of a copy's partition are compared with the one that is looked for. Those of one time
-	// stand together unless producers give them times of their own.
-	lookOn = 100_000
+	// maxLookBack is the number of offsets before a committed offset that are searched for the last consumed record. Transaction markers may follow that
+	// record.
+	maxLookBack = 100
+	// maxLookAhead is the maximum number of records in a target partition that are compared with the record being searched for. Records with the same
+	// timestamp are adjacent unless producers set their own timestamps.
+	maxLookAhead = 100_000
 )
 
-// mark is a record by which a place is found again.
-type mark struct {
+// anchor is a source record that identifies a position in the copy.
+type anchor struct {
 	record *kgo.Record
-	read   bool // the group has read it, and goes on after it
+	read   bool // the group has consumed the record and resumes after it
 }
 
-// find finds a place for each committed offset. Copies have other offsets, but the same records in the same order.
+// find translates each committed offset. A copy has different offsets, but the same records in the same order.
 func (t *translation) find(ctx context.Context) error {
-	t.found = map[place]foundPlace{}
+	t.found = map[topicPartition]translatedOffset{}
 	begin := map[string]map[int32]int64{}
 	for topic, copied := range t.names {
 		for p, offset := range t.committed[topic] {
 			if t.sameCluster && topic == copied {
-				t.found[place{topic, p}] = foundPlace{offset, FoundByOffset}
+				t.found[topicPartition{topic, p}] = translatedOffset{offset, FoundByOffset}
 			} else {
 				add(begin, topic, p, offset)
 			}
@@ -42,24 +42,24 @@ func (t *translation) find(ctx context.Context) error {
 	if len(begin) == 0 {
 		return nil
 	}
-	marks, err := t.marks(ctx, begin)
+	anchors, err := t.anchors(ctx, begin)
 	if err != nil {
 		return err
 	}
-	if err := t.findByTime(ctx, begin, marks); err != nil {
+	if err := t.findByTime(ctx, begin, anchors); err != nil {
 		return err
 	}
-	return t.recognise(ctx, marks)
+	return t.findByRecord(ctx, anchors)
 }
 
-// findByTime finds the places that are not after the marks.
-func (t *translation) findByTime(ctx context.Context, begin map[string]map[int32]int64, marks map[place]mark) error {
+// findByTime sets each position by timestamp, which gives an offset at or before the mark.
+func (t *translation) findByTime(ctx context.Context, begin map[string]map[int32]int64, anchors map[topicPartition]anchor) error {
 	times := map[string]map[int32]int64{}
 	for topic, partitions := range begin {
 		for p := range partitions {
-			at := int64(askForStart)
-			if m, ok := marks[place{topic, p}]; ok {
-				at = max(m.record.Timestamp.UnixMilli(), 0) // below are places, not times
+			at := int64(earliestTimestamp)
+			if m, ok := anchors[topicPartition{topic, p}]; ok {
+				at = max(m.record.Timestamp.UnixMilli(), 0) // negative timestamps have special meanings in ListOffsets
 			}
 			add(times, t.names[topic], p, at)
 		}
@@ -70,21 +70,21 @@ func (t *translation) findByTime(ctx context.Context, begin map[string]map[int32
 	}
 	for topic, partitions := range begin {
 		for p := range partitions {
-			found := foundPlace{places[t.names[topic]][p], FoundByTime}
-			if _, ok := marks[place{topic, p}]; !ok {
+			found := translatedOffset{places[t.names[topic]][p], FoundByTime}
+			if _, ok := anchors[topicPartition{topic, p}]; !ok {
 				found.by = FoundNothing
 			}
-			t.found[place{topic, p}] = found
+			t.found[topicPartition{topic, p}] = found
 		}
 	}
 	return nil
 }
 
-// marks are the records at which the group goes on, or where there is none the last ones that it has read.
-func (t *translation) marks(ctx context.Context, begin map[string]map[int32]int64) (map[place]mark, error) {
-	marks := map[place]mark{}
+// anchors returns the next record that the group would consume in each partition or, if there is none, the last record that it consumed.
+func (t *translation) anchors(ctx context.Context, begin map[string]map[int32]int64) (map[topicPartition]anchor, error) {
+	anchors := map[topicPartition]anchor{}
 	err := t.from.readFrom(ctx, begin, true, func(r *kgo.Record) bool {
-		marks[place{r.Topic, r.Partition}] = mark{record: r}
+		anchors[topicPartition{r.Topic, r.Partition}] = anchor{record: r}
 		return false
 	})
 	if err != nil {
@@ -93,46 +93,46 @@ func (t *translation) marks(ctx context.Context, begin map[string]map[int32]int6
 	before := map[string]map[int32]int64{}
 	for topic, partitions := range begin {
 		for p, offset := range partitions {
-			if _, ok := marks[place{topic, p}]; !ok {
-				add(before, topic, p, max(offset-lookBack, 0))
+			if _, ok := anchors[topicPartition{topic, p}]; !ok {
+				add(before, topic, p, max(offset-maxLookBack, 0))
 			}
 		}
 	}
 	err = t.from.readFrom(ctx, before, true, func(r *kgo.Record) bool {
-		if r.Offset >= begin[r.Topic][r.Partition] { // it has come meanwhile
+		if r.Offset >= begin[r.Topic][r.Partition] { // produced after the first read
 			return false
 		}
-		marks[place{r.Topic, r.Partition}] = mark{record: r, read: true}
+		anchors[topicPartition{r.Topic, r.Partition}] = anchor{record: r, read: true}
 		return true
 	})
-	return marks, err
+	return anchors, err
 }
 
-// recognise looks for the marks in the copies, from the places on that their times say.
-func (t *translation) recognise(ctx context.Context, marks map[place]mark) error {
-	originals, begin := map[place]place{}, map[string]map[int32]int64{}
-	for at := range marks {
-		copied := place{t.names[at.topic], at.partition}
+// findByRecord searches the copies for the marks, starting at the offsets found by timestamp.
+func (t *translation) findByRecord(ctx context.Context, anchors map[topicPartition]anchor) error {
+	originals, begin := map[topicPartition]topicPartition{}, map[string]map[int32]int64{}
+	for at := range anchors {
+		copied := topicPartition{t.names[at.topic], at.partition}
 		originals[copied] = at
 		add(begin, copied.topic, copied.partition, t.found[at].offset)
 	}
-	seen := map[place]int{}
+	seen := map[topicPartition]int{}
 	return t.to.readFrom(ctx, begin, false, func(r *kgo.Record) bool {
-		at := originals[place{r.Topic, r.Partition}]
-		m, found := marks[at], t.found[at].by == FoundByRecord
+		at := originals[topicPartition{r.Topic, r.Partition}]
+		m, found := anchors[at], t.found[at].by == FoundByRecord
 		if !sameRecord(m.record, r) {
 			seen[at]++
-			return !found && seen[at] < lookOn
+			return !found && seen[at] < maxLookAhead
 		}
-		if t.found[at] = (foundPlace{r.Offset, FoundByRecord}); m.read {
-			t.found[at] = foundPlace{r.Offset + 1, FoundByRecord}
+		if t.found[at] = (translatedOffset{r.Offset, FoundByRecord}); m.read {
+			t.found[at] = translatedOffset{r.Offset + 1, FoundByRecord}
 		}
-		return m.read // of several that are alike the last one was read, too
+		return m.read // among identical consumed records, use the last one
 	})
 }
 
-// readFrom calls each for the records of partitions from offsets on until it wants no more of a partition, or what was
-// there at the beginning is read.
+// readFrom calls each for the records of partitions, starting at the given offsets. It stops reading a partition when each returns false or at the
+// end offset that the partition had when the read started.
 func (c *Cluster) readFrom(ctx context.Context, from map[string]map[int32]int64, committed bool, each func(*kgo.Record) (more bool)) error {
 	if len(from) == 0 {
 		return nil
@@ -149,13 +149,12 @@ func (c *Cluster) readFrom(ctx context.Context, from map[string]map[int32]int64,
 		return nil
 	}, func() error { return nil })
 	if err == nil {
-		err = ctx.Err() // half of it would be another answer
+		err = ctx.Err() // a partial read would give a wrong result
 	}
 	return err
 }
 
-// offsetsAt are the first offsets of partitions with a timestamp of their own or a later one; their ends, where there is
-// no such record.
+// offsetsAt returns, for each partition, the first offset at or after its given timestamp, or the end offset if there is no such record.
 func (c *Cluster) offsetsAt(ctx context.Context, times map[string]map[int32]int64) (map[string]map[int32]int64, error) {
 	b, err := c.bounds(ctx, false, slices.Collect(maps.Keys(times))...)
 	if err != nil {
@@ -163,26 +162,26 @@ func (c *Cluster) offsetsAt(ctx context.Context, times map[string]map[int32]int6
 	}
 	req := kmsg.NewPtrListOffsetsRequest()
 	for topic, partitions := range times {
-		asked := kmsg.NewListOffsetsRequestTopic()
-		asked.Topic = topic
+		reqTopic := kmsg.NewListOffsetsRequestTopic()
+		reqTopic.Topic = topic
 		for p, at := range partitions {
 			one := kmsg.NewListOffsetsRequestTopicPartition()
 			one.Partition, one.Timestamp = p, at
-			asked.Partitions = append(asked.Partitions, one)
+			reqTopic.Partitions = append(reqTopic.Partitions, one)
 		}
-		req.Topics = append(req.Topics, asked)
+		req.Topics = append(req.Topics, reqTopic)
 	}
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	answer, err := req.RequestWith(ctx, c.client)
+	resp, err := req.RequestWith(ctx, c.client)
 	if err != nil {
-		return nil, fmt.Errorf("list the offsets of times: %w", err)
+		return nil, fmt.Errorf("list offsets by timestamp: %w", err)
 	}
 	found := map[string]map[int32]int64{}
-	for _, t := range answer.Topics {
+	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return nil, fmt.Errorf("list the offset of a time in %s: %w", nameOfPartition(t.Topic, p.Partition), err)
+				return nil, fmt.Errorf("list the offset by timestamp in %s: %w", nameOfPartition(t.Topic, p.Partition), err)
 			}
 			if p.Offset < 0 {
 				p.Offset = b.end[t.Topic][p.Partition].Offset

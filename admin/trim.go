@@ -8,19 +8,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Trimmed is one partition from whose beginning records are deleted.
+// Trimmed describes the deletion of records from the start of one partition.
 type Trimmed struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	// Start is the first offset before, NewStart afterwards; End is that of the
-	// partition.
+	// Start and NewStart are the log start offset before and after the deletion. End is the partition's end offset.
 	Start    int64 `json:"start"`
 	NewStart int64 `json:"new_start"`
 	End      int64 `json:"end"`
 }
 
-// PlanTrim says what DeleteRecords before a place would do to a topic. partitions
-// is nil for all of them.
+// PlanTrim returns the effect of deleting a topic's records before a position. A nil partitions means all partitions.
 func (c *Cluster) PlanTrim(ctx context.Context, topic string, partitions []int32, before OffsetAt) ([]Trimmed, error) {
 	if err := c.known(ctx, []string{topic}); err != nil {
 		return nil, err
@@ -47,8 +45,8 @@ func (c *Cluster) PlanTrim(ctx context.Context, topic string, partitions []int32
 	return plan, nil
 }
 
-// Trim deletes the records that a plan says; NewStart becomes what the broker answered.
-// Where some partitions refuse, the error is Failures, by TOPIC-PARTITION.
+// Trim deletes the records in a plan and updates NewStart from the brokers' responses. If only some partitions fail, the error is Failures, keyed by
+// TOPIC-PARTITION.
 func (c *Cluster) Trim(ctx context.Context, plan []Trimmed) error {
 	var offsets kadm.Offsets
 	for _, t := range plan {
@@ -64,7 +62,7 @@ func (c *Cluster) Trim(ctx context.Context, plan []Trimmed) error {
 	answers.Each(func(r kadm.DeleteRecordsResponse) {
 		if r.Err != nil {
 			name := nameOfPartition(r.Topic, r.Partition)
-			failed[name] = fmt.Errorf("delete records of %s: %w", name, r.Err)
+			failed[name] = fmt.Errorf("delete records from %s: %w", name, r.Err)
 			return
 		}
 		i := slices.IndexFunc(plan, func(t Trimmed) bool { return t.Topic == r.Topic && t.Partition == r.Partition })

@@ -17,80 +17,81 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// DeletedTopic is a deleted topic of which brokers have kept logs.
+// DeletedTopic is a deleted topic whose logs the brokers still retain.
 type DeletedTopic struct {
 	Name       string        `json:"name"`
 	ID         kafka.TopicID `json:"id"`
 	Partitions int           `json:"partitions"`
-	// LeftMs is how long it can be given back still, by the broker that keeps it shortest.
+	// LeftMs is the remaining time in which the topic can be restored, according to the broker that retains it for the shortest time.
 	LeftMs int64 `json:"left_ms"`
-	// Bytes are those of its records, all replicas together.
+	// Bytes is the total size of all retained replicas.
 	Bytes int64 `json:"bytes"`
-	// Transactions are the partitions in which transactions were open.
+	// Transactions lists the partitions that had open transactions.
 	Transactions []int `json:"open_transactions,omitempty"`
-	// Incomplete are partitions of which no log is kept that was in sync.
+	// Incomplete lists the partitions for which no in-sync replica is retained.
 	Incomplete []int `json:"incomplete,omitempty"`
 
-	logs [][]keptLog // by partition
+	logs [][]retainedLog // by partition
 }
 
-type keptLog struct {
+type retainedLog struct {
 	broker kafka.BrokerID
 	storage.Kept
 }
 
-// end is where the log ended, as far as its broker knew. Where nobody had opened it since the start, that is where it was safe.
-func (l *keptLog) end() kafka.Offset { return max(l.LogEnd, l.RecoveryPoint, l.HighWatermark) }
+// end returns the log end offset, as far as the broker knew it. For a log that the broker had not opened since startup, that is the recovery point or
+// the high watermark.
+func (l *retainedLog) end() kafka.Offset { return max(l.LogEnd, l.RecoveryPoint, l.HighWatermark) }
 
-// keepers are the brokers of a cluster, and what they have kept.
-type keepers struct {
+// retainedTopics holds the brokers of a cluster and the deleted topics that they retain.
+type retainedTopics struct {
 	access     Access
 	registered []kafka.BrokerID
-	answers    []string // addresses of brokers of kvorum's
-	told       []kafka.BrokerID
+	addresses  []string // addresses of the kvorum brokers that responded
+	responded  []kafka.BrokerID
 	topics     []*DeletedTopic
 }
 
-// DeletedTopics lists the topics that can be given back, by name.
+// DeletedTopics returns the deleted topics that can be restored, sorted by name.
 func (a Access) DeletedTopics(ctx context.Context) ([]*DeletedTopic, error) {
-	k, err := a.askKeepers(ctx, protocol.DeletedQuestion{Do: protocol.ListDeleted}, "")
+	k, err := a.queryRetained(ctx, protocol.DeletedQuestion{Do: protocol.ListDeleted}, "")
 	if err != nil {
 		return nil, err
 	}
 	return k.topics, nil
 }
 
-// PurgeTopic has the brokers remove what they have kept of a deleted topic, by its name or id.
-func (a Access) PurgeTopic(ctx context.Context, what string) (*DeletedTopic, error) {
-	k, err := a.askKeepers(ctx, protocol.DeletedQuestion{Do: protocol.ListDeleted}, "")
+// PurgeTopic permanently removes a retained topic, given its name or ID, from the brokers.
+func (a Access) PurgeTopic(ctx context.Context, nameOrID string) (*DeletedTopic, error) {
+	k, err := a.queryRetained(ctx, protocol.DeletedQuestion{Do: protocol.ListDeleted}, "")
 	if err != nil {
 		return nil, err
 	}
-	t, err := k.find(what)
+	t, err := k.find(nameOrID)
 	if err != nil {
 		return nil, err
 	}
-	told, err := a.purge(ctx, t.ID, t.Name)
+	responded, err := a.purge(ctx, t.ID, t.Name)
 	if err != nil {
 		return nil, err
 	}
-	if left := t.keptBy(told); len(left) > 0 {
-		return nil, fmt.Errorf("brokers %v did not answer, and keep their replicas: try again", left)
+	if left := t.retainedBy(responded); len(left) > 0 {
+		return nil, fmt.Errorf("brokers %v did not respond and still retain their replicas: try again", left)
 	}
 	return t, nil
 }
 
-// purge returns the brokers that have heard it.
+// purge returns the brokers that confirmed the purge.
 func (a Access) purge(ctx context.Context, id kafka.TopicID, name string) ([]kafka.BrokerID, error) {
-	k, err := a.askKeepers(ctx, protocol.DeletedQuestion{Do: protocol.PurgeDeleted, TopicID: id}, name)
+	k, err := a.queryRetained(ctx, protocol.DeletedQuestion{Do: protocol.PurgeDeleted, TopicID: id}, name)
 	if err != nil {
 		return nil, err
 	}
-	return k.told, nil
+	return k.responded, nil
 }
 
-// keptBy are the brokers that have logs of the topic, without some.
-func (t *DeletedTopic) keptBy(without []kafka.BrokerID) (brokers []kafka.BrokerID) {
+// retainedBy returns the brokers that retain logs of the topic, except those in without.
+func (t *DeletedTopic) retainedBy(without []kafka.BrokerID) (brokers []kafka.BrokerID) {
 	for _, logs := range t.logs {
 		for _, l := range logs {
 			if !slices.Contains(without, l.broker) && !slices.Contains(brokers, l.broker) {
@@ -101,7 +102,7 @@ func (t *DeletedTopic) keptBy(without []kafka.BrokerID) (brokers []kafka.BrokerI
 	return brokers
 }
 
-// DeleteForGood is Delete, and has the brokers that run keep nothing of the topics.
+// DeleteForGood is like Delete, but also purges the topics from the running brokers, so that they cannot be restored.
 func (t *Topics) DeleteForGood(ctx context.Context, names []string) error {
 	m, err := t.cluster.metadata(ctx, names...)
 	if err != nil {
@@ -117,13 +118,13 @@ func (t *Topics) DeleteForGood(ctx context.Context, names []string) error {
 			continue
 		}
 		if _, err := t.cluster.access.purge(ctx, kafka.TopicID(m.Topics[name].ID), name); err != nil {
-			return fmt.Errorf("topic %s is deleted, and brokers may keep its records for a while: %w", name, err)
+			return fmt.Errorf("topic %s was deleted, but brokers may retain its records for a while: %w", name, err)
 		}
 	}
 	return deleted
 }
 
-// KeptFor is for how long brokers keep what is deleted, 0 where they keep nothing or do not say.
+// KeptFor returns how long brokers retain deleted topics, or 0 if they retain none or do not report it.
 //
 // Deprecated: KeptFor reads one broker's config, and ignores disk space and the location of the replicas. Use ForecastRestore.
 func (t *Topics) KeptFor(ctx context.Context) time.Duration {
@@ -135,44 +136,43 @@ func (t *Topics) KeptFor(ctx context.Context) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// Restoration says how a deleted topic is given back.
+// Restoration holds the options for RestoreTopic.
 type Restoration struct {
-	// As is another name for it, "" for its own.
+	// As is the name to restore the topic under; "" keeps its original name.
 	As string
-	// Replace deletes the topic that has the name now, in the same moment.
+	// Replace atomically deletes an existing topic with that name.
 	Replace bool
-	// AcceptLoss takes the longest log where none is left that was in sync.
+	// AcceptLoss uses the longest retained log of a partition if no in-sync replica is retained.
 	AcceptLoss bool
-	// Transactions says what becomes of transactions that were open and that nobody will end; "" refuses to give a
-	// topic back that has some.
+	// Transactions specifies how to end the transactions that were open at deletion and that no coordinator will end. If it is empty, restoring a topic
+	// with such transactions fails.
 	Transactions TransactionEnd
-	// DryRun only says what would be given back.
+	// DryRun only reports what would be restored.
 	DryRun bool
 }
 
-// TransactionEnd is how a transaction ends.
+// TransactionEnd is the outcome to apply to open transactions.
 type TransactionEnd string
 
-// The ends of transactions.
+// Outcomes for open transactions.
 const (
 	CommitOpen TransactionEnd = "commit"
 	AbortOpen  TransactionEnd = "abort"
 )
 
-// RestoreTopic gives a deleted topic back, by its name or id. With an error the topic may be what is returned, too: it
-// is there again then, and something else went wrong.
-func (a Access) RestoreTopic(ctx context.Context, what string, how Restoration) (*DeletedTopic, error) {
-	k, err := a.askKeepers(ctx, protocol.DeletedQuestion{Do: protocol.ListDeleted}, "")
+// RestoreTopic restores a deleted topic, given its name or ID. It may return the topic together with an error: the retained topic was then found, but
+// restoring it or ending its open transactions failed.
+func (a Access) RestoreTopic(ctx context.Context, nameOrID string, how Restoration) (*DeletedTopic, error) {
+	k, err := a.queryRetained(ctx, protocol.DeletedQuestion{Do: protocol.ListDeleted}, "")
 	if err != nil {
 		return nil, err
 	}
-	t, err := k.find(what)
+	t, err := k.find(nameOrID)
 	if err != nil {
 		return nil, err
 	}
 	if len(t.Transactions) > 0 && how.Transactions == "" {
-		return nil, advise(EndTransactions, "transactions were open in partitions %v when it was deleted, and nobody knows whether they "+
-			"were committed", t.Transactions)
+		return nil, advise(EndTransactions, "partitions %v had open transactions when the topic was deleted, and their outcome is unknown", t.Transactions)
 	}
 	if !how.DryRun {
 		if k, err = k.hold(ctx, t.ID); err == nil {
@@ -187,11 +187,11 @@ func (a Access) RestoreTopic(ctx context.Context, what string, how Restoration) 
 		return nil, err
 	}
 	topic.Name = cmp.Or(how.As, t.Name)
-	return t, k.giveBack(ctx, topic, how)
+	return t, k.requestRestore(ctx, topic, how)
 }
 
-// giveBack asks the controllers for a topic.
-func (k *keepers) giveBack(ctx context.Context, topic *protocol.RestoredTopic, how Restoration) error {
+// requestRestore requests the restore from the active controller.
+func (k *retainedTopics) requestRestore(ctx context.Context, topic *protocol.RestoredTopic, how Restoration) error {
 	c, err := Connect(ctx, k.access)
 	if err != nil {
 		return err
@@ -201,12 +201,12 @@ func (k *keepers) giveBack(ctx context.Context, topic *protocol.RestoredTopic, h
 	if err != nil {
 		return err
 	}
-	there := m.Topics[topic.Name]
-	switch taken := there.ID != [16]byte{}; {
+	existing := m.Topics[topic.Name]
+	switch taken := existing.ID != [16]byte{}; {
 	case taken && how.Replace:
-		topic.Replace = kafka.TopicID(there.ID)
+		topic.Replace = kafka.TopicID(existing.ID)
 	case taken:
-		return advise(TakeName, "another topic has the name %s", topic.Name)
+		return advise(TakeName, "topic %s already exists", topic.Name)
 	}
 	if how.DryRun {
 		return nil
@@ -215,7 +215,7 @@ func (k *keepers) giveBack(ctx context.Context, topic *protocol.RestoredTopic, h
 	if err != nil {
 		return err
 	}
-	resp, err := k.access.askNode(ctx, "broker", k.answers[0], protocol.NewDocumentRequest(protocol.KeyRestoreTopic, topic.Name, document))
+	resp, err := k.access.queryNode(ctx, "broker", k.addresses[0], protocol.NewDocumentRequest(protocol.KeyRestoreTopic, topic.Name, document))
 	if err == nil {
 		err = documentError(resp.(*protocol.DocumentResponse))
 	}
@@ -225,7 +225,7 @@ func (k *keepers) giveBack(ctx context.Context, topic *protocol.RestoredTopic, h
 	return c.endOpen(ctx, topic.Name, how.Transactions)
 }
 
-// endOpen ends the transactions of a restored topic that no coordinator knows of.
+// endOpen ends the transactions in a restored topic that no coordinator knows.
 func (c *Cluster) endOpen(ctx context.Context, topic string, end TransactionEnd) error {
 	if end == "" {
 		return nil
@@ -237,87 +237,87 @@ func (c *Cluster) endOpen(ctx context.Context, topic string, end TransactionEnd)
 		err = stderrors.Join(err, c.mark(ctx, marker))
 	}
 	if err != nil {
-		return advise(FindHanging, "the topic is there again, and transactions in it may still be open: %w", err)
+		return advise(FindHanging, "the topic was restored, but transactions in it may still be open: %w", err)
 	}
 	return nil
 }
 
-func documentError(told *protocol.DocumentResponse) error {
-	code := errors.Code(told.ErrorCode)
-	if code != errors.None && code != errors.ClusterAuthorizationFailed && told.ErrorMessage != nil {
-		return stderrors.New(*told.ErrorMessage)
+func documentError(resp *protocol.DocumentResponse) error {
+	code := errors.Code(resp.ErrorCode)
+	if code != errors.None && code != errors.ClusterAuthorizationFailed && resp.ErrorMessage != nil {
+		return stderrors.New(*resp.ErrorMessage)
 	}
 	return code.Err()
 }
 
-// settleKept is how long brokers may take to bring a log to the disk that was deleted just now.
-const settleKept = 30 * time.Second
+// retainedSyncTimeout is how long to wait for brokers to fsync the logs of a recently deleted topic.
+const retainedSyncTimeout = 30 * time.Second
 
-// hold has the brokers keep the logs of a topic in any case, and waits until those are on the disk.
-func (k *keepers) hold(ctx context.Context, id kafka.TopicID) (*keepers, error) {
-	for deadline := time.Now().Add(settleKept); ; {
-		held, err := k.access.askKeepers(ctx, protocol.DeletedQuestion{Do: protocol.HoldDeleted, TopicID: id}, "")
+// hold prevents the brokers from removing a topic's retained logs, and waits until those logs are fsynced.
+func (k *retainedTopics) hold(ctx context.Context, id kafka.TopicID) (*retainedTopics, error) {
+	for deadline := time.Now().Add(retainedSyncTimeout); ; {
+		held, err := k.access.queryRetained(ctx, protocol.DeletedQuestion{Do: protocol.HoldDeleted, TopicID: id}, "")
 		if err != nil {
 			return nil, err
 		}
 		safe := true
 		for _, t := range held.topics {
 			for _, logs := range t.logs {
-				safe = safe && (t.ID != id || !slices.ContainsFunc(logs, func(l keptLog) bool { return !l.Synced }))
+				safe = safe && (t.ID != id || !slices.ContainsFunc(logs, func(l retainedLog) bool { return !l.Synced }))
 			}
 		}
-		if safe || time.Now().After(deadline) || !clock.Rest(ctx, copyPause) {
+		if safe || time.Now().After(deadline) || !clock.Rest(ctx, brokerPollInterval) {
 			return held, ctx.Err()
 		}
 	}
 }
 
-func (k *keepers) find(what string) (found *DeletedTopic, err error) {
+func (k *retainedTopics) find(nameOrID string) (found *DeletedTopic, err error) {
 	for _, t := range k.topics {
 		switch {
-		case t.ID.String() == what:
+		case t.ID.String() == nameOrID:
 			return t, nil
-		case t.Name == what && found != nil:
-			return nil, advise(ListDeleted, "topic %s was deleted more than once: name it by its id", what)
-		case t.Name == what:
+		case t.Name == nameOrID && found != nil:
+			return nil, advise(ListDeleted, "more than one deleted topic is named %s: specify the topic ID", nameOrID)
+		case t.Name == nameOrID:
 			found = t
 		}
 	}
 	if found == nil {
-		return nil, advise(ListDeleted, "no broker has kept a deleted topic %s: they do for kvorum.topic.restore.window.ms, while their disks have room", what)
+		return nil, advise(ListDeleted, "deleted topic %s not found on any broker: brokers retain a deleted topic for kvorum.topic.restore.window.ms, and only "+
+			"while they have enough disk space", nameOrID)
 	}
 	return found, nil
 }
 
-// restored is what the controllers are asked for: a replica is in sync if it was and its log is kept
-// whole. Others, also those of Apache's brokers, which keep nothing, begin with nothing. A dry run takes
-// for whole what brokers are still bringing to their disks.
-func (k *keepers) restored(t *DeletedTopic, acceptLoss, dryRun bool) (*protocol.RestoredTopic, error) {
+// restored builds the restore request. A replica joins the ISR if it was in sync and its log is retained and fsynced. Other replicas start empty,
+// including those on Apache Kafka brokers, which retain nothing. A dry run also accepts logs that are not fsynced yet.
+func (k *retainedTopics) restored(t *DeletedTopic, acceptLoss, dryRun bool) (*protocol.RestoredTopic, error) {
 	topic := &protocol.RestoredTopic{Name: t.Name, TopicID: t.ID}
 	for i, logs := range t.logs {
 		if len(logs) == 0 {
-			return nil, fmt.Errorf("no broker has kept a log of partition %d", i)
+			return nil, fmt.Errorf("no broker retains a log of partition %d", i)
 		}
-		newest := slices.MaxFunc(logs, func(a, b keptLog) int { return cmp.Compare(a.PartitionEpoch, b.PartitionEpoch) })
-		topic.Configs = newest.Configs
-		p := protocol.RestoredPartition{LeaderEpoch: newest.LeaderEpoch, PartitionEpoch: newest.PartitionEpoch}
-		for _, id := range newest.Replicas {
+		latest := slices.MaxFunc(logs, func(a, b retainedLog) int { return cmp.Compare(a.PartitionEpoch, b.PartitionEpoch) })
+		topic.Configs = latest.Configs
+		p := protocol.RestoredPartition{LeaderEpoch: latest.LeaderEpoch, PartitionEpoch: latest.PartitionEpoch}
+		for _, id := range latest.Replicas {
 			if !slices.Contains(k.registered, id) {
-				continue // it was unregistered since
+				continue // unregistered since the deletion
 			}
 			var directory kafka.DirectoryID
-			if at := slices.IndexFunc(logs, func(l keptLog) bool { return l.broker == id }); at >= 0 {
+			if at := slices.IndexFunc(logs, func(l retainedLog) bool { return l.broker == id }); at >= 0 {
 				directory = logs[at].Directory
-				if (logs[at].Synced || dryRun) && slices.Contains(newest.ISR, id) {
+				if (logs[at].Synced || dryRun) && slices.Contains(latest.ISR, id) {
 					p.ISR = append(p.ISR, id)
 				}
 			}
 			p.Replicas, p.Directories = append(p.Replicas, id), append(p.Directories, directory)
 		}
 		if len(p.ISR) == 0 {
-			longest := slices.MaxFunc(logs, func(a, b keptLog) int { return cmp.Compare(a.end(), b.end()) })
+			longest := slices.MaxFunc(logs, func(a, b retainedLog) int { return cmp.Compare(a.end(), b.end()) })
 			if !acceptLoss || !slices.Contains(p.Replicas, longest.broker) {
-				return nil, advise(AcceptLoss, "of partition %d no log is kept that was in sync, so that records may be missing", i)
+				return nil, advise(AcceptLoss, "no in-sync replica of partition %d is retained, so records may be missing", i)
 			}
 			p.ISR = []kafka.BrokerID{longest.broker}
 		}

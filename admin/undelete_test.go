@@ -9,8 +9,8 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestWhoIsInSyncAgain: a replica whose log is kept whole, if it was in sync. Others begin with nothing.
-func TestWhoIsInSyncAgain(t *testing.T) {
+// TestRestoredISR checks that a replica rejoins the ISR only if it was in sync and its log is retained and fsynced.
+func TestRestoredISR(t *testing.T) {
 	id := kafka.TopicID{1}
 	log := func(change func(*storage.Kept)) storage.Kept {
 		k := storage.Kept{
@@ -28,26 +28,26 @@ func TestWhoIsInSyncAgain(t *testing.T) {
 		accept     bool
 		replicas   []kafka.BrokerID
 		isr        []kafka.BrokerID
-		says       string
+		wantErr    string
 	}{
 		{"all", map[kafka.BrokerID]storage.Kept{1: whole, 2: whole, 3: whole}, []kafka.BrokerID{1, 2, 3}, false,
 			[]kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{1, 2}, ""},
-		{"one that is not safe yet", map[kafka.BrokerID]storage.Kept{1: log(func(k *storage.Kept) { k.Synced = false }), 2: whole},
+		{"log not fsynced yet", map[kafka.BrokerID]storage.Kept{1: log(func(k *storage.Kept) { k.Synced = false }), 2: whole},
 			[]kafka.BrokerID{1, 2, 3}, false, []kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{2}, ""},
-		{"one that was unregistered", map[kafka.BrokerID]storage.Kept{1: whole}, []kafka.BrokerID{1, 3}, false,
+		{"broker unregistered", map[kafka.BrokerID]storage.Kept{1: whole}, []kafka.BrokerID{1, 3}, false,
 			[]kafka.BrokerID{1, 3}, []kafka.BrokerID{1}, ""},
-		{"one that was behind", map[kafka.BrokerID]storage.Kept{3: whole}, []kafka.BrokerID{1, 2, 3}, false, nil, nil, "records may be missing"},
-		{"one that was behind, and that will do", map[kafka.BrokerID]storage.Kept{3: whole}, []kafka.BrokerID{1, 2, 3}, true,
+		{"only an out-of-sync replica", map[kafka.BrokerID]storage.Kept{3: whole}, []kafka.BrokerID{1, 2, 3}, false, nil, nil, "records may be missing"},
+		{"only an out-of-sync replica, loss accepted", map[kafka.BrokerID]storage.Kept{3: whole}, []kafka.BrokerID{1, 2, 3}, true,
 			[]kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{3}, ""},
-		{"the longest, which nobody has opened", map[kafka.BrokerID]storage.Kept{
+		{"longest log was never opened", map[kafka.BrokerID]storage.Kept{
 			2: log(func(k *storage.Kept) { k.ISR = []kafka.BrokerID{1} }),
 			3: log(func(k *storage.Kept) { k.ISR, k.LogEnd, k.RecoveryPoint = []kafka.BrokerID{1}, kafka.NoOffset, 50 }),
 		}, []kafka.BrokerID{1, 2, 3}, true, []kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{3}, ""},
-		{"older knowledge", map[kafka.BrokerID]storage.Kept{
+		{"stale partition epoch", map[kafka.BrokerID]storage.Kept{
 			1: log(func(k *storage.Kept) { k.PartitionEpoch, k.ISR = 6, []kafka.BrokerID{1, 2, 3} }), 2: whole, 3: whole,
 		}, []kafka.BrokerID{1, 2, 3}, false, []kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{1, 2}, ""},
 	} {
-		k := &keepers{registered: c.registered}
+		k := &retainedTopics{registered: c.registered}
 		for _, broker := range []kafka.BrokerID{1, 2, 3} {
 			if kept, ok := c.kept[broker]; ok {
 				k.add(broker, []storage.Kept{kept})
@@ -58,8 +58,8 @@ func TestWhoIsInSyncAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := k.restored(found, c.accept, false)
-		if c.says != "" {
-			if err == nil || !strings.Contains(err.Error(), c.says) {
+		if c.wantErr != "" {
+			if err == nil || !strings.Contains(err.Error(), c.wantErr) {
 				t.Errorf("%s: %v", c.name, err)
 			}
 			continue
@@ -70,13 +70,13 @@ func TestWhoIsInSyncAgain(t *testing.T) {
 	}
 }
 
-// TestWhoKeepsWhatWasPurged: brokers that have a log, and have not heard of the purge.
-func TestWhoKeepsWhatWasPurged(t *testing.T) {
-	k := &keepers{}
+// TestRetainedAfterPurge checks which brokers still retain a log because they did not confirm the purge.
+func TestRetainedAfterPurge(t *testing.T) {
+	k := &retainedTopics{}
 	for _, broker := range []kafka.BrokerID{1, 2} {
 		k.add(broker, []storage.Kept{{Topic: "a", TopicID: kafka.TopicID{1}, Partitions: 2}, {Topic: "a", TopicID: kafka.TopicID{1}, Partition: 1, Partitions: 2}})
 	}
-	if got := k.topics[0].keptBy([]kafka.BrokerID{2, 3}); !slices.Equal(got, []kafka.BrokerID{1}) {
-		t.Errorf("brokers %v keep it", got)
+	if got := k.topics[0].retainedBy([]kafka.BrokerID{2, 3}); !slices.Equal(got, []kafka.BrokerID{1}) {
+		t.Errorf("got brokers %v, want [1]", got)
 	}
 }

@@ -9,9 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Unregister makes the cluster forget a broker that is gone for good; dryRun only
-// checks that it could. One that answers would register again, and one that has replicas
-// would leave partitions with copies on nobody: both are refused.
+// Unregister removes the registration of a permanently removed broker. If dryRun is set, it only checks the preconditions. It fails if the broker
+// responds, because the broker would register again, and if the broker still has replicas.
 func (c *Cluster) Unregister(ctx context.Context, id int32, dryRun bool) error {
 	info, err := c.Info(ctx)
 	if err != nil {
@@ -22,9 +21,9 @@ func (c *Cluster) Unregister(ctx context.Context, id int32, dryRun bool) error {
 	case i < 0:
 		return noBroker(id)
 	case info.Brokers[i].Answers():
-		return fmt.Errorf("broker %d runs and would register again: stop it first", id)
+		return fmt.Errorf("broker %d is running and would register again: stop it first", id)
 	case info.Brokers[i].Replicas > 0:
-		return &advised{fmt.Errorf("partitions have %d replicas on broker %d, which others have to get first", info.Brokers[i].Replicas, id),
+		return &advised{fmt.Errorf("%d replicas are still assigned to broker %d: reassign them first", info.Brokers[i].Replicas, id),
 			Advice{Step: EmptyBroker, Broker: id}}
 	case dryRun:
 		return nil
@@ -35,11 +34,11 @@ func (c *Cluster) Unregister(ctx context.Context, id int32, dryRun bool) error {
 	defer cancel()
 	resp, err := req.RequestWith(within, c.client)
 	if err == nil {
-		said := ""
+		message := ""
 		if resp.ErrorMessage != nil {
-			said = *resp.ErrorMessage
+			message = *resp.ErrorMessage
 		}
-		err = refused(kerr.ErrorForCode(resp.ErrorCode), said)
+		err = refused(kerr.ErrorForCode(resp.ErrorCode), message)
 	}
 	if err != nil {
 		return fmt.Errorf("unregister broker %d: %w", id, err)
@@ -48,5 +47,5 @@ func (c *Cluster) Unregister(ctx context.Context, id int32, dryRun bool) error {
 }
 
 func noBroker(id int32) error {
-	return advise(ListBrokers, "there is no broker %d", id)
+	return advise(ListBrokers, "broker %d not found", id)
 }

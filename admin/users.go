@@ -12,30 +12,30 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// User is one who logs in by SCRAM.
+// User is a user with SCRAM credentials.
 type User struct {
 	Name        string       `json:"user"`
 	Credentials []Credential `json:"credentials"`
 }
 
-// Credential is what a password of a user is checked with, as far as a cluster tells it.
+// Credential holds the public parameters of a SCRAM credential.
 type Credential struct {
 	Mechanism  string `json:"mechanism"`
 	Iterations int32  `json:"iterations"`
 }
 
-// scramMechanisms are those of SCRAM, by their names.
+// scramMechanisms maps names to SCRAM mechanisms.
 var scramMechanisms = map[string]kadm.ScramMechanism{
 	kadm.ScramSha256.String(): kadm.ScramSha256, kadm.ScramSha512.String(): kadm.ScramSha512,
 }
 
-// Users lists the users of the cluster, or some of them; who does not exist is left out.
+// Users returns all SCRAM users, or only the named ones. Users that do not exist are omitted.
 func (c *Cluster) Users(ctx context.Context, names ...string) ([]User, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	described, err := c.admin.DescribeUserSCRAMs(ctx, names...)
 	if err != nil {
-		return nil, fmt.Errorf("list the users: %w", err)
+		return nil, fmt.Errorf("list users: %w", err)
 	}
 	users := []User{}
 	for _, d := range described.Sorted() {
@@ -55,16 +55,16 @@ func (c *Cluster) Users(ctx context.Context, names ...string) ([]User, error) {
 	return users, nil
 }
 
-// SetPassword gives a user a password for each of the mechanisms, and makes the user if there is
-// none. iterations make it harder to guess from what the cluster keeps; 0 is Kafka's default.
+// SetPassword sets a user's password for each of the mechanisms, creating the user if necessary. More iterations make the stored credential harder to
+// brute-force; 0 means Kafka's default.
 func (c *Cluster) SetPassword(ctx context.Context, user, password string, mechanisms []string, iterations int32) error {
 	if password == "" {
-		return fmt.Errorf("set the password of user %s: it is empty", user)
+		return fmt.Errorf("set the password of user %s: the password is empty", user)
 	}
-	for _, name := range mechanisms { // Kafka changes a user once in a request
+	for _, name := range mechanisms { // Kafka allows one change per user in a request
 		mechanism, ok := scramMechanisms[name]
 		if !ok {
-			return fmt.Errorf("set the password of user %s: there is no mechanism %s", user, name)
+			return fmt.Errorf("set the password of user %s: unknown SCRAM mechanism %s", user, name)
 		}
 		set := []kadm.UpsertSCRAM{{User: user, Mechanism: mechanism, Iterations: iterations, Password: password}}
 		if err := c.alterUser(ctx, user, nil, set); err != nil {
@@ -74,14 +74,14 @@ func (c *Cluster) SetPassword(ctx context.Context, user, password string, mechan
 	return nil
 }
 
-// DeleteUser removes all passwords of a user. What entries allow the user stays.
+// DeleteUser deletes all SCRAM credentials of a user. It does not delete the user's ACLs.
 func (c *Cluster) DeleteUser(ctx context.Context, user string) error {
 	users, err := c.Users(ctx, user)
 	if err != nil {
 		return err
 	}
 	if len(users) == 0 {
-		return advise(ListUsers, "delete user %s: there is no such user", user)
+		return advise(ListUsers, "delete user %s: user not found", user)
 	}
 	for _, cred := range users[0].Credentials {
 		if err := c.alterUser(ctx, user, []kadm.DeleteSCRAM{{User: user, Mechanism: scramMechanisms[cred.Mechanism]}}, nil); err != nil {

@@ -12,40 +12,39 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Verification is what reading a directory of partitions showed.
+// Verification is the result of Verify.
 type Verification struct {
 	Partitions int64 `json:"partitions"`
 	Segments   int64 `json:"segments"`
 	Batches    int64 `json:"batches"`
 	Records    int64 `json:"records"`
 	Bytes      int64 `json:"bytes"`
-	// Running says that a broker has the directory open. Then the last segment of a
-	// partition is not judged by its indexes and its last batch, which are being
-	// written.
+	// Running reports whether a broker has the directory open. If so, the indexes and the last batch of each active segment are not checked, because
+	// they are being written.
 	Running  bool          `json:"running"`
 	Findings []FileFinding `json:"findings"`
 }
 
-// FileFinding is something wrong in a file.
+// FileFinding is a problem in a file.
 type FileFinding struct {
 	File     string `json:"file"`
 	Position int64  `json:"position"`
-	Offset   int64  `json:"offset"` // -1 if it is not known
+	Offset   int64  `json:"offset"` // -1 if unknown
 	Problem  string `json:"problem"`
 }
 
-// maxFileFindings bounds what is kept of a directory that is full of damage.
+// maxFileFindings limits the number of findings for a badly corrupted directory.
 const maxFileFindings = 10_000
 
-// Verify reads every file of the partitions of a log directory, or of one
-// partition's directory. It writes nothing. done is called after each partition.
+// Verify checks every file of the partitions in a log directory, or of one partition directory. It writes nothing. done is called after each
+// partition with the result so far and the total number of partitions.
 func Verify(ctx context.Context, dir string, done func(v *Verification, of int)) (*Verification, error) {
 	partitions, err := partitionDirs(dir)
 	if err != nil {
 		return nil, err
 	}
 	if len(partitions) == 0 {
-		return nil, fmt.Errorf("%s holds no partition: name a log directory or one of its TOPIC-PARTITION directories", dir)
+		return nil, fmt.Errorf("%s contains no partitions: specify a log directory or one of its TOPIC-PARTITION directories", dir)
 	}
 	logDir := filepath.Dir(partitions[0].path)
 	v := &Verification{Findings: []FileFinding{}, Running: checkStopped(logDir) != nil}
@@ -72,10 +71,10 @@ func Verify(ctx context.Context, dir string, done func(v *Verification, of int))
 	return v, nil
 }
 
-// beingWritten reports whether a finding is what a running broker has not written
-// yet: an index of the last segment, or the end of its last batch.
+// beingWritten reports whether a finding concerns data that a running broker may still be writing: an index of the last segment, or the end of its
+// last batch.
 func beingWritten(dir string, f storage.Finding) bool {
-	segments, err := filepath.Glob(filepath.Join(dir, "*.log")) // in the order of their names
+	segments, err := filepath.Glob(filepath.Join(dir, "*.log")) // sorted by name
 	if err != nil || len(segments) == 0 {
 		return false
 	}

@@ -16,28 +16,27 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// VoterChange adds one controller to the quorum, or removes one.
+// VoterChange is a plan to add one controller to the quorum or to remove one.
 type VoterChange struct {
 	Add         bool              `json:"add"`
 	ClusterID   string            `json:"cluster_id"`
 	NodeID      kafka.NodeID      `json:"node_id"`
 	DirectoryID kafka.DirectoryID `json:"directory_id"`
-	// Endpoints are where brokers find a controller that is added; empty: as it has registered
-	// with kvorum's controllers.
+	// Endpoints are the addresses at which brokers reach an added controller. If it is empty, kvorum controllers use the controller's registration.
 	Endpoints []kafka.Endpoint `json:"-"`
-	// Voters are the quorum's after the change, of which Current follow closely now.
+	// Voters lists the voters after the change, and Current counts those that are up to date.
 	Voters  []kafka.NodeID `json:"voters"`
 	Current int            `json:"current"`
-	// Unregisters says that the cluster forgets a removed controller, too: one that runs would register again.
+	// Unregisters reports whether the removed controller is also unregistered. A running controller is not, because it would register again.
 	Unregisters bool `json:"unregisters,omitempty"`
-	// Done is true after the deed.
+	// Done is true once the change is complete.
 	Done bool `json:"done"`
 
-	voteless bool // all that is left is to unregister it
+	nonVoter bool // already not a voter, so it only has to be unregistered
 	observed bool // DirectoryID was looked up among the observers, and not given by the operator
 }
 
-// cluster is the id that the quorum has to have, nil if any will do.
+// cluster returns the required cluster ID, or nil to accept any.
 func (c *VoterChange) cluster() *string {
 	if c.ClusterID == "" {
 		return nil
@@ -46,21 +45,20 @@ func (c *VoterChange) cluster() *string {
 }
 
 const (
-	// settlePatience is how long an election may take, or a new active controller may not have heard
-	// of the others, before PlanVoterChange goes by that.
-	settlePatience = 10 * time.Second
-	// appearPatience is how long one that is to be added may not be there: who has just started tells
-	// the active controller within a second.
-	appearPatience = 3 * time.Second
+	// electionWait is how long PlanVoterChange waits for an election to finish and for the new active controller to hear from the other voters.
+	electionWait = 10 * time.Second
+	// observerWait is how long PlanVoterChange waits for a new controller to appear as an observer. A controller contacts the active controller within
+	// a second of starting.
+	observerWait = 3 * time.Second
 )
 
-// PlanVoterChange asks the quorum, and says what adding or removing a controller does. It
-// refuses what the quorum would refuse.
+// PlanVoterChange plans adding or removing a controller, based on the current state of the quorum. It returns an error for a change that the quorum
+// would reject.
 func (a Access) PlanVoterChange(ctx context.Context, add bool, id kafka.NodeID) (*VoterChange, error) {
 	return a.planAfter(ctx, nil, add, id)
 }
 
-// PlanVoterChanges is PlanVoterChange for several controllers, one after the other.
+// PlanVoterChanges is like PlanVoterChange for several controllers, which are changed one after another.
 func (a Access) PlanVoterChanges(ctx context.Context, add bool, ids []kafka.NodeID) ([]*VoterChange, error) {
 	var plans []*VoterChange
 	for _, id := range ids {
@@ -73,29 +71,29 @@ func (a Access) PlanVoterChanges(ctx context.Context, add bool, ids []kafka.Node
 	return plans, nil
 }
 
-// planAfter plans a change for when others are done.
+// planAfter plans a change that follows the given earlier changes.
 func (a Access) planAfter(ctx context.Context, before []*VoterChange, add bool, id kafka.NodeID) (*VoterChange, error) {
 	for began := time.Now(); ; {
 		status, err := a.Quorum(ctx)
-		patience := settlePatience
+		wait := electionWait
 		if err == nil {
 			for _, done := range before {
-				status.foresee(done)
+				status.applyChange(done)
 			}
 			var plan *VoterChange
 			if plan, err = status.change(add, id, time.Now()); err == nil {
 				return plan, nil
 			}
-			patience = status.unsettled(add, id)
+			wait = status.retryWindow(add, id)
 		}
-		if time.Since(began) >= patience || !clock.Rest(ctx, askAgain) {
+		if time.Since(began) >= wait || !clock.Rest(ctx, quorumRetryBackoff) {
 			return nil, err
 		}
 	}
 }
 
-// foresee makes of a status what it will be after a change.
-func (s *QuorumStatus) foresee(done *VoterChange) {
+// applyChange updates the status as if the change had completed.
+func (s *QuorumStatus) applyChange(done *VoterChange) {
 	is := func(r QuorumReplica) bool { return r.ID == done.NodeID }
 	if at := s.observer(done.NodeID); done.Add && at >= 0 {
 		s.Voters, s.Observers = append(s.Voters, s.Observers[at]), slices.DeleteFunc(s.Observers, is)
@@ -105,20 +103,20 @@ func (s *QuorumStatus) foresee(done *VoterChange) {
 	}
 }
 
-// unsettled is for how long what speaks against a change may pass by itself.
-func (s *QuorumStatus) unsettled(add bool, id kafka.NodeID) time.Duration {
+// retryWindow returns how long to wait for an obstacle to a change to clear by itself.
+func (s *QuorumStatus) retryWindow(add bool, id kafka.NodeID) time.Duration {
 	is := func(r QuorumReplica) bool { return r.ID == id }
 	switch {
 	case slices.ContainsFunc(s.Voters, func(v QuorumReplica) bool { return v.ID != s.Leader && v.CaughtUpMs < 0 }):
-		return settlePatience
+		return electionWait
 	case add && !slices.ContainsFunc(s.Voters, is) && !s.follows(id, time.Now()):
-		return appearPatience
+		return observerWait
 	}
 	return 0
 }
 
-// observer is the place of an observer, -1 if there is none. One whose disk was replaced may be there twice for some minutes:
-// the one that was heard of last runs.
+// observer returns the index of an observer, or -1 if there is none. After a disk replacement, a node may be listed twice for a few minutes; the
+// entry with the latest fetch is the running one.
 func (s *QuorumStatus) observer(id kafka.NodeID) int {
 	found := -1
 	for i, r := range s.Observers {
@@ -134,26 +132,26 @@ func (s *QuorumStatus) change(add bool, id kafka.NodeID, now time.Time) (*VoterC
 	plan := &VoterChange{Add: add, ClusterID: s.ClusterID, NodeID: id}
 	behind := s.behind(now)
 	if registered := slices.Contains(s.Registered, id); registered && !add {
-		plan.voteless = voter < 0
-		plan.Unregisters = plan.voteless || slices.Contains(behind, fmt.Sprint(id))
+		plan.nonVoter = voter < 0
+		plan.Unregisters = plan.nonVoter || slices.Contains(behind, fmt.Sprint(id))
 	}
 	switch {
-	case plan.voteless && s.follows(id, now):
-		return nil, advise(ShowQuorum, "controller %d has no vote, and still runs: when it is stopped, this command unregisters it", id)
-	case plan.voteless:
+	case plan.nonVoter && s.follows(id, now):
+		return nil, advise(ShowQuorum, "controller %d is not a voter but is still running: stop it, then remove it again to unregister it", id)
+	case plan.nonVoter:
 	case add && voter >= 0 && slices.Contains(behind, fmt.Sprint(id)):
-		return nil, fmt.Errorf("controller %d is part of the quorum already, with directory %s, but is not running: start it, or if its disk is lost, "+
-			"replace the controller (docs/operate/repair.md#a-controllers-disk-is-lost)", id, s.Voters[voter].DirectoryID)
+		return nil, fmt.Errorf("controller %d is already a voter, with directory %s, but is lagging or unreachable: start it or, if its disk is lost, replace "+
+			"the controller (docs/operate/repair.md#a-controllers-disk-is-lost)", id, s.Voters[voter].DirectoryID)
 	case add && voter >= 0:
-		return nil, fmt.Errorf("controller %d is part of the quorum already, with directory %s", id, s.Voters[voter].DirectoryID)
+		return nil, fmt.Errorf("controller %d is already a voter, with directory %s", id, s.Voters[voter].DirectoryID)
 	case add && !s.follows(id, now):
-		return nil, advise(AddController, "no controller %d follows the quorum: it has to run first, formatted to join this cluster", id)
+		return nil, advise(AddController, "controller %d is not an observer of the quorum: format it to join this cluster and start it first", id)
 	case add:
 		plan.DirectoryID, plan.observed = s.Observers[observer].DirectoryID, true
 	case voter < 0:
 		return nil, advise(ShowQuorum, "the quorum has no controller %d", id)
 	case len(s.Voters) == 1:
-		return nil, fmt.Errorf("controller %d is the only one: add another one first", id)
+		return nil, fmt.Errorf("controller %d is the only voter: add another controller first", id)
 	default:
 		plan.DirectoryID = s.Voters[voter].DirectoryID
 	}
@@ -168,22 +166,21 @@ func (s *QuorumStatus) change(add bool, id kafka.NodeID, now time.Time) (*VoterC
 	}
 	if add {
 		plan.Voters = append(plan.Voters, id)
-		plan.Current++ // or the quorum waits for it
+		plan.Current++ // the quorum waits for a new voter to catch up
 	}
 	slices.Sort(plan.Voters)
-	if !plan.voteless && 2*plan.Current <= len(plan.Voters) {
-		return nil, advise(ShowQuorum, "after that only %d of %d controllers would be there, which is no majority, and nothing could be "+
-			"changed any more; start the others first", plan.Current, len(plan.Voters))
+	if !plan.nonVoter && 2*plan.Current <= len(plan.Voters) {
+		return nil, advise(ShowQuorum, "the change would leave only %d of %d controllers up to date, which is not a majority, and would block all metadata "+
+			"changes: start the other controllers first", plan.Current, len(plan.Voters))
 	}
 	return plan, nil
 }
 
-// ChangeVoters does what a plan says, at whichever controller is active, until ctx ends. It
-// returns when the quorum has changed. The nodes of a are controllers, or else brokers, which
-// ask the active controller. What a removal has done stands if its last step fails: a new plan has
-// the rest.
+// ChangeVoters applies a plan and returns once the quorum has changed. It retries across controller failovers until ctx ends. a.Brokers are
+// controller addresses if controllers is set, and otherwise brokers, which forward the request. If a controller is removed but unregistering it
+// fails, the removal stays in effect, and a new plan completes it.
 func (a Access) ChangeVoters(ctx context.Context, plan *VoterChange, controllers bool) error {
-	if !plan.voteless {
+	if !plan.nonVoter {
 		if err := a.changeVoters(ctx, plan, controllers); err != nil {
 			return err
 		}
@@ -191,7 +188,7 @@ func (a Access) ChangeVoters(ctx context.Context, plan *VoterChange, controllers
 	if plan.Unregisters {
 		err := a.unregister(ctx, plan.NodeID, controllers)
 		if err != nil && errors.CodeOf(err) != errors.ControllerIDNotRegistered {
-			return fmt.Errorf("it has no vote any more, and is registered still: %w", inItsWords(err))
+			return fmt.Errorf("the controller is no longer a voter, but unregistering it failed: %w", controllerError(err))
 		}
 	}
 	plan.Done = true
@@ -199,46 +196,46 @@ func (a Access) ChangeVoters(ctx context.Context, plan *VoterChange, controllers
 }
 
 func (a Access) changeVoters(ctx context.Context, plan *VoterChange, controllers bool) error {
-	for asked := false; ; asked = true {
-		err := a.askForVoter(ctx, plan, controllers)
+	for retrying := false; ; retrying = true {
+		err := a.sendVoterChange(ctx, plan, controllers)
 		code := errors.CodeOf(err)
 		switch {
-		case err == nil, asked && plan.Add && code == errors.DuplicateVoter, asked && !plan.Add && code == errors.VoterNotFound:
-			return nil // an earlier question was heard, and its answer lost
+		case err == nil, retrying && plan.Add && code == errors.DuplicateVoter, retrying && !plan.Add && code == errors.VoterNotFound:
+			return nil // an earlier attempt succeeded, but its response was lost
 		case code == errors.InvalidVoterKey && plan.observed: // the controller has come back with a new disk since the plan was made
-			again, err := a.PlanVoterChange(ctx, true, plan.NodeID)
+			replanned, err := a.PlanVoterChange(ctx, true, plan.NodeID)
 			if err != nil {
 				return err
 			}
-			plan.DirectoryID = again.DirectoryID
+			plan.DirectoryID = replanned.DirectoryID
 		case code != errors.UnknownServerError && code != errors.NotController && code != errors.NotLeaderOrFollower:
-			return inItsWords(err)
+			return controllerError(err)
 		}
-		if !clock.Rest(ctx, askAgain) {
+		if !clock.Rest(ctx, quorumRetryBackoff) {
 			return err
 		}
 	}
 }
 
-// inItsWords is an error that says what the active controller has said, and no more.
-func inItsWords(err error) error {
-	var told *errors.Error
-	if !stderrors.As(err, &told) {
+// controllerError reduces an error response to the active controller's message.
+func controllerError(err error) error {
+	var coded *errors.Error
+	if !stderrors.As(err, &coded) {
 		return err
 	}
-	return refused(kerr.ErrorForCode(int16(told.Code)), told.Message)
+	return refused(kerr.ErrorForCode(int16(coded.Code)), coded.Message)
 }
 
-// askForVoter asks for the change. What the active controller says has its code.
-func (a Access) askForVoter(ctx context.Context, plan *VoterChange, controllers bool) error {
-	return a.askActive(ctx, controllers, func(node string, timeout time.Duration) (errors.Code, *string, error) {
+// sendVoterChange requests the change. An error from the active controller carries its error code.
+func (a Access) sendVoterChange(ctx context.Context, plan *VoterChange, controllers bool) error {
+	return a.sendToActive(ctx, controllers, func(node string, timeout time.Duration) (errors.Code, *string, error) {
 		return a.requestVoter(ctx, node, plan, timeout)
 	})
 }
 
-// askActive asks the active controller, or each broker until one has its answer. What the active
-// controller says has its code.
-func (a Access) askActive(ctx context.Context, controllers bool,
+// sendToActive sends a request to the active controller, or to each broker in turn until one responds. An error from the active controller carries its
+// error code.
+func (a Access) sendToActive(ctx context.Context, controllers bool,
 	request func(node string, timeout time.Duration) (errors.Code, *string, error)) error {
 	nodes := a.Brokers
 	if controllers {
@@ -258,12 +255,12 @@ func (a Access) askActive(ctx context.Context, controllers bool,
 	}
 	var failed error
 	for _, node := range nodes {
-		code, said, err := request(node, timeout)
+		code, message, err := request(node, timeout)
 		switch {
 		case err != nil:
-			failed = stderrors.Join(failed, fmt.Errorf("ask %s: %w", node, err))
-		case code != errors.None && said != nil:
-			return errors.New(code, "%s", *said)
+			failed = stderrors.Join(failed, fmt.Errorf("request to %s: %w", node, err))
+		case code != errors.None && message != nil:
+			return errors.New(code, "%s", *message)
 		default:
 			return code.Err()
 		}
@@ -271,16 +268,16 @@ func (a Access) askActive(ctx context.Context, controllers bool,
 	return failed
 }
 
-// removalTime is how long the answer to a removal may take: the request has no place for a time.
-const removalTime = 40 * time.Second
+// removeVoterTimeout is the timeout for RemoveRaftVoter, which has no timeout field.
+const removeVoterTimeout = 40 * time.Second
 
 // requestVoter sends the request to one node.
 func (a Access) requestVoter(ctx context.Context, node string, plan *VoterChange, timeout time.Duration) (errors.Code, *string, error) {
 	if !plan.Add {
 		req := kmsg.NewPtrRemoveRaftVoterRequest()
 		req.ClusterID, req.VoterID, req.VoterDirectoryID = plan.cluster(), int32(plan.NodeID), plan.DirectoryID
-		more := append([]kgo.Opt{kgo.RequestTimeoutOverhead(removalTime)}, a.reach()...)
-		resp, err := ask[*kmsg.RemoveRaftVoterResponse](ctx, node, timeout, req, more...)
+		more := append([]kgo.Opt{kgo.RequestTimeoutOverhead(removeVoterTimeout)}, a.connectOptions()...)
+		resp, err := sendRequest[*kmsg.RemoveRaftVoterResponse](ctx, node, timeout, req, more...)
 		if err != nil {
 			return errors.None, nil, err
 		}
@@ -294,7 +291,7 @@ func (a Access) requestVoter(ctx context.Context, node string, plan *VoterChange
 		l.Name, l.Host, l.Port = e.Listener, e.Host, e.Port
 		req.Listeners = append(req.Listeners, l)
 	}
-	resp, err := ask[*kmsg.AddRaftVoterResponse](ctx, node, timeout, req, a.reach()...)
+	resp, err := sendRequest[*kmsg.AddRaftVoterResponse](ctx, node, timeout, req, a.connectOptions()...)
 	if err != nil {
 		return errors.None, nil, err
 	}

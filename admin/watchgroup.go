@@ -12,15 +12,15 @@ import (
 	"kvorum/internal/clock"
 )
 
-// GroupEvent is something that has changed in a group.
+// GroupEvent is a change in a group.
 type GroupEvent struct {
-	TimeMs int64  `json:"time_ms"` // when it was seen, by the clock of who watches
+	TimeMs int64  `json:"time_ms"` // when the change was observed, by the local clock
 	Group  string `json:"group"`
-	// Kind is one of the Group constants; what else is set depends on it.
+	// Kind is one of the Group constants. It determines which other fields are set.
 	Kind string `json:"kind"`
 
 	State           string `json:"state,omitempty"`
-	Epoch           int32  `json:"epoch,omitempty"` // of the group, or that a member has reached
+	Epoch           int32  `json:"epoch,omitempty"` // the group epoch, or the member's epoch
 	AssignmentEpoch int32  `json:"assignment_epoch,omitempty"`
 	Members         *int   `json:"members,omitempty"`
 	TotalLag        *int64 `json:"total_lag,omitempty"`
@@ -29,37 +29,36 @@ type GroupEvent struct {
 	InstanceID string `json:"instance_id,omitempty"`
 	ClientID   string `json:"client_id,omitempty"`
 	Host       string `json:"host,omitempty"`
-	// Revoked are partitions that the member had and has no more, Taken those that it has now.
+	// Revoked lists the partitions that the member lost, and Taken lists the partitions that it gained.
 	Revoked []string `json:"revoked,omitempty"`
 	Taken   []string `json:"taken,omitempty"`
 
-	// Reason is why the group has rebalanced, or why nothing is known of it.
+	// Reason is the cause of a rebalance, or the reason why the group could not be described.
 	Reason string `json:"reason,omitempty"`
 }
 
-// The kinds of events.
+// Values of GroupEvent.Kind.
 const (
-	GroupIs         = "group"    // its state, epochs, members and lag
-	GroupJoined     = "joined"   // a member
-	GroupLeft       = "left"     // a member, with what it had
-	GroupMoved      = "member"   // a member has reached an epoch, or has other partitions
-	GroupRebalanced = "reason"   // of a rebalance; only kvorum's brokers tell
-	GroupUnknown    = "no-group" // there is none of the name, or nobody tells
+	GroupIs         = "group"    // the group's state, epochs, member count and lag
+	GroupJoined     = "joined"   // a member joined
+	GroupLeft       = "left"     // a member left; Revoked holds its partitions
+	GroupMoved      = "member"   // a member's epoch or assignment changed
+	GroupRebalanced = "reason"   // the cause of a rebalance; only kvorum brokers report it
+	GroupUnknown    = "no-group" // the group does not exist or could not be described
 )
 
 const (
-	// watchPause is between two looks at a group, and lagPause between two at its lag, which costs
-	// questions to all leaders.
-	watchPause = 500 * time.Millisecond
-	lagPause   = 5 * time.Second
+	// watchInterval is the polling interval for a group. lagInterval is the interval for its lag, which requires requests to all partition leaders.
+	watchInterval = 500 * time.Millisecond
+	lagInterval   = 5 * time.Second
 )
 
-// WatchGroup tells each change of a group until ctx ends, or each fails: an end of ctx is no error.
-// A group that is not there may come, and brokers that do not answer may, too.
+// WatchGroup calls each for every change of a group, until each returns an error or ctx ends, which is not an error. It keeps polling if the group
+// does not exist yet or the brokers do not respond.
 func (c *Cluster) WatchGroup(ctx context.Context, name string, each func(GroupEvent) error) error {
 	w := &groupWatch{name: name}
 	for {
-		w.look(ctx, c)
+		w.poll(ctx, c)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -70,24 +69,24 @@ func (c *Cluster) WatchGroup(ctx context.Context, name string, each func(GroupEv
 				return err
 			}
 		}
-		if !clock.Rest(ctx, watchPause) {
+		if !clock.Rest(ctx, watchInterval) {
 			return nil
 		}
 	}
 }
 
-// groupWatch is what was seen of a group last.
+// groupWatch holds the last observed state of a group.
 type groupWatch struct {
-	name   string
-	last   *Group // nil: nothing yet
-	why    string // nothing is known
-	lag    int64
-	lagAt  time.Time
-	told   int64 // when the last rebalance was whose reason is told, in ms
-	events []GroupEvent
+	name       string
+	last       *Group // nil before the first successful poll
+	why        string // the last error, if the group could not be described
+	lag        int64
+	lagAt      time.Time
+	reportedMs int64 // time of the last reported rebalance, in Unix milliseconds
+	events     []GroupEvent
 }
 
-func (w *groupWatch) look(ctx context.Context, c *Cluster) {
+func (w *groupWatch) poll(ctx context.Context, c *Cluster) {
 	w.events = nil
 	g, err := c.groupNow(ctx, w.name)
 	if err != nil {
@@ -101,12 +100,12 @@ func (w *groupWatch) look(ctx context.Context, c *Cluster) {
 	changes := groupChanges(w.last, &g)
 	same := w.last != nil && w.last.State == g.State && w.last.Epoch == g.Epoch && w.last.AssignmentEpoch == g.AssignmentEpoch &&
 		len(w.last.Members) == len(g.Members)
-	if same && len(changes) == 0 && time.Since(w.lagAt) < lagPause {
+	if same && len(changes) == 0 && time.Since(w.lagAt) < lagInterval {
 		return
 	}
 	full, err := c.DescribeGroups(ctx, w.name)
 	if err != nil || len(full) == 0 {
-		return // it is gone, or its coordinator is: the next look says so
+		return // the group or its coordinator is gone; the next poll reports it
 	}
 	w.events = append(w.reasons(full[0].Rebalances), changes...)
 	if !same || full[0].TotalLag != w.lag {
@@ -118,27 +117,27 @@ func (w *groupWatch) look(ctx context.Context, c *Cluster) {
 	w.last, w.lag, w.lagAt = &g, full[0].TotalLag, time.Now()
 }
 
-// reasons are those that were not told before. When the watch begins only the last one is new.
+// reasons returns events for the rebalances that have not been reported yet. At the start of the watch, it reports only the latest one.
 func (w *groupWatch) reasons(all []GroupRebalance) (events []GroupEvent) {
-	if w.told == 0 {
+	if w.reportedMs == 0 {
 		all = all[max(len(all)-1, 0):]
 	}
 	for _, r := range all {
-		if r.TimeMs > w.told {
+		if r.TimeMs > w.reportedMs {
 			events = append(events, GroupEvent{Kind: GroupRebalanced, Epoch: r.Epoch, Members: &r.Members, Reason: r.Reason})
 		}
 	}
 	if len(all) > 0 {
-		w.told = all[len(all)-1].TimeMs
+		w.reportedMs = all[len(all)-1].TimeMs
 	}
 	return events
 }
 
-// groupNow is a group of any kind without its offsets, which cost less to ask for.
+// groupNow describes a group of any type without its offsets, which is cheaper.
 func (c *Cluster) groupNow(ctx context.Context, name string) (Group, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	found, err := again(ctx, func() (kadm.DescribedGroups, error) { return c.admin.DescribeGroups(ctx, name) })
+	found, err := withRetry(ctx, func() (kadm.DescribedGroups, error) { return c.admin.DescribeGroups(ctx, name) })
 	var d kadm.DescribedGroup
 	if err == nil {
 		d = found[name]
@@ -154,13 +153,13 @@ func (c *Cluster) groupNow(ctx context.Context, name string) (Group, error) {
 	return classicGroup(&d), groupError("watch", name, err)
 }
 
-// groupChanges are what has changed for members. Of a classic group that rebalances nobody tells
-// who has what: that waits until it is through.
+// groupChanges returns the membership and assignment changes between two states. A classic group reports no assignments during a rebalance, so
+// assignment changes are reported after it completes.
 func groupChanges(before, now *Group) []GroupEvent {
 	if before == nil {
 		before = &Group{}
 	}
-	were, are := byID(before.Members), byID(now.Members)
+	oldMembers, newMembers := byID(before.Members), byID(now.Members)
 	var joined, moved, left []GroupEvent
 	of := func(kind string, m *GroupMember) GroupEvent {
 		return GroupEvent{Kind: kind, Member: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host}
@@ -168,7 +167,7 @@ func groupChanges(before, now *Group) []GroupEvent {
 	busy := now.State == "PreparingRebalance" || now.State == "CompletingRebalance"
 	for i := range now.Members {
 		m := &now.Members[i]
-		old := were[m.ID]
+		old := oldMembers[m.ID]
 		if old == nil {
 			joined = append(joined, of(GroupJoined, m))
 			old = &GroupMember{}
@@ -178,13 +177,13 @@ func groupChanges(before, now *Group) []GroupEvent {
 			continue
 		}
 		e := of(GroupMoved, m)
-		e.Epoch, e.Revoked, e.Taken = m.Epoch, beyond(old.Assigned, m.Assigned), beyond(m.Assigned, old.Assigned)
+		e.Epoch, e.Revoked, e.Taken = m.Epoch, difference(old.Assigned, m.Assigned), difference(m.Assigned, old.Assigned)
 		if len(e.Revoked)+len(e.Taken) > 0 || m.Epoch != old.Epoch {
 			moved = append(moved, e)
 		}
 	}
 	for i := range before.Members {
-		if m := &before.Members[i]; are[m.ID] == nil {
+		if m := &before.Members[i]; newMembers[m.ID] == nil {
 			e := of(GroupLeft, m)
 			e.Revoked = m.Assigned
 			left = append(left, e)
@@ -193,7 +192,7 @@ func groupChanges(before, now *Group) []GroupEvent {
 	return slices.Concat(joined, left, moved)
 }
 
-// byID finds members.
+// byID indexes members by ID.
 func byID(members []GroupMember) map[string]*GroupMember {
 	of := make(map[string]*GroupMember, len(members))
 	for i := range members {
@@ -202,8 +201,8 @@ func byID(members []GroupMember) map[string]*GroupMember {
 	return of
 }
 
-// beyond are the elements of a that b does not have.
-func beyond(a, b []string) (rest []string) {
+// difference returns the elements of a that are not in b.
+func difference(a, b []string) (rest []string) {
 	has := make(map[string]bool, len(b))
 	for _, s := range b {
 		has[s] = true

@@ -15,15 +15,15 @@ func TestGroupChanges(t *testing.T) {
 		before, now *Group
 		want        string
 	}{
-		{"the watch begins", nil, &Group{State: "Stable", Members: []GroupMember{member("a", 1, "t-0")}},
+		{"first poll", nil, &Group{State: "Stable", Members: []GroupMember{member("a", 1, "t-0")}},
 			`joined a; member a 1 took t-0`},
 		{"nothing", &Group{Members: []GroupMember{member("a", 1, "t-0")}}, &Group{Members: []GroupMember{member("a", 1, "t-0")}}, ``},
-		{"one comes and gets a part", &Group{Members: []GroupMember{member("a", 1, "t-0", "t-1")}},
+		{"a member joins and gets a partition", &Group{Members: []GroupMember{member("a", 1, "t-0", "t-1")}},
 			&Group{State: "Reconciling", Members: []GroupMember{member("a", 2, "t-0"), member("b", 2, "t-1")}},
 			`joined b; member a 2 gave up t-1; member b 2 took t-1`},
-		{"one goes", &Group{Members: []GroupMember{member("a", 1, "t-0"), member("b", 1, "t-1")}},
+		{"a member leaves", &Group{Members: []GroupMember{member("a", 1, "t-0"), member("b", 1, "t-1")}},
 			&Group{Members: []GroupMember{member("a", 1, "t-0")}}, `left b gave up t-1`},
-		{"a classic group joins", &Group{Members: []GroupMember{member("a", 0, "t-0")}},
+		{"a classic group is rebalancing", &Group{Members: []GroupMember{member("a", 0, "t-0")}},
 			&Group{State: "PreparingRebalance", Members: []GroupMember{member("a", 0), member("b", 0)}}, `joined b`},
 	} {
 		var got []string
@@ -44,24 +44,24 @@ func TestGroupChanges(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", c.what, all, c.want)
 		}
 		if c.now.State == "PreparingRebalance" && c.now.Members[0].Assigned == nil {
-			t.Errorf("%s: what a member has is forgotten while nobody tells it", c.what)
+			t.Errorf("%s: a member's assignment was dropped during the rebalance", c.what)
 		}
 	}
 }
 
-// TestWatchTellsReasonsOnce, and only the last of those before it began.
-func TestWatchTellsReasonsOnce(t *testing.T) {
+// TestWatchReportsRebalancesOnce checks that each rebalance is reported once, and that only the latest one from before the watch is reported.
+func TestWatchReportsRebalancesOnce(t *testing.T) {
 	w := &groupWatch{}
 	all := []GroupRebalance{{TimeMs: 1, Reason: "one"}, {TimeMs: 2, Reason: "two"}}
-	told := func(want string) {
+	expect := func(want string) {
 		t.Helper()
 		text, err := json.Marshal(w.reasons(all))
 		if err != nil || strings.Count(string(text), "reason") != 2*len(strings.Fields(want)) {
 			t.Errorf("got %s, %v, want %s", text, err, want)
 		}
 	}
-	told("two")
-	told("")
+	expect("two")
+	expect("")
 	all = append(all, GroupRebalance{TimeMs: 3, Reason: "three"}, GroupRebalance{TimeMs: 4, Reason: "four"})
-	told("three four")
+	expect("three four")
 }

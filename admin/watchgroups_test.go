@@ -11,8 +11,8 @@ import (
 	"kvorum/admin"
 )
 
-// TestWatchGroup: who watches a group sees it come, who takes and gives up partitions, and why; it
-// ends when it is told to.
+// TestWatchGroup checks the events for a group's creation, its assignment changes and their causes, and that the watch ends when its context is
+// canceled.
 func TestWatchGroup(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -40,7 +40,7 @@ func TestWatchGroup(t *testing.T) {
 				}
 				seen = append(seen, e)
 			case <-ctx.Done():
-				t.Fatalf("nothing said that %s, but %+v", what, seen)
+				t.Fatalf("timed out waiting for an event (%s); got %+v", what, seen)
 			}
 		}
 	}
@@ -58,24 +58,24 @@ func TestWatchGroup(t *testing.T) {
 		}()
 		return func() { reader.Close(); <-polled }
 	}
-	await("there is no group", func(e *admin.GroupEvent) bool { return e.Kind == admin.GroupUnknown })
+	await("the group does not exist", func(e *admin.GroupEvent) bool { return e.Kind == admin.GroupUnknown })
 	defer join("one")()
-	await("one has all", func(e *admin.GroupEvent) bool { return e.ClientID == "one" && len(e.Taken) == 4 })
-	await("the group is stable, and behind", func(e *admin.GroupEvent) bool {
+	await("member one has all partitions", func(e *admin.GroupEvent) bool { return e.ClientID == "one" && len(e.Taken) == 4 })
+	await("the group is stable and has lag", func(e *admin.GroupEvent) bool {
 		return e.Kind == admin.GroupIs && e.State == "Stable" && *e.Members == 1 && *e.TotalLag == 1
 	})
 	leave := join("two")
-	await("why there is a rebalance", func(e *admin.GroupEvent) bool {
+	await("the cause of the rebalance", func(e *admin.GroupEvent) bool {
 		return e.Kind == admin.GroupRebalanced && e.Reason == "two at 127.0.0.1 joined"
 	})
-	await("one gives up a half", func(e *admin.GroupEvent) bool { return e.ClientID == "one" && len(e.Revoked) == 2 })
+	await("member one loses half of the partitions", func(e *admin.GroupEvent) bool { return e.ClientID == "one" && len(e.Revoked) == 2 })
 	leave()
-	await("two has left", func(e *admin.GroupEvent) bool { return e.Kind == admin.GroupLeft && e.ClientID == "two" })
-	await("one has all again", func(e *admin.GroupEvent) bool {
+	await("member two has left", func(e *admin.GroupEvent) bool { return e.Kind == admin.GroupLeft && e.ClientID == "two" })
+	await("member one has all partitions again", func(e *admin.GroupEvent) bool {
 		return e.ClientID == "one" && slices.Contains([]int{2, 4}, len(e.Taken))
 	})
 	stop()
 	if err := <-ended; err != nil {
-		t.Errorf("the watch ends with %v", err)
+		t.Errorf("WatchGroup returned %v", err)
 	}
 }

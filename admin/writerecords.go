@@ -7,7 +7,7 @@ import (
 	"kvorum/snapshot"
 )
 
-// writeRecords writes a snapshot with the records of an image, as keep wants them; nil leaves one out.
+// writeRecords writes a snapshot of an image. keep transforms each record, and returns nil to omit it.
 func writeRecords(dir string, id kafka.EpochOffset, h snapshot.Header, im *image.Image, nowMs int64, keep func(record.Record) record.Record) error {
 	target, err := snapshot.OpenDir(nil, dir)
 	if err != nil {

@@ -13,29 +13,28 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Change is a record of the metadata log, and what it is about.
+// Change is a metadata log record together with the resource that it changes.
 type Change struct {
 	Offset kafka.Offset      `json:"offset"`
 	Epoch  kafka.LeaderEpoch `json:"epoch"`
-	TimeMs int64             `json:"time_ms"` // by the clock of the controller that was active
-	// Path is its place in the tree, Record what dump-log prints, without secrets.
+	TimeMs int64             `json:"time_ms"` // by the clock of the active controller at the time
+	// Path is the resource's path in the metadata tree. Record is the record as JSON, with secrets redacted.
 	Path   string `json:"path"`
 	Record string `json:"record"`
-	// Author is who asked for it, nil where nobody is known: controllers decide much by themselves, and Apache's do
-	// not write down who has asked.
+	// Author is the client that requested the change, or nil if it is unknown. Controllers make many changes on their own, and Apache Kafka controllers
+	// do not record the author.
 	Author *Author `json:"author,omitempty"`
 
-	// about are its resource's kind and name in an audit, "" for what nobody asks for.
+	// about is the resource's kind and name in the audit log. It is empty for changes that clients do not request.
 	about resourceName
 }
 
 type resourceName struct{ kind, name string }
 
-// Changes calls each for every record that concerns a path of the tree or what is below it, from
-// the oldest on that the metadata has. Unless all are wanted, those that only say who leads a
-// partition and who is in sync are left out: the controllers write them by themselves.
+// Changes calls each for every record that affects path or its descendants in the metadata tree, starting with the oldest available record. Unless
+// all is set, it skips records that change only a partition's leader or ISR, which controllers write on their own.
 func (m *Metadata) Changes(path string, all bool, each func(Change) error) error {
-	h := &historian{topics: map[kafka.TopicID]string{}, acls: map[kafka.UUID]record.AccessControlEntryRecord{}}
+	h := &changeReader{topics: map[kafka.TopicID]string{}, acls: map[kafka.UUID]record.AccessControlEntryRecord{}}
 	from := kafka.Offset(0)
 	if len(m.checkpoints) > 0 {
 		first, err := m.StateAt(m.checkpoints[0].id.Offset - 1)
@@ -43,7 +42,7 @@ func (m *Metadata) Changes(path string, all bool, each func(Change) error) error
 			return err
 		}
 		from = first.Image.At().Offset + 1
-		h.know(first.Image)
+		h.load(first.Image)
 	}
 	wanted := "/" + strings.Trim(path, "/")
 	for v, err := range m.Batches(from, EndOfLog) {
@@ -66,24 +65,24 @@ func (m *Metadata) Changes(path string, all bool, each func(Change) error) error
 	return nil
 }
 
-// routine reports whether a record says nothing but who leads a partition and who is in sync.
+// routine reports whether a record changes only a partition's leader or ISR.
 func routine(r record.Record) bool {
 	c, ok := r.(*record.PartitionChangeRecord)
 	return ok && c.Replicas == nil && c.AddingReplicas == nil && c.RemovingReplicas == nil
 }
 
-// historian remembers what later records name by ids only.
-type historian struct {
+// changeReader remembers the topics and ACLs that later records refer to only by ID.
+type changeReader struct {
 	topics map[kafka.TopicID]string
 	acls   map[kafka.UUID]record.AccessControlEntryRecord
-	// author has asked for the next records, so many of them, if they are of his epoch: the last ones may have
-	// been lost with their controller.
-	author *Author
-	asked  int
-	epoch  kafka.LeaderEpoch
+	// author requested the next remaining records, provided that they belong to epoch. The last of those records may have been lost when the controller
+	// failed.
+	author    *Author
+	remaining int
+	epoch     kafka.LeaderEpoch
 }
 
-func (h *historian) know(im *image.Image) {
+func (h *changeReader) load(im *image.Image) {
 	for t := range im.Topics() {
 		h.topics[t.ID] = t.Name
 	}
@@ -94,7 +93,7 @@ func (h *historian) know(im *image.Image) {
 	}
 }
 
-func (h *historian) batch(v batch.View, each func(Change, record.Record) error) error {
+func (h *changeReader) batch(v batch.View, each func(Change, record.Record) error) error {
 	it := v.MetadataRecords()
 	for it.Next() {
 		m, err := record.Decode(it.Value())
@@ -103,7 +102,7 @@ func (h *historian) batch(v batch.View, each func(Change, record.Record) error) 
 		}
 		c := Change{Offset: it.Offset(), Epoch: v.Epoch(), TimeMs: v.MaxTimestamp()}
 		c.Author = h.authorOf(&c, m.Record)
-		c.Path, c.about = h.place(m.Record)
+		c.Path, c.about = h.pathOf(m.Record)
 		if c.Path != "" {
 			c.Record = string(m.AppendJSON(nil, secretFields(m.Record)...))
 		}
@@ -114,21 +113,21 @@ func (h *historian) batch(v batch.View, each func(Change, record.Record) error) 
 	return it.Err()
 }
 
-// authorOf is who has asked for a record, if the log says that.
-func (h *historian) authorOf(c *Change, r record.Record) *Author {
+// authorOf returns the author of a record, or nil if the log does not record one.
+func (h *changeReader) authorOf(c *Change, r record.Record) *Author {
 	if noop, ok := r.(*record.NoOpRecord); ok {
 		if a := noop.Author(); a != nil {
 			h.author = &Author{
 				Principal: a.Principal, Client: a.Client, Forwarder: a.Forwarder, ClientID: a.ClientID, Request: requestName(a.Request), TimeMs: c.TimeMs,
 			}
-			h.asked, h.epoch = a.Records, c.Epoch
+			h.remaining, h.epoch = a.Records, c.Epoch
 		}
 		return nil
 	}
-	if h.asked <= 0 || h.epoch != c.Epoch {
+	if h.remaining <= 0 || h.epoch != c.Epoch {
 		return nil
 	}
-	h.asked--
+	h.remaining--
 	return h.author
 }
 
@@ -139,8 +138,8 @@ func requestName(key int16) string {
 	return fmt.Sprint("request ", key)
 }
 
-// place is where a record is in the tree, and what an audit calls its resource.
-func (h *historian) place(r record.Record) (path string, about resourceName) {
+// pathOf returns a record's path in the metadata tree and the name of its resource in the audit log.
+func (h *changeReader) pathOf(r record.Record) (path string, about resourceName) {
 	at := func(names ...string) string {
 		for _, name := range names {
 			path += "/" + escaped(name)
@@ -168,11 +167,11 @@ func (h *historian) place(r record.Record) (path string, about resourceName) {
 	case *record.ClientQuotaRecord:
 		return at("quotas", quotaName(r.Entity), r.Key), quotaResource(r.Entity)
 	}
-	return h.placeOfAccess(r)
+	return h.accessPathOf(r)
 }
 
-// placeOfAccess is place for who may do what, and for the nodes.
-func (h *historian) placeOfAccess(r record.Record) (path string, about resourceName) {
+// accessPathOf handles the ACL, credential, broker and controller records for pathOf.
+func (h *changeReader) accessPathOf(r record.Record) (path string, about resourceName) {
 	switch r := r.(type) {
 	case *record.AccessControlEntryRecord:
 		h.acls[r.ID] = *r
@@ -213,7 +212,7 @@ func scramName(user string, mechanism int8) string {
 	return escaped(name + ":" + user)
 }
 
-// quotaName is what the tree calls the entity of a quota: its user before its client id.
+// quotaName returns the name of a quota entity in the metadata tree. The user precedes the client ID.
 func quotaName(entity []record.QuotaEntity) string {
 	var parts []string
 	for _, kind := range []string{"user", "client-id", "ip"} {
@@ -231,12 +230,12 @@ func quotaName(entity []record.QuotaEntity) string {
 	return strings.Join(parts, ",")
 }
 
-// quotaResource is the first part of an entity, as an audit names it.
+// quotaResource returns the audit log name of the first component of a quota entity.
 func quotaResource(entity []record.QuotaEntity) resourceName {
 	if len(entity) == 0 {
 		return resourceName{}
 	}
-	name := "*" // the default
+	name := "*" // the default entity
 	if entity[0].EntityName != nil {
 		name = *entity[0].EntityName
 	}

@@ -19,18 +19,17 @@ import (
 	"kvorum/protocol/link"
 )
 
-// maxMigrationAnswer bounds an answer: some 200 bytes for each broker.
-const maxMigrationAnswer = 16 << 20
+// maxResponseBytes limits the size of a response, which is about 200 bytes per broker.
+const maxResponseBytes = 16 << 20
 
-// MigrationProgress asks the controllers at bootstrap (HOST:PORT, separated by commas)
-// where a migration from ZooKeeper stands. It returns what the active one says, or, if
-// none that can be reached is active, what the first says; address is whose it is.
+// MigrationProgress returns the status of a ZooKeeper migration from the controllers at bootstrap, a comma-separated list of HOST:PORT. The status
+// comes from the active controller or, if no reachable controller is active, from the first reachable one. address identifies that controller.
 func MigrationProgress(ctx context.Context, bootstrap string, timeout time.Duration) (p *progress.Progress, address string, err error) {
 	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.MigrationProgress(ctx)
 }
 
-// MigrationProgress is the function of that name, for controllers that want TLS or a login,
-// too: Brokers are those.
+// MigrationProgress is like the MigrationProgress function, but supports TLS and SASL. a.Brokers are controller addresses unless a.ThroughBrokers is
+// set.
 func (a Access) MigrationProgress(ctx context.Context) (p *progress.Progress, address string, err error) {
 	if a, err = a.route(ctx, protocol.KeyDescribeMigration); err != nil {
 		return nil, "", err
@@ -69,83 +68,81 @@ func migrationUnknown(problems []error) error {
 	return fmt.Errorf("no migration is configured: %w", stderrors.Join(problems...))
 }
 
-// migrationAt asks one controller.
+// migrationAt requests the migration status from one controller.
 func (a Access) migrationAt(ctx context.Context, address string) (*progress.Progress, error) {
-	resp, err := a.askOwn(ctx, address, &protocol.DescribeMigrationRequest{})
+	resp, err := a.sendToController(ctx, address, &protocol.DescribeMigrationRequest{})
 	if err != nil {
 		return nil, err
 	}
-	told := resp.(*protocol.DescribeMigrationResponse)
-	if err := failureOf(told.ErrorCode, told.ErrorMessage); err != nil {
+	body := resp.(*protocol.DescribeMigrationResponse)
+	if err := failureOf(body.ErrorCode, body.ErrorMessage); err != nil {
 		if a.ThroughBrokers {
-			return nil, fmt.Errorf("the active controller: %w", err)
+			return nil, fmt.Errorf("active controller: %w", err)
 		}
 		return nil, fmt.Errorf("controller %s: %w", address, err)
 	}
 	found := new(progress.Progress)
-	if err := json.Unmarshal(told.Progress, found); err != nil {
-		return nil, fmt.Errorf("controller %s: read its progress: %w", address, err)
+	if err := json.Unmarshal(body.Progress, found); err != nil {
+		return nil, fmt.Errorf("controller %s: decode the migration status: %w", address, err)
 	}
 	return found, nil
 }
 
-// AlterMigration asks the active one of the controllers at bootstrap to do something
-// with the migration, and waits until it is done. When another one becomes active
-// meanwhile, that one is asked, until the timeout: what was done already is done.
+// AlterMigration requests a migration action from the active controller among those at bootstrap, and waits for it to complete. If another controller
+// becomes active, AlterMigration retries with that controller until the timeout. Completed steps are not repeated.
 func AlterMigration(ctx context.Context, bootstrap string, action protocol.MigrationAction, timeout time.Duration) error {
 	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.AlterMigration(ctx, action)
 }
 
-// AlterMigration is the function of that name, for controllers that want TLS or a login, too:
-// Brokers are those.
+// AlterMigration is like the AlterMigration function, but supports TLS and SASL. a.Brokers are controller addresses unless a.ThroughBrokers is set.
 func (a Access) AlterMigration(ctx context.Context, action protocol.MigrationAction) error {
 	a, err := a.route(ctx, protocol.KeyAlterMigration)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.Timeout+answerSlack)
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout+responseSlack)
 	defer cancel()
 	for deadline := time.Now().Add(a.Timeout); ; {
 		left := time.Until(deadline)
 		a.Timeout = max(left, time.Second)
-		again, err := a.alterMigration(ctx, action)
-		if !again || left <= 0 || !clock.Rest(ctx, alterPause) {
+		retry, err := a.alterMigration(ctx, action)
+		if !retry || left <= 0 || !clock.Rest(ctx, alterPause) {
 			return err
 		}
 	}
 }
 
-// alterPause is between two controllers that are asked; an election takes longer.
+// alterPause is the backoff between attempts. An election takes longer than this.
 const alterPause = 200 * time.Millisecond
 
-// alterMigration asks once; again says that another controller may do it.
-func (a Access) alterMigration(ctx context.Context, action protocol.MigrationAction) (again bool, err error) {
+// alterMigration makes one attempt. retry reports whether another controller may succeed.
+func (a Access) alterMigration(ctx context.Context, action protocol.MigrationAction) (retry bool, err error) {
 	p, address, err := a.MigrationProgress(ctx)
 	if err != nil {
 		return false, err
 	}
 	if !p.Active {
-		return true, stderrors.New("none of the controllers that can be reached is the active one: name all of them")
+		return true, stderrors.New("none of the reachable controllers is active: specify all controllers")
 	}
 	req := &protocol.AlterMigrationRequest{Action: action, TimeoutMillis: int32(a.Timeout.Milliseconds())}
-	a.Timeout += answerSlack
-	resp, err := a.askOwn(ctx, address, req)
+	a.Timeout += responseSlack
+	resp, err := a.sendToController(ctx, address, req)
 	if err != nil {
 		return true, fmt.Errorf("controller %d: %w", p.Node, err)
 	}
-	told := resp.(*protocol.AlterMigrationResponse)
+	body := resp.(*protocol.AlterMigrationResponse)
 	// A broker stops waiting for a forwarded request after a minute, which may be less than the client's timeout.
-	code := errors.Code(told.ErrorCode)
-	return code == errors.NotController || a.ThroughBrokers && code == errors.RequestTimedOut, failureOf(told.ErrorCode, told.ErrorMessage)
+	code := errors.Code(body.ErrorCode)
+	return code == errors.NotController || a.ThroughBrokers && code == errors.RequestTimedOut, failureOf(body.ErrorCode, body.ErrorMessage)
 }
 
-// answerSlack is what an answer may take beyond what it was given.
-const answerSlack = 2 * time.Second
+// responseSlack is the extra time that the client waits beyond the timeout in the request.
+const responseSlack = 2 * time.Second
 
 func failureOf(code int16, message *string) error {
 	err := errors.Code(code).Err()
 	if errors.Code(code) == errors.ClusterAuthorizationFailed {
-		return fmt.Errorf("%w The controllers need the super.users and allow.everyone.if.no.acl.found of the brokers' server.properties", err)
+		return fmt.Errorf("%w Set super.users and allow.everyone.if.no.acl.found on the controllers as in the brokers' server.properties", err)
 	}
 	if err != nil && message != nil {
 		return stderrors.New(*message)
@@ -153,14 +150,13 @@ func failureOf(code int16, message *string) error {
 	return err
 }
 
-// askOwn sends one of kvorum's own requests, which no client library knows, to the
-// controller at HOST:PORT.
-func (a Access) askOwn(ctx context.Context, address string, req kmsg.Request) (kmsg.Response, error) {
-	return a.askNode(ctx, "controller", address, req)
+// sendToController sends a kvorum-specific request, which client libraries do not support, to the controller at address.
+func (a Access) sendToController(ctx context.Context, address string, req kmsg.Request) (kmsg.Response, error) {
+	return a.queryNode(ctx, "controller", address, req)
 }
 
-// askNode is askOwn for a peer that is a "controller" or a "broker".
-func (a Access) askNode(ctx context.Context, peer, address string, req kmsg.Request) (kmsg.Response, error) {
+// queryNode is like sendToController for any node. peer is "controller" or "broker".
+func (a Access) queryNode(ctx context.Context, peer, address string, req kmsg.Request) (kmsg.Response, error) {
 	at, err := config.ParseEndpoint(address)
 	if err != nil {
 		return nil, err
@@ -168,7 +164,7 @@ func (a Access) askNode(ctx context.Context, peer, address string, req kmsg.Requ
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
 	conn, err := link.Open(ctx, kafka.Endpoint{Host: at.Host, Port: at.Port}, link.Options{
-		Dial: link.Through(a.Security), ClientID: clientID, Peer: peer, MaxAnswer: maxMigrationAnswer,
+		Dial: link.Through(a.Security), ClientID: clientID, Peer: peer, MaxAnswer: maxResponseBytes,
 	})
 	if err != nil {
 		return nil, err
@@ -176,7 +172,7 @@ func (a Access) askNode(ctx context.Context, peer, address string, req kmsg.Requ
 	defer conn.Close()
 	resp, err := conn.Do(ctx, req)
 	if ctx.Err() != nil {
-		return nil, fmt.Errorf("%s %s: no answer within %v", peer, at, a.Timeout)
+		return nil, fmt.Errorf("%s %s: timed out after %v", peer, at, a.Timeout)
 	}
 	return resp, err
 }

@@ -9,9 +9,9 @@ import (
 	"kvorum/admin"
 )
 
-// TestOvertakenPlans: a plan whose partitions others have changed since begins nothing
-// more, and says what is and what it saw.
-func TestOvertakenPlans(t *testing.T) {
+// TestOutdatedPlansAreRejected checks that a plan stops if another client has changed its partitions, and that the error shows the planned and the actual
+// state.
+func TestOutdatedPlansAreRejected(t *testing.T) {
 	ctx, _, c := twoTopics(t, 1, 3)
 	refused := func(what string, err error, words ...string) {
 		t.Helper()
@@ -20,7 +20,7 @@ func TestOvertakenPlans(t *testing.T) {
 		}
 		for _, w := range words {
 			if !strings.Contains(err.Error(), w) {
-				t.Errorf("%s: %q is not in %v", what, w, err)
+				t.Errorf("%s: want %q in the error %v", what, w, err)
 			}
 		}
 	}
@@ -35,31 +35,31 @@ func TestOvertakenPlans(t *testing.T) {
 	}
 	finish(ctx, t, c, moves[:1])
 
-	// Somebody takes what the first step has moved away again.
+	// Another client reassigns the partition that the first step moved.
 	finish(ctx, t, c, start(ctx, t, c, "a", 0, 0, 2, 1))
-	refused("a step undone", c.Continue(ctx, moves, later, 1), "a-0", "moved to 1,3", "is on 2,1")
+	refused("completed step was reverted", c.Continue(ctx, moves, later, 1), "a-0", "reassigned to 1,3", "is now on 2,1")
 
-	// Somebody moves what the next step is about.
+	// Another client reassigns the partition of the next step.
 	finish(ctx, t, c, start(ctx, t, c, "a", 1, 0, 3, 1))
-	refused("moved since", c.Begin(ctx, later), "a-1", "found on 1,2", "is on 3,1")
-	start(ctx, t, c, "a", 1, crawl, 2, 1)
-	refused("being moved", c.Begin(ctx, later), "a-1", "found on 1,2", "being moved from", "to 2,1")
+	refused("reassigned after planning", c.Begin(ctx, later), "a-1", "at planning time was on 1,2", "is now on 3,1")
+	start(ctx, t, c, "a", 1, slowRate, 2, 1)
+	refused("being reassigned", c.Begin(ctx, later), "a-1", "at planning time was on 1,2", "being reassigned from", "to 2,1")
 	moving, err := c.Moves(ctx)
 	if err != nil || len(moving) != 1 || !slices.Equal(moving[0].Move().To, []int32{2, 1}) {
-		t.Errorf("the other move is %+v now: %v", moving, err)
+		t.Errorf("the other reassignment changed to %+v: %v", moving, err)
 	}
 	seen := slices.Clone(moving)
-	start(ctx, t, c, "a", 1, crawl, 3, 2)
-	refused("cancelled another's", c.CancelMoves(ctx, seen), "moved to 2,1", "to 3,2")
+	start(ctx, t, c, "a", 1, slowRate, 3, 2)
+	refused("canceling a superseded reassignment", c.CancelMoves(ctx, seen), "reassigned to 2,1", "to 3,2")
 	if err := c.UnthrottleAll(ctx); err != nil {
 		t.Fatal(err)
 	}
 	finish(ctx, t, c, []admin.Move{{Topic: "a", Partition: 1, To: []int32{3, 2}}})
 
-	// Broker 3 is emptied while a plan wants to put a replica on it.
+	// Broker 3 is drained after a plan has chosen it for a new replica.
 	onto := plan(ctx, t, c, "a", 0, 1, 3)
 	finish(ctx, t, c, start(ctx, t, c, "a", 1, 0, 1, 2))
 	finish(ctx, t, c, start(ctx, t, c, "b", 0, 0, 1, 2))
 	finish(ctx, t, c, start(ctx, t, c, "b", 1, 0, 1, 2))
-	refused("a broker emptied", c.Begin(ctx, onto), "a-0", "broker 3 had replicas then and has been emptied")
+	refused("target broker was drained", c.Begin(ctx, onto), "a-0", "targets broker 3, which was drained after planning")
 }

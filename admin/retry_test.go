@@ -14,9 +14,9 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestAsksAgainAfterABrokerIsGone: what a client says of a broker that its metadata lacks is known by its text,
-// which a later franz-go may change.
-func TestAsksAgainAfterABrokerIsGone(t *testing.T) {
+// TestRetriesUnknownBroker checks that franz-go's error for a broker that is missing from its metadata is retried. The error is matched by its
+// text, which a later franz-go may change.
+func TestRetriesUnknownBroker(t *testing.T) {
 	bootstrap := kvorumtest.Start(t)
 	c, err := admin.Connect(t.Context(), admin.Access{Brokers: []string{bootstrap}, Timeout: 10 * time.Second})
 	if err != nil {
@@ -24,34 +24,34 @@ func TestAsksAgainAfterABrokerIsGone(t *testing.T) {
 	}
 	defer c.Close()
 	client, _ := c.Admin()
-	for name, stays := range map[string]bool{"a broker that is gone": false, "any other error": true} {
-		asked := 0
+	for name, permanent := range map[string]bool{"unknown broker": false, "any other error": true} {
+		attempts := 0
 		_, err := admin.Again(t.Context(), func() (struct{}, error) {
-			asked++
+			attempts++
 			switch {
-			case stays:
+			case permanent:
 				return struct{}{}, errors.New("refused")
-			case asked > 2:
+			case attempts > 2:
 				return struct{}{}, nil
 			}
 			_, err := client.Broker(77).Request(t.Context(), kmsg.NewPtrDescribeGroupsRequest())
 			return struct{}{}, &kadm.ShardErrors{Name: "DescribeGroups", AllFailed: true, Errs: []kadm.ShardError{{Err: err}}}
 		})
-		if (err != nil) != stays || (asked == 1) != stays {
-			t.Errorf("%s: asked %d times, %v", name, asked, err)
+		if (err != nil) != permanent || (attempts == 1) != permanent {
+			t.Errorf("%s: got %d attempts, error %v", name, attempts, err)
 		}
 	}
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := admin.Again(gone, func() (int, error) { return 0, errors.New("unknown broker") }); err == nil {
-		t.Error("it asks for ever")
+		t.Error("got no error after the context was canceled")
 	}
 }
 
-// TestGroupsAreDeletedOnce: where one of two coordinators is gone the other one has deleted its group already. Asked
-// once more it would say that there is none, and the command would fail.
+// TestGroupsAreDeletedOnce covers a deletion in which one of two coordinators is gone. The other has already deleted its group, and retrying that
+// group would fail with GROUP_ID_NOT_FOUND.
 func TestGroupsAreDeletedOnce(t *testing.T) {
-	there := map[string]bool{"a": true, "b": true}
+	exists := map[string]bool{"a": true, "b": true}
 	gone := true
 	answers, err := admin.DeleteEach(t.Context(), []string{"a", "b"}, func(_ context.Context, names ...string) (kadm.DeleteGroupResponses, error) {
 		answers := kadm.DeleteGroupResponses{}
@@ -60,10 +60,10 @@ func TestGroupsAreDeletedOnce(t *testing.T) {
 				continue
 			}
 			answers[name] = kadm.DeleteGroupResponse{Group: name}
-			if !there[name] {
+			if !exists[name] {
 				answers[name] = kadm.DeleteGroupResponse{Group: name, Err: kerr.GroupIDNotFound}
 			}
-			delete(there, name)
+			delete(exists, name)
 		}
 		if gone {
 			gone = false
@@ -72,6 +72,6 @@ func TestGroupsAreDeletedOnce(t *testing.T) {
 		return answers, nil
 	})
 	if err != nil || len(answers) != 2 || answers.Error() != nil {
-		t.Errorf("two groups that were there: %v, %v", answers, err)
+		t.Errorf("deleting two existing groups: got %v, %v", answers, err)
 	}
 }

@@ -11,13 +11,11 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// replacedDir has, within a new metadata log, the one that a recovery of the quorum has replaced.
-// Brokers have one of that name, too.
+// replacedDir is the subdirectory of a new metadata log that holds the log that a quorum recovery replaced. Brokers use the same name.
 const replacedDir = "before-recovery"
 
-// checkTargets: what is written to is new, and no source. A recovery goes on with the directories of
-// controllers that are left: their old metadata log is set aside, and a broker on the same node keeps its
-// partitions.
+// checkTargets verifies that the target directories are unformatted and therefore not sources. The exception is a quorum recovery, which reuses the
+// directories of surviving controllers: their old metadata log is set aside, and a broker on the same node keeps its partitions.
 func (i *Import) checkTargets(p *ImportPlan) error {
 	own, _ := voterOf(p.Voters, i.NodeID)
 	for _, dir := range i.dirs() {
@@ -28,14 +26,14 @@ func (i *Import) checkTargets(p *ImportPlan) error {
 		case err != nil:
 			return err
 		case p.recovery == nil || meta.ClusterID != p.ClusterID || meta.NodeID != i.NodeID:
-			return fmt.Errorf("%s is already formatted: the import needs an empty directory, and leaves the old ones as they are", dir)
+			return fmt.Errorf("%s is already formatted: the import requires an empty directory and does not modify existing ones", dir)
 		case dir == i.MetadataLogDir && meta.DirectoryID != own.DirectoryID:
-			return fmt.Errorf("%s has directory id %s, but the new quorum expects controller %d with %s: to keep its partitions, "+
-				"run the recovery again with a new output directory and name this directory as a copy; otherwise use an empty directory",
+			return fmt.Errorf("%s has directory ID %s, but the new quorum expects controller %d with directory ID %s: to keep its partitions, run the recovery "+
+				"again with a new output directory and specify this directory as a copy; otherwise use an empty directory",
 				dir, meta.DirectoryID, i.NodeID, own.DirectoryID)
 		case dir != i.MetadataLogDir && meta.DirectoryID == own.DirectoryID:
-			return fmt.Errorf("the new quorum expects the metadata log of controller %d in %s, but metadata.log.dir is %s: "+
-				"run the recovery again, and list the initial controllers with a new directory id for this one", i.NodeID, dir, i.MetadataLogDir)
+			return fmt.Errorf("the new quorum expects the metadata log of controller %d in %s, but metadata.log.dir is %s: run the recovery again, and list the "+
+				"initial controllers with a new directory ID for this one", i.NodeID, dir, i.MetadataLogDir)
 		}
 		if err := checkStopped(dir); err != nil {
 			return err
@@ -44,19 +42,20 @@ func (i *Import) checkTargets(p *ImportPlan) error {
 	}
 	target := filepath.Join(i.MetadataLogDir, nodedir.MetadataDir)
 	if !slices.Contains(p.kept, i.MetadataLogDir) {
-		return refuseLeftovers(target)
+		return checkNoMetadataLog(target)
 	}
 	if !isDir(filepath.Join(target, nodedir.StoreDir)) {
 		return nil
 	}
-	m, err := OpenMetadata(target) // not while a controller runs on it
+	m, err := OpenMetadata(target) // fails if a controller is running on it
 	if err != nil {
 		return err
 	}
 	return m.Close()
 }
 
-// clearBuilding removes what an interrupted import left, but for a log that it had set aside.
+// clearBuilding removes the temporary directory of an interrupted import. If that import had set aside the old log, clearBuilding first moves it
+// back.
 func clearBuilding(building, target string) error {
 	if aside := filepath.Join(building, replacedDir); isDir(aside) && !isDir(target) {
 		if err := os.Rename(aside, target); err != nil {
@@ -66,7 +65,7 @@ func clearBuilding(building, target string) error {
 	return os.RemoveAll(building)
 }
 
-// setAside moves the metadata log that is replaced into the new one, durably.
+// setAside durably moves the old metadata log into the new log's directory.
 func setAside(target, building string) error {
 	if !isDir(target) {
 		return nil

@@ -1,0 +1,78 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+)
+
+// OfGroups is the Finding.Of value for findings about group coordinators.
+const OfGroups = "groups"
+
+// checkLatentProblems finds two latent problems: replication throttles without a reassignment, and an offsets topic that cannot be created.
+func (h *Health) checkLatentProblems(ctx context.Context, c *Cluster, topics kadm.TopicDetails, lists throttleLists) error {
+	throttled, err := c.staleThrottles(ctx, topics, h.Brokers, lists)
+	if err != nil {
+		return err
+	}
+	if len(throttled) > 0 {
+		h.Findings = append(h.Findings, Finding{
+			Of: OfPartitions, Problem: "throttled without a reassignment", Partitions: throttled,
+			Meaning: "a replica that falls behind catches up only at the throttled rate, and may never catch up",
+			Remedy:  "remove the replication throttle unless it is intentional",
+			Advice:  []Advice{{Step: EndThrottle}},
+		})
+	}
+	if _, there := topics[kafka.OffsetsTopic]; there || len(h.Brokers) == 0 {
+		return nil
+	}
+	configs, err := c.BrokerConfigs(ctx, h.Brokers[0])
+	if err != nil {
+		return err
+	}
+	for _, f := range configs {
+		wanted, _ := strconv.Atoi(f.Value)
+		if have := len(h.Brokers) + len(h.Missing); f.Key == "offsets.topic.replication.factor" && wanted > have {
+			h.Findings = append(h.Findings, Finding{
+				Of: OfGroups, Problem: "consumer groups are unavailable", Partitions: []string{},
+				Meaning: fmt.Sprintf("%s does not exist yet and cannot be created: its replication factor of %d exceeds the broker count of %d",
+					kafka.OffsetsTopic, wanted, have),
+				Remedy: "start more brokers, or lower offsets.topic.replication.factor on all brokers to the broker count",
+			})
+		}
+	}
+	return nil
+}
+
+// staleThrottles returns the partitions whose replicas are listed individually as throttled, as a reassignment lists them, while the brokers
+// have throttle rates and no reassignment is in progress.
+func (c *Cluster) staleThrottles(ctx context.Context, topics kadm.TopicDetails, brokers []int32, lists throttleLists) ([]string, error) {
+	var found []string
+	for _, topic := range slices.Sorted(maps.Keys(lists)) {
+		for _, id := range slices.Sorted(maps.Keys(topics[topic].Partitions)) {
+			if lists[topic].names(id) {
+				found = append(found, topic+"-"+strconv.Itoa(int(id)))
+			}
+		}
+	}
+	if len(found) == 0 || !c.limited(ctx, brokers) {
+		return nil, nil
+	}
+	for range 2 { // no reassignment is active for a moment between two steps of a plan
+		if moving, err := c.Moves(ctx); err != nil || len(moving) > 0 {
+			return nil, err
+		}
+		if !clock.Rest(ctx, 500*time.Millisecond) {
+			return nil, ctx.Err()
+		}
+	}
+	return found, nil
+}

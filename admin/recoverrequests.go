@@ -1,0 +1,181 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	stderrors "errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvorum/broker/recovery"
+	"kvorum/internal/kafka"
+	"kvorum/internal/sorting"
+	"kvorum/protocol"
+	"kvorum/protocol/errors"
+	"kvorum/snapshot"
+)
+
+// RecoveryState describes a broker's copy of the metadata and the quorum recovery that it takes part in.
+type RecoveryState struct {
+	ID      kafka.BrokerID `json:"id"`
+	Address string         `json:"address"`
+	// Error is set if the broker did not respond or is not a kvorum broker. The following fields are then unset.
+	Error     string            `json:"error,omitempty"`
+	EndOffset kafka.Offset      `json:"end_offset"`
+	LastEpoch kafka.LeaderEpoch `json:"last_epoch"`
+	// SilentMs is the time since the broker last received a response from a controller.
+	SilentMs int64 `json:"silent_ms"`
+	// Recovery is the ID of the recovery that the broker has given its promise to, or zero if there is none.
+	Recovery kafka.UUID `json:"recovery"`
+
+	answer recovery.Answer
+}
+
+// sendRecovery sends a RecoverQuorum request to a kvorum broker.
+func (a Access) sendRecovery(ctx context.Context, address string, q recovery.Question) (answer recovery.Answer, data []byte, err error) {
+	text, err := json.Marshal(q)
+	if err != nil {
+		return answer, nil, err
+	}
+	subject := ""
+	if q.Do.Changes() {
+		subject = q.Recovery.String()
+	}
+	resp, err := a.queryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyRecoverQuorum, subject, text))
+	if err != nil {
+		return answer, nil, err
+	}
+	body := resp.(*protocol.DocumentResponse)
+	switch code := errors.Code(body.ErrorCode); {
+	case code == errors.None:
+		err = json.Unmarshal(body.Document, &answer)
+	case body.ErrorMessage != nil && code != errors.ClusterAuthorizationFailed:
+		err = stderrors.New(*body.ErrorMessage)
+	default:
+		err = code.Err()
+	}
+	return answer, body.Data, err
+}
+
+// RecoveryStates returns the recovery state of every broker.
+func (a Access) RecoveryStates(ctx context.Context) ([]RecoveryState, error) {
+	_, states, err := a.queryBrokers(ctx, recovery.Question{Do: recovery.Look})
+	return states, err
+}
+
+// GiveUpRecovery releases the brokers' promises to a recovery. The brokers then follow the previous controllers again, and never follow the
+// controllers that this recovery created.
+func (a Access) GiveUpRecovery(ctx context.Context, id kafka.UUID) ([]RecoveryState, error) {
+	_, states, err := a.queryBrokers(ctx, recovery.Question{Do: recovery.Release, Recovery: id})
+	return states, err
+}
+
+// queryBrokers sends q to every broker and returns the cluster ID and the results.
+func (a Access) queryBrokers(ctx context.Context, q recovery.Question) (cluster string, states []RecoveryState, err error) {
+	c, err := Connect(ctx, a)
+	if err != nil {
+		return "", nil, err
+	}
+	defer c.Close()
+	described, err := c.described(ctx)
+	if err != nil {
+		return "", nil, err
+	}
+	for _, b := range described.Brokers {
+		states = append(states, RecoveryState{ID: kafka.BrokerID(b.NodeID), Address: kafka.HostPort(b.Host, uint16(b.Port))})
+	}
+	sorting.By(states, func(a, b RecoveryState) int { return cmp.Compare(a.ID, b.ID) })
+	var group errgroup.Group
+	group.SetLimit(nodeConcurrency)
+	for i := range states {
+		group.Go(func() error {
+			states[i].query(ctx, a, q)
+			return nil
+		})
+	}
+	return described.ClusterID, states, group.Wait()
+}
+
+func (s *RecoveryState) query(ctx context.Context, a Access, q recovery.Question) {
+	answer, _, err := a.sendRecovery(ctx, s.Address, q)
+	if err != nil {
+		s.Error, s.EndOffset = err.Error(), kafka.NoOffset
+		return
+	}
+	s.answer = answer
+	s.EndOffset, s.LastEpoch, s.SilentMs, s.Recovery = answer.End.Offset, answer.End.Epoch, answer.SilentMs, answer.Promise.Recovery
+}
+
+const (
+	// copyTimeout is how long to wait for a broker to snapshot all of its metadata. While a controller is active, that metadata keeps growing.
+	copyTimeout = 30 * time.Second
+	// brokerPollInterval is the interval between polls of the brokers.
+	brokerPollInterval = 200 * time.Millisecond
+)
+
+// fetchCopy downloads the metadata of the most up-to-date broker into dir.
+func (a Access) fetchCopy(ctx context.Context, dir string) (cluster, path string, from *RecoveryState, err error) {
+	cluster, states, err := a.queryBrokers(ctx, recovery.Question{Do: recovery.Look})
+	if err != nil {
+		return "", "", nil, err
+	}
+	var why []string
+	for i := range states {
+		s := &states[i]
+		switch {
+		case s.Error != "":
+			why = append(why, fmt.Sprintf("broker %d: %s", s.ID, s.Error))
+		case from == nil || kafka.Later(s.answer.End, from.answer.End):
+			from = s
+		}
+	}
+	if from == nil {
+		return "", "", nil, fmt.Errorf("no broker provided a copy of the metadata; specify copies, such as the log directories of stopped controllers or of "+
+			"Apache Kafka brokers: %s", cmp.Or(strings.Join(why, "; "), "no brokers found"))
+	}
+	for deadline := time.Now().Add(copyTimeout); !from.answer.Complete(); {
+		if from.query(ctx, a, recovery.Question{Do: recovery.Copy}); from.Error != "" || time.Now().After(deadline) || ctx.Err() != nil {
+			return "", "", nil, fmt.Errorf("broker %d did not write a complete metadata snapshot: %s", from.ID, cmp.Or(from.Error, "it is still receiving new metadata"))
+		}
+	}
+	path = filepath.Join(dir, snapshot.Name(from.answer.Snapshot))
+	return cluster, path, from, a.readSnapshot(ctx, from, path)
+}
+
+// readSnapshot copies the latest snapshot of a broker to a file.
+func (a Access) readSnapshot(ctx context.Context, from *RecoveryState, path string) error {
+	q := recovery.Question{Do: recovery.Read, Snapshot: from.answer.Snapshot}
+	for q.Position < min(from.answer.Size, maxSnapshotBytes) {
+		_, data, err := a.sendRecovery(ctx, from.Address, q)
+		if err == nil && len(data) == 0 {
+			err = stderrors.New("empty response")
+		}
+		if err == nil {
+			err = appendFile(path, data)
+		}
+		if err != nil {
+			return fmt.Errorf("copy the metadata of broker %d: %w", from.ID, err)
+		}
+		q.Position += int64(len(data))
+	}
+	return nil
+}
+
+// displayName returns the display name of a broker's copy, which has no local path.
+func (s *RecoveryState) displayName() string { return fmt.Sprintf("broker %d at %s", s.ID, s.Address) }
+
+// withTempDir calls do with a temporary directory and then removes the directory.
+func withTempDir(do func(dir string) error) error {
+	dir, err := os.MkdirTemp("", "kvorum-metadata-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	return do(dir)
+}

@@ -1,0 +1,172 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	stderrors "errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/protocol/errors"
+)
+
+// responseTimeout is the timeout for requests that a healthy node handles immediately. A node that exceeds it counts as unresponsive. A hung process still
+// accepts connections, so only a timeout can detect it.
+const responseTimeout = 5 * time.Second
+
+// sendRequest sends one request to one node and returns the response.
+func sendRequest[S kmsg.Response](ctx context.Context, address string, timeout time.Duration, req kmsg.Request, more ...kgo.Opt) (S, error) {
+	var none S
+	options := []kgo.Opt{kgo.SeedBrokers(address), kgo.RequestRetries(0), kgo.ClientID(clientID), kgo.Dialer(newDialer(nil).dial)}
+	client, err := kgo.NewClient(append(options, more...)...)
+	if err != nil {
+		return none, err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	got, err := client.SeedBrokers()[0].Request(ctx, req)
+	if err != nil {
+		return none, err
+	}
+	return got.(S), nil
+}
+
+// firstSuccess calls send for all addresses concurrently and returns the first successful result. It cancels the other calls and passes their results, if
+// any, to drop. If every call fails, it returns the errors in the order of the addresses.
+func firstSuccess[T any](ctx context.Context, addresses []string, send func(context.Context, string) (T, error), drop func(T)) (T, []error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type answer struct {
+		of  int
+		got T
+		err error
+	}
+	answers := make(chan answer, len(addresses))
+	for i, address := range addresses {
+		go func() {
+			got, err := send(ctx, address)
+			answers <- answer{i, got, err}
+		}()
+	}
+	var best T
+	found, failed := false, make([]error, len(addresses))
+	for range addresses {
+		switch a := <-answers; {
+		case a.err != nil:
+			failed[a.of] = a.err
+		case found:
+			drop(a.got)
+		default:
+			best, found = a.got, true
+			cancel()
+		}
+	}
+	if found {
+		failed = nil
+	}
+	return best, failed
+}
+
+// reasons formats each address with a short reason for its failure.
+func reasons(addresses []string, failed []error) string {
+	each := make([]string, len(addresses))
+	for i, address := range addresses {
+		each[i] = address + " (" + reason(failed[i]) + ")"
+	}
+	return strings.Join(each, ", ")
+}
+
+// unreachableError returns the error for brokers that all failed to serve this client. It adds a hint if the individual errors do not show the cause.
+func unreachableError(addresses []string, failed []error) error {
+	all := reasons(addresses, failed)
+	switch {
+	case slices.ContainsFunc(failed, isAuthenticationError):
+		message := fmt.Sprintf("authentication failed at %s: check the username, password and SASL mechanism", all)
+		return &brokerError{kerr.SaslAuthenticationFailed, message, stderrors.Join(failed...)}
+	case slices.ContainsFunc(failed, silent):
+		return advise(ShowControllers,
+			"no broker is reachable at %s: check the addresses and that a broker is running; a broker that is starting may be waiting for an active controller", all)
+	case slices.ContainsFunc(failed, unexplained):
+		return fmt.Errorf("no broker is reachable at %s: check the addresses and that a broker is running", all)
+	}
+	return fmt.Errorf("no broker is reachable at %s", all)
+}
+
+// isAuthenticationError reports whether a broker responded and rejected the SASL credentials or mechanism.
+func isAuthenticationError(err error) bool {
+	return stderrors.Is(err, kerr.SaslAuthenticationFailed) || stderrors.Is(err, kerr.UnsupportedSaslMechanism)
+}
+
+// silent reports whether a node did not respond in time, as opposed to refusing the connection.
+func silent(err error) bool { return timedOut(err) || stderrors.Is(err, errUnresponsive) }
+
+// unexplained reports whether err leaves open that no broker is running at the address.
+func unexplained(err error) bool {
+	untrusted := stderrors.As(err, new(x509.UnknownAuthorityError)) || stderrors.As(err, new(x509.HostnameError)) ||
+		stderrors.As(err, new(x509.CertificateInvalidError))
+	return !untrusted && !stderrors.Is(err, errController) && !stderrors.Is(err, kerr.IllegalSaslState)
+}
+
+func reason(err error) string {
+	var unknown *net.DNSError
+	var none *NoController
+	var closed *kgo.ErrFirstReadEOF
+	switch {
+	case stderrors.As(err, &none) && none.Said != "":
+		return none.Said
+	case none != nil:
+		return "running, but knows of no active controller"
+	case stderrors.Is(err, syscall.ECONNREFUSED):
+		return "connection refused"
+	case stderrors.As(err, &unknown):
+		return fmt.Sprintf("host %s not found", unknown.Name)
+	case timedOut(err):
+		return "timed out"
+	case stderrors.Is(err, kerr.SaslAuthenticationFailed):
+		_, message, _ := strings.Cut(err.Error(), kerr.SaslAuthenticationFailed.Error()+": ")
+		return cmp.Or(message, "authentication failed")
+	case stderrors.Is(err, kerr.IllegalSaslState):
+		return "this listener does not use SASL: check security.protocol"
+	case errors.CodeOf(err) == errors.MismatchedEndpointType:
+		return "this is a broker listener: use the port of a controller listener"
+	case stderrors.As(err, &closed):
+		return "connection closed by the server: check that the port is a Kafka client listener and that security.protocol matches it"
+	}
+	return err.Error()
+}
+
+// errController means that a broker request was sent to a controller listener.
+var errController = stderrors.New("this is a controller listener: use the port of a broker listener")
+
+// explainClosed returns errController if the node that closed the connection is a controller, and err otherwise. Controllers also speak the Kafka
+// protocol, but close the connection on a request that only brokers serve.
+func explainClosed(ctx context.Context, address string, err error, more ...kgo.Opt) error {
+	var closed *kgo.ErrFirstReadEOF
+	if !stderrors.As(err, &closed) {
+		return err
+	}
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = clientID, "1" // without these, the response lists no APIs
+	served, failed := sendRequest[*kmsg.ApiVersionsResponse](ctx, address, responseTimeout, req, more...)
+	if failed != nil || len(served.ApiKeys) == 0 ||
+		slices.ContainsFunc(served.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == int16(kmsg.Metadata) }) {
+		return err
+	}
+	return errController
+}
+
+// timedOut reports whether err is a timeout.
+func timedOut(err error) bool {
+	var timed net.Error
+	return stderrors.Is(err, context.DeadlineExceeded) || stderrors.As(err, &timed) && timed.Timeout()
+}
