@@ -27,7 +27,7 @@ type logKey struct {
 // maxLogsPerRequest limits the partitions per request. A response has about 40 bytes per partition.
 const maxLogsPerRequest = 10_000
 
-// queryLogEnds fetches the log ends of the partitions that orphans selects. Without a leader these logs receive no writes, so their ends are stable.
+// queryLogEnds fetches the log ends of the partitions in logEndRequests. Without a leader these logs receive no writes, so their ends are stable.
 func (a Access) queryLogEnds(ctx context.Context, p *RecoveryPlan) logEnds {
 	requests := p.logEndRequests()
 	ends, lock := logEnds{}, sync.Mutex{}
