@@ -15,10 +15,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// OffsetFetch reads committed offsets of one group (before v8) or of many. With
-// RequireStable it waits until what was committed before it is committed, and
-// tells of offsets in open transactions. The handler has put the name of each
-// topic beside its id (v10).
+// OffsetFetch reads the committed offsets of one group (before v8) or of several groups. With RequireStable, it waits until all earlier offset
+// commits are committed in the log, and it reports offsets that are pending in open transactions. For v10, the handler has already resolved each
+// topic ID to its name.
 func (g *Groups) OffsetFetch(ctx context.Context, c group.Client, q *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
 	a := kmsg.NewPtrOffsetFetchResponse()
 	a.Version = q.Version
@@ -38,7 +37,7 @@ func (g *Groups) OffsetFetch(ctx context.Context, c group.Client, q *kmsg.Offset
 	r := g.fetch(ctx, c, &one, q.RequireStable)
 	a.ErrorCode = r.ErrorCode
 	if r.ErrorCode != 0 && q.Version < 2 {
-		r.Topics = failedTopics(one.Topics, r.ErrorCode) // there is no other place
+		r.Topics = failedTopics(one.Topics, r.ErrorCode) // these versions have no top-level error code
 	}
 	for _, t := range r.Topics {
 		topic := kmsg.OffsetFetchResponseTopic{Topic: t.Topic}
@@ -69,10 +68,10 @@ func failedTopics(topics []kmsg.OffsetFetchRequestGroupTopic, code int16) []kmsg
 
 func (g *Groups) fetch(ctx context.Context, c group.Client, q *kmsg.OffsetFetchRequestGroup, stable bool) kmsg.OffsetFetchResponseGroup {
 	body := &kmsg.OffsetFetchRequest{Version: 8, Groups: []kmsg.OffsetFetchRequestGroup{*q}, RequireStable: stable}
-	return g.ask(ctx, q.Group, c, body).(*kmsg.OffsetFetchResponse).Groups[0]
+	return g.dispatch(ctx, q.Group, c, body).(*kmsg.OffsetFetchResponse).Groups[0]
 }
 
-// DescribeGroups describes groups. AuthorizedOperations are the handler's.
+// DescribeGroups describes the requested groups. The handler fills in AuthorizedOperations.
 func (g *Groups) DescribeGroups(ctx context.Context, q *kmsg.DescribeGroupsRequest) *kmsg.DescribeGroupsResponse {
 	a := kmsg.NewPtrDescribeGroupsResponse()
 	a.Version = q.Version
@@ -96,7 +95,7 @@ func (g *Groups) describe(ctx context.Context, version int16, id string) kmsg.De
 	return d
 }
 
-// Members is how many a group of any kind has; 0 where that is not to be found out.
+// Members returns the number of members in a group of any type, or 0 if the number cannot be determined.
 func (g *Groups) Members(ctx context.Context, id string) int {
 	p, err := g.PartitionOf(id)
 	if err != nil {
@@ -104,14 +103,14 @@ func (g *Groups) Members(ctx context.Context, id string) int {
 	}
 	var n int
 	if code := g.read(ctx, p, func(s *group.State) { n = s.Members(id) }); code != errors.None {
-		return 0 // the loop may still write to it
+		return 0 // the partition's loop may still write to n
 	}
 	return n
 }
 
-// ListGroups lists the groups of all partitions that this broker leads. One that
-// is still loading makes the whole list fail with COORDINATOR_LOAD_IN_PROGRESS, so
-// that nobody takes a part for the whole; one that has just been lost is passed by.
+// ListGroups lists the groups of all partitions that this broker leads. If a partition is still loading, the whole request fails with
+// COORDINATOR_LOAD_IN_PROGRESS, so that a client cannot mistake a partial list for a complete one. A partition whose leadership was just lost is
+// skipped.
 func (g *Groups) ListGroups(ctx context.Context, q *kmsg.ListGroupsRequest) *kmsg.ListGroupsResponse {
 	a := kmsg.NewPtrListGroupsResponse()
 	a.Version = q.Version
@@ -132,27 +131,26 @@ func (g *Groups) ListGroups(ctx context.Context, q *kmsg.ListGroupsRequest) *kms
 	return a
 }
 
-// Count counts the groups and offsets that are coordinated here; those of a partition
-// that is still loading are not yet (as in Apache's GroupMetadataManager). False when
-// ctx ended first.
+// Count counts the groups and offsets that this broker coordinates. Like Apache Kafka's GroupMetadataManager, it excludes partitions that are still
+// loading. It returns false if ctx is done first.
 func (g *Groups) Count(ctx context.Context) (group.Counts, bool) {
 	counts := group.Counts{
 		Kept: map[string]int{"consumer": 0, "share": 0, "streams": 0},
 		States: map[string]map[string]int{
-			"consumer": noneIn(consumer.Phases), "streams": noneIn(streams.Phases), "share": noneIn(share.Phases),
+			"consumer": zeroCounts(consumer.Phases), "streams": zeroCounts(streams.Phases), "share": zeroCounts(share.Phases),
 		},
 	}
 	for _, p := range g.Led() {
 		code := g.read(ctx, p, func(s *group.State) { s.Count(&counts) })
-		if code == errors.CoordinatorNotAvailable { // the loop may still count: what it counts into is let go
+		if code == errors.CoordinatorNotAvailable { // the loop may still update counts, so do not return it
 			return group.Counts{}, false
 		}
 	}
 	return counts, true
 }
 
-// noneIn counts no group in each state, so that the count of each is known.
-func noneIn(states []string) map[string]int {
+// zeroCounts returns a count of zero for each state, so that states without groups are reported too.
+func zeroCounts(states []string) map[string]int {
 	counts := make(map[string]int, len(states))
 	for _, state := range states {
 		counts[state] = 0
@@ -160,8 +158,7 @@ func noneIn(states []string) map[string]int {
 	return counts
 }
 
-// DeleteGroups deletes groups without members, and their offsets. A group that is
-// named twice is deleted once.
+// DeleteGroups deletes empty groups and their offsets. A group that is listed twice is deleted once.
 func (g *Groups) DeleteGroups(ctx context.Context, c group.Client, q *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse {
 	a := kmsg.NewPtrDeleteGroupsResponse()
 	a.Version = q.Version
@@ -179,12 +176,12 @@ func (g *Groups) DeleteGroups(ctx context.Context, c group.Client, q *kmsg.Delet
 		seen[id] = true
 	}
 	for p, ids := range byPartition {
-		ids, refused := g.dissolve(ctx, c, p, ids)
-		if a.Groups = append(a.Groups, refused...); len(ids) == 0 {
+		ids, rejected := g.deleteShareState(ctx, c, p, ids)
+		if a.Groups = append(a.Groups, rejected...); len(ids) == 0 {
 			continue
 		}
 		part := &kmsg.DeleteGroupsRequest{Version: q.Version, Groups: ids}
-		a.Groups = append(a.Groups, g.ask(ctx, ids[0], c, part).(*kmsg.DeleteGroupsResponse).Groups...)
+		a.Groups = append(a.Groups, g.dispatch(ctx, ids[0], c, part).(*kmsg.DeleteGroupsResponse).Groups...)
 	}
 	return a
 }

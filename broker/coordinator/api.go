@@ -13,9 +13,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ask sends a request of one group to its partition and waits. When ctx ends first,
-// the request may still be carried out.
-func (g *Groups) ask(ctx context.Context, id string, c group.Client, q kmsg.Request) kmsg.Response {
+// dispatch sends a request for one group to the group's partition and waits for the response. If ctx is done first, the request may still be
+// executed.
+func (g *Groups) dispatch(ctx context.Context, id string, c group.Client, q kmsg.Request) kmsg.Response {
 	p, err := g.PartitionOf(id)
 	if err != nil {
 		return Response(q, nil, errors.CodeOf(err))
@@ -33,35 +33,35 @@ func (g *Groups) ask(ctx context.Context, id string, c group.Client, q kmsg.Requ
 	return Response(q, a, code)
 }
 
-// JoinGroup answers when the rebalance is through. The request must not be
-// changed before; the same holds for all methods.
+// JoinGroup returns when the join phase of the rebalance completes. The caller must not modify the request until then. This applies to all methods of
+// Groups.
 func (g *Groups) JoinGroup(ctx context.Context, c group.Client, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
-	return g.ask(ctx, q.Group, c, q).(*kmsg.JoinGroupResponse)
+	return g.dispatch(ctx, q.Group, c, q).(*kmsg.JoinGroupResponse)
 }
 
-// SyncGroup answers when the leader has assigned.
+// SyncGroup returns once the group leader has sent the assignment.
 func (g *Groups) SyncGroup(ctx context.Context, c group.Client, q *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
-	return g.ask(ctx, q.Group, c, q).(*kmsg.SyncGroupResponse)
+	return g.dispatch(ctx, q.Group, c, q).(*kmsg.SyncGroupResponse)
 }
 
-// Heartbeat keeps a member's session.
+// Heartbeat keeps a member's session alive.
 func (g *Groups) Heartbeat(ctx context.Context, c group.Client, q *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
-	return g.ask(ctx, q.Group, c, q).(*kmsg.HeartbeatResponse)
+	return g.dispatch(ctx, q.Group, c, q).(*kmsg.HeartbeatResponse)
 }
 
-// LeaveGroup removes members.
+// LeaveGroup removes members from a group.
 func (g *Groups) LeaveGroup(ctx context.Context, c group.Client, q *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
-	return g.ask(ctx, q.Group, c, q).(*kmsg.LeaveGroupResponse)
+	return g.dispatch(ctx, q.Group, c, q).(*kmsg.LeaveGroupResponse)
 }
 
-// OffsetCommit answers when the offsets are committed. The handler has put the
-// name of each topic beside its id, and has kept back topics that are not there.
+// OffsetCommit returns once the offsets are committed. The handler has already resolved each topic ID to its name and filtered out topics that do not
+// exist.
 func (g *Groups) OffsetCommit(ctx context.Context, c group.Client, q *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
-	return g.ask(ctx, q.Group, c, q).(*kmsg.OffsetCommitResponse)
+	return g.dispatch(ctx, q.Group, c, q).(*kmsg.OffsetCommitResponse)
 }
 
-// TxnOffsetCommit writes offsets that count when the transaction is committed. guard is the
-// leave of the group's partition to begin the transaction in it; 0: its log asks for none.
+// TxnOffsetCommit writes offsets that take effect when the transaction commits. guard is the verification guard that allows the transaction to start
+// in the group's partition. It is 0 if the log does not require one.
 func (g *Groups) TxnOffsetCommit(
 	ctx context.Context, c group.Client, q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard,
 ) *kmsg.TxnOffsetCommitResponse {
@@ -73,32 +73,28 @@ func (g *Groups) TxnOffsetCommit(
 	return Response(q, a, code).(*kmsg.TxnOffsetCommitResponse)
 }
 
-// OffsetDelete removes offsets of topics that the group does not read.
+// OffsetDelete deletes the offsets of topics that the group is not subscribed to.
 func (g *Groups) OffsetDelete(ctx context.Context, c group.Client, q *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse {
-	return g.ask(ctx, q.Group, c, q).(*kmsg.OffsetDeleteResponse)
+	return g.dispatch(ctx, q.Group, c, q).(*kmsg.OffsetDeleteResponse)
 }
 
-// EndTransaction writes the marker that ends a producer's transaction into a
-// partition of __consumer_offsets, so that its offsets count or are gone
-// (GroupCoordinator.completeTransaction). From transactionVersion 2 on a marker of
-// the producer's present epoch is refused where its transaction is open (KIP-890).
-// Errors are wire errors.
+// EndTransaction writes a transaction marker to a partition of __consumer_offsets, which commits or discards the producer's pending offsets
+// (GroupCoordinator.completeTransaction). With transactionVersion 2 or later, a marker that carries the producer's current epoch is rejected if the
+// producer has an open transaction (KIP-890). The returned errors are protocol errors.
 func (g *Groups) EndTransaction(ctx context.Context, p kafka.PartitionID, marker batch.EndTxn, transactionVersion int16) error {
 	_, code := g.Ask(ctx, p, core.Request{Marker: &core.Marker{EndTxn: marker, TransactionVersion: transactionVersion}})
 	return code.Err()
 }
 
-// TopicsDeleted has the offsets removed that groups have committed for topics that
-// are gone, given by name and id; it does not wait for it. A partition that is
-// loading, or whose append fails, keeps them: they expire, and are not found under
-// the id of another topic of the same name. For as long as keep says the offsets can be had back with their topic.
+// TopicsDeleted asynchronously removes the committed offsets of deleted topics, which are given by name and ID. A partition that is loading, or whose
+// append fails, keeps its offsets. They expire eventually, and they are not returned for a new topic that has the same name but a different ID. The
+// offsets can be restored with their topic for the duration keep.
 func (g *Groups) TopicsDeleted(topics map[string]kafka.TopicID, keep time.Duration) {
 	g.Send(group.TopicsDeleted{Topics: topics, KeepMs: keep.Milliseconds()})
 }
 
-// TopicsRestored has the offsets committed again that were kept of deleted topics, which are there again under these
-// names; it does not wait for it, and partitions that are loading do not hear it. Until they do, kept offsets are found
-// by the topic's id.
+// TopicsRestored asynchronously recommits the retained offsets of deleted topics that have been restored under the given names. Partitions that are
+// loading miss the event. Until a partition receives it, retained offsets are looked up by topic ID.
 func (g *Groups) TopicsRestored(topics map[kafka.TopicID]string) {
 	g.Send(group.TopicsRestored{Topics: topics})
 }

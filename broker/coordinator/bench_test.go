@@ -12,8 +12,7 @@ import (
 	"kvorum/broker/statelog/memlog"
 )
 
-// BenchmarkCommit is one commit of ten partitions, by many clients at a time, into
-// a log that takes no time.
+// BenchmarkCommit measures a commit of ten partitions, with many concurrent clients and an in-memory log.
 func BenchmarkCommit(b *testing.B) {
 	m := memlog.New(b)
 	g := newGroups(b, m)
@@ -32,7 +31,7 @@ func BenchmarkCommit(b *testing.B) {
 		}
 		q.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "orders", Partitions: parts}}
 		for p.Next() {
-			if a := g.OffsetCommit(context.Background(), me, q); a.Topics[0].Partitions[9].ErrorCode != 0 {
+			if a := g.OffsetCommit(context.Background(), testClient, q); a.Topics[0].Partitions[9].ErrorCode != 0 {
 				b.Error(a)
 			}
 		}
@@ -41,22 +40,22 @@ func BenchmarkCommit(b *testing.B) {
 	b.ReportMetric(float64(b.N)/float64(batches), "commits/batch")
 }
 
-// BenchmarkHeartbeat is one heartbeat of a group of 1,000 members.
+// BenchmarkHeartbeat measures one heartbeat in a group of 1,000 members.
 func BenchmarkHeartbeat(b *testing.B) {
 	m := memlog.New(b)
 	g := newGroups(b, m, func(c *Config) { c.Group.InitialRebalanceDelayMs = 200 })
 	for g.commit("g", "t", 0, 0) != 0 {
 		time.Sleep(time.Millisecond)
 	}
-	began := time.Now()
+	start := time.Now()
 	joined := make([]*kmsg.JoinGroupResponse, 1000)
-	together(len(joined), func(i int) {
+	runConcurrently(len(joined), func(i int) {
 		q := joinRequest("members", "")
 		q.Version, q.SessionTimeoutMillis = 3, 1_000_000
-		joined[i] = g.JoinGroup(context.Background(), me, q)
+		joined[i] = g.JoinGroup(context.Background(), testClient, q)
 	})
-	together(len(joined), func(i int) { g.sync(context.Background(), "members", joined[i]) })
-	b.Logf("%d members joined and synced in %v", len(joined), time.Since(began))
+	runConcurrently(len(joined), func(i int) { g.sync(context.Background(), "members", joined[i]) })
+	b.Logf("%d members joined and synced in %v", len(joined), time.Since(start))
 	b.ReportAllocs()
 	var n atomic.Int64
 	b.ResetTimer()

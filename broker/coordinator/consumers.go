@@ -13,8 +13,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ConsumerGroupHeartbeat keeps a member in a group of consumers, and tells it what it is to
-// read (GroupCoordinatorService.consumerGroupHeartbeat).
+// ConsumerGroupHeartbeat keeps a member of a consumer group alive and returns its assignment (GroupCoordinatorService.consumerGroupHeartbeat).
 func (g *Groups) ConsumerGroupHeartbeat(
 	ctx context.Context, c group.Client, q *kmsg.ConsumerGroupHeartbeatRequest,
 ) *kmsg.ConsumerGroupHeartbeatResponse {
@@ -23,11 +22,10 @@ func (g *Groups) ConsumerGroupHeartbeat(
 		a.Version = q.Version
 		return a
 	}
-	return g.ask(ctx, q.Group, c, q).(*kmsg.ConsumerGroupHeartbeatResponse)
+	return g.dispatch(ctx, q.Group, c, q).(*kmsg.ConsumerGroupHeartbeatResponse)
 }
 
-// ConsumerGroupDescribe describes groups of consumers. AuthorizedOperations are the
-// handler's.
+// ConsumerGroupDescribe describes consumer groups. The handler fills in AuthorizedOperations.
 func (g *Groups) ConsumerGroupDescribe(ctx context.Context, q *kmsg.ConsumerGroupDescribeRequest) *kmsg.ConsumerGroupDescribeResponse {
 	a := kmsg.NewPtrConsumerGroupDescribeResponse()
 	a.Version = q.Version
@@ -56,12 +54,12 @@ func (g *Groups) describeConsumers(ctx context.Context, id string) kmsg.Consumer
 	return d
 }
 
-// do carries out what groups want done: to write down why they have rebalanced, to have the share
-// coordinators know of partitions, and to look up what regular expressions stand for, which may take
-// long where there are many topics. ctx ends with the coordination of the partition.
-func (g *Groups) do(ctx context.Context, p kafka.PartitionID, _ kafka.LeaderEpoch, task any) {
+// runTask executes a task that a group has requested. It logs the reason for a rebalance, initializes or verifies partitions at the share
+// coordinators, or resolves regular expressions, which can be slow if there are many topics. ctx is canceled when the broker stops coordinating the
+// partition.
+func (g *Groups) runTask(ctx context.Context, p kafka.PartitionID, _ kafka.LeaderEpoch, task any) {
 	if r, ok := task.(group.Rebalanced); ok {
-		g.Logger.Info("a group has rebalanced", "group", r.Group, "epoch", r.Epoch, "members", r.Members, "reason", r.Reason())
+		g.Logger.Info("group rebalanced", "group", r.Group, "epoch", r.Epoch, "members", r.Members, "reason", r.Reason())
 		return
 	}
 	if task, ok := task.(share.Initialize); ok {
@@ -72,15 +70,15 @@ func (g *Groups) do(ctx context.Context, p kafka.PartitionID, _ kafka.LeaderEpoc
 		g.tasks.Go(func() { g.verify(ctx, p, task) })
 		return
 	}
-	look, ok := task.(consumer.LookUp)
+	lookup, ok := task.(consumer.LookUp)
 	if !ok {
 		return
 	}
 	g.tasks.Go(func() {
 		topics := g.config.Load().Topics
 		found := consumer.Found{Offset: topics.Offset(), AtMs: g.Clock.Now().UnixMilli()}
-		if found.Topics = consumer.Match(look, topics, func() bool { return ctx.Err() != nil }); found.Topics != nil {
-			g.Ask(ctx, p, core.Request{Event: group.Told{Group: look.Group, Event: found}})
+		if found.Topics = consumer.Match(lookup, topics, func() bool { return ctx.Err() != nil }); found.Topics != nil {
+			g.Ask(ctx, p, core.Request{Event: group.Told{Group: lookup.Group, Event: found}})
 		}
 	})
 }

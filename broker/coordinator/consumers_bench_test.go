@@ -15,22 +15,22 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// consuming is a member of a group of consumers, which does what it is told.
-type consuming struct {
+// testConsumer is a consumer group member that accepts every assignment.
+type testConsumer struct {
 	q    *kmsg.ConsumerGroupHeartbeatRequest
 	last *kmsg.ConsumerGroupHeartbeatResponse
 }
 
-func newConsuming(id int, topics []string) *consuming {
+func newTestConsumer(id int, topics []string) *testConsumer {
 	q := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	q.Version, q.Group, q.MemberID = 1, "readers", fmt.Sprint("reader-", id)
 	q.RebalanceTimeoutMillis, q.SubscribedTopicNames, q.Topics = 60_000, topics, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	return &consuming{q: q}
+	return &testConsumer{q: q}
 }
 
-// beat sends a heartbeat, and reports whether the member has anything more to say.
-func (r *consuming) beat(b *testing.B, g *Groups) (more bool) {
-	a := g.ConsumerGroupHeartbeat(context.Background(), me, r.q)
+// beat sends a heartbeat and reports whether the member has a new assignment to acknowledge.
+func (r *testConsumer) beat(b *testing.B, g *Groups) (more bool) {
+	a := g.ConsumerGroupHeartbeat(context.Background(), testClient, r.q)
 	if a.ErrorCode != 0 {
 		b.Errorf("%s: %d %s", r.q.MemberID, a.ErrorCode, *a.ErrorMessage)
 		return false
@@ -47,8 +47,8 @@ func (r *consuming) beat(b *testing.B, g *Groups) (more bool) {
 	return a.Assignment != nil
 }
 
-// readersOf has many members join a group that reads ten topics.
-func readersOf(b *testing.B, g *Groups, members, partitions int) (all []*consuming, topics []string) {
+// joinConsumers creates ten topics and a group of the given size that subscribes to them.
+func joinConsumers(b *testing.B, g *Groups, members, partitions int) (all []*testConsumer, topics []string) {
 	d := image.NewDelta(image.Empty())
 	for i := range 10 {
 		id := kafka.TopicID{byte(i + 1)}
@@ -67,49 +67,48 @@ func readersOf(b *testing.B, g *Groups, members, partitions int) (all []*consumi
 	}
 	g.Follow(d.Changes(d.Apply(image.Position{Offset: 1})))
 	for i := range members {
-		all = append(all, newConsuming(i, topics))
+		all = append(all, newTestConsumer(i, topics))
 	}
-	settleReaders(b, g, all, 0)
+	settleConsumers(b, g, all, 0)
 	return all, topics
 }
 
-// settleReaders has all members beat until everybody is at the newest epoch.
-func settleReaders(b *testing.B, g *Groups, all []*consuming, epoch int32) {
-	for asking := all; len(asking) > 0 && !b.Failed(); {
-		more := make([]bool, len(asking))
+// settleConsumers sends heartbeats until all members are at the latest epoch.
+func settleConsumers(b *testing.B, g *Groups, all []*testConsumer, epoch int32) {
+	for pending := all; len(pending) > 0 && !b.Failed(); {
+		more := make([]bool, len(pending))
 		const workers = 32
-		together(workers, func(w int) {
-			for i := w; i < len(asking); i += workers {
-				more[i] = asking[i].beat(b, g)
+		runConcurrently(workers, func(w int) {
+			for i := w; i < len(pending); i += workers {
+				more[i] = pending[i].beat(b, g)
 			}
 		})
 		for _, r := range all {
 			epoch = max(epoch, r.last.MemberEpoch)
 		}
-		asking = nil
+		pending = nil
 		for _, r := range all {
 			if r.q.Topics != nil || r.last.MemberEpoch < epoch {
-				asking = append(asking, r)
+				pending = append(pending, r)
 			}
 		}
 	}
 }
 
-// BenchmarkConsumers is what a coordinator does for a thousand members with ten thousand
-// partitions, in a log that takes no time: until all are at the new epoch after one has come or
-// gone, and one heartbeat when nothing happens.
+// BenchmarkConsumers measures a coordinator with 1,000 members, 10,000 partitions and an in-memory log. "change" is the time for all members to reach
+// the new epoch after one member joins or leaves. "heartbeat" is one heartbeat in a stable group.
 func BenchmarkConsumers(b *testing.B) {
 	m := memlog.New(b)
 	g := newGroups(b, m, func(c *Config) { c.Group.Consumer.AssignmentMs = 0 })
 	for g.commit("g", "t", 0, 0) != 0 {
 		time.Sleep(time.Millisecond)
 	}
-	all, topics := readersOf(b, g, 1000, 10_000)
+	all, topics := joinConsumers(b, g, 1000, 10_000)
 	b.Run("change", func(b *testing.B) {
 		b.ReportAllocs()
 		for i := range b.N {
 			if i%2 == 0 {
-				all = append(all, newConsuming(len(all), topics))
+				all = append(all, newTestConsumer(len(all), topics))
 				all[len(all)-1].beat(b, g)
 			} else {
 				last := all[len(all)-1]
@@ -117,7 +116,7 @@ func BenchmarkConsumers(b *testing.B) {
 				last.q.MemberEpoch, last.q.Topics = -1, nil
 				last.beat(b, g)
 			}
-			settleReaders(b, g, all, all[0].last.MemberEpoch+1)
+			settleConsumers(b, g, all, all[0].last.MemberEpoch+1)
 		}
 	})
 	b.Run("heartbeat", func(b *testing.B) {

@@ -23,9 +23,9 @@ import (
 
 func TestMain(m *testing.M) { testleak.Main(m) }
 
-var me = group.Client{ID: "c", Host: "/127.0.0.1"}
+var testClient = group.Client{ID: "c", Host: "/127.0.0.1"}
 
-// newGroups is a coordinator of one partition, whose log is given.
+// newGroups returns a coordinator with one partition that is backed by m.
 func newGroups(t testing.TB, m *memlog.Log, change ...func(*Config)) *Groups {
 	c := Config{Group: group.Defaults, Random: rand.Reader}
 	for _, f := range change {
@@ -43,17 +43,17 @@ func (g *Groups) elect(m *memlog.Log) {
 	g.Elect(0, l.Epoch, l)
 }
 
-// commit commits an offset from outside of the group.
+// commit commits an offset without being a member of the group.
 func (g *Groups) commit(id, topic string, partition int32, offset int64) errors.Code {
 	q := commitRequest(id, topic, partition, offset)
-	return errors.Code(g.OffsetCommit(context.Background(), me, q).Topics[0].Partitions[0].ErrorCode)
+	return errors.Code(g.OffsetCommit(context.Background(), testClient, q).Topics[0].Partitions[0].ErrorCode)
 }
 
-func (g *Groups) fetched(id, topic string, partition int32, stable bool) (int64, errors.Code) {
+func (g *Groups) fetchOffset(id, topic string, partition int32, stable bool) (int64, errors.Code) {
 	q := kmsg.NewPtrOffsetFetchRequest()
 	q.Version, q.RequireStable = 9, stable
 	q.Groups = []kmsg.OffsetFetchRequestGroup{{Group: id, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: topic, Partitions: []int32{partition}}}}}
-	r := g.OffsetFetch(context.Background(), me, q).Groups[0]
+	r := g.OffsetFetch(context.Background(), testClient, q).Groups[0]
 	if r.ErrorCode != 0 {
 		return -1, errors.Code(r.ErrorCode)
 	}
@@ -61,7 +61,7 @@ func (g *Groups) fetched(id, topic string, partition int32, stable bool) (int64,
 	return p.Offset, errors.Code(p.ErrorCode)
 }
 
-// rebalanceTimeoutMs is that of members.
+// rebalanceTimeoutMs is the rebalance timeout of the test members.
 var rebalanceTimeoutMs int32 = 4_000
 
 func joinRequest(id, member string) *kmsg.JoinGroupRequest {
@@ -72,29 +72,29 @@ func joinRequest(id, member string) *kmsg.JoinGroupRequest {
 	return q
 }
 
-// join joins as a consumer does: for its id first.
+// join joins like a consumer, which first obtains a member ID.
 func (g *Groups) join(ctx context.Context, id, member string) *kmsg.JoinGroupResponse {
-	a := g.JoinGroup(ctx, me, joinRequest(id, member))
+	a := g.JoinGroup(ctx, testClient, joinRequest(id, member))
 	if errors.Code(a.ErrorCode) == errors.MemberIDRequired {
-		a = g.JoinGroup(ctx, me, joinRequest(id, a.MemberID))
+		a = g.JoinGroup(ctx, testClient, joinRequest(id, a.MemberID))
 	}
 	return a
 }
 
-// sync syncs; the leader gives everybody its own id.
+// sync sends SyncGroup. The leader uses each member's ID as its assignment.
 func (g *Groups) sync(ctx context.Context, id string, j *kmsg.JoinGroupResponse) *kmsg.SyncGroupResponse {
 	q := kmsg.NewPtrSyncGroupRequest()
 	q.Version, q.Group, q.MemberID, q.Generation = 5, id, j.MemberID, j.Generation
 	for _, m := range j.Members {
 		q.GroupAssignment = append(q.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: m.MemberID, MemberAssignment: []byte(m.MemberID)})
 	}
-	return g.SyncGroup(ctx, me, q)
+	return g.SyncGroup(ctx, testClient, q)
 }
 
 func (g *Groups) heartbeat(id string, j *kmsg.JoinGroupResponse) errors.Code {
 	q := kmsg.NewPtrHeartbeatRequest()
 	q.Version, q.Group, q.MemberID, q.Generation = 4, id, j.MemberID, j.Generation
-	return errors.Code(g.Heartbeat(context.Background(), me, q).ErrorCode)
+	return errors.Code(g.Heartbeat(context.Background(), testClient, q).ErrorCode)
 }
 
 func (g *Groups) state(id string) string {
@@ -103,20 +103,20 @@ func (g *Groups) state(id string) string {
 	return fmt.Sprintf("%s %d %v", d.State, len(d.Members), errors.Code(d.ErrorCode))
 }
 
-// Two consumers form a group, one dies, the broker fails over, the rest goes on.
-func TestGroupLife(t *testing.T) {
+// Two consumers form a group, the coordinator fails over, one consumer dies, and the other continues.
+func TestGroupLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := context.Background()
 		m := memlog.New(t)
 		g := newGroups(t, m)
 		synctest.Wait()
 		var joined [2]*kmsg.JoinGroupResponse
-		began := time.Now()
-		together(2, func(i int) { joined[i] = g.join(ctx, "g", "") })
-		if d := time.Since(began); d < 3*time.Second || d > 6*time.Second {
+		start := time.Now()
+		runConcurrently(2, func(i int) { joined[i] = g.join(ctx, "g", "") })
+		if d := time.Since(start); d < 3*time.Second || d > 6*time.Second {
 			t.Errorf("the first rebalance took %v", d)
 		}
-		together(2, func(i int) {
+		runConcurrently(2, func(i int) {
 			s := g.sync(ctx, "g", joined[i])
 			if joined[i].ErrorCode != 0 || joined[i].Generation != 1 || s.ErrorCode != 0 || string(s.MemberAssignment) != joined[i].MemberID {
 				t.Errorf("%+v %+v", joined[i], s)
@@ -125,7 +125,7 @@ func TestGroupLife(t *testing.T) {
 		if s := g.state("g"); s != "Stable 2 NONE" {
 			t.Error(s)
 		}
-		// A new leader of the partition knows the group, and waits for heartbeats.
+		// A new partition leader loads the group and waits for heartbeats.
 		g.elect(m)
 		synctest.Wait()
 		if s := g.state("g"); s != "Stable 2 NONE" {
@@ -135,7 +135,7 @@ func TestGroupLife(t *testing.T) {
 		if code := g.heartbeat("g", joined[0]); code != errors.None {
 			t.Error(code)
 		}
-		time.Sleep(2 * time.Second) // the other's session is over
+		time.Sleep(2 * time.Second) // the other member's session expires
 		if code := g.heartbeat("g", joined[0]); code != errors.RebalanceInProgress {
 			t.Error(code)
 		}
@@ -150,8 +150,7 @@ func TestGroupLife(t *testing.T) {
 		if s := g.state("g"); s != "Empty 0 NONE" {
 			t.Error(s)
 		}
-		// Nothing is committed: the retention of the group itself is over at the
-		// next check.
+		// The group has no committed offsets, so it expires at the next check.
 		time.Sleep(10 * time.Minute)
 		if s := g.state("g"); s != "Dead 0 NONE" {
 			t.Error(s)
@@ -160,7 +159,7 @@ func TestGroupLife(t *testing.T) {
 	})
 }
 
-func together(n int, f func(int)) {
+func runConcurrently(n int, f func(int)) {
 	var w sync.WaitGroup
 	for i := range n {
 		w.Go(func() { f(i) })
@@ -168,8 +167,8 @@ func together(n int, f func(int)) {
 	w.Wait()
 }
 
-// While one append is under way everything that comes becomes one batch.
-func TestGroupCommit(t *testing.T) {
+// All requests that arrive during an append are written as one batch.
+func TestConcurrentCommitsShareBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := memlog.New(t)
 		m.Entered, m.Gate = make(chan struct{}, 100), make(chan struct{})
@@ -194,17 +193,16 @@ func TestGroupCommit(t *testing.T) {
 		m.Gate <- struct{}{}
 		w.Wait()
 		if batches, records := m.Count(); batches != 2 || records != 101 {
-			t.Errorf("%d batches of %d records", batches, records)
+			t.Errorf("got %d batches with %d records, want 2 with 101", batches, records)
 		}
 		if n := g.Metrics().Commits.Load(); n != 101 {
-			t.Errorf("%d commits are counted", n)
+			t.Errorf("commit counter is %d, want 101", n)
 		}
 		g.Close()
 	})
 }
 
-// An append that fails leaves nothing behind, and the next one begins where it
-// would have.
+// A failed append leaves no state behind, and the next append starts at the same offset.
 func TestFailedAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := memlog.New(t)
@@ -224,23 +222,23 @@ func TestFailedAppend(t *testing.T) {
 			t.Error(s)
 		}
 		m.Fail(nil)
-		if o, _ := g.fetched("g", "t", 0, true); o != 1 {
-			t.Errorf("offset %d", o)
+		if o, _ := g.fetchOffset("g", "t", 0, true); o != 1 {
+			t.Errorf("got offset %d, want 1", o)
 		}
 		if code := g.commit("g", "t", 0, 3); code != errors.None {
 			t.Error(code)
 		}
 		g.elect(m)
 		synctest.Wait()
-		if o, _ := g.fetched("g", "t", 0, false); o != 3 {
-			t.Errorf("offset %d", o)
+		if o, _ := g.fetchOffset("g", "t", 0, false); o != 3 {
+			t.Errorf("got offset %d, want 3", o)
 		}
 		g.Close()
 	})
 }
 
-// A member whose end could not be written is removed when it can be.
-func TestTimerComesAgain(t *testing.T) {
+// If the removal of an expired member cannot be written, it is retried.
+func TestTimerRetriesAfterFailedAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := memlog.New(t)
 		g := newGroups(t, m)
@@ -261,9 +259,8 @@ func TestTimerComesAgain(t *testing.T) {
 	})
 }
 
-// Until the high watermark moves nothing is answered and nothing is seen, but
-// what was committed before is.
-func TestUncommitted(t *testing.T) {
+// Until the high watermark advances, writes get no response and are not visible. Previously committed state remains readable.
+func TestUncommittedWritesAreInvisible(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := memlog.New(t)
 		g := newGroups(t, m)
@@ -276,34 +273,34 @@ func TestUncommitted(t *testing.T) {
 		w.Go(func() { codes[0] = g.commit("g", "t", 0, 2) })
 		synctest.Wait()
 		w.Go(func() { codes[1] = g.commit("g", "t", 0, 3) })
-		w.Go(func() { stable, codes[2] = g.fetched("g", "t", 0, true) })
+		w.Go(func() { stable, codes[2] = g.fetchOffset("g", "t", 0, true) })
 		synctest.Wait()
-		if o, _ := g.fetched("g", "t", 0, false); o != 1 {
-			t.Errorf("a read sees %d", o)
+		if o, _ := g.fetchOffset("g", "t", 0, false); o != 1 {
+			t.Errorf("fetched offset %d, want 1", o)
 		}
 		time.Sleep(time.Second)
 		m.Hold(false)
 		w.Wait()
 		if codes != [3]errors.Code{} || stable < 2 {
-			t.Errorf("%v, the stable offset is %d", codes, stable)
+			t.Errorf("error codes %v, stable offset %d; want no errors and an offset of at least 2", codes, stable)
 		}
-		if o, _ := g.fetched("g", "t", 0, false); o != 3 {
-			t.Errorf("a read sees %d", o)
+		if o, _ := g.fetchOffset("g", "t", 0, false); o != 3 {
+			t.Errorf("fetched offset %d, want 3", o)
 		}
 		m.Hold(true)
-		began := time.Now()
-		if code := g.commit("g", "t", 0, 4); code != errors.CoordinatorNotAvailable || time.Since(began) != 5*time.Second {
-			t.Errorf("%v after %v", code, time.Since(began))
+		start := time.Now()
+		if code := g.commit("g", "t", 0, 4); code != errors.CoordinatorNotAvailable || time.Since(start) != 5*time.Second {
+			t.Errorf("got %v after %v, want COORDINATOR_NOT_AVAILABLE after 5s", code, time.Since(start))
 		}
-		if o, _ := g.fetched("g", "t", 0, false); o != 3 {
-			t.Errorf("a read sees %d", o)
+		if o, _ := g.fetchOffset("g", "t", 0, false); o != 3 {
+			t.Errorf("fetched offset %d, want 3", o)
 		}
 		g.Close()
 	})
 }
 
-// What is above the high watermark when a partition is loaded is not seen before
-// it is committed, and may have been acknowledged: until then offsets are not shown.
+// Records above the high watermark at load time must not be visible before they are committed, but they may already have been acknowledged. No
+// offsets are therefore served until they are committed.
 func TestLoadAboveHighWatermark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := memlog.New(t)
@@ -314,21 +311,21 @@ func TestLoadAboveHighWatermark(t *testing.T) {
 		g.commit("g", "t", 0, 2) // times out
 		g.elect(m)
 		synctest.Wait()
-		for _, stable := range []bool{false, true} { // consumers before 3.9 know no COORDINATOR_NOT_AVAILABLE here
-			if o, code := g.fetched("g", "t", 0, stable); code != errors.NotCoordinator {
-				t.Errorf("a read sees %d (%v)", o, code)
+		for _, stable := range []bool{false, true} { // consumers before 3.9 do not handle COORDINATOR_NOT_AVAILABLE here
+			if o, code := g.fetchOffset("g", "t", 0, stable); code != errors.NotCoordinator {
+				t.Errorf("fetched offset %d (%v), want NOT_COORDINATOR", o, code)
 			}
 		}
 		var o int64
 		var w sync.WaitGroup
-		w.Go(func() { o, _ = g.fetched("g", "t", 0, false) })
+		w.Go(func() { o, _ = g.fetchOffset("g", "t", 0, false) })
 		synctest.Wait()
 		m.Hold(false)
 		if w.Wait(); o != 2 {
-			t.Errorf("a read sees %d", o)
+			t.Errorf("fetched offset %d, want 2", o)
 		}
-		if o, _ := g.fetched("g", "t", 0, true); o != 2 {
-			t.Errorf("a stable read sees %d", o)
+		if o, _ := g.fetchOffset("g", "t", 0, true); o != 2 {
+			t.Errorf("fetched stable offset %d, want 2", o)
 		}
 		g.Close()
 	})
@@ -353,18 +350,18 @@ func TestLoadingAndResigned(t *testing.T) {
 		if code := g.heartbeat("g", &kmsg.JoinGroupResponse{}); code != errors.None {
 			t.Error(code)
 		}
-		if c, whole := g.Count(ctx); !whole || c.ClassicGroups() != 0 || c.Offsets != 0 {
-			t.Errorf("while it loads: %+v, %t", c, whole)
+		if c, complete := g.Count(ctx); !complete || c.ClassicGroups() != 0 || c.Offsets != 0 {
+			t.Errorf("counts while loading: %+v, %t", c, complete)
 		}
 		close(m.Loading)
 		synctest.Wait()
-		if c, whole := g.Count(ctx); !whole || c.ClassicGroups() != 1 || c.Offsets != 1 {
-			t.Errorf("loaded: %+v, %t", c, whole)
+		if c, complete := g.Count(ctx); !complete || c.ClassicGroups() != 1 || c.Offsets != 1 {
+			t.Errorf("counts after loading: %+v, %t", c, complete)
 		}
 		if a := g.ListGroups(ctx, &kmsg.ListGroupsRequest{}); len(a.Groups) != 1 || a.Groups[0].GroupState != "Empty" {
 			t.Errorf("%+v", a)
 		}
-		// A parked JoinGroup fails when the partition goes.
+		// A pending JoinGroup fails when the broker loses the partition.
 		answer := make(chan *kmsg.JoinGroupResponse, 1)
 		go func() { answer <- g.join(ctx, "h", "") }()
 		synctest.Wait()
@@ -380,16 +377,15 @@ func TestLoadingAndResigned(t *testing.T) {
 		if code := g.commit("g", "t", 0, 2); code != errors.CoordinatorNotAvailable {
 			t.Error(code)
 		}
-		if c, whole := g.Count(ctx); !whole || c.ClassicGroups() != 0 {
-			t.Errorf("resigned: %+v, %t", c, whole)
+		if c, complete := g.Count(ctx); !complete || c.ClassicGroups() != 0 {
+			t.Errorf("counts after resigning: %+v, %t", c, complete)
 		}
 		g.Close()
 	})
 }
 
-// A broker that was deposed finds out by its append, and answers nothing with
-// success.
-func TestDeposedCoordinatorAnswersNoSuccess(t *testing.T) {
+// A deposed coordinator learns that it lost leadership when its append fails, and it returns no successful response.
+func TestDeposedCoordinatorFailsRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := memlog.New(t)
 		g := newGroups(t, m)
@@ -408,7 +404,7 @@ func TestDeposedCoordinatorAnswersNoSuccess(t *testing.T) {
 	})
 }
 
-// Offsets of a transaction count when its marker is written.
+// Transactional offsets take effect when the transaction marker is written.
 func TestTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := context.Background()
@@ -418,36 +414,36 @@ func TestTransaction(t *testing.T) {
 		q := kmsg.NewPtrTxnOffsetCommitRequest()
 		q.Version, q.Group, q.ProducerID, q.ProducerEpoch = 2, "g", 7, 3
 		q.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 5}}}}
-		if a := g.TxnOffsetCommit(ctx, me, q, 0); a.Topics[0].Partitions[0].ErrorCode != 0 {
+		if a := g.TxnOffsetCommit(ctx, testClient, q, 0); a.Topics[0].Partitions[0].ErrorCode != 0 {
 			t.Fatalf("%+v", a)
 		}
 		if v, _ := m.Last(); !v.Transactional() || v.ProducerID() != 7 || v.ProducerEpoch() != 3 {
-			t.Errorf("batch of producer %d %d", v.ProducerID(), v.ProducerEpoch())
+			t.Errorf("batch has producer ID %d and epoch %d, want a transactional batch with 7 and 3", v.ProducerID(), v.ProducerEpoch())
 		}
 		g.elect(m)
 		synctest.Wait()
-		if _, code := g.fetched("g", "t", 0, true); code != errors.UnstableOffsetCommit {
+		if _, code := g.fetchOffset("g", "t", 0, true); code != errors.UnstableOffsetCommit {
 			t.Error(code)
 		}
 		if err := g.EndTransaction(ctx, 0, batch.EndTxn{ProducerID: 7, ProducerEpoch: 3, CoordinatorEpoch: 1, Commit: true}, 2); err != nil {
 			t.Error(err)
 		}
 		if _, last := m.Last(); last != 2 {
-			t.Errorf("the marker was appended as of transaction version %d", last)
+			t.Errorf("marker was appended with transaction version %d, want 2", last)
 		}
-		if o, code := g.fetched("g", "t", 0, true); o != 5 || code != errors.None {
+		if o, code := g.fetchOffset("g", "t", 0, true); o != 5 || code != errors.None {
 			t.Errorf("%d %v", o, code)
 		}
 		g.elect(m)
 		synctest.Wait()
-		if o, code := g.fetched("g", "t", 0, true); o != 5 || code != errors.None {
+		if o, code := g.fetchOffset("g", "t", 0, true); o != 5 || code != errors.None {
 			t.Errorf("%d %v", o, code)
 		}
 		g.Close()
 	})
 }
 
-// The offsets of a deleted topic are gone; those of another of its name are not.
+// Deleting a topic removes its offsets and leaves the offsets of other topics alone.
 func TestTopicsDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := memlog.New(t)
@@ -462,12 +458,12 @@ func TestTopicsDeleted(t *testing.T) {
 		synctest.Wait()
 		for range 2 {
 			for i := range int32(30) {
-				if o, _ := g.fetched("g", "gone", i, false); o != -1 {
-					t.Errorf("partition %d is at %d", i, o)
+				if o, _ := g.fetchOffset("g", "gone", i, false); o != -1 {
+					t.Errorf("partition %d has offset %d, want -1", i, o)
 				}
 			}
-			if o, _ := g.fetched("g", "kept", 0, false); o != 1 {
-				t.Errorf("kept is at %d", o)
+			if o, _ := g.fetchOffset("g", "kept", 0, false); o != 1 {
+				t.Errorf("remaining topic has offset %d, want 1", o)
 			}
 			g.elect(m)
 			synctest.Wait()
@@ -476,8 +472,7 @@ func TestTopicsDeleted(t *testing.T) {
 	})
 }
 
-// A group's deletion may need many batches; one commit may not be too large for
-// one, and then does no harm to those that came with it.
+// Deleting a group may take many batches. A commit must fit in one batch. An oversized commit fails without affecting concurrent commits.
 func TestBatchLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := context.Background()
@@ -485,7 +480,7 @@ func TestBatchLimits(t *testing.T) {
 		m.MaxBytes = 700
 		g := newGroups(t, m)
 		synctest.Wait()
-		together(60, func(i int) {
+		runConcurrently(60, func(i int) {
 			if code := g.commit("g", "topic", int32(i), 1); code != errors.None {
 				t.Error(code)
 			}
@@ -493,16 +488,16 @@ func TestBatchLimits(t *testing.T) {
 		big := kmsg.NewPtrOffsetCommitRequest()
 		big.Version, big.Group, big.Generation = 9, "g", -1
 		big.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "u", Partitions: make([]kmsg.OffsetCommitRequestTopicPartition, 50)}}
-		together(10, func(i int) {
+		runConcurrently(10, func(i int) {
 			if i == 5 {
-				if a := g.OffsetCommit(ctx, me, big); errors.Code(a.Topics[0].Partitions[49].ErrorCode) != errors.InvalidCommitOffsetSize {
+				if a := g.OffsetCommit(ctx, testClient, big); errors.Code(a.Topics[0].Partitions[49].ErrorCode) != errors.InvalidCommitOffsetSize {
 					t.Errorf("%+v", a)
 				}
 			} else if code := g.commit("h", "topic", int32(i), 1); code != errors.None {
 				t.Error(code)
 			}
 		})
-		a := g.DeleteGroups(ctx, me, &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{"g", "g", "none"}})
+		a := g.DeleteGroups(ctx, testClient, &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{"g", "g", "none"}})
 		if len(a.Groups) != 2 || a.Groups[0].ErrorCode != 0 || errors.Code(a.Groups[1].ErrorCode) != errors.GroupIDNotFound {
 			t.Errorf("%+v", a)
 		}
@@ -515,14 +510,14 @@ func TestBatchLimits(t *testing.T) {
 	})
 }
 
-// Behind a backlog that is not committed, what is acknowledged is seen by reads.
-func TestAcknowledgedIsSeen(t *testing.T) {
+// Reads see every acknowledged commit, even if there is a backlog of uncommitted writes.
+func TestAcknowledgedCommitsAreVisible(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := memlog.New(t)
 		g := newGroups(t, m)
 		synctest.Wait()
 		m.Hold(true)
-		const states = 64 // that a core keeps
+		const states = 64 // number of states that a core retains
 		acknowledged := make([]bool, states+10)
 		for i := range acknowledged {
 			go func() { acknowledged[i] = g.commit("g", "t", 0, int64(i)) == errors.None }()
@@ -530,21 +525,21 @@ func TestAcknowledgedIsSeen(t *testing.T) {
 		}
 		m.Reach(states + 5)
 		synctest.Wait()
-		if o, code := g.fetched("g", "t", 0, false); code != errors.None || o < states-2 || slices.Contains(acknowledged[o+1:], true) {
-			t.Errorf("a read sees %d (%v), acknowledged are %v", o, code, acknowledged)
+		if o, code := g.fetchOffset("g", "t", 0, false); code != errors.None || o < states-2 || slices.Contains(acknowledged[o+1:], true) {
+			t.Errorf("fetched offset %d (%v), acknowledged commits: %v", o, code, acknowledged)
 		}
 		m.Hold(false)
 		synctest.Wait()
 		if slices.Contains(acknowledged, false) {
-			t.Errorf("acknowledged are %v", acknowledged)
+			t.Errorf("some commits were not acknowledged: %v", acknowledged)
 		}
 		g.Close()
 	})
 }
 
-// A leader that has followed meanwhile has another's records below its high
-// watermark: they say nothing of its own.
-func TestAHighWatermarkOfAnotherEpoch(t *testing.T) {
+// If a leader has since been a follower, the records below its high watermark come from another leader. That high watermark must not acknowledge its
+// own earlier writes.
+func TestHighWatermarkOfOtherEpochIsIgnored(t *testing.T) {
 	m := memlog.New(t)
 	env := core.Env{World: &group.Defaults}
 	c := coreOf(m.Lead())
@@ -552,19 +547,19 @@ func TestAHighWatermarkOfAnotherEpoch(t *testing.T) {
 		c.Turn(env, nil)
 	}
 	m.Hold(true)
-	commit := asked{body: commitRequest("g", "t", 0, 7)}
+	commit := pendingCommit{body: commitRequest("g", "t", 0, 7)}
 	c.Turn(env, commit.request())
 	if commit.response != nil {
-		t.Fatal("answered before it is committed")
+		t.Fatal("got a response before the commit was replicated")
 	}
 	m.Lose(1)
 	others := coreOf(m.Lead())
 	for others.State() == nil {
 		others.Turn(env, nil)
 	}
-	other := asked{body: commitRequest("g", "t", 0, 8)}
+	other := pendingCommit{body: commitRequest("g", "t", 0, 8)}
 	if others.Turn(env, other.request()); other.code() != errors.None {
-		t.Fatalf("the other leader: %+v", other.response)
+		t.Fatalf("commit on the new leader failed: %+v", other.response)
 	}
 	c.Turn(env, nil)
 	if commit.response == nil || commit.code() != errors.NotCoordinator {
@@ -576,20 +571,22 @@ func coreOf(l *memlog.Led) *core.Core {
 	return core.New(core.Options{New: group.NewCore, Nothing: group.Nothing(), Log: l, Epoch: l.Epoch, CommitTimeoutMs: 5000, Tell: func(core.Note) {}})
 }
 
-// asked is a commit at a core, and its answer.
-type asked struct {
+// pendingCommit is a commit submitted to a core, with its response.
+type pendingCommit struct {
 	body     *kmsg.OffsetCommitRequest
 	response kmsg.Response
 }
 
-func (a *asked) request() []*core.Request {
-	r := Request(me, [16]byte{}, a.body)
+func (a *pendingCommit) request() []*core.Request {
+	r := Request(testClient, [16]byte{}, a.body)
 	r.From = a
 	return []*core.Request{&r}
 }
 
-func (a *asked) Answer(response any, code errors.Code) { a.response = Response(a.body, response, code) }
+func (a *pendingCommit) Answer(response any, code errors.Code) {
+	a.response = Response(a.body, response, code)
+}
 
-func (a *asked) code() errors.Code {
+func (a *pendingCommit) code() errors.Code {
 	return errors.Code(a.response.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 }

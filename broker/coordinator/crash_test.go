@@ -15,17 +15,15 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// rounds of each crash test.
+// rounds is the number of crashes in each crash test.
 const rounds = 25
 
-// ledger is what clients were told.
+// ledger records the requests and responses that clients have seen.
 type ledger struct {
 	mu sync.Mutex
-	// acknowledged and sent are the highest offsets by group and partition; a
-	// client commits growing ones.
+	// acknowledged and sent hold the highest offset for each group and partition. Clients commit increasing offsets.
 	acknowledged, sent map[string]int64
-	// generations are those of SyncGroups that succeeded: their records are
-	// committed.
+	// generations holds each group's generation at its last successful SyncGroup. The records of that generation are committed.
 	generations map[string]int32
 }
 
@@ -45,12 +43,12 @@ func (l *ledger) synced(t *testing.T, group string, generation int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if generation < l.generations[group] {
-		t.Errorf("group %s was at generation %d and is at %d", group, l.generations[group], generation)
+		t.Errorf("group %s went back from generation %d to %d", group, l.generations[group], generation)
 	}
 	l.generations[group] = generation
 }
 
-// committer commits growing offsets until ctx ends.
+// committer commits increasing offsets until ctx is done.
 func committer(ctx context.Context, g *Groups, l *ledger, name string, partition int32) {
 	key := fmt.Sprint(name, partition)
 	for ctx.Err() == nil {
@@ -65,8 +63,8 @@ func committer(ctx context.Context, g *Groups, l *ledger, name string, partition
 	}
 }
 
-// reader is a member that joins, syncs and heartbeats until ctx ends.
-func reader(ctx context.Context, t *testing.T, g *Groups, l *ledger, name string) {
+// runMember runs a member that joins, syncs and sends heartbeats until ctx is done.
+func runMember(ctx context.Context, t *testing.T, g *Groups, l *ledger, name string) {
 	member := ""
 	for ctx.Err() == nil {
 		j := g.join(ctx, name, member)
@@ -88,16 +86,15 @@ func reader(ctx context.Context, t *testing.T, g *Groups, l *ledger, name string
 		for ctx.Err() == nil && g.heartbeat(name, j) == errors.None {
 			time.Sleep(time.Duration(rand.IntN(1000)) * time.Millisecond)
 			if rand.IntN(30) == 0 {
-				break // joins anew: a rebalance
+				break // rejoin to trigger a rebalance
 			}
 		}
 	}
 }
 
-// The broker dies again and again, in the middle of commits and rebalances, and
-// loses any part of what was not committed: no acknowledged offset is lost, none
-// comes up that nobody sent, and no generation that a member has synced in goes
-// back. Appends fail now and then, and the high watermark lags.
+// The broker crashes repeatedly during commits and rebalances, and loses a random part of the uncommitted log. Appends fail occasionally, and the
+// high watermark lags. No acknowledged offset may be lost, no offset may appear that was never sent, and a generation that a member has synced in may
+// not go backward.
 func TestAcknowledgedOffsetsSurviveCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := memlog.New(t)
@@ -108,22 +105,22 @@ func TestAcknowledgedOffsetsSurviveCrashes(t *testing.T) {
 			var w sync.WaitGroup
 			for i := range 4 {
 				w.Go(func() { committer(ctx, g, l, "simple", int32(i)) })
-				w.Go(func() { reader(ctx, t, g, l, "members") })
+				w.Go(func() { runMember(ctx, t, g, l, "members") })
 			}
 			w.Go(func() { faults(ctx, m) })
 			time.Sleep(time.Duration(rand.IntN(15_000)) * time.Millisecond)
-			m.Lead() // from now on nothing of the old one gets in
+			m.Lead() // fences the old coordinator's appends
 			cancel()
 			g.Close()
 			w.Wait()
 			m.Fail(nil)
 			m.Lose(rand.IntN(4))
-			survived(t, m, l, round)
+			checkOffsets(t, m, l, round)
 		}
 	})
 }
 
-// faults makes appends fail, and the high watermark wait.
+// faults randomly fails appends and holds back the high watermark.
 func faults(ctx context.Context, m *memlog.Log) {
 	for ctx.Err() == nil {
 		time.Sleep(time.Duration(rand.IntN(1500)) * time.Millisecond)
@@ -139,20 +136,20 @@ func faults(ctx context.Context, m *memlog.Log) {
 	}
 }
 
-func survived(t *testing.T, m *memlog.Log, l *ledger, round int) {
+func checkOffsets(t *testing.T, m *memlog.Log, l *ledger, round int) {
 	t.Helper()
 	g := newGroups(t, m)
 	defer g.Close()
 	synctest.Wait()
 	for key, acked := range l.acknowledged {
 		name, partition := key[:len(key)-1], int32(key[len(key)-1]-'0')
-		o, code := g.fetched(name, "t", partition, true)
+		o, code := g.fetchOffset(name, "t", partition, true)
 		if code != errors.None || o < acked || o > l.sent[key] {
-			t.Fatalf("round %d: %s: offset %d (%v), acknowledged is %d, sent %d", round, key, o, code, acked, l.sent[key])
+			t.Fatalf("round %d: %s: got offset %d (%v), want between %d (acknowledged) and %d (sent)", round, key, o, code, acked, l.sent[key])
 		}
 	}
 	if round == rounds-1 && (len(l.acknowledged) == 0 || l.generations["members"] < 3) {
-		t.Errorf("the clients did too little: %v %v", l.acknowledged, l.generations)
+		t.Errorf("clients made too little progress: offsets %v, generations %v", l.acknowledged, l.generations)
 	}
 }
 

@@ -1,8 +1,8 @@
-// Package coordinator is the group coordinator: it runs the States of broker/group for
-// the partitions of __consumer_offsets that this broker leads.
+// Package coordinator implements the group coordinator. It runs the state machines of broker/group for the partitions of __consumer_offsets that this
+// broker leads.
 //
 //	handler → Groups → statelog.Runtime (one loop per partition) → group.Core
 //
-// What waits, appends and answers is broker/statelog's; this package turns requests into
-// events and answers into responses.
+// Package broker/statelog queues events, appends records and waits for them to commit. This package converts requests into events and results into
+// responses.
 package coordinator

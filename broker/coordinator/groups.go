@@ -18,82 +18,78 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Topic is the name of the topic that groups and offsets are kept in
-// (Topic.GROUP_METADATA_TOPIC_NAME).
+// Topic is the name of the topic that stores groups and offsets (Topic.GROUP_METADATA_TOPIC_NAME).
 const Topic = kafka.OffsetsTopic
 
-// Config is what Groups needs. Zero fields that say so have defaults.
+// Config configures Groups. Some fields have a documented default for their zero value.
 type Config struct {
-	// Group are the keys that decisions need; group.Defaults are Kafka's.
+	// Group holds the configs that the group state machines use. group.Defaults has Apache Kafka's defaults.
 	Group group.Config
-	// CommitTimeout is offsets.commit.timeout.ms: how long an answer waits for the
-	// high watermark. 0 is 5 s.
+	// CommitTimeout is offsets.commit.timeout.ms, the time that a response waits for the high watermark. The default is 5 s.
 	CommitTimeout time.Duration
 	// Compression is offsets.topic.compression.codec; the zero value is none.
 	Compression batch.Compression
-	// Persister is whom share groups need: the share coordinators.
+	// Persister is the client that share groups use to reach the share coordinators.
 	Persister Persister
-	// Random is the source of member ids, which are the only secret of a member:
-	// crypto/rand.Reader.
+	// Random is the source of member IDs. A member ID is a member's only secret, so use crypto/rand.Reader.
 	Random io.Reader
-	Clock  clock.Clock  // nil: clock.System
-	Logger *slog.Logger // nil: none
+	Clock  clock.Clock  // defaults to clock.System
+	Logger *slog.Logger // nil disables logging
 }
 
-// Groups is the group coordinator of a broker: the partitions of
-// __consumer_offsets that it leads. It is safe for concurrent use.
+// Groups is a broker's group coordinator. It serves the partitions of __consumer_offsets that the broker leads. It is safe for concurrent use.
 type Groups struct {
 	*statelog.Runtime
-	changing  sync.Mutex // held by who changes config
+	configMu  sync.Mutex // serializes updates of config
 	config    atomic.Pointer[group.Config]
 	random    io.Reader
 	persister Persister
 	metrics   Metrics
-	tasks     sync.WaitGroup // see do and world
-	countedAt atomic.Int64   // when members were counted, or begun to be, in ns; 0: they are to be
+	tasks     sync.WaitGroup // goroutines started by runTask and currentConfig
+	countedAt atomic.Int64   // start of the last member count in Unix ns; 0 forces a recount
 }
 
-// New makes a coordinator without partitions.
+// New returns a coordinator that has no partitions yet.
 func New(c Config) *Groups {
 	g := &Groups{random: c.Random, persister: c.Persister}
 	g.config.Store(&c.Group)
 	g.Runtime = statelog.New(statelog.Options{
-		Topic: Topic, New: group.NewCore, Nothing: group.Nothing(), World: g.world, Tell: g.hear, Do: g.do,
+		Topic: Topic, New: group.NewCore, Nothing: group.Nothing(), World: g.currentConfig, Tell: g.onNote, Do: g.runTask,
 		CommitTimeout: c.CommitTimeout, Compression: c.Compression, Clock: c.Clock, Logger: c.Logger,
 	})
 	g.metrics.Metrics = g.Runtime.Metrics()
 	return g
 }
 
-// Close resigns from all partitions, and waits for what was done for them.
+// Close resigns from all partitions and waits for their background tasks.
 func (g *Groups) Close() {
 	g.Runtime.Close()
 	g.tasks.Wait()
 }
 
-// Configure changes the keys that decisions need.
+// Configure updates the configs that the group state machines use.
 func (g *Groups) Configure(change func(*group.Config)) {
-	g.changing.Lock()
-	defer g.changing.Unlock()
+	g.configMu.Lock()
+	defer g.configMu.Unlock()
 	next := *g.config.Load()
 	change(&next)
 	g.config.Store(&next)
 }
 
-// Follow tells groups of the topics as they are after a change of the metadata.
+// Follow applies a metadata change to the groups' view of the topics.
 func (g *Groups) Follow(c *image.Changes) {
 	g.Configure(func(next *group.Config) { next.Topics = next.Topics.Next(c) })
 }
 
-// uuid draws the random part of a member id.
+// uuid generates the random part of a member ID.
 func (g *Groups) uuid() (b [16]byte) {
 	if _, err := io.ReadFull(g.random, b[:]); err != nil {
-		panic("coordinator: the source of randomness has failed: " + err.Error())
+		panic("coordinator: failed to read random bytes: " + err.Error())
 	}
 	return b
 }
 
-// read runs f on what is committed in a partition.
+// read calls f with the committed state of a partition.
 func (g *Groups) read(ctx context.Context, p kafka.PartitionID, f func(*group.State)) errors.Code {
 	_, code := g.Ask(ctx, p, core.Request{Read: func(s core.State) any {
 		f(s.(*group.Core).State)

@@ -11,33 +11,33 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// A subscription and an assignment may be as large as the topic takes; 1 MiB by default.
+// A subscription or an assignment may be as large as the topic's maximum batch size, which is 1 MiB by default.
 func TestLargeSubscriptions(t *testing.T) {
 	for _, c := range []struct {
-		most, bytes int
-		want        errors.Code
+		limit, bytes int
+		want         errors.Code
 	}{{10 << 20, 5_000_000, errors.None}, {1 << 20, 2_000_000, errors.InvalidRequest}} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx := context.Background()
 			m := memlog.New(t)
-			m.MaxBytes = c.most
+			m.MaxBytes = c.limit
 			g := newGroups(t, m)
 			synctest.Wait()
 			q := joinRequest("g", "")
 			q.Protocols[0].Metadata = make([]byte, c.bytes)
-			j := g.JoinGroup(ctx, me, q)
+			j := g.JoinGroup(ctx, testClient, q)
 			if errors.Code(j.ErrorCode) == errors.MemberIDRequired {
 				q.MemberID = j.MemberID
-				j = g.JoinGroup(ctx, me, q)
+				j = g.JoinGroup(ctx, testClient, q)
 			}
 			if errors.Code(j.ErrorCode) != c.want {
-				t.Fatalf("join with %d bytes where %d fit: %v", c.bytes, c.most, errors.Code(j.ErrorCode))
+				t.Fatalf("join with %d bytes and a limit of %d: unexpected result %v", c.bytes, c.limit, errors.Code(j.ErrorCode))
 			}
 			if c.want == errors.None {
 				s := kmsg.NewPtrSyncGroupRequest()
 				s.Version, s.Group, s.MemberID, s.Generation = 5, "g", j.MemberID, j.Generation
 				s.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: j.MemberID, MemberAssignment: make([]byte, c.bytes)}}
-				if a := g.SyncGroup(ctx, me, s); a.ErrorCode != 0 || len(a.MemberAssignment) != c.bytes {
+				if a := g.SyncGroup(ctx, testClient, s); a.ErrorCode != 0 || len(a.MemberAssignment) != c.bytes {
 					t.Errorf("sync: %v with %d bytes", errors.Code(a.ErrorCode), len(a.MemberAssignment))
 				}
 			}

@@ -8,19 +8,18 @@ import (
 	"kvorum/broker/statelog/core"
 )
 
-// Metrics are counters of the coordinator since its start (GroupCoordinatorMetrics
-// and GroupMetadataManager's meters in Apache Kafka).
+// Metrics holds the coordinator's counters since startup (GroupCoordinatorMetrics and the meters of GroupMetadataManager in Apache Kafka).
 type Metrics struct {
 	*statelog.Metrics
 	Commits     atomic.Int64 // offsets committed
 	Expirations atomic.Int64 // offsets expired
 	Deletions   atomic.Int64 // offsets deleted
-	Rebalances  atomic.Int64 // of classic groups, completed
-	// Those of other groups that have begun.
+	Rebalances  atomic.Int64 // completed rebalances of classic groups
+	// Rebalances started by groups of the other types.
 	ConsumerRebalances, StreamsRebalances, ShareRebalances atomic.Int64
 }
 
-// Metrics are the coordinator's counters.
+// Metrics returns the coordinator's counters.
 func (g *Groups) Metrics() *Metrics { return &g.metrics }
 
 func (m *Metrics) count(n core.Note) {

@@ -8,27 +8,25 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Request is a client's request of one group as a core takes it. Random becomes part of
-// a member's id.
+// Request converts a client's request for one group into a request for the core. random is used to generate a member ID.
 func Request(c group.Client, random [16]byte, q kmsg.Request) core.Request {
 	if f, ok := q.(*kmsg.OffsetFetchRequest); ok && !f.RequireStable {
-		return core.Request{Settled: true, Read: func(s core.State) any { return fetched(s.(*group.Core).State, f) }}
+		return core.Request{Settled: true, Read: func(s core.State) any { return offsetFetchResponse(s.(*group.Core).State, f) }}
 	}
 	return core.Request{Event: group.Asked{Client: c, Body: q, Random: random}}
 }
 
-// Response is what a client gets for its request: what the core has answered, or what
-// says that the request failed.
+// Response returns the response to send to the client. This is the core's result or, if the request failed, an error response with the given code.
 func Response(q kmsg.Request, answer any, code errors.Code) kmsg.Response {
 	a, ok := answer.(kmsg.Response)
 	if !ok {
-		a = failed(q, code)
+		a = errorResponse(q, code)
 	}
 	a.SetVersion(q.GetVersion())
 	return a
 }
 
-func fetched(s *group.State, q *kmsg.OffsetFetchRequest) kmsg.Response {
+func offsetFetchResponse(s *group.State, q *kmsg.OffsetFetchRequest) kmsg.Response {
 	a := kmsg.NewPtrOffsetFetchResponse()
 	for i := range q.Groups {
 		a.Groups = append(a.Groups, s.FetchOffsets(&q.Groups[i], false))
@@ -36,8 +34,8 @@ func fetched(s *group.State, q *kmsg.OffsetFetchRequest) kmsg.Response {
 	return a
 }
 
-// failed is the response to a request that failed as a whole.
-func failed(q kmsg.Request, code errors.Code) kmsg.Response {
+// errorResponse returns the response for a request that failed as a whole.
+func errorResponse(q kmsg.Request, code errors.Code) kmsg.Response {
 	c := int16(code)
 	switch q := q.(type) {
 	case *kmsg.ConsumerGroupHeartbeatRequest:
@@ -59,7 +57,7 @@ func failed(q kmsg.Request, code errors.Code) kmsg.Response {
 	case *kmsg.HeartbeatRequest:
 		a := kmsg.NewPtrHeartbeatResponse()
 		if code != errors.CoordinatorLoadInProgress {
-			a.ErrorCode = c // while it is loading, its member is thought to live
+			a.ErrorCode = c // while the partition is loading, the member is assumed to be alive
 		}
 		return a
 	case *kmsg.LeaveGroupRequest:
@@ -82,7 +80,7 @@ func failed(q kmsg.Request, code errors.Code) kmsg.Response {
 		return a
 	case *kmsg.OffsetFetchRequest:
 		if code == errors.CoordinatorNotAvailable {
-			// Consumers before 3.9 fail on it here (GroupCoordinatorService.handleOffsetFetchException).
+			// Consumers before 3.9 treat this error as fatal here (GroupCoordinatorService.handleOffsetFetchException).
 			c = int16(errors.NotCoordinator)
 		}
 		a := kmsg.NewPtrOffsetFetchResponse()
@@ -96,7 +94,7 @@ func failed(q kmsg.Request, code errors.Code) kmsg.Response {
 
 func failedCommit(q *kmsg.OffsetCommitRequest, code errors.Code) kmsg.Response {
 	if code == errors.UnknownServerError {
-		code = errors.InvalidCommitOffsetSize // the commit does not fit a batch
+		code = errors.InvalidCommitOffsetSize // the commit does not fit in one batch
 	}
 	a := kmsg.NewPtrOffsetCommitResponse()
 	for _, t := range q.Topics {

@@ -16,45 +16,44 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Persister are the share coordinators (persister.Client). It answers questions of one verb about
-// one group, each in its place.
+// Persister is the client of the share coordinators (persister.Client). All requests in one call have the same verb and group. The responses are in
+// request order.
 type Persister interface {
 	Ask(context.Context, []sharestate.Question) []sharestate.Answer
 }
 
-// introductionWait is how long the first heartbeat of a member waits for partitions that nobody has
-// read yet: the share coordinator knows them after some ten milliseconds. Without that the member
-// would read nothing until its next heartbeat, a second later or five.
-const introductionWait = time.Second
+// initializeTimeout is how long a member's first heartbeat waits for partitions that the group has never consumed to be initialized. The share
+// coordinator needs tens of milliseconds for that. Without the wait, the member would consume nothing until its next heartbeat, one to five seconds
+// later.
+const initializeTimeout = time.Second
 
-// ShareGroupHeartbeat keeps a member in a share group, and tells it what it is to read
-// (GroupCoordinatorService.shareGroupHeartbeat).
+// ShareGroupHeartbeat keeps a member of a share group alive and returns its assignment (GroupCoordinatorService.shareGroupHeartbeat).
 func (g *Groups) ShareGroupHeartbeat(ctx context.Context, c group.Client, q *kmsg.ShareGroupHeartbeatRequest) *kmsg.ShareGroupHeartbeatResponse {
 	if err := share.Check(q); err != nil {
 		a := share.Refused(err)
 		a.Version = q.Version
 		return a
 	}
-	a := g.ask(ctx, q.GroupID, c, q).(*kmsg.ShareGroupHeartbeatResponse)
-	if q.MemberEpoch != 0 || a.ErrorCode != 0 || len(a.Assignment.TopicPartitions) > 0 || !g.introduced(ctx, q.GroupID) {
+	a := g.dispatch(ctx, q.GroupID, c, q).(*kmsg.ShareGroupHeartbeatResponse)
+	if q.MemberEpoch != 0 || a.ErrorCode != 0 || len(a.Assignment.TopicPartitions) > 0 || !g.awaitInitialized(ctx, q.GroupID) {
 		return a
 	}
 	next := *q
 	next.MemberEpoch = a.MemberEpoch
-	if b := g.ask(ctx, q.GroupID, c, &next).(*kmsg.ShareGroupHeartbeatResponse); b.ErrorCode == 0 {
+	if b := g.dispatch(ctx, q.GroupID, c, &next).(*kmsg.ShareGroupHeartbeatResponse); b.ErrorCode == 0 {
 		return b
 	}
 	return a
 }
 
-// introduced waits until a share group can read partitions of which the share coordinators are told.
-// False: there are none, or it takes long.
-func (g *Groups) introduced(ctx context.Context, id string) bool {
+// awaitInitialized waits until the share coordinators have initialized a share group's pending partitions. It returns false if no partitions are
+// pending or if the wait times out.
+func (g *Groups) awaitInitialized(ctx context.Context, id string) bool {
 	p, err := g.PartitionOf(id)
-	began := g.Clock.Now()
-	for waited := false; err == nil && g.Clock.Now().Sub(began) < introductionWait; waited = true {
-		going, code := g.Ask(ctx, p, core.Request{Read: func(s core.State) any { return s.(*group.Core).Introduces(id) }})
-		if code != errors.None || going == false {
+	start := g.Clock.Now()
+	for waited := false; err == nil && g.Clock.Now().Sub(start) < initializeTimeout; waited = true {
+		initializing, code := g.Ask(ctx, p, core.Request{Read: func(s core.State) any { return s.(*group.Core).Introduces(id) }})
+		if code != errors.None || initializing == false {
 			return waited && code == errors.None
 		}
 		clock.Rest(ctx, 10*time.Millisecond)
@@ -62,7 +61,7 @@ func (g *Groups) introduced(ctx context.Context, id string) bool {
 	return false
 }
 
-// ShareGroupDescribe describes share groups. AuthorizedOperations are the handler's.
+// ShareGroupDescribe describes share groups. The handler fills in AuthorizedOperations.
 func (g *Groups) ShareGroupDescribe(ctx context.Context, q *kmsg.ShareGroupDescribeRequest) *kmsg.ShareGroupDescribeResponse {
 	a := kmsg.NewPtrShareGroupDescribeResponse()
 	a.Version = q.Version
@@ -90,8 +89,7 @@ func (g *Groups) describeShare(ctx context.Context, id string) kmsg.ShareGroupDe
 	return d
 }
 
-// SharedParts are the partitions that a share group has begun to read; none if there is no such
-// group.
+// SharedParts returns the partitions that a share group has started to consume, or nil if the group does not exist.
 func (g *Groups) SharedParts(ctx context.Context, id string) (parts share.Parts, _ errors.Code) {
 	p, err := g.PartitionOf(id)
 	if err != nil {
@@ -102,12 +100,11 @@ func (g *Groups) SharedParts(ctx context.Context, id string) (parts share.Parts,
 	return parts, code
 }
 
-// AlterShareGroupOffsets has a share group without members begin anew at other offsets, or one that
-// is not there yet.
+// AlterShareGroupOffsets resets the start offsets of a share group that is empty or does not exist yet.
 func (g *Groups) AlterShareGroupOffsets(
 	ctx context.Context, c group.Client, q *kmsg.AlterShareGroupOffsetsRequest,
 ) *kmsg.AlterShareGroupOffsetsResponse {
-	p, altered, code := askShare[*share.Altered](ctx, g, c, q.GroupID, q)
+	p, altered, code := dispatchShare[*share.Altered](ctx, g, c, q.GroupID, q)
 	if altered == nil {
 		altered = share.RefusedAlter(code.Err()).(*share.Altered)
 	}
@@ -116,8 +113,8 @@ func (g *Groups) AlterShareGroupOffsets(
 	if len(altered.Initialize.From) == 0 {
 		return a
 	}
-	refused, heard := g.initialize(ctx, p, altered.Initialize)
-	if !heard { // the next coordinator does not know that it is done, and has the group begin by its settings
+	rejected, delivered := g.initialize(ctx, p, altered.Initialize)
+	if !delivered { // the next coordinator will not see the result and will start the group from its configs
 		a = share.RefusedAlter(errors.NotCoordinator.Err()).(*share.Altered).AlterShareGroupOffsetsResponse
 		a.Version = q.Version
 		return a
@@ -125,20 +122,19 @@ func (g *Groups) AlterShareGroupOffsets(
 	for i := range a.Topics {
 		for j := range a.Topics[i].Partitions {
 			r := &a.Topics[i].Partitions[j]
-			if err := refused[place{a.Topics[i].TopicID, r.Partition}]; err != nil && r.ErrorCode == 0 {
-				r.ErrorCode, r.ErrorMessage = told(err)
+			if err := rejected[topicPartition{a.Topics[i].TopicID, r.Partition}]; err != nil && r.ErrorCode == 0 {
+				r.ErrorCode, r.ErrorMessage = errorCodeAndMessage(err)
 			}
 		}
 	}
 	return a
 }
 
-// DeleteShareGroupOffsets has a share group without members forget what it has read of topics; a
-// list that is nil stands for all of them.
+// DeleteShareGroupOffsets deletes an empty share group's offsets for the given topics. A nil topic list means all topics.
 func (g *Groups) DeleteShareGroupOffsets(
 	ctx context.Context, c group.Client, q *kmsg.DeleteShareGroupOffsetsRequest,
 ) *kmsg.DeleteShareGroupOffsetsResponse {
-	p, deleting, code := askShare[*share.Deleting](ctx, g, c, q.GroupID, q)
+	p, deleting, code := dispatchShare[*share.Deleting](ctx, g, c, q.GroupID, q)
 	if deleting == nil {
 		deleting = share.RefusedDelete(code.Err()).(*share.Deleting)
 	}
@@ -147,13 +143,13 @@ func (g *Groups) DeleteShareGroupOffsets(
 	if len(deleting.Forget) == 0 {
 		return a
 	}
-	questions := questionsAbout(sharestate.Delete, q.GroupID, deleting.Forget)
+	requests := shareStateRequests(sharestate.Delete, q.GroupID, deleting.Forget)
 	failed := map[kafka.TopicID]error{}
-	for i, answer := range g.persister.Ask(ctx, questions) {
+	for i, answer := range g.persister.Ask(ctx, requests) {
 		// A share coordinator that has no state for a deleted topic rejects the request.
-		gone := errors.CodeOf(answer.Err) == errors.UnknownTopicOrPartition && !g.topicExists(questions[i].Topic)
+		gone := errors.CodeOf(answer.Err) == errors.UnknownTopicOrPartition && !g.topicExists(requests[i].Topic)
 		if answer.Err != nil && !gone {
-			failed[questions[i].Topic] = answer.Err
+			failed[requests[i].Topic] = answer.Err
 		}
 	}
 	var forgotten share.Forgotten
@@ -161,19 +157,20 @@ func (g *Groups) DeleteShareGroupOffsets(
 		r := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
 		r.Topic, r.TopicID = t.Name, t.ID
 		if err := failed[t.ID]; err != nil {
-			r.ErrorCode, r.ErrorMessage = told(err)
+			r.ErrorCode, r.ErrorMessage = errorCodeAndMessage(err)
 		} else {
 			forgotten = append(forgotten, t)
 		}
 		a.Topics = append(a.Topics, r)
 	}
-	g.tell(ctx, p, group.Told{Group: q.GroupID, Event: forgotten})
+	g.deliver(ctx, p, group.Told{Group: q.GroupID, Event: forgotten})
 	return a
 }
 
-// dissolve has the share groups among some groups forgotten by the share coordinators, and returns
-// those groups that can be deleted now, with the answers for the others.
-func (g *Groups) dissolve(ctx context.Context, c group.Client, p kafka.PartitionID, ids []string) (ready []string, refused []kmsg.DeleteGroupsResponseGroup) {
+// deleteShareState deletes the state of the share groups among ids from the share coordinators. It returns the groups that can now be deleted, and
+// error responses for the rest.
+func (g *Groups) deleteShareState(ctx context.Context, c group.Client, p kafka.PartitionID, ids []string) (ready []string,
+	rejected []kmsg.DeleteGroupsResponseGroup) {
 	found := map[string]bool{}
 	shares := found
 	if g.read(ctx, p, func(s *group.State) {
@@ -181,7 +178,7 @@ func (g *Groups) dissolve(ctx context.Context, c group.Client, p kafka.Partition
 			found[id] = s.IsShareGroup(id)
 		}
 	}) != errors.None {
-		shares = nil // nobody says what they are: the deletion will fail as well
+		shares = nil // the group types are unknown; the deletion will fail too
 	}
 	for _, id := range ids {
 		code := int16(0)
@@ -197,14 +194,14 @@ func (g *Groups) dissolve(ctx context.Context, c group.Client, p kafka.Partition
 		} else {
 			r := kmsg.NewDeleteGroupsResponseGroup()
 			r.Group, r.ErrorCode = id, code
-			refused = append(refused, r)
+			rejected = append(rejected, r)
 		}
 	}
-	return ready, refused
+	return ready, rejected
 }
 
-// askShare asks a share group. Without an answer the code says why.
-func askShare[A kmsg.Response](ctx context.Context, g *Groups, c group.Client, id string, q kmsg.Request) (p kafka.PartitionID, a A, _ errors.Code) {
+// dispatchShare sends a request to a share group. If there is no response, the error code gives the reason.
+func dispatchShare[A kmsg.Response](ctx context.Context, g *Groups, c group.Client, id string, q kmsg.Request) (p kafka.PartitionID, a A, _ errors.Code) {
 	if id == "" {
 		return -1, a, errors.InvalidGroupID
 	}
@@ -217,7 +214,7 @@ func askShare[A kmsg.Response](ctx context.Context, g *Groups, c group.Client, i
 	return p, a, code
 }
 
-func told(err error) (int16, *string) {
+func errorCodeAndMessage(err error) (int16, *string) {
 	code, message := errors.From(err)
 	if message == nil {
 		text := code.Message()
@@ -226,48 +223,48 @@ func told(err error) (int16, *string) {
 	return int16(code), message
 }
 
-// place is a partition of a topic.
-type place struct {
+// topicPartition identifies a partition by topic ID.
+type topicPartition struct {
 	topic     kafka.TopicID
 	partition int32
 }
 
-// initialize has the share coordinators know of partitions, and tells the group what came of it. It
-// returns why some are refused, and whether the group has heard.
-func (g *Groups) initialize(ctx context.Context, p kafka.PartitionID, task share.Initialize) (refused map[place]error, heard bool) {
-	var questions []sharestate.Question
+// initialize initializes partitions at the share coordinators and reports the outcome to the group. It returns the error for each rejected partition
+// and whether the group recorded the outcome.
+func (g *Groups) initialize(ctx context.Context, p kafka.PartitionID, task share.Initialize) (rejected map[topicPartition]error, delivered bool) {
+	var requests []sharestate.Question
 	for _, from := range task.From {
 		for _, n := range from.Partitions {
-			questions = append(questions, sharestate.Question{
+			requests = append(requests, sharestate.Question{
 				Verb: sharestate.Initialize, Part: sharestate.Part{Group: task.Group, Topic: from.ID, Partition: n},
 				StateEpoch: task.Epoch, Start: kafka.Offset(from.Offset),
 			})
 		}
 	}
-	refused, heard = map[place]error{}, true
-	var why error
-	for i, a := range g.persister.Ask(ctx, questions) {
+	rejected, delivered = map[topicPartition]error{}, true
+	var lastErr error
+	for i, a := range g.persister.Ask(ctx, requests) {
 		if a.Err != nil {
-			refused[place{questions[i].Topic, questions[i].Partition}], why = a.Err, a.Err
+			rejected[topicPartition{requests[i].Topic, requests[i].Partition}], lastErr = a.Err, a.Err
 		}
 	}
-	done, failed := task.Outcome(func(t kafka.TopicID, n int32) bool { return refused[place{t, n}] != nil })
+	done, failed := task.Outcome(func(t kafka.TopicID, n int32) bool { return rejected[topicPartition{t, n}] != nil })
 	if len(done) > 0 {
-		heard = g.tell(ctx, p, group.Told{Group: task.Group, Event: done})
+		delivered = g.deliver(ctx, p, group.Told{Group: task.Group, Event: done})
 	}
 	if len(failed) > 0 && ctx.Err() == nil {
-		g.Logger.Warn("partitions cannot be read by a share group yet", "group", task.Group, "partitions", len(failed), "error", why)
-		g.tell(ctx, p, group.Told{Group: task.Group, Event: failed})
+		g.Logger.Warn("failed to initialize share partitions", "group", task.Group, "partitions", len(failed), "error", lastErr)
+		g.deliver(ctx, p, group.Told{Group: task.Group, Event: failed})
 	}
-	return refused, heard
+	return rejected, delivered
 }
 
-// tell gives an event to a state until it is written, or somebody else coordinates it: then it
-// returns false, and so it does when ctx ends first.
-func (g *Groups) tell(ctx context.Context, p kafka.PartitionID, e core.Event) bool {
-	for rest := 10 * time.Millisecond; ; rest = min(2*rest, time.Second) {
+// deliver submits an event to a partition and retries until the event is written. It returns false if this broker is no longer the coordinator or if
+// ctx is done first.
+func (g *Groups) deliver(ctx context.Context, p kafka.PartitionID, e core.Event) bool {
+	for backoff := 10 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
 		_, code := g.Ask(ctx, p, core.Request{Event: e})
-		if code == errors.None || code == errors.NotCoordinator || !clock.Rest(ctx, rest) {
+		if code == errors.None || code == errors.NotCoordinator || !clock.Rest(ctx, backoff) {
 			return code == errors.None
 		}
 	}

@@ -15,22 +15,22 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// obliging is a share coordinator that does what it is asked for, while something else happens.
-type obliging struct{ meanwhile func() }
+// fakePersister is a share coordinator that calls onRequest and then accepts every request.
+type fakePersister struct{ onRequest func() }
 
-func (o obliging) Ask(_ context.Context, questions []sharestate.Question) []sharestate.Answer {
-	o.meanwhile()
-	return make([]sharestate.Answer, len(questions))
+func (o fakePersister) Ask(_ context.Context, requests []sharestate.Question) []sharestate.Answer {
+	o.onRequest()
+	return make([]sharestate.Answer, len(requests))
 }
 
-// The next coordinator of a group does not know of offsets that were set while it took over, and
-// begins by the group's settings. So the client has to ask again.
-func TestOffsetsAreSetWhileTheCoordinatorChanges(t *testing.T) {
+// A group's next coordinator does not know about offsets that were set during the failover, and it starts the group from its configs. The request
+// must therefore fail, so that the client retries.
+func TestAlterShareOffsetsDuringCoordinatorChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g *Groups
-		meanwhile := func() {}
+		onRequest := func() {}
 		m := memlog.New(t)
-		g = newGroups(t, m, func(c *Config) { c.Persister = obliging{func() { meanwhile() }} })
+		g = newGroups(t, m, func(c *Config) { c.Persister = fakePersister{func() { onRequest() }} })
 		d, p := image.NewDelta(image.Empty()), record.NewPartitionRecord()
 		p.TopicID, p.PartitionID, p.Replicas, p.ISR, p.Leader = kafka.TopicID{1}, 0, []kafka.BrokerID{1}, []kafka.BrokerID{1}, 1
 		for _, r := range []record.Record{&record.TopicRecord{Name: "orders", TopicID: p.TopicID}, p} {
@@ -39,22 +39,22 @@ func TestOffsetsAreSetWhileTheCoordinatorChanges(t *testing.T) {
 			}
 		}
 		g.Follow(d.Changes(d.Apply(image.Position{Offset: 1})))
-		alter := func() (whole, partition errors.Code) {
+		alter := func() (topLevel, partition errors.Code) {
 			q := &kmsg.AlterShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "orders",
 				Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 5}}}}}
-			a := g.AlterShareGroupOffsets(context.Background(), me, q)
+			a := g.AlterShareGroupOffsets(context.Background(), testClient, q)
 			if len(a.Topics) == 0 {
 				return errors.Code(a.ErrorCode), errors.None
 			}
 			return errors.Code(a.ErrorCode), errors.Code(a.Topics[0].Partitions[0].ErrorCode)
 		}
 		synctest.Wait()
-		if whole, partition := alter(); whole != errors.None || partition != errors.None {
-			t.Errorf("the answers are %v and %v", whole, partition)
+		if topLevel, partition := alter(); topLevel != errors.None || partition != errors.None {
+			t.Errorf("got top-level error %v and partition error %v, want none", topLevel, partition)
 		}
-		meanwhile = func() { g.Resign(0, 1000) }
-		if whole, _ := alter(); whole != errors.NotCoordinator {
-			t.Errorf("the answer is %v", whole)
+		onRequest = func() { g.Resign(0, 1000) }
+		if topLevel, _ := alter(); topLevel != errors.NotCoordinator {
+			t.Errorf("got %v, want NOT_COORDINATOR", topLevel)
 		}
 	})
 }

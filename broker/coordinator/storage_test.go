@@ -25,8 +25,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// storedLog is a partition on disk whose only replica is here: what is appended
-// is committed.
+// storedLog is an on-disk partition with a single replica, so every append is committed immediately.
 type storedLog struct {
 	*storage.Log
 	epoch kafka.LeaderEpoch
@@ -53,7 +52,7 @@ func (l *storedLog) Start() kafka.Offset { return l.LogStart() }
 func (l *storedLog) End() kafka.Offset   { return l.LogEnd() }
 func (l *storedLog) MaxBatch() int       { return 1 << 20 }
 
-// HighWatermark hides that of storage.Log, which cannot fail.
+// HighWatermark adapts storage.Log.HighWatermark, which returns no error.
 func (l *storedLog) HighWatermark() (kafka.Offset, error) { return l.Log.HighWatermark(), nil }
 
 func (l *storedLog) Append(records []byte, o core.AppendOptions) (kafka.Offset, error) {
@@ -76,19 +75,19 @@ func (l *storedLog) Read(dst []byte, from kafka.Offset, maxBytes int) ([]byte, e
 }
 
 func (l *storedLog) WaitCommitted(context.Context, kafka.Offset) error {
-	return errors.New("all is committed when it is appended")
+	return errors.New("unexpected WaitCommitted: appends are committed immediately")
 }
 
-// Yield has nobody else who could lead.
-func (l *storedLog) Yield(_ context.Context, damaged kafka.Offset) (kafka.Offset, error) {
-	return l.AfterDamage(damaged), nil
+// Yield skips the corrupt records, because no other replica could become the leader.
+func (l *storedLog) Yield(_ context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
+	return l.AfterDamage(corrupt), nil
 }
 
-// childDir names the directory that a child process works in until it is killed.
+// childDir is the environment variable that holds the child process's data directory.
 const childDir = "COORDINATOR_CRASH_DIR"
 
-// TestCrashChild is the process that TestAcknowledgedOffsetsSurviveAKill kills: a coordinator whose clients
-// tell their acknowledgements to the parent.
+// TestCrashChild is the process that TestAcknowledgedOffsetsSurviveAKill kills. It runs a coordinator whose clients report their acknowledgments to
+// the parent.
 func TestCrashChild(t *testing.T) {
 	dir := os.Getenv(childDir)
 	if dir == "" {
@@ -96,12 +95,12 @@ func TestCrashChild(t *testing.T) {
 	}
 	g, sent := startStored(t, dir)
 	fmt.Println("begin", sent)
-	tell := make(chan string)
+	acks := make(chan string)
 	for i := range int32(8) {
 		go func() {
 			for next := sent + 1; ; next++ {
 				if g.commit("simple", "t", i, next) == 0 {
-					tell <- fmt.Sprintf("offset %d %d", i, next)
+					acks <- fmt.Sprintf("offset %d %d", i, next)
 				}
 			}
 		}()
@@ -109,18 +108,17 @@ func TestCrashChild(t *testing.T) {
 			for {
 				j := g.join(context.Background(), "members", "")
 				if s := g.sync(context.Background(), "members", j); s.ErrorCode == 0 && j.ErrorCode == 0 {
-					tell <- fmt.Sprintf("generation %d", j.Generation)
+					acks <- fmt.Sprintf("generation %d", j.Generation)
 				}
 			}
 		}()
 	}
 	for {
-		fmt.Println(<-tell)
+		fmt.Println(<-acks)
 	}
 }
 
-// startStored opens the log as after a kill and loads it. It returns the highest
-// offset that is committed.
+// startStored recovers the log as it would after a kill, and loads it. It also returns the highest committed offset.
 func startStored(t *testing.T, dir string) (*Groups, int64) {
 	t.Helper()
 	epoch := kafka.LeaderEpoch(time.Now().Unix())
@@ -133,7 +131,7 @@ func startStored(t *testing.T, dir string) (*Groups, int64) {
 			t.Error(err)
 		}
 	})
-	rebalanceTimeoutMs = 100 // the dead are not waited for
+	rebalanceTimeoutMs = 100 // do not wait for members of the killed process
 	t.Cleanup(func() { rebalanceTimeoutMs = 4_000 })
 	c := group.Defaults
 	c.InitialRebalanceDelayMs = 5
@@ -142,18 +140,17 @@ func startStored(t *testing.T, dir string) (*Groups, int64) {
 	g.SetPartitions(1)
 	g.Elect(0, epoch, l)
 	for g.commit("loaded", "t", 0, 0) != 0 {
-		time.Sleep(time.Millisecond) // it is loading
+		time.Sleep(time.Millisecond) // the partition is still loading
 	}
 	highest := int64(0)
 	for i := range int32(8) {
-		o, _ := g.fetched("simple", "t", i, true)
+		o, _ := g.fetchOffset("simple", "t", i, true)
 		highest = max(highest, o)
 	}
 	return g, highest
 }
 
-// A coordinator over a real log is killed with SIGKILL, again and again: what it
-// acknowledged is there afterwards.
+// A coordinator with a real log is repeatedly killed with SIGKILL. Every offset that it acknowledged must survive.
 func TestAcknowledgedOffsetsSurviveAKill(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts and kills processes")
@@ -161,30 +158,29 @@ func TestAcknowledgedOffsetsSurviveAKill(t *testing.T) {
 	dir := t.TempDir()
 	acknowledged, generation := map[int32]int64{}, int32(0)
 	for range 4 {
-		begun := killed(t, dir, acknowledged, &generation)
+		startOffset := runAndKillChild(t, dir, acknowledged, &generation)
 		t.Run("survives", func(t *testing.T) {
 			g, _ := startStored(t, dir)
 			for i, acked := range acknowledged {
-				// One that was acknowledged and one more may not have come to be told, nor any of a client
-				// that had no turn.
-				if o, code := g.fetched("simple", "t", i, true); code != 0 || o < acked || o > max(acked, begun)+2 {
-					t.Errorf("partition %d is at %d (%v), acknowledged is %d", i, o, code, acked)
+				// One acknowledged commit and one further commit may not have been reported before the kill. A client that was never scheduled has reported
+				// nothing.
+				if o, code := g.fetchOffset("simple", "t", i, true); code != 0 || o < acked || o > max(acked, startOffset)+2 {
+					t.Errorf("partition %d has offset %d (%v), last acknowledged offset is %d", i, o, code, acked)
 				}
 			}
 			j := g.join(context.Background(), "members", "")
 			if j.Generation <= generation {
-				t.Errorf("generation %d after %d", j.Generation, generation)
+				t.Errorf("got generation %d, want more than %d", j.Generation, generation)
 			}
 		})
 	}
 	if len(acknowledged) != 8 || generation == 0 {
-		t.Errorf("the clients did too little: %v, generation %d", acknowledged, generation)
+		t.Errorf("clients made too little progress: offsets %v, generation %d", acknowledged, generation)
 	}
 }
 
-// killed runs a child for a while and kills it. It returns the offset after which the child's
-// clients have begun.
-func killed(t *testing.T, dir string, acknowledged map[int32]int64, generation *int32) (begun int64) {
+// runAndKillChild runs a child process for a while and kills it. It returns the offset after which the child's clients started to commit.
+func runAndKillChild(t *testing.T, dir string, acknowledged map[int32]int64, generation *int32) (startOffset int64) {
 	t.Helper()
 	child := exec.Command(os.Args[0], "-test.run=^TestCrashChild$")
 	child.Env = append(os.Environ(), childDir+"="+dir)
@@ -198,17 +194,17 @@ func killed(t *testing.T, dir string, acknowledged map[int32]int64, generation *
 	}
 	lines := 50 + randv2.IntN(2000)
 	r := bufio.NewReader(out)
-	for n, killed := 0, false; ; n++ {
-		// The first child lives until the group has had a generation and each client an offset.
-		if !killed && n >= lines && *generation > 0 && len(acknowledged) == 8 {
-			killed = true
+	for n, runAndKillChild := 0, false; ; n++ {
+		// The first child runs until the group has completed a generation and each client has committed an offset.
+		if !runAndKillChild && n >= lines && *generation > 0 && len(acknowledged) == 8 {
+			runAndKillChild = true
 			if err := child.Process.Kill(); err != nil {
 				t.Fatal(err)
 			}
 		}
 		line, err := r.ReadString('\n')
 		if err == io.EOF {
-			break // what stands in the pipe was acknowledged before the kill
+			break // everything in the pipe was acknowledged before the kill
 		} else if err != nil {
 			t.Fatal(err)
 		}
@@ -216,7 +212,7 @@ func killed(t *testing.T, dir string, acknowledged map[int32]int64, generation *
 		var offset int64
 		switch {
 		case strings.HasPrefix(line, "begin"):
-			if _, err := fmt.Sscanf(line, "begin %d", &begun); err != nil {
+			if _, err := fmt.Sscanf(line, "begin %d", &startOffset); err != nil {
 				t.Fatal(line, err)
 			}
 		case strings.HasPrefix(line, "offset"):
@@ -230,11 +226,11 @@ func killed(t *testing.T, dir string, acknowledged map[int32]int64, generation *
 			}
 			*generation = max(*generation, g)
 		default:
-			t.Fatalf("the child says %q", line)
+			t.Fatalf("unexpected output from the child: %q", line)
 		}
 	}
 	if err := child.Wait(); err == nil {
-		t.Error("the child has ended by itself")
+		t.Error("child exited before it was killed")
 	}
-	return begun
+	return startOffset
 }

@@ -10,8 +10,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// StreamsGroupHeartbeat keeps a member in a Streams group, and gives it its tasks
-// (GroupCoordinatorService.streamsGroupHeartbeat).
+// StreamsGroupHeartbeat keeps a member of a streams group alive and returns its tasks (GroupCoordinatorService.streamsGroupHeartbeat).
 func (g *Groups) StreamsGroupHeartbeat(ctx context.Context, c group.Client, q *kmsg.StreamsGroupHeartbeatRequest) *streams.Answer {
 	p, err := g.PartitionOf(q.Group)
 	code := errors.CodeOf(err)
@@ -25,7 +24,7 @@ func (g *Groups) StreamsGroupHeartbeat(ctx context.Context, c group.Client, q *k
 	return streams.Refused(code.Err())
 }
 
-// StreamsGroupDescribe describes Streams groups. AuthorizedOperations are the handler's.
+// StreamsGroupDescribe describes streams groups. The handler fills in AuthorizedOperations.
 func (g *Groups) StreamsGroupDescribe(ctx context.Context, q *kmsg.StreamsGroupDescribeRequest) *kmsg.StreamsGroupDescribeResponse {
 	a := kmsg.NewPtrStreamsGroupDescribeResponse()
 	a.Version = q.Version

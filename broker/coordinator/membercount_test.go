@@ -12,8 +12,8 @@ import (
 	"kvorum/broker/statelog/memlog"
 )
 
-// What members are told about their next heartbeat goes by how many the broker has, whatever their
-// groups and partitions are, and follows when it coordinates fewer.
+// The heartbeat interval depends on the number of members across all groups and partitions of the broker. It decreases when the broker coordinates
+// fewer members.
 func TestMembersOfAllPartitionsCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second := memlog.New(t), memlog.New(t)
@@ -23,9 +23,9 @@ func TestMembersOfAllPartitionsCount(t *testing.T) {
 		g.Elect(1, l.Epoch, l)
 		synctest.Wait()
 		beat := func(id string, member int, epoch int32) *kmsg.ConsumerGroupHeartbeatResponse {
-			q := newConsuming(member, []string{"orders"}).q
+			q := newTestConsumer(member, []string{"orders"}).q
 			q.Group, q.MemberEpoch = id, epoch
-			a := g.ConsumerGroupHeartbeat(context.Background(), me, q)
+			a := g.ConsumerGroupHeartbeat(context.Background(), testClient, q)
 			if a.ErrorCode != 0 {
 				t.Fatalf("%s: %d %s", id, a.ErrorCode, *a.ErrorMessage)
 			}
@@ -43,23 +43,23 @@ func TestMembersOfAllPartitionsCount(t *testing.T) {
 				beat(id, member, 0)
 			}
 		}
-		told := func(when string, want int32) {
+		checkInterval := func(when string, want int32) {
 			t.Helper()
-			beat(groups[0], 0, 0) // it has the members counted
+			beat(groups[0], 0, 0) // triggers a member count
 			synctest.Wait()
 			if a := beat(groups[0], 0, 0); a.HeartbeatIntervalMillis != want {
-				t.Errorf("%s: a member is to come again after %d ms, not %d", when, a.HeartbeatIntervalMillis, want)
+				t.Errorf("%s: got heartbeat interval %d ms, want %d", when, a.HeartbeatIntervalMillis, want)
 			}
 		}
-		time.Sleep(countAfter)
-		told("1,200 members", 2000)
+		time.Sleep(memberCountInterval)
+		checkInterval("1,200 members", 2000)
 		g.Resign(1, l.Epoch)
-		time.Sleep(countAfter)
-		told("600 members", 1000)
+		time.Sleep(memberCountInterval)
+		checkInterval("600 members", 1000)
 		l = second.Lead()
 		g.Elect(1, l.Epoch, l)
 		g.elect(first)
 		synctest.Wait()
-		told("after a failover", 2000)
+		checkInterval("after a failover", 2000)
 	})
 }

@@ -10,8 +10,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Rebalances are the last ones of a group since this broker coordinates it, the newest at the
-// end; none where that is not to be found out.
+// Rebalances returns the most recent rebalances of a group since this broker became its coordinator, oldest first. It returns nil if they cannot be
+// read.
 func (g *Groups) Rebalances(ctx context.Context, id string) []past.Rebalance {
 	p, err := g.PartitionOf(id)
 	if err != nil {
@@ -19,12 +19,12 @@ func (g *Groups) Rebalances(ctx context.Context, id string) []past.Rebalance {
 	}
 	var found []past.Rebalance
 	if code := g.read(ctx, p, func(s *group.State) { found = s.Rebalances(id) }); code != errors.None {
-		return nil // the loop may still write to it
+		return nil // the partition's loop may still write to found
 	}
 	return found
 }
 
-// Circles are the groups that rebalance again and again, of those that are coordinated here.
+// Circles returns the groups on this coordinator that are in a rebalance loop.
 func (g *Groups) Circles(ctx context.Context) []past.Circle {
 	now := g.Clock.Now().UnixMilli()
 	var all []past.Circle
