@@ -17,56 +17,53 @@ import (
 	"kvorum/protocol/link"
 )
 
-// Leader is the active controller as somebody has told.
+// Leader identifies the active controller, as reported by a controller.
 type Leader = core.Leader
 
-// Finder says who the active controller is.
+// Finder locates the active controller.
 type Finder interface {
-	// Leader waits until the active controller is known, or gives ctx's error.
+	// Leader waits until the active controller is known. It returns ctx's error if ctx is done first.
 	Leader(ctx context.Context) (Leader, error)
-	// Stale says that this leader could not be reached or is none.
+	// Stale reports that the given controller is unreachable or no longer active.
 	Stale(Leader)
 }
 
 const (
-	// retryPause is how long a request rests after a controller that did not take
-	// it (NodeToControllerChannelManager's retry.backoff.ms).
-	retryPause = 20 * time.Millisecond
-	// maxRetryPause bounds the doubling of retryPause.
-	maxRetryPause = 500 * time.Millisecond
+	// retryBackoff is the delay before a failed request is retried (retry.backoff.ms in Apache Kafka's NodeToControllerChannelManager).
+	retryBackoff = 20 * time.Millisecond
+	// maxRetryBackoff caps the exponential backoff that starts at retryBackoff.
+	maxRetryBackoff = 500 * time.Millisecond
 )
 
-// Client sends requests to the active controller, on up to a fixed number of
-// connections. A controller answers one request of a connection at a time, so
-// the number of connections is the number of requests that are under way. Safe
-// for concurrent use.
+// Client sends requests to the active controller over a bounded number of connections. A controller handles one request per connection at a time, so
+// the number of connections limits the number of in-flight requests. Client is safe for concurrent use.
 type Client struct {
 	finder  Finder
 	options link.Options
-	limit   time.Duration // of one attempt
-	// silence is NewForwarding's; nil: a request waits for a controller as long as ctx.
+	limit   time.Duration // timeout of one attempt
+	// silence returns the time since a controller last responded to this broker. Only NewForwarding sets it. If it is nil, a request waits for an active
+	// controller until its context is done.
 	silence func() time.Duration
-	own     Own // of NewForwarding, too; nil where there is none
+	own     Own // set by NewForwarding; nil if this process has no controller
 
-	// slots holds a token for each connection that may be in use.
+	// slots is a semaphore that limits the number of connections in use.
 	slots chan struct{}
 
 	mu     sync.Mutex
-	idle   []*link.Conn // at most as many as slots
+	idle   []*link.Conn // bounded by the capacity of slots
 	closed bool
-	// unanswered counts requests that were given up, by their name.
+	// unanswered counts abandoned requests by API name.
 	unanswered map[string]int64
 }
 
-// NewClient returns a client of up to connections connections. attempt is how long
-// one controller may say nothing to one request (controller.socket.timeout.ms). Visible
-// changes wait for every broker there, so it must be more than that wait.
+// NewClient returns a client that uses at most the given number of connections. attempt is the time to wait for one controller's response
+// (controller.socket.timeout.ms). The controller delays some responses until the change is visible on every broker, so attempt must exceed that
+// delay.
 func NewClient(finder Finder, options link.Options, connections int, attempt time.Duration) *Client {
 	return &Client{finder: finder, options: options, limit: attempt, slots: make(chan struct{}, connections), unanswered: map[string]int64{}}
 }
 
-// Close closes the connections that nobody uses, and each other one when its
-// request ends.
+// Close closes the idle connections. A connection that is in use is closed when its request completes.
 func (c *Client) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -77,27 +74,25 @@ func (c *Client) Close() {
 	c.idle = nil
 }
 
-// Do sends req to the active controller and returns its answer. It tries until
-// one controller that is active has answered, or ctx ends: a request whose
-// connection broke, or whose controller has a successor, is sent again and may then be
-// done twice, as with Apache's brokers. The answer may carry any error but NOT_CONTROLLER.
+// Do sends req to the active controller and returns the response. It retries until an active controller responds or ctx is done. If the connection
+// breaks or another controller takes over, the request is resent and may be executed twice, as in Apache Kafka. The response can carry any error code
+// except NOT_CONTROLLER.
 func (c *Client) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return c.do(ctx, req, req, nil)
 }
 
-// DoNoted is Do for a request that must not leave before note has returned nil. It
-// goes over a connection of its own, that a controller has just answered on: where
-// none does nothing has left.
+// DoNoted is like Do, but sends the request only after note has returned nil. It calls note after opening a new connection on which a controller has
+// just responded. If no controller responds, note is not called and nothing is sent.
 func (c *Client) DoNoted(ctx context.Context, req kmsg.Request, note func() error) (kmsg.Response, error) {
 	return c.do(ctx, req, req, note)
 }
 
-// do is Do for a request inside another one: of is what is asked for.
-func (c *Client) do(ctx context.Context, req, of kmsg.Request, note func() error) (kmsg.Response, error) {
+// do implements Do. If req is an envelope, inner is the wrapped request, under whose name a failure is counted.
+func (c *Client) do(ctx context.Context, req, inner kmsg.Request, note func() error) (kmsg.Response, error) {
 	resp, err := c.try(ctx, req, note)
 	if err != nil {
 		c.mu.Lock()
-		c.unanswered[kmsg.NameForKey(of.Key())]++ // as many names as there are requests
+		c.unanswered[kmsg.NameForKey(inner.Key())]++ // bounded by the number of APIs
 		c.mu.Unlock()
 	}
 	return resp, err
@@ -107,15 +102,15 @@ func (c *Client) try(ctx context.Context, req kmsg.Request, note func() error) (
 	select {
 	case c.slots <- struct{}{}:
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%s to the controllers: %w", kmsg.NameForKey(req.Key()), ctx.Err())
+		return nil, fmt.Errorf("send %s to the active controller: %w", kmsg.NameForKey(req.Key()), ctx.Err())
 	}
 	defer func() { <-c.slots }()
-	began, pause := time.Now(), retryPause
+	started, pause := time.Now(), retryBackoff
 	var last error
 	for {
 		leader, err := c.leader(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("%s to the controllers: %w", kmsg.NameForKey(req.Key()), stderrors.Join(err, last))
+			return nil, fmt.Errorf("send %s to the active controller: %w", kmsg.NameForKey(req.Key()), stderrors.Join(err, last))
 		}
 		resp, err := c.attempt(ctx, leader, req, note)
 		if err == nil || stderrors.Is(err, link.ErrNoVersion) {
@@ -123,14 +118,14 @@ func (c *Client) try(ctx context.Context, req kmsg.Request, note func() error) (
 		}
 		last = err
 		c.finder.Stale(leader)
-		// Controllers without a majority may name one that is gone, again and again.
-		if c.silence != nil && c.silence() > forwardPatience && time.Since(began) > minForwardPatience {
+		// Controllers that have lost their majority may keep reporting a leader that is down.
+		if c.silence != nil && c.silence() > forwardTimeout && time.Since(started) > minForwardTimeout {
 			return nil, &noController{c.options.ClientID, c.silence()}
 		}
 		if !clock.Rest(ctx, pause) {
-			return nil, fmt.Errorf("%s to the controllers: %w", kmsg.NameForKey(req.Key()), stderrors.Join(ctx.Err(), last))
+			return nil, fmt.Errorf("send %s to the active controller: %w", kmsg.NameForKey(req.Key()), stderrors.Join(ctx.Err(), last))
 		}
-		pause = min(2*pause, maxRetryPause)
+		pause = min(2*pause, maxRetryBackoff)
 	}
 }
 
@@ -139,7 +134,7 @@ func (c *Client) leader(ctx context.Context) (Leader, error) {
 	if c.silence == nil {
 		return c.finder.Leader(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(minForwardPatience, forwardPatience-c.silence()))
+	ctx, cancel := context.WithTimeout(ctx, max(minForwardTimeout, forwardTimeout-c.silence()))
 	defer cancel()
 	l, err := c.finder.Leader(ctx)
 	if err != nil {
@@ -148,7 +143,7 @@ func (c *Client) leader(ctx context.Context) (Leader, error) {
 	return l, err
 }
 
-// CountUnanswered adds to counts how many requests were given up, by their name.
+// CountUnanswered adds the number of abandoned requests to counts, keyed by API name.
 func (c *Client) CountUnanswered(counts map[string]int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -157,13 +152,13 @@ func (c *Client) CountUnanswered(counts map[string]int64) {
 	}
 }
 
-// errNotController is the answer of a controller that is not active.
-var errNotController = stderrors.New("it is not the active controller")
+// errNotController represents a NOT_CONTROLLER response.
+var errNotController = stderrors.New("not the active controller")
 
 func (c *Client) attempt(ctx context.Context, leader Leader, req kmsg.Request, note func() error) (kmsg.Response, error) {
 	ctx, cancel := clock.WithPatience(ctx, c.limit)
 	defer cancel()
-	ctx, stop := untilSucceeded(ctx, c.finder, leader)
+	ctx, stop := untilSuperseded(ctx, c.finder, leader)
 	defer stop()
 	conn, err := c.connect(ctx, leader.Address, note)
 	if err != nil {
@@ -174,18 +169,17 @@ func (c *Client) attempt(ctx context.Context, leader Leader, req kmsg.Request, n
 		conn.Close()
 		return nil, err
 	}
-	c.give(conn)
+	c.release(conn)
 	if topError(resp) == errors.NotController {
-		return nil, fmt.Errorf("%s to controller %s: %w", kmsg.NameForKey(req.Key()), leader.Address, errNotController)
+		return nil, fmt.Errorf("send %s to controller %s: %w", kmsg.NameForKey(req.Key()), leader.Address, errNotController)
 	}
 	return resp, nil
 }
 
-// connect returns a connection for a request: a new one if something has to be noted
-// before.
+// connect returns a connection for a request. If note is not nil, connect opens a new connection and then calls note.
 func (c *Client) connect(ctx context.Context, address kafka.Endpoint, note func() error) (*link.Conn, error) {
 	if note == nil {
-		return c.take(ctx, address)
+		return c.acquire(ctx, address)
 	}
 	conn, err := link.Open(ctx, address, c.options)
 	if err != nil {
@@ -198,9 +192,8 @@ func (c *Client) connect(ctx context.Context, address kafka.Endpoint, note func(
 	return conn, nil
 }
 
-// take returns an idle connection to the address or makes one; connections to
-// other addresses are closed.
-func (c *Client) take(ctx context.Context, address kafka.Endpoint) (*link.Conn, error) {
+// acquire returns an idle connection to address or opens a new one. It closes any idle connections to other addresses that it encounters.
+func (c *Client) acquire(ctx context.Context, address kafka.Endpoint) (*link.Conn, error) {
 	c.mu.Lock()
 	var found *link.Conn
 	for found == nil && len(c.idle) > 0 {
@@ -219,7 +212,7 @@ func (c *Client) take(ctx context.Context, address kafka.Endpoint) (*link.Conn, 
 	return link.Open(ctx, address, c.options)
 }
 
-func (c *Client) give(used *link.Conn) {
+func (c *Client) release(used *link.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -229,7 +222,7 @@ func (c *Client) give(used *link.Conn) {
 	c.idle = append(c.idle, used)
 }
 
-// topError is the error code of a whole response, None where it has none.
+// topError returns the top-level error code of resp, or None if the response has no such field.
 func topError(resp kmsg.Response) errors.Code {
 	field := reflect.ValueOf(resp).Elem().FieldByName("ErrorCode")
 	if !field.IsValid() || field.Kind() != reflect.Int16 {

@@ -13,14 +13,13 @@ import (
 	"kvorum/protocol/link"
 )
 
-// stubborn names one leader, whatever is said of it, as controllers without a majority do.
-type stubborn struct{ leader Leader }
+// fixedFinder always reports the same leader and ignores Stale, like controllers that have lost their majority.
+type fixedFinder struct{ leader Leader }
 
-func (s stubborn) Leader(context.Context) (Leader, error) { return s.leader, nil }
-func (s stubborn) Stale(Leader)                           {}
+func (s fixedFinder) Leader(context.Context) (Leader, error) { return s.leader, nil }
+func (s fixedFinder) Stale(Leader)                           {}
 
-// TestClientGivesUp: where no controller has answered for long, a request that goes to
-// one that is named and gone is not tried until its own time is over.
+// TestClientGivesUp checks that, if no controller has responded for a long time, a request to an unreachable leader fails before its own deadline.
 func TestClientGivesUp(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -32,19 +31,19 @@ func TestClientGivesUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	// Nobody listens on the port of a connection, nor can anybody while it is one.
+	// No process listens on the local port of a connection, and none can while the connection is open.
 	at := kafka.Endpoint{Host: "127.0.0.1", Port: uint16(other.LocalAddr().(*net.TCPAddr).Port)}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	options := link.Options{Dial: link.Plaintext, ClientID: "7", Peer: "controller"}
-	c := NewForwarding(stubborn{Leader{ID: 1, Epoch: 1, Address: at}}, options, time.Second, func() time.Duration { return 42 * time.Second }, nil)
+	c := NewForwarding(fixedFinder{Leader{ID: 1, Epoch: 1, Address: at}}, options, time.Second, func() time.Duration { return 42 * time.Second }, nil)
 	defer c.Close()
 	_, err = c.Do(ctx, kmsg.NewPtrListPartitionReassignmentsRequest())
 	var none *noController
 	if !errors.As(err, &none) || ctx.Err() != nil {
 		t.Fatalf("%v, %v", err, ctx.Err())
 	}
-	if want := "no controller is active: none has answered broker 7 for 42s"; none.Error() != want {
-		t.Errorf("it says %q, want %q", none, want)
+	if want := "no controller is active: broker 7 has not received a response from a controller for 42s"; none.Error() != want {
+		t.Errorf("got error %q, want %q", none, want)
 	}
 }

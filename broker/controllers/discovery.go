@@ -13,46 +13,44 @@ import (
 	"kvorum/protocol/link"
 )
 
-// probeTimeout bounds the question to one controller who the leader is
-// (controller.quorum.request.timeout.ms).
+// probeTimeout is the timeout for querying one controller for the leader (controller.quorum.request.timeout.ms).
 const probeTimeout = 2 * time.Second
 
-// Discovery finds the active controller by asking: a Fetch of the metadata log
-// at epoch 0 is answered by any controller, of any make, with the leader it knows.
-// One question is under way at a time; all who wait share its answer.
+// Discovery finds the active controller by probing the quorum. Any controller, kvorum or Apache Kafka, responds to a metadata log Fetch at epoch 0
+// with the leader that it knows. Only one probe round runs at a time, and all waiting callers share its result.
 type Discovery struct {
 	options   link.Options
 	clusterID string
 	quorum    core.Quorum
 
-	// refuses reports whether leaders of an epoch are not followed; nil: all are.
-	refuses func(kafka.LeaderEpoch) bool
+	// rejects reports whether leaders of the given epoch must be ignored. If it is nil, all leaders are accepted.
+	rejects func(kafka.LeaderEpoch) bool
 
 	mu      sync.Mutex
 	known   *Leader
-	highest kafka.LeaderEpoch // of all answers
-	asking  chan struct{}     // closed when the round that is under way ends; nil if none is
+	highest kafka.LeaderEpoch // highest epoch in any accepted response
+	probing chan struct{}     // closed when the current probe round ends; nil between rounds
 }
 
-// NewDiscovery returns a finder that asks the controllers of a quorum.
+// NewDiscovery returns a Finder that probes the controllers of quorum.
 func NewDiscovery(clusterID string, options link.Options, quorum core.Quorum) *Discovery {
 	return &Discovery{options: options, clusterID: clusterID, quorum: quorum}
 }
 
-// Refuse says which leaders are not followed, by their epochs: their quorum was given up. It is
-// called before anybody asks for a leader.
-func (f *Discovery) Refuse(refuses func(kafka.LeaderEpoch) bool) { f.refuses = refuses }
+// Refuse sets the function that identifies the epochs of an abandoned quorum, whose leaders must be ignored. It must be called before the first call
+// to Leader.
+func (f *Discovery) Refuse(rejects func(kafka.LeaderEpoch) bool) { f.rejects = rejects }
 
 // Leader implements Finder.
 func (f *Discovery) Leader(ctx context.Context) (Leader, error) {
-	pause := retryPause
+	pause := retryBackoff
 	for {
 		known, round, mine := f.join()
 		if known != nil {
 			return *known, nil
 		}
 		if mine {
-			f.ask(ctx, round)
+			f.probeAll(ctx, round)
 		} else {
 			select {
 			case <-round:
@@ -69,25 +67,24 @@ func (f *Discovery) Leader(ctx context.Context) (Leader, error) {
 		if !clock.Rest(ctx, pause) {
 			return Leader{}, ctx.Err()
 		}
-		pause = min(2*pause, maxRetryPause)
+		pause = min(2*pause, maxRetryBackoff)
 	}
 }
 
-// join returns the leader, or the round that is under way; mine says that the
-// caller has to ask.
+// join returns the leader if it is known, and otherwise the current probe round. mine is true if the caller started the round and must run it.
 func (f *Discovery) join() (known *Leader, round chan struct{}, mine bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.known != nil && f.refuses != nil && f.refuses(f.known.Epoch) {
+	if f.known != nil && f.rejects != nil && f.rejects(f.known.Epoch) {
 		f.known = nil
 	}
 	if f.known != nil {
 		return f.known, nil, false
 	}
-	if f.asking == nil {
-		f.asking, mine = make(chan struct{}), true
+	if f.probing == nil {
+		f.probing, mine = make(chan struct{}), true
 	}
-	return nil, f.asking, mine
+	return nil, f.probing, mine
 }
 
 // Stale implements Finder.
@@ -99,53 +96,53 @@ func (f *Discovery) Stale(l Leader) {
 	}
 }
 
-// Learned notes a leader that somebody else was told, such as the fetcher.
+// Learned records a leader that another component, such as the metadata fetcher, has discovered.
 func (f *Discovery) Learned(l Leader) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.learn(l)
 }
 
-// learn is Learned with mu held. An answer of an older epoch says nothing.
+// learn implements Learned and requires mu to be held. It ignores leaders of older epochs.
 func (f *Discovery) learn(l Leader) {
-	if l.Epoch < f.highest || !l.Address.Known() || f.refuses != nil && f.refuses(l.Epoch) {
+	if l.Epoch < f.highest || !l.Address.Known() || f.rejects != nil && f.rejects(l.Epoch) {
 		return
 	}
 	f.highest, f.known = l.Epoch, &l
 }
 
-// ask asks all addresses at the same time and ends the round.
-func (f *Discovery) ask(ctx context.Context, round chan struct{}) {
+// probeAll probes all bootstrap addresses concurrently and then ends the round.
+func (f *Discovery) probeAll(ctx context.Context, round chan struct{}) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	var asked sync.WaitGroup
+	var probes sync.WaitGroup
 	for _, address := range f.quorum.Bootstrap {
-		asked.Go(func() {
+		probes.Go(func() {
 			l, err := f.probe(ctx, address)
 			if err != nil || l.ID < 0 {
-				return // the next round asks again
+				return // the next round retries
 			}
 			f.Learned(l)
 			if l.Address == address || len(f.quorum.Bootstrap) == 1 {
-				cancel() // the leader itself has spoken
+				cancel() // the leader itself has responded
 			}
 		})
 	}
-	asked.Wait()
+	probes.Wait()
 	f.mu.Lock()
-	f.asking = nil
+	f.probing = nil
 	f.mu.Unlock()
 	close(round)
 }
 
-// probe asks one controller who the leader is.
+// probe queries one controller for the current leader.
 func (f *Discovery) probe(ctx context.Context, address kafka.Endpoint) (Leader, error) {
 	c, err := link.Open(ctx, address, f.options)
 	if err != nil {
 		return Leader{}, err
 	}
 	defer c.Close()
-	body, err := c.Do(ctx, f.question())
+	body, err := c.Do(ctx, f.probeRequest())
 	if err != nil {
 		return Leader{}, err
 	}
@@ -157,8 +154,8 @@ func (f *Discovery) probe(ctx context.Context, address kafka.Endpoint) (Leader, 
 	return f.quorum.LeaderOf(address, resp, part), nil
 }
 
-// question asks who leads.
-func (f *Discovery) question() *kmsg.FetchRequest {
+// probeRequest returns the Fetch request that queries for the leader.
+func (f *Discovery) probeRequest() *kmsg.FetchRequest {
 	req := core.NewFetch(f.clusterID)
 	req.ReplicaID, req.ReplicaState.ID = -1, -1
 	return req

@@ -1,4 +1,3 @@
-// Package controllers is a broker's way to the active controller: Discovery finds who that
-// is, and Client sends it the broker's own requests and those of its clients, until one that
-// is active has answered.
+// Package controllers connects a broker to the active controller. Discovery finds the active controller. Client sends it the broker's own requests
+// and the requests forwarded for clients, and retries until an active controller responds.
 package controllers

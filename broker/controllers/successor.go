@@ -10,18 +10,18 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// A controller that stands still, or whose machine is gone, closes no connection. Who waits for
-// its answer can only hear from the others that it has a successor.
+// A controller that hangs, or whose machine is down, does not close its connections. A broker that is waiting for its response can learn of a new
+// leader only from the other controllers.
 
-// successorPause is the time between two looks for a successor, while an answer is awaited.
-const successorPause = 100 * time.Millisecond
+// successorPollInterval is the interval between checks for a new leader while a response is pending.
+const successorPollInterval = 100 * time.Millisecond
 
-// untilSucceeded returns a context that ends when the finder names another leader, of a later
-// epoch. A slow controller that still leads is waited for: its request is not to be done twice.
-func untilSucceeded(parent context.Context, finder Finder, asked Leader) (context.Context, context.CancelFunc) {
+// untilSuperseded returns a context that is canceled when finder reports a different leader with a later epoch. The context stays alive for a slow
+// controller that is still the leader, so that the request is not executed twice.
+func untilSuperseded(parent context.Context, finder Finder, asked Leader) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
-	end := clock.Meanwhile(ctx, successorPause, func(ctx context.Context) {
-		for again := true; again; again = clock.Rest(ctx, successorPause) {
+	end := clock.Meanwhile(ctx, successorPollInterval, func(ctx context.Context) {
+		for again := true; again; again = clock.Rest(ctx, successorPollInterval) {
 			if l, err := finder.Leader(ctx); err == nil && l.Epoch > asked.Epoch && l.ID != asked.ID {
 				cancel(&core.Succeeded{By: l})
 			}
@@ -33,9 +33,8 @@ func untilSucceeded(parent context.Context, finder Finder, asked Leader) (contex
 	}
 }
 
-// Successor asks the controllers but a silent one, again and again, until one names a leader
-// elsewhere whose epoch is above after. It returns false if ctx has ended first. Each is asked on
-// its own, since more than one may be silent.
+// Successor polls all controllers except the unresponsive one at silent, until one reports a leader at another address with an epoch greater than
+// after. It returns false if ctx is done first. Each controller is polled independently, because more than one may be unresponsive.
 func (f *Discovery) Successor(ctx context.Context, silent kafka.Endpoint, after kafka.LeaderEpoch) (Leader, bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -45,11 +44,11 @@ func (f *Discovery) Successor(ctx context.Context, silent kafka.Endpoint, after 
 			continue
 		}
 		asked.Go(func() {
-			for pause := successorPause; ; pause = min(2*pause, maxRetryPause) {
+			for pause := successorPollInterval; ; pause = min(2*pause, maxRetryBackoff) {
 				if l, err := f.probe(ctx, address); err == nil && l.ID >= 0 {
 					f.Learned(l)
 				}
-				if _, ok := f.later(silent, after); ok {
+				if _, ok := f.laterLeader(silent, after); ok {
 					cancel()
 				}
 				if !clock.Rest(ctx, pause) {
@@ -59,11 +58,11 @@ func (f *Discovery) Successor(ctx context.Context, silent kafka.Endpoint, after 
 		})
 	}
 	asked.Wait()
-	return f.later(silent, after)
+	return f.laterLeader(silent, after)
 }
 
-// later is the known leader, if it is not at silent and its epoch is above after.
-func (f *Discovery) later(silent kafka.Endpoint, after kafka.LeaderEpoch) (Leader, bool) {
+// laterLeader returns the known leader if its address is not silent and its epoch is greater than after.
+func (f *Discovery) laterLeader(silent kafka.Endpoint, after kafka.LeaderEpoch) (Leader, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.known == nil || f.known.Epoch <= after || f.known.Address == silent {

@@ -22,13 +22,13 @@ func leader(id kafka.NodeID, epoch kafka.LeaderEpoch) Leader {
 	return Leader{ID: id, Epoch: epoch, Address: at(id)}
 }
 
-// trio are three controllers, of which only the third answers. It names leader.
-type trio struct {
+// fakeQuorum simulates three controllers. Only the third responds, and it reports leader.
+type fakeQuorum struct {
 	leader atomic.Pointer[Leader]
 	dials  atomic.Int32
 }
 
-func (q *trio) dial(_ context.Context, to kafka.Endpoint) (net.Conn, error) {
+func (q *fakeQuorum) dial(_ context.Context, to kafka.Endpoint) (net.Conn, error) {
 	q.dials.Add(1)
 	near, far := net.Pipe()
 	if to == at(3) {
@@ -37,7 +37,7 @@ func (q *trio) dial(_ context.Context, to kafka.Endpoint) (net.Conn, error) {
 	return near, nil
 }
 
-func (q *trio) answer(conn net.Conn) {
+func (q *fakeQuorum) answer(conn net.Conn) {
 	for {
 		frame, err := protocol.ReadFrame(conn, 1<<20, nil)
 		if err != nil {
@@ -56,13 +56,13 @@ func (q *trio) answer(conn net.Conn) {
 			part.CurrentLeader.LeaderID, part.CurrentLeader.LeaderEpoch = int32(l.ID), int32(l.Epoch)
 			resp.Topics = []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{part}}}
 		}
-		_, _ = conn.Write(protocol.AppendResponse(nil, r.CorrelationID, resp)) // the next read fails, too
+		_, _ = conn.Write(protocol.AppendResponse(nil, r.CorrelationID, resp)) // on failure, the next read fails too
 	}
 }
 
-// newTrio is led by the first, as its finder knows.
-func newTrio() (*trio, *Discovery) {
-	q, first := new(trio), leader(1, 1)
+// newFakeQuorum returns a quorum led by controller 1 and a finder that already knows that leader.
+func newFakeQuorum() (*fakeQuorum, *Discovery) {
+	q, first := new(fakeQuorum), leader(1, 1)
 	q.leader.Store(&first)
 	dial := link.Options{Dial: q.dial, MaxAnswer: 1 << 20, Negotiate: true}
 	f := NewDiscovery("c", dial, core.Quorum{
@@ -72,10 +72,11 @@ func newTrio() (*trio, *Discovery) {
 	return q, f
 }
 
-// TestRequestLeavesASilentControllerForItsSuccessor, and for nobody else: it might be done twice.
-func TestRequestLeavesASilentControllerForItsSuccessor(t *testing.T) {
+// TestRequestIsResentOnlyToNewLeader checks that a request to an unresponsive controller is resent only when a different controller takes over,
+// because a resent request may be executed twice.
+func TestRequestIsResentOnlyToNewLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q, finder := newTrio()
+		q, finder := newFakeQuorum()
 		c := NewClient(finder, finder.options, 1, time.Hour)
 		defer c.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -90,23 +91,23 @@ func TestRequestLeavesASilentControllerForItsSuccessor(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := q.dials.Load(); n != 2 {
-			t.Errorf("it was sent %d times, want once to each of two controllers", n)
+			t.Errorf("request was sent %d times, want once to each of two controllers", n)
 		}
 	})
 }
 
-func TestSuccessorIsFoundBesideSilentControllers(t *testing.T) {
+func TestSuccessorIsFoundDespiteUnresponsiveControllers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q, finder := newTrio()
+		q, finder := newFakeQuorum()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		want := leader(3, 2)
 		time.AfterFunc(10*time.Second, func() { q.leader.Store(&want) })
 		if got, ok := finder.Successor(ctx, at(1), 1); !ok || got != want || ctx.Err() != nil {
-			t.Fatalf("found %v, %t, %v; want %v", got, ok, ctx.Err(), want)
+			t.Fatalf("got %v, %t, %v; want %v", got, ok, ctx.Err(), want)
 		}
 		if got, _ := finder.Leader(ctx); got != want {
-			t.Errorf("other requests go to %v", got)
+			t.Errorf("other requests go to %v, want the new leader", got)
 		}
 	})
 }

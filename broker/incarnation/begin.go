@@ -8,71 +8,67 @@ import (
 	"kvorum/internal/planted"
 )
 
-// Found is one directory of a broker as its start finds it.
+// Found describes one of a broker's directories at startup.
 type Found struct {
 	Path string
 	ID   kafka.DirectoryID
-	// Unusable says why the directory is not used: its disk has failed, or its
-	// journal of in-sync replicas is damaged. Empty if it is.
+	// Unusable is the reason the directory cannot be used: its disk has failed, or its ISR journal is corrupt. It is empty for a usable directory.
 	Unusable string
-	// Memory is what it remembers; where that is nil Damage may say why.
+	// Memory is the identity recorded in the directory. If it is nil, Damage may give the reason.
 	Memory *Memory
 	Damage string
-	// Place is where the directory is now; unknown where the system does not tell.
+	// Place is the directory's current location. It is unknown if the operating system does not report it.
 	Place Place
-	// Clean says that it was closed in order, by the registration CleanEpoch.
+	// Clean is true if the directory was shut down cleanly, by the registration with broker epoch CleanEpoch.
 	Clean      bool
 	CleanEpoch kafka.BrokerEpoch
-	// Synced says that all that counts in it is fsynced before anybody acts on it: the
-	// directory of the metadata log alone.
+	// Synced is true if all relevant data in the directory is fsynced before it is acted on. This holds only for a directory that is dedicated to the
+	// metadata log.
 	Synced bool
 }
 
-// Registration is a broker's registration in an image, and what else the image says
-// about it.
+// Registration is a broker's registration and state in a metadata image.
 type Registration struct {
 	ID     kafka.UUID
 	Epoch  kafka.BrokerEpoch
 	Fenced bool
-	// Leaving says that it is in controlled shutdown.
+	// Leaving is true if the broker is in controlled shutdown.
 	Leaving bool
-	// Same says that the process would register the same listeners, features,
-	// directories and rack.
+	// Same is true if this process would register the same listeners, features, directories and rack.
 	Same bool
 }
 
-// Start is as whom a broker starts.
+// Start is the identity with which a broker starts.
 type Start struct {
-	// ID is the incarnation that it is or registers as.
+	// ID is the incarnation that the broker resumes or registers as.
 	ID kafka.UUID
-	// Epoch is the registration that it goes on with; kafka.NoBrokerEpoch: it has to
-	// register first, with Previous as the epoch of the one before.
+	// Epoch is the broker epoch of the resumed registration. If it is kafka.NoBrokerEpoch, the broker must register first, and reports Previous as its
+	// previous broker epoch.
 	Epoch    kafka.BrokerEpoch
 	Previous kafka.BrokerEpoch
-	// Why says why it does not go on as who it was; empty if it does.
+	// Why is the reason the broker does not resume its previous registration. It is empty if the broker resumes.
 	Why string
 }
 
-// Resumes reports whether the broker goes on as the incarnation that it was.
+// Resumes reports whether the broker resumes its previous incarnation without registering again.
 func (s Start) Resumes() bool { return s.Epoch != kafka.NoBrokerEpoch }
 
-// Begin says as whom a broker starts. fresh is a new incarnation's id, and enabled
-// is kvorum.serve.without.quorum. The rules, in this order:
+// Begin returns the identity with which a broker starts. fresh is the ID to use for a new incarnation, and enabled is the value of
+// kvorum.serve.without.quorum. The first matching rule applies:
 //
-//   - directories that are not intact (see whole) are somebody else's: a new
-//     incarnation, which says so to the controllers, unless the stop was clean;
-//   - an incarnation that was never told its epoch asks for it again: the
-//     controllers may have registered it;
-//   - one that may have asked for leave to stop is over: the controllers would go on
-//     to shut it down. The next one says whose data it has;
-//   - any other goes on.
+//   - If the directories are not intact (see intactRecord), the broker starts as a new incarnation. It reports no previous epoch to the controllers
+//     unless the shutdown was clean.
+//   - An incarnation that never received its epoch registers again with the same ID, because the controllers may already have registered it.
+//   - An incarnation that may have requested a controlled shutdown is not resumed, because the controllers would continue to shut it down. The new
+//     incarnation reports the old epoch as its previous epoch.
+//   - Any other incarnation is resumed.
 func Begin(enabled bool, dirs []Found, fresh kafka.UUID) Start {
 	s := Start{ID: fresh, Epoch: kafka.NoBrokerEpoch, Previous: kafka.NoBrokerEpoch}
 	if !enabled {
-		s.Previous, s.Why = cleanEpoch(dirs), "kvorum.serve.without.quorum is off"
+		s.Previous, s.Why = cleanEpoch(dirs), "kvorum.serve.without.quorum is disabled"
 		return s
 	}
-	m, why := whole(dirs)
+	m, why := intactRecord(dirs)
 	switch {
 	case m == nil:
 		s.Why = why
@@ -80,23 +76,22 @@ func Begin(enabled bool, dirs []Found, fresh kafka.UUID) Start {
 			s.Previous = cleanEpoch(dirs)
 		}
 	case m.Epoch == kafka.NoBrokerEpoch:
-		s.ID, s.Previous, s.Why = m.ID, m.Previous, "it was never told that it is registered"
+		s.ID, s.Previous, s.Why = m.ID, m.Previous, "the broker never received a response to its registration"
 	case m.Leaving && !planted.Is(planted.ResumeLeaving):
-		s.Previous, s.Why = m.Epoch, "it was about to stop, and other brokers have taken over its partitions"
+		s.Previous, s.Why = m.Epoch, "the broker requested a controlled shutdown, and other brokers have taken over its partitions"
 	default:
 		s.ID, s.Epoch, s.Previous = m.ID, m.Epoch, m.Previous
 	}
 	return s
 }
 
-// cleanEpoch is the registration that closed all directories in order;
-// kafka.NoBrokerEpoch if none did (KIP-966).
+// cleanEpoch returns the broker epoch under which all directories were shut down cleanly, or kafka.NoBrokerEpoch if there is no such epoch (KIP-966).
 func cleanEpoch(dirs []Found) kafka.BrokerEpoch {
 	epoch, seen := kafka.NoBrokerEpoch, false
 	for _, d := range dirs {
 		switch {
 		case d.Synced:
-			continue // it has no mark of a clean stop
+			continue // this directory has no clean shutdown marker
 		case !d.Clean, seen && d.CleanEpoch != epoch:
 			return kafka.NoBrokerEpoch
 		}
@@ -105,75 +100,72 @@ func cleanEpoch(dirs []Found) kafka.BrokerEpoch {
 	return epoch
 }
 
-// moved reports whether a directory is a copy of one that was closed in order by an
-// incarnation that may have gone on elsewhere with the same epoch: its mark of a
-// clean stop does not say that nothing is missing.
+// moved reports whether any directory is a copy of one that was shut down cleanly by an incarnation that may since have resumed elsewhere with the
+// same epoch. The clean shutdown marker of such a copy does not prove that no data is missing.
 func moved(dirs []Found) bool {
 	return slices.ContainsFunc(dirs, func(d Found) bool {
 		return d.Clean && d.Memory != nil && !d.Memory.Leaving && d.Place.Known() && !d.Memory.Place.sameFile(d.Place)
 	})
 }
 
-// whole returns what the directories remember if they are intact: all belong to one
-// incarnation, and nothing that this one has written is missing in any of them.
-// Otherwise it says why not.
-func whole(dirs []Found) (*Memory, string) {
+// intactRecord returns the recorded identity if the directories are intact, meaning that all belong to one incarnation and none is missing anything
+// that this incarnation wrote. Otherwise it returns nil and the reason.
+func intactRecord(dirs []Found) (*Memory, string) {
 	var first *Memory
 	for _, d := range dirs {
-		if why := d.lacks(); why != "" {
+		if why := d.whyNotIntact(); why != "" {
 			return nil, d.Path + ": " + why
 		}
 		if first == nil {
 			first = d.Memory
 		}
 		if m := d.Memory; m.ID != first.ID || m.Epoch != first.Epoch || m.Previous != first.Previous || m.Leaving != first.Leaving {
-			return nil, fmt.Sprintf("%s: it is of incarnation %s with epoch %d, and %s of %s with %d", d.Path, m.ID, m.Epoch, dirs[0].Path, first.ID, first.Epoch)
+			return nil, fmt.Sprintf("%s: directory belongs to incarnation %s with epoch %d, but %s belongs to %s with epoch %d", d.Path, m.ID, m.Epoch, dirs[0].Path,
+				first.ID, first.Epoch)
 		}
 	}
 	for _, d := range dirs {
 		for _, other := range dirs {
 			if !slices.Contains(d.Memory.Directories, other.ID) && !planted.Is(planted.ForgetFailure) {
-				return nil, fmt.Sprintf("%s: it was not in order, or not there, when %s was written last", other.Path, d.Path)
+				return nil, fmt.Sprintf("%s: directory was offline or missing when %s was last written", other.Path, d.Path)
 			}
 		}
 	}
 	return first, ""
 }
 
-// lacks says why a directory is not intact; empty: it is.
-func (d *Found) lacks() string {
+// whyNotIntact returns the reason the directory is not intact, or "" if it is intact.
+func (d *Found) whyNotIntact() string {
 	switch m := d.Memory; {
 	case d.Unusable != "":
 		return d.Unusable
 	case m == nil && d.Damage != "":
 		return d.Damage
 	case m == nil:
-		return "it does not say as which incarnation of the broker it was written"
+		return "directory does not record which broker incarnation wrote it"
 	case !d.Place.Known():
-		return "this system does not tell whether the machine was started anew"
+		return "the operating system does not report a boot ID, so a reboot cannot be ruled out"
 	case !m.Place.sameFile(d.Place):
-		return "it is not the directory that the broker had, but a copy, or on another device"
+		return "directory is a copy of the one that the broker used, or is on a different device"
 	case d.Clean && d.CleanEpoch == m.Epoch, d.Synced:
 		return ""
 	case d.Clean:
-		return fmt.Sprintf("another program has closed it, as registration %d", d.CleanEpoch)
+		return fmt.Sprintf("directory was shut down by another program, with broker epoch %d", d.CleanEpoch)
 	case m.Place.Boot != d.Place.Boot && !planted.Is(planted.ResumeAfterPowerLoss):
-		return "the machine was started anew without a clean stop of the broker, so that what was not on the disk is lost"
+		return "the machine rebooted without a clean shutdown of the broker, so data that was not fsynced is lost"
 	case m.Place.Namespace == d.Place.Namespace && m.Place.Mount != d.Place.Mount:
-		return "its file system was unmounted and mounted again without a clean stop of the broker"
+		return "the file system was unmounted and remounted without a clean shutdown of the broker"
 	}
 	return ""
 }
 
-// sameFile reports whether two places are the same file. Device numbers may be given
-// anew at a boot.
+// sameFile reports whether p and q identify the same file. It compares device numbers only within one boot, because a reboot may reassign them.
 func (p Place) sameFile(q Place) bool {
 	return p.Inode == q.Inode && p.Born == q.Born && (p.Device == q.Device || p.Boot != q.Boot)
 }
 
-// Serves says whether a broker that goes on may serve from an image that no
-// controller has confirmed; r is its registration there, nil for none. If not, why
-// is for a person.
+// Serves reports whether a resumed broker may serve from an image that no controller has confirmed. r is the broker's registration in that image, or
+// nil if it has none. If ok is false, why is a human-readable reason.
 func (s Start) Serves(r *Registration) (ok bool, why string) {
 	switch {
 	case !s.Resumes():
@@ -181,15 +173,16 @@ func (s Start) Serves(r *Registration) (ok bool, why string) {
 	case planted.Is(planted.ServeUnregistered):
 		return true, ""
 	case r == nil:
-		return false, "its copy of the metadata log does not know this broker"
+		return false, "the broker is not registered in its copy of the metadata log"
 	case r.ID != s.ID || r.Epoch != s.Epoch:
-		return false, fmt.Sprintf("its copy of the metadata log has it as incarnation %s with epoch %d, and it is %s with %d", r.ID, r.Epoch, s.ID, s.Epoch)
+		return false,
+			fmt.Sprintf("the broker's copy of the metadata log has incarnation %s with epoch %d, but the broker is %s with epoch %d", r.ID, r.Epoch, s.ID, s.Epoch)
 	case r.Leaving:
-		return false, "it is in controlled shutdown in its copy of the metadata log"
+		return false, "the broker is in controlled shutdown in its copy of the metadata log"
 	case r.Fenced:
-		return false, "it is fenced in its copy of the metadata log"
+		return false, "the broker is fenced in its copy of the metadata log"
 	case !r.Same:
-		return false, "its listeners, log directories, rack or version are not those that it is registered with"
+		return false, "the broker's listeners, log directories, rack or version differ from its registration"
 	}
 	return true, ""
 }

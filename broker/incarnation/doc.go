@@ -1,10 +1,8 @@
-// Package incarnation decides as whom a broker starts: whether it goes on as the
-// incarnation that it was before its process ended, with that one's broker epoch,
-// and whether it may serve from its last metadata image while no controller lives.
+// Package incarnation decides the identity with which a broker starts: whether it resumes the incarnation and broker epoch of its previous process,
+// and whether it may serve from its last metadata image while no controller is available.
 //
-// broker/storage finds what the log directories remember (Memory), and the broker
-// gives it to Begin with its start; Start.Serves takes the last image of the
-// metadata log. The simulator starts its brokers by the same rules. Pure.
+// At startup, broker/storage reads the identity recorded in each log directory (Memory), and the broker passes the result to Begin. Start.Serves then
+// checks the last image of the metadata log. The simulator starts its brokers by the same rules. The package does no I/O.
 //
-// docs/internals/design/0008-serving-without-quorum.md says why each rule is needed.
+// docs/internals/design/0008-serving-without-quorum.md explains why each rule is needed.
 package incarnation

@@ -2,7 +2,6 @@ package incarnation
 
 import "kvorum/internal/planted"
 
-// SyncMetadata says whether the copy of the metadata log has to be on the disk before
-// anybody acts on it. Always: what is in memory alone a kill takes back, and the next
-// start would serve by an image from before what this one has acknowledged.
+// SyncMetadata reports whether the broker must fsync its copy of the metadata log before acting on it. It always must. Otherwise a kill would lose
+// what is only in memory, and the next process would serve from an image older than what this process has acknowledged.
 func SyncMetadata() bool { return !planted.Is(planted.ActBeforeSync) }

@@ -1,8 +1,6 @@
-// Package lifecycle is where a broker stands with its controllers: it registers, sends
-// heartbeats, hears that it may lead, and asks for leave to stop. What to say and when is
-// decided in its core; here are the requests and the time.
+// Package lifecycle manages a broker's registration with the controllers. The broker registers, sends heartbeats, waits to be unfenced, and requests
+// a controlled shutdown. The core subpackage decides what to send and when. This package sends the requests and runs the timers.
 //
-// It also keeps the files in which the log directories remember as whom the broker wrote to
-// them: a registration is noted there before it counts. broker/incarnation has the rules for
-// what a start makes of them.
+// It also maintains the file in each log directory that records which broker incarnation wrote the directory. A registration is recorded there before
+// it takes effect. broker/incarnation defines how these files are interpreted at startup.
 package lifecycle

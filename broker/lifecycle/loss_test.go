@@ -21,7 +21,7 @@ func TestALossSurvivesACrashBeforeTheRegistration(t *testing.T) {
 		t.Fatal("one new incarnation must cover all logs that have not been served")
 	}
 	// A late response to the old incarnation and the request for controlled shutdown do not change the outcome.
-	if m.registered(old, 7) != nil || m.leaving() != nil || !m.LossPending() {
+	if m.registered(old, 7) != nil || m.recordShutdown() != nil || !m.LossPending() {
 		t.Fatal("the loss is no longer pending")
 	}
 	ReadMemory(&dir)

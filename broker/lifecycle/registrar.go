@@ -15,26 +15,23 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Controllers is the way to the active controller.
+// Controllers sends requests to the active controller.
 type Controllers interface {
-	// Do sends a request to the active controller, whoever that is, until one has
-	// answered or ctx ends.
+	// Do sends a request to the current active controller, and retries until one responds or ctx is done.
 	Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
-	// DoNoted is Do for a request that must not leave before note has returned nil.
+	// DoNoted is like Do, but sends the request only after note has returned nil.
 	DoNoted(ctx context.Context, req kmsg.Request, note func() error) (kmsg.Response, error)
 }
 
-// Registrar runs a core.Lifecycle: it keeps its time, sends its requests and tells
-// everybody its state. The goroutine of Run owns the core. All else is safe for
-// concurrent use, also before Run.
+// Registrar is the shell around a core.Lifecycle. It runs the timers, sends the requests and publishes the state. The goroutine that calls Run owns
+// the core. All other methods are safe for concurrent use, even before Run is called.
 type Registrar struct {
 	core        *core.Lifecycle
 	controllers Controllers
 	logger      *slog.Logger
-	timeout     time.Duration // of one request
+	timeout     time.Duration // per request
 
-	// registration is the request of this process, and memories where its answer is
-	// kept. They are Run's.
+	// registration is the registration request of this process, and memories persists the response. Run owns both.
 	registration *kmsg.BrokerRegistrationRequest
 	memories     *Memories
 
@@ -43,30 +40,29 @@ type Registrar struct {
 	events chan core.Event
 	done   chan struct{}
 
-	// heard is when an active controller has last answered, turned when the loop has
-	// last done something; nil for never. They are for the metrics.
-	heard, turned atomic.Pointer[time.Time]
+	// lastResponse is the time of the last response from an active controller, and lastStep is the time of the loop's last step. Each is nil until it
+	// first happens. They feed the metrics.
+	lastResponse, lastStep atomic.Pointer[time.Time]
 
 	state   atomic.Int32 // core.State
 	epoch   atomic.Int64 // kafka.BrokerEpoch
 	mu      sync.Mutex
-	changed chan struct{} // closed at the next change of state
+	changed chan struct{} // closed at the next state change
 }
 
-// New returns the registrar of a broker that has not started. No request of it takes
-// longer than timeout.
+// New returns the registrar for a broker that has not started yet. timeout limits each request.
 func New(rules core.Config, controllers Controllers, timeout time.Duration, logger *slog.Logger) *Registrar {
 	r := &Registrar{
 		core: core.New(rules), controllers: controllers, logger: logger, timeout: timeout,
-		// The senders are the loop's own request, the publisher, the directories and
-		// whoever stops the broker; each waits for room.
+		// Events come from the loop's own request, the metadata publisher, the log directories and the shutdown path. A sender blocks while the channel is
+		// full.
 		events: make(chan core.Event, 16), done: make(chan struct{}), changed: make(chan struct{}),
 	}
 	r.epoch.Store(int64(kafka.NoBrokerEpoch))
 	return r
 }
 
-// Tell gives the loop an event, unless it has ended. Before Run there is room for 16.
+// Tell delivers an event to the loop, unless the loop has exited. Up to 16 events can be queued before Run is called.
 func (r *Registrar) Tell(ev core.Event) {
 	select {
 	case r.events <- ev:
@@ -87,32 +83,32 @@ func (r *Registrar) RenewAfterLoss(memories *Memories, fresh kafka.UUID, served 
 	return renewed
 }
 
-// State is where the broker stands.
+// State returns the broker's lifecycle state.
 func (r *Registrar) State() core.State { return core.State(r.state.Load()) }
 
-// Epoch is the broker epoch, NoBrokerEpoch before the registration.
+// Epoch returns the broker epoch, or NoBrokerEpoch if the broker is not registered yet.
 func (r *Registrar) Epoch() kafka.BrokerEpoch { return kafka.BrokerEpoch(r.epoch.Load()) }
 
-// HeardAt is when an active controller has last answered; zero for never.
-func (r *Registrar) HeardAt() time.Time { return at(&r.heard) }
+// HeardAt returns the time of the last response from an active controller, or the zero time if there was none.
+func (r *Registrar) HeardAt() time.Time { return loadTime(&r.lastResponse) }
 
-// TurnedAt is when the loop has last done something; zero for never.
-func (r *Registrar) TurnedAt() time.Time { return at(&r.turned) }
+// TurnedAt returns the time of the loop's last step, or the zero time if there was none.
+func (r *Registrar) TurnedAt() time.Time { return loadTime(&r.lastStep) }
 
-func at(t *atomic.Pointer[time.Time]) time.Time {
+func loadTime(t *atomic.Pointer[time.Time]) time.Time {
 	if p := t.Load(); p != nil {
 		return *p
 	}
 	return time.Time{}
 }
 
-// mark notes that something has happened now.
-func mark(t *atomic.Pointer[time.Time]) {
-	now := time.Now() // with its monotonic reading
+// storeNow stores the current time in t.
+func storeNow(t *atomic.Pointer[time.Time]) {
+	now := time.Now() // includes the monotonic clock reading
 	t.Store(&now)
 }
 
-// Wait returns when the state is reached or passed, or with ctx's error.
+// Wait blocks until the broker has reached or passed state s. It returns an error if ctx is done or the loop exits first.
 func (r *Registrar) Wait(ctx context.Context, s core.State) error {
 	for {
 		r.mu.Lock()
@@ -124,16 +120,15 @@ func (r *Registrar) Wait(ctx context.Context, s core.State) error {
 		select {
 		case <-changed:
 		case <-r.done:
-			return fmt.Errorf("the broker's lifecycle ended in state %s", r.State())
+			return fmt.Errorf("broker lifecycle ended in state %s", r.State())
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// Run is the loop of a broker that registers with a request and keeps in its directories
-// what comes of it. It ends when the broker may stop (nil), with the error that ends the
-// broker, or when ctx ends, which is no way to stop a broker but to abandon it.
+// Run runs the lifecycle loop. It registers the broker with registration and records the result in memories. It returns nil when the broker may shut
+// down, or the fatal error that stops the broker. It also returns when ctx is done, which abandons the broker without a controlled shutdown.
 func (r *Registrar) Run(ctx context.Context, registration *kmsg.BrokerRegistrationRequest, memories *Memories) error {
 	r.registration, r.memories = registration, memories
 	ctx, stop := context.WithCancel(ctx)
@@ -144,14 +139,14 @@ func (r *Registrar) Run(ctx context.Context, registration *kmsg.BrokerRegistrati
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	started := time.Now()
-	var ev core.Event = core.Tick{} // what begins it comes as an event
+	var ev core.Event = core.Tick{} // Started or Resumed arrives as an event
 	for {
 		out := r.core.Step(time.Since(started).Milliseconds(), ev)
 		if out.Note != "" {
 			r.logger.Info(out.Note, "state", r.core.State())
 		}
 		r.publish()
-		mark(&r.turned)
+		storeNow(&r.lastStep)
 		if out.Failed != nil {
 			return out.Failed
 		}
@@ -162,7 +157,7 @@ func (r *Registrar) Run(ctx context.Context, registration *kmsg.BrokerRegistrati
 			requests.Go(func() { r.register(ctx, out.Incarnation) })
 		}
 		if h := out.Heartbeat; h != nil {
-			requests.Go(func() { r.send(ctx, h) })
+			requests.Go(func() { r.heartbeat(ctx, h) })
 		}
 		if out.WakeAtMs != 0 {
 			timer.Reset(time.Duration(out.WakeAtMs)*time.Millisecond - time.Since(started))
@@ -177,7 +172,7 @@ func (r *Registrar) Run(ctx context.Context, registration *kmsg.BrokerRegistrati
 	}
 }
 
-// publish makes the core's state everybody's.
+// publish makes the core's state visible to other goroutines.
 func (r *Registrar) publish() {
 	r.epoch.Store(int64(r.core.Epoch()))
 	if now := r.core.State(); core.State(r.state.Swap(int32(now))) == now {
@@ -201,17 +196,17 @@ func (r *Registrar) register(ctx context.Context, renewed kafka.UUID) {
 		r.Tell(core.Registered{Err: err})
 		return
 	}
-	mark(&r.heard)
+	storeNow(&r.lastResponse)
 	resp := body.(*kmsg.BrokerRegistrationResponse)
 	if resp.ErrorCode == 0 {
 		if err := r.memories.registered(req.IncarnationID, kafka.BrokerEpoch(resp.BrokerEpoch)); err != nil {
-			r.logger.Error("the registration could not be written down: after a kill this broker has to register anew", "error", err)
+			r.logger.Error("cannot persist the registration; the broker must register again if it is killed", "error", err)
 		}
 	}
 	r.Tell(core.Registered{Epoch: kafka.BrokerEpoch(resp.BrokerEpoch), Code: errors.Code(resp.ErrorCode)})
 }
 
-func (r *Registrar) send(ctx context.Context, h *core.Heartbeat) {
+func (r *Registrar) heartbeat(ctx context.Context, h *core.Heartbeat) {
 	timed, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
@@ -220,22 +215,21 @@ func (r *Registrar) send(ctx context.Context, h *core.Heartbeat) {
 	for _, id := range h.Offline {
 		req.OfflineLogDirs = append(req.OfflineLogDirs, id)
 	}
-	body, err := r.ask(timed, req)
+	body, err := r.sendHeartbeat(timed, req)
 	if err != nil {
 		r.Tell(core.Answered{Err: err})
 		return
 	}
-	mark(&r.heard)
+	storeNow(&r.lastResponse)
 	resp := body.(*kmsg.BrokerHeartbeatResponse)
 	r.Tell(core.Answered{Fenced: resp.IsFenced, ShouldShutDown: resp.ShouldShutdown, Code: errors.Code(resp.ErrorCode)})
 }
 
-// ask sends a heartbeat. That a controller is asked for leave to stop is noted before
-// it can hear that, and not where there is none: who asked nobody may go on as who it
-// is after its next start.
-func (r *Registrar) ask(ctx context.Context, req *kmsg.BrokerHeartbeatRequest) (kmsg.Response, error) {
+// sendHeartbeat sends req. A controlled shutdown request is recorded on disk before a controller can receive it, but only if a controller is
+// reachable. A broker whose request never reached a controller may therefore resume its incarnation at the next start.
+func (r *Registrar) sendHeartbeat(ctx context.Context, req *kmsg.BrokerHeartbeatRequest) (kmsg.Response, error) {
 	if !req.WantShutdown {
 		return r.controllers.Do(ctx, req)
 	}
-	return r.controllers.DoNoted(ctx, req, r.memories.leaving)
+	return r.controllers.DoNoted(ctx, req, r.memories.recordShutdown)
 }

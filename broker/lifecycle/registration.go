@@ -11,8 +11,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// NewRegistration is how the broker of a node registers that begins as start
-// (BrokerRegistration v4).
+// NewRegistration returns the registration request (BrokerRegistration v4) for the broker of node, which starts with the identity start.
 func NewRegistration(
 	node *config.Node, clusterID string, start incarnation.Start, endpoints []image.Endpoint, directories []kafka.DirectoryID,
 ) *kmsg.BrokerRegistrationRequest {
@@ -38,9 +37,9 @@ func NewRegistration(
 	return req
 }
 
-// Outgrown reports whether a change leaves a broker's registration without log directories,
-// though the metadata.version has them: it was made before an upgrade. Controllers take
-// leaderships off a failed directory only where they know it (BrokerRegistrationTracker).
+// Outgrown reports whether, as a result of c, the broker's registration lacks log directories although the metadata.version supports them. This
+// happens if the broker registered before an upgrade. The controllers can move leadership off a failed directory only if they know the directory (see
+// BrokerRegistrationTracker in Apache Kafka).
 func Outgrown(c *image.Changes, req *kmsg.BrokerRegistrationRequest) bool {
 	lacks := func(im *image.Image) bool {
 		own := im.Broker(kafka.BrokerID(req.BrokerID))
@@ -49,7 +48,7 @@ func Outgrown(c *image.Changes, req *kmsg.BrokerRegistrationRequest) bool {
 	return lacks(c.New) && !lacks(c.Old)
 }
 
-// RegisteredAs reports whether a registration says what req does.
+// RegisteredAs reports whether the registration own matches req.
 func RegisteredAs(own *image.Broker, req *kmsg.BrokerRegistrationRequest) bool {
 	rack := func(r *string) string {
 		if r == nil {
@@ -68,8 +67,7 @@ func RegisteredAs(own *image.Broker, req *kmsg.BrokerRegistrationRequest) bool {
 		sameMembers(req.Features, own.Features, features) && (len(own.Directories) == 0 || sameMembers(req.LogDirs, own.Directories, directories))
 }
 
-// sameMembers reports whether two lists without duplicates hold the same, in any
-// order.
+// sameMembers reports whether two lists without duplicates have the same elements, in any order.
 func sameMembers[A, B any](a []A, b []B, same func(A, B) bool) bool {
 	if len(a) != len(b) {
 		return false

@@ -8,8 +8,8 @@ import (
 	"kvorum/metadatalog"
 )
 
-// appliedLog is the store as the loader reads it. The loader publishes what it
-// has read before it reads on, so that its next read tells how far it is.
+// appliedLog wraps the store to track the loader's progress. The loader publishes what it has read before it reads more, so the offset of each read
+// shows how much has been applied.
 type appliedLog struct {
 	*metadatalog.Store
 
@@ -30,14 +30,14 @@ func (l *appliedLog) Read(from kafka.Offset, maxBytes int) ([]byte, error) {
 	return l.Store.Read(from, maxBytes)
 }
 
-// acted reports whether everything below end is acted upon.
-func (l *appliedLog) acted(end kafka.Offset) bool {
+// isApplied reports whether all records below end have been applied.
+func (l *appliedLog) isApplied(end kafka.Offset) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.reached >= end
 }
 
-// wait waits until everything below end is acted upon.
+// wait blocks until all records below end have been applied.
 func (l *appliedLog) wait(ctx context.Context, end kafka.Offset) error {
 	for {
 		l.mu.Lock()

@@ -32,7 +32,7 @@ func (f *Fetcher) noteDivergence() {
 	switch {
 	case why == "" && before != nil:
 		f.divergence.Store(nil)
-		f.logger.Info("following the controllers again")
+		f.logger.Info("resumed following the controllers")
 	case why != "" && before == nil:
 		f.divergence.Store(&why)
 		f.logger.Error("the controllers have lost committed metadata, no longer following them", "reason", why)

@@ -1,5 +1,4 @@
-// Package metadata is how a broker that has no controller in its process follows the
-// metadata log: it fetches that from the controllers, or from other brokers where there are
-// none, keeps what is committed on its disk, and folds it into images for whoever acts on
-// them. Its core decides; here are connections, disk and threads.
+// Package metadata replicates the metadata log to a broker that has no controller in its process. It fetches the log from the controllers, or from
+// other brokers if no controller is reachable, stores the committed batches on disk, and folds them into images for the broker's publishers. The core
+// subpackage makes the decisions. This package owns the connections, the disk I/O and the goroutines.
 package metadata

@@ -24,60 +24,57 @@ import (
 	"kvorum/snapshot"
 )
 
-// Fetcher runs a core.Observer: it owns this broker's copy of the metadata log and
-// the loader that follows it.
+// Fetcher is the shell around a core.Observer. It owns this broker's copy of the metadata log and the loader that reads it.
 //
-// A batch is on the disk before the loader can read it, so that no publisher acts
-// on what a crash would take back.
+// A batch is durable before the loader can read it, so no publisher acts on records that a crash could lose.
 type Fetcher struct {
 	core      *core.Observer
 	quorum    core.Quorum
 	logger    *slog.Logger
-	link      link.Options  // to controllers
-	timeout   time.Duration // for which a controller may say nothing
+	link      link.Options  // for connections to controllers
+	timeout   time.Duration // how long to wait for a controller's response
 	learned   func(core.Leader)
 	successor Successor
 	store     *metadatalog.Store
 	snapshots *snapshot.Dir
 	applied   *appliedLog
 	loader    *loader.Loader
-	disk      *diskspace.Disk // that the log is on; its writes wait for room
+	disk      *diskspace.Disk // holds the log; writes block while it is full
 	retention snapshot.Retention
-	// snapshotBytes is after how many bytes of the log a snapshot is made.
+	// snapshotBytes is the number of log bytes after which a new snapshot is written.
 	snapshotBytes int64
 	steady        clock.Steady
 
-	conn     *link.Conn
-	led      kafka.LeaderEpoch // the epoch of the last leader that was learned
-	incoming *incomingSnapshot
-	since    int64         // bytes stored since the last snapshot
-	caughtUp chan struct{} // closed when the log has been as long as the leader's
-	// following is closed when the loader may read.
+	conn               *link.Conn
+	leaderEpoch        kafka.LeaderEpoch // epoch of the last leader discovered
+	incoming           *incomingSnapshot
+	bytesSinceSnapshot int64         // bytes stored since the last snapshot
+	caughtUp           chan struct{} // closed once the log has caught up with the leader
+	// following is closed when the loader may start reading.
 	following   chan struct{}
 	unreachable chan struct{}
 	begin       sync.Once
-	silent      map[kafka.Endpoint]bool // controllers that could not be reached
-	// failingSince is when the controllers stopped answering, or was looked at last; zero while
-	// they answer.
+	silent      map[kafka.Endpoint]bool // unreachable controllers
+	// failingSince is the time at which the controllers stopped responding, or of the last outage snapshot attempt. It is zero while they respond.
 	failingSince time.Time
-	// peers finds the other brokers in an image; nil where they are not asked.
+	// peers returns the endpoints of the other brokers in an image. It is nil if fetching from peers is disabled.
 	peers func(*image.Image) []kafka.Endpoint
 
-	// dir has the copy. promise is what this broker has promised to whoever begins a new quorum;
-	// storing is held for reading while something is stored that a promise may forbid.
+	// dir is the directory that holds the log. promise is this broker's recovery promise. storing is read-locked during any write that a promise could
+	// forbid.
 	dir     string
 	promise atomic.Pointer[recovery.Promise]
 	storing sync.RWMutex
-	epoch   atomic.Int32 // the highest that the core has heard of
+	epoch   atomic.Int32 // highest epoch that the core has seen
 	saving  sync.Mutex   // held while a snapshot is written
 
 	divergence atomic.Pointer[string] // the core's last Divergence; nil if it is empty
 
 	mu     sync.Mutex
-	header snapshot.Header // the newest control records
+	header snapshot.Header // latest control records
 }
 
-// Close ends what Open began, after Run.
+// Close releases the resources that Open acquired. Call it after Run has returned.
 func (f *Fetcher) Close() error {
 	f.incoming.abandon()
 	if f.conn != nil {
@@ -86,15 +83,13 @@ func (f *Fetcher) Close() error {
 	return f.store.Close()
 }
 
-// Run fetches and replays until ctx ends (nil) or the log cannot be kept or
-// understood any more.
+// Run fetches and replays the log until ctx is done, in which case it returns nil, or until the log cannot be stored or decoded.
 func (f *Fetcher) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return f.fetch(ctx) })
 	group.Go(func() error {
-		// A log that is shorter than the leader's is a state of long ago, or a part of
-		// one: replicas that are missing in it would be taken for strays. Who begins
-		// without it must know that (Follow).
+		// A log that has not caught up with the leader describes an old or partial state, and replicas missing from it would be treated as strays. The
+		// loader therefore waits, unless a caller that accounts for this calls Follow.
 		select {
 		case <-f.following:
 			return f.loader.Run(ctx)
@@ -105,37 +100,36 @@ func (f *Fetcher) Run(ctx context.Context) error {
 	return group.Wait()
 }
 
-// Source gives the images of the copy.
+// Source returns the source of the images built from the local log.
 func (f *Fetcher) Source() loader.Source { return f.loader }
 
-// Log is the copy itself: what is committed, and nothing else.
+// Log returns the local log, which contains only committed records.
 func (f *Fetcher) Log() *metadatalog.Store { return f.store }
 
-// CaughtUp is closed when the log has been as long as the leader's: the images hold
-// everything that was committed before Run.
+// CaughtUp returns a channel that is closed once the log has caught up with the leader. The images then include everything that was committed before
+// Run was called.
 func (f *Fetcher) CaughtUp() <-chan struct{} { return f.caughtUp }
 
-// Unreachable is closed when no controller could be reached, before any was, and the other
-// brokers have given what they have.
+// Unreachable returns a channel that is closed if every controller has been unreachable since startup and the fetcher has fetched everything that the
+// other brokers have.
 func (f *Fetcher) Unreachable() <-chan struct{} { return f.unreachable }
 
-// Follow lets the images begin before the log has caught up.
+// Follow starts publishing images even if the log has not caught up yet.
 func (f *Fetcher) Follow() { f.begin.Do(func() { close(f.following) }) }
 
-// Empty reports whether there is nothing to follow.
+// Empty reports whether the local log is empty.
 func (f *Fetcher) Empty() bool { return f.store.EndOffset() == 0 }
 
-// unanswered notes that a controller's address could not be reached.
-func (f *Fetcher) unanswered(address kafka.Endpoint) {
+// markUnreachable records that the controller at address could not be reached.
+func (f *Fetcher) markUnreachable(address kafka.Endpoint) {
 	if f.silent != nil {
 		f.silent[address] = true
 	}
 }
 
-// lookAround tells the core where the other brokers are, as far as the image knows.
-// When no controller can be reached and they have given what they have, it says so
-// once.
-func (f *Fetcher) lookAround() {
+// updatePeers passes the endpoints of the other brokers in the current image to the core. It closes f.unreachable, once, if no controller is
+// reachable and the peers have nothing more to fetch.
+func (f *Fetcher) updatePeers() {
 	im := f.loader.Image()
 	if f.peers != nil {
 		f.core.SetPeers(f.peers(im))
@@ -157,8 +151,8 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 			f.anchor()
 		}
 		if f.core.Failing() {
-			f.lookAround()
-			f.rememberInSilence()
+			f.updatePeers()
+			f.snapshotDuringOutage()
 		} else {
 			f.failingSince = time.Time{}
 		}
@@ -170,7 +164,7 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 			f.logger.Warn(out.Note)
 		}
 		if out.Learned != nil {
-			f.led = out.Learned.Epoch
+			f.leaderEpoch = out.Learned.Epoch
 			f.learned(*out.Learned)
 		}
 		if out.CaughtUp {
@@ -180,13 +174,13 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 		var err error
 		switch {
 		case out.Fetch != nil:
-			ev = f.askFetch(ctx, out.Address, out.Peer, out.Fetch)
+			ev = f.sendFetch(ctx, out.Address, out.Peer, out.Fetch)
 		case out.Snapshot != nil:
-			ev = f.askSnapshot(ctx, out.Address, out.Snapshot)
+			ev = f.sendFetchSnapshot(ctx, out.Address, out.Snapshot)
 		case out.Store != nil:
-			ev, err = f.keep(ctx, out.Store)
+			ev, err = f.storeBatches(ctx, out.Store)
 		case out.Chunk != nil:
-			ev, err = f.keepChunk(ctx, out.Chunk)
+			ev, err = f.storeChunk(ctx, out.Chunk)
 		default:
 			clock.Rest(ctx, time.Duration(out.WakeAtMs)*time.Millisecond-time.Since(started))
 			ev = core.Tick{}
@@ -198,8 +192,8 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 	return nil
 }
 
-func (f *Fetcher) askFetch(ctx context.Context, address kafka.Endpoint, peer bool, req *kmsg.FetchRequest) core.Fetched {
-	if f.loader.Image().At().Offset >= 0 && f.applied.acted(kafka.Offset(req.Topics[0].Partitions[0].FetchOffset)) {
+func (f *Fetcher) sendFetch(ctx context.Context, address kafka.Endpoint, peer bool, req *kmsg.FetchRequest) core.Fetched {
+	if f.loader.Image().At().Offset >= 0 && f.applied.isApplied(kafka.Offset(req.Topics[0].Partitions[0].FetchOffset)) {
 		req.UnknownTags.Set(kafka.TagSteady, []byte{kafka.TagApplied})
 	}
 	body, err := f.exchange(ctx, address, peer, req)
@@ -209,7 +203,7 @@ func (f *Fetcher) askFetch(ctx context.Context, address kafka.Endpoint, peer boo
 	return core.Fetched{Address: address, Resp: body.(*kmsg.FetchResponse)}
 }
 
-func (f *Fetcher) askSnapshot(ctx context.Context, address kafka.Endpoint, req *kmsg.FetchSnapshotRequest) core.SnapshotFetched {
+func (f *Fetcher) sendFetchSnapshot(ctx context.Context, address kafka.Endpoint, req *kmsg.FetchSnapshotRequest) core.SnapshotFetched {
 	body, err := f.exchange(ctx, address, false, req)
 	if err != nil {
 		return core.SnapshotFetched{Address: address, Err: err}
@@ -217,36 +211,36 @@ func (f *Fetcher) askSnapshot(ctx context.Context, address kafka.Endpoint, req *
 	return core.SnapshotFetched{Address: address, Resp: body.(*kmsg.FetchSnapshotResponse)}
 }
 
-// peerTimeout bounds a question to another broker, which answers at once from what it
-// has: a dead one is not to keep this one from the controllers.
+// peerTimeout limits a request to another broker, which responds immediately from its local log. It is short so that a dead peer does not delay the
+// next attempt to reach the controllers.
 const peerTimeout = 500 * time.Millisecond
 
-// overdue is when a controller that is well has answered, however long it may hold a Fetch.
+// overdue is the time within which a healthy controller responds, even if it holds a Fetch for the maximum wait.
 const overdue = (core.MaxWaitMs + 200) * time.Millisecond
 
-// exchange sends one request to an address. It does not wait for a controller that has a
-// successor: one that stands still closes no connection.
+// exchange sends one request to address. It stops waiting for a controller once another has taken over, because a controller that hangs does not
+// close its connections.
 func (f *Fetcher) exchange(ctx context.Context, address kafka.Endpoint, peer bool, req kmsg.Request) (kmsg.Response, error) {
 	if peer || f.successor == nil {
 		return f.send(ctx, address, peer, req)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	led := f.led
+	leaderEpoch := f.leaderEpoch
 	end := clock.Meanwhile(ctx, overdue, func(ctx context.Context) {
-		if l, ok := f.successor(ctx, address, led); ok {
+		if l, ok := f.successor(ctx, address, leaderEpoch); ok {
 			cancel(&core.Succeeded{By: l})
 		}
 	})
 	defer end()
 	resp, err := f.send(ctx, address, peer, req)
 	if cause := context.Cause(ctx); err != nil && cause != nil {
-		err = fmt.Errorf("controller %s: %w", address, cause) // a dial that is ended does not say why
+		err = fmt.Errorf("controller %s: %w", address, cause) // a canceled dial does not report the cause
 	}
 	return resp, err
 }
 
-// send goes over the connection that is there, where it leads to the address.
+// send sends req, reusing the current connection if it is connected to address.
 func (f *Fetcher) send(ctx context.Context, address kafka.Endpoint, peer bool, req kmsg.Request) (kmsg.Response, error) {
 	timeout, options := f.timeout, f.link
 	if peer {
@@ -263,7 +257,7 @@ func (f *Fetcher) send(ctx context.Context, address kafka.Endpoint, peer bool, r
 		if f.conn, err = link.Open(ctx, address, options); err != nil {
 			f.conn = nil
 			if !peer {
-				f.unanswered(address)
+				f.markUnreachable(address)
 			}
 			return nil, err
 		}

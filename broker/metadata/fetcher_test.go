@@ -6,14 +6,14 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// TestKRaftVersionIsReadInTheLog: a broker alone has nobody in its process who tells it.
-func TestKRaftVersionIsReadInTheLog(t *testing.T) {
+// TestKRaftVersionIsReadFromLog covers a broker-only node, which has no controller in its process to provide the kraft.version.
+func TestKRaftVersionIsReadFromLog(t *testing.T) {
 	f := new(Fetcher)
 	if level := f.KRaftVersion(); level != 0 {
-		t.Errorf("level %d is known before it was read", level)
+		t.Errorf("got level %d before any record was read, want 0", level)
 	}
 	f.observe(1, 1, &record.KRaftVersion{KRaftVersion: 1})
 	if level := f.KRaftVersion(); level != 1 {
-		t.Errorf("the level is %d, and the log says 1", level)
+		t.Errorf("got level %d, want 1", level)
 	}
 }

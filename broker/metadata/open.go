@@ -22,25 +22,24 @@ import (
 	"kvorum/snapshot"
 )
 
-// Config is what a Fetcher is made of.
+// Config configures a Fetcher.
 type Config struct {
-	// Node is the configuration; its Broker is not nil.
+	// Node is the node's configuration. Node.Broker must not be nil.
 	Node      *config.Node
 	ClusterID string
 	Quorum    core.Quorum
-	// Link is how to speak to controllers.
+	// Link holds the options for connections to controllers.
 	Link link.Options
-	// Disk is that of Node's directory for the metadata log. Its owner runs it.
+	// Disk monitors the disk that holds the metadata log directory. The caller runs it.
 	Disk *diskspace.Disk
-	// Learned is told each new leader of the quorum.
+	// Learned is called for each new leader of the quorum.
 	Learned func(core.Leader)
-	// Successor is asked while a controller's answer is overdue; may be nil.
+	// Successor is called while a controller's response is overdue. It may be nil.
 	Successor Successor
 	Logger    *slog.Logger
 }
 
-// Successor waits until a leader is known that is not at silent and whose epoch is above after;
-// false if it finds none before ctx ends.
+// Successor waits until it finds a leader whose address is not silent and whose epoch is greater than after. It returns false if ctx is done first.
 type Successor func(ctx context.Context, silent kafka.Endpoint, after kafka.LeaderEpoch) (core.Leader, bool)
 
 // Open opens this broker's copy of the metadata log. The caller must Close it.
@@ -62,23 +61,23 @@ func Open(cfg Config) (*Fetcher, error) {
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
-	own, kept := cfg.Node.Broker, cfg.Node.Metadata
+	brokerCfg, metadataCfg := cfg.Node.Broker, cfg.Node.Metadata
 	cfg.Link.ClientID = fmt.Sprintf("raft-client-%d", cfg.Node.ID)
 	f := &Fetcher{
 		core: core.New(core.Config{
 			Self: cfg.Node.ID, ClusterID: cfg.ClusterID, Directory: meta.DirectoryID, Quorum: cfg.Quorum,
-			MaxBytes: own.FetchBytes, SnapshotBytes: own.SnapshotBytes, BackoffMs: max(1, own.MetadataBackoff.Milliseconds()),
+			MaxBytes: brokerCfg.FetchBytes, SnapshotBytes: brokerCfg.SnapshotBytes, BackoffMs: max(1, brokerCfg.MetadataBackoff.Milliseconds()),
 		}, store.EndOffset(), store.LastEpoch()),
-		quorum: cfg.Quorum, link: cfg.Link, timeout: max(own.MetadataTimeout, 2*core.MaxWaitMs*time.Millisecond),
+		quorum: cfg.Quorum, link: cfg.Link, timeout: max(brokerCfg.MetadataTimeout, 2*core.MaxWaitMs*time.Millisecond),
 		learned: cfg.Learned, successor: cfg.Successor, logger: cfg.Logger,
 		dir: dir, store: store, snapshots: snapshots, disk: cfg.Disk, applied: &appliedLog{Store: store, changed: make(chan struct{})},
-		snapshotBytes: kept.SnapshotBytes, retention: snapshot.Retention{MaxBytes: kept.RetentionBytes, MaxAgeMs: kept.Retention.Milliseconds()},
+		snapshotBytes: metadataCfg.SnapshotBytes, retention: snapshot.Retention{MaxBytes: metadataCfg.RetentionBytes, MaxAgeMs: metadataCfg.Retention.Milliseconds()},
 		steady:   clock.SteadyFrom(time.Now()),
 		caughtUp: make(chan struct{}), following: make(chan struct{}), unreachable: make(chan struct{}), silent: map[kafka.Endpoint]bool{},
 	}
-	if own.ServeWithoutQuorum {
+	if brokerCfg.ServeWithoutQuorum {
 		f.peers = func(im *image.Image) []kafka.Endpoint {
-			return peerEndpoints(im, kafka.BrokerID(cfg.Node.ID), own.InterBroker)
+			return peerEndpoints(im, kafka.BrokerID(cfg.Node.ID), brokerCfg.InterBroker)
 		}
 	}
 	f.promise.Store(promise)
@@ -86,8 +85,7 @@ func Open(cfg Config) (*Fetcher, error) {
 	return f, nil
 }
 
-// peerEndpoints are the listeners of the other brokers that an image knows, by the name of
-// the listener.
+// peerEndpoints returns the endpoints of the named listener on all other brokers in im.
 func peerEndpoints(im *image.Image, self kafka.BrokerID, listener string) (out []kafka.Endpoint) {
 	for b := range im.Brokers() {
 		if at, ok := b.Endpoint(listener); ok && b.ID != self {

@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	// promiseFile is where this broker keeps what it has promised (docs/internals/formats/recovery.md).
+	// promiseFile stores this broker's recovery promise (docs/internals/formats/recovery.md).
 	promiseFile = "recovery.json"
-	// replacedDir has what this broker knew before a new quorum began with less.
+	// replacedDir holds a snapshot of this broker's metadata from before a quorum recovery, because the new quorum may have less.
 	replacedDir = "before-recovery"
-	// maxPromiseFile bounds what is read of the file: a dozen numbers.
+	// maxPromiseFile limits the size of promiseFile, which holds about a dozen numbers.
 	maxPromiseFile = 64 << 10
 )
 
-// readPromise reads what was promised by an earlier process. Without it this one might go back to
-// the quorum that was given up, so that damage is an error.
+// readPromise reads the recovery promise that an earlier process made. A corrupt file is an error, because without the promise this process might
+// follow the abandoned quorum again.
 func readPromise(dir string) (*recovery.Promise, error) {
 	path, p := filepath.Join(dir, promiseFile), new(recovery.Promise)
 	info, err := os.Stat(path)
@@ -33,7 +33,7 @@ func readPromise(dir string) (*recovery.Promise, error) {
 		return p, nil
 	}
 	if err == nil && info.Size() > maxPromiseFile {
-		err = fmt.Errorf("it has %d bytes", info.Size())
+		err = fmt.Errorf("file is too large (%d bytes)", info.Size())
 	}
 	var text []byte
 	if err == nil {
@@ -43,13 +43,12 @@ func readPromise(dir string) (*recovery.Promise, error) {
 		err = json.Unmarshal(text, p)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s says in which recovery of the quorum this broker takes part, and cannot be read: %w: "+
-			"remove it if there is none", path, err)
+		return nil, fmt.Errorf("cannot read the quorum recovery promise in %s: %w; remove the file if this broker is not part of a quorum recovery", path, err)
 	}
 	return p, nil
 }
 
-// promised is what this broker has promised, by what its log is now.
+// promised returns the recovery promise. It first clears the promise if the log has reached the promised epoch.
 func (f *Fetcher) promised() recovery.Promise {
 	p := *f.promise.Load()
 	if !p.Held() || p.Reached(f.store.LastEpoch()).Held() {
@@ -57,15 +56,15 @@ func (f *Fetcher) promised() recovery.Promise {
 	}
 	err := f.alterPromise(func(p recovery.Promise) (recovery.Promise, error) { return p.Reached(f.store.LastEpoch()), nil })
 	if err != nil {
-		f.logger.Warn("a promise that is kept was not forgotten", "error", err) // nothing depends on it
+		f.logger.Warn("cannot clear the fulfilled recovery promise", "error", err) // harmless: nothing depends on clearing it
 		return p
 	}
-	f.logger.Info("a new quorum has taken the place of the one that was lost", "epoch", int32(f.store.LastEpoch()))
+	f.logger.Info("a new quorum has replaced the lost quorum", "epoch", int32(f.store.LastEpoch()))
 	return *f.promise.Load()
 }
 
-// alterPromise changes the promise, and returns when it is on the disk and holds: nothing that it
-// forbids is stored from then on.
+// alterPromise updates the recovery promise. When it returns nil, the promise is durable and enforced, so nothing that it forbids is stored
+// afterward.
 func (f *Fetcher) alterPromise(alter func(recovery.Promise) (recovery.Promise, error)) error {
 	f.storing.Lock()
 	defer f.storing.Unlock()
@@ -84,42 +83,41 @@ func (f *Fetcher) alterPromise(alter func(recovery.Promise) (recovery.Promise, e
 	return err
 }
 
-// Refuses reports whether this broker does not follow controllers of an epoch: their quorum was
-// given up.
+// Refuses reports whether this broker ignores controllers at the given epoch because their quorum was abandoned.
 func (f *Fetcher) Refuses(epoch kafka.LeaderEpoch) bool { return f.promise.Load().Refuses(epoch) }
 
-// Recover does what somebody asks for who begins a new quorum. silent is how long no controller
-// has answered this broker. data is the piece of a snapshot that was asked for.
+// Recover handles a quorum recovery request. silent is the time since a controller last responded to this broker. data is the requested snapshot
+// chunk, if any.
 func (f *Fetcher) Recover(q recovery.Question, silent time.Duration) (a recovery.Answer, data []byte, err error) {
-	heard := func(p recovery.Promise) kafka.LeaderEpoch {
+	highestEpoch := func(p recovery.Promise) kafka.LeaderEpoch {
 		return max(f.store.LastEpoch(), p.Highest(), kafka.LeaderEpoch(f.epoch.Load()))
 	}
 	switch q.Do {
 	case recovery.Look:
 	case recovery.Give:
 		err = f.alterPromise(func(p recovery.Promise) (recovery.Promise, error) {
-			return p.Give(q.Recovery, q.Epoch, heard(p), silent)
+			return p.Give(q.Recovery, q.Epoch, highestEpoch(p), silent)
 		})
 	case recovery.Release:
 		err = f.alterPromise(func(p recovery.Promise) (recovery.Promise, error) { return p.Release(q.Recovery) })
 	case recovery.Copy:
-		err = f.writeDown()
+		err = f.snapshotNow()
 	case recovery.Read:
 		var chunk snapshot.Chunk
 		chunk, err = f.snapshots.ReadChunk(q.Snapshot, q.Position, snapshot.MaxChunkBytes)
 		data = chunk.Bytes
 	default:
-		err = fmt.Errorf("nobody knows what %q is", q.Do)
+		err = fmt.Errorf("unknown quorum recovery action %q", q.Do)
 	}
 	if err != nil {
 		return a, nil, err
 	}
 	if q.Do.Changes() {
-		f.logger.Warn("somebody recovers the quorum", "did", string(q.Do), "recovery", q.Recovery.String(), "epoch", int32(q.Epoch))
+		f.logger.Warn("handled quorum recovery request", "did", string(q.Do), "recovery", q.Recovery.String(), "epoch", int32(q.Epoch))
 	}
 	p, at := *f.promise.Load(), f.loader.Image().At()
 	a = recovery.Answer{
-		End: kafka.EpochOffset{Offset: at.Offset + 1, Epoch: at.Epoch}, Heard: heard(p), SilentMs: silent.Milliseconds(), Promise: p,
+		End: kafka.EpochOffset{Offset: at.Offset + 1, Epoch: at.Epoch}, Heard: highestEpoch(p), SilentMs: silent.Milliseconds(), Promise: p,
 	}
 	if latest, ok := f.snapshots.Latest(); ok {
 		a.Snapshot, a.Size = latest.ID, latest.Size
@@ -127,20 +125,20 @@ func (f *Fetcher) Recover(q recovery.Question, silent time.Duration) (a recovery
 	return a, data, nil
 }
 
-// writeDown writes a snapshot of all that this broker knows, while nothing is stored.
-func (f *Fetcher) writeDown() error {
+// snapshotNow writes a snapshot of the current image. It blocks appends to the log while it runs.
+func (f *Fetcher) snapshotNow() error {
 	f.storing.Lock()
 	defer f.storing.Unlock()
 	im := f.loader.Image()
 	if !f.canSave(im) {
-		return errors.New("it knows nothing yet, or its disk is full")
+		return errors.New("the broker has no metadata yet, or its disk is full")
 	}
 	return f.saveSnapshot(im)
 }
 
-// keepReplaced keeps what this broker knows where a snapshot is about to replace it that begins a
-// new quorum: that may know less. It is a help for people, so that its failure ends nothing.
-func (f *Fetcher) keepReplaced(by kafka.EpochOffset) {
+// backUpBeforeRecovery saves this broker's metadata if the snapshot that is about to replace it starts a new quorum, which may have less metadata.
+// The backup is only for operators, so a failure is not fatal.
+func (f *Fetcher) backUpBeforeRecovery(by kafka.EpochOffset) {
 	if int64(by.Epoch) < int64(f.store.LastEpoch())+recovery.Jump || f.Empty() {
 		return
 	}
@@ -149,14 +147,14 @@ func (f *Fetcher) keepReplaced(by kafka.EpochOffset) {
 	if f.canSave(im) {
 		err = f.saveSnapshot(im)
 	}
-	newest, ok := f.snapshots.Latest()
-	kept := filepath.Join(f.dir, replacedDir, snapshot.Name(newest.ID))
+	latest, ok := f.snapshots.Latest()
+	backup := filepath.Join(f.dir, replacedDir, snapshot.Name(latest.ID))
 	if err == nil && ok {
-		err = errors.Join(os.MkdirAll(filepath.Dir(kept), 0o755), os.Link(filepath.Join(f.dir, snapshot.Name(newest.ID)), kept))
+		err = errors.Join(os.MkdirAll(filepath.Dir(backup), 0o755), os.Link(filepath.Join(f.dir, snapshot.Name(latest.ID)), backup))
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) || !ok {
-		f.logger.Warn("a new quorum begins, and what this broker knew before is not kept", "error", err)
+		f.logger.Warn("switching to a new quorum; cannot back up the previous metadata", "error", err)
 		return
 	}
-	f.logger.Warn("a new quorum begins, and what this broker knew before is kept", "path", kept)
+	f.logger.Warn("switching to a new quorum; backed up the previous metadata", "path", backup)
 }

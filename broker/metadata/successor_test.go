@@ -12,11 +12,11 @@ import (
 	"kvorum/protocol/link"
 )
 
-// TestFetcherLeavesASilentControllerForItsSuccessor, whether that stands still or its machine is
-// gone, and though it is the next address to try.
-func TestFetcherLeavesASilentControllerForItsSuccessor(t *testing.T) {
+// TestFetcherSwitchesToNewLeader checks that the fetcher abandons a controller that hangs or whose machine is down once another has taken over, even
+// though the unresponsive controller is the next bootstrap address.
+func TestFetcherSwitchesToNewLeader(t *testing.T) {
 	silent, next := kafka.Endpoint{Host: "silent", Port: 1}, kafka.Endpoint{Host: "next", Port: 1}
-	stands := func(context.Context, kafka.Endpoint) (net.Conn, error) {
+	hanging := func(context.Context, kafka.Endpoint) (net.Conn, error) {
 		near, _ := net.Pipe()
 		return near, nil
 	}
@@ -27,7 +27,7 @@ func TestFetcherLeavesASilentControllerForItsSuccessor(t *testing.T) {
 	successor := func(context.Context, kafka.Endpoint, kafka.LeaderEpoch) (core.Leader, bool) {
 		return core.Leader{ID: 2, Epoch: 2, Address: next}, true
 	}
-	for _, dial := range []link.Dial{stands, gone} {
+	for _, dial := range []link.Dial{hanging, gone} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &Fetcher{link: link.Options{Dial: dial}, timeout: time.Hour, successor: successor}
 			c := core.New(core.Config{Quorum: core.Quorum{Bootstrap: []kafka.Endpoint{silent}}, BackoffMs: 20}, 0, 0)
@@ -35,7 +35,7 @@ func TestFetcherLeavesASilentControllerForItsSuccessor(t *testing.T) {
 			_, err := f.exchange(t.Context(), out.Address, false, out.Fetch)
 			out = c.Step(1, core.Fetched{Address: out.Address, Err: err})
 			if out = c.Step(out.WakeAtMs, core.Tick{}); out.Address != next {
-				t.Errorf("after %q it asks %v", err, out.Address)
+				t.Errorf("after error %q the next request goes to %v, want the new leader", err, out.Address)
 			}
 		})
 	}

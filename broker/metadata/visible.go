@@ -8,26 +8,26 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Visible is the newest image that everything in the broker has acted on: what is read in
-// it the broker can already do. Safe for concurrent use.
+// Visible holds the latest image that every component of the broker has applied, so the broker can already serve anything that a request reads from
+// it. It is safe for concurrent use.
 type Visible struct {
-	image atomic.Pointer[image.Image] // each request reads it
+	image atomic.Pointer[image.Image] // read by every request
 
 	mu      sync.Mutex
-	changed chan struct{} // closed at the next image
+	changed chan struct{} // closed when the next image is published
 }
 
-// NewVisible begins with the empty image.
+// NewVisible returns a Visible that holds the empty image.
 func NewVisible() *Visible {
 	v := &Visible{changed: make(chan struct{})}
 	v.image.Store(image.Empty())
 	return v
 }
 
-// Load returns the image.
+// Load returns the current image.
 func (v *Visible) Load() *image.Image { return v.image.Load() }
 
-// Show makes an image visible.
+// Show makes im the current image.
 func (v *Visible) Show(im *image.Image) {
 	v.image.Store(im)
 	v.mu.Lock()
@@ -36,7 +36,7 @@ func (v *Visible) Show(im *image.Image) {
 	v.changed = make(chan struct{})
 }
 
-// Wait returns at the first image from now on that satisfies ok, or with ctx's error.
+// Wait blocks until the current image satisfies ok. It returns ctx's error if ctx is done first.
 func (v *Visible) Wait(ctx context.Context, ok func(*image.Image) bool) error {
 	for {
 		v.mu.Lock()

@@ -1,7 +1,6 @@
-// Package peerlog has the rules by which brokers that reach no controller bring each
-// other's copies of the metadata log up to date: what one gives, and what another
-// takes of it (docs/internals/design/0008-serving-without-quorum.md). broker asks, and
-// broker/handler answers; the simulator plays both.
+// Package peerlog defines how brokers that cannot reach a controller replicate the metadata log from each other: what a broker serves, and what the
+// fetching broker accepts (docs/internals/design/0008-serving-without-quorum.md). broker/metadata sends the requests and broker/handler responds. The
+// simulator uses both sides.
 package peerlog
 
 import (
@@ -20,20 +19,18 @@ import (
 type Log interface {
 	LogStart() kafka.Offset
 	EndOffset() kafka.Offset
-	// EpochEnd is the largest epoch in the log that is not above e, and its end.
+	// EpochEnd returns the largest epoch in the log that is not greater than e, and its end offset.
 	EpochEnd(e kafka.LeaderEpoch) kafka.EpochOffset
-	// Read returns whole batches from the one at from on, nothing at the end.
+	// Read returns complete batches, starting with the one at offset from. It returns nothing at the end of the log.
 	Read(from kafka.Offset, maxBytes int) ([]byte, error)
 }
 
-// maxBytes bounds one answer, as a controller's does.
+// maxBytes limits the size of one response. A controller has the same limit.
 const maxBytes = 8 << 20
 
-// Give answers a Fetch of the metadata log by a copy of it in a cluster. The high
-// watermark is the end of the copy: nothing that is not committed is in it. There is
-// no leader in the answer, since a broker speaks for none. Where the log cannot be
-// read the answer says so to the other side, and the error why to this one. The
-// answer shares no memory with the request.
+// Give responds to a metadata log Fetch from a broker's copy of the log. The high watermark is the end of the copy, which contains only committed
+// records. The response names no leader, because a broker has no authority to do so. If the log cannot be read, the response carries an error code
+// and the returned error gives the cause. The response shares no memory with the request.
 func Give(log Log, clusterID string, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
 	res := req.ResponseKind().(*kmsg.FetchResponse)
 	switch {
@@ -52,40 +49,39 @@ func Give(log Log, clusterID string, req *kmsg.FetchRequest) (*kmsg.FetchRespons
 	return res, err
 }
 
-// Refuse makes an answer one that gives nothing.
+// Refuse turns res into an empty response with the given error code.
 func Refuse(res *kmsg.FetchResponse, code errors.Code) {
 	res.ErrorCode, res.Topics = int16(code), []kmsg.FetchResponseTopic{}
 }
 
 func read(log Log, part *kmsg.FetchRequestTopicPartition, limit int) (kmsg.FetchResponseTopicPartition, error) {
-	answer := kmsg.NewFetchResponseTopicPartition()
-	answer.RecordBatches, answer.CurrentLeader.LeaderID = []byte{}, int32(kafka.NoLeader)
+	response := kmsg.NewFetchResponseTopicPartition()
+	response.RecordBatches, response.CurrentLeader.LeaderID = []byte{}, int32(kafka.NoLeader)
 	from, epoch := kafka.Offset(part.FetchOffset), kafka.LeaderEpoch(part.LastFetchedEpoch)
-	answer.LogStartOffset, answer.HighWatermark = int64(log.LogStart()), int64(log.EndOffset())
+	response.LogStartOffset, response.HighWatermark = int64(log.LogStart()), int64(log.EndOffset())
 	switch {
 	case from < log.LogStart() || from < 0 || epoch < 0:
-		answer.ErrorCode = int16(errors.OffsetOutOfRange) // what it lacks is in a snapshot here
-		return answer, nil
-	case int64(from) >= answer.HighWatermark:
-		return answer, nil // it knows as much
+		response.ErrorCode = int16(errors.OffsetOutOfRange) // the missing records exist here only in a snapshot
+		return response, nil
+	case int64(from) >= response.HighWatermark:
+		return response, nil // the requester is not behind
 	}
 	if end := log.EpochEnd(epoch); from > 0 && (end.Epoch != epoch || end.Offset < from) && !planted.Is(planted.GiveAnotherHistory) {
-		answer.DivergingEpoch.Epoch, answer.DivergingEpoch.EndOffset = int32(end.Epoch), int64(end.Offset)
-		return answer, nil
+		response.DivergingEpoch.Epoch, response.DivergingEpoch.EndOffset = int32(end.Epoch), int64(end.Offset)
+		return response, nil
 	}
 	data, err := log.Read(from, limit)
 	if err != nil {
-		answer.ErrorCode = int16(errors.UnknownServerError)
-		return answer, fmt.Errorf("read the metadata log at offset %d for another broker: %w", from, err)
+		response.ErrorCode = int16(errors.UnknownServerError)
+		return response, fmt.Errorf("read the metadata log at offset %d for another broker: %w", from, err)
 	}
-	answer.RecordBatches, answer.HighWatermark = data, int64(log.EndOffset())
-	return answer, nil
+	response.RecordBatches, response.HighWatermark = data, int64(log.EndOffset())
+	return response, nil
 }
 
-// Take returns the whole batches of an answer that follow a log which ends at end, by
-// a record of its epoch, and are committed; nil if there are none, or if the answer
-// contradicts this log. They are a part of the answer's memory. Neither the epoch nor
-// the high watermark of an answer tells how far the controllers are.
+// Take returns the complete, committed batches in resp that continue a log whose end offset and last epoch are given by end. It returns nil if there
+// are none, or if the response diverges from that log. The batches alias the response's memory. Neither the epoch nor the high watermark of a
+// response shows how far the controllers are.
 func Take(resp *kmsg.FetchResponse, end kafka.EpochOffset) (batches []byte, after kafka.EpochOffset) {
 	if resp.ErrorCode != 0 || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return nil, end
@@ -97,7 +93,7 @@ func Take(resp *kmsg.FetchResponse, end kafka.EpochOffset) (batches []byte, afte
 	size := 0
 	after = end
 	for v, err := range batch.All(part.RecordBatches) {
-		if err != nil || v.BaseOffset() != after.Offset || v.Epoch() < after.Epoch || !committed(v, part) || damaged(v) {
+		if err != nil || v.BaseOffset() != after.Offset || v.Epoch() < after.Epoch || !committed(v, part) || corrupt(v) {
 			break
 		}
 		after, size = kafka.EpochOffset{Offset: v.EndOffset(), Epoch: v.Epoch()}, size+v.Size()
@@ -108,9 +104,9 @@ func Take(resp *kmsg.FetchResponse, end kafka.EpochOffset) (batches []byte, afte
 	return part.RecordBatches[:size:size], after
 }
 
-// committed: a leader of Apache's serves what only it has, above its high watermark.
+// committed reports whether v is below the high watermark. An Apache Kafka leader also serves unreplicated records above it.
 func committed(v batch.View, part *kmsg.FetchResponseTopicPartition) bool {
 	return v.EndOffset() <= kafka.Offset(part.HighWatermark) || planted.Is(planted.TakeUncommitted)
 }
 
-func damaged(v batch.View) bool { return v.CheckCRC() != nil && !planted.Is(planted.TakeDamaged) }
+func corrupt(v batch.View) bool { return v.CheckCRC() != nil && !planted.Is(planted.TakeDamaged) }

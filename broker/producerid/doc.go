@@ -1,9 +1,7 @@
-// Package producerid hands out the ids of idempotent producers, none of them twice in
-// the life of the cluster (RPCProducerIdManager). broker/handler takes one for each
-// InitProducerId; the controllers give them to a broker in blocks.
+// Package producerid allocates IDs for idempotent producers, each at most once in the lifetime of the cluster (RPCProducerIdManager in Apache Kafka).
+// broker/handler takes one ID for each InitProducerId request. The controllers assign IDs to a broker in blocks.
 //
-// Every client is an idempotent producer by default, and without an id it cannot write
-// its first record. So a broker has blocks before anybody asks, and a reserve on its
-// disk: with every controller gone new producers begin all the same, also at a broker
-// that was restarted meanwhile (docs/internals/design/0008-serving-without-quorum.md).
+// Producers are idempotent by default and cannot write their first record without an ID. A broker therefore prefetches blocks and keeps one more
+// block in reserve on disk. New producers can then start while all controllers are down, even on a broker that restarted during the outage
+// (docs/internals/design/0008-serving-without-quorum.md).
 package producerid

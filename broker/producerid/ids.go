@@ -13,46 +13,44 @@ import (
 )
 
 const (
-	// patience is how long a producer waits for ids before it is told to ask again.
-	patience = 2 * time.Second
-	// pause is the rest after a refusal: where no controller answers, asking takes as long
-	// as that lasts.
-	pause = 500 * time.Millisecond
+	// waitTimeout is how long a producer waits for an ID before it receives a retriable error.
+	waitTimeout = 2 * time.Second
+	// retryBackoff is the delay after a rejected block request. If no controller responds, the request itself blocks for the whole outage.
+	retryBackoff = 500 * time.Millisecond
 )
 
-// Block is a range of ids that are not handed out yet: First to End-1.
+// Block is a range of unused IDs, from First to End-1.
 type Block struct{ First, End kafka.ProducerID }
 
-// Config is what IDs work with.
+// Config configures IDs.
 type Config struct {
-	// Ask gets a block from the controllers, for whom it waits until ctx ends.
+	// Ask requests a block from the controllers, and waits for them until ctx is done.
 	Ask func(context.Context) (Block, error)
-	// FS and Dir are where the reserve is kept.
+	// FS and Dir locate the reserve file.
 	FS     vfs.FS
 	Dir    string
 	Logger *slog.Logger
 }
 
-// IDs hands out producer ids. Make it with New; Run has to run.
+// IDs allocates producer IDs. Create it with New, and keep Run running.
 type IDs struct {
 	cfg  Config
-	wake chan struct{} // one slot: something is wanted
+	wake chan struct{} // capacity 1; signals that a block is needed
 
 	mu      sync.Mutex
-	blocks  []Block // two as a rule: one ahead
+	blocks  []Block // normally two: the current block and a prefetched one
 	reserve reserve
-	changed chan struct{} // closed when a block has come
+	changed chan struct{} // closed when a block arrives
 }
 
-// New returns IDs that have none yet.
+// New returns an allocator that has no blocks yet.
 func New(cfg Config) *IDs {
 	return &IDs{cfg: cfg, wake: make(chan struct{}, 1), changed: make(chan struct{}), reserve: reserve{fs: cfg.FS, dir: cfg.Dir}}
 }
 
-// Next returns an id that nobody has. COORDINATOR_LOAD_IN_PROGRESS says that there is
-// none now. Safe for concurrent use.
+// Next returns an unused producer ID. It fails with COORDINATOR_LOAD_IN_PROGRESS if none is available in time. It is safe for concurrent use.
 func (m *IDs) Next(ctx context.Context) (kafka.ProducerID, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		id, ok, changed := m.take()
@@ -62,7 +60,7 @@ func (m *IDs) Next(ctx context.Context) (kafka.ProducerID, error) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return -1, errors.New(errors.CoordinatorLoadInProgress, "the controllers have not given this broker a block of producer ids")
+			return -1, errors.New(errors.CoordinatorLoadInProgress, "the broker has not received a block of producer IDs from the controllers")
 		}
 	}
 }
@@ -79,7 +77,7 @@ func (m *IDs) take() (id kafka.ProducerID, ok bool, changed <-chan struct{}) {
 	} else {
 		var err error
 		if id, ok, err = m.reserve.take(); err != nil {
-			m.cfg.Logger.Warn("the reserve of producer ids cannot be used", "error", err)
+			m.cfg.Logger.Warn("cannot use the producer ID reserve", "error", err)
 		}
 	}
 	if !m.full() {
@@ -91,14 +89,12 @@ func (m *IDs) take() (id kafka.ProducerID, ok bool, changed <-chan struct{}) {
 	return id, ok, m.changed
 }
 
-// full reports whether nothing has to be asked for: there are two blocks, and one in the
-// reserve.
-func (m *IDs) full() bool { return len(m.blocks) >= 2 && m.reserve.whole }
+// full reports whether no block needs to be requested, because there are two blocks in memory and one in the reserve.
+func (m *IDs) full() bool { return len(m.blocks) >= 2 && m.reserve.filled }
 
-// Run keeps ids at hand until ctx ends. It is called when the broker serves. resumed
-// says that it does so without a controller, as the incarnation that has written the
-// directory: only then is what a run before has left in the reserve sure to be nobody
-// else's. In any other case the directory may be a copy of some time ago.
+// Run keeps the allocator supplied with blocks until ctx is done. It is called when the broker starts serving. resumed is true if the broker serves
+// without a controller, as the incarnation that wrote the directory. Only then are the IDs that an earlier process left in the reserve guaranteed to
+// be unused. In any other case, the directory may be an old copy.
 func (m *IDs) Run(ctx context.Context, resumed bool) {
 	if resumed {
 		m.change(m.reserve.load)
@@ -110,8 +106,8 @@ func (m *IDs) Run(ctx context.Context, resumed bool) {
 				return
 			}
 			if err != nil {
-				m.cfg.Logger.Warn("no block of producer ids", "error", err)
-				clock.Rest(ctx, pause)
+				m.cfg.Logger.Warn("cannot get a block of producer IDs", "error", err)
+				clock.Rest(ctx, retryBackoff)
 				continue
 			}
 			m.add(block)
@@ -130,7 +126,7 @@ func (m *IDs) enough() bool {
 	return m.full()
 }
 
-// add puts a block where it is wanted.
+// add stores a block in memory, or in the reserve if memory already holds two blocks.
 func (m *IDs) add(b Block) {
 	m.change(func() error {
 		if len(m.blocks) >= 2 {
@@ -141,12 +137,12 @@ func (m *IDs) add(b Block) {
 	})
 }
 
-// change tells those who wait that there may be ids now. The error is of the reserve.
-func (m *IDs) change(how func() error) {
+// change runs update under the lock and wakes the callers that are waiting for an ID. An error from update concerns the reserve and is logged.
+func (m *IDs) change(update func() error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := how(); err != nil {
-		m.cfg.Logger.Warn("there is no reserve of producer ids", "error", err)
+	if err := update(); err != nil {
+		m.cfg.Logger.Warn("producer ID reserve is unavailable", "error", err)
 	}
 	close(m.changed)
 	m.changed = make(chan struct{})

@@ -19,24 +19,24 @@ import (
 
 const dir = "log"
 
-// cluster are controllers that give blocks, or do not answer.
+// cluster simulates controllers that either allocate blocks or are unreachable.
 type cluster struct {
 	gone atomic.Bool
 	next atomic.Int64
 }
 
-func (c *cluster) ask(ctx context.Context) (Block, error) {
+func (c *cluster) allocate(ctx context.Context) (Block, error) {
 	if c.gone.Load() {
 		clock.Rest(ctx, 100*time.Millisecond)
-		return Block{}, errors.New("nobody answers")
+		return Block{}, errors.New("no controller is reachable")
 	}
 	end := kafka.ProducerID(c.next.Add(1000))
 	return Block{end - 1000, end}, nil
 }
 
-// run is one run of a broker on a disk; end kills it, and returns what is durable.
+// run starts a broker process on disk. end kills the process and returns the durable state of the disk.
 func (c *cluster) run(t *testing.T, disk *vfs.MemFS) (ids *IDs, end func() *vfs.MemFS) {
-	ids = New(Config{Ask: c.ask, FS: disk, Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	ids = New(Config{Ask: c.allocate, FS: disk, Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(t.Context())
 	go ids.Run(ctx, c.gone.Load())
 	synctest.Wait()
@@ -60,10 +60,9 @@ func newDisk(t *testing.T) *vfs.MemFS {
 	return disk
 }
 
-// Without controllers new producers begin at once: as many as there are ids in memory
-// and in the reserve, and at a broker that is restarted as many as are left in the
-// reserve.
-func TestNewProducersBeginWithoutControllers(t *testing.T) {
+// Without controllers, new producers get an ID immediately until the IDs in memory and in the reserve run out. A restarted broker can hand out the
+// IDs that are left in the reserve.
+func TestNewProducersStartWithoutControllers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{}
 		ids, end := c.run(t, newDisk(t))
@@ -71,7 +70,7 @@ func TestNewProducersBeginWithoutControllers(t *testing.T) {
 		takeAll(t, ids, 3000)
 		c.gone.Store(false)
 		for !ids.enough() {
-			time.Sleep(time.Millisecond) // the bubble's time, in which the broker asks again
+			time.Sleep(time.Millisecond) // synctest's fake time, during which the broker retries
 		}
 		c.gone.Store(true)
 		for range 100 {
@@ -91,54 +90,54 @@ func TestNewProducersBeginWithoutControllers(t *testing.T) {
 	})
 }
 
-// takeAll takes n ids, at once, after which there are no more.
+// takeAll takes n IDs and checks that none requires a wait and that no ID is left.
 func takeAll(t *testing.T, ids *IDs, n int) {
 	t.Helper()
 	began := time.Now()
 	for i := range n {
 		if _, err := ids.Next(t.Context()); err != nil {
-			t.Fatalf("after %d ids: %v", i, err)
+			t.Fatalf("after %d IDs: %v", i, err)
 		}
 	}
 	if waited := time.Since(began); waited > 0 {
-		t.Errorf("somebody had to wait: %v for all", waited)
+		t.Errorf("Next blocked for %v in total, want no wait", waited)
 	}
 	if id, err := ids.Next(t.Context()); err == nil {
-		t.Fatalf("there is one more id, %d", id)
+		t.Fatalf("got ID %d, want none left", id)
 	}
 }
 
-// Whatever dies in whatever order, no id is given to two producers.
-func TestNoIDTwice(t *testing.T) {
+// No ID is given to two producers, for any sequence of broker crashes and controller outages.
+func TestNoDuplicateIDs(t *testing.T) {
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			c := &cluster{}
-			seen, story := map[kafka.ProducerID]bool{}, ""
+			seen, trace := map[kafka.ProducerID]bool{}, ""
 			ids, end := c.run(t, newDisk(t))
 			for range 60 {
 				switch r.IntN(4) {
 				case 0:
 					c.gone.Store(!c.gone.Load())
-					story += fmt.Sprintf(" gone=%t", c.gone.Load())
+					trace += fmt.Sprintf(" gone=%t", c.gone.Load())
 				case 1:
 					ids, end = c.run(t, end())
-					story += " restart"
+					trace += " restart"
 				default:
 					n := r.IntN(400)
-					story += fmt.Sprintf(" %d", n)
+					trace += fmt.Sprintf(" %d", n)
 					for range n {
 						id, err := ids.Next(t.Context())
 						if err != nil {
 							break
 						}
 						if seen[id] {
-							t.Fatalf("seed %d: id %d a second time after%s", seed, id, story)
+							t.Fatalf("seed %d: duplicate ID %d after%s", seed, id, trace)
 						}
 						seen[id] = true
 					}
 				}
-				// Nothing is waited for: the next event comes at any moment of what the broker does.
+				// Sleep for a random time, so that the next event can hit the broker at any point.
 				time.Sleep(time.Duration(r.IntN(1500)) * time.Millisecond)
 			}
 			end()
@@ -146,18 +145,18 @@ func TestNoIDTwice(t *testing.T) {
 	}
 }
 
-// A directory that may be a copy of some time ago gives nothing.
-func TestReserveOfAnother(t *testing.T) {
+// The reserve is not used if the directory may be an old copy.
+func TestReserveIsIgnoredUnlessResumed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{}
 		_, end := c.run(t, newDisk(t))
 		disk := end()
 		c.gone.Store(true)
-		ids := New(Config{Ask: c.ask, FS: disk, Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+		ids := New(Config{Ask: c.allocate, FS: disk, Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 		ctx, cancel := context.WithCancel(t.Context())
 		go ids.Run(ctx, false)
 		if id, err := ids.Next(t.Context()); err == nil {
-			t.Errorf("it gives %d", id)
+			t.Errorf("got ID %d, want an error", id)
 		}
 		cancel()
 		synctest.Wait()
@@ -170,10 +169,10 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		b, err := parse(data)
 		switch {
-		case err != nil && !errors.Is(err, errDamaged):
-			t.Errorf("the error is not errDamaged: %v", err)
+		case err != nil && !errors.Is(err, errCorrupt):
+			t.Errorf("got %v, want errCorrupt", err)
 		case err == nil && string(content(b)) != string(data):
-			t.Errorf("%q is read as %v", data, b)
+			t.Errorf("%q was parsed as %v", data, b)
 		}
 	})
 }

@@ -11,31 +11,30 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// fileName is the file with the reserve.
+// fileName is the name of the file that holds the reserve.
 const fileName = "kvorum-producer-ids"
 
-// maxFile bounds what is read of the file: many times what is written.
+// maxFile limits how much of the file is read. It is many times the actual size.
 const maxFile = 1 << 10
 
-// errDamaged is in the chain of every error about the content of the file.
-var errDamaged = errors.New("the file is damaged")
+// errCorrupt is wrapped by every error about the content of the file.
+var errCorrupt = errors.New("corrupt file")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// reserve is a block on the disk. An id is handed out only when the file says, durably,
-// that it is no longer in it.
+// reserve is a block of IDs on disk. An ID is handed out only after its removal from the file is durable.
 type reserve struct {
 	fs    vfs.FS
 	dir   string
 	block Block
-	// whole says that nothing has to be done: the block is one that this run has got,
-	// and nothing is taken of it; or the disk has refused it, which it may do again.
-	whole bool
+	// filled is true if the reserve needs no new block. Either this process obtained the block and has not used it, or writing the block failed and
+	// would probably fail again.
+	filled bool
 }
 
 func (r *reserve) path() string { return filepath.Join(r.dir, fileName) }
 
-// load reads what a run before has left; without a file that is nothing.
+// load reads the reserve that an earlier process left. A missing file is an empty reserve.
 func (r *reserve) load() error {
 	data, err := vfs.ReadStart(r.fs, r.path(), maxFile)
 	if errors.Is(err, iofs.ErrNotExist) {
@@ -50,25 +49,24 @@ func (r *reserve) load() error {
 	return nil
 }
 
-// renew puts a new block in the place of what is left.
+// renew replaces the remaining IDs with a new block.
 func (r *reserve) renew(b Block) error {
-	r.whole = true
+	r.filled = true
 	return r.write(b)
 }
 
-// take takes one id out, if there is one. That costs an fsync, which is little for a new
-// producer at a time without controllers, and a restart loses nothing.
+// take removes one ID from the reserve, if there is one. Each ID costs an fsync, which is acceptable for a new producer during a controller outage
+// and means that a restart wastes no IDs.
 func (r *reserve) take() (id kafka.ProducerID, ok bool, err error) {
 	if r.block.First == r.block.End {
 		return 0, false, nil
 	}
-	id, r.whole = r.block.First, false
+	id, r.filled = r.block.First, false
 	err = r.write(Block{id + 1, r.block.End})
 	return id, err == nil, err
 }
 
-// write makes b what is in the file, durably when it returns nil. After an error nobody
-// knows what is there, so that nothing more is taken.
+// write stores b in the file, durably if it returns nil. After an error the file's content is unknown, so the reserve hands out no more IDs.
 func (r *reserve) write(b Block) error {
 	r.block = Block{}
 	if err := vfs.Replace(r.fs, r.path(), content(b)); err != nil {
@@ -78,21 +76,20 @@ func (r *reserve) write(b Block) error {
 	return nil
 }
 
-// content is what the file holds for a block: KEY=VALUE lines in a fixed order, and a
-// checksum of them.
+// content returns the file content for a block: KEY=VALUE lines in a fixed order, followed by their checksum.
 func content(b Block) []byte {
 	text := fmt.Appendf(nil, "version=1\nfirst=%d\nend=%d\n", b.First, b.End)
 	return fmt.Appendf(text, "crc=%08x\n", crc32.Checksum(text, castagnoli))
 }
 
-// parse reads what content makes, and nothing else. The error is errDamaged.
+// parse accepts exactly the output of content. Any error wraps errCorrupt.
 func parse(data []byte) (Block, error) {
 	var b Block
 	if n, err := fmt.Sscanf(string(data), "version=1\nfirst=%d\nend=%d\n", &b.First, &b.End); err != nil {
-		return Block{}, fmt.Errorf("%w: after %d numbers: %w", errDamaged, n, err)
+		return Block{}, fmt.Errorf("%w: after %d numbers: %w", errCorrupt, n, err)
 	}
 	if b.First < 0 || b.End < b.First || string(content(b)) != string(data) {
-		return Block{}, fmt.Errorf("%w: its checksum or its numbers are wrong", errDamaged)
+		return Block{}, fmt.Errorf("%w: invalid checksum or ID range", errCorrupt)
 	}
 	return b, nil
 }

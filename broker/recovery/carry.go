@@ -7,12 +7,12 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// producerBlock is how many producer ids a record gives out.
+// producerBlock is the number of producer IDs that one record allocates.
 const producerBlock = 1000
 
-// Carry is a record of the copy as the new quorum begins with it, nil for none. partition says what becomes
-// of a partition (Brokers.Partition). Those whose replicas all answer stay as they are, and their leaders
-// notice nothing.
+// Carry converts a record of the recovered metadata copy into the record with which the new quorum starts. It returns nil to drop the record.
+// partition converts partition records (see Brokers.Partition). A partition whose replicas are all reachable is unchanged, so its leader is not
+// affected.
 func (b Brokers) Carry(r record.Record, partition func(*record.PartitionRecord) *record.PartitionRecord) record.Record {
 	switch r := r.(type) {
 	case *record.RegisterControllerRecord:

@@ -14,21 +14,21 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// The model is one partition on three brokers, and the quorums that say who leads it. A quorum is its log:
-// it lives, or it is lost, and may come back. A recovery takes what this package decides, and nothing else.
+// The model has one partition on three brokers, and the quorums that decide its leader. A quorum is represented by its log. It is either alive or
+// lost, and a lost quorum may come back. A recovery uses only the decisions of this package.
 
 const (
 	modelBrokers = 3
 	modelSteps   = 300
 )
 
-// change is a record of a quorum's log: how the partition is from there on.
+// change is a record in a quorum's log. It holds the new state of the partition.
 type change struct {
-	epoch kafka.LeaderEpoch // the quorum's
+	epoch kafka.LeaderEpoch // quorum epoch
 	record.PartitionRecord
 }
 
-// quorum is a metadata log, from an offset on.
+// quorum is a metadata log that begins at offset start.
 type quorum struct {
 	start   kafka.Offset
 	changes []change
@@ -49,7 +49,7 @@ func (q *quorum) write(alter func(*record.PartitionRecord)) {
 	q.changes = append(q.changes, next)
 }
 
-// written is a record of the partition.
+// written is a record in the partition's log.
 type written struct {
 	epoch kafka.LeaderEpoch
 	value int
@@ -57,12 +57,12 @@ type written struct {
 
 // member is a broker.
 type member struct {
-	up      bool // it runs, and reaches others
-	copy    quorum
-	heard   kafka.LeaderEpoch
-	promise Promise
-	log     []written
-	follows *quorum // that answered it last
+	up          bool // running and connected
+	copy        quorum
+	highestSeen kafka.LeaderEpoch
+	promise     Promise
+	log         []written
+	follows     *quorum // the quorum that last responded to this broker
 }
 
 func (m *member) view() *record.PartitionRecord { return &m.copy.last().PartitionRecord }
@@ -78,11 +78,11 @@ type world struct {
 	rnd     *rand.Rand
 	minISR  int
 	members [modelBrokers]*member
-	quorums []*quorum // the newest last
+	quorums []*quorum // latest last
 	acked   map[int]bool
 	writers map[kafka.LeaderEpoch]kafka.BrokerID
 	values  int
-	story   []string
+	trace   []string
 	seen    map[string]int
 }
 
@@ -93,33 +93,33 @@ func newWorld(seed uint64, seen map[string]int) *world {
 	q := &quorum{start: 100, changes: []change{first}, epoch: 1, alive: true}
 	w.quorums = []*quorum{q}
 	for i := range w.members {
-		w.members[i] = &member{up: true, heard: 1, follows: q, copy: quorum{start: 100, changes: []change{first}}}
+		w.members[i] = &member{up: true, highestSeen: 1, follows: q, copy: quorum{start: 100, changes: []change{first}}}
 	}
 	return w
 }
 
-func (w *world) tell(format string, args ...any) {
-	w.story = append(w.story, fmt.Sprintf(format, args...))
+func (w *world) tracef(format string, args ...any) {
+	w.trace = append(w.trace, fmt.Sprintf(format, args...))
 }
 
-// follow has a broker fetch from a quorum, one change or all.
+// follow makes broker i fetch one change, or all changes, from q.
 func (w *world) follow(i int, q *quorum, all bool) error {
 	b := w.members[i]
-	if !b.up || !q.alive || q.epoch < b.heard {
+	if !b.up || !q.alive || q.epoch < b.highestSeen {
 		return nil
 	}
 	if b.promise.Refuses(q.epoch) {
 		b.follows = nil
 		return nil
 	}
-	b.heard, b.follows = q.epoch, q
+	b.highestSeen, b.follows = q.epoch, q
 	if b.copy.end() < q.start {
 		b.copy = quorum{start: q.start, changes: slices.Clone(q.changes[:1])}
-		w.tell("%d takes the snapshot at %d", i, q.start)
+		w.tracef("broker %d installs the snapshot at %d", i, q.start)
 	}
 	have := b.copy.end() - q.start
 	if have > kafka.Offset(len(q.changes)) || have > 0 && q.changes[have-1].epoch != b.copy.last().epoch {
-		return fmt.Errorf("broker %d, whose log ends at %d, is to cut off what it holds for committed: the new one begins at %d", i, b.copy.end(), q.start)
+		return fmt.Errorf("broker %d would have to truncate committed metadata: its log ends at %d and the new log starts at %d", i, b.copy.end(), q.start)
 	}
 	if rest := q.changes[have:]; len(rest) > 0 {
 		if !all {
@@ -131,13 +131,12 @@ func (w *world) follow(i int, q *quorum, all bool) error {
 	return nil
 }
 
-// active reports whether a quorum hears of a broker.
+// active reports whether broker id is up and following q.
 func (w *world) active(q *quorum, id kafka.BrokerID) bool {
 	return id >= 0 && w.members[id].up && w.members[id].follows == q
 }
 
-// control is what an active controller does by itself: who is gone leaves the ISR, and a partition without
-// a leader gets one that is in sync.
+// control simulates the active controller. It removes inactive brokers from the ISR and elects an in-sync replica if the partition has no leader.
 func (w *world) control(q *quorum) {
 	if !q.alive {
 		return
@@ -157,7 +156,7 @@ func (w *world) control(q *quorum) {
 			r.LeaderEpoch++
 		}
 	})
-	w.tell("the quorum of epoch %d: %d leads in epoch %d, ISR %v", q.epoch, q.last().Leader, q.last().LeaderEpoch, there)
+	w.tracef("quorum at epoch %d: broker %d leads in epoch %d, ISR %v", q.epoch, q.last().Leader, q.last().LeaderEpoch, there)
 }
 
 // electByLogs elects the longest log once every candidate is active and knows that the partition has no leader.
@@ -176,10 +175,10 @@ func (w *world) electByLogs(q *quorum) {
 		r.Leader, r.ISR, r.LastKnownELR = best, ids{best}, nil
 		r.LeaderEpoch++
 	})
-	w.tell("the quorum of epoch %d: %d has the longest log and leads", q.epoch, best)
+	w.tracef("quorum at epoch %d: broker %d has the longest log and leads", q.epoch, best)
 }
 
-// leads reports whether a broker leads as far as it knows.
+// leads reports whether broker i is the leader according to its own metadata.
 func (w *world) leads(i int) bool {
 	return w.members[i].up && w.members[i].view().Leader == kafka.BrokerID(i)
 }
@@ -191,7 +190,7 @@ func (w *world) produce(i int) error {
 	b := w.members[i]
 	epoch := b.view().LeaderEpoch
 	if by, taken := w.writers[epoch]; taken && by != kafka.BrokerID(i) {
-		return fmt.Errorf("brokers %d and %d have both led in epoch %d", by, i, epoch)
+		return fmt.Errorf("brokers %d and %d were both leader in epoch %d", by, i, epoch)
 	}
 	w.writers[epoch] = kafka.BrokerID(i)
 	w.values++
@@ -199,7 +198,7 @@ func (w *world) produce(i int) error {
 	return nil
 }
 
-// replicate has a follower fetch from a leader that it knows in the same epoch.
+// replicate makes a follower fetch from its leader, if both have the same leader epoch.
 func (w *world) replicate(from, to int, all bool) {
 	l, f := w.members[from], w.members[to]
 	if from == to || !w.leads(from) || !f.up || f.view().Leader != kafka.BrokerID(from) || f.view().LeaderEpoch != l.view().LeaderEpoch {
@@ -216,7 +215,7 @@ func (w *world) replicate(from, to int, all bool) {
 	f.log = slices.Clone(l.log[:next])
 }
 
-// acknowledge commits what all in sync have, by what the leader knows.
+// acknowledge commits the records that all members of the leader's view of the ISR have.
 func (w *world) acknowledge(i int) {
 	if !w.leads(i) {
 		return
@@ -241,7 +240,7 @@ func (w *world) acknowledge(i int) {
 	}
 }
 
-// alter is a leader's request to change the ISR: one that lags leaves it, one that has all comes in.
+// alter simulates an AlterPartition request. The leader shrinks the ISR if other lags, and expands it if other has caught up.
 func (w *world) alter(i, other int) error {
 	l := w.members[i]
 	q := l.follows
@@ -260,19 +259,19 @@ func (w *world) alter(i, other int) error {
 		return nil
 	}
 	q.write(func(r *record.PartitionRecord) { r.ISR = isr })
-	w.tell("%d changes the ISR to %v", i, isr)
-	return w.follow(i, q, true) // it goes by the larger one from now on
+	w.tracef("broker %d changes the ISR to %v", i, isr)
+	return w.follow(i, q, true) // the leader uses the maximal ISR from now on
 }
 
-// something happens.
-func (w *world) something() error {
+// randomStep performs one random action.
+func (w *world) randomStep() error {
 	i, j, q := w.rnd.IntN(modelBrokers), w.rnd.IntN(modelBrokers), w.quorums[len(w.quorums)-1]
 	switch w.rnd.IntN(20) {
 	case 0:
 		w.members[i].up = false
 	case 1, 2:
 		w.members[i].up = true
-		return w.follow(i, q, true) // who was given up asks before it leads
+		return w.follow(i, q, true) // a broker that was declared lost fetches metadata before it leads
 	case 3:
 		w.control(q)
 	case 4, 5, 6, 7:
@@ -293,53 +292,53 @@ func (w *world) something() error {
 	return nil
 }
 
-// loseQuorum loses all controllers for good, and begins a new quorum with what the brokers know that answer.
-// Meanwhile the brokers go on, the old controllers may come back, and somebody else may recover, too.
+// loseQuorum loses all controllers permanently and starts a new quorum from the metadata of the reachable brokers. During the recovery, the brokers
+// keep serving, the old controllers may come back, and a second recovery may run.
 func (w *world) loseQuorum(old *quorum) error {
 	if w.rnd.IntN(3) == 0 {
-		if err := w.lastMoment(old); err != nil {
+		if err := w.shrinkISRAndLoseLeader(old); err != nil {
 			return err
 		}
 	}
 	old.alive = false
-	w.tell("the quorum of epoch %d is lost", old.epoch)
+	w.tracef("quorum at epoch %d is lost", old.epoch)
 	for range w.rnd.IntN(10) {
 		if err := w.serve(); err != nil {
 			return err
 		}
 	}
-	var asked []int
+	var reachable []int
 	knows := false
 	for i, b := range w.members {
 		if b.up {
-			asked = append(asked, i)
+			reachable = append(reachable, i)
 			knows = knows || b.copy.end() > old.start
 		}
 	}
-	if !knows { // nobody is left who has ever heard of this quorum: its controllers have to be repaired
+	if !knows { // no remaining broker has any record of this quorum, so its controllers must be repaired
 		old.alive = true
 		return nil
 	}
-	mine := w.promises(asked)
-	if mine == nil { // some have not heard yet of the quorum that was lost, and wait for it
-		for _, i := range asked {
+	mine := w.promises(reachable)
+	if mine == nil { // some brokers have not seen the lost quorum yet and still hold their promise to it
+		for _, i := range reachable {
 			w.members[i].promise, _ = w.members[i].promise.Release(w.members[i].promise.Recovery)
 		}
-		mine = w.promises(asked)
-		w.seen["given up"]++
+		mine = w.promises(reachable)
+		w.seen["aborted"]++
 	}
 	if w.rnd.IntN(4) == 0 {
-		if err := w.startGivenUp(asked, mine); err != nil {
+		if err := w.startAborted(reachable, mine); err != nil {
 			return err
 		}
-		mine = w.promises(asked)
+		mine = w.promises(reachable)
 	}
 	if w.rnd.IntN(3) == 0 {
-		if other := w.promises(asked); other != nil { // two quorums begin, each with its own controllers
+		if other := w.promises(reachable); other != nil { // two quorums start, each with its own controllers
 			w.seen["two recoveries"]++
-			w.form(asked, other)
+			w.form(reachable, other)
 			for range 20 {
-				if err := w.under(asked, w.quorums[len(w.quorums)-1]); err != nil {
+				if err := w.stepWithQuorum(reachable, w.quorums[len(w.quorums)-1]); err != nil {
 					return err
 				}
 			}
@@ -349,43 +348,43 @@ func (w *world) loseQuorum(old *quorum) error {
 		old.alive = true
 		old.epoch++
 		for range 20 {
-			if err := w.under(asked, old); err != nil {
+			if err := w.stepWithQuorum(reachable, old); err != nil {
 				return err
 			}
 		}
 		old.alive = false
 		w.seen["old controllers are back"]++
 	}
-	w.form(asked, mine)
+	w.form(reachable, mine)
 	return nil
 }
 
-// startGivenUp ends a recovery that has its promises, and its controllers are started all the same.
-func (w *world) startGivenUp(asked []int, p *pending) error {
-	for _, i := range asked {
+// startAborted aborts a recovery that holds its promises, and starts its controllers anyway.
+func (w *world) startAborted(reachable []int, p *pending) error {
+	for _, i := range reachable {
 		w.members[i].promise, _ = w.members[i].promise.Release(p.id)
 	}
-	w.tell("the recovery of epoch %d is given up, and its controllers start", p.epoch)
-	w.seen["given up, and started"]++
+	w.tracef("recovery at epoch %d is aborted, but its controllers start", p.epoch)
+	w.seen["aborted but started"]++
 	old := p.chosen.last().PartitionRecord
 	r, _, _ := Brokers{Gone: p.silent, ELR: true}.Partition(&old, w.minISR, p.ends)
 	q := &quorum{start: Begin(p.chosen.end(), p.id), changes: []change{{p.epoch, *r}}, epoch: p.epoch + 1, alive: true}
 	for range 20 {
-		if err := w.under(asked, q); err != nil {
+		if err := w.stepWithQuorum(reachable, q); err != nil {
 			return err
 		}
 	}
-	for _, i := range asked {
+	for _, i := range reachable {
 		if w.members[i].follows == q {
-			return fmt.Errorf("broker %d follows the controllers of a recovery that was given up", i)
+			return fmt.Errorf("broker %d follows the controllers of an aborted recovery", i)
 		}
 	}
 	return nil
 }
 
-// lastMoment has the leader leave another broker out of the ISR, acknowledge something without it, and be lost:
-// nobody else has heard of it.
-func (w *world) lastMoment(q *quorum) error {
+// shrinkISRAndLoseLeader makes the leader remove a broker from the ISR, acknowledge a record without that broker, and fail before any other broker
+// learns of the change.
+func (w *world) shrinkISRAndLoseLeader(q *quorum) error {
 	for i, l := range w.members {
 		if err := w.follow(i, q, true); err != nil {
 			return err
@@ -407,16 +406,16 @@ func (w *world) lastMoment(q *quorum) error {
 		}
 		w.acknowledge(i)
 		l.up = false
-		w.tell("%d is lost with the controllers", i)
+		w.tracef("broker %d is lost with the controllers", i)
 		return nil
 	}
 	return nil
 }
 
-// under is a moment of the brokers that were asked, with controllers that they may follow or not.
-func (w *world) under(asked []int, q *quorum) error {
+// stepWithQuorum runs one step in which the given brokers can reach q, which they may follow or reject.
+func (w *world) stepWithQuorum(reachable []int, q *quorum) error {
 	w.control(q)
-	for _, i := range asked {
+	for _, i := range reachable {
 		if err := w.follow(i, q, true); err != nil {
 			return err
 		}
@@ -424,7 +423,7 @@ func (w *world) under(asked []int, q *quorum) error {
 	return w.serve()
 }
 
-// serve is a moment of all brokers, without controllers.
+// serve runs one step of all brokers, without controllers.
 func (w *world) serve() error {
 	for i := range w.members {
 		if err := w.produce(i); err != nil {
@@ -438,7 +437,7 @@ func (w *world) serve() error {
 	return nil
 }
 
-// pending is a recovery that has its promises, and what it has chosen.
+// pending is a recovery that has obtained its promises and chosen a metadata copy.
 type pending struct {
 	id     kafka.UUID
 	epoch  kafka.LeaderEpoch
@@ -447,18 +446,18 @@ type pending struct {
 	ends   map[kafka.BrokerID]kafka.EpochOffset
 }
 
-// promises asks the brokers for a promise, and then for what they know. It is nil if one refuses.
-func (w *world) promises(asked []int) *pending {
+// promises requests a promise from each broker and then collects their metadata. It returns nil if a broker rejects the request.
+func (w *world) promises(reachable []int) *pending {
 	p := &pending{id: kafka.UUID{0: byte(w.rnd.IntN(256)), 1: byte(w.rnd.IntN(256)), 15: byte(1 + w.rnd.IntN(255))}, silent: map[kafka.BrokerID]bool{},
 		ends: map[kafka.BrokerID]kafka.EpochOffset{}}
-	for _, i := range asked {
+	for _, i := range reachable {
 		b := w.members[i]
-		p.epoch = max(p.epoch, b.heard, b.promise.Highest())
+		p.epoch = max(p.epoch, b.highestSeen, b.promise.Highest())
 	}
 	p.epoch += Jump
-	for _, i := range asked {
+	for _, i := range reachable {
 		b := w.members[i]
-		next, err := b.promise.Give(p.id, p.epoch, b.heard, time.Minute)
+		next, err := b.promise.Give(p.id, p.epoch, b.highestSeen, time.Minute)
 		if err != nil {
 			return nil
 		}
@@ -466,7 +465,7 @@ func (w *world) promises(asked []int) *pending {
 	}
 	for i, b := range w.members {
 		id := kafka.BrokerID(i)
-		if !slices.Contains(asked, i) {
+		if !slices.Contains(reachable, i) {
 			p.silent[id] = true
 			continue
 		}
@@ -482,35 +481,36 @@ func endOf(q *quorum) kafka.EpochOffset {
 	return kafka.EpochOffset{Offset: q.end(), Epoch: q.last().epoch}
 }
 
-// form begins the new quorum.
-func (w *world) form(asked []int, p *pending) {
+// form starts the new quorum.
+func (w *world) form(reachable []int, p *pending) {
 	old := p.chosen.last().PartitionRecord
 	r, fate, inDoubt := Brokers{Gone: p.silent, ELR: true}.Partition(&old, w.minISR, p.ends)
 	q := &quorum{start: Begin(p.chosen.end(), p.id), changes: []change{{p.epoch, *r}}, epoch: p.epoch + 1, alive: true}
 	w.quorums = append(w.quorums, q)
-	w.tell("a new quorum begins at %d, in epoch %d: %v are gone, %d leads in epoch %d, ISR %v", q.start, q.epoch, slices.Collect(maps.Keys(p.silent)),
+	w.tracef("new quorum starts at offset %d, epoch %d: brokers %v are gone, broker %d leads in epoch %d, ISR %v", q.start, q.epoch,
+		slices.Collect(maps.Keys(p.silent)),
 		r.Leader, r.LeaderEpoch, r.ISR)
 	w.seen[fmt.Sprintf("fate %d, in doubt %t", fate, inDoubt)]++
-	if inDoubt { // it was printed: what those that are gone have acknowledged alone may be lost
+	if inDoubt { // the operator was warned that records acknowledged only by the lost brokers may be lost
 		for value := range w.acked {
 			has := func(i int) bool {
 				return slices.ContainsFunc(w.members[i].log, func(r written) bool { return r.value == value })
 			}
-			if !slices.ContainsFunc(asked, has) || fate == Offline {
+			if !slices.ContainsFunc(reachable, has) || fate == Offline {
 				delete(w.acked, value)
 			}
 		}
 	}
-	for id := range p.silent { // a record that is lost may have deleted the topic there
+	for id := range p.silent { // a lost metadata record may have deleted the topic on that broker
 		awaited := slices.Contains(r.ISR, id) || slices.Contains(r.LastKnownELR, id)
 		if !awaited && w.rnd.IntN(2) == 0 || r.Leader != kafka.NoLeader && r.Leader != id && w.rnd.IntN(4) == 0 {
 			w.members[id].log = nil
-			w.tell("%d has lost its log", id)
+			w.tracef("broker %d has lost its log", id)
 		}
 	}
 }
 
-// heal ends all faults. Then all brokers follow the newest quorum, and its leader has all that was acknowledged.
+// heal ends all faults. It then checks that all brokers follow the latest quorum and that the leader has every acknowledged record.
 func (w *world) heal() error {
 	q := w.quorums[len(w.quorums)-1]
 	for _, b := range w.members {
@@ -529,43 +529,43 @@ func (w *world) heal() error {
 	}
 	for i, b := range w.members {
 		if b.copy.end() != q.end() {
-			return fmt.Errorf("broker %d does not follow the quorum of epoch %d: %+v", i, q.epoch, b.promise)
+			return fmt.Errorf("broker %d does not follow the quorum at epoch %d: %+v", i, q.epoch, b.promise)
 		}
 	}
 	leader := q.last().Leader
 	if leader == kafka.NoLeader {
-		return fmt.Errorf("nobody leads, and all are there: %+v", q.last())
+		return fmt.Errorf("partition has no leader although all brokers are up: %+v", q.last())
 	}
 	for value := range w.acked {
 		if !slices.ContainsFunc(w.members[leader].log, func(r written) bool { return r.value == value }) {
-			return fmt.Errorf("record %d was acknowledged, and broker %d, which leads, does not have it", value, leader)
+			return fmt.Errorf("acknowledged record %d is missing on the leader, broker %d", value, leader)
 		}
 	}
 	return nil
 }
 
-// play runs a seed; the error has its story.
-func play(seed uint64, seen map[string]int) error {
+// runSeed runs one seed. The error includes the event trace.
+func runSeed(seed uint64, seen map[string]int) error {
 	w := newWorld(seed, seen)
 	var err error
 	for n := 0; n < modelSteps && err == nil; n++ {
-		err = w.something()
+		err = w.randomStep()
 	}
 	if err == nil {
 		err = w.heal()
 	}
 	if err != nil {
-		return fmt.Errorf("seed %d: %w\n%s", seed, err, strings.Join(w.story[max(0, len(w.story)-40):], "\n"))
+		return fmt.Errorf("seed %d: %w\n%s", seed, err, strings.Join(w.trace[max(0, len(w.trace)-40):], "\n"))
 	}
 	return nil
 }
 
-// TestQuorumsAreLost plays quorums that are lost again and again, while brokers come and go.
-func TestQuorumsAreLost(t *testing.T) {
+// TestRepeatedQuorumLoss simulates repeated quorum loss while brokers fail and restart.
+func TestRepeatedQuorumLoss(t *testing.T) {
 	first, n := testseeds.Asked(t, 2000)
 	seen := map[string]int{}
 	for seed := first; seed < first+n; seed++ {
-		if err := play(seed, seen); err != nil {
+		if err := runSeed(seed, seen); err != nil {
 			t.Fatal(err)
 		}
 	}

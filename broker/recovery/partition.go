@@ -8,30 +8,31 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// Fate is what becomes of a partition in a new quorum.
+// Fate is the outcome of a quorum recovery for one partition.
 type Fate int8
 
-// The fates.
+// Partition outcomes.
 const (
-	// Kept is a partition whose leader goes on; it notices nothing if all replicas are there.
+	// Kept means that the partition keeps its leader. If all replicas are reachable, the leader is not affected at all.
 	Kept Fate = iota
-	// Moved is one whose leader is gone. The replica with the longest log leads.
+	// Moved means that the leader is gone, and the replica with the longest log becomes the leader.
 	Moved
-	// Offline is one without a leader. It waits for a replica that is gone, or for somebody who takes
-	// another one although it lacks records.
+	// Offline means that the partition has no leader. It waits for a missing replica to return, or for an operator to elect another replica although
+	// that replica lacks records.
 	Offline
-	// Deferred is a partition that starts without a leader. The new active controller compares the logs of the
-	// remaining replicas once all of them run, and elects the best one. It does not wait for Brokers.GivenUp.
+	// Deferred means that the partition starts without a leader. The new active controller compares the logs of the remaining replicas once all of them
+	// are running, and elects the best one. It does not wait for Brokers.GivenUp.
 	Deferred
 )
 
-// Brokers are those of which more has to be thought than what the new quorum begins with.
+// Brokers lists the brokers that need special handling, because their state may differ from the metadata copy with which the new quorum starts.
 type Brokers struct {
-	// Gone do not answer, and nobody waits for them. Ahead act by records that the new quorum has not.
+	// Gone are the unreachable brokers that the recovery does not wait for. Ahead are the brokers that have applied metadata records that the new quorum
+	// lacks.
 	Gone, Ahead map[kafka.BrokerID]bool
 	// GivenUp are the brokers in Gone that the operator has declared lost. The others were already fenced in the copy.
 	GivenUp map[kafka.BrokerID]bool
-	// Fenced are so in the copy, whether they answer or not.
+	// Fenced are the brokers that are fenced in the copy, whether or not they are reachable.
 	Fenced map[kafka.BrokerID]bool
 	// Stopped are kvorum brokers whose log directories were read. They report their logs once they run again.
 	Stopped map[kafka.BrokerID]bool
@@ -39,21 +40,21 @@ type Brokers struct {
 	ELR bool
 }
 
-// Concern reports whether one of them is among some replicas.
+// Concern reports whether any of replicas is in Gone or Ahead.
 func (b Brokers) Concern(replicas []kafka.BrokerID) bool {
 	return slices.ContainsFunc(replicas, func(id kafka.BrokerID) bool { return b.Gone[id] || b.Ahead[id] })
 }
 
-// Partition is a partition as a new quorum begins with it. minISR is its min.insync.replicas, and ends are
-// where the logs of its replicas end, as far as they have told. inDoubt: acknowledged records may be missing.
+// Partition returns the state in which a partition starts in the new quorum. minISR is its min.insync.replicas, and ends holds the log ends of the
+// replicas that reported one. inDoubt is true if acknowledged records may be missing.
 //
-// Who is gone may have acted by records that only the lost controllers had:
+// A broker that is gone may have acted on records that only the lost controllers had:
 //
-//   - leader epochs and partition epochs may have been used. So they jump, and none is given out twice;
-//   - its topic may have been deleted, and its log with it. So it is in no ISR until it has caught up;
-//   - if it led, it may have left others out of the ISR, who count as in sync here. So the longest log
-//     leads of those that are left, if any of them was in sync. It lacks nothing unless those that are gone
-//     were enough to acknowledge records among themselves.
+//   - Higher leader epochs and partition epochs may have been used. Both therefore jump, so that no epoch is used twice.
+//   - The topic may have been deleted, together with the broker's log. The broker is therefore in no ISR until it has caught up.
+//   - If the broker was the leader, it may have removed replicas from the ISR that the copy still lists as in sync. The longest remaining log
+//     therefore becomes the leader, provided that at least one remaining replica was in sync. That log is complete unless the brokers that are gone
+//     were enough to acknowledge records on their own.
 //
 // If a replica is ahead of the copy, the copy's leader and ISR may be arbitrarily old, and only the logs can decide.
 func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kafka.BrokerID]kafka.EpochOffset) (
@@ -79,7 +80,7 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 	inDoubt = gone >= max(1, minISR)
 	stopped := slices.ContainsFunc(left, func(id kafka.BrokerID) bool { return b.Stopped[id] })
 	ahead := slices.ContainsFunc(left, func(id kafka.BrokerID) bool { return b.Ahead[id] })
-	silent := slices.ContainsFunc(left, func(id kafka.BrokerID) bool { _, told := ends[id]; return !told && !b.Stopped[id] })
+	silent := slices.ContainsFunc(left, func(id kafka.BrokerID) bool { _, reported := ends[id]; return !reported && !b.Stopped[id] })
 	logsDecide := len(left) > 1 && !silent && (ahead || stopped && isGone(old.Leader))
 	switch {
 	case logsDecide && (len(inSync) > 0 || gone == 0):
@@ -105,8 +106,8 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 		}
 		return &next, Offline, inDoubt
 	}
-	next.Leader, next.ISR = b.lead(left, inSync, ends)
-	next.EligibleLeaderReplicas, next.LastKnownELR = nil, nil // by the ISR that was
+	next.Leader, next.ISR = b.electLeader(left, inSync, ends)
+	next.EligibleLeaderReplicas, next.LastKnownELR = nil, nil // both were derived from the old ISR
 	return &next, Moved, inDoubt || silent || forked(next.Leader, inSync, ends)
 }
 
@@ -137,19 +138,19 @@ func (b Brokers) KeepSurvivors(latest *record.PartitionRecord, committedISR []ka
 	return &kept
 }
 
-// forked reports whether a leader that was not in sync has a higher epoch than one that was, and yet a shorter
-// log. Either may have been committed since: a leader commits earlier records without one of its own.
+// forked reports whether a leader that was not in sync has a higher epoch but a shorter log than a replica that was in sync. Either log may have been
+// committed since, because a leader can commit earlier records without writing one of its own.
 func forked(leader kafka.BrokerID, inSync []kafka.BrokerID, ends map[kafka.BrokerID]kafka.EpochOffset) bool {
 	return !slices.Contains(inSync, leader) &&
 		slices.ContainsFunc(inSync, func(id kafka.BrokerID) bool { return ends[id].Offset > ends[leader].Offset })
 }
 
-// lead finds who leads of those that are left, and who is in sync with it. Where somebody in sync does not
-// tell where its log ends, as Apache's brokers do not, it is the first in sync, as in any election of Kafka's.
-// One that is fenced leads only where no other has as much, and then alone: controllers elect nobody in its place.
-func (b Brokers) lead(left, inSync []kafka.BrokerID, ends map[kafka.BrokerID]kafka.EpochOffset) (
+// electLeader chooses the leader and the ISR from the remaining replicas. If an in-sync replica did not report its log end, which Apache Kafka
+// brokers never do, the first in-sync replica becomes the leader, as in a normal Kafka election. A fenced replica is chosen only if no unfenced
+// replica has an equally long log. It is then the only member of the ISR, so the controllers elect no other replica in its place.
+func (b Brokers) electLeader(left, inSync []kafka.BrokerID, ends map[kafka.BrokerID]kafka.EpochOffset) (
 	leader kafka.BrokerID, isr []kafka.BrokerID) {
-	silent := func(id kafka.BrokerID) bool { _, told := ends[id]; return !told }
+	silent := func(id kafka.BrokerID) bool { _, reported := ends[id]; return !reported }
 	if slices.ContainsFunc(inSync, silent) || planted.Is(planted.TrustTheISR) {
 		first := slices.IndexFunc(left, func(id kafka.BrokerID) bool { return slices.Contains(inSync, id) })
 		return left[first], inSync
@@ -157,12 +158,12 @@ func (b Brokers) lead(left, inSync []kafka.BrokerID, ends map[kafka.BrokerID]kaf
 	leader = kafka.NoLeader
 	var longest kafka.EpochOffset
 	for _, id := range left {
-		if end, told := ends[id]; told && (leader == kafka.NoLeader || kafka.Later(end, longest)) {
+		if end, reported := ends[id]; reported && (leader == kafka.NoLeader || kafka.Later(end, longest)) {
 			leader, longest = id, end
 		}
 	}
 	for _, id := range left {
-		if end, told := ends[id]; told && end == longest && !b.Fenced[id] {
+		if end, reported := ends[id]; reported && end == longest && !b.Fenced[id] {
 			isr = append(isr, id)
 		}
 	}

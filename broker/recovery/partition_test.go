@@ -11,8 +11,7 @@ import (
 
 type ids = []kafka.BrokerID
 
-// TestPartition has partitions on the brokers 1, 2 and 3, of which some are gone, and others know records
-// that the new quorum has not.
+// TestPartition uses a partition on brokers 1, 2 and 3. Some brokers are gone, and others have applied records that the new quorum lacks.
 func TestPartition(t *testing.T) {
 	const epoch = 8
 	at := func(epoch kafka.LeaderEpoch, offset kafka.Offset) kafka.EpochOffset {
@@ -33,26 +32,26 @@ func TestPartition(t *testing.T) {
 		inSync  ids
 		jumps   bool
 	}{
-		{"all answer", 1, ids{1, 2, 3}, nil, nil, 1, nil, Kept, false, 1, ids{1, 2, 3}, false},
-		// 3 may have deleted its log by a record that is lost: it is not to lead without having caught up.
+		{"all reachable", 1, ids{1, 2, 3}, nil, nil, 1, nil, Kept, false, 1, ids{1, 2, 3}, false},
+		// Broker 3 may have deleted its log because of a lost record, so it must catch up before it can lead.
 		{"a follower is gone", 1, ids{1, 2, 3}, ids{3}, nil, 1, nil, Kept, false, 1, ids{1, 2}, true},
-		// A lost record may have given out the next leader epoch.
-		{"a follower knows more, and no replica reports its log", 1, ids{1, 2, 3}, nil, ids{3}, 1, nil, Kept, true, 1, ids{1, 2, 3}, true},
-		// 1 left 2 out of the ISR by a record that is lost, and went on with 3.
+		// A lost record may have assigned the next leader epoch.
+		{"a follower is ahead, and no replica reports its log", 1, ids{1, 2, 3}, nil, ids{3}, 1, nil, Kept, true, 1, ids{1, 2, 3}, true},
+		// Broker 1 removed broker 2 from the ISR in a lost record and continued with broker 3.
 		{"the leader is gone", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{2: at(epoch, 90), 3: at(epoch, 100)}, Moved, false, 3, ids{3}, true},
-		{"the leader is gone, and all have the same", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{2: at(epoch, 100), 3: at(epoch, 100)},
+		{"the leader is gone, and all logs are equal", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{2: at(epoch, 100), 3: at(epoch, 100)},
 			Moved, false, 2, ids{2, 3}, true},
-		{"the longer log is of an older epoch", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{2: at(epoch-1, 200), 3: at(epoch, 100)}, Moved, false, 3, ids{3}, true},
-		{"one out of sync has forked", 1, ids{1, 2}, ids{1}, nil, 2, ends{2: at(epoch-2, 20), 3: at(epoch-1, 13)}, Moved, true, 3, ids{3}, true},
+		{"the longer log has an older epoch", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{2: at(epoch-1, 200), 3: at(epoch, 100)}, Moved, false, 3, ids{3}, true},
+		{"an out-of-sync replica has diverged", 1, ids{1, 2}, ids{1}, nil, 2, ends{2: at(epoch-2, 20), 3: at(epoch-1, 13)}, Moved, true, 3, ids{3}, true},
 		{"the leader may have acknowledged alone", 1, ids{1, 2}, ids{1}, nil, 1, ends{2: at(epoch, 100), 3: at(epoch, 7)}, Moved, true, 2, ids{2}, true},
-		{"it was alone", 1, ids{1}, ids{1}, nil, 1, ends{2: at(epoch, 100), 3: at(epoch, 7)}, Offline, true, kafka.NoLeader, ids{1}, true},
-		// The others may have lost their disks since they had what was acknowledged.
-		{"it was alone, and acknowledged nothing", 1, ids{1}, ids{1}, nil, 2, ends{2: at(epoch, 100), 3: at(epoch, 7)}, Offline, false,
+		{"the leader was the only ISR member", 1, ids{1}, ids{1}, nil, 1, ends{2: at(epoch, 100), 3: at(epoch, 7)}, Offline, true, kafka.NoLeader, ids{1}, true},
+		// The other replicas may have lost their disks since they received the acknowledged records.
+		{"the leader was the only ISR member and acknowledged nothing", 1, ids{1}, ids{1}, nil, 2, ends{2: at(epoch, 100), 3: at(epoch, 7)}, Offline, false,
 			kafka.NoLeader, ids{1}, true},
-		{"a replica does not tell", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{3: at(epoch, 100)}, Moved, true, 2, ids{2, 3}, true},
-		{"one out of sync does not tell", 1, ids{1, 3}, ids{1}, nil, 2, ends{3: at(epoch, 100)}, Moved, true, 3, ids{3}, true},
+		{"a replica does not report its log", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{3: at(epoch, 100)}, Moved, true, 2, ids{2, 3}, true},
+		{"an out-of-sync replica does not report its log", 1, ids{1, 3}, ids{1}, nil, 2, ends{3: at(epoch, 100)}, Moved, true, 3, ids{3}, true},
 		{"all are gone", 1, ids{1, 2}, ids{1, 2, 3}, nil, 2, nil, Offline, true, kafka.NoLeader, ids{}, true},
-		{"it had no leader", kafka.NoLeader, ids{1}, ids{1}, nil, 1, nil, Offline, false, kafka.NoLeader, ids{1}, true},
+		{"no previous leader", kafka.NoLeader, ids{1}, ids{1}, nil, 1, nil, Offline, false, kafka.NoLeader, ids{1}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			old := &record.PartitionRecord{Replicas: ids{1, 2, 3}, ISR: c.isr, Leader: c.leader, LeaderEpoch: epoch, PartitionEpoch: 20}
@@ -72,20 +71,20 @@ func TestPartition(t *testing.T) {
 				t.Errorf("leader epoch %d, partition epoch %d", r.LeaderEpoch, r.PartitionEpoch)
 			}
 			if !reflect.DeepEqual(*old, was) {
-				t.Errorf("the image's own record is changed: %+v", old)
+				t.Errorf("Partition modified the input record: %+v", old)
 			}
 		})
 	}
 }
 
-// TestAFencedBrokerLeadsOnlyWithTheLongestLog: 1 led and is gone, and 2 is fenced.
+// In TestAFencedBrokerLeadsOnlyWithTheLongestLog, broker 1 was the leader and is gone, and broker 2 is fenced.
 func TestAFencedBrokerLeadsOnlyWithTheLongestLog(t *testing.T) {
 	b := Brokers{Gone: map[kafka.BrokerID]bool{1: true}, Fenced: map[kafka.BrokerID]bool{2: true}}
 	old := &record.PartitionRecord{Replicas: ids{1, 2, 3}, ISR: ids{1, 3}, Leader: 1}
 	for end, want := range map[kafka.Offset]kafka.BrokerID{99: 3, 100: 3, 101: 2} {
 		r, _, _ := b.Partition(old, 2, map[kafka.BrokerID]kafka.EpochOffset{2: {Offset: end}, 3: {Offset: 100}})
 		if r.Leader != want || !slices.Equal(r.ISR, ids{want}) {
-			t.Errorf("2 has %d records and 3 has 100: leader %d, ISR %v", end, r.Leader, r.ISR)
+			t.Errorf("broker 2 has %d records and broker 3 has 100: got leader %d, ISR %v", end, r.Leader, r.ISR)
 		}
 	}
 }
@@ -100,7 +99,7 @@ func setOf(brokers ...kafka.BrokerID) map[kafka.BrokerID]bool {
 
 // TestLogsDecideWhenTheCopyCannot starts from a copy in which broker 1 leads.
 func TestLogsDecideWhenTheCopyCannot(t *testing.T) {
-	told := map[kafka.BrokerID]kafka.EpochOffset{1: {Offset: 5}, 2: {Offset: 9}, 3: {Offset: 9}}
+	reported := map[kafka.BrokerID]kafka.EpochOffset{1: {Offset: 5}, 2: {Offset: 9}, 3: {Offset: 9}}
 	for _, c := range []struct {
 		name     string
 		isr, elr ids
@@ -113,7 +112,7 @@ func TestLogsDecideWhenTheCopyCannot(t *testing.T) {
 	}{
 		{"every node lost its metadata", ids{1}, nil, Brokers{Ahead: setOf(1, 2, 3), Stopped: setOf(1, 2, 3)}, nil, Deferred, kafka.NoLeader, ids{1, 2, 3}},
 		{"only the leader kept its metadata", ids{1, 2, 3}, nil, Brokers{Ahead: setOf(2, 3), Stopped: setOf(1, 2, 3)}, nil, Deferred, kafka.NoLeader, ids{1, 2, 3}},
-		{"running brokers know more", ids{1}, nil, Brokers{Ahead: setOf(1, 2, 3)}, told, Deferred, kafka.NoLeader, ids{1, 2, 3}},
+		{"running brokers are ahead", ids{1}, nil, Brokers{Ahead: setOf(1, 2, 3)}, reported, Deferred, kafka.NoLeader, ids{1, 2, 3}},
 		{"two stopped followers remain", ids{1, 2, 3}, nil, Brokers{Gone: setOf(1), GivenUp: setOf(1), Stopped: setOf(2, 3)}, nil,
 			Deferred, kafka.NoLeader, ids{2, 3}},
 		{"the missing broker was not given up", ids{1, 2, 3}, nil, Brokers{Gone: setOf(1), Stopped: setOf(2, 3)}, nil, Offline, kafka.NoLeader, ids{2, 3}},

@@ -9,21 +9,21 @@ import (
 	"kvorum/internal/testseeds"
 )
 
-// TestPlantedBugs leaves out one rule of recoveries after the other: the model finds each.
+// TestPlantedBugs disables each recovery rule in turn and checks that the model detects the bug.
 func TestPlantedBugs(t *testing.T) {
 	defer planted.Set(planted.None)
 	first, n := testseeds.Asked(t, 0)
-	n = max(n, 20_000) // they take a second
+	n = max(n, 20_000) // takes about a second
 	for _, bug := range planted.OfRecoveries {
 		t.Run(bug.String(), func(t *testing.T) {
 			planted.Set(bug)
 			for seed := first; seed < first+n; seed++ {
-				if err := play(seed, map[string]int{}); err != nil {
+				if err := runSeed(seed, map[string]int{}); err != nil {
 					t.Logf("found by seed %d: %.200s", seed, err)
 					return
 				}
 			}
-			t.Errorf("%d seeds did not find it", n)
+			t.Errorf("bug not found in %d seeds", n)
 		})
 	}
 }

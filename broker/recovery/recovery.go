@@ -1,6 +1,6 @@
-// Package recovery has the rules by which brokers take part when a new quorum is begun in the
-// place of one whose majority is lost (docs/internals/design/0011-lost-majority.md): what they promise, and
-// to whom. broker/metadata keeps the promise, and package admin asks for it.
+// Package recovery defines how brokers take part in a quorum recovery, which starts a new quorum to replace one that has lost its majority
+// (docs/internals/design/0011-lost-majority.md). It specifies what a recovery promise guarantees and which recovery may obtain it. broker/metadata
+// stores and enforces the promise, and package admin requests it.
 package recovery
 
 import (
@@ -13,18 +13,17 @@ import (
 )
 
 const (
-	// Jump is how far above everything that was heard of a new quorum begins: its offsets and
-	// its epochs. No counter grows by more than one with a record, and no quorum elects a million times.
+	// Jump is the distance by which a new quorum's offsets and epochs start above the highest known values. It is large enough because no counter grows
+	// by more than one per record, and no quorum holds a million elections.
 	Jump = 1 << 20
-	// MinSilence is for how long no controller may have answered a broker that gives a promise:
-	// many times what a failover takes.
+	// MinSilence is how long a broker must have had no response from a controller before it makes a promise. It is several times longer than a failover.
 	MinSilence = 10 * time.Second
-	// maxGivenUp bounds what is remembered of recoveries that were given up; the newest count.
-	maxGivenUp = 16
+	// maxAborted limits the number of aborted recoveries that a broker remembers. The latest ones are kept.
+	maxAborted = 16
 )
 
-// Begin is the offset at which the log of a recovery begins whose copy ends at end. Controllers of two
-// recoveries tell each other by it: they compare it before they form a quorum.
+// Begin returns the start offset of the new log for a recovery whose metadata copy ends at end. The offset depends on the recovery ID. Controllers
+// compare it before they form a quorum, so the controllers of two recoveries can tell each other apart.
 func Begin(end kafka.Offset, recovery kafka.UUID) kafka.Offset {
 	if planted.Is(planted.ContinueAtTheEnd) {
 		return end
@@ -32,22 +31,21 @@ func Begin(end kafka.Offset, recovery kafka.UUID) kafka.Offset {
 	return end + Jump + kafka.Offset(recovery[0])<<8 + kafka.Offset(recovery[1])
 }
 
-// Promise is what a broker has promised, and what it keeps in mind of earlier promises.
+// Promise is a broker's current recovery promise, together with the record of its earlier promises.
 type Promise struct {
-	// Recovery is whom it was given to, zero for nobody.
+	// Recovery is the ID of the recovery that holds the promise, or zero if there is none.
 	Recovery kafka.UUID `json:"recovery,omitzero"`
-	// Epoch is the last one before those of the new quorum. Until that has come, no controller of an
-	// older one is followed, and nothing is taken from other brokers: the copy stands still.
+	// Epoch is the last epoch before the new quorum's epochs. Until its log reaches Epoch, the broker follows no controller with an older epoch and
+	// fetches nothing from other brokers, so its copy of the metadata log does not change.
 	Epoch kafka.LeaderEpoch `json:"epoch,omitempty"`
-	// GivenUp are the epochs of recoveries that were given up. If their controllers start all the
-	// same, they are not followed.
+	// GivenUp holds the epochs of aborted recoveries. If the controllers of such a recovery start anyway, the broker does not follow them.
 	GivenUp []kafka.LeaderEpoch `json:"given_up,omitempty"`
 }
 
-// Held reports whether somebody has the promise.
+// Held reports whether a recovery holds the promise.
 func (p Promise) Held() bool { return !p.Recovery.IsZero() }
 
-// Refuses reports whether the metadata log of a quorum in this epoch is not to be followed.
+// Refuses reports whether the broker must not follow the metadata log of a quorum at this epoch.
 func (p Promise) Refuses(epoch kafka.LeaderEpoch) bool {
 	if planted.Is(planted.FollowTheLost) {
 		return false
@@ -57,7 +55,7 @@ func (p Promise) Refuses(epoch kafka.LeaderEpoch) bool {
 	})
 }
 
-// Highest is the highest epoch that anybody may use who is refused, or who has the promise.
+// Highest returns the highest epoch that is reserved by an aborted recovery or by the recovery that holds the promise.
 func (p Promise) Highest() kafka.LeaderEpoch {
 	highest := p.Epoch
 	for _, g := range p.GivenUp {
@@ -66,36 +64,37 @@ func (p Promise) Highest() kafka.LeaderEpoch {
 	return highest
 }
 
-// Give promises something to a recovery. heard is the highest epoch that the broker has heard of,
-// silent how long no controller has answered it. The same one may ask again.
-func (p Promise) Give(recovery kafka.UUID, epoch, heard kafka.LeaderEpoch, silent time.Duration) (Promise, error) {
+// Give makes a promise to a recovery. highestSeen is the highest epoch that the broker has seen, and silent is the time since a controller last
+// responded to the broker. Repeating the same request is harmless.
+func (p Promise) Give(recovery kafka.UUID, epoch, highestSeen kafka.LeaderEpoch, silent time.Duration) (Promise, error) {
 	switch {
 	case p.Held() && p.Recovery == recovery && p.Epoch == epoch:
 		return p, nil
 	case p.Held() && !planted.Is(planted.PromiseToAll):
-		return p, fmt.Errorf("it takes part in recovery %s: only one can go on, and the other has to be given up", p.Recovery)
-	case recovery.IsZero() || epoch <= max(heard, p.Highest()):
-		return p, fmt.Errorf("recovery %s begins after epoch %d, and epoch %d was heard of", recovery, epoch, max(heard, p.Highest()))
+		return p, fmt.Errorf("the broker is already part of recovery %s; only one recovery can proceed, so abort the other", p.Recovery)
+	case recovery.IsZero() || epoch <= max(highestSeen, p.Highest()):
+		return p, fmt.Errorf("recovery %s starts after epoch %d, but the broker has already seen epoch %d", recovery, epoch, max(highestSeen, p.Highest()))
 	case silent < MinSilence:
-		return p, fmt.Errorf("a controller has answered it %v ago: wait for %v, if it is gone for good", silent.Round(time.Millisecond), MinSilence)
+		return p,
+			fmt.Errorf("a controller responded to the broker %v ago; if the controller is permanently lost, wait for %v", silent.Round(time.Millisecond), MinSilence)
 	}
 	return Promise{Recovery: recovery, Epoch: epoch, GivenUp: p.GivenUp}, nil
 }
 
-// Release ends the promise to a recovery that was given up. Controllers of before are followed again.
+// Release withdraws the promise to an aborted recovery. The broker then follows the previous controllers again.
 func (p Promise) Release(recovery kafka.UUID) (Promise, error) {
 	if !p.Held() {
 		return p, nil
 	}
 	if p.Recovery != recovery {
-		return p, fmt.Errorf("it takes part in recovery %s, not in %s", p.Recovery, recovery)
+		return p, fmt.Errorf("the broker is part of recovery %s, not %s", p.Recovery, recovery)
 	}
 	given := append(slices.Clone(p.GivenUp), p.Epoch)
-	return Promise{GivenUp: given[max(0, len(given)-maxGivenUp):]}, nil
+	return Promise{GivenUp: given[max(0, len(given)-maxAborted):]}, nil
 }
 
-// Reached is the promise when the log's last record, or its snapshot, is of an epoch: it is kept
-// once the new quorum's log is here.
+// Reached returns the promise as it stands when the log's last record, or its snapshot, has the given epoch. The promise is fulfilled, and cleared,
+// once the broker has the new quorum's log.
 func (p Promise) Reached(epoch kafka.LeaderEpoch) Promise {
 	if p.Held() && epoch >= p.Epoch {
 		return Promise{GivenUp: p.GivenUp}

@@ -1,8 +1,6 @@
-// Package core holds the decisions of a broker's life as a state machine: when it
-// registers, what it tells the controllers in which heartbeat, when it counts as running,
-// and when it may stop.
+// Package core implements the broker lifecycle as a state machine. It decides when the broker registers, what each heartbeat reports to the
+// controllers, when the broker counts as running, and when it may shut down.
 //
-// It stands below broker/lifecycle, which feeds it events (an answer, an image that was
-// acted upon, a failed directory, the wish to stop, a tick of the clock) and carries out
-// the effects.
+// Its shell, broker/lifecycle, feeds it events (responses, published metadata images, directory failures, shutdown requests and timer ticks) and
+// carries out the effects.
 package core

@@ -5,53 +5,51 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Event is what can happen in a broker's life.
+// Event is an input to the lifecycle state machine.
 type Event interface{ lifecycleEvent() }
 
-// Started begins the life of a broker that has to register.
+// Started starts the lifecycle of a broker that must register.
 type Started struct{}
 
-// Resumed begins the life of a broker that goes on as who it was, with the epoch of
-// its registration.
+// Resumed starts the lifecycle of a broker that resumes its previous incarnation, with the epoch of that registration.
 type Resumed struct{ Epoch kafka.BrokerEpoch }
 
-// Registered is the answer to a registration. Err is nil where Code says it.
+// Registered is the result of a registration request. If a response arrived, Err is nil and Code is its error code.
 type Registered struct {
 	Epoch kafka.BrokerEpoch
 	Code  errors.Code
 	Err   error
 }
 
-// Answered is the answer to a heartbeat. Err is nil where Code says it.
+// Answered is the result of a heartbeat. If a response arrived, Err is nil and Code is its error code.
 type Answered struct {
 	Fenced, ShouldShutDown bool
 	Code                   errors.Code
 	Err                    error
 }
 
-// Published says that every publisher has acted on the image of an offset.
+// Published reports that every publisher has applied the metadata image at Offset.
 type Published struct{ Offset kafka.Offset }
 
-// Outgrown says that the registration lacks what the cluster's metadata.version has room for
-// by now: it was made before an upgrade.
+// Outgrown reports that the registration predates an upgrade and lacks fields that the cluster's metadata.version now supports.
 type Outgrown struct{}
 
-// Renewed says that the broker must register as a new incarnation without a previous epoch, because a replica has lost
-// records. The controllers reject a second registration while the first has a session, so the broker first ends the
-// session with a controlled shutdown. The process continues to run.
+// Renewed reports that the broker must register as a new incarnation without a previous epoch, because a replica has lost records. The controllers
+// reject a second registration while the first has a session, so the broker first ends the session with a controlled shutdown. The process continues
+// to run.
 type Renewed struct{ ID kafka.UUID }
 
-// Ready says that logs are open and listeners bound; Alone, that no controller is there
-// to say that the broker may lead, and it needs none.
+// Ready reports that the logs are open and the listeners are bound. Alone is true if no controller is available to unfence the broker and the broker
+// may serve without one.
 type Ready struct{ Alone bool }
 
-// DirectoryFailed says that a log directory cannot be used any more.
+// DirectoryFailed reports that a log directory has gone offline.
 type DirectoryFailed struct{ ID kafka.DirectoryID }
 
-// StopWanted says that the broker is to stop.
+// StopWanted requests that the broker shut down.
 type StopWanted struct{}
 
-// Tick says that time has passed; Effects.WakeAtMs tells when it is due.
+// Tick reports that time has passed. Effects.WakeAtMs specifies when the next Tick is due.
 type Tick struct{}
 
 func (Started) lifecycleEvent()         {}
@@ -66,22 +64,22 @@ func (DirectoryFailed) lifecycleEvent() {}
 func (StopWanted) lifecycleEvent()      {}
 func (Tick) lifecycleEvent()            {}
 
-// Effects is what the shell has to do after a step.
+// Effects lists the actions that the shell must perform after a step.
 type Effects struct {
-	// Register asks for a registration, Heartbeat for a heartbeat; at most one of them.
+	// Register requests a registration, and Heartbeat requests a heartbeat. At most one of them is set.
 	Register  bool
 	Heartbeat *Heartbeat
 	// Incarnation is the ID of the last Renewed event, which the registration must use. It is zero if there was none.
 	Incarnation kafka.UUID
-	// WakeAtMs is when a Tick is wanted, 0 for never.
+	// WakeAtMs is the time at which the next Tick is due, or 0 if none is needed.
 	WakeAtMs int64
-	// Failed ends the broker.
+	// Failed is a fatal error that stops the broker.
 	Failed error
-	// Note is for the log; often empty.
+	// Note is an optional message to log.
 	Note string
 }
 
-// Heartbeat is what one BrokerHeartbeat says.
+// Heartbeat is the content of one BrokerHeartbeat request.
 type Heartbeat struct {
 	Epoch                   kafka.BrokerEpoch
 	Offset                  kafka.Offset

@@ -8,100 +8,93 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Config is what the lifecycle goes by; times are in milliseconds.
+// Config holds the lifecycle settings. All times are in milliseconds.
 type Config struct {
 	IntervalMs     int64 // broker.heartbeat.interval.ms
 	RegistrationMs int64 // initial.broker.registration.timeout.ms
-	// ControlledShutdown asks the controllers for leave before stopping, for at most
-	// ShutdownMs.
+	// ControlledShutdown makes the broker request a controlled shutdown before it stops, and wait at most ShutdownMs for approval.
 	ControlledShutdown bool
 	ShutdownMs         int64
-	// DirectoryMs is how long a failed directory may stay unknown to the controllers
-	// (log.dir.failure.timeout.ms); 0: for ever.
+	// DirectoryMs is how long a directory failure may remain unreported to the controllers (log.dir.failure.timeout.ms). Zero means no limit.
 	DirectoryMs int64
-	// Patient says that the broker waits for a controller as long as it takes; else it
-	// gives up after RegistrationMs.
+	// Patient makes the broker wait indefinitely for a controller to respond to its registration, instead of failing after RegistrationMs. It also lets
+	// the broker shut down early if no controller responds (see noControllerDeadline).
 	Patient bool
 }
 
-// Lifecycle is the core of a broker's life (BrokerLifecycleManager): it says when
-// to register and what to tell in which heartbeat. There is never more than one
-// request of it under way. It sends a heartbeat at once when something changed
-// that the controllers decide by, and otherwise each interval: nothing waits for
-// a tick that could go by an event.
+// Lifecycle is the broker lifecycle state machine (BrokerLifecycleManager in Apache Kafka). It decides when to register and what each heartbeat
+// reports. At most one request is in flight. Heartbeats are sent once per interval, and immediately after any change that affects the controllers'
+// decisions, so that progress never waits for a timer.
 type Lifecycle struct {
 	cfg   Config
 	state State
 	epoch kafka.BrokerEpoch
 
 	startedMs int64
-	// registeredBefore says that the broker has served: it does not end for want of a
-	// registration any more.
+	// registeredBefore is true if the broker has served before. Such a broker no longer fails when a registration times out.
 	registeredBefore bool
-	// outgrown says that the registration is to be made again, as it is: the broker keeps
-	// its epoch and its state.
-	outgrown bool
+	// outdated is true if the broker must resend its registration as the same incarnation. The broker keeps its epoch and its state.
+	outdated bool
 	// wanted is the ID of the last Renewed event, and sent is the ID in the last registration request. Zero stands for the
 	// incarnation that the broker started as.
 	wanted, sent kafka.UUID
-	// published is the offset of the newest image that every publisher has seen.
+	// published is the offset of the latest image that every publisher has applied.
 	published kafka.Offset
-	// ready says that the broker can do its work, as far as it is up to itself.
+	// ready is true once the broker has completed its local startup work.
 	ready bool
-	// unfenced is what the last answer said.
+	// unfenced is the state reported by the last heartbeat response.
 	unfenced bool
-	offline  []kafka.DirectoryID // all that failed, in order of failure
-	// told is how many of them the controllers know, telling how many the heartbeat
-	// under way names; untoldMs is since when one is unknown.
-	told, telling int
-	untoldMs      int64
+	offline  []kafka.DirectoryID // failed directories, in order of failure
+	// reported is the number of offline directories that the controllers have acknowledged, and reporting is the number listed in the in-flight
+	// heartbeat. unreportedSinceMs is the time since which a failure has been unacknowledged.
+	reported, reporting int
+	unreportedSinceMs   int64
 
 	inFlight bool
-	// dirty says that the next heartbeat must not wait: something happened since the
-	// last one was made.
-	dirty    bool
-	failures int
-	dueMs    int64 // of the next request
-	stopMs   int64 // when controlled shutdown began; 0 before
-	heard    bool  // a controller has answered since
-	// heardMs is when a controller last answered; before the first, when the broker started.
-	heardMs int64
+	// dirty is true if something has changed since the last heartbeat was built, so the next one must be sent immediately.
+	dirty     bool
+	failures  int
+	dueMs     int64 // when the next request is due
+	stopMs    int64 // when shutdown started; 0 until then
+	responded bool  // a controller has responded since shutdown started
+	// lastResponseMs is the time of the last response from a controller, or the broker's start time if there was none.
+	lastResponseMs int64
 }
 
-// New is a broker that has not started.
+// New returns the lifecycle of a broker that has not started yet.
 func New(cfg Config) *Lifecycle {
 	return &Lifecycle{cfg: cfg, epoch: kafka.NoBrokerEpoch, published: kafka.NoOffset}
 }
 
-// Pauses after failures, in milliseconds.
+// Bounds of the retry backoff, in milliseconds.
 const (
-	minFailurePause = 100
-	maxFailurePause = 1000
+	minBackoffMs = 100
+	maxBackoffMs = 1000
 )
 
-// State is where the broker stands.
+// State returns the current lifecycle state.
 func (l *Lifecycle) State() State { return l.state }
 
-// Epoch is that of the broker's registration, kafka.NoBrokerEpoch while it has none.
+// Epoch returns the broker epoch, or kafka.NoBrokerEpoch if the broker is not registered.
 func (l *Lifecycle) Epoch() kafka.BrokerEpoch { return l.epoch }
 
-// Step takes one event and says what follows from it.
+// Step applies one event and returns the resulting effects.
 func (l *Lifecycle) Step(nowMs int64, ev Event) Effects {
 	var out Effects
 	switch ev := ev.(type) {
 	case Started:
-		l.state, l.startedMs, l.heardMs = Starting, nowMs, nowMs
+		l.state, l.startedMs, l.lastResponseMs = Starting, nowMs, nowMs
 	case Resumed:
-		l.state, l.startedMs, l.heardMs, l.registeredBefore = Recovery, nowMs, nowMs, true
+		l.state, l.startedMs, l.lastResponseMs, l.registeredBefore = Recovery, nowMs, nowMs, true
 		l.epoch, l.dueMs = ev.Epoch, nowMs+l.cfg.IntervalMs
 	case Registered:
 		l.stepRegistered(nowMs, ev, &out)
 	case Answered:
-		l.stepAnswered(nowMs, ev, &out)
+		l.stepHeartbeatResult(nowMs, ev, &out)
 	case Published:
 		l.stepPublished(ev)
 	case Outgrown:
-		l.outgrown, l.dirty = true, true
+		l.outdated, l.dirty = true, true
 	case Renewed:
 		l.wanted, l.dirty = ev.ID, true
 	case Ready:
@@ -111,8 +104,8 @@ func (l *Lifecycle) Step(nowMs int64, ev Event) Effects {
 		}
 	case DirectoryFailed:
 		if !slices.Contains(l.offline, ev.ID) {
-			if l.told == len(l.offline) {
-				l.untoldMs = nowMs
+			if l.reported == len(l.offline) {
+				l.unreportedSinceMs = nowMs
 			}
 			l.offline, l.dirty = append(l.offline, ev.ID), true
 		}
@@ -126,8 +119,8 @@ func (l *Lifecycle) Step(nowMs int64, ev Event) Effects {
 	return out
 }
 
-// stepRegistered takes the answer to a registration. Every error is tried again
-// until the time is over: another run of this broker may still have its session.
+// stepRegistered handles the result of a registration request. Every error is retried until the registration timeout, because an earlier process of
+// this broker may still hold its session.
 func (l *Lifecycle) stepRegistered(nowMs int64, ev Registered, out *Effects) {
 	l.inFlight = false
 	if ev.Err == nil {
@@ -135,31 +128,30 @@ func (l *Lifecycle) stepRegistered(nowMs int64, ev Registered, out *Effects) {
 	}
 	if ev.Err != nil {
 		l.backOff(nowMs)
-		l.outgrown = l.epoch != kafka.NoBrokerEpoch       // the registration that there is still stands
-		silent := l.cfg.Patient && ev.Code == errors.None // nobody has refused it
-		if !silent && !l.registeredBefore && !l.outgrown && nowMs-l.startedMs >= l.cfg.RegistrationMs {
-			out.Failed = fmt.Errorf("register this broker: no success within initial.broker.registration.timeout.ms=%d: %w", l.cfg.RegistrationMs,
+		l.outdated = l.epoch != kafka.NoBrokerEpoch           // the existing registration remains valid
+		noResponse := l.cfg.Patient && ev.Code == errors.None // no controller has rejected the registration
+		if !noResponse && !l.registeredBefore && !l.outdated && nowMs-l.startedMs >= l.cfg.RegistrationMs {
+			out.Failed = fmt.Errorf("broker registration did not succeed within initial.broker.registration.timeout.ms=%d: %w", l.cfg.RegistrationMs,
 				ev.Err)
 			return
 		}
 		if l.failures == 1 {
-			out.Note = fmt.Sprintf("registration failed and is tried again: %v", ev.Err)
+			out.Note = fmt.Sprintf("registration failed, retrying: %v", ev.Err)
 		}
 		return
 	}
-	// The registration began a session. The next thing to tell is that the broker
-	// is ready.
-	l.epoch, l.failures, l.dueMs, l.heardMs = ev.Epoch, 0, nowMs+l.cfg.IntervalMs, nowMs
+	// The registration started a session. The next thing to report is that the broker is ready.
+	l.epoch, l.failures, l.dueMs, l.lastResponseMs = ev.Epoch, 0, nowMs+l.cfg.IntervalMs, nowMs
 	l.caughtUp()
 	l.dirty = l.dirty || l.superseded()
-	if len(l.offline) > 0 { // it names all directories that were there at the start
-		l.told, l.untoldMs, l.dirty = 0, nowMs, true
+	if len(l.offline) > 0 { // the registration lists every directory that was online at startup
+		l.reported, l.unreportedSinceMs, l.dirty = 0, nowMs, true
 	}
 }
 
 func (l *Lifecycle) backOff(nowMs int64) {
 	l.failures++
-	l.dueMs = nowMs + min(maxFailurePause, int64(minFailurePause)<<min(l.failures-1, 4))
+	l.dueMs = nowMs + min(maxBackoffMs, int64(minBackoffMs)<<min(l.failures-1, 4))
 }
 
 func (l *Lifecycle) stepPublished(ev Published) {
@@ -167,36 +159,36 @@ func (l *Lifecycle) stepPublished(ev Published) {
 	l.caughtUp()
 }
 
-// caughtUp moves on when the broker's image holds its own registration, by which
-// the controllers decide too (BrokerHeartbeatManager).
+// caughtUp moves from Starting to Recovery once the broker's image contains its own registration. The controllers use the same condition
+// (BrokerHeartbeatManager in Apache Kafka).
 func (l *Lifecycle) caughtUp() {
 	if l.state == Starting && l.epoch != kafka.NoBrokerEpoch && l.published >= kafka.Offset(l.epoch) {
 		l.state, l.dirty = Recovery, l.ready
 	}
 }
 
-func (l *Lifecycle) stepAnswered(nowMs int64, ev Answered, out *Effects) {
+func (l *Lifecycle) stepHeartbeatResult(nowMs int64, ev Answered, out *Effects) {
 	l.inFlight = false
 	if ev.Err == nil {
 		ev.Err = ev.Code.Err()
 	}
 	if (ev.Code == errors.StaleBrokerEpoch || ev.Code == errors.BrokerIDNotRegistered) && l.state != PendingShutdown {
 		l.registerAgain(nowMs)
-		out.Note = fmt.Sprintf("the controllers do not know this broker's registration any more, so that it registers again: %v", ev.Err)
+		out.Note = fmt.Sprintf("the controllers no longer recognize this broker's registration, registering again: %v", ev.Err)
 		return
 	}
 	if ev.Code != errors.None || ev.Err == nil {
-		l.heard, l.heardMs = true, nowMs
+		l.responded, l.lastResponseMs = true, nowMs
 	}
 	if ev.Err != nil {
 		if l.backOff(nowMs); l.failures == 1 {
-			out.Note = fmt.Sprintf("a heartbeat failed: %v", ev.Err)
+			out.Note = fmt.Sprintf("heartbeat failed: %v", ev.Err)
 		}
 		return
 	}
 	l.failures, l.dueMs = 0, nowMs+l.cfg.IntervalMs
-	if l.told = l.telling; l.told < len(l.offline) {
-		l.untoldMs = nowMs // it failed meanwhile, and is told next
+	if l.reported = l.reporting; l.reported < len(l.offline) {
+		l.unreportedSinceMs = nowMs // another directory has failed since; the next heartbeat reports it
 	}
 	l.unfenced = !ev.Fenced
 	switch {
@@ -206,17 +198,16 @@ func (l *Lifecycle) stepAnswered(nowMs int64, ev Answered, out *Effects) {
 		l.registerAgain(nowMs)
 		out.Note = "the previous registration has ended; registering as a new incarnation"
 	case l.state == PendingShutdown, l.superseded(), l.state == Recovery && l.ready && ev.Fenced:
-		l.dueMs = nowMs + min(impatience, l.cfg.IntervalMs)
+		l.dueMs = nowMs + min(fastHeartbeatMs, l.cfg.IntervalMs)
 	case l.state == Recovery && !ev.Fenced:
 		l.state = Running
 		out.Note = "unfenced"
 	}
 }
 
-// registerAgain is for a broker whose registration is another's now, or gone: a
-// request of an earlier run came late, or somebody unregistered it. Apache's broker
-// goes on with heartbeats that nobody takes. If another process really has the id,
-// the registration is refused as long as that one lives, and this one stays fenced.
+// registerAgain restarts registration after the broker's registration was replaced or removed, either by a delayed request from an earlier process or
+// by an operator who unregistered the broker. An Apache Kafka broker keeps sending heartbeats that the controller rejects. If another process really
+// uses the same broker ID, registration is rejected while that process is alive, and this broker stays fenced.
 func (l *Lifecycle) registerAgain(nowMs int64) {
 	l.epoch, l.state, l.unfenced, l.registeredBefore = kafka.NoBrokerEpoch, Starting, false, true
 	l.backOff(nowMs)
@@ -225,58 +216,54 @@ func (l *Lifecycle) registerAgain(nowMs int64) {
 // superseded reports whether the broker has a registration that it must end, because it belongs to an earlier incarnation.
 func (l *Lifecycle) superseded() bool { return l.epoch != kafka.NoBrokerEpoch && l.sent != l.wanted }
 
-// A broker that is to stop stops without leave when no controller has answered it for
-// loneShutdown, or where one has since it asked, for movingShutdown, but not before it has
-// asked for lastCall (all in milliseconds).
+// A broker abandons controlled shutdown if no controller has responded for noControllerWaitMs, or for slowControllerWaitMs if a controller has
+// responded since the shutdown started. It always tries for at least minShutdownWaitMs.
 //
-// Leave is worth a wait only if somebody comes to give it: its leaderships move before it
-// goes. While no controller is active nobody can take them, whether it waits or not, and
-// the next active one gives them away as soon as it sees that the process is gone. So the
-// wait has to bridge a failover of the controllers, which takes them a second or two, or
-// an answer that is slow since many leaderships move, and nothing longer. Silence from
-// before the stop counts: who has heard nobody for a minute knows already that this is
-// no failover.
-const loneShutdown, movingShutdown, lastCall = 5_000, 10_000, 1_000
+// Controlled shutdown is worth waiting for only if a controller can move the broker's leaderships before the broker exits. While no controller is
+// active, leaderships cannot move whether or not the broker waits, and the next active controller moves them as soon as it detects that the process
+// is gone. The wait therefore only needs to cover a controller failover, which takes a second or two, or a response that is slow because many
+// leaderships are moving. Time without a response before the shutdown counts too, because a broker that has had no response for a minute already
+// knows that this is not a failover.
+const noControllerWaitMs, slowControllerWaitMs, minShutdownWaitMs = 5_000, 10_000, 1_000
 
-// goesAlone is when the broker stops if no controller has answered by then; it is to stop.
-func (l *Lifecycle) goesAlone() int64 {
-	patience := int64(loneShutdown)
-	if l.heard {
-		patience = movingShutdown
+// noControllerDeadline returns the time at which a broker in controlled shutdown stops waiting for a controller to respond.
+func (l *Lifecycle) noControllerDeadline() int64 {
+	wait := int64(noControllerWaitMs)
+	if l.responded {
+		wait = slowControllerWaitMs
 	}
-	return max(l.heardMs+patience, l.stopMs+lastCall)
+	return max(l.lastResponseMs+wait, l.stopMs+minShutdownWaitMs)
 }
 
-// impatience is the time in milliseconds between heartbeats while the broker
-// waits for the controllers: to be unfenced, or to have its leaders moved.
-const impatience = 50
+// fastHeartbeatMs is the heartbeat interval while the broker waits for the controllers to unfence it or to move its leaderships.
+const fastHeartbeatMs = 50
 
 func (l *Lifecycle) stepStop(nowMs int64) {
 	switch {
 	case l.stopMs != 0:
 	case l.cfg.ControlledShutdown && (l.state == Running || l.state == Recovery):
-		l.state, l.stopMs, l.dirty, l.heard = PendingShutdown, nowMs, true, false
+		l.state, l.stopMs, l.dirty, l.responded = PendingShutdown, nowMs, true, false
 	default:
 		l.state, l.stopMs = ShuttingDown, nowMs
 	}
 }
 
-// act says what is to be sent now, or when to look again.
+// act decides which request to send now, or when to wake up next.
 func (l *Lifecycle) act(nowMs int64, out *Effects) {
 	if l.state == PendingShutdown && nowMs-l.stopMs >= l.cfg.ShutdownMs {
 		l.state = ShuttingDown
-		out.Note = "the controllers did not agree to the stop in time: stopping without them"
+		out.Note = "timed out waiting for controlled shutdown, shutting down without approval"
 	}
-	if l.state == PendingShutdown && l.cfg.Patient && nowMs >= l.goesAlone() {
+	if l.state == PendingShutdown && l.cfg.Patient && nowMs >= l.noControllerDeadline() {
 		l.state = ShuttingDown
-		out.Note = "no controller answers: stopping without them"
+		out.Note = "no controller is responding, shutting down without approval"
 	}
 	if l.state == NotRunning || l.state == ShuttingDown || out.Failed != nil {
 		return
 	}
-	if l.cfg.DirectoryMs > 0 && l.told < len(l.offline) && nowMs-l.untoldMs >= l.cfg.DirectoryMs {
-		out.Failed = fmt.Errorf("a log directory has failed, and the controllers could not be told for log.dir.failure.timeout.ms=%d: "+
-			"they cannot find other leaders for its partitions; look at the network between this broker and the controllers", l.cfg.DirectoryMs)
+	if l.cfg.DirectoryMs > 0 && l.reported < len(l.offline) && nowMs-l.unreportedSinceMs >= l.cfg.DirectoryMs {
+		out.Failed = fmt.Errorf("cannot report a failed log directory to the controllers within log.dir.failure.timeout.ms=%d, so they cannot elect new leaders "+
+			"for its partitions; check the network between this broker and the controllers", l.cfg.DirectoryMs)
 		return
 	}
 	urgent := l.dirty && l.failures == 0
@@ -284,12 +271,12 @@ func (l *Lifecycle) act(nowMs int64, out *Effects) {
 	case l.inFlight:
 	case nowMs < l.dueMs && !urgent:
 		out.WakeAtMs = l.dueMs
-	case l.epoch == kafka.NoBrokerEpoch, l.outgrown && l.failures == 0 && l.state != PendingShutdown && !l.superseded():
-		// After a failure comes a heartbeat, so that the session does not end.
-		l.inFlight, l.outgrown, out.Register = true, false, true
+	case l.epoch == kafka.NoBrokerEpoch, l.outdated && l.failures == 0 && l.state != PendingShutdown && !l.superseded():
+		// If re-registration fails, a heartbeat is sent before the next attempt, so that the session does not expire.
+		l.inFlight, l.outdated, out.Register = true, false, true
 		l.sent, out.Incarnation = l.wanted, l.wanted
 	default:
-		l.inFlight, l.dirty, l.telling = true, false, len(l.offline)
+		l.inFlight, l.dirty, l.reporting = true, false, len(l.offline)
 		out.Heartbeat = &Heartbeat{
 			Epoch: l.epoch, Offset: l.published, WantFence: l.state == Starting || l.state == Recovery && !l.ready,
 			WantShutDown: l.state == PendingShutdown || l.superseded(), Offline: slices.Clone(l.offline),
@@ -298,7 +285,7 @@ func (l *Lifecycle) act(nowMs int64, out *Effects) {
 	if l.state == PendingShutdown {
 		end := l.stopMs + l.cfg.ShutdownMs
 		if l.cfg.Patient {
-			end = min(end, l.goesAlone())
+			end = min(end, l.noControllerDeadline())
 		}
 		if out.WakeAtMs == 0 || end < out.WakeAtMs {
 			out.WakeAtMs = end

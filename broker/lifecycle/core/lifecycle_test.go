@@ -12,8 +12,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestLifecycle tells stories: each line is one event with its time, the output
-// what the core asks for.
+// TestLifecycle runs the datadriven tests in testdata. Each command is one event with its time, and the output lists the resulting effects.
 func TestLifecycle(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		var l *Lifecycle
@@ -31,7 +30,7 @@ func TestLifecycle(t *testing.T) {
 			}
 			var now int64
 			d.ScanArgs(t, "at", &now)
-			return tell(l, l.Step(now, event(t, d)))
+			return formatEffects(l, l.Step(now, event(t, d)))
 		})
 	})
 }
@@ -48,7 +47,7 @@ func event(t *testing.T, d *datadriven.TestData) Event {
 		return Resumed{kafka.BrokerEpoch(number("epoch"))}
 	case "registered":
 		if d.HasArg("silent") {
-			return Registered{Err: errSilent}
+			return Registered{Err: errNoResponse}
 		}
 		if d.HasArg("code") {
 			return Registered{Code: errors.Code(number("code"))}
@@ -60,7 +59,7 @@ func event(t *testing.T, d *datadriven.TestData) Event {
 			ev.Code = errors.Code(number("code"))
 		}
 		if d.HasArg("silent") {
-			ev.Err = errSilent
+			ev.Err = errNoResponse
 		}
 		return ev
 	case "published":
@@ -80,10 +79,10 @@ func event(t *testing.T, d *datadriven.TestData) Event {
 	return nil
 }
 
-// errSilent is the error of a request that no controller has answered.
-var errSilent = stderrors.New("no active controller is found")
+// errNoResponse is the error of a request to which no controller responded.
+var errNoResponse = stderrors.New("no active controller is found")
 
-func tell(l *Lifecycle, out Effects) string {
+func formatEffects(l *Lifecycle, out Effects) string {
 	lines := []string{l.state.String()}
 	if out.Register {
 		lines = append(lines, "register")

@@ -2,17 +2,17 @@ package core
 
 import "fmt"
 
-// State is where a broker stands (BrokerState; the numbers are Kafka's metric).
+// State is the lifecycle state of a broker. The values match Apache Kafka's BrokerState metric.
 //
-//	NotRunning -> Starting        it asks to be registered
-//	Starting -> Recovery          it is Registered, and its image holds that
-//	Recovery -> Running           the first image is acted upon and it is unfenced
-//	Running -> PendingShutdown    it is told to stop and asks to
-//	Running -> Starting           its registration was replaced
-//	any -> ShuttingDown           it may stop, or must
+//	NotRunning -> Starting        the broker requests registration
+//	Starting -> Recovery          the broker is registered and its image contains the registration
+//	Recovery -> Running           the first image is applied and the broker is unfenced
+//	Running -> PendingShutdown    the broker requests a controlled shutdown
+//	Running -> Starting           the registration was replaced
+//	any -> ShuttingDown           shutdown is approved or forced
 type State int8
 
-// The states.
+// Lifecycle states.
 const (
 	NotRunning      State = 0
 	Starting        State = 1
@@ -22,7 +22,7 @@ const (
 	ShuttingDown    State = 7
 )
 
-// String is Kafka's name of the state.
+// String returns Apache Kafka's name for the state.
 func (s State) String() string {
 	switch s {
 	case NotRunning:

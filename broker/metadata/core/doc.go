@@ -1,7 +1,5 @@
-// Package core decides how a broker follows the metadata log: whom it asks for it, what of
-// the answers it may keep, and when it has caught up. It stands below broker/metadata, which
-// sends the requests and has the log on its disk.
+// Package core decides how a broker replicates the metadata log: which node to fetch from, which of the fetched batches may be stored, and when the
+// broker has caught up. Its shell, broker/metadata, sends the requests and stores the log on disk.
 //
-// How controllers tell who leads them is here too (Leader), for whoever looks for the active
-// one.
+// The package also extracts the current leader from a controller's response (Leader), for code that searches for the active controller.
 package core

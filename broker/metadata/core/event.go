@@ -8,41 +8,40 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Event is what can happen to an Observer.
+// Event is an input to an Observer.
 type Event interface{ observerEvent() }
 
-// Started begins it.
+// Started starts the Observer.
 type Started struct{}
 
-// Fetched is the answer of Address to a Fetch.
+// Fetched is the result of a Fetch request to Address.
 type Fetched struct {
 	Address kafka.Endpoint
 	Resp    *kmsg.FetchResponse
 	Err     error // may be a *Succeeded
 }
 
-// SnapshotFetched is the answer of Address to a FetchSnapshot.
+// SnapshotFetched is the result of a FetchSnapshot request to Address.
 type SnapshotFetched struct {
 	Address kafka.Endpoint
 	Resp    *kmsg.FetchSnapshotResponse
 	Err     error // may be a *Succeeded
 }
 
-// Succeeded is why a request was given up: another controller is said to lead.
+// Succeeded is the error of a request that was abandoned because another controller is reported to be the leader.
 type Succeeded struct{ By Leader }
 
 func (s *Succeeded) Error() string {
-	return fmt.Sprintf("it has not answered, and controller %d leads in epoch %d", s.By.ID, s.By.Epoch)
+	return fmt.Sprintf("no response, and controller %d is now the leader in epoch %d", s.By.ID, s.By.Epoch)
 }
 
-// Stored says that Effects.Store or Effects.Chunk is done: the log ends at End (exclusive)
-// and is acted upon.
+// Stored reports that Effects.Store or Effects.Chunk has completed. The log ends at End (exclusive) and has been applied.
 type Stored struct {
 	End       kafka.Offset
 	LastEpoch kafka.LeaderEpoch
 }
 
-// Tick says that time has passed; Effects.WakeAtMs tells when it is due.
+// Tick reports that time has passed. Effects.WakeAtMs specifies when the next Tick is due.
 type Tick struct{}
 
 func (Started) observerEvent()         {}
@@ -51,28 +50,25 @@ func (SnapshotFetched) observerEvent() {}
 func (Stored) observerEvent()          {}
 func (Tick) observerEvent()            {}
 
-// Effects is what the shell has to do after a step: at most one of a request,
-// a write and a wait.
+// Effects lists what the shell must do after a step. At most one of a request, a write and a wait is set.
 type Effects struct {
-	Address  kafka.Endpoint // of Fetch or Snapshot
-	Peer     bool           // it is another broker's
+	Address  kafka.Endpoint // destination of Fetch or Snapshot
+	Peer     bool           // Address belongs to another broker
 	Fetch    *kmsg.FetchRequest
 	Snapshot *kmsg.FetchSnapshotRequest
-	// Store is whole committed batches that follow the log, to be durable and acted
-	// upon before Stored.
+	// Store holds complete, committed batches that continue the log. The shell must make them durable and apply them before it sends Stored.
 	Store []byte
 	Chunk *Chunk
-	// WakeAtMs is when a Tick is wanted, 0 for never.
+	// WakeAtMs is the time at which the next Tick is due, or 0 if none is needed.
 	WakeAtMs int64
-	// Learned is a new leader, for the broker's other requests.
+	// Learned is a newly discovered leader, which the broker's other requests can use.
 	Learned *Leader
-	// CaughtUp is set once, when the log has been as long as the leader's.
+	// CaughtUp is set once, when the log first catches up with the leader.
 	CaughtUp bool
-	Note     string // for the log; often empty
+	Note     string // optional message to log
 }
 
-// Chunk is a piece of a snapshot to keep. With Last the snapshot is whole and
-// replaces the log.
+// Chunk is a snapshot chunk to store. If Last is true, the snapshot is complete and replaces the log.
 type Chunk struct {
 	ID       kafka.EpochOffset
 	Position int64

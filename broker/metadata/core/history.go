@@ -15,21 +15,21 @@ import (
 // broker's, a Fetch cannot tell the two histories apart. So after a start and after every failure the broker fetches
 // its last stored batch, the anchor, again, and follows the controllers only if they return the same batch.
 
-// staleLeaderMs is how long a leader with an old epoch must answer before it counts as restored from an old copy. A
-// leader that was merely deposed finds out within an election timeout.
+// staleLeaderMs is how long a leader with an old epoch must keep responding before it counts as restored from an old copy. A leader that was merely
+// deposed finds out within an election timeout.
 const staleLeaderMs = 3_000
 
 // forkNoteMs is the interval at which a lasting divergence is logged.
 const forkNoteMs = 60_000
 
-// history is what the Observer knows about whether the controllers have the log that this broker has.
+// history tracks whether the controllers' log matches this broker's log.
 type history struct {
 	anchor *fingerprint // of the last stored batch, while it must be compared; otherwise nil
-	// forked says how the controllers' log differs, and stale that their epoch is too old. Both are empty normally.
+	// forked describes how the controllers' log differs, and stale describes an epoch that is too old. Both are normally empty.
 	forked, stale string
 	// forkNotedMs is when forked was last logged.
 	forkNotedMs int64
-	// staleSinceMs is when a leader first answered with an old epoch; nil if the last answer had a current epoch.
+	// staleSinceMs is when a leader first responded with an old epoch. It is nil if the last response had a current epoch.
 	staleSinceMs *int64
 }
 
@@ -42,8 +42,8 @@ type fingerprint struct {
 
 func fingerprintOf(v batch.View) fingerprint { return fingerprint{v.BaseOffset(), v.Epoch(), v.CRC()} }
 
-// Anchor makes the Observer compare last, the last stored batch, with the controllers' log before it takes anything
-// else from them. It is called between two steps, while no request is in flight.
+// Anchor makes the Observer compare last, the last stored batch, with the controllers' log before it accepts anything else from them. It must be
+// called between two steps, while no request is in flight.
 func (c *Observer) Anchor(last batch.View) {
 	if c.download == nil && last.EndOffset() == c.end {
 		anchor := fingerprintOf(last)
@@ -52,11 +52,11 @@ func (c *Observer) Anchor(last batch.View) {
 	}
 }
 
-// Divergence says why the controllers are known to have lost committed metadata. It is empty if they are not.
+// Divergence returns the evidence that the controllers have lost committed metadata, or "" if there is none.
 func (c *Observer) Divergence() string { return cmp.Or(c.history.forked, c.history.stale) }
 
-// retryForked records a divergence and schedules the next Fetch. It limits its own warnings, because each redirect from a
-// follower to the leader resets the failure count by which retry does so.
+// retryForked records a divergence and schedules the next Fetch. It rate-limits its own warnings, because each redirect from a follower to the leader
+// resets the failure count that retry uses for this purpose.
 func (c *Observer) retryForked(nowMs int64, out *Effects, reason string) {
 	h := &c.history
 	if h.forked == "" || nowMs-h.forkNotedMs >= forkNoteMs {
@@ -111,14 +111,14 @@ func (c *Observer) admitSnapshot(nowMs int64, id kafka.EpochOffset, out *Effects
 }
 
 // noteLeaderEpoch detects a quorum whose leader stays in an epoch older than one that this broker has seen.
-func (c *Observer) noteLeaderEpoch(nowMs int64, told Leader) {
+func (c *Observer) noteLeaderEpoch(nowMs int64, reported Leader) {
 	switch h := &c.history; {
-	case told.Epoch >= c.epoch:
+	case reported.Epoch >= c.epoch:
 		h.stale, h.staleSinceMs = "", nil
-	case told.ID < 0:
+	case reported.ID < 0:
 	case h.staleSinceMs == nil:
 		h.staleSinceMs = &nowMs
-	case nowMs-*h.staleSinceMs >= staleLeaderMs && told.Epoch < c.lastEpoch:
-		h.stale = fmt.Sprintf("the active controller has epoch %d, older than the committed epoch %d", told.Epoch, c.lastEpoch)
+	case nowMs-*h.staleSinceMs >= staleLeaderMs && reported.Epoch < c.lastEpoch:
+		h.stale = fmt.Sprintf("the active controller has epoch %d, older than the committed epoch %d", reported.Epoch, c.lastEpoch)
 	}
 }

@@ -9,16 +9,15 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Quorum is where the controllers are by the configuration of a node.
+// Quorum holds the controller addresses from a node's configuration.
 type Quorum struct {
-	// Bootstrap are the addresses to ask who leads, at least one.
+	// Bootstrap lists the addresses to query for the leader. It has at least one element.
 	Bootstrap []kafka.Endpoint
-	// Voters say where a leader is whose address an answer does not tell; may be empty.
+	// Voters provides the leader's address if a response does not include it. It may be empty.
 	Voters map[kafka.NodeID]kafka.Endpoint
 }
 
-// QuorumOf is where the controllers are that a node's configuration names. Endpoints are on
-// the listener of controllers.
+// QuorumOf returns the controller addresses in the configuration of node. All endpoints use the controller listener.
 func QuorumOf(node *config.Node) Quorum {
 	q := Quorum{Voters: make(map[kafka.NodeID]kafka.Endpoint)}
 	for _, e := range node.BootstrapServers {
@@ -33,36 +32,36 @@ func QuorumOf(node *config.Node) Quorum {
 	return q
 }
 
-// Leader is the active controller as somebody has told.
+// Leader identifies the active controller, as reported by a controller.
 type Leader struct {
 	ID      kafka.NodeID
 	Epoch   kafka.LeaderEpoch
 	Address kafka.Endpoint
 }
 
-// LeaderOf reads the leader out of the answer of the controller at asked to a Fetch of the
-// metadata log, whose one partition is part.
-func (q *Quorum) LeaderOf(asked kafka.Endpoint, resp *kmsg.FetchResponse, part *kmsg.FetchResponseTopicPartition) Leader {
+// LeaderOf extracts the leader from the response to a metadata log Fetch. source is the controller that responded, and part is the only partition in
+// the response.
+func (q *Quorum) LeaderOf(source kafka.Endpoint, resp *kmsg.FetchResponse, part *kmsg.FetchResponseTopicPartition) Leader {
 	l := Leader{ID: kafka.NodeID(part.CurrentLeader.LeaderID), Epoch: kafka.LeaderEpoch(part.CurrentLeader.LeaderEpoch)}
-	if l.Address = leaderEndpoint(asked, resp.Brokers, l.ID); !l.Address.Known() {
+	if l.Address = leaderEndpoint(source, resp.Brokers, l.ID); !l.Address.Known() {
 		l.Address = q.Voters[l.ID]
 	}
 	return l
 }
 
-// leaderEndpoint finds a node among the endpoints of an answer, which are on the listener
-// that was asked; the zero value if it is not there.
-func leaderEndpoint(asked kafka.Endpoint, brokers []kmsg.FetchResponseBroker, id kafka.NodeID) kafka.Endpoint {
+// leaderEndpoint returns the endpoint of node id from the endpoints in a response, or the zero value if the node is not listed. The endpoints use the
+// same listener as source.
+func leaderEndpoint(source kafka.Endpoint, brokers []kmsg.FetchResponseBroker, id kafka.NodeID) kafka.Endpoint {
 	i := slices.IndexFunc(brokers, func(b kmsg.FetchResponseBroker) bool { return b.NodeID == int32(id) })
 	if i < 0 {
 		return kafka.Endpoint{}
 	}
-	asked.Host, asked.Port = brokers[i].Host, uint16(brokers[i].Port)
-	return asked
+	source.Host, source.Port = brokers[i].Host, uint16(brokers[i].Port)
+	return source
 }
 
-// NewFetch is a Fetch of the metadata log from offset 0 at epoch 0, which no controller
-// answers with records: every leader has an epoch above 0.
+// NewFetch returns a Fetch request for the metadata log at offset 0 and epoch 0. No controller responds to it with records, because every leader's
+// epoch is greater than 0.
 func NewFetch(clusterID string) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.ClusterID = &clusterID

@@ -10,100 +10,93 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Config is what an Observer goes by.
+// Config configures an Observer.
 type Config struct {
 	Self      kafka.NodeID
 	ClusterID string
-	Directory kafka.DirectoryID // of the metadata log
+	Directory kafka.DirectoryID // ID of the metadata log directory
 	Quorum    Quorum
-	// MaxBytes and SnapshotBytes are what one request asks for.
+	// MaxBytes and SnapshotBytes are the size limits of one Fetch and one FetchSnapshot request.
 	MaxBytes, SnapshotBytes int32
-	BackoffMs               int64 // the first rest after a failure
+	BackoffMs               int64 // initial retry backoff
 }
 
-// maxTail bounds the fetched bytes that are not committed yet. An Apache leader
-// serves what only it has; two answers of the largest size are more than it has in
-// flight.
+// maxTail limits the fetched bytes that are not committed yet. An Apache Kafka leader serves records that it has not replicated yet, but it has less
+// in flight than two responses of the maximum size.
 const maxTail = 16 << 20
 
-// MaxWaitMs is how long the leader may hold a Fetch (KafkaRaftClient's
-// MAX_FETCH_WAIT_MS).
+// MaxWaitMs is how long the leader may hold a Fetch (MAX_FETCH_WAIT_MS in KafkaRaftClient).
 const MaxWaitMs = 500
 
-// maxFailurePause bounds the rest after failures, in milliseconds: that is how late a broker
-// may hear of controllers that have come back, and the first topics wait for it.
-const maxFailurePause = 250
+// maxBackoffMs caps the retry backoff. It bounds how late a broker notices that the controllers are back, which delays the first topics created
+// afterward.
+const maxBackoffMs = 250
 
-// Observer decides how the metadata log is fetched: an observer of a KRaft quorum
-// (KafkaRaftClient), of kvorum's controllers or Apache's. It keeps the rules that a
-// wrong turn here would break for good:
+// Observer decides how the metadata log is fetched. It acts as an observer of a KRaft quorum (see KafkaRaftClient) of either kvorum or Apache Kafka
+// controllers. It maintains two invariants whose violation would cause permanent damage:
 //
-//   - only what is below the high watermark is stored, so nothing stored is ever
-//     taken back: a divergence can cut the tail in memory and nothing else;
-//   - the next Fetch goes out when what the last one brought is stored and acted
-//     upon, so that the offset of a Fetch tells the controllers what this broker
-//     knows.
+//   - Only batches below the high watermark are stored, so the stored log is never truncated. A divergence can discard only the in-memory tail.
+//   - The next Fetch is sent only after the committed batches of the previous one are stored and applied, so the fetch offset tells the controllers
+//     what this broker knows.
 //
-// Exactly one thing is under way at a time: a request, or a write.
+// Exactly one operation is in progress at a time: a request or a write.
 type Observer struct {
 	cfg Config
 
-	// end and lastEpoch are those of the stored log. tail follows it: whole batches
-	// up to tailEnd, the last of tailEpoch.
+	// end and lastEpoch describe the stored log. tail holds the complete batches that follow it, up to tailEnd. tailEpoch is the epoch of the last one.
 	end       kafka.Offset
 	lastEpoch kafka.LeaderEpoch
 	tail      []byte
 	tailEnd   kafka.Offset
 	tailEpoch kafka.LeaderEpoch
-	// high is the highest high watermark that a leader told, NoOffset before.
+	// high is the largest high watermark that a leader has reported, or NoOffset if there is none yet.
 	high kafka.Offset
 
-	// epoch is the highest that was seen, leader its leader if known.
+	// epoch is the highest epoch seen, and leader is the leader of that epoch, if known.
 	epoch   kafka.LeaderEpoch
 	leader  Leader
-	next    int // the bootstrap address to ask next
-	failing int // failures in a row
+	next    int // index of the next bootstrap address to try
+	failing int // consecutive failures
 
-	peers    peerTurn
+	peers    peerRound
 	promise  recovery.Promise
 	history  history
-	download *download // of a snapshot; nil if there is none
+	download *download // snapshot download in progress, or nil
 	busy     bool
 	dueMs    int64
 	caughtUp bool
 }
 
-// New begins at the end of the stored log.
+// New returns an Observer that starts at the end of the stored log.
 func New(cfg Config, end kafka.Offset, lastEpoch kafka.LeaderEpoch) *Observer {
 	c := &Observer{cfg: cfg, high: kafka.NoOffset, leader: Leader{ID: kafka.NoNode}, epoch: max(lastEpoch, 0)}
 	c.stored(end, lastEpoch)
 	return c
 }
 
-// stored notes the end of the log and forgets the tail.
+// stored records the end of the stored log and discards the tail.
 func (c *Observer) stored(end kafka.Offset, lastEpoch kafka.LeaderEpoch) {
 	c.end, c.lastEpoch = end, lastEpoch
 	c.tail, c.tailEnd, c.tailEpoch = nil, end, lastEpoch
 }
 
-// Obey says what this broker has promised to whoever begins a new quorum. It is called between
-// two steps.
+// Obey sets this broker's recovery promise. It must be called between two steps.
 func (c *Observer) Obey(p recovery.Promise) { c.promise = p }
 
-// Epoch is the highest one that was heard of.
+// Epoch returns the highest epoch seen.
 func (c *Observer) Epoch() kafka.LeaderEpoch { return c.epoch }
 
-// Failing reports whether the last request has failed.
+// Failing reports whether the last request failed.
 func (c *Observer) Failing() bool { return c.failing > 0 }
 
-// Step takes one event and says what follows from it.
+// Step applies one event and returns the resulting effects.
 func (c *Observer) Step(nowMs int64, ev Event) Effects {
 	var out Effects
 	switch ev := ev.(type) {
 	case Started, Tick:
 	case Fetched:
 		c.busy = false
-		if c.peers.asked {
+		if c.peers.inFlight {
 			c.stepPeer(nowMs, ev, &out)
 		} else {
 			c.stepFetched(nowMs, ev, &out)
@@ -121,7 +114,7 @@ func (c *Observer) Step(nowMs int64, ev Event) Effects {
 	return out
 }
 
-// act says what comes next, where the step has not.
+// act chooses the next operation, unless the step has already chosen one.
 func (c *Observer) act(nowMs int64, out *Effects) {
 	switch {
 	case c.busy:
@@ -134,7 +127,7 @@ func (c *Observer) act(nowMs int64, out *Effects) {
 			c.caughtUp, out.CaughtUp = true, true
 		}
 		c.busy = true
-		if c.askPeer(out) {
+		if c.fetchFromPeer(out) {
 			return
 		}
 		out.Address = c.target()
@@ -149,8 +142,7 @@ func (c *Observer) act(nowMs int64, out *Effects) {
 	}
 }
 
-// target is where the next request goes: to the leader, or to the next address of
-// somebody who may know it.
+// target returns the destination of the next request: the leader if it is known, and otherwise the next bootstrap address.
 func (c *Observer) target() kafka.Endpoint {
 	if c.leader.Address.Known() {
 		return c.leader.Address
@@ -171,9 +163,9 @@ func (c *Observer) fetchRequest() *kmsg.FetchRequest {
 	return req
 }
 
-// unanswered is retry after a request without an answer. A successor is asked next, since the
-// turn may be the silent controller's again. Who leads is taken from its own answer.
-func (c *Observer) unanswered(nowMs int64, out *Effects, format string, err error) {
+// retryNoResponse is like retry, for a request that got no response. If a successor is known, the next request goes there, because the next bootstrap
+// address could be the unresponsive controller again. The successor is accepted as leader only on its own response.
+func (c *Observer) retryNoResponse(nowMs int64, out *Effects, format string, err error) {
 	c.retry(nowMs, out, format, err)
 	var s *Succeeded
 	if errors.As(err, &s) {
@@ -181,7 +173,7 @@ func (c *Observer) unanswered(nowMs int64, out *Effects, format string, err erro
 	}
 }
 
-// retry rests before the next request, which goes to somebody else.
+// retry backs off before the next request, which goes to another controller. It logs only the first of consecutive failures.
 func (c *Observer) retry(nowMs int64, out *Effects, format string, args ...any) {
 	if c.failing == 0 {
 		out.Note = fmt.Sprintf(format, args...)
@@ -195,5 +187,5 @@ func (c *Observer) backOff(nowMs int64) {
 	c.failing++
 	c.leader = Leader{ID: kafka.NoNode}
 	c.peers.controllerFailed(len(c.cfg.Quorum.Bootstrap))
-	c.dueMs = nowMs + min(c.cfg.BackoffMs<<min(c.failing-1, 6), maxFailurePause)
+	c.dueMs = nowMs + min(c.cfg.BackoffMs<<min(c.failing-1, 6), maxBackoffMs)
 }

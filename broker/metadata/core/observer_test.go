@@ -16,9 +16,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestHowTheMetadataLogIsFetched tells how the metadata log is fetched, from controllers that behave
-// as kvorum's, as Apache's, or badly.
-func TestHowTheMetadataLogIsFetched(t *testing.T) {
+// TestObserver runs the datadriven tests in testdata, with controllers that behave like kvorum, like Apache Kafka, or incorrectly.
+func TestObserver(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		var c *Observer
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -53,12 +52,12 @@ func TestHowTheMetadataLogIsFetched(t *testing.T) {
 			}
 			var now int64
 			d.ScanArgs(t, "at", &now)
-			return tellFetch(c, c.Step(now, fetchEvent(t, d)))
+			return formatEffects(c, c.Step(now, fetchEvent(t, d)))
 		})
 	})
 }
 
-// node is where a node of the scripts listens.
+// node returns the endpoint of a node in the test scripts.
 func node(host string) kafka.Endpoint {
 	return kafka.Endpoint{Listener: "CONTROLLER", Host: host, Port: 1}
 }
@@ -81,15 +80,15 @@ func fetchEvent(t *testing.T, d *datadriven.TestData) Event {
 	case "broken":
 		return Fetched{Address: from, Err: fmt.Errorf("connection refused")}
 	case "snapshot":
-		return snapshotAnswer(from, number)
+		return snapshotResponse(from, number)
 	case "answer":
-		return fetchAnswer(t, d, from, number)
+		return fetchResponse(t, d, from, number)
 	}
 	t.Fatalf("unknown event %s", d.Cmd)
 	return nil
 }
 
-func snapshotAnswer(from kafka.Endpoint, number func(string, int64) int64) SnapshotFetched {
+func snapshotResponse(from kafka.Endpoint, number func(string, int64) int64) SnapshotFetched {
 	resp := kmsg.NewPtrFetchSnapshotResponse()
 	part := kmsg.NewFetchSnapshotResponseTopicPartition()
 	part.ErrorCode = int16(number("code", 0))
@@ -101,10 +100,9 @@ func snapshotAnswer(from kafka.Endpoint, number func(string, int64) int64) Snaps
 	return SnapshotFetched{Address: from, Resp: resp}
 }
 
-// fetchAnswer reads code, leader, epoch, node (id@host:port of the leader's
-// endpoint), high, snapshot and diverging (as offset of the epoch), and batches as
-// base/count/epoch.
-func fetchAnswer(t *testing.T, d *datadriven.TestData, from kafka.Endpoint, number func(string, int64) int64) Fetched {
+// fetchResponse builds a response from the arguments code, leader, epoch, node (the host of the leader's endpoint), high, snapshot, diverging (the
+// end offset of the diverging epoch) and batch (base/count/epoch).
+func fetchResponse(t *testing.T, d *datadriven.TestData, from kafka.Endpoint, number func(string, int64) int64) Fetched {
 	resp := kmsg.NewPtrFetchResponse()
 	part := kmsg.NewFetchResponseTopicPartition()
 	part.ErrorCode = int16(number("code", 0))
@@ -153,7 +151,7 @@ func fetchAnswer(t *testing.T, d *datadriven.TestData, from kafka.Endpoint, numb
 	return Fetched{Address: from, Resp: resp}
 }
 
-func tellFetch(c *Observer, out Effects) string {
+func formatEffects(c *Observer, out Effects) string {
 	var lines []string
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	if out.Note != "" {

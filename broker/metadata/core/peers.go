@@ -7,63 +7,58 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Where no controller answers, the other brokers may know more of the metadata log
-// than this one: each keeps what is committed, and nothing else. So after each round
-// of controllers in vain they are asked, one after the other, for what follows the
-// log here (docs/internals/design/0008-serving-without-quorum.md).
+// If no controller responds, other brokers may have more of the metadata log than this one, and each stores only committed records. After every
+// unsuccessful round of the controllers, the Observer therefore fetches from its peers, one at a time, starting at the end of the stored log
+// (docs/internals/design/0008-serving-without-quorum.md).
 //
-// What a peer says is taken as what was committed, and as nothing more: it leads
-// nobody, so that neither the epoch of its answer nor its high watermark tells how
-// far the controllers are, and a log that was filled by peers is not confirmed.
+// The records from a peer are treated as committed, but nothing else is inferred from its response. A peer is not a leader, so neither its epoch nor
+// its high watermark shows how far the controllers are, and a log that was filled from peers does not count as confirmed.
 
-// peerTurn is where the round of questions to the peers is.
-type peerTurn struct {
+// peerRound is the state of the current round of fetches from peers.
+type peerRound struct {
 	addresses []kafka.Endpoint
-	failures  int // controllers that did not answer since the last round
-	left      int // peers to ask in this round
+	failures  int // controller failures since the last round
+	left      int // peers remaining in this round
 	next      int
-	asked     bool // the request that is under way went to a peer
-	over      bool // a round has ended
+	inFlight  bool // the in-flight request went to a peer
+	over      bool // at least one round has completed
 }
 
-// SetPeers says where the other brokers are. It is called between two steps.
+// SetPeers sets the addresses of the other brokers. It must be called between two steps.
 func (c *Observer) SetPeers(addresses []kafka.Endpoint) { c.peers.addresses = addresses }
 
-// PeersOver reports whether all that the peers have to give has been taken once, or
-// there are none, or it must not be taken.
+// PeersOver reports whether a round of fetches from peers has completed, there are no peers, or a recovery promise forbids fetching from them.
 func (c *Observer) PeersOver() bool {
 	return c.peers.over || len(c.peers.addresses) == 0 || c.promise.Held()
 }
 
-// controllerFailed counts a controller that did not answer; after as many as there
-// are it is the peers' turn.
-func (p *peerTurn) controllerFailed(controllers int) {
+// controllerFailed counts a failed request to a controller. It starts a round of the peers when the count reaches the number of controllers.
+func (p *peerRound) controllerFailed(controllers int) {
 	if p.failures++; p.failures < controllers || len(p.addresses) == 0 {
 		return
 	}
 	p.failures, p.left = 0, len(p.addresses)
 }
 
-// askPeer makes the request to the peer whose turn it is, if it is one's.
-func (c *Observer) askPeer(out *Effects) bool {
+// fetchFromPeer builds the request to the next peer. It returns false if no peer should be queried now.
+func (c *Observer) fetchFromPeer(out *Effects) bool {
 	p := &c.peers
 	if p.left == 0 || len(p.addresses) == 0 || c.download != nil || c.promise.Held() {
 		return false
 	}
-	// What an Apache leader sent above its high watermark may never be committed.
+	// Discard the tail. Records that an Apache Kafka leader sent above its high watermark may never be committed.
 	c.stored(c.end, c.lastEpoch)
-	p.asked = true
+	p.inFlight = true
 	out.Address = p.addresses[p.next%len(p.addresses)]
 	out.Fetch, out.Peer = c.fetchRequest(), true
 	out.Fetch.MaxWaitMillis = 0
 	return true
 }
 
-// stepPeer takes a peer's answer. The same one is asked again as long as it has
-// something to give.
+// stepPeer handles a peer's response. The Observer keeps fetching from the same peer until it returns nothing new.
 func (c *Observer) stepPeer(nowMs int64, ev Fetched, out *Effects) {
 	p := &c.peers
-	p.asked, c.dueMs = false, nowMs
+	p.inFlight, c.dueMs = false, nowMs
 	if ev.Err == nil {
 		out.Store = c.fromPeer(ev.Resp)
 	}
@@ -76,7 +71,7 @@ func (c *Observer) stepPeer(nowMs int64, ev Fetched, out *Effects) {
 	}
 }
 
-// fromPeer is what a peer's answer adds to the stored log, nil for nothing.
+// fromPeer returns the batches in a peer's response that extend the stored log, or nil if there are none.
 func (c *Observer) fromPeer(resp *kmsg.FetchResponse) []byte {
 	data, after := peerlog.Take(resp, kafka.EpochOffset{Offset: c.end, Epoch: c.lastEpoch})
 	if data != nil {

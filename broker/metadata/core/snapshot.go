@@ -7,7 +7,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// download is a snapshot that is being fetched.
+// download is the state of a snapshot download.
 type download struct {
 	id       kafka.EpochOffset
 	position int64
@@ -27,13 +27,13 @@ func (c *Observer) snapshotRequest() *kmsg.FetchSnapshotRequest {
 	return req
 }
 
-// begin starts to fetch a snapshot.
+// begin starts downloading a snapshot.
 func (c *Observer) begin(nowMs int64, id kafka.EpochOffset, out *Effects) {
 	if !c.admitSnapshot(nowMs, id, out) {
 		return
 	}
 	if id.Offset <= c.end {
-		c.retry(nowMs, out, "the controllers offer a snapshot that ends at offset %d to a broker whose log ends at %d", id.Offset, c.end)
+		c.retry(nowMs, out, "the controllers offered a snapshot that ends at offset %d, which is not beyond the log end offset %d", id.Offset, c.end)
 		return
 	}
 	c.stored(c.end, c.lastEpoch)
@@ -41,35 +41,34 @@ func (c *Observer) begin(nowMs int64, id kafka.EpochOffset, out *Effects) {
 	c.failing, c.dueMs = 0, nowMs
 }
 
-// stepSnapshot takes the answer to a FetchSnapshot.
+// stepSnapshot handles a FetchSnapshot response.
 func (c *Observer) stepSnapshot(nowMs int64, ev SnapshotFetched, out *Effects) {
 	abandon := func(format string, args ...any) {
 		c.download = nil
 		c.retry(nowMs, out, format, args...)
 	}
 	if ev.Err != nil {
-		c.unanswered(nowMs, out, "fetch a snapshot of the metadata: %v", ev.Err) // it goes on where it is
+		c.retryNoResponse(nowMs, out, "fetch metadata snapshot: %v", ev.Err) // the download resumes at its current position
 		return
 	}
 	if code := errors.Code(ev.Resp.ErrorCode); code != errors.None {
-		abandon("fetch a snapshot of the metadata from %s: %v", ev.Address, code.Err())
+		abandon("fetch metadata snapshot from %s: %v", ev.Address, code.Err())
 		return
 	}
 	if len(ev.Resp.Topics) != 1 || len(ev.Resp.Topics[0].Partitions) != 1 {
-		abandon("fetch a snapshot of the metadata from %s: the answer has not the one partition that was asked for", ev.Address)
+		abandon("fetch metadata snapshot from %s: response does not contain exactly one partition", ev.Address)
 		return
 	}
 	part := &ev.Resp.Topics[0].Partitions[0]
 	if code := errors.Code(part.ErrorCode); code != errors.None {
-		abandon("fetch a snapshot of the metadata from %s: %v", ev.Address, code.Err())
+		abandon("fetch metadata snapshot from %s: %v", ev.Address, code.Err())
 		return
 	}
 	d := c.download
 	id := kafka.EpochOffset{Offset: kafka.Offset(part.SnapshotID.EndOffset), Epoch: kafka.LeaderEpoch(part.SnapshotID.Epoch)}
 	n := int64(len(part.Bytes))
 	if id != d.id || part.Position != d.position || n == 0 || d.position+n > part.Size {
-		abandon("controller %s sent bytes %d+%d of a snapshot of %d bytes that ends at %d, "+
-			"where byte %d of the one that ends at %d was asked for",
+		abandon("controller %s sent bytes %d+%d of a %d-byte snapshot that ends at offset %d, but the request was for byte %d of the snapshot that ends at offset %d",
 			ev.Address, part.Position, n, part.Size, id.Offset, d.position, d.id.Offset)
 		return
 	}

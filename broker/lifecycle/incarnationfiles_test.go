@@ -12,9 +12,8 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// A directory whose disk refused something may lack what was written to it. A broker
-// that comes back, in the same boot and with the disk in order again, must not go on as
-// who it was: neither by what the others remember, nor where there is no other.
+// A directory whose disk failed may be missing data that was written to it. A broker that restarts in the same boot, with the disk working again,
+// must not resume its incarnation, whether or not there is another directory to record the failure.
 func TestAFailedDirectoryEndsTheIncarnation(t *testing.T) {
 	for _, n := range []int{1, 2} {
 		m := &Memories{
@@ -41,14 +40,14 @@ func TestAFailedDirectoryEndsTheIncarnation(t *testing.T) {
 			return incarnation.Begin(true, found, kafka.UUID{9})
 		}
 		if s := begin(); !s.Resumes() {
-			t.Fatalf("%d directories: after a kill it does not go on: %s", n, s.Why)
+			t.Fatalf("%d directories: broker does not resume after a kill: %s", n, s.Why)
 		}
 		m.Without(all[0].ID)
 		if s := begin(); s.Resumes() {
-			t.Errorf("%d directories: it goes on as who it was", n)
+			t.Errorf("%d directories: broker resumes after a directory failure", n)
 		}
 		if _, err := vfs.Default.Stat(filepath.Join(all[0].Path, incarnation.FileName)); err == nil {
-			t.Errorf("%d directories: the failed one remembers", n)
+			t.Errorf("%d directories: the failed directory still has its incarnation file", n)
 		}
 	}
 }

@@ -10,29 +10,26 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// FileName is the file in which each log directory keeps its Memory.
+// FileName is the name of the file in which each log directory stores its Memory.
 const FileName = "kvorum-incarnation"
 
-// Memory is what a log directory remembers of the broker whose data is in it. It is
-// durable before a registration counts and before the controllers are asked for
-// leave to stop.
+// Memory is the record in a log directory that identifies the broker incarnation whose data the directory holds. It is made durable before a
+// registration takes effect and before the broker requests a controlled shutdown.
 type Memory struct {
-	// ID is the incarnation, and Epoch its registration: kafka.NoBrokerEpoch until a
-	// controller has told it.
+	// ID is the incarnation ID, and Epoch is its broker epoch. Epoch is kafka.NoBrokerEpoch until a controller has responded to the registration.
 	ID    kafka.UUID
 	Epoch kafka.BrokerEpoch
-	// Previous is what this incarnation's registration says of the one before
-	// (KIP-966): the epoch whose data is whole here, or kafka.NoBrokerEpoch.
+	// Previous is the previous broker epoch that this incarnation reports in its registration (KIP-966): the epoch whose data is intact here, or
+	// kafka.NoBrokerEpoch.
 	Previous kafka.BrokerEpoch
-	// Leaving says that the controllers may have been asked for leave to stop.
+	// Leaving is true if the broker may have requested a controlled shutdown.
 	Leaving bool
-	// Directories are those that were in order, this one among them.
+	// Directories lists the directories that were online, including this one.
 	Directories []kafka.DirectoryID
 	Place       Place
 }
 
-// Place is vfs.Place of the directory's meta.properties: a file that nobody
-// rewrites.
+// Place is the vfs.Place of the directory's meta.properties file, which is never rewritten.
 type Place struct {
 	Boot          string
 	Device, Inode uint64
@@ -41,19 +38,18 @@ type Place struct {
 	Mount         uint64
 }
 
-// Known reports whether the system told the place.
+// Known reports whether the operating system reported the location.
 func (p Place) Known() bool { return p.Boot != "" }
 
-// version is the format's.
+// version is the file format version.
 const version = "1"
 
-// ErrDamaged is in the chain of every error about the content of a file.
-var ErrDamaged = errors.New("the file is damaged")
+// ErrDamaged is wrapped by every error about the content of the file.
+var ErrDamaged = errors.New("corrupt file")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Append appends the file's content: KEY=VALUE lines in a fixed order, and a
-// checksum of them.
+// Append appends the file's content to dst: KEY=VALUE lines in a fixed order, followed by their checksum.
 func (m *Memory) Append(dst []byte) []byte {
 	from := len(dst)
 	ids := make([]string, len(m.Directories))
@@ -67,30 +63,30 @@ func (m *Memory) Append(dst []byte) []byte {
 	return fmt.Appendf(dst, "crc=%08x\n", crc32.Checksum(dst[from:], castagnoli))
 }
 
-// fields are the keys in their order.
+// fields lists the keys in file order.
 var fields = [...]string{"version", "incarnation.id", "broker.epoch", "previous.broker.epoch", "leaving", "directories",
 	"boot", "device", "inode", "born", "namespace", "mount", "crc"}
 
-// Parse reads a file's content. The error is ErrDamaged.
+// Parse parses the content of the file. Any error wraps ErrDamaged.
 func Parse(data []byte) (*Memory, error) {
 	lines := strings.SplitAfter(string(data), "\n")
 	if len(lines) != len(fields)+1 || lines[len(fields)] != "" {
-		return nil, fmt.Errorf("%w: it has %d lines and not %d", ErrDamaged, len(lines)-1, len(fields))
+		return nil, fmt.Errorf("%w: found %d lines, expected %d", ErrDamaged, len(lines)-1, len(fields))
 	}
 	values := map[string]string{}
 	for i, name := range fields {
 		value, ok := strings.CutPrefix(lines[i], name+"=")
 		if !ok {
-			return nil, fmt.Errorf("%w: line %d is not %s=", ErrDamaged, i+1, name)
+			return nil, fmt.Errorf("%w: line %d does not start with %s=", ErrDamaged, i+1, name)
 		}
 		values[name] = strings.TrimSuffix(value, "\n")
 	}
 	sum := crc32.Checksum(data[:len(data)-len(lines[len(fields)-1])], castagnoli)
 	if values["crc"] != fmt.Sprintf("%08x", sum) {
-		return nil, fmt.Errorf("%w: its checksum is %s and not %08x", ErrDamaged, values["crc"], sum)
+		return nil, fmt.Errorf("%w: stored checksum %s does not match computed checksum %08x", ErrDamaged, values["crc"], sum)
 	}
 	if values["version"] != version {
-		return nil, fmt.Errorf("%w: version %.40q is not known, %s is", ErrDamaged, values["version"], version)
+		return nil, fmt.Errorf("%w: unsupported version %.40q, expected %s", ErrDamaged, values["version"], version)
 	}
 	m, err := parseValues(values)
 	if err != nil {

@@ -29,19 +29,19 @@ namespace=mnt:[4026531841]
 mount=8589934592
 `
 
-func TestMemoryFile(t *testing.T) {
+func TestIncarnationFileRoundTrip(t *testing.T) {
 	data := sample().Append(nil)
 	if !bytes.HasPrefix(data, []byte(sampleFile)) {
-		t.Errorf("the file is\n%s", data)
+		t.Errorf("unexpected file content:\n%s", data)
 	}
 	got, err := Parse(data)
 	if err != nil || !reflect.DeepEqual(got, sample()) {
-		t.Errorf("read back as %+v: %v", got, err)
+		t.Errorf("Parse returned %+v, %v", got, err)
 	}
 }
 
-// TestDamagedMemory changes, cuts and extends a file everywhere: nothing of it passes.
-func TestDamagedMemory(t *testing.T) {
+// TestParseRejectsCorruption truncates the file and deletes, flips and inserts a byte at every position. Parse must reject every variant.
+func TestParseRejectsCorruption(t *testing.T) {
 	data := sample().Append(nil)
 	for i := range data {
 		for _, bad := range [][]byte{data[:i], append(bytes.Clone(data[:i]), data[i+1:]...),
@@ -61,12 +61,12 @@ func FuzzParse(f *testing.F) {
 		m, err := Parse(data)
 		if err != nil {
 			if !errors.Is(err, ErrDamaged) {
-				t.Fatalf("%v is no ErrDamaged", err)
+				t.Fatalf("got %v, want ErrDamaged", err)
 			}
 			return
 		}
 		if again, err := Parse(m.Append(nil)); err != nil || !reflect.DeepEqual(again, m) {
-			t.Fatalf("%+v is read back as %+v: %v", m, again, err)
+			t.Fatalf("round trip of %+v returned %+v, %v", m, again, err)
 		}
 	})
 }

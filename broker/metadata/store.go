@@ -19,34 +19,34 @@ import (
 	"kvorum/snapshot"
 )
 
-// keep makes batches durable and waits until they are acted upon.
-func (f *Fetcher) keep(ctx context.Context, batches []byte) (core.Stored, error) {
+// storeBatches makes batches durable and waits until they have been applied.
+func (f *Fetcher) storeBatches(ctx context.Context, batches []byte) (core.Stored, error) {
 	f.storing.RLock()
 	first, _, err := batch.Next(batches)
-	refused := err == nil && f.Refuses(first.Epoch())
-	if err == nil && !refused {
+	rejected := err == nil && f.Refuses(first.Epoch())
+	if err == nil && !rejected {
 		err = f.store.Append(metadatalog.Append{Batches: batches, Sync: incarnation.SyncMetadata()})
 	}
 	f.storing.RUnlock()
 	if err != nil {
-		return core.Stored{}, fmt.Errorf("keep the metadata log: %w", err)
+		return core.Stored{}, fmt.Errorf("append to the metadata log: %w", err)
 	}
-	if refused { // it was asked for before the promise
+	if rejected { // the batches were requested before the recovery promise was made
 		return f.stored(), nil
 	}
-	f.since += int64(len(batches))
+	f.bytesSinceSnapshot += int64(len(batches))
 	if err := f.waitApplied(ctx); err != nil {
 		return core.Stored{}, err
 	}
 	return f.stored(), f.makeSnapshot()
 }
 
-// stored is where the log is now.
+// stored returns the event that reports the current end of the log.
 func (f *Fetcher) stored() core.Stored {
 	return core.Stored{End: f.store.EndOffset(), LastEpoch: f.store.LastEpoch()}
 }
 
-// waitApplied waits for the publishers once they have begun.
+// waitApplied waits until the publishers have applied the whole log. It returns immediately if they have not started yet.
 func (f *Fetcher) waitApplied(ctx context.Context) error {
 	select {
 	case <-f.following:
@@ -56,26 +56,26 @@ func (f *Fetcher) waitApplied(ctx context.Context) error {
 	}
 }
 
-// keepChunk writes a piece of a snapshot; the last one replaces the log.
-func (f *Fetcher) keepChunk(ctx context.Context, c *core.Chunk) (core.Stored, error) {
+// storeChunk writes one chunk of a snapshot. After the last chunk, the snapshot replaces the log.
+func (f *Fetcher) storeChunk(ctx context.Context, c *core.Chunk) (core.Stored, error) {
 	if c.Position == 0 {
 		f.incoming.abandon()
 		f.incoming = f.receive(c.ID)
 	}
 	if err := f.incoming.write(c.Bytes); err != nil {
-		return core.Stored{}, fmt.Errorf("keep the metadata snapshot %s: %w", snapshot.Name(c.ID), err)
+		return core.Stored{}, fmt.Errorf("write metadata snapshot %s: %w", snapshot.Name(c.ID), err)
 	}
 	if !c.Last {
 		return f.stored(), nil
 	}
 	f.storing.RLock()
 	defer f.storing.RUnlock()
-	if f.Refuses(c.ID.Epoch) { // it was asked for before the promise
+	if f.Refuses(c.ID.Epoch) { // the snapshot was requested before the recovery promise was made
 		f.incoming.abandon()
 		f.incoming = nil
 		return f.stored(), nil
 	}
-	f.keepReplaced(c.ID)
+	f.backUpBeforeRecovery(c.ID)
 	err := f.incoming.finish()
 	f.incoming = nil
 	if err == nil {
@@ -85,24 +85,24 @@ func (f *Fetcher) keepChunk(ctx context.Context, c *core.Chunk) (core.Stored, er
 		err = f.snapshots.DeleteBefore(c.ID.Offset, f.steady.Ms(time.Now()))
 	}
 	if err != nil {
-		return core.Stored{}, fmt.Errorf("take over the metadata snapshot %s: %w", snapshot.Name(c.ID), err)
+		return core.Stored{}, fmt.Errorf("install metadata snapshot %s: %w", snapshot.Name(c.ID), err)
 	}
-	f.since = 0
+	f.bytesSinceSnapshot = 0
 	return f.stored(), f.waitApplied(ctx)
 }
 
-// incomingSnapshot is a snapshot that is verified and written as it comes in.
+// incomingSnapshot is a snapshot that is verified and written while it is being downloaded.
 type incomingSnapshot struct {
 	to   *io.PipeWriter
-	done chan error // one, when it is installed or refused
+	done chan error // receives one value, when the snapshot is installed or rejected
 }
 
 func (f *Fetcher) receive(id kafka.EpochOffset) *incomingSnapshot {
 	from, to := io.Pipe()
 	s := &incomingSnapshot{to: to, done: make(chan error, 1)}
-	go func() { // owned by finish and abandon, which wait for it
+	go func() { // finish and abandon wait for this goroutine
 		err := f.snapshots.Install(id, from)
-		from.CloseWithError(err) // a writer that is still at it fails
+		from.CloseWithError(err) // fails any write in progress
 		s.done <- err
 	}()
 	return s
@@ -122,11 +122,11 @@ func (s *incomingSnapshot) abandon() {
 	if s == nil {
 		return
 	}
-	s.to.CloseWithError(errors.New("the rest of the snapshot does not come"))
+	s.to.CloseWithError(errors.New("snapshot download was abandoned"))
 	<-s.done
 }
 
-// observe keeps what a snapshot needs besides the image.
+// observe records the control records that a snapshot needs in addition to the image.
 func (f *Fetcher) observe(_ kafka.Offset, _ kafka.LeaderEpoch, c record.Control) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -138,7 +138,7 @@ func (f *Fetcher) observe(_ kafka.Offset, _ kafka.LeaderEpoch, c record.Control)
 	}
 }
 
-// KRaftVersion is the newest kraft.version of the log, 0 where it has none.
+// KRaftVersion returns the latest kraft.version in the log, or 0 if the log has none.
 func (f *Fetcher) KRaftVersion() int16 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -148,38 +148,36 @@ func (f *Fetcher) KRaftVersion() int16 {
 	return f.header.KRaftVersion.KRaftVersion
 }
 
-// silence is for how long no controller has answered when a broker writes down what it knows of
-// the cluster. If they are lost for good, a new quorum begins with that, and the file of a broker
-// that runs can be read.
-const silence = 15 * time.Second
+// outageSnapshotDelay is how long the controllers must be unresponsive before a broker writes a snapshot of its metadata. If the controllers are lost
+// permanently, a new quorum can start from that snapshot, which can be read while the broker is running.
+const outageSnapshotDelay = 15 * time.Second
 
-// rememberInSilence writes a snapshot where none has all that is known. It cuts nothing off the
-// log, which other brokers may need now. That it fails is no reason to end a broker whose place
-// nobody could take.
-func (f *Fetcher) rememberInSilence() {
+// snapshotDuringOutage writes a snapshot unless an existing one already covers the current image. It does not trim the log, which other brokers may
+// need during the outage. A failure is not fatal, because without controllers no other broker could take over this broker's partitions.
+func (f *Fetcher) snapshotDuringOutage() {
 	now := time.Now()
 	if f.failingSince.IsZero() {
 		f.failingSince = now
 	}
-	if now.Sub(f.failingSince) < silence && !f.promise.Load().Held() {
+	if now.Sub(f.failingSince) < outageSnapshotDelay && !f.promise.Load().Held() {
 		return
 	}
-	f.failingSince = now // other brokers may bring more
+	f.failingSince = now // peers may supply more records later
 	im := f.loader.Image()
 	if !f.canSave(im) {
 		return
 	}
 	if err := f.saveSnapshot(im); err != nil {
-		f.logger.Warn("what this broker knows of the cluster was not written down", "error", err)
+		f.logger.Warn("cannot write a metadata snapshot during the controller outage", "error", err)
 	}
 }
 
-// canSave reports whether there is something to write a snapshot of, and room for it.
+// canSave reports whether im is not empty and there is enough disk space for a snapshot.
 func (f *Fetcher) canSave(im *image.Image) bool {
 	return im.At().Offset >= 0 && f.disk.Status().State == diskspace.Enough
 }
 
-// saveSnapshot writes a snapshot of an image unless there is one that has as much.
+// saveSnapshot writes a snapshot of im unless an existing snapshot already covers it.
 func (f *Fetcher) saveSnapshot(im *image.Image) error {
 	f.saving.Lock()
 	defer f.saving.Unlock()
@@ -190,19 +188,18 @@ func (f *Fetcher) saveSnapshot(im *image.Image) error {
 	header := f.header
 	f.mu.Unlock()
 	if _, err := loader.SaveSnapshot(f.snapshots, im, header, f.steady.Ms(time.Now())); err != nil {
-		return fmt.Errorf("write a snapshot of the metadata: %w", err)
+		return fmt.Errorf("write metadata snapshot: %w", err)
 	}
 	return nil
 }
 
-// makeSnapshot writes a snapshot of what is published when the log has grown
-// enough, and cuts the log behind the oldest one that is kept.
+// makeSnapshot writes a snapshot of the published image if the log has grown enough. It then trims the log up to the oldest retained snapshot.
 func (f *Fetcher) makeSnapshot() error {
 	im := f.loader.Image()
-	if f.since < f.snapshotBytes || !f.canSave(im) {
-		return nil // the next batch asks again
+	if f.bytesSinceSnapshot < f.snapshotBytes || !f.canSave(im) {
+		return nil // checked again after the next batch
 	}
-	f.since = 0
+	f.bytesSinceSnapshot = 0
 	if err := f.saveSnapshot(im); err != nil {
 		return err
 	}
@@ -210,7 +207,7 @@ func (f *Fetcher) makeSnapshot() error {
 	for {
 		start, deleted, err := f.snapshots.Expire(f.retention, now, f.store.LogBytes())
 		if err != nil {
-			return fmt.Errorf("remove old snapshots of the metadata: %w", err)
+			return fmt.Errorf("delete old metadata snapshots: %w", err)
 		}
 		if err := f.store.TrimTo(start); err != nil {
 			return err

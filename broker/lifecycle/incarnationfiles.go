@@ -15,25 +15,24 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// Memories are the files in which the log directories remember as whom this broker
-// wrote to them (incarnation.Memory). Safe for concurrent use.
+// Memories maintains the file in each log directory that records which incarnation of this broker wrote the directory (incarnation.Memory). It is
+// safe for concurrent use.
 type Memories struct {
 	fs     vfs.FS
 	logger *slog.Logger
 
 	mu   sync.Mutex
-	dirs []incarnation.Found // those that are in order
+	dirs []incarnation.Found // online directories
 	now  incarnation.Memory
 	// start is the identity that the broker started with, or the one that replaced it after a loss.
 	start   incarnation.Start
 	renewed bool
 }
 
-// maxMemory bounds what is read of a file: some hundred directories.
-const maxMemory = 64 << 10
+// maxFileBytes limits how much of an incarnation file is read. It allows for several hundred directories.
+const maxFileBytes = 64 << 10
 
-// Remember notes in the directories of a broker as whom it starts. Those that cannot be
-// used are left out.
+// Remember records the broker's starting identity in each of its directories. It skips unusable directories.
 func Remember(fs vfs.FS, start incarnation.Start, found []incarnation.Found, logger *slog.Logger) (*Memories, error) {
 	m := &Memories{fs: fs, logger: logger, start: start, now: incarnation.Memory{ID: start.ID, Epoch: start.Epoch, Previous: start.Previous}}
 	for _, d := range found {
@@ -45,12 +44,12 @@ func Remember(fs vfs.FS, start incarnation.Start, found []incarnation.Found, log
 	return m, m.write(func(*incarnation.Memory) {})
 }
 
-// ReadMemory reads what a directory remembers, and where it is.
+// ReadMemory fills in f with the identity recorded in the directory and with the directory's current location.
 func ReadMemory(f *incarnation.Found) {
 	if p, err := vfs.PlaceOf(vfs.Default, filepath.Join(f.Path, nodedir.MetaFile)); err == nil {
 		f.Place = incarnation.Place(p)
 	}
-	data, err := vfs.ReadStart(vfs.Default, filepath.Join(f.Path, incarnation.FileName), maxMemory)
+	data, err := vfs.ReadStart(vfs.Default, filepath.Join(f.Path, incarnation.FileName), maxFileBytes)
 	if errors.Is(err, iofs.ErrNotExist) {
 		return
 	}
@@ -62,33 +61,31 @@ func ReadMemory(f *incarnation.Found) {
 	}
 }
 
-// write changes what the directories remember, durably in all of them when it
-// returns nil. A crash in between leaves directories that do not agree, and the next
-// start takes them for not intact.
+// write applies change to the recorded identity. If it returns nil, the change is durable in all directories. A crash during write leaves the
+// directories in disagreement, and the next start treats them as not intact.
 func (m *Memories) write(change func(*incarnation.Memory)) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change(&m.now)
 	var errs []error
 	for _, d := range m.dirs {
-		of := m.now
-		of.Place = d.Place
-		if err := vfs.Replace(m.fs, filepath.Join(d.Path, incarnation.FileName), of.Append(nil)); err != nil {
-			errs = append(errs, fmt.Errorf("note in %s which incarnation of the broker writes there: %w", d.Path, err))
+		record := m.now
+		record.Place = d.Place
+		if err := vfs.Replace(m.fs, filepath.Join(d.Path, incarnation.FileName), record.Append(nil)); err != nil {
+			errs = append(errs, fmt.Errorf("record broker incarnation in %s: %w", d.Path, err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// Without forgets a directory that has failed: what was written there may be
-// missing, so that the broker will not be who it was. The other directories are told,
-// and the failed one, if its disk still takes that, forgets whose it is: there may be no
-// other.
+// Without drops a failed directory. Data written to that directory may be missing, so the broker must not resume this incarnation. Without removes
+// the directory from the records in the other directories. Because there may be no other directory, it also deletes the failed directory's own
+// record, if the disk still allows that.
 func (m *Memories) Without(id kafka.DirectoryID) {
 	m.mu.Lock()
 	for _, d := range m.dirs {
 		if d.ID == id {
-			m.forget(d.Path)
+			m.removeFile(d.Path)
 		}
 	}
 	m.dirs = slices.DeleteFunc(m.dirs, func(d incarnation.Found) bool { return d.ID == id })
@@ -97,24 +94,24 @@ func (m *Memories) Without(id kafka.DirectoryID) {
 		now.Directories = slices.DeleteFunc(now.Directories, func(d kafka.DirectoryID) bool { return d == id })
 	})
 	if err != nil {
-		m.logger.Error("the failed log directory could not be noted in the other ones", "error", err)
+		m.logger.Error("cannot record the failed log directory in the other log directories", "error", err)
 	}
 }
 
-// forget takes away what a directory remembers. Where a file system refuses that, it
-// does until it is mounted anew, which counts as a loss by itself.
-func (m *Memories) forget(dir string) {
+// removeFile deletes the incarnation file in dir. A file system that rejects the deletion keeps rejecting writes until it is remounted, and a remount
+// is itself treated as data loss.
+func (m *Memories) removeFile(dir string) {
 	err := m.fs.Remove(filepath.Join(dir, incarnation.FileName))
 	if err == nil {
 		err = vfs.SyncDir(m.fs, dir)
 	}
 	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
-		m.logger.Error("a failed log directory still says whose it is", "path", dir, "error", err)
+		m.logger.Error("cannot remove the incarnation file from a failed log directory", "path", dir, "error", err)
 	}
 }
 
-// registered notes the epoch of the broker's registration, before it counts. It ignores the registration of an
-// incarnation that renew has replaced in the meantime.
+// registered records the epoch of the broker's registration before the registration takes effect. It ignores the registration of an incarnation that
+// renew has replaced in the meantime.
 func (m *Memories) registered(id kafka.UUID, epoch kafka.BrokerEpoch) error {
 	return m.write(func(now *incarnation.Memory) {
 		if now.ID == id {
@@ -140,7 +137,7 @@ func (m *Memories) renew(fresh kafka.UUID, served bool) bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		for _, d := range m.dirs {
-			m.forget(d.Path)
+			m.removeFile(d.Path)
 		}
 	}
 	return true
@@ -160,8 +157,8 @@ func (m *Memories) LossPending() bool {
 	return m.renewed && m.now.Epoch == kafka.NoBrokerEpoch
 }
 
-// leaving notes that the controllers are asked for leave to stop, before they are.
-func (m *Memories) leaving() error {
+// recordShutdown records that the broker is about to request a controlled shutdown. It must be called before the request is sent.
+func (m *Memories) recordShutdown() error {
 	m.mu.Lock()
 	known := m.now.Leaving
 	m.mu.Unlock()
