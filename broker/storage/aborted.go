@@ -7,8 +7,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// AbortedTransactions are the aborted transactions that have records in a range
-// of offsets, upTo exclusive.
+// AbortedTransactions returns the aborted transactions that have records in the offset range [from, upTo).
 func (l *Log) AbortedTransactions(from, upTo kafka.Offset) ([]AbortedTransaction, error) {
 	for {
 		if err := l.check(); err != nil {
@@ -16,10 +15,10 @@ func (l *Log) AbortedTransactions(from, upTo kafka.Offset) ([]AbortedTransaction
 		}
 		found, err := abortedIn(*l.segments.Load(), from, upTo)
 		if errors.Is(err, errGone) {
-			continue // a segment was replaced or deleted: look again
+			continue // A segment was replaced or deleted, so retry.
 		}
-		if errors.Is(err, errAborted) {
-			if err = l.mendAborted(); err == nil {
+		if errors.Is(err, errTxnIndex) {
+			if err = l.repairAborted(); err == nil {
 				continue
 			}
 		}
@@ -30,8 +29,8 @@ func (l *Log) AbortedTransactions(from, upTo kafka.Offset) ([]AbortedTransaction
 	}
 }
 
-// abortedIn looks in the indexes of segments. It is errGone where one is out of
-// its log and its index was not read before.
+// abortedIn searches the transaction indexes of the given segments. It returns errGone if a segment was removed from the log before its index was
+// loaded.
 func abortedIn(all []*segment, from, upTo kafka.Offset) ([]AbortedTransaction, error) {
 	var found []AbortedTransaction
 	for _, s := range all[max(floor(all, from), 0):] {
@@ -44,24 +43,23 @@ func abortedIn(all []*segment, from, upTo kafka.Offset) ([]AbortedTransaction, e
 				found = append(found, a)
 			}
 			if a.LastStable >= upTo {
-				return found, nil // later ones began after upTo
+				return found, nil // Transactions that were aborted later started at or after upTo.
 			}
 		}
 	}
 	return found, nil
 }
 
-// aborted finds the aborted transactions that have records in the Slice, which
-// was read from these segments for from to upTo. Where there are none in all of
-// that, as almost always, the end of what was read need not be known.
+// aborted returns the aborted transactions that have records in the Slice, which was read from the given segments for the range [from, upTo). That
+// range almost never has any, in which case aborted avoids computing the end offset of the Slice.
 func (s Slice) aborted(all []*segment, from, upTo kafka.Offset) ([]AbortedTransaction, error) {
 	found, err := abortedIn(all, from, upTo)
 	if err != nil || len(found) == 0 {
 		return nil, err
 	}
 	next, err := s.Next()
-	if damaged(err) {
-		return found, nil // more than has to be named does no harm
+	if isCorrupt(err) {
+		return found, nil // Reporting too many transactions is harmless.
 	}
 	if err != nil {
 		return nil, err

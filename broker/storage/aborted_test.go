@@ -11,10 +11,9 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// TestAbortedSurviveTwoCrashes: recovery writes the index of aborted transactions anew
-// although the segment's records are durable, and the next segment begins at the
-// recovery point. A loss of power must not take the index then, neither after a flush
-// nor after another kill: readers of committed records would see what was aborted.
+// TestAbortedSurviveTwoCrashes covers a recovery that rewrites the transaction index of a segment whose records are already durable, where the next
+// segment starts at the recovery point. A later power loss must not lose the index, whether it follows a flush or another kill. Otherwise
+// read_committed consumers would see aborted records.
 func TestAbortedSurviveTwoCrashes(t *testing.T) {
 	for _, killed := range []bool{false, true} {
 		mem := pebblevfs.NewCrashableMem()
@@ -51,12 +50,13 @@ func TestAbortedSurviveTwoCrashes(t *testing.T) {
 		losePower()
 		l = mustOpen(t, o)
 		if got, err := l.AbortedTransactions(0, l.LogEnd()); err != nil || l.LogEnd() != 3 || len(got) != 1 || got[0].Producer != 7 {
-			t.Errorf("killed in between: %t; the log ends at %d and has aborted %v, %v", killed, l.LogEnd(), got, err)
+			t.Errorf("killed in between: %t; got log end offset %d, aborted transactions %v, error %v; want 3 and one transaction of producer 7", killed, l.LogEnd(),
+				got, err)
 		}
 	}
 }
 
-// appendAborted7 appends a transaction of producer 7 and its end.
+// appendAborted7 appends a transaction of producer 7 and its abort marker.
 func appendAborted7(t *testing.T, l *Log) {
 	t.Helper()
 	b := batch.NewBuilder(batch.Compression{})
@@ -70,10 +70,9 @@ func appendAborted7(t *testing.T, l *Log) {
 	}
 }
 
-// TestAbortedAgainInOneAppend: a follower that catches up appends many batches at once,
-// among them two transactions of one producer that were aborted, with another's begun
-// after both and still open. A read up to there finds both.
-func TestAbortedAgainInOneAppend(t *testing.T) {
+// TestTwoAbortsInOneAppend has a follower append many batches in one call. They contain two aborted transactions of one producer, followed by an open
+// transaction of another. A read up to the last stable offset must report both aborted transactions.
+func TestTwoAbortsInOneAppend(t *testing.T) {
 	l := mustOpen(t, testOptions(t, pebblevfs.NewMem(), "/data/orders-3"))
 	var all []byte
 	data := func(id kafka.ProducerID, sequence int32) {
@@ -85,11 +84,11 @@ func TestAbortedAgainInOneAppend(t *testing.T) {
 	abort := func(id kafka.ProducerID) {
 		all = batch.AppendEndTxn(all, 0, 0, testNow, batch.EndTxn{ProducerID: id})
 	}
-	data(7, 0) // 0
+	data(7, 0) // offset 0
 	abort(7)
-	data(7, 1) // 2
+	data(7, 1) // offset 2
 	abort(7)
-	data(8, 0) // 4
+	data(8, 0) // offset 4
 	at := kafka.Offset(0)
 	for rest := all; len(rest) > 0; at++ {
 		v, after, err := batch.Next(rest)
@@ -109,12 +108,12 @@ func TestAbortedAgainInOneAppend(t *testing.T) {
 	}
 	s.Release()
 	if l.LastStable() != 4 || len(aborted) != 2 || aborted[0].First != 0 || aborted[1].First != 2 {
-		t.Errorf("up to %d were aborted %+v", l.LastStable(), aborted)
+		t.Errorf("got last stable offset %d and aborted transactions %+v, want 4 and transactions at offsets 0 and 2", l.LastStable(), aborted)
 	}
 }
 
-// TestLastStableAfterRetention: a transaction is open, and where it began has been deleted.
-// The last stable offset stays in the log, also when that is opened again.
+// TestLastStableAfterRetention deletes the first record of an open transaction. The last stable offset must stay within the log, even after the log
+// is reopened.
 func TestLastStableAfterRetention(t *testing.T) {
 	o := testOptions(t, pebblevfs.NewMem(), "/data/orders-3")
 	l := mustOpen(t, o)
@@ -127,10 +126,10 @@ func TestLastStableAfterRetention(t *testing.T) {
 	appendN(t, l, 3, 1, 100, 0)
 	l.SetHighWatermark(4)
 	if l.LastStable() != 0 {
-		t.Errorf("with an open transaction it is %d", l.LastStable())
+		t.Errorf("last stable offset with an open transaction: got %d, want 0", l.LastStable())
 	}
 	if _, err := l.DeleteRecordsTo(2); err != nil || l.LastStable() != 2 {
-		t.Errorf("the log begins at %d, and the last stable offset is %d; %v", l.LogStart(), l.LastStable(), err)
+		t.Errorf("got log start offset %d, last stable offset %d, error %v; want last stable offset 2", l.LogStart(), l.LastStable(), err)
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
@@ -139,13 +138,13 @@ func TestLastStableAfterRetention(t *testing.T) {
 	l = mustOpen(t, o)
 	l.SetHighWatermark(4)
 	if l.LastStable() != 2 {
-		t.Errorf("opened again it is %d", l.LastStable())
+		t.Errorf("last stable offset after reopening: got %d, want 2", l.LastStable())
 	}
 	abort := batch.AppendEndTxn(nil, 0, 0, testNow, batch.EndTxn{ProducerID: 7})
 	if _, err := l.AppendLeader(abort, 0, AppendOptions{Origin: producer.Coordinator, NowMs: testNow}); err != nil {
 		t.Fatal(err)
 	}
 	if l.SetHighWatermark(5); l.LastStable() != 5 {
-		t.Errorf("after the transaction it is %d", l.LastStable())
+		t.Errorf("last stable offset after the abort: got %d, want 5", l.LastStable())
 	}
 }

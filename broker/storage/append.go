@@ -12,44 +12,40 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// AppendOptions say who appends and when.
+// AppendOptions describes the origin and the time of an append.
 type AppendOptions struct {
 	Origin producer.Origin
 	NowMs  int64
-	// TransactionVersion is that of the request that writes a marker; 0 where
-	// none is known.
+	// TransactionVersion is the transaction version of the request that writes a marker, or 0 if it is unknown.
 	TransactionVersion int16
-	// Guard is what Log.Guard gave for the batch, where it belongs to a transaction. 0 lets
-	// the batch open one unasked.
+	// Guard is the verification guard that Log.Guard returned for a transactional batch. With 0, the batch may open a transaction without verification.
 	Guard kafka.Guard
 }
 
-// Appended is where an append went.
+// Appended is the result of an append.
 type Appended struct {
 	// First and Last are the offsets of the first and last record (inclusive).
 	First, Last kafka.Offset
 	LogStart    kafka.Offset
-	// LogAppendTimeMs is the broker's timestamp of the records, -1 where they
-	// keep their own. A duplicate has the largest timestamp of the first time, whoever
-	// gave it (UnifiedLog.append).
+	// LogAppendTimeMs is the timestamp that the broker assigned to the records, or -1 if they keep the producer's timestamps. For a duplicate it is the
+	// largest timestamp of the original batch, whether the broker or the producer assigned it (UnifiedLog.append).
 	LogAppendTimeMs int64
 	MaxTimestampMs  int64
-	// Duplicate says that the producer had sent the batch before: nothing was
-	// written, and the offsets are those of the first time.
+	// Duplicate is true if the producer had already sent the batch. Nothing was written, and the offsets refer to the original batch.
 	Duplicate bool
 }
 
-// run is what one walk over the batches of an append found.
-type run struct {
-	batches      int
-	size         int64
-	first, last  kafka.Offset
-	maxTimestamp int64
-	produced     bool // a batch has a producer id
-	epoch        kafka.LeaderEpoch
+// appendSummary summarizes the batches of one append.
+type appendSummary struct {
+	batches       int
+	size          int64
+	first, last   kafka.Offset
+	maxTimestamp  int64
+	hasProducerID bool // at least one batch has a producer ID
+	epoch         kafka.LeaderEpoch
 }
 
-func (r *run) add(v batch.View) {
+func (r *appendSummary) add(v batch.View) {
 	if r.batches == 0 {
 		r.first, r.maxTimestamp, r.epoch = v.BaseOffset(), v.MaxTimestamp(), v.Epoch()
 	}
@@ -57,20 +53,16 @@ func (r *run) add(v batch.View) {
 	r.size += int64(v.Size())
 	r.last = v.LastOffset()
 	r.maxTimestamp = max(r.maxTimestamp, v.MaxTimestamp())
-	r.produced = r.produced || v.ProducerID() >= 0
+	r.hasProducerID = r.hasProducerID || v.ProducerID() >= 0
 	r.epoch = max(r.epoch, v.Epoch())
 }
 
-// AppendLeader gives a client's or coordinator's batches the next offsets and
-// the leader's epoch, in place, and writes them to the end of the log with one
-// write. A client's are one batch, which is validated (batch.Rules). When it
-// returns they are in the page cache, or fsynced where flush.messages asks for
-// it; whether they are committed is for the high watermark to say. records is the
-// caller's again afterwards, perhaps changed.
+// AppendLeader assigns the next offsets and the leader epoch to the batches of a client or a coordinator, in place, and appends them with a single
+// write. A client sends exactly one batch, which is validated (batch.Rules). On return the batches are in the page cache, and they are fsynced if
+// flush.messages requires it. The high watermark determines when they are committed. The log does not retain records, but may have modified it.
 //
-// Errors that are the client's fault are wire errors (MESSAGE_TOO_LARGE,
-// CORRUPT_MESSAGE, OUT_OF_ORDER_SEQUENCE_NUMBER ..., or a *batch.Refusal), and
-// nothing is written then. KAFKA_STORAGE_ERROR means that the log is offline now.
+// Client errors are protocol errors (MESSAGE_TOO_LARGE, CORRUPT_MESSAGE, OUT_OF_ORDER_SEQUENCE_NUMBER and others) or a *batch.Refusal, and nothing is
+// written. KAFKA_STORAGE_ERROR means that the log is now offline.
 func (l *Log) AppendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOptions) (Appended, error) {
 	ready, err := l.config.Load().check(records, o)
 	if err != nil {
@@ -89,19 +81,19 @@ func (l *Log) AppendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOpti
 	return a, err
 }
 
-// flushDue reports whether flush.messages asks for a flush; appending is held.
+// flushDue reports whether flush.messages requires a flush. l.appending must be held.
 func (l *Log) flushDue() bool { return l.unflushed >= l.config.Load().FlushMessages }
 
 func (l *Log) appendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOptions) (Appended, error) {
 	if err := l.check(); err != nil {
 		return Appended{}, err
 	}
-	var r run
+	var r appendSummary
 	next := l.LogEnd()
 	for rest := records; len(rest) > 0; {
 		v, after, err := batch.Next(rest)
 		if err != nil {
-			return Appended{}, refusal(err)
+			return Appended{}, wireError(err)
 		}
 		batch.Restamp(v, next, epoch)
 		r.add(v)
@@ -111,22 +103,21 @@ func (l *Log) appendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOpti
 	return l.append(records, r, o)
 }
 
-// AppendFollower writes batches as the leader has them: with its offsets, which
-// may leave gaps, and its epochs. It fails, and writes nothing, where they do
-// not continue the log. As with AppendLeader they are fsynced when it returns where
-// flush.messages asks for it: the next fetch tells the leader that they are here.
+// AppendFollower appends batches with the leader's offsets, which may have gaps, and the leader's epochs. If the batches do not continue the log, it
+// fails and writes nothing. Like AppendLeader, it fsyncs before it returns if flush.messages requires it, because the next fetch tells the leader
+// that this replica has the batches.
 func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
-	var r run
+	var r appendSummary
 	next := l.LogEnd()
 	for v, err := range batch.All(records) {
 		if err != nil {
-			return Appended{}, refusal(err)
+			return Appended{}, wireError(err)
 		}
 		if err := v.CheckCRC(); err != nil {
-			return Appended{}, refusal(err)
+			return Appended{}, wireError(err)
 		}
 		if v.BaseOffset() < next {
-			return Appended{}, fmt.Errorf("append to the follower's log of %s: a batch at offset %d where %d or more is next", l.options.Partition,
+			return Appended{}, fmt.Errorf("append to follower log %s: out-of-order batch at offset %d, expected offset %d or higher", l.options.Partition,
 				v.BaseOffset(), next)
 		}
 		if err := l.admitTruncated(v); err != nil {
@@ -145,32 +136,32 @@ func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
 	return a, err
 }
 
-func (l *Log) appendFollower(records []byte, r run, nowMs int64) (a Appended, due bool, err error) {
+func (l *Log) appendFollower(records []byte, r appendSummary, nowMs int64) (a Appended, due bool, err error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if err := l.check(); err != nil {
 		return Appended{}, false, err
 	}
 	if r.first < l.LogEnd() {
-		return Appended{}, false, fmt.Errorf("append to the follower's log of %s: a batch at offset %d while another append moved the end to %d",
+		return Appended{}, false, fmt.Errorf("append to follower log %s: batch at offset %d conflicts with a concurrent append (log end offset %d)",
 			l.options.Partition, r.first, l.LogEnd())
 	}
-	r.produced = r.produced && !planted.Is(planted.ForgetProducers)
+	r.hasProducerID = r.hasProducerID && !planted.Is(planted.ForgetProducers)
 	a, err = l.append(records, r, AppendOptions{Origin: producer.Replication, NowMs: nowMs})
 	return a, err == nil && l.flushDue(), err
 }
 
-// append writes checked batches with their final offsets; appending is held.
-func (l *Log) append(records []byte, r run, o AppendOptions) (Appended, error) {
+// append writes validated batches that have their final offsets. l.appending must be held.
+func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended, error) {
 	a := Appended{First: r.first, Last: r.last, LogStart: l.LogStart(), LogAppendTimeMs: -1, MaxTimestampMs: r.maxTimestamp}
 	c := l.config.Load()
-	// What a leader has is taken whole: segment.bytes may have been lowered since.
+	// A follower accepts any size from the leader, because segment.bytes may have been lowered since the leader's append.
 	if r.size > c.SegmentBytes && o.Origin != producer.Replication {
-		return Appended{}, errors.New(errors.RecordListTooLarge, "the %d bytes of batches are more than a segment holds (segment.bytes is %d)",
+		return Appended{}, errors.New(errors.RecordListTooLarge, "record batches of %d bytes exceed segment.bytes (%d)",
 			r.size, c.SegmentBytes)
 	}
-	if r.produced {
-		earlier, duplicate, err := l.admit(records, o)
+	if r.hasProducerID {
+		earlier, duplicate, err := l.validateProducers(records, o)
 		if err != nil {
 			return Appended{}, err
 		}
@@ -179,14 +170,14 @@ func (l *Log) append(records []byte, r run, o AppendOptions) (Appended, error) {
 			return a, nil
 		}
 	}
-	s, err := l.room(r, c, o.NowMs)
+	s, err := l.maybeRoll(r, c, o.NowMs)
 	if err != nil {
 		return Appended{}, l.fail(err)
 	}
 	if err := s.append(records, c.IndexIntervalBytes); err != nil {
 		return Appended{}, l.fail(err)
 	}
-	if err := l.settle(s, r); err != nil {
+	if err := l.commitProducers(s, r); err != nil {
 		return Appended{}, l.fail(err)
 	}
 	l.noteEpochs(records, r)
@@ -197,8 +188,8 @@ func (l *Log) append(records []byte, r run, o AppendOptions) (Appended, error) {
 	return a, nil
 }
 
-// admit checks the batches against what is known of their producers.
-func (l *Log) admit(records []byte, o AppendOptions) (earlier producer.Batch, duplicate bool, err error) {
+// validateProducers validates the batches against the producer state and detects duplicates.
+func (l *Log) validateProducers(records []byte, o AppendOptions) (earlier producer.Batch, duplicate bool, err error) {
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	l.producers.Begin(o.Origin)
@@ -206,7 +197,7 @@ func (l *Log) admit(records []byte, o AppendOptions) (earlier producer.Batch, du
 	for rest := records; len(rest) > 0; {
 		v, after, err := batch.Next(rest)
 		if err != nil {
-			panic(fmt.Sprintf("storage: batches that were not checked: %v", err))
+			panic(fmt.Sprintf("storage: append of unvalidated batches: %v", err))
 		}
 		rest = after
 		if v.ProducerID() < 0 {
@@ -220,34 +211,33 @@ func (l *Log) admit(records []byte, o AppendOptions) (earlier producer.Batch, du
 	return producer.Batch{}, false, nil
 }
 
-// settle makes the producers' part of an append that has been written count.
-func (l *Log) settle(s *segment, r run) error {
+// commitProducers applies an append to the producer state after the batches have been written.
+func (l *Log) commitProducers(s *segment, r appendSummary) error {
 	l.producing.Lock()
 	defer l.producing.Unlock()
-	if !r.produced {
+	if !r.hasProducerID {
 		l.producers.SetEnd(r.last + 1)
 		return nil
 	}
 	if err := s.abort(l.producers.Commit(r.last + 1)); err != nil {
 		return err
 	}
-	l.showUnstable()
+	l.publishUnstable()
 	return nil
 }
 
-// room returns the segment that takes an append, a new one where the active one
-// is full or old (LogSegment.shouldRoll).
-func (l *Log) room(r run, c *settings, nowMs int64) (*segment, error) {
+// maybeRoll returns the segment to append to. It rolls a new segment if the active segment is full or too old (LogSegment.shouldRoll).
+func (l *Log) maybeRoll(r appendSummary, c *settings, nowMs int64) (*segment, error) {
 	s := l.active()
-	whole, err := l.mendActive(s, r.produced)
+	intact, err := l.repairActive(s, r.hasProducerID)
 	if err != nil {
 		return nil, err
 	}
 	size := s.size.Load()
-	full := size > 0 && (!whole || size+r.size > min(c.SegmentBytes, math.MaxInt32) ||
+	full := size > 0 && (!intact || size+r.size > min(c.SegmentBytes, math.MaxInt32) ||
 		s.offsets.full(c.IndexBytes) || s.times.full(c.IndexBytes))
 	if !full && int64(r.last-s.base) <= math.MaxInt32 {
-		old, err := l.old(s, r, c, nowMs)
+		old, err := l.rollDue(s, r, c, nowMs)
 		if err != nil || !old {
 			return s, err
 		}
@@ -255,10 +245,9 @@ func (l *Log) room(r run, c *settings, nowMs int64) (*segment, error) {
 	return l.roll(r.first, nowMs)
 }
 
-// old reports whether the active segment has been filled for long enough: by the
-// timestamps of its first batch and of the new ones, by the broker's clock where
-// records carry none.
-func (l *Log) old(s *segment, r run, c *settings, nowMs int64) (bool, error) {
+// rollDue reports whether the active segment is old enough to roll. The age is the difference between the timestamps of the new batches and of the
+// segment's first batch. If the first batch has no timestamp, the broker's clock is used.
+func (l *Log) rollDue(s *segment, r appendSummary, c *settings, nowMs int64) (bool, error) {
 	if s.size.Load() == 0 {
 		return false, nil
 	}
@@ -274,8 +263,8 @@ func (l *Log) old(s *segment, r run, c *settings, nowMs int64) (bool, error) {
 	return age > most-int64(l.options.Jitter*float64(min(c.SegmentJitterMs, most))), nil
 }
 
-// refusal is the wire error of bytes that are no batches, or too large ones.
-func refusal(err error) error {
+// wireError returns the protocol error for batches that are malformed or too large.
+func wireError(err error) error {
 	code := errors.CorruptMessage
 	switch {
 	case stderrors.Is(err, batch.ErrMagic):
@@ -286,10 +275,9 @@ func refusal(err error) error {
 	return errors.New(code, "%v", err)
 }
 
-// Guard is what a transactional batch has to be appended with: kafka.OpenTransaction where
-// the producer's transaction is open in this log. Any other one is good when the
-// transaction's coordinator has said, after it was given, that the partition belongs to it.
-// INVALID_PRODUCER_EPOCH says that the producer was fenced.
+// Guard returns the verification guard with which a transactional batch must be appended. It returns kafka.OpenTransaction if the producer's
+// transaction is already open in this log. Any other guard may be used once the transaction coordinator has confirmed, after Guard returned, that the
+// partition is part of the transaction. INVALID_PRODUCER_EPOCH means that the producer was fenced.
 func (l *Log) Guard(b producer.Beginning, nowMs int64) (kafka.Guard, error) {
 	l.producing.Lock()
 	defer l.producing.Unlock()

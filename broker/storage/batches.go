@@ -5,7 +5,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Batch is a batch of a Slice, without its records.
+// Batch describes one batch of a Slice, without its records.
 type Batch struct {
 	Base, Last             kafka.Offset
 	Producer               kafka.ProducerID
@@ -14,7 +14,8 @@ type Batch struct {
 	position, size int64
 }
 
-// Batches are those of a Slice until one reaches an offset, and at least the first.
+// Batches returns the batches of the Slice up to and including the first one that reaches offset upTo. It returns at least one batch unless the Slice
+// is empty.
 func (s Slice) Batches(upTo kafka.Offset) ([]Batch, error) {
 	if s.length == 0 {
 		return nil, nil
@@ -40,8 +41,7 @@ func (s Slice) Batches(upTo kafka.Offset) ([]Batch, error) {
 	return all, nil
 }
 
-// Between is the part of a Slice from one of its batches to another. It takes the place of the Slice, which is not
-// released then.
+// Between returns the part of the Slice from batch first through batch last. The result replaces the Slice, so the caller releases only the result.
 func (s Slice) Between(first, last Batch) Slice {
 	s.position, s.length, s.Base = first.position, last.position+last.size-first.position, first.Base
 	return s

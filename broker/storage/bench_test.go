@@ -10,7 +10,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// benchBatch is a batch of about size bytes of records of 1 KiB.
+// benchBatch returns a batch of about size bytes that consists of 1 KiB records.
 func benchBatch(size int) []byte {
 	b := batch.NewBuilder(batch.Compression{})
 	value := bytes.Repeat([]byte{'v'}, 1024)
@@ -20,7 +20,7 @@ func benchBatch(size int) []byte {
 	return b.AppendTo(nil, 0, 0)
 }
 
-// unstamp gives a batch its offset of before the append, as a client sends it.
+// unstamp resets the offset and the epoch of a batch to the values that a client sends.
 func unstamp(data []byte) {
 	v, _, err := batch.Next(data)
 	if err != nil {
@@ -44,7 +44,7 @@ func BenchmarkAppendLeader(b *testing.B) {
 				if _, err := l.AppendLeader(data, 0, AppendOptions{NowMs: testNow}); err != nil {
 					b.Fatal(err)
 				}
-				if l.Size() > 1<<30 { // no more disk than this
+				if l.Size() > 1<<30 { // Limit the disk usage.
 					b.StopTimer()
 					l.SetHighWatermark(l.LogEnd())
 					if _, err := l.DeleteRecordsTo(l.LogEnd()); err != nil {
@@ -60,8 +60,7 @@ func BenchmarkAppendLeader(b *testing.B) {
 	}
 }
 
-// BenchmarkRead finds 1 MiB at a time in a log of 64 KiB batches, without moving
-// the bytes.
+// BenchmarkRead locates 1 MiB at a time in a log of 64 KiB batches, without copying the bytes.
 func BenchmarkRead(b *testing.B) {
 	o := testOptions(b, vfs.Default, b.TempDir())
 	l := mustOpen(b, o)
@@ -89,7 +88,7 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
-// BenchmarkReadNewest reads a small batch that was just appended, as a consumer that keeps up does.
+// BenchmarkReadNewest reads a small batch that was just appended, like a consumer that is caught up.
 func BenchmarkReadNewest(b *testing.B) {
 	l := mustOpen(b, testOptions(b, vfs.Default, b.TempDir()))
 	defer l.Close()
@@ -110,7 +109,7 @@ func BenchmarkReadNewest(b *testing.B) {
 	}
 }
 
-// BenchmarkSend sends 1 MiB slices through a connection of this machine.
+// BenchmarkSend sends 1 MiB slices over a loopback connection.
 func BenchmarkSend(b *testing.B) {
 	l := mustOpen(b, testOptions(b, vfs.Default, b.TempDir()))
 	defer l.Close()
@@ -161,9 +160,8 @@ func BenchmarkSend(b *testing.B) {
 	<-done
 }
 
-// TestAppendsWithoutGarbage: the hot path of produce and fetch leaves the
-// collector nothing to do.
-func TestAppendsWithoutGarbage(t *testing.T) {
+// TestAppendAndReadDoNotAllocate checks that the hot paths of produce and fetch do not allocate.
+func TestAppendAndReadDoNotAllocate(t *testing.T) {
 	l := mustOpen(t, testOptions(t, vfs.Default, t.TempDir()))
 	defer l.Close()
 	data := benchBatch(4 << 10)
@@ -180,8 +178,8 @@ func TestAppendsWithoutGarbage(t *testing.T) {
 		}
 		s.Release()
 	})
-	// The tails of the indexes grow now and then.
+	// The in-memory index tails grow occasionally.
 	if appends >= 1 || reads >= 1 {
-		t.Errorf("%.2f allocations an append, %.2f a read", appends, reads)
+		t.Errorf("got %.2f allocations per append and %.2f per read, want less than 1", appends, reads)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// settings is a configuration with what follows from it.
+// settings is a LogConfig together with the validation rules derived from it.
 type settings struct {
 	LogConfig
 	rules batch.Rules
@@ -15,7 +15,7 @@ type settings struct {
 func newSettings(c LogConfig) *settings {
 	codec, keep, err := batch.ParseCompressionType(c.CompressionType)
 	if err != nil {
-		panic("storage: the configuration registry let through " + err.Error())
+		panic("storage: config validation accepted an invalid value: " + err.Error())
 	}
 	compression := codec.Default()
 	if c.CompressionLevel != nil {
@@ -29,34 +29,32 @@ func newSettings(c LogConfig) *settings {
 	}}
 }
 
-// checked is an append that may be written.
-type checked struct {
+// validated is an append that has passed validation.
+type validated struct {
 	records         []byte
 	logAppendTimeMs int64
 }
 
-// check looks at what is to be appended, before the log's lock is taken. What a
-// client sent is validated to its records and may have to be compressed anew;
-// what this broker's coordinators built needs whole batches of a size that the
-// log takes.
-func (c *settings) check(records []byte, o AppendOptions) (checked, error) {
+// check validates an append before the log's lock is taken. A client's batch is validated record by record and may need to be recompressed. Batches
+// from this broker's coordinators only need to be complete and within max.message.bytes.
+func (c *settings) check(records []byte, o AppendOptions) (validated, error) {
 	if o.Origin == producer.Client {
 		p, err := c.rules.Validate(records, o.NowMs)
-		return checked{records: p.Batch, logAppendTimeMs: p.LogAppendTimeMs}, err
+		return validated{records: p.Batch, logAppendTimeMs: p.LogAppendTimeMs}, err
 	}
 	if len(records) == 0 {
-		return checked{}, errors.New(errors.InvalidRecord, "there are no records to append")
+		return validated{}, errors.New(errors.InvalidRecord, "no records to append")
 	}
 	for rest := records; len(rest) > 0; {
 		v, after, err := batch.Next(rest)
 		if err != nil {
-			return checked{}, refusal(err)
+			return validated{}, wireError(err)
 		}
 		if int64(v.Size()) > c.MaxMessageBytes {
-			return checked{}, errors.New(errors.MessageTooLarge, "the batch of %d bytes is larger than max.message.bytes, which is %d", v.Size(),
+			return validated{}, errors.New(errors.MessageTooLarge, "batch of %d bytes exceeds max.message.bytes (%d)", v.Size(),
 				c.MaxMessageBytes)
 		}
 		rest = after
 	}
-	return checked{records: records, logAppendTimeMs: -1}, nil
+	return validated{records: records, logAppendTimeMs: -1}, nil
 }

@@ -15,21 +15,21 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// errCleaningStopped ends a compaction whose segments have gone meanwhile, or
-// that the broker has no time for; nothing has changed then.
-var errCleaningStopped = errors.New("the compaction was stopped")
+// errCleaningStopped aborts a compaction that was canceled or whose segments were removed concurrently. The segments that it was working on are
+// unchanged.
+var errCleaningStopped = errors.New("compaction aborted")
 
-// dirtyRange is what a compaction of a log would look at (LogToClean).
+// dirtyRange is the part of a log that a compaction would process (LogToClean).
 type dirtyRange struct {
-	first kafka.Offset // not compacted from here on
-	end   kafka.Offset // where the first segment begins that must be left alone
-	// cleanBytes and dirtyBytes are before first, and between first and end.
+	first kafka.Offset // first dirty offset
+	end   kafka.Offset // base offset of the first uncleanable segment
+	// cleanBytes is the size before first, and dirtyBytes is the size between first and end.
 	cleanBytes, dirtyBytes int64
-	// late: a record is older than max.compaction.lag.ms.
-	late bool
+	// overdue is true if a dirty record is older than max.compaction.lag.ms.
+	overdue bool
 }
 
-// ratio is the share of the log that is dirty.
+// ratio returns the dirty ratio of the log.
 func (r dirtyRange) ratio() float64 {
 	if r.cleanBytes+r.dirtyBytes == 0 {
 		return 0
@@ -37,15 +37,13 @@ func (r dirtyRange) ratio() float64 {
 	return float64(r.dirtyBytes) / float64(r.cleanBytes+r.dirtyBytes)
 }
 
-// due reports whether the log is to be compacted now.
+// due reports whether the log should be compacted now.
 func (r dirtyRange) due(c LogConfig) bool {
-	return r.dirtyBytes > 0 && (r.late || r.ratio() > c.MinCleanableDirtyRatio)
+	return r.dirtyBytes > 0 && (r.overdue || r.ratio() > c.MinCleanableDirtyRatio)
 }
 
-// dirty finds what there is to compact; checkpoint is how far the last round
-// got, or NoOffset (LogCleanerManager.cleanableOffsets). Left alone are the active
-// segment, what is not stable yet, and from the first segment on that has a record
-// younger than min.compaction.lag.ms.
+// dirty returns the range to compact (LogCleanerManager.cleanableOffsets). checkpoint is the offset that the previous round reached, or NoOffset. The
+// range excludes the active segment, unstable records, and everything from the first segment that has a record younger than min.compaction.lag.ms.
 func (l *Log) dirty(checkpoint kafka.Offset, nowMs int64) (dirtyRange, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
@@ -78,7 +76,7 @@ func (l *Log) dirty(checkpoint kafka.Offset, nowMs int64) (dirtyRange, error) {
 			oldest = min(oldest, t)
 		}
 	}
-	r.late = oldest < nowMs-max(c.MaxCompactionLagMs, 0)
+	r.overdue = oldest < nowMs-max(c.MaxCompactionLagMs, 0)
 	limit = max(limit, r.first)
 	r.end = all[len(all)-1].base
 	for i, s := range closed {
@@ -92,8 +90,8 @@ func (l *Log) dirty(checkpoint kafka.Offset, nowMs int64) (dirtyRange, error) {
 			r.dirtyBytes += s.size.Load()
 		}
 	}
-	if r.end < r.first { // within one segment: nothing to do
-		r.dirtyBytes, r.late = 0, false
+	if r.end < r.first { // The range lies within one segment, so there is nothing to do.
+		r.dirtyBytes, r.overdue = 0, false
 	}
 	return r, nil
 }
@@ -104,21 +102,20 @@ type cleaning struct {
 	nowMs int64
 	r     dirtyRange
 	o     CleanerOptions
-	buf   []byte // what is read
-	out   []byte // what is written
-	// pace is called with the bytes that were read or written.
-	pace func(context.Context, int) error
-	cuts int64 // Log.cuts when the round began
+	buf   []byte // read buffer
+	out   []byte // write buffer
+	// throttle is called with the number of bytes that were read or written.
+	throttle    func(context.Context, int) error
+	truncations int64 // Log.truncations at the start of the round
 }
 
-// clean compacts the log (Cleaner.doClean): of the records with the same key the
-// last one stays, with its offset. It returns up to where the log is compacted
-// now, and the files of the segments that were replaced, which the caller removes
-// later. Where the keys do not fit into their memory the round ends earlier.
+// clean compacts the log (Cleaner.doClean). For each key it keeps the last record, at its original offset. It returns the offset up to which the log
+// is now compacted, and the files of the replaced segments, which the caller deletes later. The round ends early if the keys do not fit in the offset
+// map.
 func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
-	// So that the recovery point is behind what is replaced: a truncation below it
-	// says so.
-	c.cuts = c.l.cuts.Load()
+	// Flush first so that the recovery point is past the segments to be replaced. A truncation into them then lowers the recovery point, which notifies
+	// the owner.
+	c.truncations = c.l.truncations.Load()
 	if err := c.l.Flush(); err != nil {
 		return 0, nil, err
 	}
@@ -129,8 +126,8 @@ func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
 	}
 	end := offsets.latest + 1
 	if end == c.r.first {
-		return 0, nil, fmt.Errorf("compact the log of %s at offset %d: %d bytes of log.cleaner.dedupe.buffer.size do not hold the keys of one "+
-			"batch", c.l.options.Partition, end, c.o.share())
+		return 0, nil, fmt.Errorf("compact log %s at offset %d: the keys of one batch do not fit in %d bytes; increase log.cleaner.dedupe.buffer.size",
+			c.l.options.Partition, end, c.o.share())
 	}
 	var replaced []string
 	f := &filter{offsets: offsets, nowMs: c.nowMs, deleteRetentionMs: c.l.Config().DeleteRetentionMs, end: c.r.end, active: c.producers()}
@@ -153,8 +150,7 @@ func (c *cleaning) producers() map[kafka.ProducerID]producer.Entry {
 	return active
 }
 
-// readKeys fills the map with the dirty part of the log, or with as much of it as
-// fits.
+// readKeys builds the offset map from the dirty part of the log, or from as much of it as fits.
 func (c *cleaning) readKeys(ctx context.Context, offsets *offsetMap) error {
 	aborted, err := c.l.AbortedTransactions(c.r.first, c.r.end)
 	if err != nil {
@@ -162,7 +158,7 @@ func (c *cleaning) readKeys(ctx context.Context, offsets *offsetMap) error {
 	}
 	transactions := newCleanedTransactions(nil)
 	transactions.expect(aborted)
-	keys := &filter{} // for its buffers
+	keys := &filter{} // used only for its buffers
 	all := *c.l.segments.Load()
 	for i := max(floor(all, c.r.first), 0); i < len(all)-1 && all[i].base < c.r.end; i++ {
 		full := false
@@ -172,7 +168,7 @@ func (c *cleaning) readKeys(ctx context.Context, offsets *offsetMap) error {
 				return err == nil, err
 			}
 			if !discardable && !v.Control() {
-				if full, err = keys.note(v, offsets, c.r.first); full || err != nil {
+				if full, err = keys.addKeys(v, offsets, c.r.first); full || err != nil {
 					return false, err
 				}
 			}
@@ -187,8 +183,8 @@ func (c *cleaning) readKeys(ctx context.Context, offsets *offsetMap) error {
 	return nil
 }
 
-// note puts the keys of a batch into the map; full where they do not fit.
-func (f *filter) note(v batch.View, offsets *offsetMap, first kafka.Offset) (full bool, err error) {
+// addKeys adds the keys of a batch to the offset map. full is true if they do not fit.
+func (f *filter) addKeys(v batch.View, offsets *offsetMap, first kafka.Offset) (full bool, err error) {
 	it, err := f.walk(v)
 	if err != nil {
 		return false, err
@@ -201,7 +197,7 @@ func (f *filter) note(v batch.View, offsets *offsetMap, first kafka.Offset) (ful
 	return false, it.Err()
 }
 
-// read calls each for the batches of a segment from a position on until it returns false.
+// read calls each for every batch of a segment, starting at position, until each returns false.
 func (c *cleaning) read(ctx context.Context, s *segment, position int64, each func(batch.View) (bool, error)) error {
 	f, err := s.log.acquire()
 	if err != nil {
@@ -220,7 +216,7 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 		if err != nil && !errors.Is(err, io.EOF) {
 			return fmt.Errorf("read %s at position %d: %w", s.log.name(), position, err)
 		}
-		if err := c.pace(ctx, n); err != nil {
+		if err := c.throttle(ctx, n); err != nil {
 			return errCleaningStopped
 		}
 		used, more, err := eachBatch(c.buf[:n], each)
@@ -231,7 +227,7 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 			return nil
 		}
 		if used == 0 {
-			if err := c.enlarge(s, position, n, size); err != nil {
+			if err := c.growBuffer(s, position, n, size); err != nil {
 				return err
 			}
 		}
@@ -240,8 +236,8 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 	return nil
 }
 
-// enlarge makes room for the batch at a position, of which n bytes are read.
-func (c *cleaning) enlarge(s *segment, position int64, n int, size int64) error {
+// growBuffer grows the read buffer to fit the batch at position, of which n bytes have been read.
+func (c *cleaning) growBuffer(s *segment, position int64, n int, size int64) error {
 	w := walk(nil, s.log.name())
 	defer w.done()
 	copy(w.buf, c.buf[:min(n, len(w.buf))])
@@ -251,14 +247,13 @@ func (c *cleaning) enlarge(s *segment, position int64, n int, size int64) error 
 		return err
 	}
 	if int64(len(c.buf)) >= h.size {
-		return fmt.Errorf("%w: the batch at position %d of %s cannot be read", batch.ErrCorrupt, position, s.log.name())
+		return fmt.Errorf("%w: cannot read the batch at position %d of %s", batch.ErrCorrupt, position, s.log.name())
 	}
 	c.buf = make([]byte, h.size)
 	return nil
 }
 
-// eachBatch calls each for the whole batches of data; used is how many bytes they
-// have.
+// eachBatch calls each for every complete batch in data. used is the number of bytes consumed.
 func eachBatch(data []byte, each func(batch.View) (bool, error)) (used int, more bool, err error) {
 	for rest := data; len(rest) > 0; {
 		v, after, err := batch.Next(rest)
@@ -276,8 +271,8 @@ func eachBatch(data []byte, each func(batch.View) (bool, error)) (used int, more
 	return used, true, nil
 }
 
-// groups divides the segments before end into runs that become one segment each:
-// together they are no larger than a segment may be (Cleaner.groupSegmentsBySize).
+// groups divides the segments before end into groups that each become one segment. No group exceeds the size limits of a segment
+// (Cleaner.groupSegmentsBySize).
 func (c *cleaning) groups(end kafka.Offset) [][]*segment {
 	all, config := *c.l.segments.Load(), c.l.Config()
 	var groups [][]*segment
@@ -304,15 +299,14 @@ func (c *cleaning) groups(end kafka.Offset) [][]*segment {
 	return groups
 }
 
-// bytes is the size of an index's entries, as far as is known without reading it.
+// bytes returns the size of the index entries, as far as it is known without reading the file.
 func (x *entries) bytes() int64 {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return int64(x.count()) * int64(x.width)
 }
 
-// cleanGroup writes what stays of a run of segments into one and puts it in their
-// place.
+// cleanGroup writes the surviving records of a group of segments to one new segment, which then replaces the group.
 func (c *cleaning) cleanGroup(ctx context.Context, f *filter, group []*segment) ([]string, error) {
 	l := c.l
 	cleaned, err := createSegment(l.files, l.dir, group[0].base, cleanedSuffix, c.nowMs)
@@ -335,7 +329,7 @@ func (c *cleaning) cleanGroup(ctx context.Context, f *filter, group []*segment) 
 	return c.swap(cleaned, group)
 }
 
-// upper is where a segment of a group ends.
+// upper returns the exclusive end offset of the i-th segment of a group.
 func (c *cleaning) upper(group []*segment, i int) kafka.Offset {
 	if i+1 < len(group) {
 		return group[i+1].base
@@ -344,10 +338,10 @@ func (c *cleaning) upper(group []*segment, i int) kafka.Offset {
 	if at := slices.Index(all, group[i]); at >= 0 && at+1 < len(all) {
 		return all[at+1].base
 	}
-	return c.r.end // it has gone, and swap will find it out
+	return c.r.end // The segment was removed, which swap will detect.
 }
 
-// cleanSegment writes what stays of a segment to the end of another.
+// cleanSegment appends the surviving records of segment s to segment to.
 func (c *cleaning) cleanSegment(ctx context.Context, f *filter, s *segment, upper kafka.Offset, to *segment) error {
 	aborted, err := c.l.AbortedTransactions(s.base, upper)
 	if err != nil {
@@ -371,12 +365,12 @@ func (c *cleaning) cleanSegment(ctx context.Context, f *filter, s *segment, uppe
 	return c.write(ctx, to)
 }
 
-// write appends what was collected to a segment.
+// write appends the buffered batches to a segment.
 func (c *cleaning) write(ctx context.Context, to *segment) error {
 	if len(c.out) == 0 {
 		return nil
 	}
-	if err := c.pace(ctx, len(c.out)); err != nil {
+	if err := c.throttle(ctx, len(c.out)); err != nil {
 		return errCleaningStopped
 	}
 	if err := to.append(c.out, c.l.Config().IndexIntervalBytes); err != nil {
@@ -399,18 +393,16 @@ func (c *cleaning) finish(s *segment) error {
 	return nil
 }
 
-// swap puts a compacted segment in the place of those it was made from
-// (UnifiedLog.replaceSegments): its files are renamed to .swap, which is on the
-// disk before the others are touched, then the others to .deleted, and then it
-// gets its name. When a log is opened, .cleaned files are thrown away and .swap
-// files take the place of the segments in their range, so that after a crash
-// there is all of the old or all of the new. It returns the .deleted files.
+// swap replaces a group of segments with the compacted segment (UnifiedLog.replaceSegments) and returns the .deleted files. It first renames the new
+// files to .swap and makes those names durable. Only then does it rename the old files to .deleted and remove the .swap suffix. Open discards
+// .cleaned files and lets .swap files replace the segments in their offset range, so a crash leaves either all of the old data or all of the new
+// data.
 func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
 	l := c.l
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
 	replaced := group
-	if cleaned.size.Load() > 0 { // It takes the name of the first segment. Empty segments are not listed.
+	if cleaned.size.Load() > 0 { // The new segment takes the name of the first one. Empty segments are not listed.
 		replaced = group[1:]
 	}
 	if err := l.unlist(replaced); err != nil {
@@ -426,9 +418,9 @@ func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
 	defer l.appending.Unlock()
 	all := *l.segments.Load()
 	at := slices.Index(all, group[0])
-	if l.check() != nil || l.cuts.Load() != c.cuts || at < 0 || len(all) < at+len(group) || !slices.Equal(all[at:at+len(group)], group) {
-		// They were truncated or deleted. The files go before anything else can fail,
-		// or a .swap would take the place of what is there now.
+	if l.check() != nil || l.truncations.Load() != c.truncations || at < 0 || len(all) < at+len(group) || !slices.Equal(all[at:at+len(group)], group) {
+		// The segments were truncated or deleted. Remove the new files before anything else can fail, or the next Open would replace the current segments
+		// with the .swap files.
 		if err := errors.Join(cleaned.remove(), vfs.SyncDir(l.fs(), l.dir)); err != nil {
 			return nil, l.fail(err)
 		}
@@ -436,7 +428,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
 	}
 	next := slices.Concat(all[:at], []*segment{cleaned}, all[at+len(group):])
 	l.segments.Store(&next)
-	paths, err := removeLater(group)
+	paths, err := markDeleted(group)
 	if err == nil {
 		err = cleaned.renameFrom(swapSuffix, "")
 	}
@@ -444,15 +436,14 @@ func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
 		err = vfs.SyncDir(l.fs(), l.dir)
 	}
 	if err != nil {
-		return paths, l.fail(fmt.Errorf("put a compacted segment in place: %w", err))
+		return paths, l.fail(fmt.Errorf("swap in compacted segment: %w", err))
 	}
 	return paths, nil
 }
 
-// removeLater renames the files of segments that are out of the log to .deleted
-// and closes them; who reads one goes on until it is released. It returns their
-// paths. The first segments go first, so that a crash leaves no gap.
-func removeLater(segments []*segment) ([]string, error) {
+// markDeleted renames the files of segments that were removed from the log to .deleted, closes them, and returns the new paths. A reader that holds a
+// file can continue until it releases the file. The oldest segments are renamed first, so that a crash leaves no gap.
+func markDeleted(segments []*segment) ([]string, error) {
 	var paths []string
 	for _, s := range segments {
 		if err := s.rename(deletedSuffix); err != nil {
@@ -463,16 +454,15 @@ func removeLater(segments []*segment) ([]string, error) {
 				paths = append(paths, path)
 			}
 		}
-		if err := s.forget(); err != nil {
+		if err := s.invalidate(); err != nil {
 			return paths, err
 		}
 	}
 	return paths, nil
 }
 
-// renameFrom replaces one suffix of the segment's files by another. A file that
-// is not there, the index of aborted transactions of a segment without any,
-// only gets its name.
+// renameFrom replaces the suffix from with the suffix to on all files of the segment. A segment without aborted transactions has no transaction index
+// file, so only the recorded path of that index changes.
 func (s *segment) renameFrom(from, to string) error {
 	for _, h := range []*file{s.log, s.offsets.file, s.times.file, s.aborted.file} {
 		path := strings.TrimSuffix(h.name(), from) + to

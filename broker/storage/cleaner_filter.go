@@ -10,12 +10,11 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// A batch's attributes bit 6 says that its base timestamp is the delete horizon:
-// the time from which its tombstones, or its transaction marker, need not be kept
-// (KIP-534). The records' timestamps are relative to it as to any base timestamp.
+// horizonBit is bit 6 of the batch attributes. If it is set, the base timestamp is the delete horizon, which is the time from which the batch's
+// tombstones or transaction marker may be removed (KIP-534). Record timestamps remain relative to the base timestamp.
 const horizonBit = 0x40
 
-// Places of header fields that a rewritten batch has anew.
+// Positions of the header fields that change when a batch is rewritten.
 const (
 	lengthAt        = 8
 	attributesAt    = 21
@@ -24,30 +23,27 @@ const (
 	countAt         = 57
 )
 
-// deleteHorizon is the delete horizon of a batch, if it has one.
+// deleteHorizon returns the delete horizon of a batch, and whether the batch has one.
 func deleteHorizon(v batch.View) (int64, bool) {
 	return v.BaseTimestamp(), v.Attributes()&horizonBit != 0
 }
 
-// filter decides which records of a log stay, batch after batch (Cleaner
-// .cleanInto and MemoryRecords.filterTo in Apache Kafka 4.3). It is given the
-// batches of one log in order.
+// filter decides which records survive compaction (Cleaner.cleanInto and MemoryRecords.filterTo in Apache Kafka 4.3). It must receive the batches of
+// one log in order.
 type filter struct {
 	offsets           *offsetMap
 	transactions      *cleanedTransactions
 	nowMs             int64
 	deleteRetentionMs int64
-	// end is where the round of cleaning ends: the batch before it stays, if only
-	// as an empty one, so that the log's offsets stay known.
+	// end is the end offset of the cleaning round. The batch that ends there is retained, even if it is empty, so that the last offset is not lost.
 	end kafka.Offset
-	// active are the producers that the log remembers: the last batch of each stays,
-	// or the producer's sequence number would be lost with it.
+	// active contains the producers in the log's producer state. The last batch of each is retained to preserve the producer's sequence number.
 	active map[kafka.ProducerID]producer.Entry
 
-	inflated, records, packed []byte // kept from batch to batch
+	inflated, records, packed []byte // reused across batches
 }
 
-// add appends what stays of a batch to dst.
+// add appends the surviving part of a batch to dst.
 func (f *filter) add(dst []byte, v batch.View) ([]byte, error) {
 	if err := v.CheckCRC(); err != nil {
 		return dst, err
@@ -62,31 +58,30 @@ func (f *filter) add(dst []byte, v batch.View) ([]byte, error) {
 	if discard && !keepEmpty {
 		return dst, nil
 	}
-	kept := kept{horizon: horizon, hasHorizon: has}
+	k := survivors{horizon: horizon, hasHorizon: has}
 	if !discard {
-		if err := f.choose(v, &kept); err != nil {
+		if err := f.choose(v, &k); err != nil {
 			return dst, err
 		}
 	}
 	switch {
-	case kept.count == 0 && keepEmpty:
+	case k.count == 0 && keepEmpty:
 		return appendEmpty(dst, v), nil
-	case kept.count == 0:
+	case k.count == 0:
 		return dst, nil
 	}
-	// A tombstone, and the marker of a transaction without records, get their time
-	// to go when they are first met.
-	if !has && (kept.tombstones || discardable && v.Control()) {
-		kept.horizon, kept.hasHorizon, kept.moved = f.nowMs+f.deleteRetentionMs, true, true
+	// Set the delete horizon the first time the cleaner sees a tombstone, or the marker of a transaction that has no records left.
+	if !has && (k.tombstones || discardable && v.Control()) {
+		k.horizon, k.hasHorizon, k.moved = f.nowMs+f.deleteRetentionMs, true, true
 	}
-	if kept.count == v.Count() && !kept.moved {
+	if k.count == v.Count() && !k.moved {
 		return append(dst, v...), nil
 	}
-	return f.rewrite(dst, v, &kept)
+	return f.rewrite(dst, v, &k)
 }
 
-// isLastOfProducer reports whether a batch is the last one that the log
-// remembers of its producer; of one that has only a marker left, the marker.
+// isLastOfProducer reports whether v is the last batch of an active producer. If the producer state has no data batch for the producer, its marker
+// counts as the last batch.
 func (f *filter) isLastOfProducer(v batch.View) bool {
 	e, ok := f.active[v.ProducerID()]
 	if !ok {
@@ -98,18 +93,18 @@ func (f *filter) isLastOfProducer(v batch.View) bool {
 	return v.Control() && v.ProducerEpoch() == e.Epoch
 }
 
-// kept is what stays of a batch.
-type kept struct {
+// survivors describes the records of a batch that survive compaction.
+type survivors struct {
 	count      int32
 	tombstones bool
 	maxMs      int64
 	horizon    int64
 	hasHorizon bool
-	moved      bool // the base timestamp is another one now
-	places     []int32
+	moved      bool // the base timestamp has changed
+	indexes    []int32
 }
 
-// walk starts a walk over the records of v.
+// walk returns an iterator over the records of v, decompressing them if necessary.
 func (f *filter) walk(v batch.View) (batch.RecordIter, error) {
 	if v.Codec() == batch.None {
 		return v.Records(), nil
@@ -121,8 +116,8 @@ func (f *filter) walk(v batch.View) (batch.RecordIter, error) {
 	return v.RecordsIn(f.inflated), nil
 }
 
-// choose counts the records that stay and remembers which.
-func (f *filter) choose(v batch.View, k *kept) error {
+// choose selects the surviving records of v and stores the result in k.
+func (f *filter) choose(v batch.View, k *survivors) error {
 	it, err := f.walk(v)
 	if err != nil {
 		return err
@@ -133,7 +128,7 @@ func (f *filter) choose(v batch.View, k *kept) error {
 		if !f.keep(v, r, it.Offset(), k) {
 			continue
 		}
-		k.places = append(k.places, i)
+		k.indexes = append(k.indexes, i)
 		k.count++
 		k.maxMs = max(k.maxMs, v.BaseTimestamp()+r.TimestampDelta)
 		k.tombstones = k.tombstones || r.Value == nil && !v.Control()
@@ -141,10 +136,9 @@ func (f *filter) choose(v batch.View, k *kept) error {
 	return it.Err()
 }
 
-// keep reports whether a record stays: it is past what was looked at, or the
-// last one of its key and no tombstone whose time is over. A record without a key
-// cannot be compacted and goes.
-func (f *filter) keep(v batch.View, r batch.Record, at kafka.Offset, k *kept) bool {
+// keep reports whether a record survives. It does if it lies beyond the offset map, or if it is the last record of its key and not an expired
+// tombstone. A record without a key cannot be compacted and is dropped.
+func (f *filter) keep(v batch.View, r batch.Record, at kafka.Offset, k *survivors) bool {
 	if v.Control() || at > f.offsets.latest {
 		return true
 	}
@@ -154,9 +148,8 @@ func (f *filter) keep(v batch.View, r batch.Record, at kafka.Offset, k *kept) bo
 	return r.Value != nil || !k.hasHorizon || f.nowMs < k.horizon
 }
 
-// rewrite appends a batch with the records that stay; offsets, sequence numbers,
-// epochs and codec are those of v.
-func (f *filter) rewrite(dst []byte, v batch.View, k *kept) ([]byte, error) {
+// rewrite appends a batch that contains the surviving records. It preserves the offsets, sequence numbers, epochs and codec of v.
+func (f *filter) rewrite(dst []byte, v batch.View, k *survivors) ([]byte, error) {
 	it, err := f.walk(v)
 	if err != nil {
 		return dst, err
@@ -166,8 +159,8 @@ func (f *filter) rewrite(dst []byte, v batch.View, k *kept) ([]byte, error) {
 		base = k.horizon
 	}
 	f.records = f.records[:0]
-	for i, next := int32(0), 0; next < len(k.places) && it.Next(); i++ {
-		if i == k.places[next] {
+	for i, next := int32(0), 0; next < len(k.indexes) && it.Next(); i++ {
+		if i == k.indexes[next] {
 			f.records = f.appendRecord(f.records, it.Record(), v.BaseTimestamp()-base)
 			next++
 		}
@@ -195,7 +188,7 @@ func (f *filter) rewrite(dst []byte, v batch.View, k *kept) ([]byte, error) {
 	return dst, nil
 }
 
-// appendRecord encodes a record; shift is added to its timestamp delta.
+// appendRecord encodes a record, adding shift to its timestamp delta.
 func (f *filter) appendRecord(dst []byte, r batch.Record, shift int64) []byte {
 	b := f.packed[:0]
 	b = append(b, 0) // attributes, unused
@@ -221,8 +214,7 @@ func appendNullable(dst, x []byte) []byte {
 	return append(dst, x...)
 }
 
-// appendEmpty appends v without its records, as Kafka writes it
-// (DefaultRecordBatch.writeEmptyHeader): no codec, no base timestamp.
+// appendEmpty appends v without its records. Like Apache Kafka (DefaultRecordBatch.writeEmptyHeader), it clears the codec and the base timestamp.
 func appendEmpty(dst []byte, v batch.View) []byte {
 	from := len(dst)
 	dst = append(dst, v[:batch.HeaderSize]...)
@@ -241,28 +233,26 @@ func seal(b []byte) {
 	binary.BigEndian.PutUint32(b[crcAt:], crc32.Checksum(b[crcFrom:], castagnoli))
 }
 
-// cleanedTransactions knows, at each batch of a log, whether it belongs to an
-// aborted transaction, and whether a marker still has records to speak of
-// (Cleaner.CleanedTransactionMetadata).
+// cleanedTransactions tracks transactions as the cleaner reads a log (Cleaner.CleanedTransactionMetadata). It determines whether a batch belongs to
+// an aborted transaction, and whether a marker's transaction still has records.
 type cleanedTransactions struct {
-	pending   []AbortedTransaction // not begun yet, by first offset
+	pending   []AbortedTransaction // not reached yet, sorted by first offset
 	aborted   map[kafka.ProducerID]*abortedTransaction
 	committed map[kafka.ProducerID]bool
-	// ended is called with the aborted transactions whose records are still there
-	// when their marker is met; nil where nobody asks.
+	// ended is called at the marker of each aborted transaction that still has batches in the log. It may be nil.
 	ended func(AbortedTransaction) error
 }
 
 type abortedTransaction struct {
 	AbortedTransaction
-	seen bool // one of its batches was met
+	seen bool // at least one of its batches was read
 }
 
 func newCleanedTransactions(ended func(AbortedTransaction) error) *cleanedTransactions {
 	return &cleanedTransactions{aborted: map[kafka.ProducerID]*abortedTransaction{}, committed: map[kafka.ProducerID]bool{}, ended: ended}
 }
 
-// expect adds the aborted transactions of the batches that come next.
+// expect registers the aborted transactions of the upcoming batches.
 func (c *cleanedTransactions) expect(list []AbortedTransaction) {
 	for _, a := range list {
 		i := len(c.pending)
@@ -275,8 +265,8 @@ func (c *cleanedTransactions) expect(list []AbortedTransaction) {
 	}
 }
 
-// read takes the next batch into account. It reports whether it may be dropped
-// as a whole: the records of an aborted transaction, or a marker without records.
+// read processes the next batch and reports whether the entire batch may be discarded. That applies to the records of an aborted transaction, and to
+// a marker whose transaction has no records left.
 func (c *cleanedTransactions) read(v batch.View) (discardable bool, err error) {
 	for len(c.pending) > 0 && c.pending[0].First <= v.LastOffset() {
 		a := c.pending[0]
@@ -301,7 +291,7 @@ func (c *cleanedTransactions) read(v batch.View) (discardable bool, err error) {
 
 func (c *cleanedTransactions) readMarker(v batch.View) (bool, error) {
 	if v.Count() == 0 {
-		return true, nil // left behind by an earlier round
+		return true, nil // emptied by an earlier round
 	}
 	m, ok, err := v.EndTxn()
 	if err != nil || !ok {

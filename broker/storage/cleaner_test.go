@@ -31,31 +31,30 @@ func TestOffsetMap(t *testing.T) {
 		want[key] = kafka.Offset(i)
 	}
 	if len(want) != 4000 || len(m.slots) != 5000 || m.count != len(want) {
-		t.Errorf("%d keys of %d fit in %d slots", len(want), m.count, len(m.slots))
+		t.Errorf("got %d keys (count %d) in %d slots, want 4000 keys in 5000 slots", len(want), m.count, len(m.slots))
 	}
 	for key, at := range want {
 		if got := m.get([]byte(key)); got != at {
-			t.Fatalf("%s is at %d, want %d", key, got, at)
+			t.Fatalf("offset of %s: got %d, want %d", key, got, at)
 		}
 	}
 	if got := m.get([]byte("never")); got != kafka.NoOffset {
-		t.Errorf("a key that is not there is at %d", got)
+		t.Errorf("offset of an unknown key: got %d, want NoOffset", got)
 	}
 }
 
-// record is a record as the test knows it.
+// record is the test's model of a record.
 type record struct {
 	at       kafka.Offset
-	key      string // "" has none
-	value    string // "" is a tombstone
+	key      string // "" means no key
+	value    string // "" means a tombstone
 	ms       int64
-	batch    *int64 // the delete horizon of its batch; below 0 none yet
-	aborted  *bool  // of its transaction; nil without one
+	batch    *int64 // delete horizon of its batch; negative if not set yet
+	aborted  *bool  // outcome of its transaction; nil if not transactional
 	producer kafka.ProducerID
 }
 
-// compacted is a log with what a naive compaction of a slice would leave of it:
-// the oracle.
+// compacted pairs a log with an oracle, which is a slice of records that is compacted naively.
 type compacted struct {
 	l       *Log
 	records []record
@@ -108,7 +107,7 @@ func (c *compacted) end(t testing.TB, id kafka.ProducerID, commit bool) {
 	c.l.SetHighWatermark(c.l.LogEnd())
 }
 
-// clean compacts the log and the slice.
+// clean compacts both the log and the oracle.
 func (c *compacted) clean(t testing.TB, memory int64) {
 	t.Helper()
 	r, err := c.l.dirty(c.cleaned, c.nowMs)
@@ -119,14 +118,14 @@ func (c *compacted) clean(t testing.TB, memory int64) {
 		return
 	}
 	round := &cleaning{
-		l: c.l, nowMs: c.nowMs, r: r, o: CleanerOptions{KeyMemory: memory, IOMemory: c.io}, pace: func(context.Context, int) error { return nil },
+		l: c.l, nowMs: c.nowMs, r: r, o: CleanerOptions{KeyMemory: memory, IOMemory: c.io}, throttle: func(context.Context, int) error { return nil },
 	}
 	end, _, err := round.clean(context.Background())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if end <= r.first || end > r.end {
-		t.Fatalf("a round over %+v got to %d", r, end)
+		t.Fatalf("cleaning range %+v ended at offset %d, outside the range", r, end)
 	}
 	last := map[string]kafka.Offset{}
 	for _, x := range c.records {
@@ -140,7 +139,7 @@ func (c *compacted) clean(t testing.TB, memory int64) {
 	}
 	var kept []record
 	for _, x := range c.records {
-		if x.at >= end && x.at >= r.end { // segments that were not touched
+		if x.at >= end && x.at >= r.end { // segments that were not cleaned
 			kept = append(kept, x)
 			continue
 		}
@@ -161,7 +160,7 @@ func (c *compacted) clean(t testing.TB, memory int64) {
 	c.records, c.cleaned = kept, end
 }
 
-// stored reads the log's records.
+// stored returns the records and the batches of a log.
 func stored(t testing.TB, l *Log) (records []record, batches []batch.View) {
 	t.Helper()
 	for v, err := range batch.All(readAll(t, l, 1<<20)) {
@@ -189,14 +188,14 @@ func stored(t testing.TB, l *Log) (records []record, batches []batch.View) {
 				headers++
 			}
 			if headers != 1 {
-				t.Fatalf("the record at offset %d has %d headers", it.Offset(), headers)
+				t.Fatalf("record at offset %d: got %d headers, want 1", it.Offset(), headers)
 			}
 			records = append(records, record{
 				at: it.Offset(), key: string(r.Key), value: string(r.Value), ms: v.BaseTimestamp() + r.TimestampDelta, producer: v.ProducerID(),
 			})
 		}
 		if it.Err() != nil || v.Count() > 0 && v.MaxTimestamp() != largest {
-			t.Fatalf("the batch at offset %d: largest timestamp %d, its header says %d: %v", v.BaseOffset(), largest, v.MaxTimestamp(), it.Err())
+			t.Fatalf("batch at offset %d: largest record timestamp is %d, but the header has %d: %v", v.BaseOffset(), largest, v.MaxTimestamp(), it.Err())
 		}
 	}
 	return records, batches
@@ -221,9 +220,8 @@ func newCompacted(t testing.TB, fsys vfs.FS) *compacted {
 	}
 }
 
-// TestCompactionAgainstTheOracle: whatever was appended, compacted and reopened,
-// the log has the records that a naive compaction of a slice leaves, with their
-// offsets, timestamps and producers.
+// TestCompactionAgainstTheOracle runs random sequences of appends, compactions and restarts. The log must contain the same records as the oracle,
+// with the same offsets, timestamps and producers.
 func TestCompactionAgainstTheOracle(t *testing.T) {
 	codecs := []batch.Compression{{}, batch.Gzip.Default(), batch.Snappy.Default(), batch.LZ4.Default(), batch.Zstd.Default()}
 	rapid.Check(t, func(rt *rapid.T) {
@@ -251,7 +249,7 @@ func TestCompactionAgainstTheOracle(t *testing.T) {
 			}
 			got, batches := stored(t, c.l)
 			if describe(got) != describe(c.records) {
-				rt.Fatalf("the log has\n%s\nand the slice\n%s", describe(got), describe(c.records))
+				rt.Fatalf("got records\n%s\nwant\n%s", describe(got), describe(c.records))
 			}
 			checkSegments(rt, c.l, batches)
 		}
@@ -273,7 +271,7 @@ func drawRecords(rt *rapid.T, nowMs int64) []record {
 	return add
 }
 
-// reopen closes the log in order and opens it.
+// reopen closes the log cleanly and opens it again.
 func (c *compacted) reopen(t testing.TB) {
 	t.Helper()
 	hw, o := c.l.HighWatermark(), c.l.options
@@ -285,8 +283,8 @@ func (c *compacted) reopen(t testing.TB) {
 	c.l.SetHighWatermark(hw)
 }
 
-// checkSegments: bases and batches ascend, every offset is found by the index, and
-// the last batch of every producer is there.
+// checkSegments verifies that batch offsets increase, that every batch can be found through the index, and that the last batch of every producer
+// still exists.
 func checkSegments(t *rapid.T, l *Log, batches []batch.View) {
 	at := kafka.Offset(-1)
 	last := map[kafka.ProducerID]kafka.Offset{}
@@ -300,20 +298,19 @@ func checkSegments(t *rapid.T, l *Log, batches []batch.View) {
 		}
 		s, err := l.Read(v.LastOffset(), 1, l.LogEnd(), true)
 		if err != nil || s.Base != v.BaseOffset() {
-			t.Fatalf("offset %d is found in the batch at %d, want %d: %v", v.LastOffset(), s.Base, v.BaseOffset(), err)
+			t.Fatalf("read at offset %d: got the batch at %d, want %d: %v", v.LastOffset(), s.Base, v.BaseOffset(), err)
 		}
 		s.Release()
 	}
 	for _, e := range l.Producers() {
 		if b, ok := e.Last(); ok && last[e.ID] != b.LastOffset {
-			t.Fatalf("the last batch of producer %d at offset %d is gone; there is %d", e.ID, b.LastOffset, last[e.ID])
+			t.Fatalf("last batch of producer %d at offset %d is missing; its last batch in the log ends at %d", e.ID, b.LastOffset, last[e.ID])
 		}
 	}
 }
 
-// TestMarkersGo: the marker of a transaction whose records are gone stays for
-// delete.retention.ms.
-func TestMarkersGo(t *testing.T) {
+// TestMarkersExpireAfterDeleteRetention checks that the marker of a transaction without records remains for delete.retention.ms and is then removed.
+func TestMarkersExpireAfterDeleteRetention(t *testing.T) {
 	c := newCompacted(t, pebblevfs.NewMem())
 	write := func(id kafka.ProducerID, key string) {
 		if id >= 0 {
@@ -339,7 +336,7 @@ func TestMarkersGo(t *testing.T) {
 		}
 		return n
 	}
-	recompact := func() { // something dirty
+	recompact := func() { // Add a dirty record so that the cleaner runs.
 		write(-1, "b")
 		if err := c.l.Roll(c.nowMs); err != nil {
 			t.Fatal(err)
@@ -347,27 +344,27 @@ func TestMarkersGo(t *testing.T) {
 		c.clean(t, 1<<20)
 	}
 	c.clean(t, 1<<20)
-	recompact() // the batches of producers that are remembered stay, empty
+	recompact() // The batches of active producers remain as empty batches.
 	if n := markers(); n != 2 {
-		t.Fatalf("%d markers while the producers are remembered, want 2", n)
+		t.Fatalf("got %d markers while the producers are active, want 2", n)
 	}
 	c.l.ExpireProducers(math.MaxInt64)
-	recompact() // drops the empty batches
-	recompact() // meets markers without batches: their time begins
+	recompact() // This drops the empty batches.
+	recompact() // This sets the delete horizon of the markers, which now have no batches.
 	if n := markers(); n != 2 {
-		t.Fatalf("%d markers after the second round, want 2", n)
+		t.Fatalf("got %d markers after the second round, want 2", n)
 	}
 	c.nowMs += 2000
 	recompact()
 	if n := markers(); n != 0 {
-		t.Errorf("%d markers after delete.retention.ms, want 0", n)
+		t.Errorf("got %d markers after delete.retention.ms, want 0", n)
 	}
 	if list, err := c.l.AbortedTransactions(0, c.l.LogEnd()); err != nil || len(list) != 0 {
-		t.Errorf("aborted transactions without records: %v, %v", list, err)
+		t.Errorf("got aborted transactions %v, error %v; want none", list, err)
 	}
 }
 
-func TestWhatIsDueForCompaction(t *testing.T) {
+func TestDirtyRange(t *testing.T) {
 	c := newCompacted(t, pebblevfs.NewMem())
 	config := c.l.Config()
 	for i := range 4 {
@@ -385,16 +382,16 @@ func TestWhatIsDueForCompaction(t *testing.T) {
 		want    dirtyRange
 		due     bool
 	}{
-		"all":                   {nil, 4, -1, dirtyRange{0, 4, 0, 4 * size, false}, true},
-		"half, not over a half": {nil, 4, 2, dirtyRange{2, 4, 2 * size, 2 * size, false}, false},
-		"half, and enough": {func(c *LogConfig) { c.MinCleanableDirtyRatio = 0.4 }, 4, 2, dirtyRange{2, 4, 2 * size, 2 * size, false},
+		"all":                          {nil, 4, -1, dirtyRange{0, 4, 0, 4 * size, false}, true},
+		"half dirty, at the threshold": {nil, 4, 2, dirtyRange{2, 4, 2 * size, 2 * size, false}, false},
+		"half dirty, above the threshold": {func(c *LogConfig) { c.MinCleanableDirtyRatio = 0.4 }, 4, 2, dirtyRange{2, 4, 2 * size, 2 * size, false},
 			true},
-		"nothing is committed":   {nil, 0, -1, dirtyRange{0, 0, 0, 0, false}, false},
-		"not all is committed":   {nil, 3, -1, dirtyRange{0, 3, 0, 3 * size, false}, true},
-		"young records":          {func(c *LogConfig) { c.MinCompactionLagMs = 1500 }, 4, -1, dirtyRange{0, 2, 0, 2 * size, false}, true},
-		"late records":           {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 2, dirtyRange{2, 4, 2 * size, 2 * size, true}, true},
-		"late, but all is clean": {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 4, dirtyRange{4, 4, 4 * size, 0, false}, false},
-		"a checkpoint too high":  {nil, 4, 99, dirtyRange{0, 4, 0, 4 * size, false}, true},
+		"nothing is committed":                 {nil, 0, -1, dirtyRange{0, 0, 0, 0, false}, false},
+		"partly committed":                     {nil, 3, -1, dirtyRange{0, 3, 0, 3 * size, false}, true},
+		"within min.compaction.lag.ms":         {func(c *LogConfig) { c.MinCompactionLagMs = 1500 }, 4, -1, dirtyRange{0, 2, 0, 2 * size, false}, true},
+		"past max.compaction.lag.ms":           {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 2, dirtyRange{2, 4, 2 * size, 2 * size, true}, true},
+		"past max.compaction.lag.ms but clean": {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 4, dirtyRange{4, 4, 4 * size, 0, false}, false},
+		"checkpoint beyond the log end":        {nil, 4, 99, dirtyRange{0, 4, 0, 4 * size, false}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			changed := config
@@ -411,8 +408,7 @@ func TestWhatIsDueForCompaction(t *testing.T) {
 	}
 }
 
-// crashing takes an image of the disk at every change of a name, as a power cut
-// there would leave it.
+// crashing is a file system that takes crash images at every rename and removal, as a power loss at that point would leave the disk.
 type crashing struct {
 	vfs.FS
 	mem    *pebblevfs.MemFS
@@ -420,28 +416,28 @@ type crashing struct {
 	at     []string
 }
 
-func (c *crashing) cut(what string) {
+func (c *crashing) takeImages(what string) {
 	for percent := range 3 {
 		seed := rand.New(rand.NewPCG(uint64(len(c.images)), 7))
 		c.images = append(c.images, c.mem.CrashClone(pebblevfs.CrashCloneCfg{UnsyncedDataPercent: 50 * percent, RNG: seed}))
-		c.at = append(c.at, fmt.Sprintf("%s, %d%% of what was not synced", what, 50*percent))
+		c.at = append(c.at, fmt.Sprintf("%s, %d%% of unsynced data", what, 50*percent))
 	}
 }
 
 func (c *crashing) Rename(from, to string) error {
-	c.cut("before " + to)
+	c.takeImages("before " + to)
 	err := c.FS.Rename(from, to)
-	c.cut("after " + to)
+	c.takeImages("after " + to)
 	return err
 }
 
 func (c *crashing) Remove(name string) error {
-	c.cut("before the removal of " + name)
+	c.takeImages("before the removal of " + name)
 	return c.FS.Remove(name)
 }
 
-// TestCompactionSurvivesACrash at every boundary: the log has the last value of
-// every key, and all offsets that were there or a compaction's subset of them.
+// TestCompactionSurvivesACrash crashes a compaction at every rename and removal. The recovered log must have the last value of every key, and either
+// all original offsets or the subset that compaction leaves.
 func TestCompactionSurvivesACrash(t *testing.T) {
 	mem := pebblevfs.NewCrashableMem()
 	disk := &crashing{FS: mem, mem: mem}
@@ -469,9 +465,9 @@ func TestCompactionSurvivesACrash(t *testing.T) {
 	disk.images, disk.at = nil, nil
 	before := c.l.LogEnd()
 	c.clean(t, 1<<20)
-	disk.cut("the end")
+	disk.takeImages("the end")
 	if len(disk.images) < 12 {
-		t.Fatalf("only %d images", len(disk.images))
+		t.Fatalf("got %d crash images, want at least 12", len(disk.images))
 	}
 	for i, image := range disk.images {
 		o := c.l.options
@@ -498,7 +494,7 @@ func TestCompactionSurvivesACrash(t *testing.T) {
 		if slices.ContainsFunc(names, func(n string) bool {
 			return strings.HasSuffix(n, cleanedSuffix) || strings.HasSuffix(n, swapSuffix) || strings.HasSuffix(n, deletedSuffix)
 		}) {
-			t.Fatalf("%s: remains in %v", disk.at[i], names)
+			t.Fatalf("%s: temporary files remain in %v", disk.at[i], names)
 		}
 	}
 }

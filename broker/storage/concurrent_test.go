@@ -17,10 +17,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestConcurrent: appends, reads, flushes, the high watermark and the removal of
-// records at the same time. A reader gets whole batches in order, which carry the
-// offsets that it asked for, until the log's start has passed it. It is worth
-// most under the race detector.
+// TestConcurrent runs appends, reads, flushes, high watermark updates and record deletions concurrently. A reader must receive complete batches in
+// order, at the requested offsets, unless the log start offset has passed its position. The test is most useful with the race detector.
 func TestConcurrent(t *testing.T) {
 	o := testOptions(t, vfs.Default, t.TempDir())
 	o.Config.SegmentBytes, o.Config.IndexIntervalBytes = 20_000, 500
@@ -38,7 +36,7 @@ func TestConcurrent(t *testing.T) {
 		}
 		return nil
 	})
-	group.Go(func() error { // segments go while they are searched
+	group.Go(func() error { // Segments are deleted during these lookups.
 		for ctx.Err() == nil {
 			if _, err := l.OffsetForTimestamp(testNow); err != nil {
 				return err
@@ -70,7 +68,7 @@ func TestConcurrent(t *testing.T) {
 	}
 }
 
-// follow reads a log as a consumer does, over and over.
+// follow reads a log continuously, like a consumer.
 func follow(ctx context.Context, l *Log) error {
 	var at kafka.Offset
 	var data []byte
@@ -93,7 +91,7 @@ func follow(ctx context.Context, l *Log) error {
 				return err
 			}
 			if v.EndOffset() <= at {
-				return errors.New(errors.UnknownServerError, "asked for offset %d and got the batch that ends at %d", at, v.EndOffset())
+				return errors.New(errors.UnknownServerError, "read at offset %d returned a batch that ends at %d", at, v.EndOffset())
 			}
 			if err := v.CheckCRC(); err != nil {
 				return err
@@ -104,10 +102,9 @@ func follow(ctx context.Context, l *Log) error {
 	return nil
 }
 
-// TestCommittedBesideCompaction: whoever reads committed records while the log is
-// compacted is told of every aborted transaction whose records it gets, from
-// whichever segment they come.
-func TestCommittedBesideCompaction(t *testing.T) {
+// TestReadCommittedDuringCompaction checks that a read_committed read during compaction reports every aborted transaction whose records it returns,
+// whether they come from an old or a new segment.
+func TestReadCommittedDuringCompaction(t *testing.T) {
 	c := newCompacted(t, pebblevfs.NewMem())
 	ctx, stop := context.WithCancel(context.Background())
 	group, ctx := errgroup.WithContext(ctx)
@@ -125,12 +122,12 @@ func TestCommittedBesideCompaction(t *testing.T) {
 		id := kafka.ProducerID(5 + i%2)
 		c.open[id] = new(bool)
 		c.append(t, batch.NewBuilder(batch.Compression{}), id, []record{{key: "a", value: "v", ms: c.nowMs}})
-		c.end(t, id, id == 6) // those of 5 are aborted
+		c.end(t, id, id == 6) // Producer 5 aborts its transactions.
 		if err := c.l.Roll(c.nowMs); err != nil {
 			t.Fatal(err)
 		}
 		if i%5 == 4 {
-			c.l.ExpireProducers(math.MaxInt64) // or a batch without records would keep the transaction named
+			c.l.ExpireProducers(math.MaxInt64) // Otherwise an empty batch would keep the transaction in the index.
 			c.clean(t, 1<<20)
 		}
 	}
@@ -140,7 +137,7 @@ func TestCommittedBesideCompaction(t *testing.T) {
 	}
 }
 
-// readCommitted reads a log of two producers, of which 5 aborts all it writes.
+// readCommitted reads a log with two producers, of which producer 5 aborts every transaction.
 func readCommitted(l *Log) error {
 	for at := kafka.Offset(0); at < l.HighWatermark(); {
 		s, aborted, err := l.ReadCommitted(at, 5000, l.LastStable(), true)
@@ -161,15 +158,15 @@ func readCommitted(l *Log) error {
 				return a.Producer == 5 && a.First <= v.BaseOffset() && v.BaseOffset() < a.Last
 			}
 			if v.ProducerID() == 5 && !v.Control() && v.Count() > 0 && !slices.ContainsFunc(aborted, named) {
-				return errors.New(errors.UnknownServerError, "the aborted batch at offset %d is not among %+v", v.BaseOffset(), aborted)
+				return errors.New(errors.UnknownServerError, "aborted batch at offset %d is not covered by %+v", v.BaseOffset(), aborted)
 			}
 		}
 	}
 	return nil
 }
 
-// TestIndexOfReplacedSegment: the aborted transactions of a segment that is out
-// of its log are those that it had, or the reader looks again; never none.
+// TestIndexOfReplacedSegment checks that a segment that was removed from its log returns either its original aborted transactions or errGone, but
+// never an empty list.
 func TestIndexOfReplacedSegment(t *testing.T) {
 	c := newCompacted(t, pebblevfs.NewMem())
 	c.open[5] = new(bool)
@@ -181,10 +178,10 @@ func TestIndexOfReplacedSegment(t *testing.T) {
 	before := *c.l.segments.Load()
 	c.clean(t, 1<<20)
 	if list, err := abortedIn(before, 0, 2); err != nil || len(list) != 1 {
-		t.Errorf("the segment that was read before has %v: %v", list, err)
+		t.Errorf("segment with a loaded index: got %v, %v; want one transaction", list, err)
 	}
 	before[0].aborted.loaded = false
 	if list, err := abortedIn(before, 0, 2); !stderrors.Is(err, errGone) {
-		t.Errorf("the segment that was not read before has %v: %v", list, err)
+		t.Errorf("segment with an unloaded index: got %v, %v; want errGone", list, err)
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"kvorum/config"
 )
 
-// LogConfig is what a log takes from its topic's configuration; sizes are in
-// bytes and times in ms. It is a value (org.apache.kafka LogConfig).
+// LogConfig contains the topic configs that a log uses (Apache Kafka's LogConfig). Sizes are in bytes and times in milliseconds. It is passed by
+// value.
 type LogConfig struct {
 	SegmentBytes       int64
 	SegmentMs          int64
@@ -28,9 +28,8 @@ type LogConfig struct {
 	MaxCompactionLagMs     int64
 	MinCleanableDirtyRatio float64
 
-	// CompressionType is "producer" to keep what was sent, or the codec of what
-	// is stored. The level is that codec's, as its own key says; nil for a codec
-	// that has none.
+	// CompressionType is the codec of stored batches, or "producer" to keep the producer's codec. CompressionLevel comes from that codec's level config,
+	// and is nil if the codec has no levels.
 	CompressionType  string
 	CompressionLevel *int
 
@@ -42,9 +41,8 @@ type LogConfig struct {
 	Tiered bool
 }
 
-// rollMs is how long records may go into one segment. The active one is never
-// compacted, so that max.compaction.lag.ms bounds it as segment.ms does
-// (LogConfig.maxSegmentMs).
+// rollMs returns the maximum age of the active segment. The active segment is never compacted, so max.compaction.lag.ms limits its age just as
+// segment.ms does (LogConfig.maxSegmentMs).
 func (c LogConfig) rollMs() int64 {
 	if c.Compact && c.MaxCompactionLagMs > 0 {
 		return min(c.SegmentMs, c.MaxCompactionLagMs)
@@ -52,7 +50,7 @@ func (c LogConfig) rollMs() int64 {
 	return c.SegmentMs
 }
 
-// NewLogConfig reads the effective configuration of a topic.
+// NewLogConfig returns the effective log config of a topic.
 func NewLogConfig(layers config.Layers, topic map[string]string) LogConfig {
 	value := func(name string) config.Value { v, _ := layers.Topic(topic, name); return v }
 	number := func(name string) int64 { return value(name).Int }
@@ -93,12 +91,12 @@ func NewLogConfig(layers config.Layers, topic map[string]string) LogConfig {
 		level := int(number("compression." + c.CompressionType + ".level"))
 		c.CompressionLevel = &level
 	}
-	// Tests of clients make small segments by the key that has no lower bound.
+	// Client test suites create small segments with this config, which has no minimum.
 	if _, ok := topic["internal.segment.bytes"]; ok {
 		c.SegmentBytes = number("internal.segment.bytes")
 	}
 	return c
 }
 
-// flushesByTime reports whether there is a flush.ms.
+// flushesByTime reports whether flush.ms is set.
 func (c LogConfig) flushesByTime() bool { return c.FlushMs < math.MaxInt64 }

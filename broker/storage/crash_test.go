@@ -15,29 +15,28 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// world is a disk that takes an image of itself before every step that changes
-// it, and what a log that is opened on such an image has to have.
-type world struct {
+// crashSim takes crash images of a disk before every write operation, and tracks what a log that is recovered from such an image must contain.
+type crashSim struct {
 	t   *testing.T
 	mem *pebblevfs.MemFS
 	o   Options
 	l   *Log
 
-	batches []batch.View // of the log now, in order
-	coming  []batch.View // of an append that has not returned
-	before  []batch.View // of the log before a truncation that has not returned
+	batches []batch.View // current batches of the log, in order
+	coming  []batch.View // batches of an append that is in progress
+	before  []batch.View // batches of the log before a truncation that is in progress
 	start   kafka.Offset
 	flushed kafka.Offset
-	point   kafka.Offset // the recovery point of the checkpoint
+	point   kafka.Offset // checkpointed recovery point
 
-	images, cuts int
-	busy         bool
+	images, lossy int
+	busy          bool
 }
 
 const crashDir = "/data/orders-3"
 
-func newWorld(t *testing.T) *world {
-	x := &world{t: t, mem: pebblevfs.NewCrashableMem()}
+func newCrashSim(t *testing.T) *crashSim {
+	x := &crashSim{t: t, mem: pebblevfs.NewCrashableMem()}
 	if err := x.mem.MkdirAll(crashDir, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -62,9 +61,9 @@ func newWorld(t *testing.T) *world {
 	return x
 }
 
-// crash opens the images of this moment: a power loss that keeps nothing, some
-// or all of what was not fsynced, with the recovery point of now and with none.
-func (x *world) crash(op errorfs.Op) {
+// crash checks the crash images of the current state. They simulate a power loss that preserves none, some or all of the unsynced data, each with the
+// current recovery point and with none.
+func (x *crashSim) crash(op errorfs.Op) {
 	x.busy = true
 	defer func() { x.busy = false }()
 	for _, percent := range []int{0, 30, 70, 100} {
@@ -78,9 +77,9 @@ func (x *world) crash(op errorfs.Op) {
 	}
 }
 
-// check opens an image: every batch that was flushed is there, of the others a
-// prefix; all that were appended where only the process died.
-func (x *world) check(name string, image *pebblevfs.MemFS, point kafka.Offset, processOnly bool) {
+// check recovers the log from an image. It must contain every flushed batch and a prefix of the others. If only the process crashed, it must contain
+// every appended batch.
+func (x *crashSim) check(name string, image *pebblevfs.MemFS, point kafka.Offset, processOnly bool) {
 	t := x.t
 	o := x.o
 	o.Files, o.RecoveryPoint, o.LogStart = NewFiles(image, 4), point, x.start
@@ -95,10 +94,10 @@ func (x *world) check(name string, image *pebblevfs.MemFS, point kafka.Offset, p
 	}
 	end := x.prefix(name, data, l)
 	if end < x.flushed || (processOnly && x.before == nil && end < x.end()) {
-		t.Fatalf("%s: the log ends at %d, flushed to %d of %d", name, end, x.flushed, x.end())
+		t.Fatalf("%s: got log end offset %d; flushed up to %d, appended up to %d", name, end, x.flushed, x.end())
 	}
 	if end < x.end() {
-		x.cuts++
+		x.lossy++
 	}
 	again := appendN(t, l, 2, 3, 500, 9)
 	if err := l.Close(); err != nil {
@@ -107,26 +106,25 @@ func (x *world) check(name string, image *pebblevfs.MemFS, point kafka.Offset, p
 	o.Clean, o.RecoveryPoint = true, 0
 	o.Files = NewFiles(image, 4)
 	if l, err = Open(o); err != nil {
-		t.Fatalf("%s: opened again: %v", name, err)
+		t.Fatalf("%s: reopen: %v", name, err)
 	}
 	if got := readAll(t, l, 8000); !bytes.Equal(got, append(data, again...)) {
-		t.Fatalf("%s: %d bytes after the next stop, want %d", name, len(got), len(data)+len(again))
+		t.Fatalf("%s: got %d bytes after the next shutdown, want %d", name, len(got), len(data)+len(again))
 	}
 	if err := l.Close(); err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
 }
 
-func (x *world) end() kafka.Offset {
+func (x *crashSim) end() kafka.Offset {
 	if n := len(x.batches); n > 0 {
 		return x.batches[n-1].EndOffset()
 	}
 	return 0
 }
 
-// prefix wants the recovered bytes to be the begin of one of the histories that
-// may be on the disk.
-func (x *world) prefix(name string, data []byte, l *Log) kafka.Offset {
+// prefix verifies that the recovered bytes are a prefix of one of the histories that may be on disk.
+func (x *crashSim) prefix(name string, data []byte, l *Log) kafka.Offset {
 	histories := [][]batch.View{append(x.batches[:len(x.batches):len(x.batches)], x.coming...), x.before}
 	for _, h := range histories {
 		var all []byte
@@ -139,11 +137,11 @@ func (x *world) prefix(name string, data []byte, l *Log) kafka.Offset {
 			return l.LogEnd()
 		}
 	}
-	x.t.Fatalf("%s: what was recovered from %d to %d is no prefix of the log to %d", name, l.LogStart(), l.LogEnd(), x.end())
+	x.t.Fatalf("%s: recovered range %d to %d is not a prefix of the log that ends at %d", name, l.LogStart(), l.LogEnd(), x.end())
 	return 0
 }
 
-func (x *world) open(clean bool) {
+func (x *crashSim) open(clean bool) {
 	x.o.Clean, x.o.RecoveryPoint, x.o.LogStart = clean, x.point, x.start
 	l, err := Open(x.o)
 	if err != nil {
@@ -163,7 +161,7 @@ func views(data []byte) (all []batch.View) {
 	return all
 }
 
-func (x *world) append(data []byte, origin producer.Origin) {
+func (x *crashSim) append(data []byte, origin producer.Origin) {
 	restamped := views(data)
 	next := x.l.LogEnd()
 	for _, v := range restamped {
@@ -178,14 +176,14 @@ func (x *world) append(data []byte, origin producer.Origin) {
 	x.l.SetHighWatermark(next)
 }
 
-func (x *world) produce(id kafka.ProducerID, sequence int32, transactional bool, size int) {
+func (x *crashSim) produce(id kafka.ProducerID, sequence int32, transactional bool, size int) {
 	b := batch.NewBuilder(batch.Compression{})
 	b.SetProducer(id, 0, sequence, transactional)
 	b.Add(testNow+int64(sequence), []byte("key"), bytes.Repeat([]byte{byte(sequence)}, size))
 	x.append(b.AppendTo(nil, 0, 0), producer.Client)
 }
 
-func (x *world) flush() {
+func (x *crashSim) flush() {
 	end := x.l.LogEnd()
 	if err := x.l.Flush(); err != nil {
 		x.t.Fatal(err)
@@ -193,7 +191,7 @@ func (x *world) flush() {
 	x.flushed, x.point = end, end
 }
 
-func (x *world) truncate(to kafka.Offset) {
+func (x *crashSim) truncate(to kafka.Offset) {
 	x.before = x.batches
 	for i, v := range x.batches {
 		if v.LastOffset() >= to {
@@ -208,10 +206,9 @@ func (x *world) truncate(to kafka.Offset) {
 	x.before = nil
 }
 
-// TestCrashImages runs a log through its life and opens it on every image that a
-// crash could leave.
+// TestCrashImages runs a log through its life cycle and recovers it from every image that a crash could leave.
 func TestCrashImages(t *testing.T) {
-	x := newWorld(t)
+	x := newCrashSim(t)
 	x.open(false)
 	for i := range int32(6) {
 		x.produce(7, i, false, 1500)
@@ -219,7 +216,7 @@ func TestCrashImages(t *testing.T) {
 	x.flush()
 	x.produce(8, 0, true, 3000)
 	x.append(batch.AppendEndTxn(nil, 0, 0, testNow, batch.EndTxn{ProducerID: 8}), producer.Coordinator)
-	for i := range int32(12) { // rolls, twice
+	for i := range int32(12) { // This rolls twice.
 		x.produce(9, i, false, 3500)
 	}
 	x.flush()
@@ -238,10 +235,10 @@ func TestCrashImages(t *testing.T) {
 	}
 	x.open(true)
 	x.produce(12, 1, false, 9000)
-	x.open(false) // killed
+	x.open(false) // Simulate a kill.
 	x.produce(12, 2, false, 100)
-	if x.images < 400 || x.cuts < 20 {
-		t.Fatalf("only %d images, of which %d lost something", x.images, x.cuts)
+	if x.images < 400 || x.lossy < 20 {
+		t.Fatalf("only %d images, of which %d lost records", x.images, x.lossy)
 	}
-	t.Logf("%d images, of which %d lost something that was not flushed", x.images, x.cuts)
+	t.Logf("%d images, of which %d lost unflushed records", x.images, x.lossy)
 }

@@ -10,26 +10,25 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// dirKind says what a directory within a log directory is.
+// dirKind classifies the subdirectories of a log directory.
 type dirKind uint8
 
 const (
-	notOurs  dirKind = iota // nothing that holds a partition
-	current                 // topic-partition
-	deleting                // topic-partition.<32 hex digits>-delete: to be removed
-	future                  // topic-partition.<32 hex digits>-future: a move between directories (KIP-113)
-	stray                   // topic-partition.<32 hex digits>-stray: belongs to nobody, kept for the operator
+	notPartition dirKind = iota // not a partition directory
+	current                     // topic-partition
+	deleting                    // topic-partition.<32 hex digits>-delete: scheduled for deletion
+	future                      // topic-partition.<32 hex digits>-future: a future replica (KIP-113)
+	stray                       // topic-partition.<32 hex digits>-stray: not assigned, left for the operator
 )
 
-// dirSuffixes are what follows the partition and an id, by kind.
+// dirSuffixes maps each kind to the suffix that follows the partition and the unique ID.
 var dirSuffixes = map[dirKind]string{deleting: "-delete", future: "-future", stray: "-stray"}
 
-// maxDirName is the longest name of a directory (the file systems' limit).
+// maxDirName is the file system limit on the length of a directory name.
 const maxDirName = 255
 
-// parseDirName reads the name of a directory (UnifiedLog.parseTopicPartitionName):
-// the topic is everything before the last '-'. The topic of a deleted or stray
-// directory may be cut to fit the name.
+// parseDirName parses a directory name (UnifiedLog.parseTopicPartitionName). The topic is everything before the last '-'. In a deleted or stray
+// directory, the topic may have been truncated to fit the length limit.
 func parseDirName(name string) (kafka.TopicPartition, dirKind) {
 	kind := current
 	for k, suffix := range dirSuffixes {
@@ -39,31 +38,30 @@ func parseDirName(name string) (kafka.TopicPartition, dirKind) {
 		}
 		dot := strings.LastIndexByte(rest, '.')
 		if dot < 0 {
-			return kafka.TopicPartition{}, notOurs
+			return kafka.TopicPartition{}, notPartition
 		}
 		name, kind = rest[:dot], k
 		break
 	}
 	dash := strings.LastIndexByte(name, '-')
 	if dash < 1 || name == nodedir.MetadataDir {
-		return kafka.TopicPartition{}, notOurs
+		return kafka.TopicPartition{}, notPartition
 	}
 	n, err := strconv.ParseUint(name[dash+1:], 10, 31)
 	if err != nil {
-		return kafka.TopicPartition{}, notOurs
+		return kafka.TopicPartition{}, notPartition
 	}
 	return kafka.TopicPartition{Topic: name[:dash], Partition: kafka.PartitionID(n)}, kind
 }
 
-// PartitionOf reads the name of a partition's directory; ok is false for other
-// directories, those that are deleted, moved or nobody's included.
+// PartitionOf parses the name of a current partition directory. ok is false for any other directory, including deleted, future and stray ones.
 func PartitionOf(name string) (p kafka.TopicPartition, ok bool) {
 	p, kind := parseDirName(name)
 	return p, kind == current
 }
 
-// dirName is the name of a partition's directory of a kind; id tells it from
-// others of the same partition (UnifiedLog.logDirNameWithSuffixCappedLength).
+// dirName returns the name of a partition directory of the given kind. id distinguishes it from other directories of the same partition
+// (UnifiedLog.logDirNameWithSuffixCappedLength).
 func dirName(p kafka.TopicPartition, kind dirKind, id kafka.UUID) string {
 	if kind == current {
 		return p.String()

@@ -22,47 +22,42 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ErrNoLog says that no log directory holds the partition.
-var ErrNoLog = stderrors.New("no log directory holds the partition")
+// ErrNoLog is returned if no log directory contains the partition.
+var ErrNoLog = stderrors.New("partition not found in any log directory")
 
-// DirsOptions say where the logs of a broker are and how they are kept. They are
-// a value that OpenDirs does not change.
+// DirsOptions configures the log directories of a broker. OpenDirs does not modify it.
 type DirsOptions struct {
 	FS          vfs.FS
 	Directories []Directory // at least one
-	// Disks watch the disks of the directories, by their paths; one that is not among
-	// them is taken to have room until a write fails. Their owner runs them.
+	// Disks contains the disk space monitor of each log directory, by path. A directory without a monitor is assumed to have space until a write fails.
+	// The caller runs the monitors.
 	Disks map[string]*diskspace.Disk
-	// OpenFiles bounds the descriptors of all logs.
+	// OpenFiles limits the file descriptors of all logs combined.
 	OpenFiles int
-	// Config is the effective configuration of a topic when one of its logs is
-	// opened; SetConfig changes it later. It must not call Dirs.
+	// Config returns the effective config of a topic when one of its logs is opened. Log.SetConfig applies later changes. Config must not call Dirs.
 	Config func(topic string) LogConfig
 	// AwaitConfig blocks until Config knows the topics or ctx ends. Run opens no log before that, because opening the log of
 	// a tiered topic would change it. It may be nil.
 	AwaitConfig func(ctx context.Context)
-	// RecoveryThreads is num.recovery.threads.per.data.dir: how many logs of a
-	// directory are recovered or closed at a time.
+	// RecoveryThreads is num.recovery.threads.per.data.dir, the number of logs per directory that are recovered concurrently.
 	//
-	// This, ProducerExpirationMs and Cleaner are what Tune changes later.
+	// Tune can change RecoveryThreads, ProducerExpirationMs and Cleaner at run time.
 	RecoveryThreads      int
 	ProducerExpirationMs int64
 	Times                DirsTimes
 	Cleaner              CleanerOptions
-	// KeptFreePercent is how much of a disk must be free for logs of deleted topics to stay on it.
+	// KeptFreePercent is the percentage of a disk that must be free for the logs of deleted topics to be retained on it.
 	KeptFreePercent int
 
 	Clock  clock.Clock
-	Random io.Reader // names of deleted and stray directories
+	Random io.Reader // source of the IDs in the names of deleted and stray directories
 	Logger *slog.Logger
 
-	// Failed is called once for each directory that went offline for good: its
-	// disk has failed. All logs in it answer KAFKA_STORAGE_ERROR by then. It may
-	// be nil and is called by Run.
+	// Failed is called by Run once for each directory that goes offline because its disk failed. By then, all logs in the directory return
+	// KAFKA_STORAGE_ERROR. It may be nil.
 	Failed func(kafka.DirectoryID, error)
-	// Reopened is called when a log that had gone offline because the disk was full
-	// has been opened again as another Log, and when one was opened at last that
-	// could not be opened before. It may be nil and is called by Run.
+	// Reopened is called by Run with the new Log when a log that went offline on a full disk has been reopened, or when a log that previously failed to
+	// open has been opened. It may be nil.
 	Reopened func(*Log)
 	// Lost is called when a log that is being opened has lost records. It must record the loss durably before it returns,
 	// and must not call Dirs. If Lost is nil, losses are not detected.
@@ -71,141 +66,133 @@ type DirsOptions struct {
 	Vanished func(kafka.TopicPartition)
 }
 
-// DirsTimes are how often the chores of the log directories are done.
+// DirsTimes contains the intervals of the background tasks of Dirs.
 type DirsTimes struct {
 	HighWatermark time.Duration // replica.high.watermark.checkpoint.interval.ms
 	RecoveryPoint time.Duration // log.flush.offset.checkpoint.interval.ms
 	LogStart      time.Duration // log.flush.start.offset.checkpoint.interval.ms
 	Retention     time.Duration // log.retention.check.interval.ms
-	// FirstRetention is how long after the start retention is looked at first.
+	// FirstRetention is the delay between startup and the first retention check.
 	FirstRetention time.Duration
 	// ProducerExpiry is producer.id.expiration.check.interval.ms.
 	ProducerExpiry time.Duration
-	// Probe is how often flush.ms, deleted directories and full disks are looked at.
+	// Probe is the interval of the checks for flush.ms, pending deletions and full disks.
 	Probe time.Duration
 }
 
-// DefaultDirsTimes are Kafka's.
+// DefaultDirsTimes contains Apache Kafka's defaults.
 var DefaultDirsTimes = DirsTimes{
 	HighWatermark: 5 * time.Second, RecoveryPoint: time.Minute, LogStart: time.Minute,
 	Retention: 5 * time.Minute, FirstRetention: 30 * time.Second, ProducerExpiry: 10 * time.Minute, Probe: time.Second,
 }
 
-// Dirs are the log directories of a broker (LogManager): which partition is in
-// which directory, and the chores that all logs need. It is safe for concurrent
-// use.
+// Dirs manages the log directories of a broker (LogManager). It maps partitions to directories and runs the background tasks of all logs. It is safe
+// for concurrent use.
 //
-// OpenDirs reads the names in each directory and the checkpoints, and no log: a
-// log is opened when it is asked for, or by Run, which recovers what an unclean
-// stop left behind. So a start does not grow with the data.
+// OpenDirs reads only the directory listings and the checkpoints, so startup time does not grow with the amount of data. A log is opened on first
+// use, or by Run, which recovers the logs after an unclean shutdown.
 //
-// A directory goes offline when its disk refuses something, and stays so until
-// the broker is started again; its logs answer KAFKA_STORAGE_ERROR. A full disk is
-// not a failed one, nor is a process without descriptors: only the logs that could not
-// write go offline, and Run opens them again, from what is on the disk, as soon as there
-// is room. Before that, room ends for some sooner than for others (Writer).
+// A directory goes offline on an I/O error and stays offline until the broker restarts. Its logs return KAFKA_STORAGE_ERROR. Running out of disk
+// space or file descriptors does not count as a disk failure. Only the logs that failed to write go offline, and Run reopens them from their files as
+// soon as the resource is available. As a disk fills up, some writers are rejected earlier than others (see Writer).
 //
-// Order of locks: Dirs.mu is held for a look at the maps only, never while a log
-// is called or a file is touched; holding.mu while a log is opened or taken out, and
-// outside of the log's own.
+// Lock order: Dirs.mu is held only to access the maps, never during a call to a log or during file I/O. logEntry.mu is held while a log is opened or
+// removed, and is acquired before the log's own locks.
 type Dirs struct {
 	o      DirsOptions
 	steady clock.Steady
 	files  *Files
 	dirs   []*directory
 
-	mu       sync.RWMutex
-	holdings map[kafka.TopicPartition]*holding
-	// futures are moves between directories that are under way.
-	futures map[kafka.TopicPartition]*holding
-	// preferred are directories for partitions that are not here yet.
+	mu         sync.RWMutex
+	partitions map[kafka.TopicPartition]*logEntry
+	// futures contains the future logs of the moves between log directories that are in progress.
+	futures map[kafka.TopicPartition]*logEntry
+	// preferred contains the preferred log directories of partitions that are not on this broker yet.
 	preferred map[kafka.TopicPartition]*directory
-	// doomed are directories that wait to be removed, kept those that may be wanted back before.
-	doomed []doomed
-	kept   map[keptID]*keptLog
-	// unwanted are topics of which nothing is to be kept, the newest last.
-	unwanted []kafka.TopicID
-	// keptRoomMs is when the room of kept logs is looked at again; only mindKept uses it.
-	keptRoomMs int64
-	// unflushed are logs with a full segment or a cut that is not flushed, short those
-	// that wait for room on the disk or a descriptor; both hold a log once.
-	unflushed, short map[*Log]bool
-	unmade           []*holding   // new ones that may have no directory yet
-	retainedMs       atomic.Int64 // when retention was looked at
-	cleaner          cleanState
+	// pendingDeletes contains the paths that are scheduled for deletion. retained contains the logs of deleted topics that can still be restored.
+	pendingDeletes []pendingDelete
+	retained       map[retainedID]*retainedEntry
+	// purgedTopics lists the topics whose logs must not be retained, oldest first.
+	purgedTopics []kafka.TopicID
+	// nextEvictionMs is when disk space is next checked for retained logs. Only maintainRetained uses it.
+	nextEvictionMs int64
+	// unflushed is the set of logs that need a flush after a roll or a truncation. exhausted is the set of logs that are waiting for disk space or a
+	// file descriptor.
+	unflushed, exhausted map[*Log]bool
+	uncreated            []*logEntry  // new logs that may not have a directory yet
+	lastRetentionMs      atomic.Int64 // time of the last retention check
+	cleaner              cleanState
 
 	tuning atomic.Pointer[Tuning]
-	tuned  chan struct{} // tuning has changed: more compactions may be wanted
+	tuned  chan struct{} // signaled when tuning changes, which may change the number of cleaners
 
-	cramped chan struct{} // a disk is low: retention is wanted sooner
+	lowSpace chan struct{} // signaled to run retention early because a disk is low on space
 
-	damaged atomic.Bool // a log may have to be repaired, or had to be
-	refused atomic.Bool // a log may be there that could not be opened
-	flushes atomic.Bool // a log has had flush.ms
+	sawCorruption atomic.Bool // a log may need, or has needed, a repair
+	openFailed    atomic.Bool // a log may have failed to open
+	flushes       atomic.Bool // at least one log has had flush.ms set
 
-	failures  chan *directory // each directory once
-	wake      chan struct{}   // unflushed is not empty
-	wakeMaker chan struct{}   // unmade is not empty
+	failures    chan *directory // receives each directory at most once
+	wake        chan struct{}   // signaled when unflushed is not empty
+	wakeCreator chan struct{}   // signaled when uncreated is not empty
 }
 
-// directory is one of log.dirs.
+// directory is one entry of log.dirs.
 type directory struct {
 	Directory
-	disk    *diskspace.Disk // nil: nobody watches it
-	lock    io.Closer
-	clean   bool              // it was closed in order the last time
-	epoch   kafka.BrokerEpoch // that was said then
-	failure atomic.Pointer[error]
-	saidMs  atomic.Int64 // when a shortage was logged
-	logs    int          // in holdings; Dirs.mu guards it
+	disk               *diskspace.Disk // nil if the disk is not monitored
+	lock               io.Closer
+	clean              bool              // the last shutdown was clean
+	epoch              kafka.BrokerEpoch // broker epoch in the clean shutdown marker
+	failure            atomic.Pointer[error]
+	exhaustionLoggedMs atomic.Int64 // when resource exhaustion was last logged
+	logs               int          // number of current logs; guarded by Dirs.mu
 
-	// writing serialises the checkpoint files.
-	writing sync.Mutex
-	written map[string]uint64 // a hash of what a file holds
-	told    map[string]uint64 // a hash of the offsets that led to it
+	// writing serializes writes to the checkpoint files.
+	writing     sync.Mutex
+	written     map[string]uint64 // hash of each file's content
+	offsetsHash map[string]uint64 // hash of the offsets from which each file was generated
 
-	// syncing shares one fsync of the directory among those who wait for one.
+	// syncing lets concurrent callers share one fsync of the directory.
 	syncing groupSync
 
 	inventory *inventory // nil unless losses are detected
 	listedAt  time.Time  // the directory's modification time when findVanished last listed it
 }
 
-// holding is a partition in a directory.
-type holding struct {
+// logEntry is the state of one partition in a log directory, whether or not its log is open.
+type logEntry struct {
 	partition kafka.TopicPartition
-	home      *directory
-	future    bool                // in Dirs.futures, not in holdings
-	log       atomic.Pointer[Log] // nil until it is asked for
+	parent    *directory
+	future    bool                // in Dirs.futures instead of Dirs.partitions
+	log       atomic.Pointer[Log] // nil until first use
 
 	mu                 sync.Mutex
-	name               string // of its directory within home
-	err                error  // why it cannot be opened; retryMs and backoffMs say when it is tried again
+	name               string // name of the partition directory within parent
+	err                error  // why the log failed to open; retryMs and backoffMs schedule the retry
 	retryMs, backoffMs int64
 	gone               bool // deleted, stray or moved
 
-	// What the checkpoints say, for as long as the log is not open; high is
-	// NoOffset where they say nothing.
+	// The checkpointed offsets, which apply until the log is opened. high is NoOffset if it has no checkpoint.
 	recovery, start, high kafka.Offset
 	clean                 bool
-	revived               bool         // its topic had been deleted
+	restored              bool         // restored after its topic was deleted
 	killed                bool         // found after an unclean shutdown, and not opened since
-	flushedMs             atomic.Int64 // when flush.ms began to count
+	flushedMs             atomic.Int64 // start of the current flush.ms interval
 }
 
-// OpenDirs locks the log directories and finds the partitions in them. A
-// directory that cannot be read begins offline, as long as another one can; two
-// directories with one partition are an error that names both. The caller
-// closes what was opened.
+// OpenDirs locks the log directories and discovers the partitions in them. An unreadable directory starts offline, provided that at least one
+// directory is usable. If two directories contain the same partition, OpenDirs returns an error that names both. The caller must close the result.
 func OpenDirs(o DirsOptions) (*Dirs, error) {
 	d := &Dirs{
 		o: o, steady: clock.SteadyFrom(o.Clock.Now()), files: NewFiles(o.FS, o.OpenFiles),
-		holdings: map[kafka.TopicPartition]*holding{}, futures: map[kafka.TopicPartition]*holding{},
-		preferred: map[kafka.TopicPartition]*directory{}, kept: map[keptID]*keptLog{},
-		unflushed: map[*Log]bool{}, short: map[*Log]bool{},
+		partitions: map[kafka.TopicPartition]*logEntry{}, futures: map[kafka.TopicPartition]*logEntry{},
+		preferred: map[kafka.TopicPartition]*directory{}, retained: map[retainedID]*retainedEntry{},
+		unflushed: map[*Log]bool{}, exhausted: map[*Log]bool{},
 		cleaner:  cleanState{offsets: map[*directory]checkpoint.Offsets{}, busy: map[*Log]context.CancelFunc{}, failed: map[*Log]*uncleanable{}},
-		failures: make(chan *directory, len(o.Directories)), wake: make(chan struct{}, 1), wakeMaker: make(chan struct{}, 1),
-		tuned: make(chan struct{}, 1), cramped: make(chan struct{}, 1),
+		failures: make(chan *directory, len(o.Directories)), wake: make(chan struct{}, 1), wakeCreator: make(chan struct{}, 1),
+		tuned: make(chan struct{}, 1), lowSpace: make(chan struct{}, 1),
 	}
 	d.tuning.Store(&Tuning{o.RecoveryThreads, o.ProducerExpirationMs, o.Cleaner})
 	if d.o.Logger == nil {
@@ -214,7 +201,7 @@ func OpenDirs(o DirsOptions) (*Dirs, error) {
 	var failed error
 	online := 0
 	for _, where := range o.Directories {
-		dir := &directory{Directory: where, disk: o.Disks[where.Path], written: map[string]uint64{}, told: map[string]uint64{}}
+		dir := &directory{Directory: where, disk: o.Disks[where.Path], written: map[string]uint64{}, offsetsHash: map[string]uint64{}}
 		d.dirs = append(d.dirs, dir)
 		err := where.Err
 		if err == nil {
@@ -232,25 +219,25 @@ func OpenDirs(o DirsOptions) (*Dirs, error) {
 		failed = stderrors.Join(failed, err)
 	}
 	if online == 0 {
-		return nil, fmt.Errorf("no log directory can be used: %w", stderrors.Join(failed, d.unlock()))
+		return nil, fmt.Errorf("no usable log directory: %w", stderrors.Join(failed, d.unlock()))
 	}
 	return d, nil
 }
 
-// duplicateError says that two directories hold one partition.
+// duplicateError reports that two log directories contain the same partition.
 type duplicateError struct{ name, first, second string }
 
 func (e *duplicateError) Error() string {
-	return fmt.Sprintf("%s is in %s and in %s: remove the one that is older (a failed disk that came back), and start again", e.name, e.first,
-		e.second)
+	return fmt.Sprintf("partition %s exists in both %s and %s; remove the older copy (from a failed disk that came back) and restart the broker",
+		e.name, e.first, e.second)
 }
 
-// scan reads the names and the checkpoints of one directory.
+// scan reads the listing and the checkpoints of one log directory.
 func (d *Dirs) scan(dir *directory) error {
 	if err := d.lockDir(dir); err != nil {
 		return err
 	}
-	// The marker goes before anything in the directory changes (KAFKA-10471).
+	// The clean shutdown marker must be removed before anything in the directory changes (KAFKA-10471).
 	var err error
 	if dir.epoch, dir.clean, err = checkpoint.ReadCleanShutdown(d.o.FS, dir.Path); err != nil {
 		return err
@@ -275,7 +262,7 @@ func (d *Dirs) scan(dir *directory) error {
 	d.cleaner.offsets[dir] = cleaned
 	for _, name := range names {
 		p, kind := parseDirName(name)
-		e := &holding{partition: p, home: dir, name: name, clean: dir.clean, killed: !dir.clean, recovery: recovery[p], start: start[p], high: kafka.NoOffset}
+		e := &logEntry{partition: p, parent: dir, name: name, clean: dir.clean, killed: !dir.clean, recovery: recovery[p], start: start[p], high: kafka.NoOffset}
 		if hw, ok := high[p]; ok {
 			e.high = hw
 		}
@@ -288,56 +275,53 @@ func (d *Dirs) scan(dir *directory) error {
 	return nil
 }
 
-// foundDelayMs is when a directory is removed that an earlier process deleted:
-// its topic's configuration is gone, so it is the default of file.delete.delay.ms.
+// foundDelayMs is the deletion delay for a directory that an earlier process marked for deletion. The topic's config no longer exists, so this is the
+// default of file.delete.delay.ms.
 const foundDelayMs = 60_000
 
-// place puts a directory that was found where it belongs.
-func (d *Dirs) place(e *holding, kind dirKind) error {
+// place registers a directory that scan found, according to its kind.
+func (d *Dirs) place(e *logEntry, kind dirKind) error {
 	switch kind {
 	case current:
-		if other := d.holdings[e.partition]; other != nil {
-			return &duplicateError{e.name, other.home.Path, e.home.Path}
+		if other := d.partitions[e.partition]; other != nil {
+			return &duplicateError{e.name, other.parent.Path, e.parent.Path}
 		}
-		d.holdings[e.partition] = e
-		e.home.logs++
+		d.partitions[e.partition] = e
+		e.parent.logs++
 	case future:
 		if other := d.futures[e.partition]; other != nil {
-			d.o.Logger.Warn("a second future log of a partition is not used; remove it",
-				"path", d.o.FS.PathJoin(e.home.Path, e.name), "used", d.o.FS.PathJoin(other.home.Path, other.name))
+			d.o.Logger.Warn("ignoring duplicate future log; remove it manually",
+				"path", d.o.FS.PathJoin(e.parent.Path, e.name), "used", d.o.FS.PathJoin(other.parent.Path, other.name))
 			return nil
 		}
 		e.future = true
 		d.futures[e.partition] = e
 	case deleting:
-		if !d.foundKept(e) {
-			d.doom(e.home, e.name, foundDelayMs)
+		if !d.loadRetained(e) {
+			d.scheduleDelete(e.parent, e.name, foundDelayMs)
 		}
 	case stray:
-		d.o.Logger.Warn("a stray log is kept; remove it when nobody needs it", "path", d.o.FS.PathJoin(e.home.Path, e.name))
+		d.o.Logger.Warn("found stray log; remove it manually if it is not needed", "path", d.o.FS.PathJoin(e.parent.Path, e.name))
 	}
 	return nil
 }
 
-// readOffsets reads a checkpoint of a directory. One that is damaged is as good
-// as none: logs are then recovered from their beginning, start at their first
-// segment, and have a high watermark as soon as they have a leader.
+// readOffsets reads a checkpoint file of a directory. A corrupt file is treated as missing. The logs are then recovered from the beginning, start at
+// their first segment, and get a high watermark once they have a leader.
 func (d *Dirs) readOffsets(dir *directory, name string) (checkpoint.Offsets, error) {
 	offsets, err := checkpoint.ReadOffsets(d.o.FS, d.o.FS.PathJoin(dir.Path, name))
 	if stderrors.Is(err, checkpoint.ErrDamaged) {
-		d.o.Logger.Warn("a checkpoint is not used", "error", err)
+		d.o.Logger.Warn("ignoring corrupt checkpoint file", "error", err)
 		return checkpoint.Offsets{}, nil
 	}
 	return offsets, err
 }
 
-// Get returns the log of a partition and opens it if it has not been asked for
-// yet, which reads what an unclean stop left unchecked. It fails with ErrNoLog
-// where there is none, and with KAFKA_STORAGE_ERROR where its directory is
-// offline or its files cannot be opened.
+// Get returns the log of a partition. On first use it opens the log, which includes recovery after an unclean shutdown. It returns ErrNoLog if the
+// partition does not exist, and KAFKA_STORAGE_ERROR if the log directory is offline or the log cannot be opened.
 func (d *Dirs) Get(p kafka.TopicPartition) (*Log, error) {
 	d.mu.RLock()
-	e := d.holdings[p]
+	e := d.partitions[p]
 	d.mu.RUnlock()
 	if e == nil {
 		return nil, fmt.Errorf("%s: %w", p, ErrNoLog)
@@ -348,17 +332,16 @@ func (d *Dirs) Get(p kafka.TopicPartition) (*Log, error) {
 	return d.open(e)
 }
 
-// Unopened reports whether a directory holds the partition and its log was not
-// asked for yet: Get and Create will have to read it.
+// Unopened reports whether the partition exists but its log is not open yet, so that Get and Create would have to load it.
 func (d *Dirs) Unopened(p kafka.TopicPartition) bool {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	e := d.holdings[p]
+	e := d.partitions[p]
 	return e != nil && e.log.Load() == nil
 }
 
-// open opens a partition's log, once.
-func (d *Dirs) open(e *holding) (*Log, error) {
+// open returns the log of e, opening it if it is not open yet.
+func (d *Dirs) open(e *logEntry) (*Log, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if l := e.log.Load(); l != nil {
@@ -367,34 +350,34 @@ func (d *Dirs) open(e *holding) (*Log, error) {
 	if e.gone {
 		return nil, fmt.Errorf("%s: %w", e.partition, ErrNoLog)
 	}
-	if err := e.home.offline(); err != nil {
+	if err := e.parent.offline(); err != nil {
 		return nil, err
 	}
 	if d.o.Config(e.partition.Topic).Tiered {
-		return nil, errors.New(errors.KafkaStorageError, "the log of %s is not opened, because its topic uses tiered storage", e.partition)
+		return nil, errors.New(errors.KafkaStorageError, "cannot open log %s: its topic uses tiered storage", e.partition)
 	}
 	if e.err == nil {
 		l, err := d.openLog(e)
 		if err == nil {
 			return l, nil
 		}
-		d.refuse(e, err)
+		d.recordOpenFailure(e, err)
 	}
-	return nil, errors.New(errors.KafkaStorageError, "the log of %s cannot be opened", e.partition)
+	return nil, errors.New(errors.KafkaStorageError, "cannot open log %s", e.partition)
 }
 
-// openLog opens the log of e; e.mu is held.
-func (d *Dirs) openLog(e *holding) (*Log, error) {
-	path := d.o.FS.PathJoin(e.home.Path, e.name)
+// openLog opens the log of e. e.mu must be held.
+func (d *Dirs) openLog(e *logEntry) (*Log, error) {
+	path := d.o.FS.PathJoin(e.parent.Path, e.name)
 	id, ok, err := checkpoint.ReadTopicID(d.o.FS, path)
-	if err != nil && !(stderrors.Is(err, checkpoint.ErrDamaged) && d.worthless(e)) {
-		// Only another topic's id proves that records are of an earlier topic. With an
-		// empty log in their place this broker might lead, and followers cut their copies.
-		return nil, fmt.Errorf("%w: nothing says whose records these are: write the topic's id into the file, or move %s away to have it "+
-			"fetched from another replica", err, path)
+	if err != nil && !(stderrors.Is(err, checkpoint.ErrDamaged) && d.isBlank(e)) {
+		// Only a different topic ID proves that the records belong to an earlier topic. If an empty log replaced them, this broker could become leader and
+		// the followers would truncate their copies.
+		return nil, fmt.Errorf("%w: cannot determine which topic the records belong to; write the topic ID to the file, or move %s away to fetch the partition "+
+			"from another replica", err, path)
 	}
 	if !ok {
-		d.o.Logger.Warn("a log without a topic id; it is a stray unless it is given one", "path", path, "error", err)
+		d.o.Logger.Warn("log has no topic ID and becomes a stray unless it is assigned one", "path", path, "error", err)
 	}
 	l, err := Open(d.logOptions(e, id, d.o.Config(e.partition.Topic)))
 	if err != nil {
@@ -406,52 +389,51 @@ func (d *Dirs) openLog(e *holding) (*Log, error) {
 	}
 	e.flushedMs.Store(d.nowMs())
 	e.log.Store(l)
-	if l.Loss() != nil && l.LogEnd() < e.recovery { // A periodic checkpoint may have restored the old recovery point meanwhile.
-		d.probe(e.home)
+	if l.Loss() != nil && l.LogEnd() < e.recovery { // A concurrent periodic checkpoint may have restored the old recovery point.
+		d.probe(e.parent)
 	}
-	l.SetProducerExpiration(d.tuning.Load().ProducerExpirationMs) // Tune may have come meanwhile
+	l.SetProducerExpiration(d.tuning.Load().ProducerExpirationMs) // Tune may have run concurrently.
 	return l, nil
 }
 
-// logOptions are those of the log of e.
-func (d *Dirs) logOptions(e *holding, topic kafka.TopicID, config LogConfig) Options {
+// logOptions returns the options for the log of e.
+func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config LogConfig) Options {
 	return d.watchLoss(e, Options{
-		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.home.Path, e.name), Files: d.files, Config: config,
+		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: config,
 		LogStart: e.start, RecoveryPoint: e.recovery, Clean: e.clean,
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
-		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, Damaged: d.noteDamaged,
+		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, Damaged: d.markCorruptionSeen,
 		Failed:             func(l *Log, cause error) { d.logFailed(e, l, cause) },
 		LowerRecoveryPoint: func(_ *Log, to kafka.Offset) error { return d.lowerRecoveryPoint(e, to) },
-		SyncParent:         func() error { return e.home.sync(d.o.FS) },
-		Disk:               e.home.disk,
+		SyncParent:         func() error { return e.parent.sync(d.o.FS) },
+		Disk:               e.parent.disk,
 	})
 }
 
-// wallMs is what the age of records is reckoned by, and goes into files.
+// wallMs returns the wall-clock time, which determines the age of records and is stored in files.
 func (d *Dirs) wallMs() int64 { return d.o.Clock.Now().UnixMilli() }
 
-// nowMs is what this process waits by: it does not jump with the wall clock.
+// nowMs returns the monotonic time used for delays. It does not jump with the wall clock.
 func (d *Dirs) nowMs() int64 { return d.steady.Ms(d.o.Clock.Now()) }
 
-// Stored is a partition that a log directory holds.
+// Stored describes a partition in a log directory.
 type Stored struct {
 	Partition kafka.TopicPartition
 	Directory kafka.DirectoryID
 	Path      string
-	Future    bool // a move between directories that is not finished
+	Future    bool // the future log of an unfinished move between log directories
 }
 
-// All lists the partitions in the directories that are online, in no order,
-// without opening a log.
+// All lists the partitions in the online directories, in no particular order. It does not open any log.
 func (d *Dirs) All() []Stored {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	all := make([]Stored, 0, len(d.holdings)+len(d.futures))
-	for _, list := range []map[kafka.TopicPartition]*holding{d.holdings, d.futures} {
+	all := make([]Stored, 0, len(d.partitions)+len(d.futures))
+	for _, list := range []map[kafka.TopicPartition]*logEntry{d.partitions, d.futures} {
 		for _, e := range list {
-			if e.home.failure.Load() == nil {
+			if e.parent.failure.Load() == nil {
 				all = append(all, Stored{
-					Partition: e.partition, Directory: e.home.ID, Path: d.o.FS.PathJoin(e.home.Path, e.name),
+					Partition: e.partition, Directory: e.parent.ID, Path: d.o.FS.PathJoin(e.parent.Path, e.name),
 					Future: d.futures[e.partition] == e})
 			}
 		}
@@ -459,11 +441,11 @@ func (d *Dirs) All() []Stored {
 	return all
 }
 
-// TopicIDOf reads whose partition a stored directory is, without opening the
-// log; zero where it does not say: a stray.
+// TopicIDOf returns the topic ID of a stored partition without opening its log. It returns the zero ID if the directory has none, which makes the
+// directory a stray.
 func (d *Dirs) TopicIDOf(s Stored) (kafka.TopicID, error) {
 	d.mu.RLock()
-	e := d.holdings[s.Partition]
+	e := d.partitions[s.Partition]
 	d.mu.RUnlock()
 	if e != nil && !s.Future {
 		if l := e.log.Load(); l != nil {
@@ -472,23 +454,23 @@ func (d *Dirs) TopicIDOf(s Stored) (kafka.TopicID, error) {
 	}
 	id, _, err := checkpoint.ReadTopicID(d.o.FS, s.Path)
 	if stderrors.Is(err, checkpoint.ErrDamaged) {
-		d.o.Logger.Warn("partition.metadata is damaged", "error", err)
+		d.o.Logger.Warn("partition.metadata is corrupt", "error", err)
 		err = nil
 	}
 	return id, err
 }
 
-// Where is the directory that holds a partition.
+// Where returns the ID of the log directory that contains a partition.
 func (d *Dirs) Where(p kafka.TopicPartition) (kafka.DirectoryID, bool) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	if e := d.holdings[p]; e != nil {
-		return e.home.ID, true
+	if e := d.partitions[p]; e != nil {
+		return e.parent.ID, true
 	}
 	return kafka.DirectoryUnassigned, false
 }
 
-// Online are the ids of the directories that work, in the order of log.dirs.
+// Online returns the IDs of the online directories, in the order of log.dirs.
 func (d *Dirs) Online() []kafka.DirectoryID {
 	var ids []kafka.DirectoryID
 	for _, dir := range d.dirs {
@@ -499,9 +481,8 @@ func (d *Dirs) Online() []kafka.DirectoryID {
 	return ids
 }
 
-// PreviousEpoch is the broker epoch of the last registration, where all
-// directories were closed in order by it; NoBrokerEpoch otherwise. A broker tells
-// the controllers so that they know that nothing was lost (KIP-966).
+// PreviousEpoch returns the broker epoch of the previous registration if all directories were shut down cleanly in that epoch, and NoBrokerEpoch
+// otherwise. The broker reports it to the controllers as proof that it has lost no data (KIP-966).
 func (d *Dirs) PreviousEpoch() kafka.BrokerEpoch {
 	epoch := d.dirs[0].epoch
 	for _, dir := range d.dirs {
@@ -512,16 +493,15 @@ func (d *Dirs) PreviousEpoch() kafka.BrokerEpoch {
 	return epoch
 }
 
-// Mark is how a log directory was found.
+// Mark describes the state of a log directory at startup.
 type Mark struct {
 	Directory
-	// Clean says that it had been closed in order, by the registration Epoch.
+	// Clean is true if the directory was shut down cleanly. Epoch is the broker epoch of that shutdown.
 	Clean bool
 	Epoch kafka.BrokerEpoch
 }
 
-// Marks are how the log directories were found, in the order of log.dirs; Err says
-// which of them have failed since.
+// Marks returns the state of each log directory at startup, in the order of log.dirs. Err is set for directories that have failed since.
 func (d *Dirs) Marks() []Mark {
 	var marks []Mark
 	for _, dir := range d.dirs {
@@ -534,33 +514,32 @@ func (d *Dirs) Marks() []Mark {
 	return marks
 }
 
-// list copies the entries, by ascending name so that chores go through a
-// directory in a known order.
-func (d *Dirs) list(of func(*holding) bool) []*holding {
+// list returns the current entries that match of, sorted by topic and partition so that background tasks run in a deterministic order.
+func (d *Dirs) list(of func(*logEntry) bool) []*logEntry {
 	d.mu.RLock()
-	all := slices.Collect(maps.Values(d.holdings))
+	all := slices.Collect(maps.Values(d.partitions))
 	d.mu.RUnlock()
 	return inOrder(all, of)
 }
 
-// listAll is list of current and future logs.
-func (d *Dirs) listAll(of func(*holding) bool) []*holding {
-	return inOrder(d.everything(), of)
+// listAll is like list, but includes future logs.
+func (d *Dirs) listAll(of func(*logEntry) bool) []*logEntry {
+	return inOrder(d.allEntries(), of)
 }
 
-// everything is all current and future logs, in no order.
-func (d *Dirs) everything() []*holding {
+// allEntries returns all current and future entries, in no particular order.
+func (d *Dirs) allEntries() []*logEntry {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	all := make([]*holding, 0, len(d.holdings)+len(d.futures))
-	return slices.AppendSeq(slices.AppendSeq(all, maps.Values(d.holdings)), maps.Values(d.futures))
+	all := make([]*logEntry, 0, len(d.partitions)+len(d.futures))
+	return slices.AppendSeq(slices.AppendSeq(all, maps.Values(d.partitions)), maps.Values(d.futures))
 }
 
-func inOrder(all []*holding, of func(*holding) bool) []*holding {
+func inOrder(all []*logEntry, of func(*logEntry) bool) []*logEntry {
 	if of != nil {
-		all = slices.DeleteFunc(all, func(e *holding) bool { return !of(e) })
+		all = slices.DeleteFunc(all, func(e *logEntry) bool { return !of(e) })
 	}
-	slices.SortFunc(all, func(a, b *holding) int {
+	slices.SortFunc(all, func(a, b *logEntry) int {
 		if c := strings.Compare(a.partition.Topic, b.partition.Topic); c != 0 {
 			return c
 		}

@@ -11,8 +11,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// createMany creates n partitions as a broker does after CreateTopics: many at a
-// time, because their fsyncs are shared then.
+// createMany creates n partitions concurrently, as a broker does after CreateTopics, so that they can share fsyncs.
 func createMany(t testing.TB, d *Dirs, topic string, n int) {
 	t.Helper()
 	var (
@@ -42,7 +41,7 @@ func createMany(t testing.TB, d *Dirs, topic string, n int) {
 	}
 }
 
-// BenchmarkCreate makes partitions on a real disk.
+// BenchmarkCreate creates partitions on a real disk.
 func BenchmarkCreate(b *testing.B) {
 	d := mustOpenDirs(b, dirsOptions(b, vfs.Default, b.TempDir()))
 	b.ResetTimer()
@@ -53,8 +52,7 @@ func BenchmarkCreate(b *testing.B) {
 	}
 }
 
-// BenchmarkOpenDirs starts on directories that were closed in order; the time
-// must not grow with what is in the logs.
+// BenchmarkOpenDirs opens directories after a clean shutdown. The time must not grow with the size of the logs.
 func BenchmarkOpenDirs(b *testing.B) {
 	for _, n := range []int{100, 2000} {
 		b.Run(fmt.Sprintf("partitions=%d", n), func(b *testing.B) {
@@ -76,8 +74,7 @@ func BenchmarkOpenDirs(b *testing.B) {
 	}
 }
 
-// BenchmarkGetAll opens every log after a clean stop, as a broker does that leads
-// all of them.
+// BenchmarkGetAll opens every log after a clean shutdown, like a broker that leads all partitions.
 func BenchmarkGetAll(b *testing.B) {
 	const n = 1000
 	o := dirsOptions(b, vfs.Default, b.TempDir())
@@ -100,8 +97,7 @@ func BenchmarkGetAll(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N)/n, "µs/log")
 }
 
-// BenchmarkCloseDirty stops with many logs that were written to since their last
-// flush, as a busy broker does.
+// BenchmarkCloseDirty shuts down with many logs that have unflushed records, like a busy broker.
 func BenchmarkCloseDirty(b *testing.B) {
 	const n = 2000
 	for b.Loop() {

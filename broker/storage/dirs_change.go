@@ -12,18 +12,14 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Create returns the log of a partition: the one that is there, if it is of the
-// same topic, or an empty one. It touches no file: the directory of a new log is
-// made by Run soon after, or by its first append, and is durable together with
-// the first record that is (see makeDir).
+// Create returns the existing log of a partition if it has the same topic ID, or else a new, empty log. Creating a log does no file I/O. Its
+// directory is created shortly afterwards by Run, or by the first append, and becomes durable together with the first durable record (see createDir).
 //
-// where is the directory that the controllers assigned. With DirectoryUnassigned
-// it is the one with the fewest logs; with DirectoryMigrating, or one that this broker
-// does not have any more, too, but only while every directory is online, for the
-// partition may be in the one that is not (LogManager.getOrCreateLog). A directory that
-// Prefer has named for it goes before these. It fails with KAFKA_STORAGE_ERROR where
-// the directory is offline, and with INCONSISTENT_TOPIC_ID where the name is taken by
-// another topic's partition.
+// where is the directory that the controllers assigned. For DirectoryUnassigned, Create picks the directory with the fewest logs. It does the same
+// for DirectoryMigrating and for a directory that this broker no longer has, but only if all directories are online, because an offline directory may
+// contain the partition (LogManager.getOrCreateLog). A directory set with Prefer takes precedence.
+//
+// Create returns KAFKA_STORAGE_ERROR if the directory is offline, and INCONSISTENT_TOPIC_ID if the existing log has a different topic ID.
 func (d *Dirs) Create(p kafka.TopicPartition, topic kafka.TopicID, config LogConfig, where kafka.DirectoryID) (*Log, error) {
 	e, err := d.reserve(p, topic, config, where)
 	if err != nil {
@@ -34,45 +30,44 @@ func (d *Dirs) Create(p kafka.TopicPartition, topic kafka.TopicID, config LogCon
 		return nil, err
 	}
 	if l.TopicID() != topic {
-		return nil, errors.New(errors.InconsistentTopicID, "the directory of %s holds the partition of topic %s and not of %s", p, l.TopicID(),
+		return nil, errors.New(errors.InconsistentTopicID, "the directory of %s has topic ID %s, expected %s", p, l.TopicID(),
 			topic)
 	}
 	l.SetConfig(config)
 	return l, nil
 }
 
-// reserve returns the entry of a partition, or enters one with a new log.
-func (d *Dirs) reserve(p kafka.TopicPartition, topic kafka.TopicID, config LogConfig, where kafka.DirectoryID) (*holding, error) {
+// reserve returns the entry of a partition. If there is none, it adds an entry with a new log.
+func (d *Dirs) reserve(p kafka.TopicPartition, topic kafka.TopicID, config LogConfig, where kafka.DirectoryID) (*logEntry, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if e := d.holdings[p]; e != nil {
-		return e, e.home.offline()
+	if e := d.partitions[p]; e != nil {
+		return e, e.parent.offline()
 	}
-	home, err := d.choose(where)
+	parent, err := d.choose(where)
 	if err != nil {
 		return nil, err
 	}
 	if preferred := d.preferred[p]; preferred != nil && preferred.offline() == nil {
-		home = preferred
+		parent = preferred
 	}
 	delete(d.preferred, p)
-	e := &holding{partition: p, home: home, name: dirName(p, current, kafka.UUID{}), high: kafka.NoOffset, clean: true}
-	e.log.Store(begin(d.logOptions(e, topic, config)))
+	e := &logEntry{partition: p, parent: parent, name: dirName(p, current, kafka.UUID{}), high: kafka.NoOffset, clean: true}
+	e.log.Store(newEmptyLog(d.logOptions(e, topic, config)))
 	e.flushedMs.Store(d.nowMs())
-	d.holdings[p] = e
-	home.logs++
-	d.unmade = append(d.unmade, e)
-	signal(d.wakeMaker)
+	d.partitions[p] = e
+	parent.logs++
+	d.uncreated = append(d.uncreated, e)
+	signal(d.wakeCreator)
 	return e, nil
 }
 
-// maxPreferred bounds the partitions for which Prefer is remembered: whoever may alter
-// the cluster can name any.
+// maxPreferred limits the number of preferred directories, because any principal that may alter the cluster can specify arbitrary partitions.
 const maxPreferred = 10_000
 
-// Prefer has the log of a partition that is not here made in a directory, should this
-// broker get a replica (LogManager.maybeUpdatePreferredLogDir). Only the memory knows
-// it: a restart forgets. False: there are too many such partitions already.
+// Prefer sets the directory in which the log of a partition is created if this broker is later assigned a replica
+// (LogManager.maybeUpdatePreferredLogDir). The preference is kept in memory only and does not survive a restart. Prefer returns false if maxPreferred
+// has been reached.
 func (d *Dirs) Prefer(p kafka.TopicPartition, where kafka.DirectoryID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -87,9 +82,8 @@ func (d *Dirs) Prefer(p kafka.TopicPartition, where kafka.DirectoryID) bool {
 	return true
 }
 
-// choose finds the directory for a new partition; mu is held. A directory that is
-// not here was lost, and its disk replaced: the log is made anew elsewhere, but not
-// while a directory is offline, in which it may be.
+// choose picks the directory for a new partition. d.mu must be held. If the assigned directory is unknown, it was lost and its disk was replaced. The
+// log is then recreated in another directory, unless a directory is offline and may therefore contain it.
 func (d *Dirs) choose(where kafka.DirectoryID) (*directory, error) {
 	for _, dir := range d.dirs {
 		if dir.ID == where {
@@ -99,47 +93,44 @@ func (d *Dirs) choose(where kafka.DirectoryID) (*directory, error) {
 	var best *directory
 	for _, dir := range d.dirs {
 		switch offline := dir.offline(); {
-		case offline == nil && (best == nil || dir.roomier(best)):
+		case offline == nil && (best == nil || dir.betterThan(best)):
 			best = dir
 		case offline != nil && where != kafka.DirectoryUnassigned:
-			return nil, errors.New(errors.KafkaStorageError, "the partition may be in log directory %s, which is offline", dir.Path)
+			return nil, errors.New(errors.KafkaStorageError, "the partition may be in offline log directory %s", dir.Path)
 		}
 	}
 	if best == nil {
-		return nil, errors.New(errors.KafkaStorageError, "every log directory of this broker is offline")
+		return nil, errors.New(errors.KafkaStorageError, "all log directories of this broker are offline")
 	}
 	return best, nil
 }
 
-// Delete takes the logs of partitions out and renames their directories; the files
-// are removed after file.delete.delay.ms, by Run of this or a later process. The
-// renames are durable when it returns. Each call fsyncs the affected log directories and
-// may rewrite their three checkpoints, so callers should pass all partitions in one call.
-// Later operations on the logs fail. A partition that no directory holds is skipped.
-func (d *Dirs) Delete(ps ...kafka.TopicPartition) error { return d.takeOut(deleting, ps) }
+// Delete removes the logs of the given partitions and renames their directories. Run, in this or a later process, deletes the files after
+// file.delete.delay.ms. The renames are durable when Delete returns. Each call fsyncs the affected log directories and may rewrite their three
+// checkpoints, so callers should pass all partitions in one call. Later operations on the logs fail. Unknown partitions are skipped.
+func (d *Dirs) Delete(ps ...kafka.TopicPartition) error { return d.removeLogs(deleting, ps) }
 
-// Stray takes the log of a partition out and keeps its directory under another
-// name, with the partition and -stray in it. It is never removed: that it belongs
-// to nobody may be a mistake. A directory in which there is neither a record nor a
-// topic's id is deleted: it was being made when the power failed.
+// Stray removes the log of a partition and renames its directory with the suffix -stray. The broker never deletes a stray, because the log may have
+// been classified as one by mistake. However, a directory that has neither records nor a topic ID is deleted, because a power loss interrupted its
+// creation.
 func (d *Dirs) Stray(p kafka.TopicPartition) error { return d.SetAside(p) }
 
-// SetAside is Stray for many partitions. Like Delete, it fsyncs each affected log directory and updates its checkpoints once.
-func (d *Dirs) SetAside(ps ...kafka.TopicPartition) error { return d.takeOut(stray, ps) }
+// SetAside is like Stray for multiple partitions. Like Delete, it fsyncs each affected log directory and updates its checkpoints once.
+func (d *Dirs) SetAside(ps ...kafka.TopicPartition) error { return d.removeLogs(stray, ps) }
 
-// errTakenOut is why a log is offline that was deleted.
-var errTakenOut = stderrors.New("the partition was taken out of the log directory")
+// errRemoved is the reason why a removed log is offline.
+var errRemoved = stderrors.New("partition was removed from the log directory")
 
-func (d *Dirs) takeOut(kind dirKind, ps []kafka.TopicPartition) error {
+func (d *Dirs) removeLogs(kind dirKind, ps []kafka.TopicPartition) error {
 	var errs []error
 	renamed := renames{}
 	for _, p := range ps {
 		errs = append(errs, d.dropFuture(p, kind))
-		e := d.leave(p)
+		e := d.detach(p)
 		if e == nil {
 			continue
 		}
-		done, err := d.retire(e, kind)
+		done, err := d.closeAndRename(e, kind)
 		if done {
 			renamed.add(e)
 		}
@@ -148,77 +139,75 @@ func (d *Dirs) takeOut(kind dirKind, ps []kafka.TopicPartition) error {
 	return stderrors.Join(append(errs, d.syncRenamed(renamed)...)...)
 }
 
-// renames has the log directories in which logs were renamed. The value is true if the checkpoints must be rewritten.
+// renames is the set of log directories in which logs were renamed. The value is true if the checkpoints must be rewritten.
 type renames map[*directory]bool
 
 // add records a log that was removed. A log that never had records has no checkpoint above 0, which is harmless to leave.
-func (r renames) add(e *holding) {
+func (r renames) add(e *logEntry) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	l := e.log.Load()
-	r[e.home] = r[e.home] || max(e.start, e.recovery, e.high) > 0 || l != nil && (l.LogEnd() > 0 || l.cuts.Load() > 0)
+	r[e.parent] = r[e.parent] || max(e.start, e.recovery, e.high) > 0 || l != nil && (l.LogEnd() > 0 || l.truncations.Load() > 0)
 }
 
-// syncRenamed makes the names in log directories durable, and removes the renamed logs from the checkpoints.
+// syncRenamed fsyncs the log directories and removes the renamed logs from their checkpoints.
 func (d *Dirs) syncRenamed(renamed renames) (errs []error) {
-	for home, checkpointed := range renamed {
-		if err := home.sync(d.o.FS); err != nil {
-			err = fmt.Errorf("fsync log directory %s after a rename: %w", home.Path, err)
-			d.diskError(home, err)
+	for parent, checkpointed := range renamed {
+		if err := parent.sync(d.o.FS); err != nil {
+			err = fmt.Errorf("fsync log directory %s after a rename: %w", parent.Path, err)
+			d.diskError(parent, err)
 			errs = append(errs, err)
 			continue
 		}
 		// A checkpoint of the removed log would make a new partition of the same name look truncated after a kill.
 		if checkpointed {
-			d.refreshCheckpoints(home)
+			d.refreshCheckpoints(parent)
 		}
 	}
 	return errs
 }
 
-// leave takes the entry of a partition out of the map.
-func (d *Dirs) leave(p kafka.TopicPartition) *holding {
+// detach removes the entry of a partition from the inventory and from d.partitions, and returns it.
+func (d *Dirs) detach(p kafka.TopicPartition) *logEntry {
 	d.Forget(p)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	e := d.holdings[p]
+	e := d.partitions[p]
 	if e != nil {
-		delete(d.holdings, p)
-		e.home.logs--
+		delete(d.partitions, p)
+		e.parent.logs--
 	}
 	return e
 }
 
-// retire closes the log of an entry and renames its directory; done says that it
-// had one.
-func (d *Dirs) retire(e *holding, kind dirKind) (done bool, err error) {
+// closeAndRename closes the log of e and renames its directory. done is false if the directory was never created.
+func (d *Dirs) closeAndRename(e *logEntry, kind dirKind) (done bool, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.gone = true
 	if l := e.log.Load(); l != nil {
-		l.Fail(errTakenOut) // so that closing it writes nothing
+		l.Fail(errRemoved) // Prevent Close from writing.
 		if err := l.Close(); err != nil {
-			d.o.Logger.Warn("close a log that is taken out", "partition", e.partition.String(), "error", err)
+			d.o.Logger.Warn("cannot close removed log", "partition", e.partition.String(), "error", err)
 		}
-		d.settle(l)
-		if !l.made() {
+		d.clearPending(l)
+		if !l.dirExists() {
 			return false, nil
 		}
 	}
 	d.dropCleaned(e)
-	if _, err := d.o.FS.Stat(d.o.FS.PathJoin(e.home.Path, e.name)); stderrors.Is(err, errNotExist) {
+	if _, err := d.o.FS.Stat(d.o.FS.PathJoin(e.parent.Path, e.name)); stderrors.Is(err, errNotExist) {
 		return true, nil // Another program has removed the directory.
 	}
-	if kind == stray && d.worthless(e) {
+	if kind == stray && d.isBlank(e) {
 		kind = deleting
 	}
 	return true, d.rename(e, kind)
 }
 
-// worthless reports whether the directory of an entry has neither a record nor a
-// topic's id. What cannot be read is not.
-func (d *Dirs) worthless(e *holding) bool {
-	path := d.o.FS.PathJoin(e.home.Path, e.name)
+// isBlank reports whether the directory of e has neither records nor a topic ID. It returns false if the directory cannot be read.
+func (d *Dirs) isBlank(e *logEntry) bool {
+	path := d.o.FS.PathJoin(e.parent.Path, e.name)
 	_, ok, err := checkpoint.ReadTopicID(d.o.FS, path)
 	if ok || err != nil && !stderrors.Is(err, checkpoint.ErrDamaged) {
 		return false
@@ -227,56 +216,55 @@ func (d *Dirs) worthless(e *holding) bool {
 	return err == nil && size == 0
 }
 
-// rename gives the directory of an entry the name of another kind.
-func (d *Dirs) rename(e *holding, kind dirKind) error {
+// rename renames the directory of e to a name of the given kind.
+func (d *Dirs) rename(e *logEntry, kind dirKind) error {
 	id, err := kafka.RandomUUID(d.o.Random)
 	if err != nil {
-		return fmt.Errorf("name the directory of %s: %w", e.partition, err)
+		return fmt.Errorf("generate a directory name for %s: %w", e.partition, err)
 	}
 	name := dirName(e.partition, kind, id)
-	fs, home := d.o.FS, e.home
-	if err := fs.Rename(fs.PathJoin(home.Path, e.name), fs.PathJoin(home.Path, name)); err != nil {
+	fs, parent := d.o.FS, e.parent
+	if err := fs.Rename(fs.PathJoin(parent.Path, e.name), fs.PathJoin(parent.Path, name)); err != nil {
 		err = fmt.Errorf("rename the directory of %s: %w", e.partition, err)
-		d.diskError(home, err)
+		d.diskError(parent, err)
 		return err
 	}
 	e.name = name
 	if kind == deleting {
 		d.mu.Lock()
-		d.doom(home, name, d.o.Config(e.partition.Topic).FileDeleteDelayMs)
+		d.scheduleDelete(parent, name, d.o.Config(e.partition.Topic).FileDeleteDelayMs)
 		d.mu.Unlock()
 	} else {
-		d.o.Logger.Warn("a log belongs to no partition of this broker and is kept as a stray", "path", fs.PathJoin(home.Path, name))
+		d.o.Logger.Warn("log is not assigned to this broker, renamed it as a stray", "path", fs.PathJoin(parent.Path, name))
 	}
 	return nil
 }
 
-// sync makes the names in a log directory durable; those who ask at the same time
-// share the fsync.
+// sync fsyncs the log directory. Concurrent callers share one fsync.
 func (dir *directory) sync(fs vfs.FS) error {
 	return dir.syncing.do(func() error { return vfs.SyncDir(fs, dir.Path) })
 }
 
-// doomed is a directory or file to be removed.
-type doomed struct {
-	home *directory
-	path string
-	atMs int64
+// pendingDelete is a directory or file that is scheduled for deletion.
+type pendingDelete struct {
+	parent *directory
+	path   string
+	atMs   int64
 }
 
-// doom plans the removal of a directory; mu is held.
-func (d *Dirs) doom(home *directory, name string, delayMs int64) {
-	d.doomed = append(d.doomed, doomed{home, d.o.FS.PathJoin(home.Path, name), d.nowMs() + delayMs})
+// scheduleDelete schedules the deletion of a directory. d.mu must be held.
+func (d *Dirs) scheduleDelete(parent *directory, name string, delayMs int64) {
+	d.pendingDeletes = append(d.pendingDeletes, pendingDelete{parent, d.o.FS.PathJoin(parent.Path, name), d.nowMs() + delayMs})
 }
 
-// removeDoomed removes the directories whose time has come, and all on a disk that is
-// low: whoever reads one goes on until it is released.
-func (d *Dirs) removeDoomed() {
+// runPendingDeletes deletes the paths that are due. On a disk that is low on space it deletes all pending paths. A reader that holds one of the files
+// can continue until it releases the file.
+func (d *Dirs) runPendingDeletes() {
 	now := d.nowMs()
-	var due []doomed
+	var due []pendingDelete
 	d.mu.Lock()
-	d.doomed = slices.DeleteFunc(d.doomed, func(x doomed) bool {
-		if x.atMs > now && !x.home.low() {
+	d.pendingDeletes = slices.DeleteFunc(d.pendingDeletes, func(x pendingDelete) bool {
+		if x.atMs > now && !x.parent.low() {
 			return false
 		}
 		due = append(due, x)
@@ -284,21 +272,21 @@ func (d *Dirs) removeDoomed() {
 	})
 	d.mu.Unlock()
 	for _, x := range due {
-		if x.home.offline() != nil {
-			continue // found again by the next start
+		if x.parent.offline() != nil {
+			continue // The next startup finds it again.
 		}
-		// RemoveAll takes a file, too, and one that went with its directory.
+		// RemoveAll also accepts a plain file, and a path that was already deleted with its directory.
 		if err := d.o.FS.RemoveAll(x.path); err != nil {
-			d.o.Logger.Error("deleted files cannot be removed; it is tried again at the next start", "path", x.path, "error", err)
+			d.o.Logger.Error("cannot remove deleted files, will retry at the next startup", "path", x.path, "error", err)
 		}
 	}
 }
 
-// groupSync lets those who need the same fsync at the same time share it.
+// groupSync lets concurrent callers share one fsync.
 type groupSync struct {
 	mu      sync.Mutex
 	running bool
-	next    *syncRound // who came while one was running
+	next    *syncRound // the round for callers that arrived during the current fsync
 }
 
 type syncRound struct {
@@ -306,7 +294,7 @@ type syncRound struct {
 	err  error
 }
 
-// do returns after a run of f that began after do was called.
+// do returns the result of a call to f that started after do was called.
 func (g *groupSync) do(f func() error) error {
 	g.mu.Lock()
 	if g.next == nil {
@@ -319,7 +307,7 @@ func (g *groupSync) do(f func() error) error {
 		return round.err
 	}
 	g.running = true
-	for g.next != nil { // and the rounds of those who come meanwhile
+	for g.next != nil { // Also run the rounds of callers that arrive in the meantime.
 		r := g.next
 		g.next = nil
 		g.mu.Unlock()

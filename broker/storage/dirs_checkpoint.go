@@ -10,7 +10,7 @@ import (
 
 var checkpointSeed = maphash.MakeSeed()
 
-// checkpointAll writes one checkpoint file of every directory that works.
+// checkpointAll writes the named checkpoint file in every online directory.
 func (d *Dirs) checkpointAll(name string) {
 	for _, dir := range d.dirs {
 		if dir.offline() != nil {
@@ -22,39 +22,38 @@ func (d *Dirs) checkpointAll(name string) {
 	}
 }
 
-// writeCheckpoint writes one checkpoint file of a directory durably, unless it
-// holds that already; always overrules this.
+// writeCheckpoint durably writes one checkpoint file of a directory. It skips the write if the content is unchanged, unless always is true.
 func (d *Dirs) writeCheckpoint(dir *directory, name string, always bool) error {
 	dir.writing.Lock()
 	defer dir.writing.Unlock()
-	told := d.hashOffsets(dir, name)
-	if was, ok := dir.told[name]; ok && was == told && !always {
+	sum := d.hashOffsets(dir, name)
+	if was, ok := dir.offsetsHash[name]; ok && was == sum && !always {
 		return nil
 	}
 	err := d.writeOffsets(dir, name, d.offsets(dir, name), always)
 	if err == nil {
-		dir.told[name] = told
+		dir.offsetsHash[name] = sum
 	}
 	return err
 }
 
-// hashOffsets is a hash of what offsets looks at, without its order and its memory: thousands of
-// partitions are looked at every few seconds, and mostly nothing has changed.
+// hashOffsets returns an order-independent hash of the inputs of offsets, without sorting or building a map. Thousands of partitions are checked
+// every few seconds, and usually nothing has changed.
 func (d *Dirs) hashOffsets(dir *directory, name string) (sum uint64) {
 	type placed struct {
 		kafka.TopicPartition
 		future bool
 		at     kafka.Offset
 	}
-	for _, e := range d.everything() {
-		if e.home == dir {
+	for _, e := range d.allEntries() {
+		if e.parent == dir {
 			sum += maphash.Comparable(checkpointSeed, placed{e.partition, e.future, e.offset(name)})
 		}
 	}
 	return sum
 }
 
-// writeOffsets writes a checkpoint file; writing is held.
+// writeOffsets writes a checkpoint file. dir.writing must be held.
 func (d *Dirs) writeOffsets(dir *directory, name string, offsets checkpoint.Offsets, always bool) error {
 	content := offsets.Append(nil)
 	sum := maphash.Bytes(checkpointSeed, content)
@@ -62,7 +61,7 @@ func (d *Dirs) writeOffsets(dir *directory, name string, offsets checkpoint.Offs
 		return nil
 	}
 	delete(dir.written, name)
-	delete(dir.told, name)
+	delete(dir.offsetsHash, name)
 	if err := vfs.Replace(d.o.FS, d.o.FS.PathJoin(dir.Path, name), content); err != nil {
 		return err
 	}
@@ -70,10 +69,10 @@ func (d *Dirs) writeOffsets(dir *directory, name string, offsets checkpoint.Offs
 	return nil
 }
 
-// offsets are what a checkpoint file of a directory should say now.
+// offsets returns the current content for a checkpoint file of a directory.
 func (d *Dirs) offsets(dir *directory, name string) checkpoint.Offsets {
 	offsets := checkpoint.Offsets{}
-	for _, e := range d.listAll(func(e *holding) bool { return e.home == dir && !d.isCopy(e) }) {
+	for _, e := range d.listAll(func(e *logEntry) bool { return e.parent == dir && !d.isRepairCopy(e) }) {
 		if at := e.offset(name); at != kafka.NoOffset {
 			offsets[e.partition] = at
 		}
@@ -81,9 +80,9 @@ func (d *Dirs) offsets(dir *directory, name string) checkpoint.Offsets {
 	return offsets
 }
 
-// offset is what a checkpoint should say of a partition: what the log says, or
-// what it said before if it was not opened; NoOffset for nothing.
-func (e *holding) offset(name string) kafka.Offset {
+// offset returns the partition's value for the named checkpoint, or NoOffset if it needs no entry. The value comes from the log if the log is open,
+// and otherwise from the previous checkpoint.
+func (e *logEntry) offset(name string) kafka.Offset {
 	l := e.log.Load()
 	switch name {
 	case checkpoint.RecoveryPoint:
@@ -97,7 +96,7 @@ func (e *holding) offset(name string) kafka.Offset {
 		}
 		return e.high
 	}
-	// Where the log begins with its first segment, its name says it.
+	// If the log starts at the base offset of its first segment, the file name already records the log start offset.
 	if l == nil {
 		if e.start > 0 {
 			return e.start
@@ -110,16 +109,15 @@ func (e *holding) offset(name string) kafka.Offset {
 	return kafka.NoOffset
 }
 
-// firstBase is where the first segment begins.
+// firstBase returns the base offset of the first segment.
 func (l *Log) firstBase() kafka.Offset { return (*l.segments.Load())[0].base }
 
-// lowerRecoveryPoint writes a lower recovery point of one log, durably, before
-// its bytes are taken away.
-func (d *Dirs) lowerRecoveryPoint(e *holding, to kafka.Offset) error {
-	if d.isCopy(e) {
-		return nil // the checkpoint is the damaged log's
+// lowerRecoveryPoint durably checkpoints a lower recovery point for one log. It must be called before the log's bytes are removed.
+func (d *Dirs) lowerRecoveryPoint(e *logEntry, to kafka.Offset) error {
+	if d.isRepairCopy(e) {
+		return nil // The checkpoint entry belongs to the corrupt log.
 	}
-	dir := e.home
+	dir := e.parent
 	d.lowerCleaned(e, to)
 	dir.writing.Lock()
 	defer dir.writing.Unlock()

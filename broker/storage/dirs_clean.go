@@ -11,41 +11,35 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// CleanerOptions say how logs are compacted; the zero value compacts nothing.
+// CleanerOptions configures the log cleaner. The zero value disables compaction.
 type CleanerOptions struct {
-	// Threads is log.cleaner.threads: how many logs are compacted at a time. 0:
-	// log.cleaner.enable is false.
+	// Threads is log.cleaner.threads, the number of logs that are compacted concurrently. It is 0 if log.cleaner.enable is false.
 	Threads int
-	// KeyMemory is log.cleaner.dedupe.buffer.size, for all threads together. It is
-	// taken while a log is compacted, and as much of it as its keys need.
+	// KeyMemory is log.cleaner.dedupe.buffer.size, shared by all threads. The memory is allocated only during a compaction, and only as far as the keys
+	// require.
 	KeyMemory int64
-	// KeyLoad is log.cleaner.io.buffer.load.factor: the share of the key memory that
-	// may be full. 0 is Kafka's default.
+	// KeyLoad is log.cleaner.io.buffer.load.factor, the maximum load factor of the offset map. 0 selects Apache Kafka's default.
 	KeyLoad float64
-	// IOMemory is log.cleaner.io.buffer.size, for all threads together: half is read
-	// into, half is written from. A longer batch gets what it needs. 0 is Kafka's
-	// default.
+	// IOMemory is log.cleaner.io.buffer.size, shared by all threads. Half is used for reads and half for writes. The buffers grow to fit a larger batch.
+	// 0 selects Apache Kafka's default.
 	IOMemory int64
-	// BytesPerSecond is log.cleaner.io.max.bytes.per.second, read and written, for
-	// all threads together; 0: no limit.
+	// BytesPerSecond is log.cleaner.io.max.bytes.per.second, which covers the reads and writes of all threads. 0 means no limit.
 	BytesPerSecond float64
 	// Backoff is log.cleaner.backoff.ms.
 	Backoff time.Duration
 }
 
-// share is the key memory of one compaction.
+// share returns the offset map memory of one thread.
 func (o CleanerOptions) share() int64 { return o.KeyMemory / int64(max(o.Threads, 1)) }
 
 const (
 	defaultKeyLoad  = 0.9
 	defaultIOMemory = 512 << 10
-	// minCleanerBuffer is a page: with less each read would cost more than what it
-	// reads.
+	// minCleanerBuffer is one page. With a smaller buffer, the overhead of each read would dominate.
 	minCleanerBuffer = 4 << 10
 )
 
-// load is the share of the key map that may be full. A map that is nearly full is
-// slow, and one that is quite full has no end to a search.
+// load returns the maximum load factor of the offset map. Lookups are slow in a nearly full map and would not terminate in a full one.
 func (o CleanerOptions) load() float64 {
 	if o.KeyLoad == 0 {
 		return defaultKeyLoad
@@ -53,7 +47,7 @@ func (o CleanerOptions) load() float64 {
 	return min(max(o.KeyLoad, 0.01), 0.99)
 }
 
-// buffer is the length of each of the two buffers of one compaction.
+// buffer returns the size of each of a thread's two I/O buffers.
 func (o CleanerOptions) buffer() int {
 	if o.IOMemory == 0 {
 		o.IOMemory = defaultIOMemory
@@ -61,48 +55,46 @@ func (o CleanerOptions) buffer() int {
 	return int(max(o.IOMemory/int64(max(o.Threads, 1))/2, minCleanerBuffer))
 }
 
-// cleanState is what Dirs knows of the compaction of its logs.
+// cleanState is the state of the log cleaner.
 type cleanState struct {
-	// offsets say how far each log of a directory is compacted: the content of
-	// cleaner-offset-checkpoint.
+	// offsets records how far each log of a directory has been compacted. It is the content of cleaner-offset-checkpoint.
 	offsets map[*directory]checkpoint.Offsets
-	// busy logs are being compacted, and can be stopped; failed ones could not be.
+	// failed contains the uncleanable logs. busy contains the logs that are being compacted, each with a function that aborts the compaction.
 	failed map[*Log]*uncleanable
 	busy   map[*Log]context.CancelFunc
-	// What CleanerStats tells.
-	looked time.Time
-	dirty  float64
-	took   time.Duration
+	// Values for CleanerStats.
+	scannedAt time.Time
+	dirty     float64
+	took      time.Duration
 }
 
-// CleanerStats is what the compaction of logs has come to.
+// CleanerStats contains the statistics of the log cleaner.
 type CleanerStats struct {
-	// Uncleanable logs could not be compacted, as where a segment is damaged, and
-	// UncleanableBytes of them are to be.
+	// Uncleanable is the number of logs whose compaction failed, for example because of a corrupt segment. UncleanableBytes is the sum of their dirty
+	// bytes.
 	Uncleanable      int
 	UncleanableBytes int64
-	// DirtyRatio is the largest share of uncompacted bytes that a log had at the last
-	// look, due or not; SinceLook is how long ago that was, 0 before the first one.
+	// DirtyRatio is the highest dirty ratio of any log in the last scan, whether or not the log was due. SinceLook is the time since that scan, or 0
+	// before the first scan.
 	DirtyRatio float64
 	SinceLook  time.Duration
-	// Took is how long the newest round that came to its end took.
+	// Took is the duration of the last completed round.
 	Took time.Duration
 }
 
-// CleanerStats tells how the compaction goes. Safe for concurrent use.
+// CleanerStats returns the statistics of the log cleaner. It is safe for concurrent use.
 func (d *Dirs) CleanerStats() CleanerStats {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := CleanerStats{DirtyRatio: d.cleaner.dirty, Took: d.cleaner.took}
-	s.Uncleanable, s.UncleanableBytes = d.stillUncleanable()
-	if !d.cleaner.looked.IsZero() {
-		s.SinceLook = d.o.Clock.Now().Sub(d.cleaner.looked)
+	s.Uncleanable, s.UncleanableBytes = d.countUncleanable()
+	if !d.cleaner.scannedAt.IsZero() {
+		s.SinceLook = d.o.Clock.Now().Sub(d.cleaner.scannedAt)
 	}
 	return s
 }
 
-// runCleaners runs as many cleaners as log.cleaner.threads says at the time, until
-// ctx ends.
+// runCleaners keeps the number of running cleaners equal to log.cleaner.threads until ctx is done.
 func (d *Dirs) runCleaners(ctx context.Context) {
 	var (
 		work    sync.WaitGroup
@@ -129,8 +121,8 @@ func (d *Dirs) runCleaners(ctx context.Context) {
 	}
 }
 
-// runCleaner compacts logs, the dirtiest first, until ctx ends, or until one does: then
-// the log that is being compacted is the last.
+// runCleaner compacts logs, dirtiest first. Canceling ctx aborts the current compaction. Canceling one stops this cleaner after the current
+// compaction.
 func (d *Dirs) runCleaner(ctx, one context.Context) {
 	timer := d.o.Clock.NewTimer(d.tuning.Load().Cleaner.Backoff)
 	defer timer.Stop()
@@ -146,7 +138,7 @@ func (d *Dirs) runCleaner(ctx, one context.Context) {
 	}
 }
 
-// cleanDirtiest compacts one log; false where none is due.
+// cleanDirtiest compacts the dirtiest log and reports whether the caller should look for another one. It returns false if no log is due.
 func (d *Dirs) cleanDirtiest(all context.Context) bool {
 	ctx, stop := context.WithCancel(all)
 	defer stop()
@@ -155,26 +147,26 @@ func (d *Dirs) cleanDirtiest(all context.Context) bool {
 		return false
 	}
 	defer d.doneCleaning(l)
-	c := &cleaning{l: l, nowMs: d.wallMs(), r: r, o: d.tuning.Load().Cleaner, pace: d.pace}
+	c := &cleaning{l: l, nowMs: d.wallMs(), r: r, o: d.tuning.Load().Cleaner, throttle: d.throttle}
 	from := d.o.Clock.Now()
 	before := l.Size()
 	end, replaced, err := c.clean(ctx)
-	d.doomFiles(e.home, replaced, l.Config().FileDeleteDelayMs)
+	d.scheduleFileDeletes(e.parent, replaced, l.Config().FileDeleteDelayMs)
 	switch {
 	case errors.Is(err, errCleaningStopped) || l.Err() != nil || errors.Is(err, errGone):
 		return all.Err() == nil && l.Err() == nil
 	case isFull(err):
-		d.shortage(e.home, "compaction goes on when there is room", err)
+		d.reportExhaustion(e.parent, "compaction is paused", err)
 		return false
-	case noDescriptor(err):
-		d.o.Logger.Warn("compaction goes on when there are file descriptors", "partition", e.partition.String(), "error", err)
+	case isOutOfFDs(err):
+		d.o.Logger.Warn("out of file descriptors; compaction is paused", "partition", e.partition.String(), "error", err)
 		return false
 	case err != nil:
-		d.cannotClean(l, r.dirtyBytes, err)
+		d.markUncleanable(l, r.dirtyBytes, err)
 		return true
 	}
 	took := d.o.Clock.Now().Sub(from)
-	d.o.Logger.Info("a log is compacted", "partition", e.partition.String(), "from", int64(r.first), "to", int64(end),
+	d.o.Logger.Info("compacted log", "partition", e.partition.String(), "from", int64(r.first), "to", int64(end),
 		"bytes_before", before, "bytes_after", l.Size(), "took", took)
 	d.mu.Lock()
 	d.cleaner.took = took
@@ -184,50 +176,49 @@ func (d *Dirs) cleanDirtiest(all context.Context) bool {
 	return true
 }
 
-// dirtiest finds the log with the largest share of uncompacted bytes among those
-// that are due, and marks it as busy until stop is called or it is done.
-func (d *Dirs) dirtiest(stop context.CancelFunc) (*holding, *Log, dirtyRange) {
+// dirtiest returns the log with the highest dirty ratio among the logs that are due, and marks it as busy. stop aborts its compaction.
+func (d *Dirs) dirtiest(stop context.CancelFunc) (*logEntry, *Log, dirtyRange) {
 	var (
-		best  *holding
+		best  *logEntry
 		log   *Log
 		worst dirtyRange
 		dirty float64
 	)
-	for _, e := range d.list(func(e *holding) bool { l := e.log.Load(); return l != nil && l.Config().Compact && l.Err() == nil }) {
+	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return l != nil && l.Config().Compact && l.Err() == nil }) {
 		l := e.log.Load()
 		if d.notCleanable(l) {
 			continue
 		}
 		r, err := l.dirty(d.cleaned(e), d.wallMs())
-		if d.leftAlone(l, r.dirtyBytes) {
+		if d.inBackoff(l, r.dirtyBytes) {
 			continue
 		}
-		if isShort(err) {
-			d.shortage(e.home, "compaction goes on when there is some", err)
+		if isExhausted(err) {
+			d.reportExhaustion(e.parent, "compaction is paused", err)
 			continue
 		}
 		if err != nil {
-			d.cannotClean(l, r.dirtyBytes, err)
+			d.markUncleanable(l, r.dirtyBytes, err)
 			continue
 		}
 		dirty = max(dirty, r.ratio())
-		if r.due(l.Config()) && e.home.cleans(min(r.cleanBytes+r.dirtyBytes,
+		if r.due(l.Config()) && e.parent.canClean(min(r.cleanBytes+r.dirtyBytes,
 			l.Config().SegmentBytes)) && (best == nil || r.ratio() > worst.ratio()) {
 			best, log, worst = e, l, r
 		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.cleaner.looked, d.cleaner.dirty = d.o.Clock.Now(), dirty
-	d.stillUncleanable()
+	d.cleaner.scannedAt, d.cleaner.dirty = d.o.Clock.Now(), dirty
+	d.countUncleanable()
 	if best == nil || !d.claim(log, stop) {
-		return nil, nil, worst // the next look finds another log
+		return nil, nil, worst // The next scan picks another log.
 	}
 	return best, log, worst
 }
 
-// claim marks a log as busy until stop is called or doneCleaning is, unless another thread
-// was faster or it is moved; Dirs.mu is held.
+// claim marks a log as busy until doneCleaning is called, and registers stop to abort the work. It returns false if the log is already busy or has a
+// future log. d.mu must be held.
 func (d *Dirs) claim(l *Log, stop context.CancelFunc) bool {
 	if d.cleaner.busy[l] != nil || d.futures[l.Partition()] != nil {
 		return false
@@ -248,53 +239,51 @@ func (d *Dirs) doneCleaning(l *Log) {
 	delete(d.cleaner.busy, l)
 }
 
-// cleaned is how far a log is compacted by the checkpoint.
-func (d *Dirs) cleaned(e *holding) kafka.Offset {
+// cleaned returns the cleaner checkpoint of a log, or NoOffset.
+func (d *Dirs) cleaned(e *logEntry) kafka.Offset {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	if at, ok := d.cleaner.offsets[e.home][e.partition]; ok {
+	if at, ok := d.cleaner.offsets[e.parent][e.partition]; ok {
 		return at
 	}
 	return kafka.NoOffset
 }
 
-// setCleaned notes how far a log is compacted, durably. After a crash before it,
-// the log is compacted again, with the same result.
-func (d *Dirs) setCleaned(e *holding, at kafka.Offset) {
-	e.home.writing.Lock()
-	defer e.home.writing.Unlock()
+// setCleaned durably records how far a log has been compacted. If the broker crashes before that, the cleaner compacts the log again with the same
+// result.
+func (d *Dirs) setCleaned(e *logEntry, at kafka.Offset) {
+	e.parent.writing.Lock()
+	defer e.parent.writing.Unlock()
 	d.mu.Lock()
-	offsets := d.cleaner.offsets[e.home]
+	offsets := d.cleaner.offsets[e.parent]
 	offsets[e.partition] = at
-	for p := range offsets { // those that were deleted meanwhile
-		if h := d.holdings[p]; h == nil || h.home != e.home {
+	for p := range offsets { // Drop partitions that have been deleted since.
+		if h := d.partitions[p]; h == nil || h.parent != e.parent {
 			delete(offsets, p)
 		}
 	}
 	content := offsets.Append(nil)
 	d.mu.Unlock()
-	if err := vfs.Replace(d.o.FS, d.o.FS.PathJoin(e.home.Path, checkpoint.Cleaner), content); err != nil {
-		d.diskError(e.home, err)
+	if err := vfs.Replace(d.o.FS, d.o.FS.PathJoin(e.parent.Path, checkpoint.Cleaner), content); err != nil {
+		d.diskError(e.parent, err)
 	}
 }
 
-// lowerCleaned says that a log was cut: what comes after an offset has to be
-// compacted again.
-func (d *Dirs) lowerCleaned(e *holding, to kafka.Offset) {
+// lowerCleaned lowers the cleaner checkpoint after a truncation, so that records appended from offset to are compacted.
+func (d *Dirs) lowerCleaned(e *logEntry, to kafka.Offset) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if at, ok := d.cleaner.offsets[e.home][e.partition]; ok && at > to {
-		d.cleaner.offsets[e.home][e.partition] = to
+	if at, ok := d.cleaner.offsets[e.parent][e.partition]; ok && at > to {
+		d.cleaner.offsets[e.parent][e.partition] = to
 	}
 }
 
-// dropCleaned forgets how far a log was compacted that is taken out: one that is
-// made under its name begins anew.
-func (d *Dirs) dropCleaned(e *holding) {
-	e.home.writing.Lock()
-	defer e.home.writing.Unlock()
+// dropCleaned removes the cleaner checkpoint of a removed log, so that a new log with the same name does not inherit it.
+func (d *Dirs) dropCleaned(e *logEntry) {
+	e.parent.writing.Lock()
+	defer e.parent.writing.Unlock()
 	d.mu.Lock()
-	offsets := d.cleaner.offsets[e.home]
+	offsets := d.cleaner.offsets[e.parent]
 	_, had := offsets[e.partition]
 	delete(offsets, e.partition)
 	content := offsets.Append(nil)
@@ -302,13 +291,13 @@ func (d *Dirs) dropCleaned(e *holding) {
 	if !had {
 		return
 	}
-	if err := vfs.Replace(d.o.FS, d.o.FS.PathJoin(e.home.Path, checkpoint.Cleaner), content); err != nil {
-		d.diskError(e.home, err)
+	if err := vfs.Replace(d.o.FS, d.o.FS.PathJoin(e.parent.Path, checkpoint.Cleaner), content); err != nil {
+		d.diskError(e.parent, err)
 	}
 }
 
-// pace keeps a compaction within its bytes per second.
-func (d *Dirs) pace(ctx context.Context, n int) error {
+// throttle delays a compaction to enforce log.cleaner.io.max.bytes.per.second.
+func (d *Dirs) throttle(ctx context.Context, n int) error {
 	tuned := d.tuning.Load().Cleaner
 	rate := tuned.BytesPerSecond / float64(max(tuned.Threads, 1))
 	if rate <= 0 {

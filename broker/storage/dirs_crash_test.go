@@ -8,10 +8,8 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestDirsSurviveACrash cuts the power at every change of a name while logs are
-// made, written, deleted and set aside, and opens what is left: nothing that was
-// flushed is lost or without its topic's id, and nothing comes back that was
-// deleted.
+// TestDirsSurviveACrash simulates a power loss at every rename and removal while logs are created, written, deleted and marked as strays. After
+// recovery, no flushed log may lose records or its topic ID, and no deleted log may reappear.
 func TestDirsSurviveACrash(t *testing.T) {
 	mem := pebblevfs.NewCrashableMem()
 	disk := &crashing{FS: mem, mem: mem}
@@ -29,7 +27,7 @@ func TestDirsSurviveACrash(t *testing.T) {
 	if err := mustGet(t, d, part("made", 0)).Flush(); err != nil {
 		t.Fatal(err)
 	}
-	made := len(disk.images)
+	created := len(disk.images)
 	appendN(t, mustCreate(t, d, part("gone", 0)), 1, 1, 50, 0)
 	if err := d.Delete(part("gone", 0)); err != nil {
 		t.Fatal(err)
@@ -43,10 +41,10 @@ func TestDirsSurviveACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.checkpointAll("recovery-point-offset-checkpoint")
-	disk.cut("the end")
-	truncated := len(disk.images) - 3 // the last cut is after the truncation
-	if made < 3 || gone <= made || truncated <= gone {
-		t.Fatal("too few images", made, gone, truncated)
+	disk.takeImages("the end")
+	truncated := len(disk.images) - 3 // The last three images follow the truncation.
+	if created < 3 || gone <= created || truncated <= gone {
+		t.Fatal("too few images", created, gone, truncated)
 	}
 	for i, image := range disk.images {
 		crashed := o
@@ -55,7 +53,7 @@ func TestDirsSurviveACrash(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", disk.at[i], err)
 		}
-		checkImage(t, again, flushed, disk.at[i], i >= made, i >= gone, i >= truncated)
+		checkImage(t, again, flushed, disk.at[i], i >= created, i >= gone, i >= truncated)
 		if err := again.Close(1); err != nil {
 			t.Fatalf("%s: %v", disk.at[i], err)
 		}
@@ -65,25 +63,25 @@ func TestDirsSurviveACrash(t *testing.T) {
 	}
 }
 
-func checkImage(t *testing.T, d *Dirs, flushed []byte, at string, made, gone, truncated bool) {
+func checkImage(t *testing.T, d *Dirs, flushed []byte, at string, created, gone, truncated bool) {
 	t.Helper()
 	l := mustGet(t, d, part("kept", 0))
 	got := readAll(t, l, 1<<20)
 	if !bytes.HasPrefix(flushed, got) || !truncated && l.LogEnd() < 4 {
-		t.Fatalf("%s: %d bytes of the %d that were flushed, end %d", at, len(got), len(flushed), l.LogEnd())
+		t.Fatalf("%s: got %d of %d flushed bytes, log end offset %d", at, len(got), len(flushed), l.LogEnd())
 	}
 	if l.TopicID() != topicA {
-		t.Fatalf("%s: the topic is %v", at, l.TopicID())
+		t.Fatalf("%s: wrong topic ID %v", at, l.TopicID())
 	}
 	for _, s := range d.All() {
-		if id, err := d.TopicIDOf(s); err != nil || s.Partition == part("made", 0) && made && id != topicA {
-			t.Fatalf("%s: %s is of topic %v, %v", at, s.Partition, id, err)
+		if id, err := d.TopicIDOf(s); err != nil || s.Partition == part("made", 0) && created && id != topicA {
+			t.Fatalf("%s: %s has topic ID %v, %v", at, s.Partition, id, err)
 		}
 	}
-	if _, err := d.Get(part("made", 0)); made && err != nil {
-		t.Fatalf("%s: what was made: %v", at, err)
+	if _, err := d.Get(part("made", 0)); created && err != nil {
+		t.Fatalf("%s: created log is missing: %v", at, err)
 	}
 	if _, err := d.Get(part("gone", 0)); gone && !errors.Is(err, ErrNoLog) {
-		t.Fatalf("%s: what was deleted: %v", at, err)
+		t.Fatalf("%s: deleted log: got %v, want ErrNoLog", at, err)
 	}
 }

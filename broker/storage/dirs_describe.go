@@ -11,27 +11,25 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// DirectoryState is what DescribeLogDirs says of a log directory.
+// DirectoryState describes a log directory for DescribeLogDirs.
 type DirectoryState struct {
 	Directory
-	// TotalBytes and UsableBytes are of the disk, -1 where that is not known.
+	// TotalBytes and UsableBytes describe the disk. They are -1 if unknown.
 	TotalBytes, UsableBytes int64
 	Replicas                []ReplicaState
 }
 
-// ReplicaState is a partition in a directory.
+// ReplicaState describes a replica in a log directory.
 type ReplicaState struct {
 	Partition kafka.TopicPartition
 	SizeBytes int64
-	// OffsetLag is how far a current log's end is behind its high watermark, or a
-	// future log's behind the current one's.
+	// OffsetLag is the high watermark minus the log end offset for a current log. For a future log, it is the lag behind the current log.
 	OffsetLag int64
 	Future    bool
 }
 
-// Describe tells of every directory what is in it. Logs that are not open are
-// measured by their files. Err of a directory that is offline says why, and its
-// replicas are not listed.
+// Describe returns the state and the replicas of every log directory. The size of a log that is not open is taken from its files. An offline
+// directory has Err set and lists no replicas.
 func (d *Dirs) Describe() []DirectoryState {
 	states := make([]DirectoryState, 0, len(d.dirs))
 	for _, dir := range d.dirs {
@@ -43,11 +41,11 @@ func (d *Dirs) Describe() []DirectoryState {
 		}
 		if usage, err := d.o.FS.GetDiskUsage(dir.Path); err == nil {
 			state.TotalBytes, state.UsableBytes = int64(usage.TotalBytes), int64(usage.AvailBytes)
-			if !dir.makesFiles() {
-				state.UsableBytes = 0 // the protocol knows no inodes
+			if !dir.hasInodes() {
+				state.UsableBytes = 0 // The protocol has no field for inodes.
 			}
 		}
-		for _, e := range d.listAll(func(e *holding) bool { return e.home == dir }) {
+		for _, e := range d.listAll(func(e *logEntry) bool { return e.parent == dir }) {
 			state.Replicas = append(state.Replicas, d.describe(e))
 		}
 		states = append(states, state)
@@ -55,12 +53,12 @@ func (d *Dirs) Describe() []DirectoryState {
 	return states
 }
 
-func (d *Dirs) describe(e *holding) ReplicaState {
+func (d *Dirs) describe(e *logEntry) ReplicaState {
 	state := ReplicaState{Partition: e.partition, Future: e.future}
 	if l := e.log.Load(); l != nil {
 		state.SizeBytes = l.Size()
 		if e.future {
-			state.OffsetLag = d.behind(e.partition, l)
+			state.OffsetLag = d.futureLag(e.partition, l)
 			return state
 		}
 		state.OffsetLag = max(int64(l.HighWatermark()-l.LogEnd()), 0)
@@ -69,20 +67,19 @@ func (d *Dirs) describe(e *holding) ReplicaState {
 	e.mu.Lock()
 	name := e.name
 	e.mu.Unlock()
-	size, err := d.measure(d.o.FS.PathJoin(e.home.Path, name))
+	size, err := d.measure(d.o.FS.PathJoin(e.parent.Path, name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		d.o.Logger.Warn("a log cannot be measured", "partition", e.partition.String(), "error", err)
+		d.o.Logger.Warn("cannot determine log size", "partition", e.partition.String(), "error", err)
 	}
 	state.SizeBytes = size
 	return state
 }
 
-// behind is how far a future log is behind the current one, -1 where that is not
-// open (ReplicaManager.getLogEndOffsetLag). A log that is cut may be ahead for a
-// moment.
-func (d *Dirs) behind(p kafka.TopicPartition, future *Log) int64 {
+// futureLag returns how far a future log is behind the current log, or -1 if the current log is not open (ReplicaManager.getLogEndOffsetLag). The
+// future log may briefly be ahead during a truncation.
+func (d *Dirs) futureLag(p kafka.TopicPartition, future *Log) int64 {
 	d.mu.RLock()
-	e := d.holdings[p]
+	e := d.partitions[p]
 	d.mu.RUnlock()
 	if e == nil || e.log.Load() == nil {
 		return -1
@@ -90,7 +87,7 @@ func (d *Dirs) behind(p kafka.TopicPartition, future *Log) int64 {
 	return int64(e.log.Load().LogEnd() - future.LogEnd())
 }
 
-// measure sums the sizes of the segments in a directory.
+// measure returns the total size of the segment files in a directory.
 func (d *Dirs) measure(path string) (int64, error) {
 	names, err := d.o.FS.List(path)
 	if err != nil {
@@ -110,24 +107,23 @@ func (d *Dirs) measure(path string) (int64, error) {
 	return size, nil
 }
 
-// saveStart writes the log-start checkpoint of the directory of a partition.
+// saveStart writes the log start offset checkpoint of the directory that contains a partition.
 func (d *Dirs) saveStart(p kafka.TopicPartition) error {
 	d.mu.RLock()
-	e := d.holdings[p]
+	e := d.partitions[p]
 	d.mu.RUnlock()
 	if e == nil {
 		return fmt.Errorf("%s: %w", p, ErrNoLog)
 	}
-	if err := d.writeCheckpoint(e.home, checkpoint.LogStart, false); err != nil {
-		err = fmt.Errorf("make the start of %s durable: %w", p, err)
-		d.diskError(e.home, err)
+	if err := d.writeCheckpoint(e.parent, checkpoint.LogStart, false); err != nil {
+		err = fmt.Errorf("checkpoint the log start offset of %s: %w", p, err)
+		d.diskError(e.parent, err)
 		return err
 	}
 	return nil
 }
 
-// SizeOf is the bytes of all logs that are open and the number of them, for
-// metrics.
+// SizeOf returns the number of open logs and their total size, for metrics.
 func (d *Dirs) SizeOf() (open int, bytes int64) {
 	for _, e := range d.list(nil) {
 		if l := e.log.Load(); l != nil {
@@ -137,12 +133,10 @@ func (d *Dirs) SizeOf() (open int, bytes int64) {
 	return open, bytes
 }
 
-// Crowded reports whether more files of logs are open than may be (OpenFiles), because
-// all of them are in use.
+// Crowded reports whether the number of open log files exceeds OpenFiles because all of them are in use.
 func (d *Dirs) Crowded() bool { return d.files.Crowded() }
 
-// Offline are the ids of the directories that have failed, in the order of
-// log.dirs; a directory whose id was never read is not among them.
+// Offline returns the IDs of the failed directories, in the order of log.dirs. It omits directories whose ID could not be read.
 func (d *Dirs) Offline() []kafka.DirectoryID {
 	var ids []kafka.DirectoryID
 	for _, dir := range d.dirs {

@@ -9,7 +9,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// offline is the error of a directory that has failed; nil while it works.
+// offline returns an error if the directory has failed, and nil otherwise.
 func (dir *directory) offline() error {
 	if dir.failure.Load() != nil {
 		return errors.New(errors.KafkaStorageError, "log directory %s is offline", dir.Path)
@@ -17,67 +17,65 @@ func (dir *directory) offline() error {
 	return nil
 }
 
-// logFailed is called by a log that its disk refused something; the log's locks
-// are held.
-func (d *Dirs) logFailed(e *holding, l *Log, cause error) {
+// logFailed is called by a log that went offline because of a storage error. The log's locks are held.
+func (d *Dirs) logFailed(e *logEntry, l *Log, cause error) {
 	switch faultOf(cause) {
 	case diskFault:
-		d.fail(e.home, cause)
+		d.fail(e.parent, cause)
 		return
-	case damageFault, limitFault:
-		d.noteDamaged()
-		return // the log alone is offline, and has said so
+	case corruptionFault, limitFault:
+		d.markCorruptionSeen()
+		return // Only this log is offline, and it has logged the error.
 	}
 	d.mu.Lock()
-	d.short[l] = true
+	d.exhausted[l] = true
 	d.mu.Unlock()
-	d.shortage(e.home, "the log is opened again when there is room", cause)
+	d.reportExhaustion(e.parent, "the log is offline and will be reopened", cause)
 }
 
-// shortage notes that something found no room in a directory, or no descriptor, and
-// logs it, at most once a minute: it is the same for whatever else is written there.
-func (d *Dirs) shortage(dir *directory, then string, err error) {
+// reportExhaustion records that an operation in a directory ran out of disk space or file descriptors. It logs at most once a minute, because every
+// other write to the directory fails in the same way.
+func (d *Dirs) reportExhaustion(dir *directory, then string, err error) {
 	if dir.disk != nil && isFull(err) {
 		dir.disk.Refused()
 	}
-	now, said := d.nowMs(), dir.saidMs.Load()
-	if said != 0 && now-said < quietMs || !dir.saidMs.CompareAndSwap(said, now) {
+	now, last := d.nowMs(), dir.exhaustionLoggedMs.Load()
+	if last != 0 && now-last < exhaustionLogIntervalMs || !dir.exhaustionLoggedMs.CompareAndSwap(last, now) {
 		return
 	}
-	d.o.Logger.Error("the disk is full, or no descriptor was left; "+then, "path", dir.Path, "error", err)
+	d.o.Logger.Error("out of disk space or file descriptors; "+then, "path", dir.Path, "error", err)
 }
 
-// quietMs is how long a shortage in a directory is not logged again.
-const quietMs = 60_000
+// exhaustionLogIntervalMs is the minimum interval between log messages about resource exhaustion in one directory.
+const exhaustionLogIntervalMs = 60_000
 
-// diskError judges an error about a directory's files outside of a log.
+// diskError handles an I/O error on a file that does not belong to a log.
 func (d *Dirs) diskError(dir *directory, err error) {
-	if isShort(err) {
-		d.shortage(dir, "what could not be written is tried again", err)
+	if isExhausted(err) {
+		d.reportExhaustion(dir, "the write will be retried", err)
 		return
 	}
 	d.fail(dir, err)
 }
 
-// fail takes a directory offline. Run does the rest: it takes its logs offline
-// and tells the owner.
+// fail takes a directory offline. Run then takes its logs offline and notifies the owner.
 func (d *Dirs) fail(dir *directory, err error) {
 	if dir.failure.CompareAndSwap(nil, &err) {
-		d.o.Logger.Error("a log directory went offline: mend or replace its disk, and start the broker again",
+		d.o.Logger.Error("log directory is offline; repair or replace the disk and restart the broker",
 			"path", dir.Path, "directory", dir.ID.String(), "error", err)
-		d.failures <- dir // has room for each directory once
+		d.failures <- dir // The channel has one slot per directory, so this never blocks.
 	}
 }
 
 // handleFailure takes the logs of a failed directory offline.
 func (d *Dirs) handleFailure(dir *directory) {
 	cause := *dir.failure.Load()
-	for _, e := range d.listAll(func(e *holding) bool { return e.home == dir }) {
+	for _, e := range d.listAll(func(e *logEntry) bool { return e.parent == dir }) {
 		if l := e.log.Load(); l != nil {
 			l.Fail(cause)
-			d.settle(l)
+			d.clearPending(l)
 		}
-		if e.future { // the move is over; a start with the directory finds it again
+		if e.future { // Abandon the move. A restart with this directory finds the future log again.
 			d.mu.Lock()
 			delete(d.futures, e.partition)
 			d.mu.Unlock()
@@ -88,74 +86,71 @@ func (d *Dirs) handleFailure(dir *directory) {
 	}
 }
 
-// probe takes a directory offline if it cannot be written: after one log could
-// not be opened it is not clear whether it alone is damaged.
+// probe takes a directory offline if a write to it fails. When one log fails to open, this distinguishes a corrupt log from a failed disk.
 func (d *Dirs) probe(dir *directory) {
 	if err := d.writeCheckpoint(dir, checkpoint.RecoveryPoint, true); err != nil {
 		d.diskError(dir, err)
 	}
 }
 
-// settle forgets that something has to be done for a log.
-func (d *Dirs) settle(l *Log) {
+// clearPending removes a log from all sets of pending work.
+func (d *Dirs) clearPending(l *Log) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.unflushed, l)
-	delete(d.short, l)
+	delete(d.exhausted, l)
 	delete(d.cleaner.failed, l)
 }
 
-// reopenShort opens the logs again that went offline for want of room or descriptors,
-// if there is some now. What was acknowledged is in their files; a batch that was written in
-// part is cut off, as after a crash.
-func (d *Dirs) reopenShort() {
+// reopenExhausted reopens the logs that went offline for lack of disk space or file descriptors, if the resource is available again. All acknowledged
+// records are in their files. A partially written batch is truncated, as after a crash.
+func (d *Dirs) reopenExhausted() {
 	d.mu.RLock()
-	waiting := make([]*Log, 0, len(d.short))
-	for l := range d.short {
+	waiting := make([]*Log, 0, len(d.exhausted))
+	for l := range d.exhausted {
 		waiting = append(waiting, l)
 	}
 	d.mu.RUnlock()
 	for _, l := range waiting {
 		d.mu.RLock()
-		e := d.holdings[l.Partition()]
+		e := d.partitions[l.Partition()]
 		if f := d.futures[l.Partition()]; f != nil && f.log.Load() == l {
 			e = f
 		}
 		d.mu.RUnlock()
-		if e == nil || e.log.Load() != l || e.home.offline() != nil {
-			d.settle(l)
+		if e == nil || e.log.Load() != l || e.parent.offline() != nil {
+			d.clearPending(l)
 			continue
 		}
-		if !d.reopens(e.home, l.made()) {
+		if !d.canReopen(e.parent, l.dirExists()) {
 			continue
 		}
 		again, err := d.reopen(e, l)
-		if isShort(err) {
-			d.shortage(e.home, "the log is opened again when there is room", err)
+		if isExhausted(err) {
+			d.reportExhaustion(e.parent, "the log is offline and will be reopened", err)
 			continue
 		}
 		if err != nil {
-			d.o.Logger.Error("a log that waited for room cannot be opened", "partition", e.partition.String(), "error", err)
-			d.probe(e.home)
+			d.o.Logger.Error("cannot reopen log after running out of disk space or file descriptors", "partition", e.partition.String(), "error", err)
+			d.probe(e.parent)
 		}
 		if again != nil && d.o.Reopened != nil && !e.future {
-			d.o.Reopened(again) // without e.mu: who finishes a move waits for it with the owner's locks
+			d.o.Reopened(again) // e.mu must not be held, because FinishMove waits for it while holding the owner's locks.
 		}
 	}
 }
 
-// reopen replaces a log that is offline by one that is opened anew; nil if it is
-// another one by now.
-func (d *Dirs) reopen(e *holding, old *Log) (*Log, error) {
+// reopen replaces an offline log with a newly opened one. It returns nil if the log has already been replaced or removed.
+func (d *Dirs) reopen(e *logEntry, old *Log) (*Log, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.gone || e.log.Load() != old {
 		return nil, nil
 	}
-	// The recovery point is the log's own: the checkpoint may be a minute old.
+	// Use the log's own recovery point, because the checkpoint may be a minute old.
 	e.start, e.recovery, e.high, e.clean = old.LogStart(), old.RecoveryPoint(), old.HighWatermark(), false
 	if err := old.Close(); err != nil {
-		return nil, fmt.Errorf("close the log of %s: %w", e.partition, err)
+		return nil, fmt.Errorf("close log %s: %w", e.partition, err)
 	}
 	l, err := d.replace(e, old)
 	if err != nil {
@@ -163,47 +158,45 @@ func (d *Dirs) reopen(e *holding, old *Log) (*Log, error) {
 	}
 	l.SetConfig(old.Config())
 	l.inherit(old)
-	d.settle(old)
-	d.o.Logger.Info("a log is online again", "partition", e.partition.String(), "end", int64(l.LogEnd()))
+	d.clearPending(old)
+	d.o.Logger.Info("log is back online", "partition", e.partition.String(), "end", int64(l.LogEnd()))
 	return l, nil
 }
 
-// replace opens the log of e anew, or begins it anew if it could not even make its
-// directory; e.mu is held.
-func (d *Dirs) replace(e *holding, old *Log) (*Log, error) {
-	if old.made() {
+// replace reopens the log of e. If the old log failed to create its directory, replace creates a new, empty log. e.mu must be held.
+func (d *Dirs) replace(e *logEntry, old *Log) (*Log, error) {
+	if old.dirExists() {
 		return d.openLog(e)
 	}
-	l := begin(d.logOptions(e, old.TopicID(), old.Config()))
+	l := newEmptyLog(d.logOptions(e, old.TopicID(), old.Config()))
 	if err := l.Make(); err != nil {
-		return nil, cmp.Or(l.Err(), err) // what the disk said
+		return nil, cmp.Or(l.Err(), err) // Prefer the underlying I/O error.
 	}
 	e.log.Store(l)
 	return l, nil
 }
 
-// A log that could not be opened is tried again: what was in the way may be gone,
-// a limit of the system, a file that somebody has put back. A directory that has
-// failed is not.
+// firstRetryMs and lastRetryMs bound the backoff for a log that failed to open. The cause may be temporary, such as a system limit or a missing file
+// that the operator restores. Logs in a failed directory are not retried.
 const firstRetryMs, lastRetryMs = 1_000, 60_000
 
-// refuse notes that the log of e cannot be opened; e.mu is held.
-func (d *Dirs) refuse(e *holding, err error) {
+// recordOpenFailure records that the log of e failed to open and schedules a retry. e.mu must be held.
+func (d *Dirs) recordOpenFailure(e *logEntry, err error) {
 	e.err = err
-	d.refused.Store(true)
-	d.noteDamaged()
+	d.openFailed.Store(true)
+	d.markCorruptionSeen()
 	e.backoffMs = min(max(2*e.backoffMs, firstRetryMs), lastRetryMs)
 	e.retryMs = d.nowMs() + e.backoffMs
-	d.o.Logger.Error("a log cannot be opened; it is tried again", "partition", e.partition.String(), "after_ms", e.backoffMs, "error", err)
-	d.probe(e.home)
+	d.o.Logger.Error("cannot open log, will retry", "partition", e.partition.String(), "after_ms", e.backoffMs, "error", err)
+	d.probe(e.parent)
 }
 
-// retryRefused tries to open the logs again whose time has come.
-func (d *Dirs) retryRefused(ctx context.Context) {
-	if !d.refused.Swap(false) {
+// retryFailedOpens retries the logs that failed to open and whose backoff has elapsed.
+func (d *Dirs) retryFailedOpens(ctx context.Context) {
+	if !d.openFailed.Swap(false) {
 		return
 	}
-	for _, e := range d.listAll(func(e *holding) bool { return e.log.Load() == nil }) {
+	for _, e := range d.listAll(func(e *logEntry) bool { return e.log.Load() == nil }) {
 		if ctx.Err() != nil {
 			return
 		}
@@ -213,25 +206,25 @@ func (d *Dirs) retryRefused(ctx context.Context) {
 	}
 }
 
-// retry opens the log of e if that was refused and its time has come, else nil.
-func (d *Dirs) retry(e *holding) *Log {
+// retry opens the log of e if an earlier attempt failed and the backoff has elapsed. It returns nil unless it opened the log.
+func (d *Dirs) retry(e *logEntry) *Log {
 	if !e.mu.TryLock() {
-		return nil // it is being opened for the first time
+		return nil // The log is being opened for the first time.
 	}
 	defer e.mu.Unlock()
 	if e.err == nil || e.gone {
 		return nil
 	}
-	if e.home.offline() != nil || d.nowMs() < e.retryMs {
-		d.refused.Store(true)
+	if e.parent.offline() != nil || d.nowMs() < e.retryMs {
+		d.openFailed.Store(true)
 		return nil
 	}
 	l, err := d.openLog(e)
 	if err != nil {
-		d.refuse(e, err)
+		d.recordOpenFailure(e, err)
 		return nil
 	}
 	e.err, e.backoffMs = nil, 0
-	d.o.Logger.Info("a log is online again", "partition", e.partition.String(), "end", int64(l.LogEnd()))
+	d.o.Logger.Info("log is back online", "partition", e.partition.String(), "end", int64(l.LogEnd()))
 	return l
 }

@@ -21,9 +21,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// refusing is a file system that fails writes to files below a path that have a part in
-// their names.
-type refusing struct {
+// faultyFS is a file system that fails writes to the files whose path starts with below and contains part.
+type faultyFS struct {
 	vfs.FS
 	below string
 	part  string
@@ -31,14 +30,14 @@ type refusing struct {
 	free  atomic.Uint64
 }
 
-func (f *refusing) refuse(path string) error {
+func (f *faultyFS) writeErr(path string) error {
 	if e := f.err.Load(); e != nil && strings.HasPrefix(path, f.below) && strings.Contains(path, f.part) {
 		return fmt.Errorf("write %s: %w", path, *e)
 	}
 	return nil
 }
 
-func (f *refusing) set(err error) {
+func (f *faultyFS) set(err error) {
 	if err == nil {
 		f.err.Store(nil)
 		return
@@ -46,52 +45,51 @@ func (f *refusing) set(err error) {
 	f.err.Store(&err)
 }
 
-func (f *refusing) Create(name string, c pebblevfs.DiskWriteCategory) (vfs.File, error) {
-	if err := f.refuse(name); err != nil {
+func (f *faultyFS) Create(name string, c pebblevfs.DiskWriteCategory) (vfs.File, error) {
+	if err := f.writeErr(name); err != nil {
 		return nil, err
 	}
 	file, err := f.FS.Create(name, c)
-	return &refusingFile{file, f, name}, err
+	return &faultyFile{file, f, name}, err
 }
 
-func (f *refusing) OpenReadWrite(name string, c pebblevfs.DiskWriteCategory, o ...pebblevfs.OpenOption) (vfs.File, error) {
+func (f *faultyFS) OpenReadWrite(name string, c pebblevfs.DiskWriteCategory, o ...pebblevfs.OpenOption) (vfs.File, error) {
 	file, err := f.FS.OpenReadWrite(name, c, o...)
 	if err != nil {
 		return nil, err
 	}
-	return &refusingFile{file, f, name}, nil
+	return &faultyFile{file, f, name}, nil
 }
 
-func (f *refusing) GetDiskUsage(string) (pebblevfs.DiskUsage, error) {
+func (f *faultyFS) GetDiskUsage(string) (pebblevfs.DiskUsage, error) {
 	return pebblevfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: f.free.Load()}, nil
 }
 
-type refusingFile struct {
+type faultyFile struct {
 	vfs.File
-	fs   *refusing
+	fs   *faultyFS
 	name string
 }
 
-func (f *refusingFile) Write(p []byte) (int, error) {
-	if err := f.fs.refuse(f.name); err != nil {
+func (f *faultyFile) Write(p []byte) (int, error) {
+	if err := f.fs.writeErr(f.name); err != nil {
 		return 0, err
 	}
 	return f.File.Write(p)
 }
 
-func (f *refusingFile) WriteAt(p []byte, at int64) (int, error) {
-	if err := f.fs.refuse(f.name); err != nil {
+func (f *faultyFile) WriteAt(p []byte, at int64) (int, error) {
+	if err := f.fs.writeErr(f.name); err != nil {
 		n, _ := f.File.WriteAt(p[:len(p)/2], at) // a torn write
 		return n, err
 	}
 	return f.File.WriteAt(p, at)
 }
 
-// TestFailedDisk: one log's error takes all logs of its directory offline, and
-// none of the other directory.
+// TestFailedDisk checks that an I/O error in one log takes all logs of its directory offline, and none in the other directory.
 func TestFailedDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &refusing{FS: pebblevfs.NewMem(), below: "/a"}
+		disk := &faultyFS{FS: pebblevfs.NewMem(), below: "/a"}
 		o := dirsOptions(t, disk, "/a", "/b")
 		var failed []kafka.DirectoryID
 		o.Failed = func(id kafka.DirectoryID, _ error) { failed = append(failed, id) }
@@ -104,17 +102,17 @@ func TestFailedDisk(t *testing.T) {
 		}
 		disk.set(syscall.EIO)
 		if _, err := onA.AppendLeader(records(1, 10, testNow), 0, AppendOptions{NowMs: testNow}); errors.CodeOf(err) != errors.KafkaStorageError {
-			t.Fatalf("append to a failed disk: %v", err)
+			t.Fatalf("append to a failed disk: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		synctest.Wait()
 		if want := []kafka.DirectoryID{o.Directories[0].ID}; !slices.Equal(failed, want) || !slices.Equal(d.Offline(), want) {
 			t.Fatalf("failed: %v, offline: %v", failed, d.Offline())
 		}
 		if onA2.Err() == nil || onB.Err() != nil {
-			t.Errorf("the other log of /a: %v, of /b: %v", onA2.Err(), onB.Err())
+			t.Errorf("got error %v for the other log in /a and %v for the log in /b, want only the first offline", onA2.Err(), onB.Err())
 		}
 		if _, err := d.Create(part("t", 9), topicA, LogConfig{}, o.Directories[0].ID); errors.CodeOf(err) != errors.KafkaStorageError {
-			t.Errorf("create there: %v", err)
+			t.Errorf("create in the failed directory: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		appendN(t, onB, 1, 1, 10, 0)
 		stop()
@@ -122,19 +120,19 @@ func TestFailedDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, clean, _ := checkpoint.ReadCleanShutdown(disk, "/a"); clean {
-			t.Error("the failed directory is marked as closed in order")
+			t.Error("the failed directory has a clean shutdown marker")
 		}
 		if _, clean, _ := checkpoint.ReadCleanShutdown(disk, "/b"); !clean {
-			t.Error("the other directory is not marked as closed in order")
+			t.Error("the healthy directory has no clean shutdown marker")
 		}
 	})
 }
 
-// TestFullDisk: the log that could not write is refused until there is room, and
-// then comes back by itself with what had been acknowledged.
+// TestFullDisk checks that a log that failed to write stays offline until there is disk space, and then reopens automatically with all acknowledged
+// records.
 func TestFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &refusing{FS: pebblevfs.NewMem(), below: "/a/t-0"}
+		disk := &faultyFS{FS: pebblevfs.NewMem(), below: "/a/t-0"}
 		o := dirsOptions(t, disk, "/a")
 		reopened := make(chan *Log, 1)
 		o.Reopened = func(l *Log) { reopened <- l }
@@ -146,20 +144,20 @@ func TestFullDisk(t *testing.T) {
 		l.SetHighWatermark(4)
 		disk.set(syscall.ENOSPC)
 		if _, err := l.AppendLeader(records(1, 10, testNow), 1, AppendOptions{NowMs: testNow}); errors.CodeOf(err) != errors.KafkaStorageError {
-			t.Fatalf("append to a full disk: %v", err)
+			t.Fatalf("append to a full disk: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		time.Sleep(10 * time.Second)
 		if len(reopened) != 0 {
-			t.Fatal("it was opened again without room")
+			t.Fatal("log was reopened while the disk was full")
 		}
 		disk.set(nil)
 		disk.free.Store(minFree)
 		again := <-reopened
 		if now := mustGet(t, d, part("t", 0)); now != again || again == l {
-			t.Error("the log that was opened again is not the one that is given out")
+			t.Error("Get does not return the reopened log")
 		}
 		if got := readAll(t, again, 1<<20); !bytes.Equal(got, want) {
-			t.Errorf("%d bytes came back, want %d", len(got), len(want))
+			t.Errorf("got %d bytes after reopening, want %d", len(got), len(want))
 		}
 		if hw := again.HighWatermark(); hw != 4 {
 			t.Errorf("high watermark %d, want 4", hw)
@@ -172,9 +170,8 @@ func TestFullDisk(t *testing.T) {
 	})
 }
 
-// TestARefusedLogIsTriedAgain: a log that could not be opened comes back by
-// itself when what was in the way is gone.
-func TestARefusedLogIsTriedAgain(t *testing.T) {
+// TestFailedOpenIsRetried checks that a log that failed to open is opened automatically once the cause is gone.
+func TestFailedOpenIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := pebblevfs.NewMem()
 		o := dirsOptions(t, mem, "/a")
@@ -190,19 +187,19 @@ func TestARefusedLogIsTriedAgain(t *testing.T) {
 		o.Failed = func(_ kafka.DirectoryID, err error) { t.Errorf("the directory failed: %v", err) }
 		d = mustOpenDirs(t, o)
 		stop := runDirs(d)
-		for range 2 { // the second answer is from memory
+		for range 2 { // The second call returns the cached error.
 			if _, err := d.Get(part("t", 0)); errors.CodeOf(err) != errors.KafkaStorageError {
-				t.Fatalf("a log that cannot be opened: %v", err)
+				t.Fatalf("Get of a log that cannot be opened: got %v, want KAFKA_STORAGE_ERROR", err)
 			}
 		}
 		time.Sleep(10 * time.Second)
-		if disk.refused.Load() < 2 || disk.refused.Load() > 8 {
-			t.Errorf("it was tried %d times in 10 s", disk.refused.Load())
+		if disk.failures.Load() < 2 || disk.failures.Load() > 8 {
+			t.Errorf("got %d attempts in 10 s, want 2 to 8", disk.failures.Load())
 		}
 		disk.on.Store(false)
 		again := <-reopened
 		if got := readAll(t, again, 1<<20); !bytes.Equal(got, want) {
-			t.Errorf("%d bytes came back, want %d", len(got), len(want))
+			t.Errorf("got %d bytes after the retry, want %d", len(got), len(want))
 		}
 		stop()
 		if err := d.Close(1); err != nil {
@@ -211,23 +208,23 @@ func TestARefusedLogIsTriedAgain(t *testing.T) {
 	})
 }
 
-// unreadable is a file system that opens no file with a suffix.
+// unreadable is a file system that fails to open the files with a given suffix.
 type unreadable struct {
 	vfs.FS
-	suffix  string
-	on      atomic.Bool
-	refused atomic.Int64
+	suffix   string
+	on       atomic.Bool
+	failures atomic.Int64
 }
 
 func (f *unreadable) OpenReadWrite(name string, c pebblevfs.DiskWriteCategory, o ...pebblevfs.OpenOption) (vfs.File, error) {
 	if f.on.Load() && strings.HasSuffix(name, f.suffix) {
-		f.refused.Add(1)
+		f.failures.Add(1)
 		return nil, fmt.Errorf("open %s: %w", name, syscall.EMFILE)
 	}
 	return f.FS.OpenReadWrite(name, c, o...)
 }
 
-// readOnly is a file system that makes no files below a path.
+// readOnly is a file system that cannot create files below a path.
 type readOnly struct {
 	vfs.FS
 	below string
@@ -247,21 +244,21 @@ func (f *readOnly) Lock(name string) (io.Closer, error) {
 	return f.FS.Lock(name)
 }
 
-// TestAReadOnlyDirectoryAtTheStart: the others serve, whether or not the lock file in it
-// can still be opened.
-func TestAReadOnlyDirectoryAtTheStart(t *testing.T) {
-	for _, below := range []string{"/a/", "/a/" + tryFile} {
+// TestReadOnlyDirectoryAtStartup checks that the other directories stay online, whether or not the lock file in the read-only directory can be
+// opened.
+func TestReadOnlyDirectoryAtStartup(t *testing.T) {
+	for _, below := range []string{"/a/", "/a/" + probeFile} {
 		o := dirsOptions(t, &readOnly{pebblevfs.NewMem(), below}, "/a", "/b")
 		d := mustOpenDirs(t, o)
 		if want := []kafka.DirectoryID{o.Directories[1].ID}; !slices.Equal(d.Online(), want) {
-			t.Errorf("without %s: online are %v, want %v", below, d.Online(), want)
+			t.Errorf("%s is read-only: got online directories %v, want %v", below, d.Online(), want)
 		}
 		if err := d.Close(1); err != nil {
 			t.Error(err)
 		}
 		o.Directories = o.Directories[:1]
-		if _, err := OpenDirs(o); err == nil || !strings.Contains(err.Error(), "log directory /a cannot be written") {
-			t.Errorf("the only directory, without %s: %v", below, err)
+		if _, err := OpenDirs(o); err == nil || !strings.Contains(err.Error(), "log directory /a is not writable") {
+			t.Errorf("single directory, %s is read-only: got %v, want a not-writable error", below, err)
 		}
 	}
 }

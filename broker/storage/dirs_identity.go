@@ -13,16 +13,14 @@ import (
 type Directory struct {
 	Path string
 	ID   kafka.DirectoryID
-	// Err says why the directory cannot be used; its id is not known then.
+	// Err is the reason why the directory is unusable. The ID is unknown in that case.
 	Err error
 }
 
-// Identify reads meta.properties of the log directories and checks that they
-// belong to this node of this cluster (MetaPropertiesEnsemble). A directory that
-// was written in ZooKeeper's time (version 0) keeps its version and is given an
-// id, drawn from random, where it has none. One that cannot be read gets an Err,
-// so that the others can serve; a directory that was never formatted, or is
-// another node's, or has the id of another one, is an error.
+// Identify reads meta.properties in each log directory and verifies that the directory belongs to this node and cluster (MetaPropertiesEnsemble). A
+// directory that was written in ZooKeeper mode (version 0) keeps its version. A directory without an ID is assigned one from random. An unreadable
+// directory has Err set, so that the others can still serve. Identify returns an error if a directory is not formatted, belongs to another node, or
+// has the same ID as another directory.
 func Identify(paths []string, node kafka.NodeID, cluster string, random io.Reader) ([]Directory, error) {
 	var all []Directory
 	seen := map[kafka.DirectoryID]string{}
@@ -36,12 +34,12 @@ func Identify(paths []string, node kafka.NodeID, cluster string, random io.Reade
 			continue
 		}
 		if m.NodeID != node || m.ClusterID != cluster && m.ClusterID != "" {
-			return nil, fmt.Errorf("log directory %s belongs to node %d of cluster %s, and this is node %d of cluster %s", path, m.NodeID,
+			return nil, fmt.Errorf("log directory %s belongs to node %d of cluster %s, but this is node %d of cluster %s", path, m.NodeID,
 				m.ClusterID, node, cluster)
 		}
 		if m.DirectoryID.IsZero() {
 			if m.DirectoryID, err = kafka.RandomUUID(random); err != nil {
-				return nil, fmt.Errorf("draw an id for log directory %s: %w", path, err)
+				return nil, fmt.Errorf("generate an ID for log directory %s: %w", path, err)
 			}
 			if m.ClusterID == "" {
 				m.ClusterID = cluster

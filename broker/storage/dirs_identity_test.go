@@ -13,7 +13,7 @@ import (
 
 const testCluster = "AAAAAAAAAAAAAAAAAAAAAg"
 
-// formatted makes a directory with a meta.properties of this text.
+// formatted creates a directory whose meta.properties contains text.
 func formatted(t *testing.T, text string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -26,9 +26,9 @@ func formatted(t *testing.T, text string) string {
 func TestIdentify(t *testing.T) {
 	v1 := formatted(t, "version=1\nnode.id=7\ncluster.id="+testCluster+"\ndirectory.id=3u7K0ZQ2S1qxk0m1v8aJWw\n")
 	v0 := formatted(t, "version=0\nbroker.id=7\ncluster.id="+testCluster+"\n")
-	old := formatted(t, "broker.id=7\nversion=0\n") // of a time before cluster ids
-	damaged := formatted(t, "version=1\nnode.id=7\n")
-	all, err := Identify([]string{v1, v0, old, damaged}, 7, testCluster, seeded(1))
+	old := formatted(t, "broker.id=7\nversion=0\n") // predates cluster IDs
+	corrupt := formatted(t, "version=1\nnode.id=7\n")
+	all, err := Identify([]string{v1, v0, old, corrupt}, 7, testCluster, seeded(1))
 	if err != nil || len(all) != 4 {
 		t.Fatal(all, err)
 	}
@@ -36,23 +36,23 @@ func TestIdentify(t *testing.T) {
 		t.Errorf("version 1: %+v", all[0])
 	}
 	if all[1].ID.IsZero() || all[2].ID.IsZero() || all[1].ID == all[2].ID {
-		t.Errorf("directories of version 0 have no ids of their own: %v %v", all[1].ID, all[2].ID)
+		t.Errorf("version 0 directories did not get distinct IDs: %v %v", all[1].ID, all[2].ID)
 	}
 	if all[3].Err == nil {
-		t.Error("a damaged meta.properties is no error")
+		t.Error("corrupt meta.properties caused no error")
 	}
 	again, err := Identify([]string{v1, v0, old}, 7, testCluster, seeded(2))
 	if err != nil || again[1] != all[1] || again[2] != all[2] {
-		t.Errorf("the ids did not stay: %+v, %v; were %+v", again, err, all)
+		t.Errorf("directory IDs changed: got %+v, %v; want %+v", again, err, all)
 	}
 	for _, dir := range []string{v0, old} {
 		if m, err := nodedir.ReadMeta(dir); err != nil || m.Version != 0 || m.NodeID != 7 || m.ClusterID != testCluster {
-			t.Errorf("%s says %+v, %v: the version must stay, so that the way back is open", dir, m, err)
+			t.Errorf("%s: got %+v, %v; want version 0, so that a rollback remains possible", dir, m, err)
 		}
 	}
 }
 
-func TestIdentifyRefuses(t *testing.T) {
+func TestIdentifyRejectsForeignDirectories(t *testing.T) {
 	text := "version=1\nnode.id=7\ncluster.id=" + testCluster + "\ndirectory.id=3u7K0ZQ2S1qxk0m1v8aJWw\n"
 	one := formatted(t, text)
 	for name, c := range map[string]struct {
@@ -70,6 +70,6 @@ func TestIdentifyRefuses(t *testing.T) {
 		}
 	}
 	if _, err := Identify([]string{one, t.TempDir()}, 7, testCluster, seeded(1)); !errors.Is(err, nodedir.ErrNotFormatted) {
-		t.Errorf("a directory that was never formatted: %v", err)
+		t.Errorf("unformatted directory: got %v, want ErrNotFormatted", err)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"kvorum/internal/diskspace"
 )
 
-// inodes is a file system that can make so many more directories, and counts them.
+// inodes is a file system that can create only a limited number of directories.
 type inodes struct {
 	pebblevfs.FS
 	free atomic.Int64
@@ -29,15 +29,15 @@ func (f *inodes) MkdirAll(dir string, mode os.FileMode) error {
 	return f.FS.MkdirAll(dir, mode)
 }
 
-// GetDiskUsage tells of bytes, of which there are enough.
+// GetDiskUsage reports plenty of free bytes.
 func (f *inodes) GetDiskUsage(string) (pebblevfs.DiskUsage, error) {
 	return pebblevfs.DiskUsage{AvailBytes: 1 << 30, TotalBytes: 1 << 30}, nil
 }
 
-// TestDiskWithoutInodes: new logs leave the last inodes to others, are made when there are
-// some, and the log has a line a minute.
+// TestDiskWithoutInodes checks that new logs do not use the last inodes, that their directories are created once inodes are available, and that the
+// broker logs about one line per minute.
 func TestDiskWithoutInodes(t *testing.T) {
-	for name, counted := range map[string]int64{"counted by the file system": 3200, "by a quota that nobody shows": 0} {
+	for name, counted := range map[string]int64{"inode count reported by the file system": 3200, "hidden quota": 0} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { runOutOfInodes(t, counted) }) })
 	}
 }
@@ -46,8 +46,8 @@ func runOutOfInodes(t *testing.T, counted int64) {
 	fs := &inodes{FS: pebblevfs.NewMem()}
 	fs.free.Store(1000)
 	o := dirsOptions(t, fs, "/a")
-	var said lines
-	logger := slog.New(slog.NewTextHandler(&said, nil))
+	var logged lines
+	logger := slog.New(slog.NewTextHandler(&logged, nil))
 	disk, err := diskspace.Open("/a", diskspace.Options{
 		Limits: diskspace.Limits{MinFree: 16 << 20}, Logger: logger,
 		Measure: func(string) (diskspace.Usage, error) {
@@ -66,16 +66,16 @@ func runOutOfInodes(t *testing.T, counted int64) {
 	}
 	time.Sleep(5 * time.Minute)
 	if left := fs.free.Load(); counted > 0 && left < 90 || counted == 0 && left != 0 {
-		t.Errorf("%d inodes are left", left)
+		t.Errorf("unexpected number of free inodes: %d", left)
 	}
-	if n := said.count("\n"); n > 15 {
-		t.Errorf("%d lines in 5 minutes:\n%.3000s", n, said.all.String())
+	if n := logged.count("\n"); n > 15 {
+		t.Errorf("got %d log lines in 5 minutes, want at most 15:\n%.3000s", n, logged.all.String())
 	}
 	fs.free.Store(1000)
 	disk.Look()
 	time.Sleep(2 * time.Minute)
 	if n := len(mustList(t, fs, "/a")); n < 300 {
-		t.Errorf("%d of 300 logs were made when there was room", n)
+		t.Errorf("only %d of 300 logs were created after inodes became available", n)
 	}
 	appendN(t, mustGet(t, d, part("many", 299)), 1, 1, 10, 0)
 	stop()
@@ -84,7 +84,7 @@ func runOutOfInodes(t *testing.T, counted int64) {
 	}
 }
 
-// TestRemoveDeleted: a start that lacks room removes what was deleted, and nothing else.
+// TestRemoveDeleted checks that a startup on a full disk removes the deleted directories and nothing else.
 func TestRemoveDeleted(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
@@ -95,7 +95,7 @@ func TestRemoveDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := RemoveDeleted(mem, "/a"); err == nil {
-		t.Error("files are removed below a broker that runs")
+		t.Error("RemoveDeleted succeeded while a broker has the directory open")
 	}
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
@@ -104,10 +104,10 @@ func TestRemoveDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if names := strings.Join(mustList(t, mem, "/a"), " "); strings.Contains(names, "gone") || !strings.Contains(names, "kept-0") {
-		t.Errorf("there are %s", names)
+		t.Errorf("got directories %s, want kept-0 and no deleted directory", names)
 	}
 	d = mustOpenDirs(t, dirsOptions(t, mem, "/a"))
 	if got := mustGet(t, d, part("kept", 0)).LogEnd(); got != 1 {
-		t.Errorf("the log that was kept ends at %d", got)
+		t.Errorf("remaining log: got log end offset %d, want 1", got)
 	}
 }

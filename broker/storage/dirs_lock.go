@@ -9,46 +9,44 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// errLocked is in the chain of an error about a directory that another process
-// has open.
-var errLocked = stderrors.New("another broker has the directory open, or it may not be locked")
+// errLocked is wrapped by errors about a directory that another process has locked.
+var errLocked = stderrors.New("directory is in use by another broker or cannot be locked")
 
-// lockDir takes a directory for this broker. One whose lock file cannot be written, as on a
-// disk that the system has made read-only, has failed; the others serve.
+// lockDir locks a directory for this broker. If the lock file cannot be written, for example on a disk that was remounted read-only, only that
+// directory fails and the others continue to serve.
 func (d *Dirs) lockDir(dir *directory) error {
 	if _, err := d.o.FS.Stat(dir.Path); err != nil {
 		return fmt.Errorf("open log directory %s: %w", dir.Path, err)
 	}
 	lock, err := d.o.FS.Lock(d.o.FS.PathJoin(dir.Path, nodedir.LockFile))
-	var refused *iofs.PathError
+	var pathErr *iofs.PathError
 	switch {
-	case stderrors.As(err, &refused):
-		return fmt.Errorf("log directory %s cannot be written: %w", dir.Path, err)
+	case stderrors.As(err, &pathErr):
+		return fmt.Errorf("log directory %s is not writable: %w", dir.Path, err)
 	case err != nil:
 		return fmt.Errorf("lock log directory %s: %w: %w", dir.Path, errLocked, err)
 	}
 	dir.lock = lock
-	return d.tryOut(dir)
+	return d.checkWritable(dir)
 }
 
-// tryFile is made and removed in each directory at the start.
-const tryFile = "kvorum-writable.tmp"
+// probeFile is created and removed in each directory at startup.
+const probeFile = "kvorum-writable.tmp"
 
-// tryOut finds a directory out that takes no new files, before anything counts on it. A full
-// disk is no failed one.
-func (d *Dirs) tryOut(dir *directory) error {
-	path := d.o.FS.PathJoin(dir.Path, tryFile)
+// checkWritable verifies that files can be created in a directory before anything depends on it. A full disk does not count as a failure.
+func (d *Dirs) checkWritable(dir *directory) error {
+	path := d.o.FS.PathJoin(dir.Path, probeFile)
 	f, err := vfs.Create(d.o.FS, path)
 	if err == nil {
 		err = stderrors.Join(f.Close(), d.o.FS.Remove(path))
 	}
-	if err != nil && !isShort(err) {
-		return fmt.Errorf("log directory %s cannot be written: %w", dir.Path, err)
+	if err != nil && !isExhausted(err) {
+		return fmt.Errorf("log directory %s is not writable: %w", dir.Path, err)
 	}
 	return nil
 }
 
-// unlock gives the directories free for other processes.
+// unlock releases the locks on all directories.
 func (d *Dirs) unlock() error {
 	var err error
 	for _, dir := range d.dirs {

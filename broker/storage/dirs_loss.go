@@ -40,7 +40,7 @@ func (d *Dirs) openInventory(dir *directory, checkpoints ...checkpoint.Offsets) 
 func (d *Dirs) dropStaleCheckpoints(dir *directory, checkpoints ...checkpoint.Offsets) {
 	for _, offsets := range checkpoints {
 		for p, offset := range offsets {
-			if e := d.holdings[p]; dir.inventory != nil && offset > 0 && (e == nil || e.home != dir) {
+			if e := d.partitions[p]; dir.inventory != nil && offset > 0 && (e == nil || e.parent != dir) {
 				d.refreshCheckpoints(dir)
 				return
 			}
@@ -88,7 +88,7 @@ func (d *Dirs) OfAnotherTopic(s Stored, topic kafka.TopicID) bool {
 	return false
 }
 
-// listed returns the inventory entry of a partition, unless the entry belongs to another topic of the same name.
+// listed returns the inventory entry of a partition, unless the entry belongs to another topic with the same name.
 func (dir *directory) listed(p kafka.TopicPartition, topic kafka.TopicID) (inventoryEntry, bool) {
 	if dir.inventory == nil {
 		return inventoryEntry{}, false
@@ -98,22 +98,22 @@ func (dir *directory) listed(p kafka.TopicPartition, topic kafka.TopicID) (inven
 }
 
 // watchLoss adds loss detection to the options of a log.
-func (d *Dirs) watchLoss(e *holding, o Options) Options {
+func (d *Dirs) watchLoss(e *logEntry, o Options) Options {
 	switch {
 	case d.o.Lost == nil:
-	case e.future: // The controllers do not count on a future log, but it needs a segment list for when it becomes current.
+	case e.future: // The controllers do not rely on a future log, but it needs a segment list for when it becomes current.
 		o.Lost = func(Loss) {}
 	default:
-		_, o.HadSegments = e.home.listed(e.partition, o.TopicID)
+		_, o.HadSegments = e.parent.listed(e.partition, o.TopicID)
 		o.HighWatermark = e.high
 		o.Lost = func(loss Loss) { d.o.Lost(e.partition, loss) }
-		o.FirstSegment = func(l *Log) { d.enlist(e.home, l) }
+		o.FirstSegment = func(l *Log) { d.addToInventory(e.parent, l) }
 	}
 	return o
 }
 
-// enlist adds a log that has a segment file to the inventory.
-func (d *Dirs) enlist(dir *directory, l *Log) {
+// addToInventory adds a log that has a segment file to the inventory.
+func (d *Dirs) addToInventory(dir *directory, l *Log) {
 	d.inventoryWritten(dir, dir.inventory.add(l.Partition(), inventoryEntry{l.TopicID(), l.metadataChangedNs()}))
 }
 
@@ -125,12 +125,12 @@ func (l *Log) metadataChangedNs() int64 {
 	return vfs.ChangedNs(info)
 }
 
-// verifyOpened completes the checks of a log that was just opened, and updates the inventory; e.mu is held.
-func (d *Dirs) verifyOpened(e *holding, l *Log) {
+// verifyOpened completes the checks of a log that was just opened, and updates the inventory. e.mu must be held.
+func (d *Dirs) verifyOpened(e *logEntry, l *Log) {
 	if d.o.Lost == nil || e.future || l.TopicID().IsZero() {
 		return
 	}
-	if e.killed && l.loss == nil && e.home.replaced(l) {
+	if e.killed && l.loss == nil && e.parent.replaced(l) {
 		l.loss = &Loss{Reason: "another program replaced or modified the files after the broker was killed", Suspected: true}
 		d.o.Lost(e.partition, *l.loss)
 	}
@@ -138,7 +138,7 @@ func (d *Dirs) verifyOpened(e *holding, l *Log) {
 	if l.fresh() {
 		d.Forget(e.partition)
 	} else {
-		d.enlist(e.home, l)
+		d.addToInventory(e.parent, l)
 	}
 }
 
@@ -152,8 +152,8 @@ func (dir *directory) replaced(l *Log) bool {
 	return entry.changedNs != l.metadataChangedNs() || l.restoredNs > dir.inventory.previousStartNs
 }
 
-// Expected returns the loss that it would be if the broker had no log of a partition, or nil if the broker has never
-// stored records of it. assigned is the replica's log directory according to the controllers.
+// Expected returns the loss to report if the broker has no log for a partition, or nil if the broker has never stored records for it. assigned is the
+// replica's log directory according to the controllers.
 func (d *Dirs) Expected(p kafka.TopicPartition, topic kafka.TopicID, assigned kafka.DirectoryID) *Loss {
 	online := d.Online()
 	if d.o.Lost == nil || planted.Is(planted.TrustLostLog) {
@@ -202,7 +202,7 @@ func (d *Dirs) findVanished() {
 		}
 		info, err := d.o.FS.Stat(dir.Path)
 		if err != nil || info.ModTime().Equal(dir.listedAt) {
-			continue // The next checkpoint takes a directory offline that cannot be accessed.
+			continue // If the directory is inaccessible, the next checkpoint takes it offline.
 		}
 		names, err := d.o.FS.List(dir.Path)
 		if err != nil {
@@ -226,7 +226,7 @@ func (d *Dirs) findVanished() {
 // vanished reports whether a partition has an open log whose directory no longer exists.
 func (d *Dirs) vanished(p kafka.TopicPartition) bool {
 	d.mu.RLock()
-	e := d.holdings[p]
+	e := d.partitions[p]
 	d.mu.RUnlock()
 	if e == nil {
 		return false
@@ -234,7 +234,7 @@ func (d *Dirs) vanished(p kafka.TopicPartition) bool {
 	e.mu.Lock() // The broker renames a partition directory only while it holds this lock.
 	defer e.mu.Unlock()
 	l := e.log.Load()
-	if e.gone || l == nil || !l.made() {
+	if e.gone || l == nil || !l.dirExists() {
 		return false
 	}
 	_, err := d.o.FS.Stat(l.dir)

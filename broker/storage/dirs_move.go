@@ -9,39 +9,35 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// A partition is moved to another log directory of the broker (KIP-113) by a
-// future log there: <topic>-<partition>.<id>-future. Who owns the partition copies
-// the current log into it; FinishMove puts it in the current one's place.
+// A replica moves to another log directory of the same broker (KIP-113) through a future log in that directory, named
+// <topic>-<partition>.<id>-future. The partition's owner copies the current log to the future log, and FinishMove then replaces the current log with
+// it.
 //
-// While there is a future log its partition is not compacted: a tombstone that the
-// cleaner removed before it was copied would leave the records behind that it had
-// deleted.
+// A partition is not compacted while it has a future log. If the cleaner removed a tombstone before it was copied, the future log would keep the
+// records that the tombstone deleted.
 
-// DirectoryAt is the log directory of a path as DescribeLogDirs tells it:
-// LOG_DIR_NOT_FOUND where log.dirs has none such, KAFKA_STORAGE_ERROR where it is
-// offline (LogManager.isLogDirOnline).
+// DirectoryAt returns the ID of the log directory with the given path, as reported by DescribeLogDirs. It returns LOG_DIR_NOT_FOUND if the path is
+// not in log.dirs, and KAFKA_STORAGE_ERROR if the directory is offline (LogManager.isLogDirOnline).
 func (d *Dirs) DirectoryAt(path string) (kafka.DirectoryID, error) {
 	for _, dir := range d.dirs {
 		if dir.Path == path {
 			return dir.ID, dir.offline()
 		}
 	}
-	return kafka.DirectoryUnassigned, errors.New(errors.LogDirNotFound, "log directory %q is none of log.dirs of this broker", path)
+	return kafka.DirectoryUnassigned, errors.New(errors.LogDirNotFound, "log directory %q not found in this broker's log.dirs", path)
 }
 
-// FutureIn is the log directory of a partition's future log; false where it has
-// none.
+// FutureIn returns the log directory of a partition's future log, and whether the partition has one.
 func (d *Dirs) FutureIn(p kafka.TopicPartition) (Directory, bool) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	if f := d.futures[p]; f != nil {
-		return f.home.Directory, true
+		return f.parent.Directory, true
 	}
 	return Directory{}, false
 }
 
-// Future is the future log of a partition, opened if it was not yet. It fails with
-// ErrNoLog where there is none.
+// Future returns the future log of a partition, opening it if necessary. It returns ErrNoLog if there is none.
 func (d *Dirs) Future(p kafka.TopicPartition) (*Log, error) {
 	d.mu.RLock()
 	f := d.futures[p]
@@ -52,22 +48,20 @@ func (d *Dirs) Future(p kafka.TopicPartition) (*Log, error) {
 	return d.open(f)
 }
 
-// CanMove fails with INVALID_TOPIC_EXCEPTION where the name of a future log's
-// directory would be too long for the file system.
+// CanMove returns INVALID_TOPIC_EXCEPTION if the name of the future log's directory would be too long for the file system.
 func CanMove(p kafka.TopicPartition) error {
 	if named, _ := parseDirName(dirName(p, future, kafka.ZeroUUID)); named != p {
-		return errors.New(errors.InvalidTopicException, "the name of %s is too long for a directory of a future log", p)
+		return errors.New(errors.InvalidTopicException, "partition name %s is too long for a future log directory", p)
 	}
 	return nil
 }
 
-// BeginMove makes the future log of a partition in a directory that is not its
-// own; there must be none yet. The log begins where the current one does. Nothing
-// of it is durable before its first Flush, and nothing need be: without it the
-// current log is all there is.
+// BeginMove creates the future log of a partition in another log directory. The partition must not have a future log yet. The new log starts at the
+// log start offset of the current log. It is not durable before its first Flush, and does not need to be, because the current log still has all
+// records.
 //
-// It fails with KAFKA_STORAGE_ERROR while any directory is offline, which may hold
-// another future log of the partition, and as CanMove does.
+// BeginMove returns KAFKA_STORAGE_ERROR if any directory is offline, because that directory may contain another future log of the partition. It also
+// returns the errors of CanMove.
 func (d *Dirs) BeginMove(p kafka.TopicPartition, to kafka.DirectoryID) error {
 	current, err := d.Get(p)
 	if err != nil {
@@ -76,22 +70,22 @@ func (d *Dirs) BeginMove(p kafka.TopicPartition, to kafka.DirectoryID) error {
 	if err := CanMove(p); err != nil {
 		return err
 	}
-	home, err := d.target(p, to)
+	parent, err := d.target(p, to)
 	if err != nil {
 		return err
 	}
-	return d.beginFuture(p, home, current.TopicID(), current.Config(), current.LogStart())
+	return d.beginFuture(p, parent, current.TopicID(), current.Config(), current.LogStart())
 }
 
-// beginFuture makes the future log of a partition.
-func (d *Dirs) beginFuture(p kafka.TopicPartition, home *directory, topic kafka.TopicID, config LogConfig, start kafka.Offset) error {
+// beginFuture creates the future log of a partition.
+func (d *Dirs) beginFuture(p kafka.TopicPartition, parent *directory, topic kafka.TopicID, config LogConfig, start kafka.Offset) error {
 	id, err := kafka.RandomUUID(d.o.Random)
 	if err != nil {
-		return fmt.Errorf("name the future directory of %s: %w", p, err)
+		return fmt.Errorf("generate a future directory name for %s: %w", p, err)
 	}
-	f := &holding{partition: p, home: home, name: dirName(p, future, id), future: true, start: start, high: kafka.NoOffset, clean: true}
-	l := begin(d.logOptions(f, topic, config))
-	// With a file, so that its name tells where the log begins.
+	f := &logEntry{partition: p, parent: parent, name: dirName(p, future, id), future: true, start: start, high: kafka.NoOffset, clean: true}
+	l := newEmptyLog(d.logOptions(f, topic, config))
+	// Create a segment file, so that its name records the log start offset.
 	if err := stderrors.Join(l.Make(), l.TruncateFullyAndStartAt(f.start)); err != nil {
 		return err
 	}
@@ -99,10 +93,10 @@ func (d *Dirs) beginFuture(p kafka.TopicPartition, home *directory, topic kafka.
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if other := d.futures[p]; other != nil {
-		panic(fmt.Sprintf("storage: a second future log of %s in %s beside the one in %s", p, home.Path, other.home.Path))
+		panic(fmt.Sprintf("storage: duplicate future log of %s in %s; one already exists in %s", p, parent.Path, other.parent.Path))
 	}
 	d.futures[p] = f
-	if e := d.holdings[p]; e != nil {
+	if e := d.partitions[p]; e != nil {
 		if stop := d.cleaner.busy[e.log.Load()]; stop != nil {
 			stop()
 		}
@@ -110,55 +104,52 @@ func (d *Dirs) beginFuture(p kafka.TopicPartition, home *directory, topic kafka.
 	return nil
 }
 
-// target is the directory that a partition is to be moved to.
-func (d *Dirs) target(p kafka.TopicPartition, to kafka.DirectoryID) (home *directory, err error) {
+// target returns the destination directory of a move.
+func (d *Dirs) target(p kafka.TopicPartition, to kafka.DirectoryID) (parent *directory, err error) {
 	for _, dir := range d.dirs {
 		if err := dir.offline(); err != nil {
-			return nil, errors.New(errors.KafkaStorageError, "no future log of %s is made while log directory %s is offline", p, dir.Path)
+			return nil, errors.New(errors.KafkaStorageError, "cannot create a future log for %s while log directory %s is offline", p, dir.Path)
 		}
 		if dir.ID == to {
-			home = dir
+			parent = dir
 		}
 	}
-	if home == nil {
-		return nil, errors.New(errors.LogDirNotFound, "log directory %s is none of this broker", to)
+	if parent == nil {
+		return nil, errors.New(errors.LogDirNotFound, "log directory %s not found on this broker", to)
 	}
-	return home, nil
+	return parent, nil
 }
 
-// BeingCleaned reports whether the log is compacted at the moment: a future log
-// must not be filled from it before that has ended.
+// BeingCleaned reports whether the cleaner is compacting the log. The caller must not copy the log to a future log until that compaction has ended.
 func (d *Dirs) BeingCleaned(l *Log) bool {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return d.cleaner.busy[l] != nil
 }
 
-// CancelMove takes the future log of a partition out; its files are removed as
-// those of a deleted partition are. Nothing is done where there is none.
+// CancelMove removes the future log of a partition, if there is one. Its files are deleted like the files of a deleted partition.
 func (d *Dirs) CancelMove(p kafka.TopicPartition) error { return d.dropFuture(p, deleting) }
 
-// StrayFuture keeps a future log aside that is of another topic than its name says
-// now, or of a partition that is not here any more.
+// StrayFuture marks a future log as a stray. It is for a future log that has an outdated topic ID, or whose partition is no longer on this broker.
 func (d *Dirs) StrayFuture(p kafka.TopicPartition) error { return d.dropFuture(p, stray) }
 
 func (d *Dirs) dropFuture(p kafka.TopicPartition, kind dirKind) error {
-	f := d.leaveFuture(p)
+	f := d.detachFuture(p)
 	if f == nil {
 		return nil
 	}
-	if done, err := d.retire(f, kind); err != nil || !done {
+	if done, err := d.closeAndRename(f, kind); err != nil || !done {
 		return err
 	}
-	if err := f.home.sync(d.o.FS); err != nil {
-		err = fmt.Errorf("fsync log directory %s after a rename: %w", f.home.Path, err)
-		d.diskError(f.home, err)
+	if err := f.parent.sync(d.o.FS); err != nil {
+		err = fmt.Errorf("fsync log directory %s after a rename: %w", f.parent.Path, err)
+		d.diskError(f.parent, err)
 		return err
 	}
 	return nil
 }
 
-func (d *Dirs) leaveFuture(p kafka.TopicPartition) *holding {
+func (d *Dirs) detachFuture(p kafka.TopicPartition) *logEntry {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f := d.futures[p]
@@ -166,41 +157,36 @@ func (d *Dirs) leaveFuture(p kafka.TopicPartition) *holding {
 	return f
 }
 
-// FinishMove puts the future log of a partition, which has all that the current
-// one has, in its place, and returns it. The caller sees to it that nobody appends
-// to either or cuts them meanwhile, and that no other move of the partition begins.
-// Who still uses the log that was current is refused.
+// FinishMove replaces the current log of a partition with its future log, which must have caught up, and returns the new current log. The caller must
+// ensure that neither log is appended to or truncated during the call, and that no other move of the partition starts. Later operations on the old
+// log fail.
 //
-// What is durable when, each step before the next begins:
+// Each step is durable before the next one starts:
 //
-//  1. the future log is closed: its records, indexes, epochs, producers' states,
-//     its directory and its name;
-//  2. its directory's checkpoints have its recovery point and its start;
-//  3. the current directory is renamed to -delete;
-//  4. the future directory gets the partition's name.
+//  1. The future log is closed, which syncs its records, indexes, leader epochs, producer state, directory and name.
+//  2. The checkpoints of its log directory record its recovery point and log start offset.
+//  3. The current directory is renamed to -delete.
+//  4. The future directory is renamed to the partition's name.
 //
-// After a crash before 3 both logs are there, and the move goes on. Between 3 and
-// 4 the future log alone is there, and complete: Adopt gives it the name, as
-// Apache's broker does (LogManager.recoverAbandonedFutureLogs), for by then the
-// controllers know the directory. Two current logs, which neither broker would
-// start with, are never there; Apache renames in the other order and may leave them.
+// After a crash before step 3, both logs exist and the move continues. After a crash between steps 3 and 4, only the future log exists, and it is
+// complete. Adopt then renames it, as Apache Kafka does (LogManager.recoverAbandonedFutureLogs), because the controllers already know the new
+// directory. There are never two current logs, which would prevent either implementation from starting. Apache Kafka renames in the opposite order
+// and can leave two.
 //
-// With an error the log that is returned is the current one still, opened anew; nil
-// if that has failed, too.
+// On error, FinishMove returns the log that is still current, reopened if necessary, or nil if reopening also failed.
 func (d *Dirs) FinishMove(p kafka.TopicPartition) (*Log, error) {
-	return d.finish(p, func(e *holding) error {
+	return d.finish(p, func(e *logEntry) error {
 		if e.log.Load() == nil {
-			return stderrors.New("its log is not open")
+			return stderrors.New("current log is not open")
 		}
 		return nil
 	})
 }
 
-// finish is FinishMove of a log for which may returns nil; what is to be exchanged is
-// locked then.
-func (d *Dirs) finish(p kafka.TopicPartition, may func(current *holding) error) (*Log, error) {
+// finish implements FinishMove. It calls may with both entries locked, and proceeds only if may returns nil.
+func (d *Dirs) finish(p kafka.TopicPartition, may func(current *logEntry) error) (*Log, error) {
 	d.mu.RLock()
-	e, f := d.holdings[p], d.futures[p]
+	e, f := d.partitions[p], d.futures[p]
 	d.mu.RUnlock()
 	if e == nil || f == nil {
 		return nil, fmt.Errorf("finish the move of %s: %w", p, ErrNoLog)
@@ -214,17 +200,17 @@ func (d *Dirs) finish(p kafka.TopicPartition, may func(current *holding) error) 
 		return l, fmt.Errorf("finish the move of %s: %w", p, err)
 	}
 	if err := d.completeFuture(f); err != nil {
-		return l, fmt.Errorf("complete the future log of %s in %s: %w", p, f.home.Path, err)
+		return l, fmt.Errorf("complete the future log of %s in %s: %w", p, f.parent.Path, err)
 	}
 	cleaned := d.cleaned(e)
-	if e.home == f.home { // a repair: nobody has compacted the new log here, whoever comes to open it
+	if e.parent == f.parent { // A repair. Whichever process opens the new log must treat it as uncompacted.
 		cleaned = kafka.NoOffset
 		d.dropCleaned(e)
 	}
 	if l != nil {
 		e.recovery, e.start, e.high, e.clean = l.RecoveryPoint(), l.LogStart(), l.HighWatermark(), false
-	} else if err := d.lowerRecoveryPoint(e, f.recovery); err != nil { // which Adopt would go by
-		d.diskError(e.home, err)
+	} else if err := d.lowerRecoveryPoint(e, f.recovery); err != nil { // Adopt would use this checkpoint.
+		d.diskError(e.parent, err)
 		return nil, err
 	}
 	moved, err := d.swap(e, f, l)
@@ -237,24 +223,23 @@ func (d *Dirs) finish(p kafka.TopicPartition, may func(current *holding) error) 
 	}
 	moved.mu.Lock()
 	defer moved.mu.Unlock()
-	made, err := d.openLog(moved)
+	opened, err := d.openLog(moved)
 	if err != nil {
-		d.refuse(moved, err)
+		d.recordOpenFailure(moved, err)
 		return nil, err
 	}
 	if l != nil {
-		made.SetHighWatermark(e.high)
-		made.inherit(l)
+		opened.SetHighWatermark(e.high)
+		opened.inherit(l)
 	}
-	return made, nil
+	return opened, nil
 }
 
-// completeFuture closes a future log in order, so that everything of it is durable,
-// and enters it into the checkpoints of its directory; f.mu is held.
-func (d *Dirs) completeFuture(f *holding) error {
+// completeFuture closes a future log cleanly, which makes all of it durable, and adds it to the checkpoints of its directory. f.mu must be held.
+func (d *Dirs) completeFuture(f *logEntry) error {
 	l := f.log.Load()
 	if l == nil {
-		return stderrors.New("it is not open")
+		return stderrors.New("future log is not open")
 	}
 	if err := l.Close(); err != nil {
 		return err
@@ -263,90 +248,89 @@ func (d *Dirs) completeFuture(f *holding) error {
 		return err
 	}
 	f.recovery, f.start, f.high, f.clean = l.RecoveryPoint(), l.LogStart(), l.HighWatermark(), true
-	d.settle(l)
+	d.clearPending(l)
 	f.log.Store(nil)
 	for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart} {
-		if err := d.writeCheckpoint(f.home, name, false); err != nil {
-			d.diskError(f.home, err)
+		if err := d.writeCheckpoint(f.parent, name, false); err != nil {
+			d.diskError(f.parent, err)
 			return err
 		}
 	}
 	return nil
 }
 
-// swap does the renames of FinishMove and undoes the first where the second fails.
-func (d *Dirs) swap(e, f *holding, l *Log) (*holding, error) {
+// swap performs the two renames of FinishMove. If the second fails, it undoes the first.
+func (d *Dirs) swap(e, f *logEntry, l *Log) (*logEntry, error) {
 	if l != nil {
-		l.Fail(errTakenOut) // closing it writes nothing
+		l.Fail(errRemoved) // Prevent Close from writing.
 		if err := l.Close(); err != nil {
-			d.o.Logger.Warn("close a log that is moved", "partition", e.partition.String(), "error", err)
+			d.o.Logger.Warn("cannot close the old log of a moved replica", "partition", e.partition.String(), "error", err)
 		}
-		d.settle(l)
+		d.clearPending(l)
 	}
 	id, err := kafka.RandomUUID(d.o.Random)
 	if err != nil {
-		return nil, fmt.Errorf("name the directory of %s: %w", e.partition, err)
+		return nil, fmt.Errorf("generate a directory name for %s: %w", e.partition, err)
 	}
 	was, gone := e.name, dirName(e.partition, deleting, id)
-	if err := d.renameDir(e.home, was, gone); err != nil {
+	if err := d.renameDir(e.parent, was, gone); err != nil {
 		return nil, err
 	}
 	moved, err := d.install(f)
 	if err != nil {
-		return nil, stderrors.Join(err, d.renameDir(e.home, gone, was))
+		return nil, stderrors.Join(err, d.renameDir(e.parent, gone, was))
 	}
 	e.gone = true
 	d.mu.Lock()
-	e.home.logs--
-	d.doom(e.home, gone, d.o.Config(e.partition.Topic).FileDeleteDelayMs)
+	e.parent.logs--
+	d.scheduleDelete(e.parent, gone, d.o.Config(e.partition.Topic).FileDeleteDelayMs)
 	d.mu.Unlock()
 	return moved, nil
 }
 
-// renameDir renames a directory within a log directory, durably.
-func (d *Dirs) renameDir(home *directory, from, to string) error {
+// renameDir durably renames a directory within a log directory.
+func (d *Dirs) renameDir(parent *directory, from, to string) error {
 	fs := d.o.FS
-	err := fs.Rename(fs.PathJoin(home.Path, from), fs.PathJoin(home.Path, to))
+	err := fs.Rename(fs.PathJoin(parent.Path, from), fs.PathJoin(parent.Path, to))
 	if err == nil {
-		err = home.sync(fs)
+		err = parent.sync(fs)
 	}
 	if err != nil {
-		err = fmt.Errorf("rename %s to %s in log directory %s: %w", from, to, home.Path, err)
-		d.diskError(home, err)
+		err = fmt.Errorf("rename %s to %s in log directory %s: %w", from, to, parent.Path, err)
+		d.diskError(parent, err)
 	}
 	return err
 }
 
-// install gives the directory of a future log the partition's name, durably, and
-// enters it as the current one. Its log is not open; f.mu is held.
-func (d *Dirs) install(f *holding) (*holding, error) {
+// install durably renames the directory of a future log to the partition's name and registers it as current. The log must not be open, and f.mu must
+// be held.
+func (d *Dirs) install(f *logEntry) (*logEntry, error) {
 	name := dirName(f.partition, current, kafka.UUID{})
-	if err := d.renameDir(f.home, f.name, name); err != nil {
+	if err := d.renameDir(f.parent, f.name, name); err != nil {
 		return nil, err
 	}
 	f.gone = true
-	e := &holding{partition: f.partition, home: f.home, name: name, recovery: f.recovery, start: f.start, high: f.high, clean: f.clean}
+	e := &logEntry{partition: f.partition, parent: f.parent, name: name, recovery: f.recovery, start: f.start, high: f.high, clean: f.clean}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.futures, f.partition)
-	d.holdings[f.partition] = e
-	f.home.logs++
+	d.partitions[f.partition] = e
+	f.parent.logs++
 	return e, nil
 }
 
-// reinstate opens a log again that was to be moved away and could not be; e.mu is
-// held. One that was not open stays so.
-func (d *Dirs) reinstate(e *holding, old *Log) *Log {
+// reinstate reopens the current log after a failed move. A log that was not open stays closed. e.mu must be held.
+func (d *Dirs) reinstate(e *logEntry, old *Log) *Log {
 	if old == nil {
 		return nil
 	}
 	e.log.Store(nil)
-	if e.home.offline() != nil {
+	if e.parent.offline() != nil {
 		return nil
 	}
 	l, err := d.openLog(e)
 	if err != nil {
-		d.refuse(e, err)
+		d.recordOpenFailure(e, err)
 		return nil
 	}
 	l.SetHighWatermark(e.high)
@@ -354,21 +338,19 @@ func (d *Dirs) reinstate(e *holding, old *Log) *Log {
 	return l
 }
 
-// Adopt makes a future log the current one where there is no current one and the
-// controllers have the partition in the future log's directory: a crash, or a
-// failed disk, came between the two renames of FinishMove. It reports whether it
-// did. Controllers that know no directories leave it to the broker, which must know then
-// that none of them is missing.
+// Adopt makes a future log current if the partition has no current log and the controllers have assigned it to the future log's directory. This state
+// results from a crash or a disk failure between the two renames of FinishMove. If the controllers do not track directories, the broker decides, but
+// only if all directories are online. Adopt reports whether it adopted the log.
 func (d *Dirs) Adopt(p kafka.TopicPartition, topic kafka.TopicID, where kafka.DirectoryID) (bool, error) {
 	d.mu.RLock()
-	e, f := d.holdings[p], d.futures[p]
+	e, f := d.partitions[p], d.futures[p]
 	d.mu.RUnlock()
-	if e != nil || f == nil || f.home.ID != where && !d.unassigned(where) {
+	if e != nil || f == nil || f.parent.ID != where && !d.unassigned(where) {
 		return false, nil
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	id, _, err := checkpoint.ReadTopicID(d.o.FS, d.o.FS.PathJoin(f.home.Path, f.name))
+	id, _, err := checkpoint.ReadTopicID(d.o.FS, d.o.FS.PathJoin(f.parent.Path, f.name))
 	if err != nil || id != topic || f.gone {
 		return false, err
 	}
@@ -377,13 +359,12 @@ func (d *Dirs) Adopt(p kafka.TopicPartition, topic kafka.TopicID, where kafka.Di
 			return false, err
 		}
 	}
-	d.o.Logger.Warn("a move between directories is completed that was interrupted", "partition", p.String(), "path", f.home.Path)
+	d.o.Logger.Warn("completing interrupted move between log directories", "partition", p.String(), "path", f.parent.Path)
 	_, err = d.install(f)
 	return err == nil, err
 }
 
-// unassigned reports whether the controllers have not said where a partition is, and no
-// directory that may have it is offline.
+// unassigned reports whether the controllers have not assigned a directory and no directory that may contain the partition is offline.
 func (d *Dirs) unassigned(where kafka.DirectoryID) bool {
 	return (where == kafka.DirectoryMigrating || where == kafka.DirectoryUnassigned) && len(d.Online()) == len(d.dirs)
 }

@@ -18,8 +18,7 @@ import (
 
 var dirA, dirB = kafka.UUID{0xd0, 1}, kafka.UUID{0xd0, 2}
 
-// moving is a partition in /a with records, flushed, and a future log in /b that
-// has them too. It returns the records.
+// moving creates a partition in /a with flushed records, and a future log in /b that has caught up. It returns the partition and the records.
 func moving(t *testing.T, d *Dirs) (kafka.TopicPartition, []byte) {
 	t.Helper()
 	p := part("moved", 0)
@@ -38,7 +37,7 @@ func moving(t *testing.T, d *Dirs) (kafka.TopicPartition, []byte) {
 	return p, data
 }
 
-// fill copies what the future log has not.
+// fill copies the records that the future log lacks.
 func fill(t *testing.T, d *Dirs, p kafka.TopicPartition) {
 	t.Helper()
 	l, future := mustGet(t, d, p), mustFuture(t, d, p)
@@ -67,10 +66,8 @@ func mustFuture(t *testing.T, d *Dirs, p kafka.TopicPartition) *Log {
 	return l
 }
 
-// TestMoveSurvivesACrash cuts the power at every change of a name of a move between
-// directories. What is left is a log that a broker starts with, with all records
-// that were flushed: the old one, or the new one, or a future log alone that is
-// complete; never two current ones.
+// TestMoveSurvivesACrash simulates a power loss at every rename and removal of a move between log directories. The broker must be able to start with
+// all flushed records, from the old log, the new log, or a complete future log alone. There must never be two current logs.
 func TestMoveSurvivesACrash(t *testing.T) {
 	mem := pebblevfs.NewCrashableMem()
 	disk := &crashing{FS: mem, mem: mem}
@@ -90,7 +87,7 @@ func TestMoveSurvivesACrash(t *testing.T) {
 	if at, _ := d.Where(p); at != dirB || !strings.HasPrefix(moved.Dir(), "/b/moved-0") || moved.HighWatermark() != 11 {
 		t.Fatal(at, moved.Dir(), moved.HighWatermark())
 	}
-	disk.cut("the end")
+	disk.takeImages("the end")
 	seen := map[string]int{}
 	for i, image := range disk.images {
 		crashed := o
@@ -105,14 +102,14 @@ func TestMoveSurvivesACrash(t *testing.T) {
 		} else if adopted {
 			state = "adopted"
 		} else if at, ok := again.Where(p); !ok {
-			t.Fatalf("%s: the partition is gone", disk.at[i])
+			t.Fatalf("%s: partition is missing", disk.at[i])
 		} else if at == dirB {
 			state = "new"
 		}
 		seen[state]++
 		got := mustGet(t, again, p)
 		if got.LogEnd() != 18 || got.TopicID() != topicA || !bytes.HasSuffix(data, readAll(t, got, 1<<20)) {
-			t.Fatalf("%s, %s: the log ends at %d", disk.at[i], state, got.LogEnd())
+			t.Fatalf("%s, %s: log does not match, log end offset %d", disk.at[i], state, got.LogEnd())
 		}
 		if err := again.Close(1); err != nil {
 			t.Fatalf("%s: %v", disk.at[i], err)
@@ -126,8 +123,8 @@ func TestMoveSurvivesACrash(t *testing.T) {
 	}
 }
 
-// TestMoveIsShownAndGivenUp: DescribeLogDirs, the errors, and a cancel.
-func TestMoveIsShownAndGivenUp(t *testing.T) {
+// TestMoveDescribeAndCancel covers DescribeLogDirs during a move, the errors, and cancellation.
+func TestMoveDescribeAndCancel(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	o := dirsOptions(t, mem, "/a", "/b")
 	d := mustOpenDirs(t, o)
@@ -135,7 +132,7 @@ func TestMoveIsShownAndGivenUp(t *testing.T) {
 	appendN(t, mustGet(t, d, p), 1, 5, 40, 2)
 	want := ReplicaState{Partition: p, SizeBytes: mustFuture(t, d, p).Size(), OffsetLag: 5, Future: true}
 	if got := d.Describe()[1].Replicas; len(got) != 1 || got[0] != want {
-		t.Fatalf("described as %+v, want %+v", got, want)
+		t.Fatalf("got replicas %+v, want %+v", got, want)
 	}
 	if _, err := d.DirectoryAt("/c"); errors.CodeOf(err) != errors.LogDirNotFound {
 		t.Fatal(err)
@@ -149,13 +146,13 @@ func TestMoveIsShownAndGivenUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !d.notCleanable(mustGet(t, d, p)) {
-		t.Fatal("a log that is moved may be compacted")
+		t.Fatal("a log that is being moved is eligible for compaction")
 	}
 	if err := d.CancelMove(p); err != nil {
 		t.Fatal(err)
 	}
 	if got := d.Describe()[1].Replicas; len(got) != 1 || got[0].Future || got[0].Partition != long {
-		t.Fatalf("after the cancel: %+v", got)
+		t.Fatalf("unexpected replicas after cancellation: %+v", got)
 	}
 	if names, err := mem.List("/b"); err != nil || !strings.Contains(strings.Join(names, " "), "-delete") {
 		t.Fatal(names, err)
@@ -165,9 +162,9 @@ func TestMoveIsShownAndGivenUp(t *testing.T) {
 	}
 }
 
-// TestMoveOutlivesAStop: the future log is there again after a stop in order, with
-// what it has and without being read, and after its partition's deletion it is not.
-func TestMoveOutlivesAStop(t *testing.T) {
+// TestMoveSurvivesRestart checks that a future log keeps its records across a clean restart, without recovery, and is removed when its partition is
+// deleted.
+func TestMoveSurvivesRestart(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	o := dirsOptions(t, mem, "/a", "/b")
 	d := mustOpenDirs(t, o)
@@ -177,22 +174,22 @@ func TestMoveOutlivesAStop(t *testing.T) {
 	}
 	d = mustOpenDirs(t, o)
 	if d.PreviousEpoch() != 7 {
-		t.Fatal("the stop was not in order")
+		t.Fatal("shutdown was not clean")
 	}
 	if at, ok := d.FutureIn(p); !ok || at.ID != dirB {
 		t.Fatal(at, ok)
 	}
 	if got := mustFuture(t, d, p); got.LogEnd() != 18 || got.LatestEpoch() != 2 || !bytes.Equal(readAll(t, got, 1<<20), data) {
-		t.Fatal("the future log is not what it was", got.LogEnd())
+		t.Fatal("future log changed across the restart", got.LogEnd())
 	}
 	if adopted, err := d.Adopt(p, topicA, dirB); adopted || err != nil {
-		t.Fatal("adopted beside the current log", err)
+		t.Fatal("future log was adopted although a current log exists", err)
 	}
 	if err := d.Delete(p); err != nil {
 		t.Fatal(err)
 	}
 	if _, ok := d.FutureIn(p); ok {
-		t.Fatal("the future log of a deleted partition is there")
+		t.Fatal("future log of a deleted partition still exists")
 	}
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
@@ -205,9 +202,8 @@ func TestMoveOutlivesAStop(t *testing.T) {
 	}
 }
 
-// TestMoveWhoseTargetFails: where the second of the two renames fails, the log is
-// where it was and takes records.
-func TestMoveWhoseTargetFails(t *testing.T) {
+// TestMoveTargetFails checks that the log stays in its old directory and accepts appends if the second rename fails.
+func TestMoveTargetFails(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	failing := false
 	disk := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -225,7 +221,7 @@ func TestMoveWhoseTargetFails(t *testing.T) {
 		t.Fatal(l, err, d.Online())
 	}
 	if at, _ := d.Where(p); at != dirA || mustGet(t, d, p) != l {
-		t.Fatal("the log is not where it was", at)
+		t.Fatal("log is not in its old directory", at)
 	}
 	if got := readAll(t, l, 1<<20); !bytes.Equal(got, data) {
 		t.Fatal("records are missing")
@@ -243,12 +239,12 @@ func TestMoveWhoseTargetFails(t *testing.T) {
 	}
 }
 
-// TestPreferredDirectories: the one that was named goes before the controllers'
-// choice, once, unless it is offline; how many are remembered is bounded.
+// TestPreferredDirectories checks that a preferred directory overrides the controllers' assignment once, unless it is offline, and that the number of
+// preferences is limited.
 func TestPreferredDirectories(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	d := mustOpenDirs(t, dirsOptions(t, mem, "/a", "/b"))
-	made := func(name string) kafka.DirectoryID {
+	createIn := func(name string) kafka.DirectoryID {
 		t.Helper()
 		if _, err := d.Create(part(name, 0), topicA, NewLogConfig(config.Layers{}, nil), dirA); err != nil {
 			t.Fatal(err)
@@ -258,29 +254,28 @@ func TestPreferredDirectories(t *testing.T) {
 	}
 	for i := range maxPreferred + 1 {
 		if got, want := d.Prefer(part("many", i), dirB), i < maxPreferred; got != want {
-			t.Fatalf("directory %d is remembered: %v", i, got)
+			t.Fatalf("Prefer for partition %d: unexpected result %v", i, got)
 		}
 	}
 	if !d.Prefer(part("many", 0), dirB) {
-		t.Error("a partition that is named again is refused")
+		t.Error("Prefer rejected a partition that already has a preference")
 	}
-	if at := made("many"); at != dirB {
-		t.Errorf("made in %s", at)
+	if at := createIn("many"); at != dirB {
+		t.Errorf("log was created in %s, want the preferred directory", at)
 	}
 	if !d.Prefer(part("more", 0), dirB) {
-		t.Error("the directory was not forgotten when it was used")
+		t.Error("preference was not removed after use")
 	}
-	d.diskError(d.dirs[1], stderrors.New("the disk is gone"))
-	if at := made("more"); at != dirA {
-		t.Errorf("made in %s, and %s is offline", at, dirB)
+	d.diskError(d.dirs[1], stderrors.New("disk failed"))
+	if at := createIn("more"); at != dirA {
+		t.Errorf("log was created in %s, want the online directory because %s is offline", at, dirB)
 	}
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestMoveKeepsGuards: the coordinator of a transaction is asked while the log goes to another
-// directory.
+// TestMoveKeepsGuards moves a log to another directory while a transaction is being verified with its coordinator.
 func TestMoveKeepsGuards(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a", "/b"))
 	p, _ := moving(t, d)
@@ -296,6 +291,6 @@ func TestMoveKeepsGuards(t *testing.T) {
 	b.SetProducer(70, 0, 0, true)
 	b.Add(testNow, nil, []byte("x"))
 	if _, err := l.AppendLeader(b.AppendTo(nil, 0, 0), 0, AppendOptions{NowMs: testNow, Guard: guard}); err != nil {
-		t.Errorf("the first record of the transaction: %v", err)
+		t.Errorf("append the first record of the transaction: %v", err)
 	}
 }

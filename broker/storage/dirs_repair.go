@@ -8,69 +8,67 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// A damaged log is repaired by a copy that is fetched beside it, as a future log in the
-// same log directory. No move goes there, by which the two are told apart, also after a
-// start. The copy is not in the directory's checkpoints, which have one entry for each
-// partition: that is the damaged log's until the two are exchanged. A lower recovery
-// point would let a start take the damage for the remains of a crash and cut the log
-// there, and a higher one let it believe records that were never synced.
+// A corrupt log is repaired by fetching a copy into a future log in the same log directory. A move never targets the same directory, which
+// distinguishes a repair from a move, even after a restart.
+//
+// The copy is not in the directory's checkpoints. They have one entry per partition, and that entry belongs to the corrupt log until the two logs are
+// swapped. With a lower recovery point, recovery would mistake the corruption for a torn write and truncate the log there. With a higher one,
+// recovery would trust records that were never synced.
 
-// isCopy reports whether a future log repairs the one beside it.
-func (d *Dirs) isCopy(e *holding) bool {
+// isRepairCopy reports whether e is a future log that repairs the current log in the same directory.
+func (d *Dirs) isRepairCopy(e *logEntry) bool {
 	if !e.future {
 		return false
 	}
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	beside := d.holdings[e.partition]
-	return beside != nil && beside.home == e.home
+	sibling := d.partitions[e.partition]
+	return sibling != nil && sibling.parent == e.parent
 }
 
-// checkCopies has the copies that a start finds in a directory read from their first
-// batch on if the last stop was not clean: nothing says how much of them was synced.
+// checkCopies resets the offsets of the repair copies that were found in a directory at startup. After an unclean shutdown they are recovered from
+// the first batch, because no checkpoint records how much of them was synced.
 func (d *Dirs) checkCopies(dir *directory) {
 	for _, f := range d.futures {
-		if f.home == dir && d.isCopy(f) {
+		if f.parent == dir && d.isRepairCopy(f) {
 			f.recovery, f.start, f.high = 0, 0, kafka.NoOffset
-			d.noteDamaged()
+			d.markCorruptionSeen()
 		}
 	}
 }
 
-// noteDamaged notes that a log may have to be repaired.
-func (d *Dirs) noteDamaged() { d.damaged.Store(true) }
+// markCorruptionSeen records that a log may need a repair.
+func (d *Dirs) markCorruptionSeen() { d.sawCorruption.Store(true) }
 
-// EverDamaged reports whether any log may have had to be repaired since the start: while
-// none had, which is nearly always, nobody need look at each.
-func (d *Dirs) EverDamaged() bool { return d.damaged.Load() }
+// EverDamaged reports whether any log may have needed a repair since startup. It is almost always false, which lets callers skip checking each log.
+func (d *Dirs) EverDamaged() bool { return d.sawCorruption.Load() }
 
-// DamageIn is what is damaged of one partition, as Damaged has it; nil for nothing.
+// DamageIn returns the known corruption of one partition, or nil if there is none.
 func (d *Dirs) DamageIn(p kafka.TopicPartition) *Damage {
 	d.mu.RLock()
-	e := d.holdings[p]
+	e := d.partitions[p]
 	d.mu.RUnlock()
-	if e == nil || e.home.offline() != nil {
+	if e == nil || e.parent.offline() != nil {
 		return nil
 	}
-	return e.damage()
+	return e.corruption()
 }
 
-// Repairing reports whether a partition has a copy that is to repair it.
+// Repairing reports whether a partition has a repair copy.
 func (d *Dirs) Repairing(p kafka.TopicPartition) bool {
 	d.mu.RLock()
 	f := d.futures[p]
 	d.mu.RUnlock()
-	return f != nil && d.isCopy(f)
+	return f != nil && d.isRepairCopy(f)
 }
 
-// BeginRepair makes an empty copy beside the log of a partition, which goes on as it is
-// and need not be open. Whoever owns the partition fills it, from its leader, and puts it
-// in the log's place: by FinishMove, or by FinishRepair if the log cannot be opened.
-// CancelMove takes the copy out. The partition has no other future log; the errors are
-// those of BeginMove, and one that says how much room is missing.
+// BeginRepair creates an empty repair copy in the same directory as the log of a partition. That log is unaffected and need not be open. The
+// partition must not have a future log yet. The partition's owner fills the copy from the leader and then swaps it in with FinishMove, or with
+// FinishRepair if the log cannot be opened. CancelMove removes the copy. BeginRepair returns the same errors as BeginMove, and an error if there is
+// not enough disk space.
 func (d *Dirs) BeginRepair(p kafka.TopicPartition, topic kafka.TopicID) error {
 	d.mu.RLock()
-	e := d.holdings[p]
+	e := d.partitions[p]
 	d.mu.RUnlock()
 	if e == nil {
 		return fmt.Errorf("repair %s: %w", p, ErrNoLog)
@@ -78,41 +76,40 @@ func (d *Dirs) BeginRepair(p kafka.TopicPartition, topic kafka.TopicID) error {
 	if err := CanMove(p); err != nil {
 		return err
 	}
-	home, err := d.target(p, e.home.ID)
+	parent, err := d.target(p, e.parent.ID)
 	if err == nil {
-		err = d.roomBeside(e)
+		err = d.checkRepairSpace(e)
 	}
 	if err != nil {
 		return err
 	}
-	return d.beginFuture(p, home, topic, d.o.Config(p.Topic), 0)
+	return d.beginFuture(p, parent, topic, d.o.Config(p.Topic), 0)
 }
 
-// roomBeside fails where a copy as large as the log of e would leave so little room on the
-// disk that records of clients are refused.
-func (d *Dirs) roomBeside(e *holding) error {
+// checkRepairSpace returns an error if a copy as large as the log of e would leave so little disk space that produce requests are rejected.
+func (d *Dirs) checkRepairSpace(e *logEntry) error {
 	size := d.describe(e).SizeBytes
 	free, keep := int64(math.MaxInt64), int64(minFree)
-	if e.home.disk != nil {
-		s := e.home.disk.Status()
+	if e.parent.disk != nil {
+		s := e.parent.disk.Status()
 		free, keep = s.Free, s.NeedFree
-	} else if usage, err := d.o.FS.GetDiskUsage(e.home.Path); err == nil {
+	} else if usage, err := d.o.FS.GetDiskUsage(e.parent.Path); err == nil {
 		free = int64(usage.AvailBytes)
 	}
 	if free-size < keep {
-		return fmt.Errorf("a copy of %s needs %d bytes in log directory %s, which has %d and is to keep %d", e.partition, size, e.home.Path, free,
+		return fmt.Errorf("not enough disk space to repair %s: the copy needs %d bytes in log directory %s, which has %d bytes free and must keep %d free",
+			e.partition, size, e.parent.Path, free,
 			keep)
 	}
 	return nil
 }
 
-// errReadable says that a log was opened after all.
-var errReadable = errors.New("its log has been opened meanwhile")
+// errReadable is returned if a log that previously failed to open has since been opened.
+var errReadable = errors.New("the log has been opened since the repair started")
 
-// FinishRepair is FinishMove for a log that cannot be opened, and fails where it can be
-// by now.
+// FinishRepair is like FinishMove for a log that cannot be opened. It fails if the log has since been opened.
 func (d *Dirs) FinishRepair(p kafka.TopicPartition) (*Log, error) {
-	return d.finish(p, func(e *holding) error {
+	return d.finish(p, func(e *logEntry) error {
 		if e.log.Load() != nil || e.err == nil {
 			return errReadable
 		}

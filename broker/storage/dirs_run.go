@@ -12,32 +12,30 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// Run does the chores of the log directories until ctx ends: it recovers logs
-// after an unclean stop, writes checkpoints, flushes, applies retention, removes
-// deleted directories, and handles failed and full disks. It is called once, and
-// Close after it has returned.
+// Run performs the background tasks of the log directories until ctx is done. It recovers logs after an unclean shutdown, writes checkpoints, flushes
+// logs, applies retention, removes deleted directories, and handles failed and full disks. Call Run once, and call Close after it returns.
 func (d *Dirs) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	for _, dir := range d.dirs {
 		work.Go(func() { d.awaitConfig(ctx); d.recoverAll(ctx, dir) })
 	}
 	work.Go(func() { d.flushWanted(ctx) })
-	work.Go(func() { d.makeNew(ctx) })
+	work.Go(func() { d.runDirCreator(ctx) })
 	work.Go(func() { d.awaitConfig(ctx); d.runRetention(ctx) })
 	work.Go(func() { d.every(ctx, d.o.Times.ProducerExpiry, d.o.Times.ProducerExpiry, d.expireProducers) })
 	work.Go(func() {
 		d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, func() {
 			d.flushOld(ctx)
-			d.hurryRetention()
-			d.removeDoomed()
-			d.reopenShort()
-			d.makeWaiting()
-			d.retryRefused(ctx)
+			d.expediteRetention()
+			d.runPendingDeletes()
+			d.reopenExhausted()
+			d.retryPendingDirs()
+			d.retryFailedOpens(ctx)
 			d.findVanished()
 			d.retryInventories()
 		})
 	})
-	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.mindKept) }) // apart: it waits for fsyncs
+	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.maintainRetained) }) // separate, because it waits for fsyncs
 	work.Go(func() { d.runCleaners(ctx) })
 	d.runCheckpoints(ctx)
 	work.Wait()
@@ -49,7 +47,7 @@ func (d *Dirs) awaitConfig(ctx context.Context) {
 	}
 }
 
-// runCheckpoints writes the checkpoints and handles failures of directories.
+// runCheckpoints periodically writes the checkpoints, and handles directory failures.
 func (d *Dirs) runCheckpoints(ctx context.Context) {
 	tick := func(every time.Duration) clock.Timer { return d.o.Clock.NewTimer(every) }
 	high, recovery, start := tick(d.o.Times.HighWatermark), tick(d.o.Times.RecoveryPoint), tick(d.o.Times.LogStart)
@@ -75,7 +73,7 @@ func (d *Dirs) runCheckpoints(ctx context.Context) {
 	}
 }
 
-// every calls f after first, and then each interval after f has returned.
+// every calls f after the delay first, and then again interval after each call returns.
 func (d *Dirs) every(ctx context.Context, first, interval time.Duration, f func()) {
 	timer := d.o.Clock.NewTimer(first)
 	defer timer.Stop()
@@ -90,36 +88,35 @@ func (d *Dirs) every(ctx context.Context, first, interval time.Duration, f func(
 	}
 }
 
-// recoverAll opens the logs of a directory that was not closed in order, so that
-// the next stop can be clean.
+// recoverAll opens all logs of a directory that was not shut down cleanly, so that the next shutdown can be clean.
 func (d *Dirs) recoverAll(ctx context.Context, dir *directory) {
 	if dir.clean {
 		return
 	}
-	todo := d.listAll(func(e *holding) bool { return e.home == dir && e.log.Load() == nil })
+	todo := d.listAll(func(e *logEntry) bool { return e.parent == dir && e.log.Load() == nil })
 	if len(todo) == 0 {
 		return
 	}
 	from := d.o.Clock.Now()
-	d.o.Logger.Info("recovery begins after an unclean stop", "path", dir.Path, "logs", len(todo))
-	parallel(todo, d.tuning.Load().RecoveryThreads, func(e *holding) error {
+	d.o.Logger.Info("recovering logs after unclean shutdown", "path", dir.Path, "logs", len(todo))
+	parallel(todo, d.tuning.Load().RecoveryThreads, func(e *logEntry) error {
 		if ctx.Err() == nil {
-			_, _ = d.open(e) // it has said what is wrong
+			_, _ = d.open(e) // open logs any error.
 		}
 		return nil
 	})
-	d.o.Logger.Info("recovery is over", "path", dir.Path, "logs", len(todo), "took", d.o.Clock.Now().Sub(from))
+	d.o.Logger.Info("log recovery complete", "path", dir.Path, "logs", len(todo), "took", d.o.Clock.Now().Sub(from))
 }
 
-// parallel calls f for all entries, so many at a time.
-func parallel(all []*holding, atATime int, f func(*holding) error) error {
+// parallel calls f for every entry, with at most concurrency calls in flight.
+func parallel(all []*logEntry, concurrency int, f func(*logEntry) error) error {
 	var (
 		work sync.WaitGroup
 		mu   sync.Mutex
 		errs []error
 	)
-	next := make(chan *holding)
-	for range max(atATime, 1) {
+	next := make(chan *logEntry)
+	for range max(concurrency, 1) {
 		work.Go(func() {
 			for e := range next {
 				if err := f(e); err != nil {
@@ -138,7 +135,7 @@ func parallel(all []*holding, atATime int, f func(*holding) error) error {
 	return errors.Join(errs...)
 }
 
-// noteUnflushed remembers a log that wants a flush; the log's locks are held.
+// noteUnflushed queues a log for a background flush. The log's locks are held.
 func (d *Dirs) noteUnflushed(l *Log) {
 	d.mu.Lock()
 	d.unflushed[l] = true
@@ -146,11 +143,11 @@ func (d *Dirs) noteUnflushed(l *Log) {
 	signal(d.wake)
 }
 
-// signal wakes up who waits for c, or will.
+// signal wakes the current or next receiver on c without blocking.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
-	default: // it is awake already
+	default: // A signal is already pending.
 	}
 }
 
@@ -165,7 +162,7 @@ func (d *Dirs) flushWanted(ctx context.Context) {
 		case <-d.wake:
 		}
 		for l := d.nextUnflushed(); l != nil && ctx.Err() == nil; l = d.nextUnflushed() {
-			_ = l.Flush() // a failure has been told to logFailed
+			_ = l.Flush() // logFailed handles a failure.
 		}
 	}
 }
@@ -180,14 +177,13 @@ func (d *Dirs) nextUnflushed() *Log {
 	return nil
 }
 
-// flushOld flushes the logs whose flush.ms has passed. Without that key a log is
-// flushed when a segment is full and when it is closed; replication is what makes
-// records durable.
+// flushOld flushes the logs whose flush.ms has elapsed. Without that config, a log is flushed when it rolls and when it is closed, and durability
+// relies on replication.
 func (d *Dirs) flushOld(ctx context.Context) {
 	if !d.flushes.Load() {
 		return
 	}
-	for _, e := range d.list(func(e *holding) bool { l := e.log.Load(); return l != nil && l.Config().flushesByTime() }) {
+	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return l != nil && l.Config().flushesByTime() }) {
 		l, now := e.log.Load(), d.nowMs()
 		if l.LogEnd() == l.RecoveryPoint() {
 			e.flushedMs.Store(now)
@@ -202,11 +198,10 @@ func (d *Dirs) flushOld(ctx context.Context) {
 	}
 }
 
-// Close makes everything durable and closes all logs: they are flushed, the
-// checkpoints written, and a directory whose logs are all in order gets the marker
-// of a clean stop, with the broker's last epoch. Run has returned before.
+// Close flushes and closes all logs and writes the checkpoints. In each directory whose logs are all clean, it writes the clean shutdown marker with
+// the broker's last epoch. Run must have returned.
 func (d *Dirs) Close(epoch kafka.BrokerEpoch) error {
-	d.makeUnmade(context.Background())
+	d.createPendingDirs(context.Background())
 	var errs []error
 	for _, dir := range d.dirs {
 		errs = append(errs, d.closeDirectory(dir, epoch))
@@ -214,13 +209,12 @@ func (d *Dirs) Close(epoch kafka.BrokerEpoch) error {
 	return errors.Join(append(errs, d.unlock())...)
 }
 
-// closeLogs is how many logs of a directory are closed at a time. They wait for
-// fsyncs nearly all of the time, and a journal commits those that wait together at
-// once. Each holds a thread of the system while it waits, which is the limit.
-const closeLogs = 64
+// closeConcurrency is the number of logs per directory that are closed concurrently. Closing mostly waits for fsyncs, and a journaling file system
+// commits concurrent fsyncs together. The number is limited because each waiting fsync occupies an OS thread.
+const closeConcurrency = 64
 
-// dirtyLogs counts the logs with records that are not on the disk.
-func dirtyLogs(all []*holding) (n int) {
+// dirtyLogs returns the number of logs that have unflushed records.
+func dirtyLogs(all []*logEntry) (n int) {
 	for _, e := range all {
 		if l := e.log.Load(); l != nil && l.LogEnd() != l.RecoveryPoint() {
 			n++
@@ -229,18 +223,17 @@ func dirtyLogs(all []*holding) (n int) {
 	return n
 }
 
-// closeDirectory brings what is not on the disk there. Where that is of many logs,
-// all of it is written back at once first: an fsync then finds little to do, and its
-// answer stays what the recovery points go by.
+// closeDirectory closes the logs of one directory and makes them durable. If many logs have unflushed records, it first writes all of them back in
+// one call, which leaves little work for the fsyncs. The recovery points still depend only on the result of each fsync.
 func (d *Dirs) closeDirectory(dir *directory, epoch kafka.BrokerEpoch) error {
-	all := d.listAll(func(e *holding) bool { return e.home == dir })
-	if dirtyLogs(all) >= closeLogs {
-		_ = vfs.WriteBack(d.o.FS, dir.Path) // the fsyncs of each log say what could not be written
+	all := d.listAll(func(e *logEntry) bool { return e.parent == dir })
+	if dirtyLogs(all) >= closeConcurrency {
+		_ = vfs.WriteBack(d.o.FS, dir.Path) // The fsync of each log reports any write error.
 	}
-	err := parallel(all, closeLogs, func(e *holding) error {
+	err := parallel(all, closeConcurrency, func(e *logEntry) error {
 		l := e.log.Load()
-		if l == nil && e.revived && !e.clean {
-			l, _ = d.open(e) // given back, and nobody has asked for it: it has not been checked yet
+		if l == nil && e.restored && !e.clean {
+			l, _ = d.open(e) // The log was restored but never opened, so it still needs recovery.
 		}
 		if l != nil {
 			return l.Close()
@@ -248,7 +241,7 @@ func (d *Dirs) closeDirectory(dir *directory, epoch kafka.BrokerEpoch) error {
 		return nil
 	})
 	if dir.offline() != nil {
-		return nil // nothing can be written there, and the owner knows it
+		return nil // Nothing can be written, and the owner already knows of the failure.
 	}
 	clean := err == nil
 	for _, e := range all {

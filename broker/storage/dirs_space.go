@@ -11,22 +11,22 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// What may still be written as a disk fills, first to last: what ends first is what
-// the others can do without.
+// As a disk fills up, writers are rejected in stages, least essential first:
 //
-//	enough  everything
-//	low     no more records of clients, nor copies for a move into the directory;
-//	        what was deleted goes at once, and retention is looked at more often
-//	full    nor what followers fetch: they fall behind, leave the ISR, and catch up
-//	        when there is room. The reserve is free for the rest: checkpoints,
-//	        deletions, the coordinators' records
-//	coordinatorRoom left: nor the coordinators' records, so that no log fails in
-//	        the middle of a batch
+//	enough  All writes are accepted.
+//	low     Produce requests and moves into the directory are rejected. Pending
+//	        deletions run immediately, and retention is checked more often.
+//	full    Follower appends are also rejected. The followers fall behind, leave
+//	        the ISR, and catch up once there is space. The reserve is released
+//	        for checkpoints, deletions and coordinator records.
+//	below coordinatorMinFree
+//	        Coordinator records are also rejected, so that no log fails in the
+//	        middle of a batch.
 
-// Writer is who wants to write to a log.
+// Writer identifies the source of a write to a log.
 type Writer uint8
 
-// The writers, in the order in which they are refused.
+// The writers, in the order in which they are rejected as a disk fills up.
 const (
 	Clients Writer = iota
 	Moves
@@ -34,36 +34,35 @@ const (
 	Coordinators
 )
 
-// coordinatorRoom is what must be free for a coordinator's batch, in bytes: a few of
-// them, and the index entries and checkpoints of the time until the next look.
-const coordinatorRoom = 1 << 20
+// coordinatorMinFree is the free space, in bytes, that a coordinator's append requires. It covers a few batches, plus the index entries and
+// checkpoints that are written before the next disk check.
+const coordinatorMinFree = 1 << 20
 
-// hasRoom decides who may write to a disk that was seen so.
-func hasRoom(w Writer, s diskspace.Status) bool {
+// hasSpace reports whether w may write to a disk with status s.
+func hasSpace(w Writer, s diskspace.Status) bool {
 	switch w {
 	case Clients, Moves:
 		return s.State == diskspace.Enough
 	case Followers:
 		return s.State != diskspace.Full
 	default:
-		return s.State != diskspace.Full || s.Free >= coordinatorRoom
+		return s.State != diskspace.Full || s.Free >= coordinatorMinFree
 	}
 }
 
-// RoomFor reports whether somebody may write so many bytes to the log, by the room on
-// its disk. It costs no system call but near the limit.
+// RoomFor reports whether the log's disk has enough space for w to write the given number of bytes. It makes a system call only near the limit.
 func (l *Log) RoomFor(w Writer, bytes int) bool {
-	return l.options.Disk == nil || hasRoom(w, l.options.Disk.Spend(int64(bytes)))
+	return l.options.Disk == nil || hasSpace(w, l.options.Disk.Spend(int64(bytes)))
 }
 
-// low reports whether the disk of a directory has not enough room.
+// low reports whether the directory's disk is low on space or full.
 func (dir *directory) low() bool {
 	return dir.disk != nil && dir.disk.Status().State != diskspace.Enough
 }
 
-// makesFiles reports whether new logs may have files on the disk of a directory. It looks
-// anew: a thousand partitions are made between two looks.
-func (dir *directory) makesFiles() bool {
+// hasInodes reports whether the directory's disk has enough free inodes for new logs. It refreshes the disk status, because a thousand partitions can
+// be created between two periodic checks.
+func (dir *directory) hasInodes() bool {
 	if dir.disk == nil {
 		return true
 	}
@@ -71,8 +70,8 @@ func (dir *directory) makesFiles() bool {
 	return !s.NoFiles()
 }
 
-// RemoveDeleted removes what was deleted in a log directory that no broker has open. A node
-// that starts on a full disk calls it before it waits for room: nobody else would make any.
+// RemoveDeleted removes the deleted partition directories from a log directory that no broker has open. A node that starts on a full disk calls it
+// before waiting for space, because nothing else would free any.
 func RemoveDeleted(fs vfs.FS, path string) error {
 	lock, err := fs.Lock(fs.PathJoin(path, nodedir.LockFile))
 	if err != nil {
@@ -87,31 +86,29 @@ func RemoveDeleted(fs vfs.FS, path string) error {
 	return errors.Join(err, lock.Close())
 }
 
-// isShort reports whether an error says that the disk has no room, or the process or
-// the system no descriptor. Neither is a failure of the disk, and both pass.
-func isShort(err error) bool { return isFull(err) || noDescriptor(err) }
+// isExhausted reports whether err means that the disk is full, or that the process or the system is out of file descriptors. Both conditions are
+// temporary, and neither is a disk failure.
+func isExhausted(err error) bool { return isFull(err) || isOutOfFDs(err) }
 
 func isFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-func noDescriptor(err error) bool {
+func isOutOfFDs(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// minFree is the room that a full disk must have before its logs are opened again, in
-// bytes, where nobody watches it: less would only make them fail at the next append. Of
-// a small disk it is freeShare.
+// minFree is the free space, in bytes, that an unmonitored disk needs before its logs are reopened after it was full. With less, they would fail
+// again on the next append. A small disk needs 1/freeShare of its capacity instead.
 const (
 	minFree   = 64 << 20
 	freeShare = 8
 )
 
-// reopens reports whether a log that found no room on the disk can be opened again. On
-// a disk that is watched nobody writes until there is room, and the log is opened to
-// be read, if it has files: made says so.
-func (d *Dirs) reopens(dir *directory, made bool) bool {
-	if !made && !dir.makesFiles() {
+// canReopen reports whether a log that ran out of disk space can be reopened. dirExists is true if the log has a directory. Such a log is reopened
+// for reads on a monitored disk that is still low on space, because writers are rejected there until space is available.
+func (d *Dirs) canReopen(dir *directory, dirExists bool) bool {
+	if !dirExists && !dir.hasInodes() {
 		return false
 	}
 	if dir.disk != nil && dir.disk.Status().State != diskspace.Enough {
@@ -121,10 +118,10 @@ func (d *Dirs) reopens(dir *directory, made bool) bool {
 	return err == nil && usage.AvailBytes >= min(minFree, usage.TotalBytes/freeShare)
 }
 
-// shortRetentionMs is how often retention is looked at while a disk is low, at least.
-const shortRetentionMs = 10_000
+// lowSpaceRetentionMs is the interval of the additional retention checks while a disk is low on space.
+const lowSpaceRetentionMs = 10_000
 
-// runRetention applies retention until ctx ends.
+// runRetention applies retention periodically until ctx is done.
 func (d *Dirs) runRetention(ctx context.Context) {
 	timer := d.o.Clock.NewTimer(d.o.Times.FirstRetention)
 	defer timer.Stop()
@@ -133,38 +130,38 @@ func (d *Dirs) runRetention(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C():
-		case <-d.cramped:
+		case <-d.lowSpace:
 		}
-		d.retain(ctx)
-		d.retainedMs.Store(d.nowMs())
+		d.applyRetention(ctx)
+		d.lastRetentionMs.Store(d.nowMs())
 		timer.Reset(d.o.Times.Retention)
 	}
 }
 
-// hurryRetention has retention looked at soon if a disk is low.
-func (d *Dirs) hurryRetention() {
-	if d.nowMs()-d.retainedMs.Load() < shortRetentionMs {
+// expediteRetention triggers an early retention check if a disk is low on space.
+func (d *Dirs) expediteRetention() {
+	if d.nowMs()-d.lastRetentionMs.Load() < lowSpaceRetentionMs {
 		return
 	}
 	for _, dir := range d.dirs {
 		if dir.low() && dir.offline() == nil {
-			signal(d.cramped)
+			signal(d.lowSpace)
 			return
 		}
 	}
 }
 
-// roomier reports whether a new log is better made here than in another directory:
-// rather where there is room, then where there are fewer logs; Dirs.mu is held.
-func (dir *directory) roomier(than *directory) bool {
+// betterThan reports whether dir is a better location for a new log than another directory. It prefers a directory that has enough space, and then
+// the one with fewer logs. Dirs.mu must be held.
+func (dir *directory) betterThan(than *directory) bool {
 	if low := dir.low(); low != than.low() {
 		return !low
 	}
 	return dir.logs < than.logs
 }
 
-// cleans reports whether a compaction may write so many bytes, which it does before it
-// removes as many or more: on a disk that is low, at most half of what is left.
-func (dir *directory) cleans(bytes int64) bool {
+// canClean reports whether a compaction may write the given number of bytes. A compaction frees at least as much as it writes, but only afterwards.
+// On a disk that is low on space, it may use at most half of the free space.
+func (dir *directory) canClean(bytes int64) bool {
 	return !dir.low() || bytes <= dir.disk.Status().Free/2
 }

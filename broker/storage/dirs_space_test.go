@@ -19,31 +19,31 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestWhoMayWrite: what others can do without ends first.
-func TestWhoMayWrite(t *testing.T) {
+// TestWritersRejectedInStages checks that the least essential writers are rejected first as a disk fills up.
+func TestWritersRejectedInStages(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		s    diskspace.Status
 		may  []bool // clients, moves, followers, coordinators
 	}{
-		{"room", diskspace.Status{State: diskspace.Enough, Free: 1 << 40}, []bool{true, true, true, true}},
+		{"enough", diskspace.Status{State: diskspace.Enough, Free: 1 << 40}, []bool{true, true, true, true}},
 		{
-			"room by the state, which has more to go by than what is free", diskspace.Status{State: diskspace.Enough},
+			"the state takes precedence over the free bytes", diskspace.Status{State: diskspace.Enough},
 			[]bool{true, true, true, true},
 		},
 		{"low", diskspace.Status{State: diskspace.Low, Free: 60 << 20}, []bool{false, false, true, true}},
-		{"full, and the reserve is given up", diskspace.Status{State: diskspace.Full, Free: 40 << 20}, []bool{false, false, false, true}},
-		{"nothing left", diskspace.Status{State: diskspace.Full, Free: coordinatorRoom - 1}, []bool{false, false, false, false}},
+		{"full, reserve released", diskspace.Status{State: diskspace.Full, Free: 40 << 20}, []bool{false, false, false, true}},
+		{"nothing left", diskspace.Status{State: diskspace.Full, Free: coordinatorMinFree - 1}, []bool{false, false, false, false}},
 	} {
 		for w, want := range c.may {
-			if got := hasRoom(Writer(w), c.s); got != want {
-				t.Errorf("%s: writer %d may write: %t", c.name, w, got)
+			if got := hasSpace(Writer(w), c.s); got != want {
+				t.Errorf("%s: writer %d: unexpected result %t", c.name, w, got)
 			}
 		}
 	}
 }
 
-// gauge is a disk of 1 GiB whose free room the test sets.
+// gauge is a 1 GiB disk whose free space the test controls.
 type gauge struct{ free atomic.Int64 }
 
 func (g *gauge) watch(t *testing.T, path string, limits diskspace.Limits) *diskspace.Disk {
@@ -60,15 +60,15 @@ func (g *gauge) watch(t *testing.T, path string, limits diskspace.Limits) *disks
 	return d
 }
 
-// TestALowDisk: new logs are made where there is room, and what was deleted goes without
-// its delay, and what retention does not keep without waiting for its interval.
-func TestALowDisk(t *testing.T) {
+// TestLowDiskSpace checks that new logs avoid a disk that is low on space, and that deletions and retention on that disk do not wait for their usual
+// delays.
+func TestLowDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := pebblevfs.NewMem()
 		o := dirsOptions(t, mem, "/a", "/b")
-		var room gauge
-		room.free.Store(1 << 30)
-		disk := room.watch(t, "/a", diskspace.Limits{MinFree: 16 << 20})
+		var space gauge
+		space.free.Store(1 << 30)
+		disk := space.watch(t, "/a", diskspace.Limits{MinFree: 16 << 20})
 		o.Disks = map[string]*diskspace.Disk{"/a": disk}
 		d := mustOpenDirs(t, o)
 		stop := runDirs(d)
@@ -80,27 +80,27 @@ func TestALowDisk(t *testing.T) {
 		}
 		appendN(t, old, 1, 1, 100, 0)
 		old.SetHighWatermark(1)
-		time.Sleep(time.Minute) // the first look at retention is over
+		time.Sleep(time.Minute) // Wait until the first retention check has run.
 		kept := old.Config()
 		kept.Delete, kept.RetentionBytes = true, 0
 		old.SetConfig(kept)
 		if err := d.Delete(part("gone", 0)); err != nil {
 			t.Fatal(err)
 		}
-		room.free.Store(10 << 20)
+		space.free.Store(10 << 20)
 		disk.Look()
 		time.Sleep(2 * time.Second)
 		if old.LogStart() != 1 {
-			t.Error("retention waits for its interval while the disk is low")
+			t.Error("retention did not run early while the disk is low on space")
 		}
 		for _, name := range mustList(t, mem, "/a") {
 			if strings.HasSuffix(name, "-delete") {
-				t.Errorf("%s waits for its delay while the disk is low", name)
+				t.Errorf("%s was not deleted early while the disk is low on space", name)
 			}
 		}
 		for n := range 4 {
 			if l := mustCreate(t, d, part("new", n)); !strings.HasPrefix(l.Dir(), "/b") {
-				t.Errorf("a log is made in %s, whose disk is low", l.Dir())
+				t.Errorf("log was created in %s, which is low on space", l.Dir())
 			}
 		}
 		stop()
@@ -119,7 +119,7 @@ func mustList(t *testing.T, fs pebblevfs.FS, dir string) []string {
 	return names
 }
 
-// lines counts what is logged with a text.
+// lines collects log output and counts occurrences of a text.
 type lines struct {
 	mu  sync.Mutex
 	all bytes.Buffer
@@ -137,10 +137,9 @@ func (l *lines) count(text string) int {
 	return strings.Count(l.all.String(), text)
 }
 
-// TestEachWriteMayFindNoRoom has the disk take no more bytes of one kind of file at a
-// time. The directory never fails, the log says so once a minute, what was acknowledged
-// is there when there is room, and more can be written. Nobody does anything for it.
-func TestEachWriteMayFindNoRoom(t *testing.T) {
+// TestDiskFullForEachFileType fails the writes to one type of file at a time with ENOSPC. The directory must not fail, and the broker must log the
+// condition only once a minute. Once there is space again, all acknowledged records must be present and appends must succeed, without intervention.
+func TestDiskFullForEachFileType(t *testing.T) {
 	for _, kind := range []string{
 		".log", ".index", ".timeindex", ".snapshot", "leader-epoch-checkpoint", "partition.metadata",
 		"recovery-point-offset-checkpoint", "replication-offset-checkpoint", "log-start-offset-checkpoint", "cleaner-offset-checkpoint",
@@ -152,14 +151,14 @@ func TestEachWriteMayFindNoRoom(t *testing.T) {
 }
 
 func fillKind(t *testing.T, kind string) {
-	fs := &refusing{FS: pebblevfs.NewMem(), part: kind}
+	fs := &faultyFS{FS: pebblevfs.NewMem(), part: kind}
 	o := dirsOptions(t, fs, "/a")
-	var room gauge
-	var said lines
-	room.free.Store(1 << 30)
+	var space gauge
+	var logged lines
+	space.free.Store(1 << 30)
 	fs.free.Store(1 << 30)
-	disk := room.watch(t, "/a", diskspace.Limits{MinFree: 16 << 20})
-	o.Disks, o.Logger = map[string]*diskspace.Disk{"/a": disk}, slog.New(slog.NewTextHandler(&said, nil))
+	disk := space.watch(t, "/a", diskspace.Limits{MinFree: 16 << 20})
+	o.Disks, o.Logger = map[string]*diskspace.Disk{"/a": disk}, slog.New(slog.NewTextHandler(&logged, nil))
 	o.Failed = func(_ kafka.DirectoryID, err error) { t.Errorf("the directory failed: %v", err) }
 	d := mustOpenDirs(t, o)
 	stop := runDirs(d)
@@ -179,35 +178,35 @@ func fillKind(t *testing.T, kind string) {
 			}
 		}
 	}
-	old, made := part("old", 0), part("made", 0) // the second when there is no room
+	old, created := part("old", 0), part("made", 0) // The second is created while the disk is full.
 	write(old, 0, 10)
 	fs.set(syscall.ENOSPC)
-	room.free.Store(0)
+	space.free.Store(0)
 	for epoch := range 30 {
-		for _, p := range []kafka.TopicPartition{old, made} {
+		for _, p := range []kafka.TopicPartition{old, created} {
 			write(p, kafka.LeaderEpoch(epoch+1), 5)
 			if l, err := d.Get(p); err == nil {
-				_ = l.Flush() // it may fail
+				_ = l.Flush() // It may fail.
 			}
 		}
 		time.Sleep(10 * time.Second)
 		disk.Look()
 	}
-	if n := said.count("the disk is full"); n > 6 {
-		t.Errorf("%d lines in 5 minutes", n)
+	if n := logged.count("out of disk space or file descriptors"); n > 6 {
+		t.Errorf("got %d log lines in 5 minutes, want at most 6", n)
 	}
 	fs.set(nil)
-	room.free.Store(1 << 30)
+	space.free.Store(1 << 30)
 	disk.Look()
-	time.Sleep(2 * time.Minute) // what cannot be opened is tried again after a minute at most
-	for _, p := range []kafka.TopicPartition{old, made} {
+	time.Sleep(2 * time.Minute) // A failed open is retried after at most a minute.
+	for _, p := range []kafka.TopicPartition{old, created} {
 		before := len(want[p])
 		write(p, 100, 5)
 		if len(want[p]) == before {
-			t.Errorf("nothing can be written to %s though there is room", p)
+			t.Errorf("appends to %s still fail after space was freed", p)
 		}
 		if got := readAll(t, mustGet(t, d, p), 1<<20); !bytes.Equal(got, want[p]) {
-			t.Errorf("%d bytes of %s came back, want %d", len(got), p, len(want[p]))
+			t.Errorf("got %d bytes from %s, want %d", len(got), p, len(want[p]))
 		}
 	}
 	stop()

@@ -24,14 +24,14 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// seeded is a source of ids that is the same in every run.
+// seeded returns a deterministic source of random IDs.
 func seeded(seed uint64) io.Reader {
 	var key [32]byte
 	key[0] = byte(seed)
 	return rand.NewChaCha8(key)
 }
 
-// dirsOptions are two log directories, /a and /b, in a file system.
+// dirsOptions creates the given log directories in a file system and returns options for them.
 func dirsOptions(t testing.TB, fsys vfs.FS, paths ...string) DirsOptions {
 	t.Helper()
 	o := DirsOptions{
@@ -112,16 +112,16 @@ func TestDirNames(t *testing.T) {
 	} {
 		p, kind := parseDirName(name)
 		if p != want.p || kind != want.kind {
-			t.Errorf("%s is read as %v of kind %d", name, p, kind)
+			t.Errorf("%s was parsed as %v of kind %d", name, p, kind)
 		}
 	}
 	for _, kind := range []dirKind{current, deleting, future, stray} {
 		name := dirName(part("some-topic", 7), kind, id)
 		if p, k := parseDirName(name); p != part("some-topic", 7) || k != kind {
-			t.Errorf("%s is read as %v of kind %d", name, p, k)
+			t.Errorf("%s was parsed as %v of kind %d", name, p, k)
 		}
 		if n := len(dirName(part(long, 1000), kind, id)); n > maxDirName {
-			t.Errorf("a name has %d bytes", n)
+			t.Errorf("directory name of %d bytes exceeds the limit", n)
 		}
 	}
 }
@@ -137,18 +137,18 @@ func TestCreateGetDelete(t *testing.T) {
 	for _, s := range d.All() {
 		count[s.Directory]++
 		if id, err := d.TopicIDOf(s); id != topicA || err != nil {
-			t.Errorf("%v is of topic %v, %v", s, id, err)
+			t.Errorf("%v has topic ID %v, %v", s, id, err)
 		}
 	}
 	if count[o.Directories[0].ID] != 3 || count[o.Directories[1].ID] != 3 {
-		t.Errorf("the logs are spread as %v", count)
+		t.Errorf("got distribution %v, want 3 logs per directory", count)
 	}
 	if l := mustCreate(t, d, part("t", 0)); l != mustGet(t, d, part("t", 0)) {
-		t.Error("creating a log again gives another one")
+		t.Error("second Create returned a different log")
 	}
 	if _, err := d.Create(part("t", 0), kafka.TopicID{0xbb}, LogConfig{},
 		kafka.DirectoryUnassigned); errors.CodeOf(err) != errors.InconsistentTopicID {
-		t.Errorf("another topic's partition: %v", err)
+		t.Errorf("Create with another topic ID: got %v, want INCONSISTENT_TOPIC_ID", err)
 	}
 	assigned, err := d.Create(part("u", 0), topicA, NewLogConfig(config.Layers{}, nil), o.Directories[1].ID)
 	if err != nil || !strings.HasPrefix(assigned.Dir(), "/b/") {
@@ -159,7 +159,7 @@ func TestCreateGetDelete(t *testing.T) {
 		t.Errorf("assigned to a directory whose disk was replaced: %v, %v", replaced, err)
 	}
 	if _, err := d.Get(part("u", 2)); !stderrors.Is(err, ErrNoLog) {
-		t.Errorf("a partition that is not here: %v", err)
+		t.Errorf("Get of an unknown partition: got %v, want ErrNoLog", err)
 	}
 	old := mustGet(t, d, part("t", 1))
 	appendN(t, old, 1, 1, 10, 0)
@@ -171,9 +171,9 @@ func TestCreateGetDelete(t *testing.T) {
 	if code := errors.CodeOf(err); code != errors.KafkaStorageError && code != errors.NotLeaderOrFollower {
 		t.Errorf("append to a deleted log: %v", err)
 	}
-	// Creating the partition again has nothing to do with the old directory.
+	// A recreated partition is independent of the old directory.
 	if l := mustCreate(t, d, part("t", 1)); l.LogEnd() != 0 {
-		t.Errorf("the new log ends at %d", l.LogEnd())
+		t.Errorf("new log: got log end offset %d, want 0", l.LogEnd())
 	}
 	names := listAll(t, mem, "/a", "/b")
 	if n := countSuffix(names, "-delete"); n != 1 {
@@ -210,9 +210,8 @@ func countSuffix(names []string, suffix string) int {
 	return n
 }
 
-// TestCleanStop: what Close leaves lets the next start trust everything, without
-// opening a log.
-func TestCleanStop(t *testing.T) {
+// TestCleanShutdown checks that the startup after Close trusts all files and opens no log.
+func TestCleanShutdown(t *testing.T) {
 	mem := vfs.FS(pebblevfs.NewCrashableMem())
 	o := dirsOptions(t, mem, "/a", "/b")
 	d := mustOpenDirs(t, o)
@@ -225,18 +224,18 @@ func TestCleanStop(t *testing.T) {
 	if err := d.Close(42); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // the second start is after one that opened nothing
+	for range 2 { // The second startup follows a run that opened no log.
 		d = mustOpenDirs(t, o)
 		if got := d.PreviousEpoch(); got != 42 {
-			t.Errorf("the last registration was %d, want 42", got)
+			t.Errorf("previous broker epoch: got %d, want 42", got)
 		}
 		for _, e := range d.list(nil) {
 			if e.log.Load() != nil {
-				t.Errorf("%s was opened by the start", e.partition)
+				t.Errorf("%s was opened at startup", e.partition)
 			}
 		}
 		if _, clean, _ := checkpoint.ReadCleanShutdown(mem, "/a"); clean {
-			t.Error("the marker of a clean stop is still there")
+			t.Error("clean shutdown marker was not removed")
 		}
 		if err := d.Close(42); err != nil {
 			t.Fatal(err)
@@ -265,7 +264,7 @@ func TestLockedAndDuplicate(t *testing.T) {
 	o := dirsOptions(t, mem, "/a", "/b")
 	d := mustOpenDirs(t, o)
 	if _, err := OpenDirs(o); !stderrors.Is(err, errLocked) {
-		t.Errorf("a second broker: %v", err)
+		t.Errorf("second OpenDirs: got %v, want errLocked", err)
 	}
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
@@ -276,20 +275,19 @@ func TestLockedAndDuplicate(t *testing.T) {
 		}
 	}
 	_, err := OpenDirs(o)
-	if err == nil || !strings.Contains(err.Error(), "t-0 is in /a and in /b") {
-		t.Errorf("one partition twice: %v", err)
+	if err == nil || !strings.Contains(err.Error(), "t-0 exists in both /a and /b") {
+		t.Errorf("duplicate partition: unexpected result %v", err)
 	}
 	if err := mem.RemoveAll("/b/t-0"); err != nil {
 		t.Fatal(err)
 	}
-	d = mustOpenDirs(t, o) // the failed start has let go of the locks
+	d = mustOpenDirs(t, o) // The failed OpenDirs has released the locks.
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestTornCheckpoints: files of offsets that a loss of power has cut short are worth
-// what is left without them, and stop nothing.
+// TestTornCheckpoints checks that checkpoint files torn by a power loss are ignored and do not prevent startup.
 func TestTornCheckpoints(t *testing.T) {
 	mem := vfs.FS(pebblevfs.NewMem())
 	o := dirsOptions(t, mem, "/a")
@@ -312,36 +310,36 @@ func TestTornCheckpoints(t *testing.T) {
 	}
 	d = mustOpenDirs(t, o)
 	if l := mustGet(t, d, part("t", 0)); l.LogStart() != 0 || l.LogEnd() != 5 {
-		t.Errorf("the log has the records %d to %d", l.LogStart(), l.LogEnd())
+		t.Errorf("got offsets %d to %d, want 0 to 5", l.LogStart(), l.LogEnd())
 	}
 	if err := d.Close(2); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestOneDirectoryCannotBeRead: the others serve.
+// TestOneDirectoryCannotBeRead checks that the other directories stay online.
 func TestOneDirectoryCannotBeRead(t *testing.T) {
 	mem := vfs.FS(pebblevfs.NewMem())
 	o := dirsOptions(t, mem, "/a")
-	broken := stderrors.New("its disk is gone")
-	o.Directories = append(o.Directories, Directory{Path: "/gone", ID: kafka.UUID{7}, Err: broken})
-	var told []kafka.DirectoryID
+	failure := stderrors.New("disk failed")
+	o.Directories = append(o.Directories, Directory{Path: "/gone", ID: kafka.UUID{7}, Err: failure})
+	var reported []kafka.DirectoryID
 	o.Failed = func(id kafka.DirectoryID, err error) {
-		if !stderrors.Is(err, broken) {
-			t.Errorf("it failed with %v", err)
+		if !stderrors.Is(err, failure) {
+			t.Errorf("Failed was called with unexpected error %v", err)
 		}
-		told = append(told, id)
+		reported = append(reported, id)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		d := mustOpenDirs(t, o)
 		stop := runDirs(d)
 		synctest.Wait()
-		if !slices.Equal(told, []kafka.DirectoryID{{7}}) || !slices.Equal(d.Offline(), told) || len(d.Online()) != 1 {
-			t.Errorf("told of %v, offline %v, online %v", told, d.Offline(), d.Online())
+		if !slices.Equal(reported, []kafka.DirectoryID{{7}}) || !slices.Equal(d.Offline(), reported) || len(d.Online()) != 1 {
+			t.Errorf("reported as failed %v, offline %v, online %v", reported, d.Offline(), d.Online())
 		}
 		for _, where := range []kafka.DirectoryID{kafka.DirectoryMigrating, {9}} {
 			if _, err := d.Create(part("t", 0), topicA, NewLogConfig(config.Layers{}, nil), where); errors.CodeOf(err) != errors.KafkaStorageError {
-				t.Errorf("a partition of directory %s, which may be the failed one: %v", where, err)
+				t.Errorf("Create in directory %s, which may be the failed one: got %v, want KAFKA_STORAGE_ERROR", where, err)
 			}
 		}
 		mustCreate(t, d, part("t", 0))
@@ -351,12 +349,12 @@ func TestOneDirectoryCannotBeRead(t *testing.T) {
 		}
 	})
 	o.Directories = o.Directories[1:]
-	if _, err := OpenDirs(o); err == nil || !strings.Contains(err.Error(), "no log directory can be used") {
-		t.Errorf("no directory at all: %v", err)
+	if _, err := OpenDirs(o); err == nil || !strings.Contains(err.Error(), "no usable log directory") {
+		t.Errorf("all directories failed: unexpected result %v", err)
 	}
 }
 
-// runDirs runs the chores and returns a function that ends them.
+// runDirs starts the background tasks and returns a function that stops them.
 func runDirs(d *Dirs) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup
@@ -364,8 +362,7 @@ func runDirs(d *Dirs) (stop func()) {
 	return func() { cancel(); done.Wait() }
 }
 
-// TestCheckpoints: they are written at their times, and a crash after one is
-// recovered to what it says at least.
+// TestCheckpoints checks that each checkpoint is written at its interval, and that recovery after a crash reaches at least the checkpointed offsets.
 func TestCheckpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := pebblevfs.NewCrashableMem()
@@ -385,10 +382,10 @@ func TestCheckpoints(t *testing.T) {
 			t.Helper()
 			got, err := checkpoint.ReadOffsets(mem.CrashClone(pebblevfs.CrashCloneCfg{}), "/a/"+name)
 			if err != nil || got[part("t", 0)] != want {
-				t.Errorf("%s says %v, %v; want %d", name, got, err, want)
+				t.Errorf("%s: got %v, %v; want %d", name, got, err, want)
 			}
 		}
-		expect(checkpoint.LogStart, 3) // DeleteRecords does not wait for its time
+		expect(checkpoint.LogStart, 3) // DeleteRecords writes the checkpoint immediately.
 		time.Sleep(o.Times.HighWatermark + time.Millisecond)
 		synctest.Wait()
 		expect(checkpoint.HighWatermark, 7)
@@ -399,7 +396,7 @@ func TestCheckpoints(t *testing.T) {
 		if err := l.TruncateTo(8); err != nil {
 			t.Fatal(err)
 		}
-		expect(checkpoint.RecoveryPoint, 8) // before the bytes were taken away
+		expect(checkpoint.RecoveryPoint, 8) // The truncation wrote it before removing any bytes.
 		stop()
 
 		o.FS = mem.CrashClone(pebblevfs.CrashCloneCfg{})
@@ -414,9 +411,8 @@ func TestCheckpoints(t *testing.T) {
 	})
 }
 
-// TestDeletedDirectoriesGo: after file.delete.delay.ms, by this process or the
-// next.
-func TestDeletedDirectoriesGo(t *testing.T) {
+// TestDeletedDirectoriesAreRemoved checks that this process or the next one removes deleted directories after file.delete.delay.ms.
+func TestDeletedDirectoriesAreRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.FS(pebblevfs.NewMem())
 		o := dirsOptions(t, mem, "/a")
@@ -424,7 +420,7 @@ func TestDeletedDirectoriesGo(t *testing.T) {
 		stop := runDirs(d)
 		mustCreate(t, d, part("t", 0))
 		mustCreate(t, d, part("t", 1))
-		time.Sleep(time.Second) // directories are made
+		time.Sleep(time.Second) // Wait for the directories to be created.
 		if err := d.Delete(part("t", 0)); err != nil {
 			t.Fatal(err)
 		}
@@ -458,9 +454,8 @@ func TestDeletedDirectoriesGo(t *testing.T) {
 	})
 }
 
-// TestUncleanStopIsRecovered: Run opens what a crash left, and the next stop is
-// clean again.
-func TestUncleanStopIsRecovered(t *testing.T) {
+// TestUncleanShutdownIsRecovered checks that Run recovers all logs after a crash, and that the next shutdown is clean.
+func TestUncleanShutdownIsRecovered(t *testing.T) {
 	mem := pebblevfs.NewCrashableMem()
 	o := dirsOptions(t, mem, "/a")
 	d := mustOpenDirs(t, o)
@@ -485,13 +480,13 @@ func TestUncleanStopIsRecovered(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, clean, _ := checkpoint.ReadCleanShutdown(o.FS, "/a"); !clean {
-			t.Error("the stop after a recovery is not clean")
+			t.Error("shutdown after recovery was not clean")
 		}
 	})
 }
 
 func TestDescribe(t *testing.T) {
-	disk := &refusing{FS: pebblevfs.NewMem()}
+	disk := &faultyFS{FS: pebblevfs.NewMem()}
 	disk.free.Store(12345)
 	o := dirsOptions(t, disk, "/a", "/b")
 	d := mustOpenDirs(t, o)
@@ -507,7 +502,7 @@ func TestDescribe(t *testing.T) {
 		if err := d.Close(1); err != nil {
 			t.Fatal(err)
 		}
-		d = mustOpenDirs(t, o) // and measured by the files
+		d = mustOpenDirs(t, o) // The second pass takes the size from the files.
 	}
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
@@ -521,7 +516,7 @@ func TestGroupSync(t *testing.T) {
 func testGroupSync(t *testing.T) {
 	var g groupSync
 	var runs, failing atomic.Int32
-	broken := stderrors.New("no")
+	failure := stderrors.New("no")
 	var work sync.WaitGroup
 	for range 50 {
 		work.Go(func() {
@@ -530,21 +525,21 @@ func testGroupSync(t *testing.T) {
 				runs.Add(1)
 				time.Sleep(time.Millisecond)
 				if failing.Load() > 0 {
-					return broken
+					return failure
 				}
 				return nil
 			})
 			if err != nil || runs.Load() == before {
-				t.Errorf("no run of its own: %v", err)
+				t.Errorf("do returned without a new call to f, or with an error: %v", err)
 			}
 		})
 	}
 	work.Wait()
 	if n := runs.Load(); n == 50 {
-		t.Error("nobody shared a run")
+		t.Error("no callers shared a call to f")
 	}
 	failing.Store(1)
-	if err := g.do(func() error { return broken }); !stderrors.Is(err, broken) {
+	if err := g.do(func() error { return failure }); !stderrors.Is(err, failure) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -1,18 +1,17 @@
 package storage
 
-// Tuning is what of DirsOptions may change while the logs are open.
+// Tuning contains the DirsOptions that can change at run time.
 type Tuning struct {
 	RecoveryThreads      int
 	ProducerExpirationMs int64
 	Cleaner              CleanerOptions
 }
 
-// Tune changes how the logs are kept, from now on: a compaction that runs ends by
-// what it began with, but for its pace. Safe for concurrent use.
+// Tune applies new settings. A running compaction finishes with its original settings, except for the I/O throttle. Tune is safe for concurrent use.
 func (d *Dirs) Tune(t Tuning) {
 	was := d.tuning.Swap(&t)
 	if was.ProducerExpirationMs != t.ProducerExpirationMs {
-		for _, e := range d.listAll(nil) { // one that is being opened asks for it then (openLog)
+		for _, e := range d.listAll(nil) { // openLog applies the setting to a log that is being opened.
 			if l := e.log.Load(); l != nil {
 				l.SetProducerExpiration(t.ProducerExpirationMs)
 			}

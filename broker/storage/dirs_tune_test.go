@@ -11,8 +11,8 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// TestChangedSettingsReachOpenLogs: compactions begin and end with log.cleaner.threads, and a producer is
-// forgotten by the newest producer.id.expiration.ms, in a log that is open.
+// TestChangedSettingsReachOpenLogs checks that log.cleaner.threads starts and stops compaction, and that an open log expires producers according to
+// the latest producer.id.expiration.ms.
 func TestChangedSettingsReachOpenLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := dirsOptions(t, vfs.FS(pebblevfs.NewMem()), "/a")
@@ -36,10 +36,10 @@ func TestChangedSettingsReachOpenLogs(t *testing.T) {
 			time.Sleep(time.Minute)
 			synctest.Wait()
 		}
-		cleaned := func() kafka.Offset { return d.cleaned(d.holdings[part("t", 0)]) }
+		cleaned := func() kafka.Offset { return d.cleaned(d.partitions[part("t", 0)]) }
 		roll()
 		if at := cleaned(); at != kafka.NoOffset {
-			t.Fatalf("compacted to %d without a thread", at)
+			t.Fatalf("compacted up to %d with no cleaner threads", at)
 		}
 		tuned := Tuning{
 			RecoveryThreads: 3, ProducerExpirationMs: 77, Cleaner: CleanerOptions{Threads: 2, KeyMemory: 1 << 20, Backoff: time.Second},
@@ -50,13 +50,13 @@ func TestChangedSettingsReachOpenLogs(t *testing.T) {
 			t.Fatalf("compacted to %d with two threads, want 21", at)
 		}
 		if n := l.ExpireProducers(time.Now().UnixMilli()); n != 1 {
-			t.Errorf("%d producers are forgotten, want the one that was idle for longer than 77 ms", n)
+			t.Errorf("got %d expired producers, want the one that was idle for more than 77 ms", n)
 		}
 		tuned.Cleaner.Threads = 0
 		d.Tune(tuned)
 		roll()
 		if at := cleaned(); at != 21 {
-			t.Errorf("compacted to %d without threads again, want 21", at)
+			t.Errorf("compacted up to %d after the threads were stopped, want 21", at)
 		}
 		stop()
 		if err := d.Close(1); err != nil {
@@ -65,8 +65,7 @@ func TestChangedSettingsReachOpenLogs(t *testing.T) {
 	})
 }
 
-// TestProducersExpire: a producer that has sent nothing for its time is forgotten
-// by the next look for such.
+// TestProducersExpire checks that the first expiration check after producer.id.expiration.ms removes an idle producer.
 func TestProducersExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := dirsOptions(t, pebblevfs.NewMem(), "/a")
@@ -86,7 +85,7 @@ func TestProducersExpire(t *testing.T) {
 			time.Sleep(x.after)
 			synctest.Wait()
 			if n := len(l.Producers()); n != x.know {
-				t.Errorf("after %v more %d producers are known, want %d", x.after, n, x.know)
+				t.Errorf("after another %v: got %d producers, want %d", x.after, n, x.know)
 			}
 		}
 		stop()

@@ -6,24 +6,23 @@ import (
 )
 
 const (
-	// uncleanablePause is when a compaction that failed is tried again; it doubles up to
-	// longestUncleanable. Each try reads the log up to where it cannot go on.
-	uncleanablePause   = time.Minute
-	longestUncleanable = time.Hour
+	// minUncleanableBackoff is the initial delay before a failed compaction is retried. The delay doubles up to maxUncleanableBackoff, because each
+	// attempt reads the log up to the point of failure.
+	minUncleanableBackoff = time.Minute
+	maxUncleanableBackoff = time.Hour
 )
 
-// uncleanable is a log whose compaction failed, for another reason than want of room or
-// descriptors (LogCleanerManager.markPartitionUncleanable). Apache leaves it alone until the
-// next start.
+// uncleanable is the state of a log whose compaction failed for a reason other than a lack of disk space or file descriptors
+// (LogCleanerManager.markPartitionUncleanable). Apache Kafka does not retry such a log until the next restart.
 type uncleanable struct {
-	files []cleanedFile // those that were to be compacted, as they were
-	cause string        // as it was logged
-	again time.Time     // when it is tried again, unless its files change before
+	files []cleanedFile // the inactive segments at the time of the failure
+	cause string        // the last error that was logged
+	again time.Time     // time of the next retry, unless the segments change earlier
 	pause time.Duration
-	bytes int64 // that are to be compacted
+	bytes int64 // dirty bytes
 }
 
-// cleanedFile tells a segment from the one that takes its place, and from what is left of it.
+// cleanedFile identifies a segment and its size, to detect that it was replaced or truncated.
 type cleanedFile struct {
 	segment *segment
 	size    int64
@@ -38,27 +37,26 @@ func (l *Log) closedFiles() []cleanedFile {
 	return files
 }
 
-// cannotClean remembers that a log cannot be compacted, and says why, once for each cause.
-func (d *Dirs) cannotClean(l *Log, bytes int64, err error) {
+// markUncleanable records that the compaction of a log failed. It logs the error unless it is the same as the previous one.
+func (d *Dirs) markUncleanable(l *Log, bytes int64, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	u := d.cleaner.failed[l]
 	if u == nil {
-		u = &uncleanable{pause: uncleanablePause / 2}
+		u = &uncleanable{pause: minUncleanableBackoff / 2}
 		d.cleaner.failed[l] = u
 	}
-	u.pause = min(2*u.pause, longestUncleanable)
+	u.pause = min(2*u.pause, maxUncleanableBackoff)
 	u.files, u.bytes, u.again = l.closedFiles(), bytes, d.o.Clock.Now().Add(u.pause)
 	if cause := err.Error(); cause != u.cause {
 		u.cause = cause
-		d.o.Logger.Error("a log cannot be compacted; that is tried again when its files change, and from time to time",
+		d.o.Logger.Error("cannot compact log, will retry periodically and when its segments change",
 			"partition", l.Partition().String(), "error", err)
 	}
 }
 
-// leftAlone reports whether a log's compaction has failed and is not to be tried yet.
-// bytes are to be compacted there.
-func (d *Dirs) leftAlone(l *Log, bytes int64) bool {
+// inBackoff reports whether the compaction of a log has failed and must not be retried yet. bytes is the log's current number of dirty bytes.
+func (d *Dirs) inBackoff(l *Log, bytes int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	u := d.cleaner.failed[l]
@@ -74,11 +72,11 @@ func (d *Dirs) leftAlone(l *Log, bytes int64) bool {
 	return d.o.Clock.Now().Before(u.again)
 }
 
-// stillUncleanable are the logs that cannot be compacted, and how many bytes of them were
-// to be. It forgets those that are gone, or are not to be compacted any more; mu is held.
-func (d *Dirs) stillUncleanable() (logs int, bytes int64) {
+// countUncleanable returns the number of uncleanable logs and their dirty bytes. It drops logs that were removed or no longer use compaction. d.mu
+// must be held.
+func (d *Dirs) countUncleanable() (logs int, bytes int64) {
 	for l, u := range d.cleaner.failed {
-		if h := d.holdings[l.Partition()]; h == nil || h.log.Load() != l || !l.Config().Compact {
+		if h := d.partitions[l.Partition()]; h == nil || h.log.Load() != l || !l.Config().Compact {
 			delete(d.cleaner.failed, l)
 			continue
 		}

@@ -14,17 +14,16 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// TestUncleanable: a log with a damaged segment is not compacted, which the log says once
-// and the metrics for as long as it is so. It is compacted again when the damage is gone:
-// at once where the log changed, else after a while.
+// TestUncleanable checks that a log with a corrupt segment is not compacted, that the error is logged once, and that the metrics report the log for
+// as long as it is uncleanable. Once the corruption is gone, compaction resumes immediately if the segments changed, and after the backoff otherwise.
 func TestUncleanable(t *testing.T) {
 	for name, c := range map[string]struct {
-		mend   func(testing.TB, *Log, func())
+		repair func(testing.TB, *Log, func())
 		within time.Duration
-		last   kafka.Offset // the one that is left after the compaction
+		last   kafka.Offset // offset of the record that survives compaction
 	}{
-		"the file is put back": {func(_ testing.TB, _ *Log, restore func()) { restore() }, longestUncleanable + time.Minute, 9},
-		"the damage is cut off": {func(t testing.TB, l *Log, _ func()) {
+		"file restored": {func(_ testing.TB, _ *Log, restore func()) { restore() }, maxUncleanableBackoff + time.Minute, 9},
+		"corruption truncated": {func(t testing.TB, l *Log, _ func()) {
 			if err := l.TruncateTo(5); err != nil {
 				t.Fatal(err)
 			}
@@ -35,9 +34,9 @@ func TestUncleanable(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				mem, said := vfs.FS(pebblevfs.NewMem()), bytes.Buffer{}
+				mem, logged := vfs.FS(pebblevfs.NewMem()), bytes.Buffer{}
 				o := dirsOptions(t, mem, "/a")
-				o.Logger = slog.New(slog.NewTextHandler(&said, nil))
+				o.Logger = slog.New(slog.NewTextHandler(&logged, nil))
 				o.Config = func(string) LogConfig { c := defaultConfig(); c.Compact, c.Delete = true, false; return c }
 				o.Cleaner = CleanerOptions{Threads: 1, KeyMemory: 1 << 20, Backoff: time.Second}
 				d := mustOpenDirs(t, o)
@@ -65,21 +64,21 @@ func TestUncleanable(t *testing.T) {
 				time.Sleep(10 * time.Minute)
 				synctest.Wait()
 				if s := d.CleanerStats(); s.Uncleanable != 1 || s.UncleanableBytes != int64(len(whole)) {
-					t.Errorf("with a damaged segment of %d bytes: %+v", len(whole), s)
+					t.Errorf("unexpected stats with a corrupt segment of %d bytes: %+v", len(whole), s)
 				}
-				c.mend(t, l, func() { overwrite(t, mem, where.File, 0, whole...) })
+				c.repair(t, l, func() { overwrite(t, mem, where.File, 0, whole...) })
 				l.SetHighWatermark(l.LogEnd())
 				time.Sleep(c.within)
 				synctest.Wait()
 				if s := d.CleanerStats(); s.Uncleanable != 0 || s.UncleanableBytes != 0 {
-					t.Errorf("after the damage has gone: %+v", s)
+					t.Errorf("unexpected stats after the repair: %+v", s)
 				}
 				if got, _ := stored(t, l); len(got) != 1 || got[0].at != c.last {
-					t.Errorf("the log has %s", describe(got))
+					t.Errorf("unexpected records after compaction: %s", describe(got))
 				}
 				stop()
-				if n := strings.Count(said.String(), "cannot be compacted"); n != 1 {
-					t.Errorf("said %d times that the log cannot be compacted:\n%s", n, &said)
+				if n := strings.Count(logged.String(), "cannot compact log"); n != 1 {
+					t.Errorf("compaction failure was logged %d times, want 1:\n%s", n, &logged)
 				}
 				if err := d.Close(1); err != nil {
 					t.Fatal(err)

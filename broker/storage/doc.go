@@ -1,29 +1,23 @@
-// Package storage keeps partitions on disk in Apache Kafka's own format, so
-// that Kafka's tools read our files and a broker can be started on a directory
-// that Apache's broker wrote, and the other way round.
+// Package storage stores partitions on disk in Apache Kafka's format. Apache Kafka's tools can read kvorum's files, and either broker can start on a
+// log directory that the other wrote.
 //
-// Place in the flow: handler → replica → Log. A Log is one partition: a row of
-// segments, each a file of record batches with a sparse index by offset, one by
-// time and one of aborted transactions, beside the leader epochs and the states
-// of idempotent producers. Dirs holds the logs of a broker.
+// Requests flow from the handler through the replica to a Log. A Log is one partition. It consists of a sequence of segments, the leader epoch cache
+// and the producer state. Each segment is a file of record batches with a sparse offset index, a time index and an index of aborted transactions.
+// Dirs manages all logs of a broker.
 //
-//	00000000000000000000.log        record batches, one after the other
-//	00000000000000000000.index      i32 offset - base, i32 position (8 bytes)
-//	00000000000000000000.timeindex  i64 timestamp ms, i32 offset - base (12)
-//	00000000000000000000.txnindex   aborted transactions (34), where there are any
-//	00000000000000000042.snapshot   producer states at offset 42
+//	00000000000000000000.log        consecutive record batches
+//	00000000000000000000.index      i32 offset - base, i32 position (8 bytes per entry)
+//	00000000000000000000.timeindex  i64 timestamp ms, i32 offset - base (12 bytes per entry)
+//	00000000000000000000.txnindex   aborted transactions, if any (34 bytes per entry)
+//	00000000000000000042.snapshot   producer state at offset 42
 //	00000000000000000042.batches    the last five batches of those producers (kvorum only)
 //	leader-epoch-checkpoint, partition.metadata
 //
-// A partition's directory may have nothing in it but partition.metadata: the files
-// of a segment come with its first record, those of its indexes when entries are
-// written or the segment is full or closed.
+// A partition directory may contain only partition.metadata. The first segment file is created with the first record. Its index files are created
+// when entries are written, or when the segment is rolled or closed.
 //
-// What is durable when: an append is one write(2) of a run of batches to the end
-// of the active segment's file. It is in the page cache when AppendLeader
-// returns: it survives the process, not a power loss. Flush fsyncs it and moves
-// the recovery point; the first one also fsyncs the directory's name and whose it
-// is. Indexes are derived from the segment: they may lag behind
-// it on disk, and what lies past the recovery point after an unclean stop is
-// read again, checked and indexed anew.
+// Durability: an append is a single write(2) of one or more batches to the end of the active segment. When AppendLeader returns, the batches are in
+// the page cache, so they survive a process crash but not a power loss. Flush fsyncs them and advances the recovery point. The first Flush also makes
+// the name of the partition directory and its topic ID durable. Indexes are derived from the segment and may lag behind it on disk. After an unclean
+// shutdown, recovery reads, validates and reindexes everything past the recovery point.
 package storage

@@ -9,23 +9,20 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// The leader epochs are derived from the batches past the recovery point, so
-// their file may lag behind there, with epochs of records that were cut off, too:
-// Flush writes it before it moves the point. Becoming the leader of thousands of
-// partitions costs no fsync that way.
+// Past the recovery point, recovery derives the leader epochs from the batches. The leader epoch checkpoint may therefore be stale in that range, and
+// may even contain epochs of truncated records. Flush writes the file before it advances the recovery point. As a result, becoming the leader of
+// thousands of partitions requires no fsync.
 
-// AssignEpochStart says that the records from the log's end on will be of this
-// epoch: the broker has become the leader. An epoch that is not new changes
-// nothing.
+// AssignEpochStart records that a leader epoch starts at the given offset. It is called with the log end offset when the broker becomes leader. An
+// epoch that is not newer than the latest one is ignored.
 func (l *Log) AssignEpochStart(epoch kafka.LeaderEpoch, start kafka.Offset) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	l.assign(epoch, start)
 }
 
-// assign notes where an epoch begins; appending is held. A batch below epoch 0 is
-// of none: no checksum covers a batch's epoch, so a damaged one may say anything
-// (LogSegment.recover).
+// assign records the start offset of an epoch. l.appending must be held. Negative epochs are ignored. The batch checksum does not cover the epoch, so
+// a corrupt batch may contain any value (LogSegment.recover).
 func (l *Log) assign(epoch kafka.LeaderEpoch, start kafka.Offset) {
 	if epoch < 0 {
 		return
@@ -38,22 +35,20 @@ func (l *Log) assign(epoch kafka.LeaderEpoch, start kafka.Offset) {
 	l.newEpochs = l.epochs.Assign(epoch, start) || l.newEpochs
 }
 
-// doubtEpochs sets the epochs that begin past the recovery point aside, before the
-// log is recovered: they may be of records that were cut off.
-func (l *Log) doubtEpochs() {
+// suspendEpochs moves the epochs that start at or after the recovery point to l.unverifiedEpochs before recovery, because they may belong to
+// truncated records.
+func (l *Log) suspendEpochs() {
 	for _, e := range l.epochs.All() {
 		if e.Start >= l.options.RecoveryPoint {
-			l.doubted = append(l.doubted, e)
+			l.unverifiedEpochs = append(l.unverifiedEpochs, e)
 		}
 	}
 	l.newEpochs = l.epochs.TruncateEnd(l.options.RecoveryPoint) || l.newEpochs
 }
 
-// deriveEpoch notes the epoch of a batch that is recovered, from base on. Past the
-// recovery point it is right where it contradicts the file, whose later epochs are
-// of a log that this one was begun anew after. An epoch that was doubted and begins
-// where no batch is, between after and base, began there: compaction took what was
-// in between.
+// deriveEpoch records the epoch of a recovered batch that starts at offset base. after is the end offset of the previous batch. Past the recovery
+// point, the batch takes precedence over the checkpoint file, whose higher epochs date from before the log was reset. If the same epoch is unverified
+// and starts between after and base, that start offset is kept, because compaction removed the records in between.
 func (l *Log) deriveEpoch(epoch kafka.LeaderEpoch, after, base kafka.Offset) {
 	if epoch < 0 {
 		return
@@ -61,7 +56,7 @@ func (l *Log) deriveEpoch(epoch kafka.LeaderEpoch, after, base kafka.Offset) {
 	start := base
 	if base >= l.options.RecoveryPoint {
 		l.newEpochs = l.epochs.TruncateAbove(epoch) || l.newEpochs
-		for _, e := range l.doubted {
+		for _, e := range l.unverifiedEpochs {
 			if e.Epoch == epoch && after <= e.Start && e.Start <= base {
 				start = e.Start
 			}
@@ -70,23 +65,22 @@ func (l *Log) deriveEpoch(epoch kafka.LeaderEpoch, after, base kafka.Offset) {
 	l.assign(epoch, start)
 }
 
-// noteEpochs takes the epochs of appended batches into account.
-func (l *Log) noteEpochs(records []byte, r run) {
+// noteEpochs adds the epochs of appended batches to the leader epoch cache.
+func (l *Log) noteEpochs(records []byte, r appendSummary) {
 	if latest := l.LatestEpoch(); r.epoch <= latest {
 		return
 	}
 	for rest := records; len(rest) > 0; {
 		v, after, err := batch.Next(rest)
 		if err != nil {
-			panic(fmt.Sprintf("storage: batches that were not checked: %v", err))
+			panic(fmt.Sprintf("storage: append of unvalidated batches: %v", err))
 		}
 		l.assign(v.Epoch(), v.BaseOffset())
 		rest = after
 	}
 }
 
-// LatestEpoch is the epoch of the last record, or the one that a leader has
-// begun; NoEpoch where there is none.
+// LatestEpoch returns the epoch of the last record, or a later epoch that this replica has started as leader. It returns NoEpoch if there is neither.
 func (l *Log) LatestEpoch() kafka.LeaderEpoch {
 	l.epochLock.Lock()
 	defer l.epochLock.Unlock()
@@ -96,30 +90,28 @@ func (l *Log) LatestEpoch() kafka.LeaderEpoch {
 	return kafka.NoEpoch
 }
 
-// toldEpochs bounds NewestEpochs. A log forks from another one where leaders have changed without a
-// commit between them, and nobody leads so often in vain.
-const toldEpochs = 16
+// maxReportedEpochs limits the result of NewestEpochs. Logs diverge where leadership changed without a commit in between, which does not happen this
+// many times in a row.
+const maxReportedEpochs = 16
 
-// NewestEpochs is where the last epochs begin, ascending: enough to tell whether this log continues
-// that of another replica. The caller owns the result.
+// NewestEpochs returns the start offsets of the latest epochs in ascending order. They suffice to determine whether this log continues another
+// replica's log. The caller owns the result.
 func (l *Log) NewestEpochs() []kafka.EpochStart {
 	l.epochLock.Lock()
 	defer l.epochLock.Unlock()
 	all := l.epochs.All()
-	return slices.Clone(all[max(0, len(all)-toldEpochs):]) // not a part of all, which may be long
+	return slices.Clone(all[max(0, len(all)-maxReportedEpochs):]) // Copy, so that the result does not pin the potentially long slice.
 }
 
-// EpochEnd answers OffsetForLeaderEpoch: the largest epoch that is not above the
-// one asked for, and where it ends; NoEpoch and NoOffset where that is not known
-// (KIP-101, KIP-279).
+// EpochEnd implements OffsetForLeaderEpoch. It returns the largest epoch that does not exceed the requested one, and its end offset, or NoEpoch and
+// NoOffset if they are unknown (KIP-101, KIP-279).
 func (l *Log) EpochEnd(epoch kafka.LeaderEpoch) (kafka.LeaderEpoch, kafka.Offset) {
 	l.epochLock.Lock()
 	defer l.epochLock.Unlock()
 	return l.epochs.End(epoch, l.LogEnd())
 }
 
-// EpochAt is the epoch of the record at an offset, NoEpoch where it is not
-// known.
+// EpochAt returns the leader epoch of the record at an offset, or NoEpoch if it is unknown.
 func (l *Log) EpochAt(at kafka.Offset) kafka.LeaderEpoch {
 	l.epochLock.Lock()
 	defer l.epochLock.Unlock()

@@ -9,11 +9,9 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// TestEpochsOfATruncatedTail: the file of epochs may stay behind a truncation. After
-// a crash the epochs past the recovery point are those of the batches, also where
-// the file has a later one, of records that were cut off and replaced by a leader's
-// of an earlier epoch: a log that knew better would have its followers cut theirs
-// for ever.
+// TestEpochsOfATruncatedTail covers a leader epoch checkpoint that is stale after a truncation. After a crash, the epochs past the recovery point
+// must come from the batches, even if the file has a higher epoch for records that were truncated and replaced by records of an earlier epoch. A log
+// that trusted the file would make its followers truncate endlessly.
 func TestEpochsOfATruncatedTail(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	o := testOptions(t, mem, "/data/orders-3")
@@ -31,18 +29,17 @@ func TestEpochsOfATruncatedTail(t *testing.T) {
 		appendAs(t, l, 5+at, 6)
 	}
 	if o.RecoveryPoint != 5 {
-		t.Fatalf("the recovery point of the checkpoint is %d", o.RecoveryPoint)
+		t.Fatalf("checkpointed recovery point: got %d, want 5", o.RecoveryPoint)
 	}
-	o.Files = NewFiles(mem, 8) // the process died
+	o.Files = NewFiles(mem, 8) // Simulate a process crash.
 	l = mustOpen(t, o)
 	if epoch, end := l.EpochEnd(6); epoch != 6 || end != 8 || l.LatestEpoch() != 6 || l.LogEnd() != 8 {
-		t.Errorf("epoch %d ends at %d, the latest is %d, in a log that ends at %d", epoch, end, l.LatestEpoch(), l.LogEnd())
+		t.Errorf("got epoch %d with end offset %d, latest epoch %d, log end offset %d; want 6, 8, 6, 8", epoch, end, l.LatestEpoch(), l.LogEnd())
 	}
 }
 
-// TestEpochsOfACompactedTail: past the recovery point, too, an epoch begins where the
-// file says, if compaction took its first records: a follower with more records of
-// the epoch before would keep them otherwise.
+// TestEpochsOfACompactedTail checks that an epoch keeps its checkpointed start offset if compaction removed its first records, even past the recovery
+// point. Otherwise a follower with more records of the previous epoch would not truncate them.
 func TestEpochsOfACompactedTail(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	o := testOptions(t, mem, "/data/orders-3")
@@ -50,17 +47,17 @@ func TestEpochsOfACompactedTail(t *testing.T) {
 	appendN(t, l, 5, 1, 100, 6)
 	l.AssignEpochStart(7, 5)
 	appendAs(t, l, 9, 7)
-	if err := l.Flush(); err != nil { // the checkpoint of recovery points is not written yet
+	if err := l.Flush(); err != nil { // The recovery point checkpoint is not written yet.
 		t.Fatal(err)
 	}
-	o.Files = NewFiles(mem, 8) // the process died
+	o.Files = NewFiles(mem, 8) // Simulate a process crash.
 	l = mustOpen(t, o)
 	if epoch, end := l.EpochEnd(6); epoch != 6 || end != 5 || l.LogEnd() != 10 {
-		t.Errorf("epoch %d ends at %d in a log that ends at %d", epoch, end, l.LogEnd())
+		t.Errorf("got epoch %d with end offset %d, log end offset %d; want 6, 5, 10", epoch, end, l.LogEnd())
 	}
 }
 
-// appendAs appends one record as a follower gets it.
+// appendAs appends one record as a follower, with the given offset and epoch.
 func appendAs(t *testing.T, l *Log, at kafka.Offset, epoch kafka.LeaderEpoch) {
 	t.Helper()
 	data := records(1, 100, testNow)

@@ -9,57 +9,53 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// errGone is what a file gives that was taken out of its log: the reader looks
-// for its offset again.
-var errGone = errors.New("the file was removed from the log")
+// errGone is returned for a file that was removed from its log. The reader must look up its offset again.
+var errGone = errors.New("file was removed from the log")
 
-// Files bounds the descriptors of all logs of a broker: files are opened when
-// they are used and closed, longest unused first, when there are more than the
-// limit. A file in use is never closed, so that the limit can be exceeded by as
-// many files as there are reads and appends at one moment; those above it are closed
-// when they are released.
+// Files is a cache that limits the file descriptors of all logs of a broker. Files are opened on demand. Above the limit, the least recently used
+// files are closed, as approximated by the clock algorithm. A file in use is never closed, so the limit can be exceeded by the number of concurrent
+// reads and appends. The excess files are closed when they are released.
 //
-// A file may be closed with bytes that are not fsynced; they stay in the page
-// cache, and a later Flush opens it again and fsyncs it.
+// A file may be closed with unsynced writes. They remain in the page cache, and a later Flush reopens the file and fsyncs it.
 type Files struct {
 	fs    vfs.FS
 	limit int
 
 	mu   sync.Mutex
-	ring []*file // open files, in the order of the clock's hand
+	ring []*file // open files, in clock order
 	hand int
 	open atomic.Int64 // len(ring), read without mu
 }
 
-// NewFiles returns a cache of at most limit open files; limit is at least 1.
+// NewFiles returns a cache of at most limit open files. limit must be at least 1.
 func NewFiles(fs vfs.FS, limit int) *Files {
 	if limit < 1 {
-		panic(fmt.Sprintf("storage: a limit of %d open files", limit))
+		panic(fmt.Sprintf("storage: invalid open file limit %d", limit))
 	}
 	return &Files{fs: fs, limit: limit}
 }
 
-// Open is the number of files that are open now.
+// Open returns the number of open files.
 func (c *Files) Open() int { return int(c.open.Load()) }
 
-// Crowded reports whether more files are open than may be, because none could be closed:
-// who holds some takes no more of them then.
+// Crowded reports whether the number of open files exceeds the limit because none could be closed. Callers that already hold files should not acquire
+// more in that case.
 func (c *Files) Crowded() bool { return c.Open() > c.limit }
 
-// file is one file that is opened when needed. It is safe for concurrent use.
+// file is a handle to a file that is opened on demand. It is safe for concurrent use.
 type file struct {
 	cache *Files
 
-	path atomic.Pointer[string] // changed with mu held, read by name without
+	path atomic.Pointer[string] // written with mu held; name reads it without mu
 
 	mu    sync.Mutex
-	f     vfs.File   // nil: closed
-	users int        // who hold f
-	gone  bool       // closed for good as soon as nobody holds it
-	used  bool       // since the clock's hand passed
-	stale []vfs.File // replaced by a truncation, closed when nobody holds them
+	f     vfs.File   // nil if closed
+	users int        // reference count of f
+	gone  bool       // close permanently once users reaches 0
+	used  bool       // used since the clock hand last passed
+	stale []vfs.File // replaced by a truncation; closed once users reaches 0
 
-	slot int // place in cache.ring, guarded by cache.mu
+	slot int // index in cache.ring; guarded by cache.mu
 }
 
 func (c *Files) file(path string) *file {
@@ -68,11 +64,10 @@ func (c *Files) file(path string) *file {
 	return h
 }
 
-// name is the path of the file now.
+// name returns the current path of the file.
 func (h *file) name() string { return *h.path.Load() }
 
-// acquire opens the file where it is closed, and keeps it open until release.
-// A file that does not exist is made.
+// acquire opens the file if necessary and keeps it open until release. It creates the file if it does not exist.
 func (h *file) acquire() (vfs.File, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -92,7 +87,7 @@ func (h *file) acquire() (vfs.File, error) {
 	return h.f, nil
 }
 
-// release gives back what acquire returned.
+// release drops a reference that acquire returned.
 func (h *file) release() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -109,14 +104,14 @@ func (h *file) release() {
 	h.stale = nil
 	switch {
 	case h.gone:
-		_ = h.shut() // the file was removed: its bytes are nobody's any more
+		_ = h.closeFD() // The file was removed, so its content no longer matters.
 	case h.cache.Crowded():
-		_ = h.shut() // the kernel keeps a write error for the next fsync of the file
+		_ = h.closeFD() // The kernel reports a write error on the next fsync of the file.
 	}
 }
 
-// shut closes the descriptor; h.mu is held and nobody uses it.
-func (h *file) shut() error {
+// closeFD closes the file descriptor. h.mu must be held, and the file must have no users.
+func (h *file) closeFD() error {
 	if h.f == nil {
 		return nil
 	}
@@ -126,28 +121,28 @@ func (h *file) shut() error {
 	return err
 }
 
-// forget takes the file out of use: who holds it may go on until release.
-func (h *file) forget() error {
+// invalidate closes the file permanently. Current users can continue until they release it.
+func (h *file) invalidate() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.gone = true
 	if h.users > 0 {
 		return nil
 	}
-	return h.shut()
+	return h.closeFD()
 }
 
-// rest closes the file if nobody uses it, until the next acquire.
-func (h *file) rest() error {
+// closeIfIdle closes the file if it has no users. The next acquire reopens it.
+func (h *file) closeIfIdle() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.users > 0 {
 		return nil
 	}
-	return h.shut()
+	return h.closeFD()
 }
 
-// rename gives the file another name; who holds it does not notice.
+// rename renames the file without affecting its current users.
 func (h *file) rename(path string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -158,17 +153,17 @@ func (h *file) rename(path string) error {
 	return nil
 }
 
-// renamed says that the file, which is not there, would have another name.
+// renamed updates the recorded path of a file that does not exist on disk.
 func (h *file) renamed(path string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.path.Store(&path)
 }
 
-// contents reads the whole file. It is errGone once the file is out of its log:
-// its name is then another's, or nobody's.
+// contents reads the entire file. It returns errGone once the file has been removed from its log, because the path may then refer to another file or
+// to none.
 func (h *file) contents() ([]byte, error) {
-	h.mu.Lock() // no rename between the look at the name and the open
+	h.mu.Lock() // Prevent a rename between reading the path and opening the file.
 	defer h.mu.Unlock()
 	if h.gone {
 		return nil, errGone
@@ -176,7 +171,7 @@ func (h *file) contents() ([]byte, error) {
 	return readFile(h.cache.fs, h.name())
 }
 
-// truncate cuts the file to size.
+// truncate truncates the file to size bytes.
 func (h *file) truncate(size int64) error {
 	if _, err := h.acquire(); err != nil {
 		return err
@@ -195,7 +190,7 @@ func (h *file) truncate(size int64) error {
 	return nil
 }
 
-// sync makes the file's bytes durable.
+// sync makes the content of the file durable.
 func (h *file) sync() error {
 	f, err := h.acquire()
 	if err != nil {
@@ -208,14 +203,14 @@ func (h *file) sync() error {
 	return nil
 }
 
-// add puts an opened file into the ring and makes room; h.mu is held.
+// add inserts an opened file into the ring and evicts files above the limit. h.mu must be held.
 func (c *Files) add(h *file) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h.slot = len(c.ring)
 	c.ring = append(c.ring, h)
 	c.open.Add(1)
-	// Two turns: the first clears the marks of use.
+	// Make up to two passes, because the first may only clear the used flags.
 	for tries := 2 * len(c.ring); len(c.ring) > c.limit && tries > 0; tries-- {
 		c.hand %= len(c.ring)
 		victim := c.ring[c.hand]
@@ -225,8 +220,8 @@ func (c *Files) add(h *file) {
 	}
 }
 
-// evict closes a file that nobody uses or used since the last turn. It never
-// waits for the file's lock, as its holder may wait for the cache's.
+// evict closes a file if it has no users and was not used since the last pass. It never blocks on the file's lock, because the holder may be waiting
+// for the cache's lock.
 func (c *Files) evict(h *file) bool {
 	if !h.mu.TryLock() {
 		return false
@@ -237,7 +232,7 @@ func (c *Files) evict(h *file) bool {
 		return false
 	}
 	c.drop(h)
-	_ = h.f.Close() // the kernel keeps a write error for the next fsync of the file
+	_ = h.f.Close() // The kernel reports a write error on the next fsync of the file.
 	h.f = nil
 	return true
 }
@@ -248,7 +243,7 @@ func (c *Files) remove(h *file) {
 	c.drop(h)
 }
 
-// drop takes h out of the ring; c.mu is held.
+// drop removes h from the ring. c.mu must be held.
 func (c *Files) drop(h *file) {
 	last := len(c.ring) - 1
 	c.ring[h.slot] = c.ring[last]

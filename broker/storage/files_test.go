@@ -11,8 +11,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestFilesInUseStayOpen: files in use are not closed for others, and those above the limit are
-// closed as soon as they are released.
+// TestFilesInUseStayOpen checks that files in use are not evicted, and that files above the limit are closed as soon as they are released.
 func TestFilesInUseStayOpen(t *testing.T) {
 	c := NewFiles(pebblevfs.NewMem(), 2)
 	files := []*file{c.file("/a"), c.file("/b"), c.file("/c"), c.file("/d")}
@@ -21,42 +20,41 @@ func TestFilesInUseStayOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 		if c.Open() != i+1 || c.Crowded() != (i+1 > 2) {
-			t.Fatalf("%d files are open, crowded: %t", c.Open(), c.Crowded())
+			t.Fatalf("%d files are open, over the limit: %t", c.Open(), c.Crowded())
 		}
 	}
 	for _, f := range files {
 		f.release()
 	}
 	if c.Open() != 2 || c.Crowded() {
-		t.Errorf("%d files are open when none is used, crowded: %t", c.Open(), c.Crowded())
+		t.Errorf("%d files are open while none is in use, over the limit: %t", c.Open(), c.Crowded())
 	}
-	for _, f := range files { // those that were closed open again, and make room
+	for _, f := range files { // The closed files are reopened and evict others.
 		if _, err := f.acquire(); err != nil {
 			t.Fatal(err)
 		}
 		f.release()
 	}
 	if c.Open() != 2 {
-		t.Errorf("%d files are open", c.Open())
+		t.Errorf("got %d open files, want 2", c.Open())
 	}
 	for _, f := range files {
-		if err := f.forget(); err != nil {
+		if err := f.invalidate(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if c.Open() != 0 {
-		t.Errorf("%d files are open after all were forgotten", c.Open())
+		t.Errorf("got %d open files after invalidating all, want 0", c.Open())
 	}
 }
 
-// TestNoDescriptor: where the process has no descriptor left, reads and appends are
-// refused; neither the log nor its directory is lost by it, and both go on when there
-// is one.
+// TestNoDescriptor checks that reads and appends fail while the process is out of file descriptors. The directory must not fail, and both operations
+// must work again once a file descriptor is available.
 func TestNoDescriptor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		roomy := &refusing{FS: pebblevfs.NewMem()}
-		roomy.free.Store(minFree)
-		disk := &unreadable{FS: roomy, suffix: ".log"}
+		base := &faultyFS{FS: pebblevfs.NewMem()}
+		base.free.Store(minFree)
+		disk := &unreadable{FS: base, suffix: ".log"}
 		o := dirsOptions(t, disk, "/a")
 		o.OpenFiles = 1
 		reopened := make(chan *Log, 1)
@@ -67,21 +65,21 @@ func TestNoDescriptor(t *testing.T) {
 		l, other := mustCreate(t, d, part("t", 0)), mustCreate(t, d, part("t", 1))
 		want := appendN(t, l, 3, 2, 100, 1)
 		l.SetHighWatermark(6)
-		appendN(t, other, 1, 1, 10, 1) // takes the only place
+		appendN(t, other, 1, 1, 10, 1) // This takes the only slot in the file cache.
 
 		disk.on.Store(true)
 		if _, err := l.Read(0, 1<<20, l.LogEnd(), true); errors.CodeOf(err) != errors.KafkaStorageError {
-			t.Errorf("a read without a descriptor: %v", err)
+			t.Errorf("read without a file descriptor: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		if err := l.Err(); err != nil {
-			t.Errorf("the log failed by a read that found no descriptor: %v", err)
+			t.Errorf("read without a file descriptor took the log offline: %v", err)
 		}
 		if _, err := l.AppendLeader(records(1, 10, testNow), 1, AppendOptions{NowMs: testNow}); errors.CodeOf(err) != errors.KafkaStorageError {
-			t.Errorf("an append without a descriptor: %v", err)
+			t.Errorf("append without a file descriptor: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		disk.on.Store(false)
 		if l = <-reopened; !bytes.Equal(readAll(t, l, 1<<20), want) {
-			t.Error("the log that was opened again has other records")
+			t.Error("reopened log has different records")
 		}
 		appendN(t, l, 1, 1, 10, 1)
 		stop()

@@ -11,9 +11,8 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// Flush makes everything that has been appended durable and moves the recovery
-// point to the log's end at the time of the call. Appends and reads go on
-// meanwhile.
+// Flush makes all appended records durable and advances the recovery point to the log end offset at the time of the call. Appends and reads can run
+// concurrently.
 func (l *Log) Flush() error {
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
@@ -28,20 +27,20 @@ func (l *Log) Flush() error {
 		err = l.removeTruncationMarker()
 	}
 	if err != nil {
-		return l.fail(fmt.Errorf("flush the log of %s: %w", l.options.Partition, err))
+		return l.fail(fmt.Errorf("flush log %s: %w", l.options.Partition, err))
 	}
 	l.recoveryPoint.Store(int64(w.end))
 	return nil
 }
 
-// wantFlush asks for a Flush that nobody waits for.
+// wantFlush requests a background Flush.
 func (l *Log) wantFlush() {
 	if l.options.WantsFlush != nil {
 		l.options.WantsFlush(l)
 	}
 }
 
-// pendingWork is what a flush has to fsync to reach end.
+// pendingWork lists what a flush must fsync to advance the recovery point to end.
 type pendingWork struct {
 	end       kafka.Offset
 	segments  []*segment
@@ -50,17 +49,16 @@ type pendingWork struct {
 	newDir    bool
 	topicID   bool
 	names     bool
-	epochs    *checkpoint.Epochs // nil: their file is right
+	epochs    *checkpoint.Epochs // nil if the leader epoch checkpoint is up to date
 }
 
-// pending collects what is not on the disk, and writes what indexes still hold
-// in memory.
+// pending collects everything that is not yet durable, and writes the buffered index entries.
 func (l *Log) pending() (pendingWork, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	w := pendingWork{end: l.LogEnd(), names: l.newFiles, newDir: l.newDir, topicID: l.newDir && !l.idSynced}
 	if l.fresh() {
-		return pendingWork{end: w.end}, nil // a log without a file has nothing to lose
+		return pendingWork{end: w.end}, nil // A log without a segment file has nothing to lose.
 	}
 	point := l.RecoveryPoint()
 	all := *l.segments.Load()
@@ -80,8 +78,8 @@ func (l *Log) pending() (pendingWork, error) {
 	return w, nil
 }
 
-// syncPending fsyncs without the append lock. The index of the last segment may
-// stay behind: recovery builds it anew.
+// syncPending performs the fsyncs without holding l.appending. The offset and time indexes of the last segment are not synced, because recovery
+// rebuilds them.
 func (l *Log) syncPending(w pendingWork) error {
 	if w.topicID {
 		if err := checkpoint.SyncTopicID(l.fs(), l.dir); err != nil {
@@ -151,10 +149,9 @@ func syncFile(fsys vfs.FS, path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// changedEpochs copies the epochs of the records before end where their file does
-// not have them; nil where it does. An epoch that begins at the end has no record
-// yet: it need not be durable, and a log that is opened drops it. So to become the
-// leader of a log, and to write nothing, costs nothing.
+// changedEpochs returns a copy of the epochs of the records before end, or nil if the checkpoint file already contains exactly those. An epoch that
+// starts at end has no records yet, so it need not be durable, and Open drops it. Becoming the leader of a log without appending to it therefore
+// causes no I/O.
 func (l *Log) changedEpochs(end kafka.Offset) *checkpoint.Epochs {
 	l.epochLock.Lock()
 	defer l.epochLock.Unlock()
@@ -163,7 +160,7 @@ func (l *Log) changedEpochs(end kafka.Offset) *checkpoint.Epochs {
 	}
 	e, err := checkpoint.ParseEpochs(checkpoint.EpochsFile, l.epochs.Append(nil))
 	if err != nil {
-		panic(fmt.Sprintf("storage: epochs that do not read back: %v", err))
+		panic(fmt.Sprintf("storage: cannot parse encoded leader epochs: %v", err))
 	}
 	l.newEpochs = e.TruncateEnd(end)
 	sum := sumOf(e)
@@ -174,31 +171,30 @@ func (l *Log) changedEpochs(end kafka.Offset) *checkpoint.Epochs {
 	return e
 }
 
-// sumOf is a hash of what the file of epochs would hold.
+// sumOf returns a hash of the encoded leader epoch checkpoint.
 func sumOf(e *checkpoint.Epochs) uint64 { return maphash.Bytes(checkpointSeed, e.Append(nil)) }
 
-// Close makes everything durable, writes the producers' states so that the next
-// Open has nothing to read again, and closes the files. A log that is offline is
-// only closed. Slices that were read stay good until they are released.
+// Close makes the log durable, writes a producer snapshot so that the next Open has nothing to replay, and closes the files. For an offline log it
+// only closes the files. Outstanding Slices remain valid until they are released.
 func (l *Log) Close() error {
 	err := l.finish()
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	l.shut.Store(true)
+	l.closed.Store(true)
 	for _, s := range *l.segments.Load() {
-		err = errors.Join(err, s.forget())
+		err = errors.Join(err, s.invalidate())
 	}
 	return err
 }
 
-// finish brings the files of a log into the state that a clean stop promises.
+// finish brings the files into the state that a clean shutdown guarantees.
 func (l *Log) finish() error {
 	if l.check() != nil {
-		return nil // what is on the disk is for recovery to judge
+		return nil // Leave the files to recovery.
 	}
 	none, err := l.complete()
 	if err != nil {
-		return l.fail(fmt.Errorf("close the log of %s: %w", l.options.Partition, err))
+		return l.fail(fmt.Errorf("close log %s: %w", l.options.Partition, err))
 	}
 	if none {
 		return nil
@@ -206,7 +202,7 @@ func (l *Log) finish() error {
 	return l.Flush()
 }
 
-// complete writes what the files lack of a clean stop, but for the leader epochs; none says that there are no files.
+// complete writes everything that a clean shutdown requires, except the leader epochs. none is true if the log has no segment file.
 func (l *Log) complete() (none bool, err error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
@@ -220,18 +216,18 @@ func (l *Log) complete() (none bool, err error) {
 	return false, err
 }
 
-// leave closes a log that was taken out, without waiting for the disk. whole says that its files are as after a clean
-// stop once somebody has fsynced them.
-func (l *Log) leave() (whole bool, err error) {
-	if l.flushing.TryLock() { // else they are for recovery to judge
-		whole = l.writeRest() == nil
+// closeWithoutSync closes a removed log without waiting for fsyncs. intact is true if the files, once the caller has fsynced them, are in the same
+// state as after a clean shutdown.
+func (l *Log) closeWithoutSync() (intact bool, err error) {
+	if l.flushing.TryLock() { // Otherwise, leave the files to recovery.
+		intact = l.writeRest() == nil
 		l.flushing.Unlock()
 	}
-	l.Fail(errTakenOut) // so that closing it writes nothing
-	return whole, l.Close()
+	l.Fail(errRemoved) // Prevent Close from writing.
+	return intact, l.Close()
 }
 
-// writeRest is complete with the leader epochs; flushing is held.
+// writeRest is like complete, but also writes the leader epochs. l.flushing must be held.
 func (l *Log) writeRest() error {
 	if err := l.check(); err != nil {
 		return err

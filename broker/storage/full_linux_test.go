@@ -22,7 +22,7 @@ func mountSmall(t *testing.T, options string) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, options); err != nil {
-		t.Skipf("skipped: a file system of limited size cannot be mounted: %v", err)
+		t.Skipf("skipped: cannot mount a file system of limited size: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := unix.Unmount(dir, 0); err != nil {
@@ -32,9 +32,8 @@ func mountSmall(t *testing.T, options string) string {
 	return dir
 }
 
-// TestFullFileSystem fills a real file system: producers get an error, and what was
-// acknowledged is there, and more can be written, as soon as there is room. Nobody
-// does anything for it.
+// TestFullFileSystem fills a real file system. Producers must get an error. Once there is space again, all acknowledged records must be present and
+// appends must succeed, without intervention.
 func TestFullFileSystem(t *testing.T) {
 	const size = minFree + 16<<20
 	dir := mountSmall(t, "size=80m")
@@ -57,7 +56,7 @@ func TestFullFileSystem(t *testing.T) {
 		if err == nil {
 			want = append(want, data...)
 		} else if errors.CodeOf(err) != errors.KafkaStorageError {
-			t.Fatalf("append to a full disk: %v", err)
+			t.Fatalf("append to a full disk: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 	}
 	if err := os.Remove(ballast); err != nil {
@@ -68,10 +67,10 @@ func TestFullFileSystem(t *testing.T) {
 	select {
 	case l = <-reopened:
 	case <-ctx.Done():
-		t.Fatal("the log did not come back")
+		t.Fatal("timed out waiting for the log to reopen")
 	}
 	if got := readAll(t, l, 1<<20); !bytes.Equal(got, want) {
-		t.Errorf("%d bytes came back, want %d", len(got), len(want))
+		t.Errorf("got %d bytes after reopening, want %d", len(got), len(want))
 	}
 	appendN(t, l, 1, 1, 10, 1)
 	stop()
@@ -80,9 +79,9 @@ func TestFullFileSystem(t *testing.T) {
 	}
 }
 
-// TestAFullDiskTakesRecordsAgain: clients have filled a real disk with one segment. Deleting
-// most of its records, or a retention by size that keeps few, makes room for more.
-func TestAFullDiskTakesRecordsAgain(t *testing.T) {
+// TestFullDiskRecoversByShortening fills a real disk with a single segment. Deleting most of its records, or setting a small retention.bytes, must
+// free space for new records.
+func TestFullDiskRecoversByShortening(t *testing.T) {
 	for name, free := range map[string]func(*Dirs, *Log) error{
 		"DeleteRecords": func(d *Dirs, l *Log) error {
 			_, err := d.DeleteRecords(l.Partition(), l.LogEnd()-30)
@@ -123,21 +122,21 @@ func TestAFullDiskTakesRecordsAgain(t *testing.T) {
 				l.SetHighWatermark(l.LogEnd())
 			}
 			if n := l.SegmentCount(); n != 1 {
-				t.Fatalf("%d segments", n)
+				t.Fatalf("got %d segments, want 1", n)
 			}
 			if err := free(d, l); err != nil {
 				t.Fatal(err)
 			}
 			for began := time.Now(); disk.Look().State != diskspace.Enough; time.Sleep(20 * time.Millisecond) {
 				if time.Since(began) > time.Minute {
-					t.Fatalf("after a minute: %s", disk.Status().Problem())
+					t.Fatalf("disk is still low on space after a minute: %s", disk.Status().Problem())
 				}
 			}
 			if kept := l.LogEnd() - l.LogStart(); kept < 30 || kept > 35 {
-				t.Errorf("%d records are left", kept)
+				t.Errorf("got %d remaining records, want 30 to 35", kept)
 			}
 			if s := disk.Look(); s.Reserve != 4<<20 {
-				t.Errorf("the reserve has %d bytes", s.Reserve)
+				t.Errorf("got a reserve of %d bytes, want 4 MiB", s.Reserve)
 			}
 		})
 	}

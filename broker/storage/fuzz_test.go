@@ -10,7 +10,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// fuzzDir is a directory in memory that holds the given files.
+// fuzzDir returns the options for an in-memory directory that contains the given files.
 func fuzzDir(t testing.TB, files map[string][]byte) Options {
 	t.Helper()
 	mem := pebblevfs.NewMem()
@@ -30,7 +30,7 @@ func fuzzDir(t testing.TB, files map[string][]byte) Options {
 	return o
 }
 
-// seedLog is a segment of five batches with all that lies beside it.
+// seedLog returns the files of a log that has one segment with five batches.
 func seedLog(t testing.TB) map[string][]byte {
 	t.Helper()
 	o := fuzzDir(t, nil)
@@ -60,8 +60,8 @@ func seedLog(t testing.TB) map[string][]byte {
 	return files
 }
 
-// FuzzRecover opens whatever bytes after an unclean stop: what is left is whole
-// batches with right checksums, the begin of the bytes, and opens again as it is.
+// FuzzRecover recovers a segment with arbitrary content after an unclean shutdown. The result must be a prefix of the input that consists of complete
+// batches with valid checksums, and must be unchanged after reopening.
 func FuzzRecover(f *testing.F) {
 	const name = "00000000000000000000.log"
 	data := seedLog(f)[name]
@@ -75,15 +75,15 @@ func FuzzRecover(f *testing.F) {
 		o := fuzzDir(t, map[string][]byte{name: data})
 		l, err := Open(o)
 		if err != nil {
-			return // messages of an old format
+			return // The input has messages in an old format.
 		}
 		kept := segmentBytes(t, l)
 		if !bytes.HasPrefix(data, kept) {
-			t.Fatalf("%d bytes that are no begin of the %d", len(kept), len(data))
+			t.Fatalf("the %d recovered bytes are not a prefix of the %d input bytes", len(kept), len(data))
 		}
 		for v, err := range batch.All(kept) {
 			if err != nil || v.CheckCRC() != nil {
-				t.Fatalf("kept a batch: %v, %v", err, v.CheckCRC())
+				t.Fatalf("recovery kept an invalid batch: %v, %v", err, v.CheckCRC())
 			}
 		}
 		end := l.LogEnd()
@@ -94,7 +94,7 @@ func FuzzRecover(f *testing.F) {
 			o.Clean, o.Files = clean, NewFiles(o.Files.fs, 4)
 			again := mustOpen(t, o)
 			if again.LogEnd() != end || !bytes.Equal(segmentBytes(t, again), kept) {
-				t.Fatalf("clean %v: the end is %d, was %d", clean, again.LogEnd(), end)
+				t.Fatalf("clean %v: got log end offset %d, want %d", clean, again.LogEnd(), end)
 			}
 			if err := again.Close(); err != nil {
 				t.Fatal(err)
@@ -103,7 +103,7 @@ func FuzzRecover(f *testing.F) {
 	})
 }
 
-// segmentBytes are the bytes of the log's one segment that count.
+// segmentBytes returns the content of the log's only segment.
 func segmentBytes(t testing.TB, l *Log) []byte {
 	t.Helper()
 	data, err := readFile(l.fs(), l.at("00000000000000000000.log"))
@@ -113,9 +113,8 @@ func segmentBytes(t testing.TB, l *Log) []byte {
 	return data
 }
 
-// fuzzBeside opens a log in which one file beside the segment has whatever bytes:
-// every batch is served, or nothing is.
-func fuzzBeside(f *testing.F, name string) {
+// fuzzIndexFile opens a log in which the named index file has arbitrary content. Every batch must still be served correctly.
+func fuzzIndexFile(f *testing.F, name string) {
 	files := seedLog(f)
 	f.Add(files[name], true)
 	f.Add([]byte{}, true)
@@ -132,7 +131,7 @@ func fuzzBeside(f *testing.F, name string) {
 		o.Clean = clean
 		l, err := Open(o)
 		if err != nil {
-			t.Fatalf("a log whose segment is whole does not open: %v", err)
+			t.Fatalf("cannot open a log with an intact segment: %v", err)
 		}
 		defer l.Close()
 		for v := range batch.All(want) {
@@ -143,24 +142,23 @@ func fuzzBeside(f *testing.F, name string) {
 			got, err := s.AppendTo(nil)
 			s.Release()
 			if err != nil || !bytes.Equal(got, v) {
-				t.Fatalf("at %d: %d other bytes: %v", v.BaseOffset(), len(got), err)
+				t.Fatalf("read at offset %d: got %d bytes that do not match: %v", v.BaseOffset(), len(got), err)
 			}
 			if found, err := l.OffsetForTimestamp(v.MaxTimestamp()); err != nil || found.Offset != v.BaseOffset() {
-				t.Fatalf("timestamp of %d: %+v, %v", v.BaseOffset(), found, err)
+				t.Fatalf("lookup of the timestamp of offset %d: got %+v, %v", v.BaseOffset(), found, err)
 			}
 		}
 		if err := l.TruncateTo(2); err != nil || l.LogEnd() != 2 {
-			t.Fatalf("truncated to %d: %v", l.LogEnd(), err)
+			t.Fatalf("truncation: got log end offset %d, %v; want 2", l.LogEnd(), err)
 		}
 	})
 }
 
-func FuzzOffsetIndex(f *testing.F) { fuzzBeside(f, "00000000000000000000.index") }
+func FuzzOffsetIndex(f *testing.F) { fuzzIndexFile(f, "00000000000000000000.index") }
 
-func FuzzTimeIndex(f *testing.F) { fuzzBeside(f, "00000000000000000000.timeindex") }
+func FuzzTimeIndex(f *testing.F) { fuzzIndexFile(f, "00000000000000000000.timeindex") }
 
-// FuzzTransactionIndex: an index of aborted transactions is read whole or
-// refused.
+// FuzzTransactionIndex checks that a transaction index is either parsed completely or rejected.
 func FuzzTransactionIndex(f *testing.F) {
 	f.Add(appendAborted(nil, AbortedTransaction{Producer: 3, First: 1, Last: 9, LastStable: 10}))
 	f.Add(make([]byte, txnEntry))
@@ -174,12 +172,12 @@ func FuzzTransactionIndex(f *testing.F) {
 			again = appendAborted(again, a)
 		}
 		if !bytes.Equal(again, data) {
-			t.Fatalf("%x reads as %v", data, list)
+			t.Fatalf("%x was parsed as %v, which does not round-trip", data, list)
 		}
 	})
 }
 
-// FuzzVerify reads whatever files there may be and never fails for their bytes.
+// FuzzVerify checks that Verify never returns an error because of the content of the files.
 func FuzzVerify(f *testing.F) {
 	files := seedLog(f)
 	f.Add(files["00000000000000000000.log"], files["00000000000000000000.index"], files["00000000000000000000.timeindex"])

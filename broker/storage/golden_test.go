@@ -14,18 +14,18 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// apacheDirs are partitions that Apache's brokers wrote: all codecs, idempotent
-// and transactional producers, group and transaction state.
+// apacheDirs returns partition directories that Apache Kafka wrote. They cover all codecs, idempotent and transactional producers, and group and
+// transaction state.
 func apacheDirs(t testing.TB) []string {
 	t.Helper()
 	dirs, err := filepath.Glob("testdata/apache/*/*")
 	if err != nil || len(dirs) < 6 {
-		t.Fatalf("%d partitions of Apache's: %v", len(dirs), err)
+		t.Fatalf("got %d Apache Kafka partitions, want at least 6: %v", len(dirs), err)
 	}
 	return dirs
 }
 
-// copyOf copies a directory, so that a log may be opened in it.
+// copyOf copies a directory, so that opening a log does not modify the original.
 func copyOf(t testing.TB, dir string) string {
 	t.Helper()
 	to := t.TempDir()
@@ -35,7 +35,7 @@ func copyOf(t testing.TB, dir string) string {
 	return to
 }
 
-// logBytes are the bytes of all segments in a directory.
+// logBytes returns the concatenated content of all segments in a directory.
 func logBytes(t testing.TB, dir string) []byte {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.log"))
@@ -53,9 +53,8 @@ func logBytes(t testing.TB, dir string) []byte {
 	return all
 }
 
-// TestOpensApache: what Apache's brokers wrote is served as it is, after an
-// orderly stop and after a crash, and what is derived from it is what Apache
-// derived.
+// TestOpensApache checks that logs written by Apache Kafka are served unchanged after a clean shutdown and after a crash, and that the derived files
+// match Apache Kafka's.
 func TestOpensApache(t *testing.T) {
 	for _, dir := range apacheDirs(t) {
 		t.Run(strings.TrimPrefix(dir, "testdata/apache/"), func(t *testing.T) {
@@ -86,7 +85,7 @@ func TestOpensApache(t *testing.T) {
 	}
 }
 
-// compareFiles wants the files of a kind to have the bytes that Apache wrote.
+// compareFiles verifies that the files with a suffix are identical to the files that Apache Kafka wrote.
 func compareFiles(t *testing.T, apache, ours, suffix string) {
 	t.Helper()
 	files, _ := filepath.Glob(filepath.Join(apache, "*"+suffix))
@@ -97,7 +96,7 @@ func compareFiles(t *testing.T, apache, ours, suffix string) {
 		}
 		got, err := os.ReadFile(filepath.Join(ours, filepath.Base(name)))
 		if err != nil && len(want) > 0 || !bytes.Equal(got, want) {
-			t.Errorf("%s: %x, Apache's is %x: %v", filepath.Base(name), got, want, err)
+			t.Errorf("%s: got %x, Apache Kafka wrote %x: %v", filepath.Base(name), got, want, err)
 		}
 	}
 }
@@ -116,8 +115,7 @@ func TestVerifiesApache(t *testing.T) {
 	}
 }
 
-// TestDerivedFilesOfApache throws away all that can be derived and wants it back
-// as Apache had it.
+// TestDerivedFilesOfApache deletes all derived files and checks that the rebuilt ones match Apache Kafka's.
 func TestDerivedFilesOfApache(t *testing.T) {
 	for _, dir := range []string{"testdata/apache/3.9.2/t-log-0", "testdata/apache/4.3.1/t-log-0"} {
 		at := copyOf(t, dir)
@@ -139,7 +137,7 @@ func TestDerivedFilesOfApache(t *testing.T) {
 			}
 		}
 		o := testOptions(t, vfs.Default, at)
-		o.Config.IndexIntervalBytes = 100 // as these topics were made
+		o.Config.IndexIntervalBytes = 100 // the config with which these topics were created
 		l := mustOpen(t, o)
 		if got, err := l.AbortedTransactions(0, l.LogEnd()); err != nil || !reflect.DeepEqual(got, aborted) {
 			t.Errorf("aborted %v, want %v: %v", got, aborted, err)
@@ -169,10 +167,9 @@ func withClean(o Options, clean bool) Options {
 	return o
 }
 
-// TestDamageIsNeverServed breaks one thing at a time in a partition that was closed in order.
-// Nothing wrong is ever served: it is repaired from what is true, or the log or
-// the read fails and says where.
-func TestDamageIsNeverServed(t *testing.T) {
+// TestCorruptionIsNeverServed corrupts one thing at a time in a cleanly closed partition. Incorrect data must never be served. Either the file is
+// rebuilt from the segment, or Open or the read fails and reports the location.
+func TestCorruptionIsNeverServed(t *testing.T) {
 	flip := func(at int) func([]byte) []byte {
 		return func(b []byte) []byte { b[(at+len(b))%len(b)] ^= 0x41; return b }
 	}
@@ -180,8 +177,8 @@ func TestDamageIsNeverServed(t *testing.T) {
 		name, file string
 		change     func([]byte) []byte
 		clean      bool
-		repaired   bool   // all batches are served; else an error says where
-		findings   string // a part of what Verify says before it is opened
+		repaired   bool   // all batches are served; otherwise an error reports the location
+		findings   string // substring of the findings of Verify before the log is opened
 	}{
 		{"missing index", "00000000000000000000.index", nil, true, true, "missing"},
 		{"missing index of the active segment", "*1.index", nil, true, true, "missing"},
@@ -196,16 +193,16 @@ func TestDamageIsNeverServed(t *testing.T) {
 			"no batch at position",
 		},
 		{"half an entry in the index", "*1.index", func(b []byte) []byte { return append(b, 0, 0, 9) }, true, true, ""},
-		{"index of its full size", "*1.index", func(b []byte) []byte { return append(b, make([]byte, 10<<20-len(b))...) }, true, true, ""},
+		{"preallocated index", "*1.index", func(b []byte) []byte { return append(b, make([]byte, 10<<20-len(b))...) }, true, true, ""},
 		{"flipped last entry of the time index", "00000000000000000000.timeindex", flip(-10), true, true, "timestamp"},
 		{"garbage in the snapshot", "*.snapshot", flip(7), true, true, "snapshot"},
 		{"garbage in the epochs", "leader-epoch-checkpoint", func([]byte) []byte { return []byte("what\n") }, true, true, "leader-epoch"},
 		{"flipped length in a closed segment", "00000000000000000000.log", flip(10), true, false, "position 0"},
 		{"flipped magic in a closed segment", "00000000000000000000.log", flip(16), true, false, "position 0"},
 		{"flipped record in a closed segment", "00000000000000000000.log", flip(200), true, true, "checksum"},
-		{"zeroes after the log", "*1.log", func(b []byte) []byte { return append(b, make([]byte, 5000)...) }, false, true, "magic 0"},
+		{"zeros after the log", "*1.log", func(b []byte) []byte { return append(b, make([]byte, 5000)...) }, false, true, "magic byte 0"},
 		{"torn tail", "*1.log", func(b []byte) []byte { return append(b, b[:100]...) }, false, true, ""},
-		{"a batch twice", "*1.log", func(b []byte) []byte { return append(b, b[len(b)-1072:]...) }, false, true, ""},
+		{"duplicate batch", "*1.log", func(b []byte) []byte { return append(b, b[len(b)-1072:]...) }, false, true, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			o := testOptions(t, vfs.Default, t.TempDir())
@@ -226,7 +223,7 @@ func TestDamageIsNeverServed(t *testing.T) {
 			if err := l.Close(); err != nil {
 				t.Fatal(err)
 			}
-			name := damage(t, o.Dir, tc.file, tc.change)
+			name := corruptFile(t, o.Dir, tc.file, tc.change)
 			want = changed(t, want, o.Dir, tc.name)
 			if report, err := Verify(vfs.Default, o.Dir); err != nil || tc.findings != "" && !mentions(report, filepath.Base(name), tc.findings) {
 				t.Errorf("verify of %s found %v, want %q: %v", name, report.Findings, tc.findings, err)
@@ -237,16 +234,16 @@ func TestDamageIsNeverServed(t *testing.T) {
 	}
 }
 
-// damage changes the file that matches a pattern; no change removes it. A leading
-// star means the last file of the kind.
-func damage(t *testing.T, dir, pattern string, change func([]byte) []byte) string {
+// corruptFile applies change to the last file that matches a pattern, or removes the file if change is nil. The prefix "*1" stands for the last file
+// with the given suffix.
+func corruptFile(t *testing.T, dir, pattern string, change func([]byte) []byte) string {
 	t.Helper()
 	if i := strings.LastIndex(pattern, "*1"); i >= 0 {
 		pattern = "*" + pattern[i+2:]
 	}
 	files, _ := filepath.Glob(filepath.Join(dir, pattern))
 	if len(files) == 0 {
-		t.Fatalf("no file %s", pattern)
+		t.Fatalf("no file matches %s", pattern)
 	}
 	name := files[len(files)-1]
 	if change == nil {
@@ -265,8 +262,8 @@ func damage(t *testing.T, dir, pattern string, change func([]byte) []byte) strin
 	return name
 }
 
-// changed is what a reader gets where the damage is inside of records: their
-// batch, whose checksum tells the client.
+// changed returns the bytes that a reader should get. If records are corrupt, the reader gets their batch unchanged and detects the corruption by its
+// checksum.
 func changed(t *testing.T, want []byte, dir, name string) []byte {
 	if !strings.Contains(name, "flipped record") {
 		return want
@@ -283,7 +280,7 @@ func mentions(r Report, name, text string) bool {
 	return false
 }
 
-// serve opens a damaged log and reads every offset of it.
+// serve opens a corrupt log and reads every offset.
 func serve(t *testing.T, o Options, want []byte, repaired bool) {
 	t.Helper()
 	l, err := Open(o)
@@ -297,7 +294,7 @@ func serve(t *testing.T, o Options, want []byte, repaired bool) {
 	if !repaired {
 		if _, err := l.Read(0, 1<<20, l.LogEnd(), true); errors.CodeOf(err) != errors.CorruptMessage &&
 			errors.CodeOf(err) != errors.UnsupportedForMessageFormat {
-			t.Fatalf("read of a damaged segment: %v", err)
+			t.Fatalf("read of a corrupt segment: unexpected result %v", err)
 		}
 		return
 	}
@@ -312,15 +309,15 @@ func serve(t *testing.T, o Options, want []byte, repaired bool) {
 		got, err := s.AppendTo(nil)
 		s.Release()
 		if err != nil || !bytes.Equal(got, v) {
-			t.Fatalf("read at %d: %d bytes of another batch: %v", v.BaseOffset(), len(got), err)
+			t.Fatalf("read at %d: got %d bytes that do not match the batch: %v", v.BaseOffset(), len(got), err)
 		}
 		found, err := l.OffsetForTimestamp(v.MaxTimestamp())
 		if err != nil || found.Offset != v.BaseOffset() {
-			t.Fatalf("timestamp %d is at %d: %+v, %v", v.MaxTimestamp(), v.BaseOffset(), found, err)
+			t.Fatalf("timestamp %d: want offset %d, got %+v, %v", v.MaxTimestamp(), v.BaseOffset(), found, err)
 		}
 	}
 	if end := l.LogEnd(); end != 21 {
-		t.Fatalf("the log ends at %d", end)
+		t.Fatalf("got log end offset %d, want 21", end)
 	}
 	if p := l.Producers(); len(p) != 1 || p[0].LastSequence() != 20 {
 		t.Fatalf("producers %+v", p)

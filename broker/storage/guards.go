@@ -1,7 +1,7 @@
 package storage
 
-// inherit takes over the guards of the log that this one replaces: coordinators are being
-// asked for batches that are appended with them.
+// inherit takes over the verification guards of the log that l replaces. Verification requests may be in flight for batches that will be appended
+// with those guards.
 func (l *Log) inherit(old *Log) {
 	old.producing.Lock()
 	defer old.producing.Unlock()

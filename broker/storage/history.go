@@ -31,8 +31,8 @@ func (l *Log) restoreBatches(at kafka.Offset) error {
 	if errors.Is(err, errNotExist) || errors.Is(err, producer.ErrCorrupt) {
 		history, err = l.scanBatches(at)
 	}
-	// Corruption below a snapshot is reported by the reads that meet it. It must not keep the log offline.
-	if err != nil && !damaged(err) && !errors.Is(err, errIndex) {
+	// Corruption below a snapshot is reported by the reads that encounter it. It must not keep the log offline.
+	if err != nil && !isCorrupt(err) && !errors.Is(err, errIndex) {
 		return err
 	}
 	l.producing.Lock()

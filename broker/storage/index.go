@@ -12,38 +12,33 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// errIndex marks an index that contradicts itself or its segment; it is built
-// anew from the segment then.
-var errIndex = errors.New("the index is damaged")
+// errIndex marks an index that is inconsistent with itself or with its segment. Such an index is rebuilt from the segment.
+var errIndex = errors.New("corrupt index")
 
-// maxTail bounds the entries that an index keeps in memory, in bytes: enough
-// that consumers near the end of a log search memory only, little enough that a
-// broker with thousands of busy partitions does not feel it.
+// maxTail limits the in-memory entries of an index, in bytes. It is large enough that lookups near the end of a log need no I/O, and small enough for
+// a broker with thousands of busy partitions.
 const maxTail = 32 << 10
 
-// indexPage is how many bytes of the file the last steps of a search read at
-// once.
+// indexPage is the size of the single read that completes a binary search in the file.
 const indexPage = 4 << 10
 
-// entries is the shared core of the offset and the time index: fixed-width
-// entries in ascending order, the first of them in the file, the last ones in
-// memory until flush. Lookups do not wait for the appends' write(2).
+// entries implements the storage of the offset index and the time index. It holds fixed-width entries in ascending order. Older entries are in the
+// file, and the latest ones stay in memory until flush. Lookups do not wait for the write(2) of an append.
 //
-// Apache maps these files into memory. We read and write them: a disk that is
-// full or fails is then an error of a system call and not a signal that ends the
-// process, and 10,000 idle partitions map nothing.
+// Apache Kafka memory-maps these files, whereas kvorum reads and writes them. A full or failing disk therefore causes a system call error instead of
+// a fatal signal, and 10,000 idle partitions need no mappings.
 type entries struct {
 	file  *file
 	width int
 
-	mu     sync.RWMutex
-	loaded bool // stored is known
-	unmade bool // the file may not be there: flush makes it, even for no entry
-	stored int  // entries in the file
-	tail   []byte
+	mu        sync.RWMutex
+	loaded    bool // stored is valid
+	uncreated bool // the file may not exist; flush creates it even without entries
+	stored    int  // number of entries in the file
+	tail      []byte
 }
 
-// column is one number of an entry.
+// column is one numeric field of an entry.
 type column struct{ at, width int }
 
 func (c column) of(entry []byte) int64 {
@@ -58,9 +53,8 @@ const maxWidth = 12
 
 type entry [maxWidth]byte
 
-// load finds the number of entries in the file. Apache makes the file of an
-// active segment its full size at once: the zeroes at its end are no entries.
-// x.mu is held.
+// load determines the number of entries in the file. Apache Kafka preallocates the index of an active segment, so trailing zeros are not entries.
+// x.mu must be held.
 func (x *entries) load() error {
 	if x.loaded {
 		return nil
@@ -72,10 +66,9 @@ func (x *entries) load() error {
 	defer x.file.release()
 	info, err := f.Stat()
 	if err != nil {
-		return fmt.Errorf("size of %s: %w", x.file.name(), err)
+		return fmt.Errorf("stat %s: %w", x.file.name(), err)
 	}
-	// The first entry may be all zeroes; of the others only those that were
-	// never written are.
+	// The first entry may be all zeros. Any later entry is all zeros only if it was never written.
 	low, high := 1, int(info.Size())/x.width
 	for low < high {
 		middle := int(uint(low+high) / 2)
@@ -93,7 +86,7 @@ func (x *entries) load() error {
 	return nil
 }
 
-// read reads whole entries of the file from the i-th on.
+// read fills dst with entries from the file, starting at entry i.
 func (x *entries) read(f vfs.File, i int, dst []byte) error {
 	if _, err := f.ReadAt(dst, int64(i)*int64(x.width)); err != nil {
 		if errors.Is(err, io.EOF) {
@@ -104,8 +97,7 @@ func (x *entries) read(f vfs.File, i int, dst []byte) error {
 	return nil
 }
 
-// ready loads the index where it has not been used yet and leaves x.mu locked
-// for reading.
+// ready loads the index on first use. On success it returns with x.mu read-locked.
 func (x *entries) ready() error {
 	x.mu.RLock()
 	if x.loaded {
@@ -122,11 +114,10 @@ func (x *entries) ready() error {
 	return nil
 }
 
-// count is the number of entries; x.mu is held.
+// count returns the number of entries. x.mu must be held.
 func (x *entries) count() int { return x.stored + len(x.tail)/x.width }
 
-// floor finds the last entry whose column is at most key, and its place. It is
-// -1 where there is none.
+// floor returns the index and the content of the last entry whose column c is at most key. The index is -1 if there is no such entry.
 func (x *entries) floor(c column, key int64) (int, entry, error) {
 	if err := x.ready(); err != nil {
 		return -1, entry{}, err
@@ -134,7 +125,7 @@ func (x *entries) floor(c column, key int64) (int, entry, error) {
 	defer x.mu.RUnlock()
 	if n := len(x.tail) / x.width; n > 0 && c.of(x.tail) <= key {
 		low := search(x.tail, x.width, n, c, key)
-		return x.stored + low, x.cut(x.tail, low), nil
+		return x.stored + low, x.entryAt(x.tail, low), nil
 	}
 	if x.stored == 0 {
 		return -1, entry{}, nil
@@ -142,8 +133,7 @@ func (x *entries) floor(c column, key int64) (int, entry, error) {
 	return x.floorStored(c, key)
 }
 
-// search is the place of the last of n entries whose column is at most key; the
-// first one's is.
+// search returns the index of the last of n entries whose column c is at most key. The first entry must satisfy that condition.
 func search(data []byte, width, n int, c column, key int64) int {
 	low, high := 0, n-1
 	for low < high {
@@ -157,16 +147,15 @@ func search(data []byte, width, n int, c column, key int64) int {
 	return low
 }
 
-func (x *entries) cut(data []byte, i int) (e entry) {
+func (x *entries) entryAt(data []byte, i int) (e entry) {
 	copy(e[:], data[i*x.width:(i+1)*x.width])
 	return e
 }
 
-// pages lends the memory of searches in files.
+// pages pools the buffers for searches in index files.
 var pages = sync.Pool{New: func() any { return new([indexPage]byte) }}
 
-// floorStored searches the file: by single entries down to a page, then in the
-// page.
+// floorStored does a binary search in the file. It reads single entries until the range fits in one page, and then searches that page in memory.
 func (x *entries) floorStored(c column, key int64) (int, entry, error) {
 	f, err := x.file.acquire()
 	if err != nil {
@@ -176,7 +165,7 @@ func (x *entries) floorStored(c column, key int64) (int, entry, error) {
 	page := pages.Get().(*[indexPage]byte)
 	defer pages.Put(page)
 	perPage := indexPage / x.width
-	low, high := 0, x.stored // the answer is low-1 .. high-1
+	low, high := 0, x.stored // The result is in [low-1, high-1].
 	for high-low > perPage {
 		middle := int(uint(low+high) / 2)
 		e := page[:x.width]
@@ -194,20 +183,19 @@ func (x *entries) floorStored(c column, key int64) (int, entry, error) {
 		return -1, entry{}, err
 	}
 	if c.of(data) > key {
-		return -1, entry{}, nil // low is 0 then
+		return -1, entry{}, nil // In this case low is 0.
 	}
 	i := search(data, x.width, high-low, c, key)
-	return low + i, x.cut(data, i), nil
+	return low + i, x.entryAt(data, i), nil
 }
 
-// atLocked returns the i-th entry, false where there are not that many; ready has
-// been called.
+// atLocked returns entry i, or false if i is out of range. The caller must have called ready.
 func (x *entries) atLocked(i int) (entry, bool, error) {
 	switch {
 	case i < 0 || i >= x.count():
 		return entry{}, false, nil
 	case i >= x.stored:
-		return x.cut(x.tail, i-x.stored), true, nil
+		return x.entryAt(x.tail, i-x.stored), true, nil
 	}
 	f, err := x.file.acquire()
 	if err != nil {
@@ -219,7 +207,7 @@ func (x *entries) atLocked(i int) (entry, bool, error) {
 	return e, err == nil, err
 }
 
-// last returns the last entry; false where there is none.
+// last returns the last entry, or false if the index is empty.
 func (x *entries) last() (entry, bool, error) {
 	if err := x.ready(); err != nil {
 		return entry{}, false, err
@@ -228,8 +216,7 @@ func (x *entries) last() (entry, bool, error) {
 	return x.atLocked(x.count() - 1)
 }
 
-// append adds an entry in memory and writes the older half of the tail where it
-// has grown long.
+// append adds an entry in memory. If the tail exceeds maxTail, it writes the older half to the file.
 func (x *entries) append(e []byte) error {
 	x.mu.Lock()
 	x.tail = append(x.tail, e...)
@@ -241,26 +228,25 @@ func (x *entries) append(e []byte) error {
 	return nil
 }
 
-// flush writes the tail to the file, without fsync.
+// flush writes the tail to the file without an fsync.
 func (x *entries) flush() error {
 	x.mu.RLock()
 	n := len(x.tail) / x.width
 	x.mu.RUnlock()
-	if n == 0 && !x.unmade {
+	if n == 0 && !x.uncreated {
 		return nil
 	}
 	return x.write(n)
 }
 
-// write moves the first n entries of the tail to the file. Only one goroutine
-// at a time appends, flushes or truncates.
+// write moves the first n entries of the tail to the file. Only one goroutine at a time may append, flush or truncate.
 func (x *entries) write(n int) error {
 	f, err := x.file.acquire()
 	if err != nil {
 		return err
 	}
 	defer x.file.release()
-	x.unmade = false
+	x.uncreated = false
 	data := x.tail[:n*x.width]
 	if _, err := f.WriteAt(data, int64(x.stored)*int64(x.width)); err != nil {
 		return fmt.Errorf("write %d entries to %s: %w", n, x.file.name(), err)
@@ -287,8 +273,8 @@ func (x *entries) truncate(n int) error {
 	return x.file.truncate(int64(x.stored) * int64(x.width))
 }
 
-// offsetIndex maps offsets to positions of batches: an entry holds the last
-// offset of a batch and the position at which the batch begins (OffsetIndex).
+// offsetIndex maps offsets to file positions (OffsetIndex). Each entry contains the last offset of a batch and the position at which that batch
+// starts.
 type offsetIndex struct {
 	entries
 	base kafka.Offset
@@ -305,9 +291,8 @@ func newOffsetIndex(f *file, base kafka.Offset) *offsetIndex {
 	return &offsetIndex{entries: entries{file: f, width: offsetEntry}, base: base}
 }
 
-// indexed is what an entry of the offset index says: the batch at position ends
-// with last. A position of 0 stands for the begin of the segment, of which the
-// index knows no offset.
+// indexed is a decoded entry of the offset index. The batch at position ends with offset last. Position 0 represents the start of the segment, for
+// which the index has no offset.
 type indexed struct {
 	last     kafka.Offset
 	position int64
@@ -317,12 +302,12 @@ func (x *offsetIndex) decode(e entry) indexed {
 	return indexed{last: x.base + kafka.Offset(columnOffset.of(e[:])), position: columnPosition.of(e[:])}
 }
 
-// lookup finds the last entry at or before an offset.
+// lookup returns the last entry at or before an offset.
 func (x *offsetIndex) lookup(at kafka.Offset) (indexed, error) {
 	return x.find(columnOffset, int64(at-x.base))
 }
 
-// before finds the last entry at or before a position.
+// before returns the last entry at or before a position.
 func (x *offsetIndex) before(position int64) (indexed, error) {
 	return x.find(columnPosition, position)
 }
@@ -333,7 +318,7 @@ func (x *offsetIndex) find(c column, key int64) (indexed, error) {
 		return indexed{last: kafka.NoOffset}, err
 	}
 	found := x.decode(e)
-	if found.last < x.base || found.position <= 0 { // no entry is for the first batch
+	if found.last < x.base || found.position <= 0 { // The first batch never has an entry.
 		return found, fmt.Errorf("%w: %s has offset %d at position %d", errIndex, x.file.name(), found.last, found.position)
 	}
 	return found, nil
@@ -343,7 +328,7 @@ func (x *offsetIndex) find(c column, key int64) (indexed, error) {
 func (x *offsetIndex) add(last kafka.Offset, position int64) error {
 	if planted.Is(planted.TrustIndex) {
 		if e, ok, err := x.last(); err != nil || ok && x.decode(e).last >= last {
-			return err // it is there already
+			return err // The entry already exists.
 		}
 	}
 	var e [offsetEntry]byte
@@ -352,16 +337,15 @@ func (x *offsetIndex) add(last kafka.Offset, position int64) error {
 	return x.append(e[:])
 }
 
-// full reports whether the index has as many entries as bytes can hold
-// (segment.index.bytes). Apache keeps one entry of the time index free for the
-// roll; so do we, of both.
+// full reports whether the index has reached the given size (segment.index.bytes). Apache Kafka reserves one entry of the time index for the roll.
+// kvorum reserves one in both indexes.
 func (x *entries) full(bytes int64) bool {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return int64(x.count()+1) >= max(bytes/int64(x.width), 2)
 }
 
-// clear drops all entries, whatever the file has.
+// clear removes all entries, regardless of the file's content.
 func (x *entries) clear() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()

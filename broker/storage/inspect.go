@@ -2,22 +2,21 @@ package storage
 
 import "kvorum/internal/kafka"
 
-// Inspect reads the batch with an offset whole, and notes it if it is damaged: a read of the
-// log believes headers, and checksums are compared by who uses the records. Without such a
-// batch there is nothing wrong.
+// Inspect reads the entire batch that contains an offset, and records any corruption. Ordinary reads check only headers and leave checksum validation
+// to the user of the records. Inspect returns nil if there is no such batch.
 func (l *Log) Inspect(at kafka.Offset) error {
 	if err := l.check(); err != nil {
 		return err
 	}
-	l.appending.Lock() // so that nothing is cut meanwhile
+	l.appending.Lock() // Prevent a concurrent truncation.
 	defer l.appending.Unlock()
 	all := *l.segments.Load()
 	for _, s := range all[max(floor(all, at), 0):] {
 		found, err := s.inspect(at)
 		switch {
-		case damaged(err):
-			l.noteDamage(s, err, at)
-			return refusal(err)
+		case isCorrupt(err):
+			l.recordCorruption(s, err, at)
+			return wireError(err)
 		case found || err != nil:
 			return l.searchFailed(err)
 		}
@@ -25,7 +24,7 @@ func (l *Log) Inspect(at kafka.Offset) error {
 	return nil
 }
 
-// inspect is Inspect for one segment; found is false where it ends before the offset.
+// inspect implements Inspect for one segment. found is false if the segment ends before the offset.
 func (s *segment) inspect(at kafka.Offset) (found bool, err error) {
 	f, err := s.log.acquire()
 	if err != nil {
@@ -37,16 +36,15 @@ func (s *segment) inspect(at kafka.Offset) (found bool, err error) {
 	if err != nil || !found {
 		return false, err
 	}
-	w := walkWhole(f, s.log.name())
+	w := walkFull(f, s.log.name())
 	if h, err = w.next(h.position, size); err == nil {
 		err = w.checkCRC(h)
 	}
 	return true, err
 }
 
-// AfterDamage is the first offset after a damaged one from which on the log can be read, as far
-// as steps that double and then halve find it: what lies between two damaged places may be left
-// out. It is the log's end where there is none.
+// AfterDamage returns the first readable offset after the corrupt offset at, or the log end offset if there is none. It uses an exponential search
+// followed by a binary search, so it may skip intact records between two corrupt ranges.
 func (l *Log) AfterDamage(at kafka.Offset) kafka.Offset {
 	good := l.LogEnd()
 	for step := kafka.Offset(1); at+step < good; step *= 2 {

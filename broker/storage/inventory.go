@@ -134,7 +134,7 @@ func (inv *inventory) remove(p kafka.TopicPartition) error {
 	return inv.write(fmt.Appendf(nil, "remove %s\n", p))
 }
 
-// write appends a line for a change that entries already has; mu is held.
+// write appends a line for a change that has already been applied to entries. inv.mu must be held.
 func (inv *inventory) write(line []byte) error {
 	if inv.stale || inv.failed || inv.lines > 2*len(inv.entries)+inventorySlack {
 		return inv.rewrite()
@@ -148,7 +148,7 @@ func (inv *inventory) write(line []byte) error {
 	return err
 }
 
-// rewrite durably replaces the file with the current entries; mu is held.
+// rewrite durably replaces the file with the current entries. inv.mu must be held.
 func (inv *inventory) rewrite() error {
 	text := fmt.Appendf(nil, "start %d\n", inv.startNs)
 	for p, e := range inv.entries {

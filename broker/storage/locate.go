@@ -5,36 +5,35 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Location is where a record lies on disk.
+// Location describes where a record is stored on disk.
 type Location struct {
-	File     string // the segment's file
+	File     string // path of the segment file
 	Segment  kafka.Offset
-	Position int64 // of its batch in the file
-	Size     int64 // of its batch
+	Position int64 // position of the record's batch in the file
+	Size     int64 // size of the record's batch
 
-	// Batch is the batch's first offset and Last its last one.
+	// Batch and Last are the first and last offsets of the batch.
 	Batch, Last kafka.Offset
 	Epoch       kafka.LeaderEpoch
 
-	// Index is the index's file; its entry for IndexOffset leads to
-	// IndexPosition, from where batches are walked. IndexOffset is NoOffset where
-	// the walk begins with the segment.
+	// Index is the path of the offset index. Its entry for IndexOffset points to IndexPosition, where the scan for the batch starts. IndexOffset is
+	// NoOffset if the scan starts at the beginning of the segment.
 	Index         string
 	IndexOffset   kafka.Offset
 	IndexPosition int64
 }
 
-// Locate finds the batch that holds an offset, or the first one after it where
-// the record itself was compacted away (OFFSET_OUT_OF_RANGE where there is none).
+// Locate returns the location of the batch that contains an offset. If compaction removed that batch, it returns the next one. It returns
+// OFFSET_OUT_OF_RANGE if there is none.
 func (l *Log) Locate(at kafka.Offset) (Location, error) {
 	if err := l.check(); err != nil {
 		return Location{}, err
 	}
-	l.appending.Lock() // so that the index is not ahead of the segment
+	l.appending.Lock() // Ensure that the index is not ahead of the segment.
 	defer l.appending.Unlock()
 	all := *l.segments.Load()
 	if at < l.LogStart() || at >= l.LogEnd() {
-		return Location{}, errors.New(errors.OffsetOutOfRange, "offset %d of %s is outside of %d to %d", at, l.options.Partition, l.LogStart(),
+		return Location{}, errors.New(errors.OffsetOutOfRange, "offset %d of %s is outside the range %d to %d", at, l.options.Partition, l.LogStart(),
 			l.LogEnd())
 	}
 	for _, s := range all[max(floor(all, at), 0):] {
@@ -46,7 +45,7 @@ func (l *Log) Locate(at kafka.Offset) (Location, error) {
 			return where, nil
 		}
 	}
-	return Location{}, errors.New(errors.OffsetOutOfRange, "the records of %s from offset %d on were compacted away", l.options.Partition, at)
+	return Location{}, errors.New(errors.OffsetOutOfRange, "compaction removed all records of %s from offset %d onward", l.options.Partition, at)
 }
 
 func (s *segment) locate(at kafka.Offset) (Location, bool, error) {

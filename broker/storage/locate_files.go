@@ -12,11 +12,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// LocateIn finds in a partition's directory the batch that holds an offset, or the
-// first one after it where the record itself was compacted away, as Log.Locate
-// does of an open log. It reads the files alone and writes nothing, so that a
-// broker may run on the directory; what that broker writes meanwhile is found or
-// not. An offset that no file holds gives OFFSET_OUT_OF_RANGE.
+// LocateIn is like Log.Locate, but works on the files of a partition directory instead of an open log. It only reads, so a broker may be running on
+// the directory. Batches that the broker appends concurrently may or may not be found. It returns OFFSET_OUT_OF_RANGE if no file contains the offset.
 func LocateIn(fs vfs.FS, dir string, at kafka.Offset) (Location, error) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -30,7 +27,7 @@ func LocateIn(fs vfs.FS, dir string, at kafka.Offset) (Location, error) {
 	}
 	slices.Sort(bases)
 	if len(bases) == 0 || at < bases[0] {
-		return Location{}, errors.New(errors.OffsetOutOfRange, "%s: no segment holds offset %d", dir, at)
+		return Location{}, errors.New(errors.OffsetOutOfRange, "%s: no segment contains offset %d", dir, at)
 	}
 	first, exact := slices.BinarySearch(bases, at)
 	if !exact {
@@ -45,8 +42,7 @@ func LocateIn(fs vfs.FS, dir string, at kafka.Offset) (Location, error) {
 	return Location{}, errors.New(errors.OffsetOutOfRange, "%s: offset %d is after the last batch", dir, at)
 }
 
-// locateFile looks into one segment: the index leads to a batch before the offset,
-// from where headers are read.
+// locateFile searches one segment. It uses the index to find a batch before the offset, and scans batch headers from there.
 func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found bool, err error) {
 	where := Location{
 		File: fs.PathJoin(dir, fileName(base, logSuffix)), Segment: base, Index: fs.PathJoin(dir, fileName(base, indexSuffix)),
@@ -56,8 +52,7 @@ func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found
 	if err != nil && !stderrors.Is(err, errNotExist) {
 		return where, false, err
 	}
-	// Apache's broker makes an index its full size and fills it from the front; no
-	// entry is for the first batch, and so none is all zero.
+	// Apache Kafka preallocates an index and fills it from the front. The first batch never has an entry, so no valid entry is all zeros.
 	entries := (len(bytes.TrimRight(data, "\x00")) + offsetEntry - 1) / offsetEntry
 	if entries = min(entries, len(data)/offsetEntry); entries > 0 {
 		entry := data[search(data, offsetEntry, entries, columnOffset, int64(at-base))*offsetEntry:]
@@ -79,10 +74,10 @@ func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found
 	for position := where.IndexPosition; position < info.Size(); {
 		h, err := w.next(position, info.Size())
 		if stderrors.Is(err, batch.ErrShort) {
-			return where, false, nil // it is being written
+			return where, false, nil // The batch is still being written.
 		}
 		if err != nil {
-			return where, false, fmt.Errorf("%w: `kvorum storage verify %s` says more", err, dir)
+			return where, false, fmt.Errorf("%w; run `kvorum storage verify %s` for details", err, dir)
 		}
 		if h.last >= at {
 			where.Position, where.Size, where.Batch, where.Last, where.Epoch = h.position, h.size, h.base, h.last, h.epoch

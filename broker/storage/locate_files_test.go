@@ -10,8 +10,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestLocateIn wants the files to say of every offset what the closed log said
-// when it was open, with its indexes and without.
+// TestLocateIn checks that LocateIn returns the same location as Log.Locate for every offset, with and without index files.
 func TestLocateIn(t *testing.T) {
 	dir := t.TempDir()
 	o := testOptions(t, vfs.Default, dir)

@@ -17,23 +17,20 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// errNotExist is what the file systems say of a file that is not there.
+// errNotExist is the error that file systems return for a missing file.
 var errNotExist = fs.ErrNotExist
 
-// Options say where a log is and what is known of it. They are a value that
-// Open does not change.
+// Options specifies the location and the known state of a log. Open does not modify it.
 type Options struct {
 	Partition kafka.TopicPartition
 	TopicID   kafka.TopicID
-	Dir       string // the partition's directory; it exists
+	Dir       string // the partition directory, which must exist
 	Files     *Files
 	Config    LogConfig
 
-	// LogStart and RecoveryPoint are the directory's checkpoints, 0 where they
-	// have none of this partition.
+	// LogStart and RecoveryPoint come from the log directory's checkpoints. They are 0 if the partition has no entry there.
 	LogStart, RecoveryPoint kafka.Offset
-	// Clean says that the broker was stopped in order, and so that the files are
-	// as Close left them.
+	// Clean is true if the broker shut down cleanly, so that the files are as Close left them.
 	Clean bool
 
 	// HighWatermark is the directory's checkpoint, and HadSegments is true if the log is known to have had a segment file.
@@ -48,56 +45,49 @@ type Options struct {
 
 	// ProducerExpirationMs is producer.id.expiration.ms.
 	ProducerExpirationMs int64
-	// Jitter is the share of segment.jitter.ms that this log takes off the time after
-	// which it begins a segment, drawn by the caller from [0, 1): logs that were begun
-	// together do not roll together.
+	// Jitter is the fraction of segment.jitter.ms that this log subtracts from its roll time. The caller picks it at random from [0, 1), so that logs
+	// that were created together do not roll together.
 	Jitter float64
 	NowMs  int64
 
-	Logger *slog.Logger // nil: nothing is logged
+	Logger *slog.Logger // nil disables logging
 
-	// WantsFlush is called when a segment is full or was cut, for a Flush that the
-	// log's writer does not wait for; Failed when the disk refuses a write or a
-	// read, after which the log answers KAFKA_STORAGE_ERROR. Both may be nil, are
-	// called with the log's locks held and must not call it.
+	// WantsFlush is called after a roll or a truncation to request a background Flush. Failed is called when a read or a write fails, after which the
+	// log returns KAFKA_STORAGE_ERROR. Both may be nil. They are called with the log's locks held and must not call the log.
 	WantsFlush func(*Log)
-	// FlushedByTime is called when the log gets a Config with flush.ms; may be nil.
+	// FlushedByTime is called when the log receives a config that sets flush.ms. It may be nil.
 	FlushedByTime func()
-	// Damaged is called when a damaged place is met for the first time. It may be nil, is
-	// called with the log's locks held, and must not call the log.
+	// Damaged is called the first time that corruption is found in a segment. It may be nil. It is called with the log's locks held and must not call
+	// the log.
 	Damaged func()
 	Failed  func(*Log, error)
-	// LowerRecoveryPoint is called by a truncation below the recovery point,
-	// before bytes are taken away: the new point has to be durable when it
-	// returns, or a crash would trust what was never fsynced. It may be nil.
+	// LowerRecoveryPoint is called by a truncation below the recovery point, before any bytes are removed. The new recovery point must be durable when
+	// it returns, or recovery after a crash would trust data that was never fsynced. It may be nil.
 	LowerRecoveryPoint func(*Log, kafka.Offset) error
-	// SyncParent makes the name of Dir durable; many logs share one call. It may be
-	// nil where Dir is durable already, and is called with the log's locks held.
+	// SyncParent makes the name of Dir durable. Many logs can share one fsync. It is called with the log's locks held, and may be nil if Dir is already
+	// durable.
 	SyncParent func() error
-	// Disk watches the disk that Dir is on, for RoomFor; nil: nobody does.
+	// Disk monitors the disk that contains Dir, for RoomFor. It is nil if the disk is not monitored.
 	Disk *diskspace.Disk
 }
 
-// Log is one partition on disk. It is safe for concurrent use: appends and
-// whatever else changes it wait for each other; reads wait for neither appends
-// nor fsyncs.
+// Log is one partition on disk. It is safe for concurrent use. Appends and other modifications are serialized. Reads wait for neither appends nor
+// fsyncs.
 type Log struct {
 	options Options
 	files   *Files
 	dir     string
 	logger  *slog.Logger
 
-	config atomic.Pointer[settings]
-	broken atomic.Pointer[error] // not nil: offline
-	shut   atomic.Bool
+	config  atomic.Pointer[settings]
+	failure atomic.Pointer[error] // not nil if the log is offline
+	closed  atomic.Bool
 
-	// segments is the row of segments by base, never empty. The slice is
-	// replaced, never changed.
+	// segments is sorted by base offset and is never empty. The slice is copy-on-write.
 	segments atomic.Pointer[[]*segment]
 
 	start, end, high atomic.Int64
-	// unstable is the first offset that is not stable for its transaction, or
-	// noUnstable.
+	// unstable is the first unstable offset, or noUnstable.
 	unstable atomic.Int64
 
 	list segmentList
@@ -106,31 +96,30 @@ type Log struct {
 	loss       *Loss
 	restoredNs int64
 
-	// cuts counts the truncations: who writes segments anew has to begin again after one.
-	cuts atomic.Int64
+	// truncations counts the truncations of the log. A task that rewrites segments must start over if the count changes.
+	truncations atomic.Int64
 
-	// appending serialises all that changes the log.
+	// appending serializes all modifications of the log.
 	appending sync.Mutex
-	unmade    bool           // the log's directory is not there yet
+	uncreated bool           // the log's directory does not exist yet
 	newDir    bool           // the directory or its partition.metadata may not be fsynced
 	idSynced  bool           // persistTopicID has fsynced partition.metadata, so Flush need not
-	unflushed int64          // records since the recovery point
-	newFiles  bool           // names in the directory that are not fsynced
-	snapshots []kafka.Offset // of the producers, ascending
+	unflushed int64          // number of records since the recovery point
+	newFiles  bool           // the directory has entries that are not fsynced
+	snapshots []kafka.Offset // offsets of the producer snapshots, ascending
 
-	// producing guards producers; it is held neither over write(2) nor fsync, and
-	// taken inside appending.
+	// producing guards producers. It is acquired after appending, and is held across neither write(2) nor fsync.
 	producing sync.Mutex
 	producers *producer.State
 
-	// epochLock guards the leader epochs, which requests read beside appends.
-	epochLock sync.Mutex
-	epochs    *checkpoint.Epochs
-	newEpochs bool               // epochs that are not in their file
-	epochSum  uint64             // sumOf what is there; 0: not known
-	doubted   []kafka.EpochStart // while the log is recovered: what the file has past the recovery point
+	// epochLock guards the leader epochs, which requests read concurrently with appends.
+	epochLock        sync.Mutex
+	epochs           *checkpoint.Epochs
+	newEpochs        bool               // the checkpoint file is out of date
+	epochSum         uint64             // sumOf the checkpoint file; 0 if unknown
+	unverifiedEpochs []kafka.EpochStart // during recovery, the checkpointed epochs past the recovery point
 
-	// flushing serialises fsyncs; it is taken outside of appending.
+	// flushing serializes fsyncs. It is acquired before appending.
 	flushing      sync.Mutex
 	recoveryPoint atomic.Int64
 	truncation    atomic.Pointer[truncationMarker] // not nil while the marker file may exist
@@ -138,26 +127,25 @@ type Log struct {
 
 const noUnstable = int64(1<<63 - 1)
 
-// Partition is the partition that the log holds.
+// Partition returns the partition that the log stores.
 func (l *Log) Partition() kafka.TopicPartition { return l.options.Partition }
 
-// TopicID is the id of the partition's topic.
+// TopicID returns the ID of the partition's topic.
 func (l *Log) TopicID() kafka.TopicID { return l.options.TopicID }
 
-// Dir is the partition's directory.
+// Dir returns the path of the partition directory.
 func (l *Log) Dir() string { return l.dir }
 
-// LogStart is the first offset that can be read.
+// LogStart returns the log start offset, which is the first readable offset.
 func (l *Log) LogStart() kafka.Offset { return kafka.Offset(l.start.Load()) }
 
-// LogEnd is the offset of the next record (exclusive end).
+// LogEnd returns the log end offset, which is the offset of the next record.
 func (l *Log) LogEnd() kafka.Offset { return kafka.Offset(l.end.Load()) }
 
-// HighWatermark is the offset below which everything is replicated.
+// HighWatermark returns the offset below which all records are replicated.
 func (l *Log) HighWatermark() kafka.Offset { return kafka.Offset(l.high.Load()) }
 
-// LastStable is the offset below which every transaction has ended, at most the
-// high watermark.
+// LastStable returns the last stable offset, below which all transactions are complete. It never exceeds the high watermark.
 func (l *Log) LastStable() kafka.Offset {
 	if planted.Is(planted.ShowOpenTransactions) {
 		return l.HighWatermark()
@@ -165,13 +153,13 @@ func (l *Log) LastStable() kafka.Offset {
 	return kafka.Offset(min(l.high.Load(), l.unstable.Load()))
 }
 
-// RecoveryPoint is the offset below which everything is fsynced.
+// RecoveryPoint returns the offset below which all records are fsynced.
 func (l *Log) RecoveryPoint() kafka.Offset { return kafka.Offset(l.recoveryPoint.Load()) }
 
-// Config is the configuration in effect.
+// Config returns the current config.
 func (l *Log) Config() LogConfig { return l.config.Load().LogConfig }
 
-// SetConfig takes another configuration from the next append on.
+// SetConfig replaces the config, effective from the next append.
 func (l *Log) SetConfig(c LogConfig) {
 	l.config.Store(newSettings(c))
 	if c.flushesByTime() && l.options.FlushedByTime != nil {
@@ -179,7 +167,7 @@ func (l *Log) SetConfig(c LogConfig) {
 	}
 }
 
-// Size is the number of bytes in all segments, indexes apart.
+// Size returns the total size of all segments in bytes, excluding indexes.
 func (l *Log) Size() int64 { return sizeOf(*l.segments.Load()) }
 
 func sizeOf(all []*segment) (n int64) {
@@ -189,21 +177,20 @@ func sizeOf(all []*segment) (n int64) {
 	return n
 }
 
-// SetHighWatermark moves the high watermark, forwards or back, within the log,
-// and returns where it is then.
+// SetHighWatermark moves the high watermark forward or backward, clamps it to the log's offset range, and returns the new value.
 func (l *Log) SetHighWatermark(hw kafka.Offset) kafka.Offset {
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	hw = min(max(hw, l.LogStart()), l.LogEnd())
 	l.high.Store(int64(hw))
 	l.producers.HighWatermark(hw)
-	l.showUnstable()
+	l.publishUnstable()
 	return hw
 }
 
-// showUnstable publishes the first unstable offset; producing is held. Retention does not wait
-// for transactions, and readers that were sent before the log's start would never get on.
-func (l *Log) showUnstable() {
+// publishUnstable publishes the first unstable offset. l.producing must be held. The value is at least the log start offset, because retention does
+// not wait for open transactions, and consumers that were directed below the log start offset could never make progress.
+func (l *Log) publishUnstable() {
 	if first, ok := l.producers.FirstUnstable(); ok {
 		l.unstable.Store(int64(max(first, l.LogStart())))
 	} else {
@@ -211,50 +198,47 @@ func (l *Log) showUnstable() {
 	}
 }
 
-// active is the segment that appends go to.
+// active returns the active segment.
 func (l *Log) active() *segment {
 	all := *l.segments.Load()
 	return all[len(all)-1]
 }
 
-// floor is the place of the last segment that begins at or before an offset, -1
-// if there is none.
+// floor returns the index of the last segment whose base offset is at or below at, or -1 if there is none.
 func floor(all []*segment, at kafka.Offset) int {
 	return sort.Search(len(all), func(i int) bool { return all[i].base > at }) - 1
 }
 
-// check gives the error of a log that can do nothing more.
+// check returns an error if the log is closed or offline.
 func (l *Log) check() error {
-	if l.shut.Load() {
-		return errors.New(errors.NotLeaderOrFollower, "the log of %s is closed", l.options.Partition)
+	if l.closed.Load() {
+		return errors.New(errors.NotLeaderOrFollower, "log %s is closed", l.options.Partition)
 	}
-	if err := l.broken.Load(); err != nil {
-		return errors.New(errors.KafkaStorageError, "the log of %s in %s is offline", l.options.Partition, l.dir)
+	if err := l.failure.Load(); err != nil {
+		return errors.New(errors.KafkaStorageError, "log %s in %s is offline", l.options.Partition, l.dir)
 	}
 	return nil
 }
 
-// Fail takes the log offline: its directory has failed. What is in it stays as
-// it is.
-func (l *Log) Fail(cause error) { l.broken.CompareAndSwap(nil, &cause) }
+// Fail takes the log offline, for example because its directory has failed. It does not modify any files.
+func (l *Log) Fail(cause error) { l.failure.CompareAndSwap(nil, &cause) }
 
-// Err is why the log is offline; nil while it is not.
+// Err returns the reason why the log is offline, or nil if it is online.
 func (l *Log) Err() error {
-	if err := l.broken.Load(); err != nil {
+	if err := l.failure.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-// fail takes the log offline for an error of the disk, tells the owner once, and
-// returns the error for the client.
+// fail takes the log offline after a storage error, notifies the owner once, and returns the error for the client.
 func (l *Log) fail(cause error) error {
-	if l.broken.CompareAndSwap(nil, &cause) {
+	if l.failure.CompareAndSwap(nil, &cause) {
 		level := slog.LevelError
-		if isShort(cause) && l.options.Failed != nil {
-			level = slog.LevelDebug // Dirs says it once for all that lack room
+		if isExhausted(cause) && l.options.Failed != nil {
+			level = slog.LevelDebug // Dirs logs one message for all affected logs.
 		}
-		l.logger.Log(context.Background(), level, "a log went offline", "partition", l.options.Partition.String(), "dir", l.dir, "error", cause)
+		l.logger.Log(context.Background(), level, "log went offline", "partition", l.options.Partition.String(), "dir", l.dir, "error", cause)
 		if l.options.Failed != nil {
 			l.options.Failed(l, cause)
 		}
@@ -262,7 +246,7 @@ func (l *Log) fail(cause error) error {
 	return l.check()
 }
 
-// at is the path of a file of the partition.
+// at returns the path of a file in the partition directory.
 func (l *Log) at(name string) string { return l.fs().PathJoin(l.dir, name) }
 
 func (l *Log) fs() vfs.FS { return l.files.fs }

@@ -16,10 +16,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// testNow is the broker's clock in tests, in ms.
+// testNow is the broker's clock in tests, in milliseconds.
 const testNow = 1_700_000_000_000
 
-// testOptions is a log of default configuration in dir.
+// testOptions returns the options for a log in dir with the default config.
 func testOptions(t testing.TB, fsys vfs.FS, dir string) Options {
 	t.Helper()
 	if err := fsys.MkdirAll(dir, 0o755); err != nil {
@@ -53,7 +53,7 @@ func records(n, size int, timestampMs int64) []byte {
 	return b.AppendTo(nil, 0, 0)
 }
 
-// appendN appends batches and returns the log's bytes as they have to be.
+// appendN appends batches and returns the bytes that the log should store for them.
 func appendN(t testing.TB, l *Log, batches, perBatch, size int, epoch kafka.LeaderEpoch) []byte {
 	t.Helper()
 	var all []byte
@@ -65,15 +65,14 @@ func appendN(t testing.TB, l *Log, batches, perBatch, size int, epoch kafka.Lead
 			t.Fatal(err)
 		}
 		if a.First != want || a.Last != want+kafka.Offset(perBatch)-1 {
-			t.Fatalf("appended %d to %d, wanted to begin at %d", a.First, a.Last, want)
+			t.Fatalf("appended offsets %d to %d, want first offset %d", a.First, a.Last, want)
 		}
 		all = append(all, data...)
 	}
 	return all
 }
 
-// removeOld takes the segments out of a log that lie before its start, and removes
-// their files as the chores of Dirs do.
+// removeOld removes the segments below the log start offset and deletes their files, as the background tasks of Dirs do.
 func removeOld(l *Log) error {
 	paths, err := l.deleteOld(testNow)
 	for _, path := range paths {
@@ -82,7 +81,7 @@ func removeOld(l *Log) error {
 	return err
 }
 
-// readAll reads the whole log in pieces of maxBytes.
+// readAll reads the entire log in chunks of maxBytes.
 func readAll(t testing.TB, l *Log, maxBytes int) []byte {
 	t.Helper()
 	var all []byte
@@ -92,7 +91,7 @@ func readAll(t testing.TB, l *Log, maxBytes int) []byte {
 			t.Fatal(err)
 		}
 		if s.Len() == 0 {
-			t.Fatalf("nothing at offset %d before the end %d", at, l.LogEnd())
+			t.Fatalf("empty read at offset %d, below the log end offset %d", at, l.LogEnd())
 		}
 		before := len(all)
 		all, err = s.AppendTo(all)
@@ -116,7 +115,7 @@ func TestAppendReadReopen(t *testing.T) {
 	want := appendN(t, l, 20, 5, 1000, 0)
 	for _, maxBytes := range []int{1, 6000, 20_000, 1 << 20} {
 		if got := readAll(t, l, maxBytes); !bytes.Equal(got, want) {
-			t.Fatalf("read by %d: %d bytes, appended %d", maxBytes, len(got), len(want))
+			t.Fatalf("maxBytes %d: read %d bytes, want %d", maxBytes, len(got), len(want))
 		}
 	}
 	if err := l.Close(); err != nil {
@@ -161,12 +160,12 @@ func TestReadBounds(t *testing.T) {
 		{name: "the end", from: 100, maxBytes: 1 << 20, upTo: 100},
 		{name: "after the end", from: 101, maxBytes: 1 << 20, upTo: 100, code: errors.OffsetOutOfRange},
 		{name: "before the start", from: -1, maxBytes: 1 << 20, upTo: 100, code: errors.OffsetOutOfRange},
-		{name: "up to the begin of a batch", from: 0, maxBytes: 1 << 20, upTo: 30, batches: 3},
+		{name: "up to the start of a batch", from: 0, maxBytes: 1 << 20, upTo: 30, batches: 3},
 		{name: "up to the middle of a batch", from: 0, maxBytes: 1 << 20, upTo: 31, batches: 4},
 		{name: "beyond the high watermark", from: 40, maxBytes: 1 << 20, upTo: 40},
 		{name: "too few bytes", from: 0, maxBytes: size - 1, upTo: 100},
-		{name: "too few bytes but one", from: 0, maxBytes: size - 1, upTo: 100, minOne: true, batches: 1},
-		{name: "no bytes but one", from: 55, maxBytes: 0, upTo: 100, minOne: true, batches: 1, base: 50},
+		{name: "too few bytes with minOne", from: 0, maxBytes: size - 1, upTo: 100, minOne: true, batches: 1},
+		{name: "zero bytes with minOne", from: 55, maxBytes: 0, upTo: 100, minOne: true, batches: 1, base: 50},
 		{name: "two and a half", from: 0, maxBytes: size*5/2 + 1, upTo: 100, batches: 2},
 		{name: "exactly two", from: 10, maxBytes: size * 2, upTo: 100, batches: 2, base: 10},
 		{name: "two of three", from: 10, maxBytes: size * 2, upTo: 40, batches: 2, base: 10},
@@ -197,7 +196,7 @@ func TestRollsBySize(t *testing.T) {
 		errors.RecordListTooLarge {
 		t.Fatal(err)
 	}
-	// A leader may have larger ones, from before segment.bytes was lowered.
+	// The leader may have larger batches that it accepted before segment.bytes was lowered.
 	large := records(20, 1000, testNow)
 	batch.Restamp(batch.View(large), l.LogEnd(), 0)
 	if _, err := l.AppendFollower(large, testNow); err != nil {
@@ -241,7 +240,7 @@ func TestSendsToConnections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Close(); err != nil { // the slice keeps its file
+	if err := l.Close(); err != nil { // The slice keeps its file open.
 		t.Fatal(err)
 	}
 	if n, err := s.WriteTo(conn); err != nil || n != int64(len(want)) {
@@ -261,8 +260,8 @@ func TestSendsToConnections(t *testing.T) {
 	}
 }
 
-// TestFlushMessages: where flush.messages is 1, a batch is on the disk when its append
-// returns, on the leader and on a follower, and so is the log's directory.
+// TestFlushMessages checks that with flush.messages=1, a batch and the log's directory are durable when the append returns, on both the leader and a
+// follower.
 func TestFlushMessages(t *testing.T) {
 	for name, add := range map[string]func(*Log, []byte) error{
 		"leader": func(l *Log, data []byte) error {
@@ -291,16 +290,16 @@ func TestFlushMessages(t *testing.T) {
 				}
 				after := testOptions(t, mem.CrashClone(pebblevfs.CrashCloneCfg{}), "/log")
 				if end := mustOpen(t, after).LogEnd(); end != kafka.Offset(2*i+2) {
-					t.Errorf("after batch %d a loss of power leaves %d records, want %d", i, end, 2*i+2)
+					t.Errorf("power loss after batch %d: got %d records, want %d", i, end, 2*i+2)
 				}
 			}
 		})
 	}
 }
 
-// TestDuplicateHasTheFirstTime: who sends a batch again is told the time that it got first,
-// which for the producer's own times is the largest of the records (UnifiedLog.append).
-func TestDuplicateHasTheFirstTime(t *testing.T) {
+// TestDuplicateHasOriginalTimestamp checks that a duplicate batch returns the timestamp of the original append. With CreateTime, that is the largest
+// record timestamp (UnifiedLog.append).
+func TestDuplicateHasOriginalTimestamp(t *testing.T) {
 	for name, c := range map[string]struct {
 		logTime     bool
 		first, then int64
@@ -318,7 +317,7 @@ func TestDuplicateHasTheFirstTime(t *testing.T) {
 			b.Add(testNow, nil, []byte("w"))
 			a, err := l.AppendLeader(b.AppendTo(nil, 0, 0), 0, AppendOptions{NowMs: testNow + 100 + int64(i)})
 			if err != nil || a.Duplicate != (i == 1) || a.LogAppendTimeMs != want {
-				t.Errorf("%s, attempt %d: %+v, %v; want the time %d", name, i, a, err, want)
+				t.Errorf("%s, attempt %d: got %+v, %v; want timestamp %d", name, i, a, err, want)
 			}
 		}
 	}

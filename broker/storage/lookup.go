@@ -10,22 +10,21 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// bounds is what a read of one segment may give.
+// bounds limits a read of one segment.
 type bounds struct {
 	from  kafka.Offset
-	limit int64 // bytes of the segment that count
+	limit int64 // number of bytes of the segment that may be read
 	upTo  kafka.Offset
-	whole bool // everything below limit begins below upTo
+	whole bool // every batch below limit starts below upTo
 
 	maxBytes int64
 	minOne   bool
 }
 
-// slice finds the batches within bounds. found is false where the segment has no
-// batch that ends at or after from.
+// slice returns the batches within b. found is false if the segment has no batch that ends at or after b.from.
 func (s *segment) slice(f vfs.File, b bounds, exact bool) (slice Slice, found bool, err error) {
-	first, found := s.newest.find(b.from, b.limit)
-	if !found || s.damage.Load() != nil { // what comes after damage is lost together, however it could still be found
+	first, found := s.lastBatch.find(b.from, b.limit)
+	if !found || s.corruption.Load() != nil { // Treat everything after corruption as lost, even if the cache could still find it.
 		first, found, err = s.seek(f, b.from, b.limit, exact)
 	}
 	if err != nil || !found || first.base >= b.upTo {
@@ -33,7 +32,7 @@ func (s *segment) slice(f vfs.File, b bounds, exact bool) (slice Slice, found bo
 	}
 	stop := b.limit
 	if !b.whole {
-		if stop, err = s.begin(f, b.upTo, first.position, b.limit); err != nil {
+		if stop, err = s.positionOf(f, b.upTo, first.position, b.limit); err != nil {
 			return Slice{}, true, err
 		}
 	}
@@ -51,34 +50,33 @@ func (s *segment) slice(f vfs.File, b bounds, exact bool) (slice Slice, found bo
 	return Slice{file: s.log, f: f, position: first.position, length: stop - first.position, Base: first.base}, true, nil
 }
 
-// newest is the batch that was appended last: consumers and followers that keep up want just that, and need neither the index
-// nor the file to find it. It is safe for concurrent use.
-type newest struct {
+// lastBatch caches the header of the most recently appended batch. Consumers and followers that are caught up read exactly that batch, and can locate
+// it without reading the index or the file. It is safe for concurrent use.
+type lastBatch struct {
 	mu sync.Mutex
-	h  header // without an epoch; its size is 0 where nothing is known
+	h  header // has no epoch; size is 0 if nothing is cached
 }
 
-func (n *newest) set(h header) {
+func (n *lastBatch) set(h header) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.h = h
 }
 
-// find returns the batch if it has the offset and lies below position limit.
-func (n *newest) find(at kafka.Offset, limit int64) (h header, found bool) {
+// find returns the cached batch if it contains the offset and starts below position limit.
+func (n *lastBatch) find(at kafka.Offset, limit int64) (h header, found bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.h, n.h.size > 0 && n.h.base <= at && at <= n.h.last && n.h.position < limit
 }
 
-// errAhead marks an entry of the index that leads beyond the bytes that a reader
-// knows: of a batch that was appended meanwhile, or of none.
-var errAhead = errors.New("the index is ahead of the segment")
+// errIndexAhead marks an index entry that points past the segment size that a reader observed. The entry either belongs to a concurrently appended
+// batch or is corrupt.
+var errIndexAhead = errors.New("the index is ahead of the segment")
 
-// seek finds the first batch that ends at or after an offset, below position
-// limit. found is false where there is none. exact says that no batch up to the
-// offset lies beyond limit, as where nobody appends; otherwise an entry that
-// leads there is errAhead, and the caller looks again with appends held.
+// seek returns the first batch below position limit that ends at or after an offset. found is false if there is none. exact is true if no batch up to
+// that offset can lie beyond limit, for example because appends are locked out. If exact is false, an index entry that points beyond limit causes
+// errIndexAhead, and the caller retries with l.appending held.
 func (s *segment) seek(f vfs.File, at kafka.Offset, limit int64, exact bool) (h header, found bool, err error) {
 	from, err := s.offsets.lookup(at)
 	if err != nil {
@@ -87,9 +85,9 @@ func (s *segment) seek(f vfs.File, at kafka.Offset, limit int64, exact bool) (h 
 	switch {
 	case from.position == 0 || from.position < limit:
 	case exact:
-		return header{}, false, s.astray(from)
+		return header{}, false, s.badIndexEntry(from)
 	default:
-		return header{}, false, errAhead
+		return header{}, false, errIndexAhead
 	}
 	w := walk(f, s.log.name())
 	defer w.done()
@@ -104,9 +102,8 @@ func (s *segment) seek(f vfs.File, at kafka.Offset, limit int64, exact bool) (h 
 	return header{}, false, nil
 }
 
-// begin finds the position of the first batch that begins at or after an
-// offset, at most limit. start is the position of a batch before it.
-func (s *segment) begin(f vfs.File, at kafka.Offset, start, limit int64) (int64, error) {
+// positionOf returns the position of the first batch that starts at or after an offset, capped at limit. start is the position of an earlier batch.
+func (s *segment) positionOf(f vfs.File, at kafka.Offset, start, limit int64) (int64, error) {
 	from, err := s.offsets.lookup(at - 1)
 	if err != nil {
 		return 0, err
@@ -115,8 +112,8 @@ func (s *segment) begin(f vfs.File, at kafka.Offset, start, limit int64) (int64,
 	defer w.done()
 	for position := max(from.position, start); position < limit; {
 		h, err := s.follow(w, from, position, limit)
-		if damaged(err) && position > start {
-			return position, nil // what comes before the damage is good
+		if isCorrupt(err) && position > start {
+			return position, nil // The batches before the corruption are intact.
 		}
 		if err != nil {
 			return 0, err
@@ -129,8 +126,7 @@ func (s *segment) begin(f vfs.File, at kafka.Offset, start, limit int64) (int64,
 	return limit, nil
 }
 
-// fit finds the largest position of a batch's end that is at most maxBytes after
-// the begin of first, which fits itself.
+// fit returns the last batch boundary that is at most maxBytes after the start of batch first. That batch must fit in maxBytes.
 func (s *segment) fit(f vfs.File, first header, maxBytes, limit int64) (int64, error) {
 	bound := first.position + maxBytes
 	from, err := s.offsets.before(bound)
@@ -142,7 +138,7 @@ func (s *segment) fit(f vfs.File, first header, maxBytes, limit int64) (int64, e
 	position := max(from.position, first.position)
 	for position < limit {
 		h, err := s.follow(w, from, position, limit)
-		if damaged(err) && position > first.position {
+		if isCorrupt(err) && position > first.position {
 			break
 		}
 		if err != nil {
@@ -156,8 +152,7 @@ func (s *segment) fit(f vfs.File, first header, maxBytes, limit int64) (int64, e
 	return position, nil
 }
 
-// endBefore is the offset after the last batch before a position, at which a
-// batch begins or the segment ends.
+// endBefore returns the offset after the last batch that precedes position. position must be a batch boundary.
 func (s *segment) endBefore(f vfs.File, position int64) (kafka.Offset, error) {
 	from, err := s.offsets.before(position - 1)
 	if err != nil {
@@ -176,21 +171,20 @@ func (s *segment) endBefore(f vfs.File, position int64) (kafka.Offset, error) {
 	return end, nil
 }
 
-// follow reads the batch at a position. Where an entry of the index leads there,
-// it must be the batch that the entry means.
+// follow reads the batch header at position. If the index entry from points to that position, follow verifies that the batch matches the entry.
 func (s *segment) follow(w *walker, from indexed, position, limit int64) (header, error) {
 	h, err := w.next(position, limit)
 	if position != from.position || position == 0 || planted.Is(planted.TrustIndex) {
 		return h, err
 	}
 	if err != nil || h.last != from.last {
-		return header{}, s.astray(from)
+		return header{}, s.badIndexEntry(from)
 	}
 	return h, nil
 }
 
-// astray is the error of an entry that leads to no batch.
-func (s *segment) astray(from indexed) error {
-	return fmt.Errorf("%w: %s has no batch that ends with offset %d at position %d of the segment", errIndex, s.offsets.file.name(), from.last,
+// badIndexEntry returns the error for an index entry that does not match a batch.
+func (s *segment) badIndexEntry(from indexed) error {
+	return fmt.Errorf("%w: %s expects a batch with last offset %d at position %d, but the segment has none", errIndex, s.offsets.file.name(), from.last,
 		from.position)
 }

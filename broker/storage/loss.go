@@ -59,7 +59,7 @@ func (l *Log) restartAfterLoss(end kafka.Offset) error {
 	if err := l.startAt(l.options.LogStart); err != nil {
 		return err
 	}
-	return l.begin(l.options.LogStart)
+	return l.initOffsets(l.options.LogStart)
 }
 
 // restoredNs returns the inode change time of a file if it differs from the modification time, and otherwise 0. A write
@@ -153,7 +153,7 @@ const maxPartialBatch = 16 << 20
 // length field causes the same error, but then the batch is complete or another batch follows it, and recovery must not
 // discard those bytes.
 func (l *Log) endsInsideBatch(s *segment, err error) bool {
-	var where *wrongBytes
+	var where *batchError
 	if l.options.Lost == nil || !errors.Is(err, batch.ErrShort) || !errors.As(err, &where) {
 		return false
 	}

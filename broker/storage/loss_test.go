@@ -59,9 +59,9 @@ func (w *watched) stop(clean bool) {
 		w.must(w.Close(1))
 		return
 	}
-	for _, e := range w.everything() {
+	for _, e := range w.allEntries() {
 		if l := e.log.Load(); l != nil {
-			l.Fail(errTakenOut)
+			l.Fail(errRemoved)
 			w.must(l.Close())
 		}
 	}
@@ -102,7 +102,7 @@ func TestMissingSegmentsAreALoss(t *testing.T) {
 		"last":   {[]kafka.Offset{30}, 30, kafka.EpochOffset{Epoch: 2, Offset: 30}},
 		"all":    {[]kafka.Offset{0, 10, 20, 30}, 0, kafka.EpochOffset{Epoch: kafka.NoEpoch}},
 	} {
-		for _, clean := range []bool{true, false} { // After the kill, no checkpoint names the partition.
+		for _, clean := range []bool{true, false} { // After the kill, no checkpoint lists the partition.
 			w := newWatched(t)
 			w.stop(clean)
 			w.removeSegments(c.remove...)
@@ -146,7 +146,7 @@ func TestALogShorterThanItsCheckpointsIsALoss(t *testing.T) {
 			w.truncateBy(30, bytes)
 			w.start()
 			if l := w.log(); l.LogEnd() != 38 || l.Damage() != nil || len(w.losses) != 1 || !strings.Contains(w.losses[0].Reason, "offset 40") {
-				t.Errorf("%d bytes, clean %t: log end %d, damage %v, losses %v", bytes, clean, l.LogEnd(), l.Damage(), w.losses)
+				t.Errorf("%d bytes, clean %t: log end %d, corruption %v, losses %v", bytes, clean, l.LogEnd(), l.Damage(), w.losses)
 			}
 			if points, err := checkpoint.ReadOffsets(vfs.Default, filepath.Join(w.root, checkpoint.RecoveryPoint)); points[watchedPartition] != 38 {
 				t.Errorf("the recovery point was not lowered: %v, %v", points, err)
@@ -176,7 +176,7 @@ func TestACorruptBatchLengthIsNotTruncated(t *testing.T) {
 	w.must(os.WriteFile(w.segment(30), data, 0o644))
 	w.start()
 	if l := w.log(); l.LogEnd() != 40 || l.Damage() == nil || len(w.losses) != 0 {
-		t.Errorf("log end %d, damage %v, losses %v; want a corrupt log of full length", l.LogEnd(), l.Damage(), w.losses)
+		t.Errorf("log end %d, corruption %v, losses %v; want a corrupt log of full length", l.LogEnd(), l.Damage(), w.losses)
 	}
 }
 
@@ -337,7 +337,7 @@ func (w *watched) compact(l *Log) {
 	l.SetConfig(config)
 	r, err := l.dirty(kafka.NoOffset, testNow+1000)
 	w.must(err)
-	round := &cleaning{l: l, nowMs: testNow + 1000, r: r, o: CleanerOptions{KeyMemory: 1 << 20}, pace: func(context.Context, int) error { return nil }}
+	round := &cleaning{l: l, nowMs: testNow + 1000, r: r, o: CleanerOptions{KeyMemory: 1 << 20}, throttle: func(context.Context, int) error { return nil }}
 	_, _, err = round.clean(w.t.Context())
 	w.must(err)
 	if l.SegmentCount() == 4 {

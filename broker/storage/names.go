@@ -8,39 +8,36 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Suffixes of the files of a partition (LogFileUtils, UnifiedLog).
+// File name suffixes in a partition directory (LogFileUtils, UnifiedLog).
 const (
 	logSuffix       = ".log"
 	indexSuffix     = ".index"
 	timeIndexSuffix = ".timeindex"
 	txnIndexSuffix  = ".txnindex"
 	snapshotSuffix  = ".snapshot"
-	// historySuffix marks kvorum's companion of a snapshot: the producers' last five batches.
+	// historySuffix marks a kvorum-specific file that accompanies a snapshot and contains each producer's last five batches.
 	historySuffix = ".batches"
 
-	// deletedSuffix: out of the log, to be removed.
+	// deletedSuffix marks a file that was removed from the log and awaits deletion.
 	deletedSuffix = ".deleted"
-	// cleanedSuffix: the output of a compaction that has not finished; thrown
-	// away when a log is opened.
+	// cleanedSuffix marks the output of an unfinished compaction. Open discards it.
 	cleanedSuffix = ".cleaned"
-	// swapSuffix: the output of a compaction that has finished; it takes the
-	// place of the segments it was made from when a log is opened.
+	// swapSuffix marks the output of a finished compaction. Open replaces the source segments with it.
 	swapSuffix = ".swap"
-	// tmpSuffix: a file that was being replaced.
+	// tmpSuffix marks the temporary file of an atomic replacement.
 	tmpSuffix = ".tmp"
 )
 
-// baseDigits is the width of an offset in a file name.
+// baseDigits is the number of digits of an offset in a file name.
 const baseDigits = 20
 
-// fileName is the name of a file that begins at offset base.
+// fileName returns the name of the file with the given base offset and suffix.
 func fileName(base kafka.Offset, suffix string) string {
 	return fmt.Sprintf("%0*d%s", baseDigits, base, suffix)
 }
 
-// parseName splits the name of a segment's or a snapshot's file; suffix is all
-// that follows the digits, ".log" or ".timeindex.swap". ok is false for other
-// files.
+// parseName parses the name of a segment file or a snapshot file. suffix is everything after the digits, such as ".log" or ".timeindex.swap". ok is
+// false for any other file.
 func parseName(name string) (base kafka.Offset, suffix string, ok bool) {
 	digits, _, found := strings.Cut(name, ".")
 	if !found || len(digits) != baseDigits {

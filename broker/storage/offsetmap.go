@@ -7,24 +7,20 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// offsetMap remembers the last offset of each key that a compaction has seen, in
-// a bounded memory: of a key it keeps 128 bits of its SHA-256 and no more
-// (SkimpyOffsetMap, with MD5 there). Two keys with the same ones would be taken
-// for one; nobody knows how to find such a pair.
+// offsetMap maps each key that a compaction has seen to its last offset, in bounded memory. It stores only 128 bits of the key's SHA-256 hash (Apache
+// Kafka's SkimpyOffsetMap uses MD5). Two keys with the same hash would be treated as one, but no practical way to find such a pair is known.
 //
-// It grows as it fills, so that small logs cost little, up to the limit that it
-// was made with.
+// The map grows on demand up to its limit, so small logs need little memory.
 type offsetMap struct {
 	slots []offsetSlot
 	count int
-	limit int     // slots at most
-	load  float64 // how full the table gets, below 1
-	// latest is the offset up to which (inclusive) the log has been looked at.
+	limit int     // maximum number of slots
+	load  float64 // maximum load factor, below 1
+	// latest is the last offset (inclusive) that the map covers.
 	latest kafka.Offset
 }
 
-// offsetSlot is a place of the table; offset is one more than the key's, so that
-// the zero slot is free.
+// offsetSlot is one slot of the hash table. offset is the key's offset plus one, so that the zero value is a free slot.
 type offsetSlot struct {
 	high, low uint64
 	offset    int64
@@ -35,8 +31,7 @@ const (
 	firstSlots = 1024
 )
 
-// newOffsetMap makes a map of at most bytes of memory, of which a share, below 1,
-// may be full.
+// newOffsetMap returns a map that uses at most the given number of bytes. load is the maximum load factor and must be below 1.
 func newOffsetMap(bytes int64, load float64) *offsetMap {
 	limit := max(int(bytes/slotBytes), 16)
 	return &offsetMap{limit: limit, load: load, slots: make([]offsetSlot, min(firstSlots, limit))}
@@ -47,8 +42,7 @@ func hashKey(key []byte) (high, low uint64) {
 	return binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])
 }
 
-// put sets the last offset of a key; false where there is no room for another
-// key.
+// put sets the last offset of a key. It returns false if the key is new and the map is full.
 func (m *offsetMap) put(key []byte, at kafka.Offset) bool {
 	high, low := hashKey(key)
 	i := m.find(high, low)
@@ -66,13 +60,12 @@ func (m *offsetMap) put(key []byte, at kafka.Offset) bool {
 	return true
 }
 
-// get is the last offset of a key, or NoOffset.
+// get returns the last offset of a key, or NoOffset.
 func (m *offsetMap) get(key []byte) kafka.Offset {
 	return kafka.Offset(m.slots[m.find(hashKey(key))].offset - 1)
 }
 
-// find is the slot of a key, or the free one where it belongs. There is always a
-// free one.
+// find returns the slot of a key, or the free slot in which to insert it. The table always has a free slot.
 func (m *offsetMap) find(high, low uint64) int {
 	n := uint64(len(m.slots))
 	i := high % n

@@ -13,10 +13,9 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// Open opens the log in a directory, or begins one in an empty directory. After
-// an unclean stop it checks what lies past the recovery point, cuts the log
-// before the first batch that is torn or damaged, and builds the indexes of what
-// it read anew (LogLoader). The caller opens a directory once.
+// Open opens the log in a directory, or starts a new log if the directory is empty (LogLoader). After an unclean shutdown, it validates the data past
+// the recovery point, truncates the log before the first torn or corrupt batch, and rebuilds the indexes of the segments that it read. A directory
+// must not be opened twice at the same time.
 func Open(o Options) (*Log, error) {
 	l := newLog(o)
 	err := l.load()
@@ -24,17 +23,17 @@ func Open(o Options) (*Log, error) {
 		err = l.verify()
 	}
 	if err == nil {
-		err = l.leaveDamage()
+		err = l.rollPastCorruption()
 	}
 	if err == nil {
 		err = l.flushTruncation()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open the log of %s in %s: %w", o.Partition, o.Dir, err)
+		return nil, fmt.Errorf("open log %s in %s: %w", o.Partition, o.Dir, err)
 	}
-	for _, s := range *l.segments.Load() { // a log that nobody uses holds no descriptor
-		if err := s.rest(); err != nil {
-			return nil, fmt.Errorf("open the log of %s in %s: %w", o.Partition, o.Dir, err)
+	for _, s := range *l.segments.Load() { // An idle log holds no file descriptors.
+		if err := s.closeIfIdle(); err != nil {
+			return nil, fmt.Errorf("open log %s in %s: %w", o.Partition, o.Dir, err)
 		}
 	}
 	return l, nil
@@ -50,21 +49,19 @@ func newLog(o Options) *Log {
 	return l
 }
 
-// begin returns the empty log of a new partition. It touches no file: Make or the
-// first append makes the directory (see makeDir).
-func begin(o Options) *Log {
+// newEmptyLog returns the log of a new partition without any file I/O. Make or the first append creates the directory (see createDir).
+func newEmptyLog(o Options) *Log {
 	l := newLog(o)
-	l.epochs, l.unmade = new(checkpoint.Epochs), true
-	end := l.beginAt(o.LogStart)
-	if err := l.begin(end); err != nil {
-		panic(fmt.Sprintf("storage: begin the log of %s: %v", o.Partition, err))
+	l.epochs, l.uncreated = new(checkpoint.Epochs), true
+	end := l.initEmptyAt(o.LogStart)
+	if err := l.initOffsets(end); err != nil {
+		panic(fmt.Sprintf("storage: initialize log %s: %v", o.Partition, err))
 	}
 	return l
 }
 
-// beginAt gives the log its first segment, which has no file before the first
-// append.
-func (l *Log) beginAt(base kafka.Offset) kafka.Offset {
+// initEmptyAt gives the log its first segment, which has no file until the first append.
+func (l *Log) initEmptyAt(base kafka.Offset) kafka.Offset {
 	l.newDir = true
 	l.segments.Store(&[]*segment{freshSegment(l.files, l.dir, base, l.options.NowMs, l.prepare)})
 	l.producers.Clear(base)
@@ -72,7 +69,7 @@ func (l *Log) beginAt(base kafka.Offset) kafka.Offset {
 }
 
 func (l *Log) load() error {
-	names, err := l.settleNames()
+	names, err := l.completeInterruptedOps()
 	if err != nil {
 		return err
 	}
@@ -80,7 +77,7 @@ func (l *Log) load() error {
 		if !errors.Is(err, checkpoint.ErrDamaged) {
 			return err
 		}
-		l.logger.Warn("the leader epochs are read from the batches", "partition", l.options.Partition.String(), "error", err)
+		l.logger.Warn("leader epoch checkpoint is corrupt, rebuilding it from the batches", "partition", l.options.Partition.String(), "error", err)
 		l.epochs, l.options.Clean, l.options.RecoveryPoint = new(checkpoint.Epochs), false, 0
 	} else {
 		l.epochSum = sumOf(l.epochs)
@@ -103,41 +100,41 @@ func (l *Log) load() error {
 	if l.options.LogStart > end && l.options.Lost != nil {
 		return l.restartAfterLoss(end)
 	}
-	return l.begin(end)
+	return l.initOffsets(end)
 }
 
-// findLog finds the end of the log in its segments, or begins one.
+// findLog loads the segments and returns the log end offset. If there are no segments, it starts an empty log.
 func (l *Log) findLog(all []*segment, names []string) (kafka.Offset, error) {
 	if len(all) == 0 {
 		if err := l.dropSnapshots(0); err != nil {
 			return 0, err
 		}
-		return l.beginAt(l.options.LogStart), nil
+		return l.initEmptyAt(l.options.LogStart), nil
 	}
 	l.newDir = !l.options.Clean
 	if err := l.completeIndexes(all, names); err != nil {
 		return 0, err
 	}
 	if l.options.Clean {
-		return l.trust(all)
+		return l.loadClean(all)
 	}
 	return l.recover(all)
 }
 
-// completeIndexes builds the indexes that are missing.
+// completeIndexes rebuilds missing indexes.
 func (l *Log) completeIndexes(all []*segment, names []string) error {
-	there := make(map[string]bool, len(names))
+	exists := make(map[string]bool, len(names))
 	for _, name := range names {
-		there[name] = true
+		exists[name] = true
 	}
 	for _, s := range all {
-		if there[fileName(s.base, indexSuffix)] && there[fileName(s.base, timeIndexSuffix)] {
+		if exists[fileName(s.base, indexSuffix)] && exists[fileName(s.base, timeIndexSuffix)] {
 			continue
 		}
 		if !l.options.Clean && s.base >= l.options.RecoveryPoint {
-			continue // recovery indexes it
+			continue // Recovery rebuilds them.
 		}
-		l.logger.Warn("an index is missing and built anew", "partition", l.options.Partition.String(), "file", s.log.name())
+		l.logger.Warn("rebuilding missing index", "partition", l.options.Partition.String(), "file", s.log.name())
 		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
 			return err
 		}
@@ -145,11 +142,11 @@ func (l *Log) completeIndexes(all []*segment, names []string) error {
 	return nil
 }
 
-// begin sets the offsets of a log whose segments are right.
-func (l *Log) begin(end kafka.Offset) error {
+// initOffsets initializes the offsets of a log whose segments have been loaded.
+func (l *Log) initOffsets(end kafka.Offset) error {
 	start := max(l.options.LogStart, (*l.segments.Load())[0].base)
 	if start > end {
-		return fmt.Errorf("the log starts at offset %d by its checkpoint and ends at %d", start, end)
+		return fmt.Errorf("the checkpointed log start offset %d is beyond the log end offset %d", start, end)
 	}
 	l.start.Store(int64(start))
 	l.end.Store(int64(end))
@@ -165,11 +162,11 @@ func (l *Log) begin(end kafka.Offset) error {
 	defer l.producing.Unlock()
 	l.producers.LogStart(start)
 	l.producers.HighWatermark(start)
-	l.showUnstable()
+	l.publishUnstable()
 	return nil
 }
 
-// openSegments describes the segments that are there, in order.
+// openSegments returns the existing segments, sorted by base offset.
 func (l *Log) openSegments(names []string) ([]*segment, error) {
 	var all []*segment
 	var last kafka.Offset
@@ -194,7 +191,7 @@ func (l *Log) openSegments(names []string) ([]*segment, error) {
 	return all, nil
 }
 
-// readFile reads a small file whole.
+// readFile reads an entire small file.
 func readFile(fsys vfs.FS, path string) ([]byte, error) {
 	f, err := fsys.Open(path)
 	if err != nil {

@@ -16,8 +16,7 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// oracle is a log that is a slice of batches: what Log has to do, done the
-// simplest way.
+// oracle is the simplest possible model of a Log, implemented as a slice of batches.
 type oracle struct {
 	batches    []batch.View
 	start, end kafka.Offset
@@ -35,7 +34,7 @@ func (m *oracle) add(data []byte) {
 	}
 }
 
-// from returns the batches that hold an offset or come after it.
+// from returns the batch that contains an offset and all later batches.
 func (m *oracle) from(at kafka.Offset) []batch.View {
 	for i, v := range m.batches {
 		if v.LastOffset() >= at {
@@ -45,8 +44,8 @@ func (m *oracle) from(at kafka.Offset) []batch.View {
 	return nil
 }
 
-// truncate drops what ends after an offset; the log says where between the last
-// batch that stays and the offset it ends.
+// truncate removes the batches that end at or after offset to. end is the log end offset that the real log chose, which must lie between the last
+// remaining batch and to.
 func (m *oracle) truncate(to, end kafka.Offset) {
 	least := kafka.Offset(0)
 	for i, v := range m.batches {
@@ -57,13 +56,13 @@ func (m *oracle) truncate(to, end kafka.Offset) {
 		least = v.EndOffset()
 	}
 	if end < least || end > to {
-		panic(fmt.Sprintf("truncated to %d: the end is %d, not in %d to %d", to, end, least, to))
+		panic(fmt.Sprintf("truncate to %d: got log end offset %d, want %d to %d", to, end, least, to))
 	}
 	m.end = end
 	m.start, m.high, m.flushed = min(m.start, m.end), min(m.high, m.end), min(m.flushed, m.end)
 }
 
-// find is the first record from the start on with a timestamp of at least ms.
+// find returns the first record at or after the log start offset whose timestamp is at least ms.
 func (m *oracle) find(ms int64) (kafka.Offset, int64) {
 	for _, v := range m.batches {
 		it := v.Records()
@@ -76,7 +75,7 @@ func (m *oracle) find(ms int64) (kafka.Offset, int64) {
 	return kafka.NoOffset, -1
 }
 
-// machine drives a log and its oracle by the same random steps.
+// machine applies the same random steps to a log and its oracle.
 type machine struct {
 	t *rapid.T
 	o Options
@@ -114,9 +113,8 @@ func (x *machine) batch(id kafka.ProducerID) []byte {
 	return b.AppendTo(nil, 0, 0)
 }
 
-// epoch is the least that the next records may have: epochs never go back, also
-// where the log has forgotten that of its last records, as a truncation at the end
-// of a log makes it when all of them are deleted.
+// epoch returns the lowest valid epoch for the next records. Epochs never decrease, even if the log has forgotten the epoch of its last records. That
+// happens after a truncation at the log end offset when all records have been deleted.
 func (x *machine) epoch() kafka.LeaderEpoch {
 	epoch := max(x.l.LatestEpoch(), 0)
 	for _, v := range x.m.batches {
@@ -150,7 +148,7 @@ func (x *machine) AppendAgain(t *rapid.T) {
 	}
 	a, err := x.l.AppendLeader(bytes.Clone(x.last), x.epoch(), AppendOptions{NowMs: x.nowMs})
 	if err != nil || !a.Duplicate || a.First != x.lastFirst {
-		t.Fatalf("the batch at %d again: %+v, %v", x.lastFirst, a, err)
+		t.Fatalf("retry of the batch at %d: got %+v, %v; want a duplicate", x.lastFirst, a, err)
 	}
 }
 
@@ -158,7 +156,7 @@ func (x *machine) Follow(t *rapid.T) {
 	data := x.batch(-1)
 	v, _, _ := batch.Next(data)
 	gap := kafka.Offset(0)
-	if x.o.Config.Compact { // only compaction leaves gaps
+	if x.o.Config.Compact { // Only compaction leaves gaps.
 		gap = kafka.Offset(rapid.IntRange(0, 20).Draw(t, "gap"))
 	}
 	batch.Restamp(v, x.m.end+gap, x.epoch())
@@ -191,19 +189,18 @@ func (x *machine) Read(t *rapid.T) {
 	x.compare(got, x.m.from(from), from, upTo, maxBytes, minOne)
 }
 
-// compare wants got to be a run of the batches expected, within its bounds, and
-// not empty without a reason.
+// compare verifies that got is a prefix of the expected batches, respects the read limits, and is empty only if no batch qualifies.
 func (x *machine) compare(got []byte, expected []batch.View, from, upTo kafka.Offset, maxBytes int, minOne bool) {
 	first := len(expected) > 0 && expected[0].BaseOffset() < upTo && from < upTo && (minOne || expected[0].Size() <= maxBytes)
 	if first != (len(got) > 0) {
 		x.t.Fatalf("read %d bytes at %d up to %d", len(got), from, upTo)
 	}
 	if len(got) > maxBytes && (!minOne || len(got) != expected[0].Size()) {
-		x.t.Fatalf("read %d bytes, the bound was %d", len(got), maxBytes)
+		x.t.Fatalf("read %d bytes, limit is %d", len(got), maxBytes)
 	}
 	for i := 0; len(got) > 0; i++ {
 		if i == len(expected) || !bytes.HasPrefix(got, expected[i]) || expected[i].BaseOffset() >= upTo {
-			x.t.Fatalf("read from %d up to %d: batch %d is another", from, upTo, i)
+			x.t.Fatalf("read from %d up to %d: batch %d does not match", from, upTo, i)
 		}
 		got = got[len(expected[i]):]
 	}
@@ -222,7 +219,7 @@ func (x *machine) Truncate(t *rapid.T) {
 	x.sequences = x.stillKnown()
 }
 
-// known reads the producers' next sequence numbers from the batches.
+// known derives each producer's next sequence number from the batches.
 func (x *machine) known() map[kafka.ProducerID]int32 {
 	known := map[kafka.ProducerID]int32{}
 	for _, v := range x.m.batches {
@@ -233,7 +230,7 @@ func (x *machine) known() map[kafka.ProducerID]int32 {
 	return known
 }
 
-func (x *machine) StartAnew(t *rapid.T) {
+func (x *machine) TruncateFully(t *rapid.T) {
 	at := x.m.end + kafka.Offset(rapid.IntRange(0, 50).Draw(t, "ahead"))
 	if err := x.l.TruncateFullyAndStartAt(at); err != nil {
 		t.Fatal(err)
@@ -259,7 +256,7 @@ func (x *machine) HighWatermark(t *rapid.T) {
 	hw := kafka.Offset(rapid.Int64Range(int64(x.m.high), int64(x.m.end)).Draw(t, "hw"))
 	x.m.high = x.l.SetHighWatermark(hw)
 	if x.m.high != hw {
-		t.Fatalf("high watermark %d, set %d", x.m.high, hw)
+		t.Fatalf("got high watermark %d, want %d", x.m.high, hw)
 	}
 }
 
@@ -283,9 +280,8 @@ func (x *machine) RemoveSegments(t *rapid.T) {
 	x.sequences = x.stillKnown()
 }
 
-// stillKnown asks the log which producers it remembers, at least those that have
-// batches. Removing segments forgets none, and a recovery begins with what is
-// left.
+// stillKnown returns the next sequence number of each producer in the log's state, and verifies that the state covers every producer that has
+// batches. Removing segments does not remove producers, but recovery starts from the remaining data.
 func (x *machine) stillKnown() map[kafka.ProducerID]int32 {
 	still := map[kafka.ProducerID]int32{}
 	for _, e := range x.l.Producers() {
@@ -293,7 +289,7 @@ func (x *machine) stillKnown() map[kafka.ProducerID]int32 {
 	}
 	for id, next := range x.known() {
 		if still[id] != next {
-			x.t.Fatalf("producer %d has sequence %d next, want %d", id, still[id], next)
+			x.t.Fatalf("producer %d: got next sequence number %d, want %d", id, still[id], next)
 		}
 	}
 	return still
@@ -320,13 +316,13 @@ func (x *machine) CloseAndOpen(t *rapid.T) {
 	x.sequences = x.stillKnown()
 }
 
-// Kill is a process that dies: what was written is there.
+// Kill simulates a process crash, after which all written data still exists.
 func (x *machine) Kill(*rapid.T) {
 	x.open(false)
 	x.sequences = x.stillKnown()
 	if x.last != nil {
 		if _, ok := x.sequences[producerOf(x.last)]; !ok {
-			x.last = nil // its batch was in a segment that is gone
+			x.last = nil // Its batch was in a deleted segment.
 		}
 	}
 }
@@ -346,7 +342,7 @@ func (x *machine) Check(t *rapid.T) {
 	for _, v := range x.m.batches {
 		size += int64(v.Size())
 		if at := max(v.BaseOffset(), x.m.start); at <= v.LastOffset() && l.EpochAt(at) != v.Epoch() {
-			t.Fatalf("offset %d is of epoch %d, want %d", at, l.EpochAt(at), v.Epoch())
+			t.Fatalf("offset %d: got epoch %d, want %d", at, l.EpochAt(at), v.Epoch())
 		}
 	}
 	if l.Size() != size {

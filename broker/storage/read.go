@@ -7,26 +7,20 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Read finds the batches from an offset on: whole batches of one segment,
-// beginning with the one that holds from, that begin below upTo and together
-// have at most maxBytes. With minOne the first batch is given even if it is
-// longer. The Slice is empty where there is nothing to read yet; otherwise the
-// caller releases it.
+// Read returns complete batches from one segment, starting with the batch that contains offset from. All returned batches start below upTo, and their
+// total size is at most maxBytes. If minOne is true, the first batch is returned even if it exceeds maxBytes. The Slice is empty if there is nothing
+// to read yet. Otherwise the caller must release it.
 //
-// upTo is the high watermark or the last stable offset for a consumer and the
-// log end for a follower. An offset outside of the log gives
-// OFFSET_OUT_OF_RANGE. A batch whose header cannot be believed is never given:
-// CORRUPT_MESSAGE.
+// upTo is the high watermark or the last stable offset for a consumer, and the log end offset for a follower. An offset outside the log causes
+// OFFSET_OUT_OF_RANGE. A batch with an invalid header is never returned and causes CORRUPT_MESSAGE.
 func (l *Log) Read(from kafka.Offset, maxBytes int, upTo kafka.Offset, minOne bool) (Slice, error) {
 	s, _, err := l.readWith(from, maxBytes, upTo, minOne, false)
 	return s, err
 }
 
-// ReadCommitted is Read for who reads committed records: upTo is at most the last
-// stable offset, and the aborted transactions are those that have records in the
-// Slice (UnifiedLog.collectAbortedTransactions). Both come from the same
-// segments: the index of a compacted segment no longer names a transaction whose
-// records are still in the segment that it replaced.
+// ReadCommitted is like Read for read_committed consumers. upTo must not exceed the last stable offset. It also returns the aborted transactions that
+// have records in the Slice (UnifiedLog.collectAbortedTransactions). Both results come from the same snapshot of the segments, because the index of a
+// compacted segment may omit a transaction whose records are still in the segment that it replaced.
 func (l *Log) ReadCommitted(from kafka.Offset, maxBytes int, upTo kafka.Offset, minOne bool) (Slice, []AbortedTransaction, error) {
 	return l.readWith(from, maxBytes, upTo, minOne, true)
 }
@@ -48,9 +42,9 @@ func (l *Log) readWith(from kafka.Offset, maxBytes int, upTo kafka.Offset, minOn
 		s.Release()
 		switch {
 		case stderrors.Is(err, errGone):
-			continue // the segment was deleted, or the log closed: look again
-		case stderrors.Is(err, errAborted):
-			if err := l.mendAborted(); err != nil {
+			continue // The segment was deleted or the log was closed, so retry.
+		case stderrors.Is(err, errTxnIndex):
+			if err := l.repairAborted(); err != nil {
 				return Slice{}, nil, l.readFailed(err, from)
 			}
 		case errors.CodeOf(err) != errors.UnknownServerError:
@@ -66,14 +60,14 @@ func (l *Log) read(all []*segment, from kafka.Offset, maxBytes int64, upTo kafka
 		if i == len(all) {
 			return Slice{}, nil
 		}
-		// The order matters: see segment.size.
+		// The order of these loads matters. See segment.size.
 		var limit int64
 		if i >= 0 {
 			limit = all[i].size.Load()
 		}
 		end := l.LogEnd()
 		if start := l.LogStart(); from < start || from > end || i < 0 {
-			return Slice{}, errors.New(errors.OffsetOutOfRange, "offset %d of %s is outside of %d to %d", from, l.options.Partition, start, end)
+			return Slice{}, errors.New(errors.OffsetOutOfRange, "offset %d of %s is outside the range %d to %d", from, l.options.Partition, start, end)
 		}
 		if from >= min(end, upTo) {
 			return Slice{}, nil
@@ -92,18 +86,16 @@ func (l *Log) read(all []*segment, from kafka.Offset, maxBytes int64, upTo kafka
 	}
 }
 
-// readSegment reads from one segment; sealed says that it is not the active one,
-// and so that its size is what its index knows.
-// found is false where the segment ends before the offset: its last records may
-// have been compacted away. A damaged index is built anew.
+// readSegment reads from one segment, and rebuilds its indexes if they are corrupt. sealed is true if the segment is not active, so that its index
+// cannot be ahead of its size. found is false if the segment ends before the offset, which happens if compaction removed its last records.
 func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found bool, err error) {
 	f, err := s.log.acquire()
 	if err != nil {
 		return Slice{}, false, err
 	}
 	slice, found, err = s.slice(f, b, sealed)
-	if stderrors.Is(err, errAhead) {
-		// Below the end that the reader saw every batch is whole once appends rest.
+	if stderrors.Is(err, errIndexAhead) {
+		// While appends are locked out, the size covers every batch below the log end offset that the reader observed.
 		l.appending.Lock()
 		b.limit, b.whole = s.size.Load(), false
 		l.appending.Unlock()
@@ -118,12 +110,12 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 	if err != nil || slice.length == 0 {
 		s.log.release()
 	}
-	return s.beforeDamage(slice), found, err
+	return s.beforeCorruption(slice), found, err
 }
 
-// beforeDamage cuts a Slice where a batch is known to be damaged.
-func (s *segment) beforeDamage(slice Slice) Slice {
-	if d := s.damage.Load(); d != nil && slice.length > 0 && d.File == s.log.name() && slice.position < d.Position {
+// beforeCorruption shortens a Slice so that it ends before a batch that is known to be corrupt.
+func (s *segment) beforeCorruption(slice Slice) Slice {
+	if d := s.corruption.Load(); d != nil && slice.length > 0 && d.File == s.log.name() && slice.position < d.Position {
 		slice.length = min(slice.length, d.Position-slice.position)
 	}
 	return slice

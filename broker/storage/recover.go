@@ -10,13 +10,11 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// recover finds the end of the log after an unclean stop. Segments that lie
-// wholly below the recovery point are trusted; of the others the bytes past it
-// are checked, and the log is cut before the first batch that is torn or
-// damaged (LogLoader.recoverLog).
+// recover returns the log end offset after an unclean shutdown (LogLoader.recoverLog). It trusts the segments that lie entirely below the recovery
+// point. In the other segments it validates the data past the recovery point, and truncates the log before the first torn or corrupt batch.
 func (l *Log) recover(all []*segment) (kafka.Offset, error) {
-	l.doubtEpochs()
-	defer func() { l.doubted = nil }()
+	l.suspendEpochs()
+	defer func() { l.unverifiedEpochs = nil }()
 	first := max(floor(all, l.options.RecoveryPoint), 0)
 	for _, s := range all[:first] {
 		s.synced.Store(s.size.Load())
@@ -34,7 +32,7 @@ func (l *Log) recover(all []*segment) (kafka.Offset, error) {
 	for i := first; i < len(all); i++ {
 		s := all[i]
 		if l.lost(end, s.base, i > first) {
-			l.logger.Warn("the log ends where bytes were lost", "partition", l.options.Partition.String(), "file", s.log.name(), "offset", end)
+			l.logger.Warn("truncating log at a gap left by lost writes", "partition", l.options.Partition.String(), "file", s.log.name(), "offset", end)
 			later := all[i:]
 			all = all[:i:i]
 			if err := l.drop(later); err != nil {
@@ -47,16 +45,16 @@ func (l *Log) recover(all []*segment) (kafka.Offset, error) {
 			return 0, err
 		}
 		end = next
-		if err := l.keepAborted(s); err != nil {
+		if err := l.syncAborted(s); err != nil {
 			return 0, err
 		}
 		if size < s.size.Load() {
-			// The segments after it go first: a crash in between must not leave them.
+			// Delete the later segments first, so that they cannot survive a crash between the two steps.
 			if err := l.drop(all[i+1:]); err != nil {
 				return 0, err
 			}
 			all = all[: i+1 : i+1]
-			if err := s.cut(size); err != nil {
+			if err := s.truncate(size); err != nil {
 				return 0, err
 			}
 		}
@@ -74,33 +72,31 @@ func (l *Log) recover(all []*segment) (kafka.Offset, error) {
 	return end, nil
 }
 
-// lost reports whether a segment does not continue the one before it, which is
-// not wholly on the disk: its last bytes were lost while a later file was
-// written back. Compaction leaves such gaps, too.
+// lost reports whether the segment at base does not continue the previous segment, which ends at end and was not fully synced. That happens if the
+// previous segment lost its last bytes although a later file was written back. Compaction also leaves gaps, so compacted logs are exempt.
 func (l *Log) lost(end, base kafka.Offset, before bool) bool {
 	_, missingFiles := l.Gap() // The segments after a missing one may be the only copy of their records.
 	return before && end < base && !l.config.Load().Compact && !missingFiles
 }
 
-// keepAborted makes the index of aborted transactions durable again where records
-// below the recovery point have theirs in it: no flush need come back to this segment,
-// and nobody would miss the index if a loss of power took it.
-func (l *Log) keepAborted(s *segment) error {
+// syncAborted fsyncs the rebuilt transaction index of a segment that has records below the recovery point. A later flush might never visit this
+// segment, and if a power loss removed the index, the loss would go undetected.
+func (l *Log) syncAborted(s *segment) error {
 	if s.base >= l.options.RecoveryPoint || planted.Is(planted.LoseAborted) {
 		return nil
 	}
 	return s.aborted.flush()
 }
 
-// recoverSegment walks a segment, folds it and indexes it anew, up to the first
-// batch that is torn or damaged. It returns the offset after the last good batch
-// and where that ends in the file. Below the recovery point headers are enough:
-// those bytes are on the disk, and damage there is no crash's but the disk's,
-// which keeps the log offline for somebody to look at. The exception is a last segment
-// that was truncated: it has nothing left to preserve, and verify reports the loss.
+// recoverSegment scans a segment up to the first torn or corrupt batch, folds it into the producer state, and rebuilds its indexes. It returns the
+// offset and the file position after the last intact batch.
+//
+// Below the recovery point it checks only headers. Those bytes were fsynced, so corruption there is caused by the disk and not by a crash, and it
+// keeps the log offline for the operator to investigate. The exception is a last segment whose file was truncated. It has nothing left to preserve,
+// and verify reports the loss.
 func (l *Log) recoverSegment(s *segment, end kafka.Offset, last bool) (kafka.Offset, int64, error) {
 	if end = max(end, s.base); end > s.base {
-		return 0, 0, fmt.Errorf("segment %s begins before the one before it ends at offset %d", s.log.name(), end)
+		return 0, 0, fmt.Errorf("segment %s overlaps the previous segment, which ends at offset %d", s.log.name(), end)
 	}
 	if err := errors.Join(s.reset(), s.aborted.reset()); err != nil {
 		return 0, 0, err
@@ -111,11 +107,11 @@ func (l *Log) recoverSegment(s *segment, end kafka.Offset, last bool) (kafka.Off
 	}
 	defer s.log.release()
 	size := s.size.Load()
-	w := walkWhole(f, s.log.name())
+	w := walkFull(f, s.log.name())
 	for position := int64(0); position < size; {
 		h, err := l.recoverBatch(s, w, position, size, end)
-		if damaged(err) && !errors.Is(err, errLegacy) && (end >= l.options.RecoveryPoint || last && l.endsInsideBatch(s, err)) {
-			l.logger.Warn("the log ends before a damaged batch", "partition", l.options.Partition.String(),
+		if isCorrupt(err) && !errors.Is(err, errLegacy) && (end >= l.options.RecoveryPoint || last && l.endsInsideBatch(s, err)) {
+			l.logger.Warn("truncating log at a torn or corrupt batch", "partition", l.options.Partition.String(),
 				"file", s.log.name(), "position", position, "offset", end, "bytes", size-position, "error", err)
 			return end, position, nil
 		}
@@ -127,40 +123,38 @@ func (l *Log) recoverSegment(s *segment, end kafka.Offset, last bool) (kafka.Off
 	return end, size, nil
 }
 
-// errLegacy marks messages of the formats before v2, which are neither read nor
-// thrown away.
-var errLegacy = errors.New("the partition has messages of a format before v2: rewrite them with a Kafka broker of version 3 first")
+// errLegacy marks messages in a format older than v2, which the broker neither reads nor discards.
+var errLegacy = errors.New("partition contains messages in a format older than v2; rewrite them with an Apache Kafka 3.x broker first")
 
-// older judges the error of a batch with the magic of an older format: errLegacy, or
-// damage.
-func (w *walker) older(h header, size int64, err error) error {
+// legacyError classifies a batch whose magic byte indicates an old format. It returns errLegacy if the batch is a valid message in that format, and a
+// corruption error otherwise.
+func (w *walker) legacyError(h header, size int64, err error) error {
 	if w.legacy(h, size) {
 		return fmt.Errorf("%w: %w", errLegacy, err)
 	}
-	return w.wrong(h.position, batch.ErrCorrupt, "the magic of a format before v2, and not its checksum")
+	return w.badBatch(h.position, batch.ErrCorrupt, "a pre-v2 magic byte but no valid pre-v2 checksum")
 }
 
-// recoverBatch checks one batch and takes it into the indexes, the epochs and
-// the producers' states. end is the offset that it may begin with at the least.
+// recoverBatch validates one batch and adds it to the indexes, the leader epochs and the producer state. end is the lowest valid base offset.
 func (l *Log) recoverBatch(s *segment, w *walker, position, size int64, end kafka.Offset) (header, error) {
 	h, err := w.next(position, size)
 	switch {
 	case errors.Is(err, batch.ErrMagic):
-		return h, w.older(h, size, err)
+		return h, w.legacyError(h, size, err)
 	case err != nil:
 		return h, err
 	case h.base < end:
-		return h, w.wrong(position, batch.ErrCorrupt, "base offset %d, before %d", h.base, end)
+		return h, w.badBatch(position, batch.ErrCorrupt, "base offset %d, expected at least %d", h.base, end)
 	case end >= l.options.RecoveryPoint && l.wasTruncated(h.base, h.epoch):
-		return h, w.wrong(position, batch.ErrCorrupt, "offset %d, which was truncated before the crash", h.base)
+		return h, w.badBatch(position, batch.ErrCorrupt, "offset %d, which was truncated before the crash", h.base)
 	case int64(h.last-s.base) > math.MaxInt32:
-		return h, w.wrong(position, batch.ErrCorrupt, "offsets to %d, too far from the segment's base", h.last)
+		return h, w.badBatch(position, batch.ErrCorrupt, "last offset %d, which is too far from the segment's base offset", h.last)
 	}
 	if h.last >= l.options.RecoveryPoint && !planted.Is(planted.TrustTail) {
 		if err := w.checkCRC(h); err != nil {
 			return h, err
 		}
-		if _, err := w.next(position, size); err != nil { // back in the walker's memory
+		if _, err := w.next(position, size); err != nil { // Load the header into the walker's buffer again.
 			return h, err
 		}
 	}
@@ -168,12 +162,12 @@ func (l *Log) recoverBatch(s *segment, w *walker, position, size int64, end kafk
 		return h, err
 	}
 	l.deriveEpoch(h.epoch, end, h.base)
-	return h, s.note(h, l.config.Load().IndexIntervalBytes)
+	return h, s.indexBatch(h, l.config.Load().IndexIntervalBytes)
 }
 
-// trust finds the end of a log that was closed in order: the last segment's
-// last entry of the index and the few batches after it.
-func (l *Log) trust(all []*segment) (kafka.Offset, error) {
+// loadClean returns the log end offset after a clean shutdown. It reads only the last index entry of the last segment and the few batches after that
+// entry.
+func (l *Log) loadClean(all []*segment) (kafka.Offset, error) {
 	l.segments.Store(&all)
 	for _, s := range all {
 		s.synced.Store(s.size.Load())
@@ -181,24 +175,24 @@ func (l *Log) trust(all []*segment) (kafka.Offset, error) {
 	s := all[len(all)-1]
 	end, err := l.findEnd(s)
 	if errors.Is(err, errIndex) {
-		l.logger.Warn("an index is built anew", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
+		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
 		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
 			return 0, err
 		}
 		end, err = l.findEnd(s)
 	}
 	if l.endsInsideBatch(s, err) { // The files are not as the clean shutdown left them.
-		s.damage.Store(nil)
+		s.corruption.Store(nil)
 		l.options.Clean = false
 		return l.recover(all)
 	}
-	if damaged(err) && !errors.Is(err, errLegacy) {
-		end, err = l.endBeyond(s, end, err)
+	if isCorrupt(err) && !errors.Is(err, errLegacy) {
+		end, err = l.endFromCheckpoint(s, end, err)
 	}
 	if err != nil {
 		return 0, err
 	}
-	if len(l.snapshots) == 0 { // Close writes one unless nobody ever produced with an id
+	if len(l.snapshots) == 0 { // Close writes a snapshot unless the log has never had a batch with a producer ID.
 		l.producing.Lock()
 		defer l.producing.Unlock()
 		l.producers.Clear(end)
@@ -207,39 +201,37 @@ func (l *Log) trust(all []*segment) (kafka.Offset, error) {
 	return end, l.rewindProducers(end)
 }
 
-// endBeyond is where a log ends that was closed in order and has a damaged batch among its
-// last ones: at its recovery point, as everything was flushed, and where the producers'
-// states were written. What can be read is known up to good.
-func (l *Log) endBeyond(s *segment, good kafka.Offset, cause error) (kafka.Offset, error) {
+// endFromCheckpoint returns the log end offset of a cleanly closed log that has a corrupt batch near its end. A clean shutdown flushes everything and
+// takes the producer snapshot at the end, so both the recovery point and the last snapshot record that offset. The log is readable up to offset good.
+func (l *Log) endFromCheckpoint(s *segment, good kafka.Offset, cause error) (kafka.Offset, error) {
 	end := l.options.RecoveryPoint
 	if n := len(l.snapshots); n > 0 {
 		end = max(end, l.snapshots[n-1])
 	}
-	if end <= good { // new records would get offsets that others have
-		return 0, fmt.Errorf("%w; no checkpoint says where the log ended: move %s away to have it fetched from another replica", cause, l.dir)
+	if end <= good { // New records would reuse the offsets of existing records.
+		return 0, fmt.Errorf("%w; no checkpoint records the log end offset; move %s away to fetch the partition from another replica", cause, l.dir)
 	}
-	l.noteDamage(s, cause, good)
+	l.recordCorruption(s, cause, good)
 	return end, nil
 }
 
-// leaveDamage begins a new segment where the active one was found damaged: what is
-// appended can be found there, and the next start finds the end of the log, also after a
-// crash. A disk without room is no reason not to read: the next append begins it then.
-func (l *Log) leaveDamage() error {
+// rollPastCorruption rolls a new segment if the active segment is corrupt. New records can then be read, and the next startup can find the log end
+// offset, even after a crash. A full disk must not prevent reads, so in that case the roll is left to the next append.
+func (l *Log) rollPastCorruption() error {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	s := l.active()
-	if s.damage.Load() == nil || l.LogEnd() <= s.base {
+	if s.corruption.Load() == nil || l.LogEnd() <= s.base {
 		return nil
 	}
-	if _, err := l.roll(l.LogEnd(), l.options.NowMs); err != nil && !isShort(err) {
+	if _, err := l.roll(l.LogEnd(), l.options.NowMs); err != nil && !isExhausted(err) {
 		return err
 	}
 	return nil
 }
 
-// findEnd walks from the last entry of a segment's index to its end. With an error it
-// returns the offset after the last batch that is right.
+// findEnd scans a segment from its last index entry and returns its end offset. If it encounters a corrupt batch, it returns the error together with
+// the offset after the last intact batch.
 func (l *Log) findEnd(s *segment) (kafka.Offset, error) {
 	size := s.size.Load()
 	if size == 0 {
@@ -255,7 +247,7 @@ func (l *Log) findEnd(s *segment) (kafka.Offset, error) {
 		return 0, err
 	}
 	if from.position >= size {
-		return 0, s.astray(from)
+		return 0, s.badIndexEntry(from)
 	}
 	w := walk(f, s.log.name())
 	defer w.done()
@@ -263,12 +255,12 @@ func (l *Log) findEnd(s *segment) (kafka.Offset, error) {
 	for position := from.position; position < size; {
 		h, err := s.follow(w, from, position, size)
 		if errors.Is(err, batch.ErrMagic) {
-			err = w.older(h, size, err)
+			err = w.legacyError(h, size, err)
 		}
 		if err != nil {
 			return end, err
 		}
-		if err := s.note(h, math.MaxInt64); err != nil {
+		if err := s.indexBatch(h, math.MaxInt64); err != nil {
 			return 0, err
 		}
 		position, end = h.end(), h.last+1

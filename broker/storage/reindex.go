@@ -9,18 +9,17 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// reindex builds the indexes of a segment anew because one contradicts it.
-// Readers go on meanwhile: with fewer entries they walk further.
+// reindex rebuilds the indexes of a segment because one of them is inconsistent with it. Concurrent reads continue, and scan further while entries
+// are missing.
 func (l *Log) reindex(s *segment, cause error) error {
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	l.logger.Warn("an index is built anew", "partition", l.options.Partition.String(), "file", s.log.name(), "error", cause)
+	l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.name(), "error", cause)
 	return l.rebuildIndexes(s, s.size.Load())
 }
 
-// rebuildIndexes builds the offset and the time index of the first size bytes
-// of a segment. It reads headers only. After a damaged batch nothing more is found in the
-// file: the indexes lead up to it.
+// rebuildIndexes rebuilds the offset index and the time index for the first size bytes of a segment. It reads only batch headers. Batches after a
+// corrupt one cannot be located, so the indexes end there.
 func (l *Log) rebuildIndexes(s *segment, size int64) error {
 	if err := s.reset(); err != nil {
 		return err
@@ -35,15 +34,15 @@ func (l *Log) rebuildIndexes(s *segment, size int64) error {
 	interval := l.config.Load().IndexIntervalBytes
 	for position := int64(0); position < size; {
 		h, err := w.next(position, size)
-		if damaged(err) {
-			l.noteDamage(s, err, s.base)
+		if isCorrupt(err) {
+			l.recordCorruption(s, err, s.base)
 			s.unread, s.unindexed = err, err
 			break
 		}
 		if err != nil {
-			return fmt.Errorf("build the indexes of %s anew: %w", s.log.name(), err)
+			return fmt.Errorf("rebuild the indexes of %s: %w", s.log.name(), err)
 		}
-		if err := s.note(h, interval); err != nil {
+		if err := s.indexBatch(h, interval); err != nil {
 			return err
 		}
 		position = h.end()
@@ -51,48 +50,47 @@ func (l *Log) rebuildIndexes(s *segment, size int64) error {
 	return s.seal()
 }
 
-// seal finishes a segment's indexes, or builds them anew where they do not read back.
+// seal finalizes the indexes of a segment, and rebuilds them if they are corrupt.
 func (l *Log) seal(s *segment) error {
 	err := s.seal()
 	if errors.Is(err, errIndex) {
-		l.logger.Warn("an index is built anew", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
+		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
 		err = l.rebuildIndexes(s, s.size.Load())
 	}
 	return err
 }
 
-// mendActive makes the indexes of the active segment fit for an append, before anything
-// is written. whole is false where that cannot be: then the append goes into a new
-// segment, which the damage does not reach. produced says that transactions may end.
-func (l *Log) mendActive(s *segment, produced bool) (whole bool, err error) {
-	if err := s.knowTime(); errors.Is(err, errIndex) {
-		l.logger.Warn("an index is built anew", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
+// repairActive makes the indexes of the active segment usable before an append writes anything. intact is false if that is impossible, and the append
+// must then go to a new segment that the corruption does not affect. hasProducerID is true if the append may complete transactions.
+func (l *Log) repairActive(s *segment, hasProducerID bool) (intact bool, err error) {
+	if err := s.loadMaxTimestamp(); errors.Is(err, errIndex) {
+		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
 		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
 			return false, err
 		}
 	} else if err != nil {
 		return false, err
 	}
-	if s.damage.Load() != nil {
+	if s.corruption.Load() != nil {
 		return false, nil
 	}
-	if !produced {
+	if !hasProducerID {
 		return true, nil
 	}
 	_, err = s.aborted.all()
-	if errors.Is(err, errAborted) {
+	if errors.Is(err, errTxnIndex) {
 		err = l.rebuildAborted()
 	}
-	if err != nil && faultOf(err) == damageFault {
-		l.noteDamage(s, err, s.base)
+	if err != nil && faultOf(err) == corruptionFault {
+		l.recordCorruption(s, err, s.base)
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// reset empties the indexes that are derived from the segment's headers.
+// reset clears the indexes that are derived from the segment's batch headers.
 func (s *segment) reset() error {
-	s.largest, s.timeKnown, s.timeRight, s.sinceIndex, s.first = noTime, true, true, 0, noFirst
+	s.largest, s.timeLoaded, s.timeVerified, s.sinceIndex, s.first = noTime, true, true, 0, noFirst
 	s.unread, s.unindexed = nil, nil
 	if planted.Is(planted.TrustIndex) {
 		return s.times.clear()
@@ -100,24 +98,23 @@ func (s *segment) reset() error {
 	return errors.Join(s.offsets.clear(), s.times.clear())
 }
 
-// cut shortens the segment's file.
-func (s *segment) cut(size int64) error {
-	s.newest.set(header{})
+// truncate truncates the segment file to size bytes.
+func (s *segment) truncate(size int64) error {
+	s.lastBatch.set(header{})
 	if err := s.log.truncate(size); err != nil {
 		return err
 	}
 	s.reserved = 0
 	s.size.Store(size)
 	s.synced.Store(-1)
-	if d := s.damage.Load(); d != nil && d.Position >= size {
-		s.damage.Store(nil)
+	if d := s.corruption.Load(); d != nil && d.Position >= size {
+		s.corruption.Store(nil)
 	}
 	return nil
 }
 
-// cutIndexes drops what the indexes say of the bytes from a position on, where
-// offset end begins.
-func (s *segment) cutIndexes(position int64, end kafka.Offset) error {
+// truncateIndexes removes the index entries for the data from position onward. end is the offset at that position.
+func (s *segment) truncateIndexes(position int64, end kafka.Offset) error {
 	i, _, err := s.offsets.floor(columnPosition, position-1)
 	if err != nil {
 		return err
@@ -134,17 +131,16 @@ func (s *segment) cutIndexes(position int64, end kafka.Offset) error {
 	if err := s.aborted.truncate(end); err != nil {
 		return err
 	}
-	s.timeKnown, s.timeRight, s.sinceIndex, s.unread, s.unindexed = false, false, 0, nil, nil
+	s.timeLoaded, s.timeVerified, s.sinceIndex, s.unread, s.unindexed = false, false, 0, nil, nil
 	if position == 0 {
 		s.first = noFirst
 	}
 	return s.refreshTime(position)
 }
 
-// refreshTime finds the largest timestamp of the first size bytes: that of the
-// time index, or of the batches after its last entry.
+// refreshTime recomputes the largest timestamp of the first size bytes from the time index and the batches after the last index entry.
 func (s *segment) refreshTime(size int64) error {
-	if err := s.knowTime(); err != nil {
+	if err := s.loadMaxTimestamp(); err != nil {
 		return err
 	}
 	f, err := s.log.acquire()
@@ -171,8 +167,8 @@ func (s *segment) refreshTime(size int64) error {
 	return nil
 }
 
-// drop removes the last segments of the log. Each removal is durable before the
-// next, the newest first, so that a crash leaves no gap.
+// drop removes the given segments from the end of the log, last one first. Each removal is durable before the next one starts, so that a crash leaves
+// no gap.
 func (l *Log) drop(all []*segment) error {
 	if err := l.unlist(all); err != nil {
 		return err
@@ -188,10 +184,9 @@ func (l *Log) drop(all []*segment) error {
 	return nil
 }
 
-// remove deletes the segment's files, the log file first: indexes without it are
-// remains that the next open removes.
+// remove deletes the segment's files, starting with the log file. After a crash, the next Open removes the orphaned indexes.
 func (s *segment) remove() error {
-	err := s.forget()
+	err := s.invalidate()
 	for _, h := range []*file{s.log, s.offsets.file, s.times.file, s.aborted.file} {
 		if e := h.cache.fs.Remove(h.name()); e != nil && !errors.Is(e, errNotExist) {
 			err = errors.Join(err, e)

@@ -11,11 +11,10 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// The producers' states are a fold over the log: the snapshot nearest before an
-// offset, and the headers of the batches from there on. What follows is called
-// while the log is being opened, or with appending held.
+// The producer state is a fold over the log. It is rebuilt from the latest snapshot at or before an offset and the batch headers after that snapshot.
+// The functions in this file run while the log is being opened, or with l.appending held.
 
-// rewindProducers makes the states those of the log up to end.
+// rewindProducers rebuilds the producer state as of offset end.
 func (l *Log) rewindProducers(end kafka.Offset) error {
 	if err := l.dropSnapshots(end + 1); err != nil {
 		return err
@@ -32,13 +31,12 @@ func (l *Log) rewindProducers(end kafka.Offset) error {
 	l.producers.LogStart(l.LogStart())
 	l.high.Store(min(max(l.high.Load(), l.start.Load()), int64(end)))
 	l.producers.HighWatermark(l.HighWatermark())
-	l.showUnstable()
+	l.publishUnstable()
 	return nil
 }
 
-// loadSnapshot loads the latest snapshot that is not after an offset, and
-// returns where it was taken. Damaged ones are removed. Without one the states
-// are empty at the log's first offset.
+// loadSnapshot loads the latest snapshot at or before offset until, and returns the snapshot's offset. It deletes corrupt snapshots. If there is no
+// snapshot, the state starts empty at the base offset of the first segment.
 func (l *Log) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
 	for i := len(l.snapshots) - 1; i >= 0; i-- {
 		at := l.snapshots[i]
@@ -57,14 +55,13 @@ func (l *Log) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
 			l.producing.Unlock()
 			return at, l.restoreBatches(at)
 		}
-		l.logger.Warn("a snapshot of the producers is removed", "file", path, "error", err)
+		l.logger.Warn("deleting corrupt producer snapshot", "file", path, "error", err)
 		if err := l.removeSnapshots([]kafka.Offset{at}); err != nil {
 			return 0, err
 		}
 		l.snapshots = append(l.snapshots[:i:i], l.snapshots[i+1:]...)
 	}
-	// What retention or DeleteRecords has left before the log's start is read,
-	// too: a producer that wrote there may still send its last batch again.
+	// Also replay the batches that retention or DeleteRecords left below the log start offset, because their producers may still retry their last batch.
 	start := until
 	if all := *l.segments.Load(); len(all) > 0 {
 		start = min(all[0].base, until)
@@ -75,12 +72,12 @@ func (l *Log) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
 	return start, nil
 }
 
-// replay folds the batches from one offset to another.
+// replay folds the batches in the offset range [from, to) into the producer state.
 func (l *Log) replay(from, to kafka.Offset) error {
 	all := *l.segments.Load()
 	for i := max(floor(all, from), 0); from < to && i < len(all) && all[i].base < to; i++ {
 		if err := l.replaySegment(all[i], from, to); err != nil {
-			return fmt.Errorf("read the producers of %s: %w", all[i].log.name(), err)
+			return fmt.Errorf("rebuild producer state from %s: %w", all[i].log.name(), err)
 		}
 	}
 	l.producing.Lock()
@@ -122,8 +119,7 @@ func (l *Log) replaySegment(s *segment, from, to kafka.Offset) error {
 	return nil
 }
 
-// fold takes one batch of the log into the producers' states, and an aborted
-// transaction that it ends into the segment's index.
+// fold applies one batch to the producer state. If the batch aborts a transaction, fold adds that transaction to the segment's transaction index.
 func (l *Log) fold(s *segment, w *walker, h header) error {
 	l.producing.Lock()
 	defer l.producing.Unlock()
@@ -134,24 +130,23 @@ func (l *Log) fold(s *segment, w *walker, h header) error {
 	return s.abort(ended)
 }
 
-// fold takes the batch that next has just read into the producers' states, and returns
-// the transactions that it ends.
+// fold applies the batch that next has just read to the producer state, and returns the transactions that the batch completes.
 func (w *walker) fold(h header, states *producer.State) ([]producer.Completed, error) {
 	v, err := w.view(h)
 	if err != nil || v.ProducerID() < 0 {
 		return nil, err
 	}
-	if h.base < states.End() { // this one or the one before it
-		return nil, w.wrong(h.position, batch.ErrCorrupt, "base offset %d, before %d", h.base, states.End())
+	if h.base < states.End() { // Either this batch or the previous one is corrupt.
+		return nil, w.badBatch(h.position, batch.ErrCorrupt, "base offset %d, expected at least %d", h.base, states.End())
 	}
 	states.Begin(producer.Replication)
 	if _, _, err := states.Add(v, 0); err != nil {
-		return nil, w.wrong(h.position, batch.ErrCorrupt, "what its producer cannot have written: %v", err)
+		return nil, w.badBatch(h.position, batch.ErrCorrupt, "inconsistent producer state: %v", err)
 	}
 	return states.Commit(h.last + 1), nil
 }
 
-// abort indexes the aborted ones of transactions that have ended.
+// abort adds the aborted transactions among the completed ones to the transaction index.
 func (s *segment) abort(ended []producer.Completed) error {
 	for _, a := range abortedOf(ended) {
 		if err := s.aborted.add(a); err != nil {
@@ -161,7 +156,7 @@ func (s *segment) abort(ended []producer.Completed) error {
 	return nil
 }
 
-// findSnapshots lists the snapshots among the names of the directory.
+// findSnapshots collects the offsets of the snapshot files in a directory listing.
 func (l *Log) findSnapshots(names []string) {
 	for _, name := range names {
 		if at, suffix, ok := parseName(name); ok && suffix == snapshotSuffix {

@@ -8,20 +8,18 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// deleteOld takes the segments out of the log that its retention does not keep:
-// by time and by size where cleanup.policy has delete, and in any case those that
-// lie before the log's start. Nothing at or above the high watermark is touched.
-// The log's start moves first, so that no reader is sent to a segment that is
-// going away. It returns the paths of the files, renamed to .deleted, which the
-// caller removes later (UnifiedLog.deleteOldSegments).
+// deleteOld removes the segments that retention no longer covers (UnifiedLog.deleteOldSegments). It always removes segments below the log start
+// offset, and applies the time and size limits if cleanup.policy includes delete. It never removes records at or above the high watermark. The log
+// start offset advances first, so that no reader is directed to a segment that is being removed. deleteOld renames the files to .deleted and returns
+// their paths. The caller deletes them later.
 //
-// A crash in between brings segments back, and the next look takes them out
-// again; the oldest go first, so that the log never has a hole.
+// A crash may bring segments back, and the next retention check removes them again. The oldest segments are removed first, so that the log never has
+// a gap.
 func (l *Log) deleteOld(nowMs int64) ([]string, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if l.check() != nil {
-		return nil, nil // whoever took it offline has told it
+		return nil, nil // The failure has already been reported.
 	}
 	n, err := l.countOld(nowMs)
 	if err != nil {
@@ -32,7 +30,7 @@ func (l *Log) deleteOld(nowMs int64) ([]string, error) {
 	}
 	if n == len(*l.segments.Load()) {
 		if _, err := l.roll(l.LogEnd(), nowMs); err != nil {
-			return nil, l.fail(fmt.Errorf("roll the log of %s: %w", l.options.Partition, err))
+			return nil, l.fail(fmt.Errorf("roll log %s: %w", l.options.Partition, err))
 		}
 	}
 	paths, err := l.deleteFirst(n)
@@ -42,9 +40,8 @@ func (l *Log) deleteOld(nowMs int64) ([]string, error) {
 	return paths, nil
 }
 
-// countOld is how many segments at the log's beginning are not to be kept: first
-// those before the log's start, then by size, then by time. Each rule counts only
-// what the ones before it leave.
+// countOld returns the number of segments to delete from the start of the log. It applies the log start offset, then the size limit, then the time
+// limit. Each rule considers only the segments that the earlier rules leave.
 func (l *Log) countOld(nowMs int64) (int, error) {
 	all, c := *l.segments.Load(), l.Config()
 	most, n := l.countCommitted(all), 0
@@ -69,8 +66,8 @@ func (l *Log) countOld(nowMs int64) (int, error) {
 	return n, nil
 }
 
-// countCommitted is how many segments retention may take: those that lie wholly below
-// the high watermark, and not an active one without records.
+// countCommitted returns the number of segments that retention may delete. These are the segments that lie entirely below the high watermark, except
+// for an empty active segment.
 func (l *Log) countCommitted(all []*segment) int {
 	hw, last := l.HighWatermark(), len(all)-1
 	n := 0
@@ -83,9 +80,8 @@ func (l *Log) countCommitted(all []*segment) int {
 	return n
 }
 
-// lastWritten is the largest timestamp of a segment, or when its file was
-// written last where its records have none (LogSegment.largestTimestamp). Where some
-// cannot be read it is the later of both.
+// lastWritten returns the largest timestamp of a segment, or the file's modification time if the records have no timestamps
+// (LogSegment.largestTimestamp). If some records are unreadable, it returns the later of the two.
 func (l *Log) lastWritten(s *segment) (int64, error) {
 	t, err := l.timeOf(s)
 	if err != nil || t.timestamp >= 0 && s.unread == nil {
@@ -94,8 +90,7 @@ func (l *Log) lastWritten(s *segment) (int64, error) {
 	return max(t.timestamp, s.modified), nil
 }
 
-// deleteFirst takes the first n segments, not all, out of the log; appending is
-// held.
+// deleteFirst removes the first n segments from the log. At least one segment must remain. l.appending must be held.
 func (l *Log) deleteFirst(n int) ([]string, error) {
 	all := *l.segments.Load()
 	if err := l.unlist(all[:n]); err != nil {
@@ -104,43 +99,42 @@ func (l *Log) deleteFirst(n int) ([]string, error) {
 	kept := slices.Clone(all[n:])
 	l.moveStart(kept[0].base)
 	l.segments.Store(&kept)
-	paths, err := removeLater(all[:n])
+	paths, err := markDeleted(all[:n])
 	if err != nil {
 		return paths, err
 	}
 	return paths, l.dropOldSnapshots(kept[0].base)
 }
 
-// retain applies retention to all logs, one after the other.
-func (d *Dirs) retain(ctx context.Context) {
+// applyRetention applies retention to each log in turn.
+func (d *Dirs) applyRetention(ctx context.Context) {
 	for _, e := range d.list(nil) {
 		if ctx.Err() != nil {
 			return
 		}
 		l, err := d.open(e)
 		if err != nil {
-			continue // said when it was first found out
+			continue // The error was logged when it first occurred.
 		}
 		d.deleteOld(e, l)
-		if e.home.low() {
+		if e.parent.low() {
 			d.shorten(ctx, e, l)
 		}
 	}
 }
 
 // deleteOld applies retention to a log.
-func (d *Dirs) deleteOld(e *holding, l *Log) {
+func (d *Dirs) deleteOld(e *logEntry, l *Log) {
 	paths, err := l.deleteOld(d.wallMs())
 	if err != nil || len(paths) == 0 {
-		return // an error was told to logFailed
+		return // logFailed handles an error.
 	}
-	d.o.Logger.Info("segments are deleted by retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
+	d.o.Logger.Info("deleted segments due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
 		"files", len(paths))
-	d.doomFiles(e.home, paths, l.Config().FileDeleteDelayMs)
+	d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)
 }
 
-// expireProducers forgets the producers that have sent nothing for too long, of the
-// logs that are open: another forgets them when it is opened.
+// expireProducers expires idle producers in all open logs. Any other log expires them once it has been opened.
 func (d *Dirs) expireProducers() {
 	for _, e := range d.listAll(nil) {
 		if l := e.log.Load(); l != nil {
@@ -149,21 +143,20 @@ func (d *Dirs) expireProducers() {
 	}
 }
 
-// doomFiles plans the removal of files.
-func (d *Dirs) doomFiles(home *directory, paths []string, delayMs int64) {
+// scheduleFileDeletes schedules the deletion of files.
+func (d *Dirs) scheduleFileDeletes(parent *directory, paths []string, delayMs int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, path := range paths {
-		d.doomed = append(d.doomed, doomed{home, path, d.nowMs() + delayMs})
+		d.pendingDeletes = append(d.pendingDeletes, pendingDelete{parent, path, d.nowMs() + delayMs})
 	}
 }
 
-// SegmentCount is the number of segments of the log.
+// SegmentCount returns the number of segments in the log.
 func (l *Log) SegmentCount() int { return len(*l.segments.Load()) }
 
-// DeleteRecords makes an offset of a partition the start of its log (see
-// Log.DeleteRecordsTo), durably: the log-start checkpoint is written before it
-// returns, so that what was deleted stays so.
+// DeleteRecords durably advances the log start offset of a partition (see Log.DeleteRecordsTo). It writes the log start offset checkpoint before it
+// returns, so that deleted records cannot reappear.
 func (d *Dirs) DeleteRecords(p kafka.TopicPartition, to kafka.Offset) (kafka.Offset, error) {
 	l, err := d.Get(p)
 	if err != nil {

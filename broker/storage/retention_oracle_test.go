@@ -11,17 +11,16 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// keptSegment is what retention goes by, as the test knows it.
-type keptSegment struct {
+// modelSegment is the test's model of the segment properties that retention uses.
+type modelSegment struct {
 	base, end kafka.Offset
 	size      int64
-	written   int64 // ms: the largest timestamp, or when it was written where there is none
+	written   int64 // largest timestamp in milliseconds, or the write time if there is none
 }
 
-// retained applies Kafka's three rules one after the other, each as a run of its own
-// over what is there then: a segment goes, and the log is looked at anew.
-func retained(all []keptSegment, c LogConfig, hw, start kafka.Offset, nowMs int64) []keptSegment {
-	apply := func(goes func(total int64, s keptSegment, last bool) bool) {
+// retained applies Apache Kafka's three retention rules in order. Each rule deletes one segment at a time and reevaluates the remaining log.
+func retained(all []modelSegment, c LogConfig, hw, start kafka.Offset, nowMs int64) []modelSegment {
+	apply := func(goes func(total int64, s modelSegment, last bool) bool) {
 		for len(all) > 0 {
 			total := int64(0)
 			for _, s := range all {
@@ -32,32 +31,32 @@ func retained(all []keptSegment, c LogConfig, hw, start kafka.Offset, nowMs int6
 				return
 			}
 			if all = all[1:]; last {
-				all = []keptSegment{{base: first.end, end: first.end, written: nowMs}}
+				all = []modelSegment{{base: first.end, end: first.end, written: nowMs}}
 			}
 		}
 	}
-	apply(func(_ int64, s keptSegment, last bool) bool { return !last && s.end <= start })
+	apply(func(_ int64, s modelSegment, last bool) bool { return !last && s.end <= start })
 	if c.Delete && c.RetentionBytes >= 0 {
-		apply(func(total int64, s keptSegment, _ bool) bool { return total-s.size >= c.RetentionBytes })
+		apply(func(total int64, s modelSegment, _ bool) bool { return total-s.size >= c.RetentionBytes })
 	}
 	if c.Delete && c.RetentionMs >= 0 {
-		apply(func(_ int64, s keptSegment, _ bool) bool { return nowMs-s.written > c.RetentionMs })
+		apply(func(_ int64, s modelSegment, _ bool) bool { return nowMs-s.written > c.RetentionMs })
 	}
 	return all
 }
 
-// TestRetentionKeepsWhatTheRulesKeep compares one look of retention with the rules
-// done the simplest way: never a record less is there afterwards.
-func TestRetentionKeepsWhatTheRulesKeep(t *testing.T) {
+// TestRetentionAgainstOracle compares one retention check with the simplest implementation of the rules. Retention must never delete more than the
+// rules allow.
+func TestRetentionAgainstOracle(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		l := mustOpen(t, testOptions(t, pebblevfs.NewMem(), "/orders-3"))
-		var want []keptSegment
+		var want []modelSegment
 		now := int64(testNow)
 		for range rapid.IntRange(1, 6).Draw(rt, "segments") {
 			if err := l.Roll(now); err != nil {
 				rt.Fatal(err)
 			}
-			s := keptSegment{base: l.LogEnd(), written: -1}
+			s := modelSegment{base: l.LogEnd(), written: -1}
 			for range rapid.IntRange(1, 3).Draw(rt, "batches") {
 				now += rapid.Int64Range(0, 500).Draw(rt, "passes")
 				ms := rapid.SampledFrom([]int64{-1, now - 700, now, now + 300}).Draw(rt, "timestamp")
@@ -76,7 +75,7 @@ func TestRetentionKeepsWhatTheRulesKeep(t *testing.T) {
 			if err := l.Roll(now); err != nil {
 				rt.Fatal(err)
 			}
-			want = append(want, keptSegment{base: l.LogEnd(), end: l.LogEnd(), written: now})
+			want = append(want, modelSegment{base: l.LogEnd(), end: l.LogEnd(), written: now})
 		}
 		hw := l.SetHighWatermark(kafka.Offset(rapid.Int64Range(0, int64(l.LogEnd())).Draw(rt, "high watermark")))
 		start, err := l.DeleteRecordsTo(kafka.Offset(rapid.Int64Range(0, int64(hw)).Draw(rt, "start")))
@@ -103,7 +102,7 @@ func TestRetentionKeepsWhatTheRulesKeep(t *testing.T) {
 		have, need := bases(len(got), func(i int) kafka.Offset { return got[i].base }),
 			bases(len(want), func(i int) kafka.Offset { return want[i].base })
 		if !slices.Equal(have, need) || l.LogStart() != max(start, need[0]) {
-			rt.Fatalf("the segments are %v and the start is %d, want %v", have, l.LogStart(), need)
+			rt.Fatalf("got segments %v and log start offset %d, want segments %v", have, l.LogStart(), need)
 		}
 	})
 }

@@ -15,8 +15,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// segmented is a log of four segments with two batches each, one record a batch,
-// a second between segments; the last one is active. It ends at offset 8.
+// segmented returns a log of four segments whose timestamps are one second apart. Each has two batches of one record, the last segment is active, and
+// the log end offset is 8.
 func segmented(t testing.TB, fsys vfs.FS) *Log {
 	t.Helper()
 	l := mustOpen(t, testOptions(t, fsys, "/orders-3"))
@@ -35,7 +35,7 @@ func segmented(t testing.TB, fsys vfs.FS) *Log {
 }
 
 func TestRetention(t *testing.T) {
-	const last = testNow + 3000 // when the newest record was made
+	const last = testNow + 3000 // timestamp of the latest record
 	for name, c := range map[string]struct {
 		change   func(c *LogConfig, segment int64)
 		hw, from kafka.Offset
@@ -43,18 +43,18 @@ func TestRetention(t *testing.T) {
 		start    kafka.Offset
 		segments int
 	}{
-		"nothing is old":             {nil, 8, 0, last, 0, 4},
-		"no limit":                   {func(c *LogConfig, _ int64) { c.RetentionMs, c.RetentionBytes = -1, -1 }, 8, 0, last + 1e12, 0, 4},
-		"two segments are old":       {func(c *LogConfig, _ int64) { c.RetentionMs = 1500 }, 8, 0, last, 4, 2},
-		"just not old":               {func(c *LogConfig, _ int64) { c.RetentionMs = 3000 }, 8, 0, last, 0, 4},
-		"all are old":                {func(c *LogConfig, _ int64) { c.RetentionMs = 1 }, 8, 0, last + 10, 8, 1},
-		"not above the watermark":    {func(c *LogConfig, _ int64) { c.RetentionMs = 1 }, 5, 0, last + 10, 4, 2},
-		"not the active one, either": {func(c *LogConfig, _ int64) { c.RetentionMs = 1 }, 7, 0, last + 10, 6, 1},
-		"by size":                    {func(c *LogConfig, n int64) { c.RetentionBytes = 2*n + 1 }, 8, 0, last, 2, 3},
-		"by size, exactly":           {func(c *LogConfig, n int64) { c.RetentionBytes = 2 * n }, 8, 0, last, 4, 2},
-		"nothing by size":            {func(c *LogConfig, _ int64) { c.RetentionBytes = 0 }, 8, 0, last, 8, 1},
-		"before the log's start":     {nil, 8, 4, last, 4, 2},
-		"compacted: only those": {func(c *LogConfig, _ int64) { c.Delete, c.Compact, c.RetentionMs, c.RetentionBytes = false, true, 1, 1 },
+		"nothing expired":                    {nil, 8, 0, last, 0, 4},
+		"no limit":                           {func(c *LogConfig, _ int64) { c.RetentionMs, c.RetentionBytes = -1, -1 }, 8, 0, last + 1e12, 0, 4},
+		"two segments expired":               {func(c *LogConfig, _ int64) { c.RetentionMs = 1500 }, 8, 0, last, 4, 2},
+		"exactly retention.ms old":           {func(c *LogConfig, _ int64) { c.RetentionMs = 3000 }, 8, 0, last, 0, 4},
+		"all segments expired":               {func(c *LogConfig, _ int64) { c.RetentionMs = 1 }, 8, 0, last + 10, 8, 1},
+		"limited by the high watermark":      {func(c *LogConfig, _ int64) { c.RetentionMs = 1 }, 5, 0, last + 10, 4, 2},
+		"active segment not fully committed": {func(c *LogConfig, _ int64) { c.RetentionMs = 1 }, 7, 0, last + 10, 6, 1},
+		"by size":                            {func(c *LogConfig, n int64) { c.RetentionBytes = 2*n + 1 }, 8, 0, last, 2, 3},
+		"by size, exactly":                   {func(c *LogConfig, n int64) { c.RetentionBytes = 2 * n }, 8, 0, last, 4, 2},
+		"retention.bytes is 0":               {func(c *LogConfig, _ int64) { c.RetentionBytes = 0 }, 8, 0, last, 8, 1},
+		"below the log start offset":         {nil, 8, 4, last, 4, 2},
+		"compacted: only below the log start offset": {func(c *LogConfig, _ int64) { c.Delete, c.Compact, c.RetentionMs, c.RetentionBytes = false, true, 1, 1 },
 			8, 3, last + 10, 3, 3},
 		"compacted and deleted": {func(c *LogConfig, _ int64) { c.Compact, c.RetentionMs = true, 1500 }, 8, 0, last, 4, 2},
 	} {
@@ -82,13 +82,13 @@ func TestRetention(t *testing.T) {
 			}
 			checkDeleted(t, mem, paths, before-c.segments)
 			if data, err := reading.AppendTo(nil); err != nil || len(data) != reading.Len() {
-				t.Errorf("who was reading got %d bytes of %d, %v", len(data), reading.Len(), err)
+				t.Errorf("open reader got %d of %d bytes, %v", len(data), reading.Len(), err)
 			}
 			reading.Release()
 			if again, err := l.deleteOld(c.now); err != nil || len(again) > 0 {
-				t.Errorf("the next look deletes %v, %v", again, err)
+				t.Errorf("second check deleted %v, %v; want nothing", again, err)
 			}
-			config.Compact = false // which would want keys
+			config.Compact = false // A compacted log would require keys.
 			l.SetConfig(config)
 			appendN(t, l, 1, 1, 10, 0)
 			if err := l.Close(); err != nil {
@@ -98,12 +98,12 @@ func TestRetention(t *testing.T) {
 	}
 }
 
-// TestRetentionBySizeCountsWhatHasGone: a large segment goes by another rule, and the
-// log is small enough then; the small segments after it used to go by size as well.
-func TestRetentionBySizeCountsWhatHasGone(t *testing.T) {
+// TestRetentionBySizeExcludesDeletedSegments has another rule delete a large segment, after which the log is within retention.bytes. The small
+// segments after it must remain.
+func TestRetentionBySizeExcludesDeletedSegments(t *testing.T) {
 	for name, change := range map[string]func(testing.TB, *Log, *LogConfig){
 		"by time": func(_ testing.TB, _ *Log, c *LogConfig) { c.RetentionMs = 1500 },
-		"by the log's start": func(t testing.TB, l *Log, _ *LogConfig) {
+		"by log start offset": func(t testing.TB, l *Log, _ *LogConfig) {
 			if _, err := l.DeleteRecordsTo(1); err != nil {
 				t.Fatal(err)
 			}
@@ -131,8 +131,7 @@ func TestRetentionBySizeCountsWhatHasGone(t *testing.T) {
 	}
 }
 
-// checkDeleted: the files are there under their new names, three for a segment
-// and not the active one's.
+// checkDeleted verifies that all paths exist with the .deleted suffix and include at least atLeast segment files.
 func checkDeleted(t *testing.T, fsys vfs.FS, paths []string, atLeast int) {
 	t.Helper()
 	logs := 0
@@ -145,12 +144,12 @@ func checkDeleted(t *testing.T, fsys vfs.FS, paths []string, atLeast int) {
 		}
 	}
 	if logs < atLeast {
-		t.Errorf("%d segments are named as deleted, want %d: %v", logs, atLeast, paths)
+		t.Errorf("got %d segments marked as deleted, want %d: %v", logs, atLeast, paths)
 	}
 }
 
-// TestDirsApplyRetention: the chores delete what is old, the files go after
-// file.delete.delay.ms, and readers of what has gone are told so.
+// TestDirsApplyRetention checks that the background task deletes expired segments, that their files are removed after file.delete.delay.ms, and that
+// reads of deleted offsets fail.
 func TestDirsApplyRetention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.FS(pebblevfs.NewMem())
@@ -170,26 +169,26 @@ func TestDirsApplyRetention(t *testing.T) {
 		time.Sleep(o.Times.FirstRetention + time.Second)
 		synctest.Wait()
 		if l.LogStart() != 0 {
-			t.Error("a record of half a minute is gone")
+			t.Error("a 30-second-old record was deleted")
 		}
 		time.Sleep(o.Times.Retention)
 		synctest.Wait()
 		if l.LogStart() != 1 {
-			t.Error("an old record is still there")
+			t.Error("an expired record was not deleted")
 		}
 		if _, err := l.Read(0, 100, 1, true); errors.CodeOf(err) != errors.OffsetOutOfRange {
-			t.Errorf("read what is gone: %v", err)
+			t.Errorf("read of a deleted offset: got %v, want OFFSET_OUT_OF_RANGE", err)
 		}
 		deleted := func() bool {
 			return slices.ContainsFunc(listAll(t, mem, "/a/t-0"), func(n string) bool { return strings.HasSuffix(n, deletedSuffix) })
 		}
 		if !deleted() {
-			t.Error("the files are gone at once")
+			t.Error("files were removed before file.delete.delay.ms")
 		}
 		time.Sleep(time.Duration(l.Config().FileDeleteDelayMs)*time.Millisecond + 2*time.Second)
 		synctest.Wait()
 		if deleted() {
-			t.Error("the files are still there")
+			t.Error("files were not removed after file.delete.delay.ms")
 		}
 		stop()
 		if err := d.Close(1); err != nil {
@@ -198,8 +197,7 @@ func TestDirsApplyRetention(t *testing.T) {
 	})
 }
 
-// TestDirsCompact: the chores compact what is due, say so in the checkpoint, and
-// the next process goes on from there.
+// TestDirsCompact checks that the cleaner compacts the logs that are due and checkpoints its progress, and that the checkpoint survives a restart.
 func TestDirsCompact(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.FS(pebblevfs.NewMem())
@@ -208,7 +206,7 @@ func TestDirsCompact(t *testing.T) {
 		o.Cleaner = CleanerOptions{Threads: 2, KeyMemory: 1 << 20, Backoff: time.Second, BytesPerSecond: 1 << 20}
 		d := mustOpenDirs(t, o)
 		if s := d.CleanerStats(); s != (CleanerStats{}) {
-			t.Errorf("before the first look: %+v", s)
+			t.Errorf("before the first scan: %+v", s)
 		}
 		stop := runDirs(d)
 		logs := map[int]*Log{}
@@ -232,9 +230,9 @@ func TestDirsCompact(t *testing.T) {
 			if got, _ := stored(t, l); len(got) != 1 || got[0].at != 9 {
 				t.Errorf("log %d has %s", i, describe(got))
 			}
-			e := d.holdings[part("t", i)]
+			e := d.partitions[part("t", i)]
 			if at := d.cleaned(e); at != 10 {
-				t.Errorf("log %d is said to be compacted to %d, want 10", i, at)
+				t.Errorf("log %d: got cleaner checkpoint %d, want 10", i, at)
 			}
 		}
 		if s := d.CleanerStats(); s.Uncleanable != 0 || s.DirtyRatio != 0 || s.SinceLook > time.Second || s.Took <= 0 {

@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// Roll begins a new segment at the log's end, if the active one has records.
+// Roll starts a new segment at the log end offset, unless the active segment is empty.
 func (l *Log) Roll(nowMs int64) error {
 	l.appending.Lock()
 	defer l.appending.Unlock()
@@ -24,15 +24,14 @@ func (l *Log) Roll(nowMs int64) error {
 	return nil
 }
 
-// roll ends the active segment and begins one at base, which is at or after the
-// log's end; appending is held. The producers' state at that point is written
-// beside it, so that recovery has to read one segment only.
+// roll seals the active segment and starts a new one at base, which must be at or after the log end offset. It also writes a producer snapshot at
+// base, so that recovery has to read only one segment. l.appending must be held.
 func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 	old := l.active()
 	if base <= old.base {
-		panic(fmt.Sprintf("storage: roll %s to %d, its active segment begins at %d", l.options.Partition, base, old.base))
+		panic(fmt.Sprintf("storage: cannot roll %s at offset %d: the active segment starts at offset %d", l.options.Partition, base, old.base))
 	}
-	if old.prepare != nil { // the first batch is too far from where the log begins
+	if old.prepare != nil { // The first batch is too far from the base offset of the first segment.
 		if err := l.prepare(); err != nil {
 			return nil, err
 		}
@@ -48,8 +47,7 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Names are durable in their order: a segment that comes back after a crash
-	// finds the one before it.
+	// Segment names must become durable in order, so that a segment never survives a crash without its predecessor.
 	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
 		return nil, fmt.Errorf("fsync the directory %s: %w", l.dir, err)
 	}
@@ -64,9 +62,8 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 	return s, nil
 }
 
-// writeSnapshot writes the producers' states at an offset, not before the log's
-// end; appending is held. The file is fsynced by the next Flush; a torn one is
-// thrown away when the log is opened.
+// writeSnapshot writes a producer snapshot at an offset that is at or after the log end offset. l.appending must be held. The next Flush fsyncs the
+// file, and Open discards a torn snapshot.
 func (l *Log) writeSnapshot(at kafka.Offset) error {
 	if n := len(l.snapshots); n > 0 && l.snapshots[n-1] >= at {
 		return nil

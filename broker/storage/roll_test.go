@@ -8,28 +8,28 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestRollsByTime: a segment ends when the records that come are too much younger
-// than its first ones, so that retention and compaction get at it.
+// TestRollsByTime checks that a segment rolls when new records are too much newer than its first batch, which makes it eligible for retention and
+// compaction.
 func TestRollsByTime(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*LogConfig)
 		jitter float64
-		after  int64 // ms between the first batch and the second
+		after  int64 // milliseconds between the first batch and the second
 		rolls  bool
 	}{
-		"within segment.ms":                   {func(c *LogConfig) { c.SegmentMs = 1000 }, 0, 1000, false},
-		"after segment.ms":                    {func(c *LogConfig) { c.SegmentMs = 1000 }, 0, 1001, true},
-		"jitter comes off":                    {func(c *LogConfig) { c.SegmentMs, c.SegmentJitterMs = 1000, 500 }, 0.5, 751, true},
-		"and no more than that":               {func(c *LogConfig) { c.SegmentMs, c.SegmentJitterMs = 1000, 500 }, 0.5, 750, false},
-		"jitter above segment.ms":             {func(c *LogConfig) { c.SegmentMs, c.SegmentJitterMs = 1000, 1e9 }, 0.5, 500, false},
-		"compacted, within the lag":           {func(c *LogConfig) { c.Compact, c.MaxCompactionLagMs = true, 300 }, 0, 300, false},
-		"compacted, after the lag":            {func(c *LogConfig) { c.Compact, c.MaxCompactionLagMs = true, 300 }, 0, 301, true},
-		"not compacted: the lag says nothing": {func(c *LogConfig) { c.MaxCompactionLagMs = 300 }, 0, 301, false},
+		"within segment.ms":                 {func(c *LogConfig) { c.SegmentMs = 1000 }, 0, 1000, false},
+		"after segment.ms":                  {func(c *LogConfig) { c.SegmentMs = 1000 }, 0, 1001, true},
+		"jitter shortens segment.ms":        {func(c *LogConfig) { c.SegmentMs, c.SegmentJitterMs = 1000, 500 }, 0.5, 751, true},
+		"within segment.ms minus jitter":    {func(c *LogConfig) { c.SegmentMs, c.SegmentJitterMs = 1000, 500 }, 0.5, 750, false},
+		"jitter above segment.ms":           {func(c *LogConfig) { c.SegmentMs, c.SegmentJitterMs = 1000, 1e9 }, 0.5, 500, false},
+		"compacted, within the lag":         {func(c *LogConfig) { c.Compact, c.MaxCompactionLagMs = true, 300 }, 0, 300, false},
+		"compacted, after the lag":          {func(c *LogConfig) { c.Compact, c.MaxCompactionLagMs = true, 300 }, 0, 301, true},
+		"not compacted: the lag is ignored": {func(c *LogConfig) { c.MaxCompactionLagMs = 300 }, 0, 301, false},
 		"the lag is longer than segment.ms": {func(c *LogConfig) { c.Compact, c.MaxCompactionLagMs, c.SegmentMs = true, 300, 200 }, 0, 201,
 			true},
-		"a lag with a longer jitter": {func(c *LogConfig) { c.Compact, c.MaxCompactionLagMs, c.SegmentJitterMs = true, 300, 1e6 }, 0.5,
+		"jitter above the lag, before the roll time": {func(c *LogConfig) { c.Compact, c.MaxCompactionLagMs, c.SegmentJitterMs = true, 300, 1e6 }, 0.5,
 			150, false},
-		"a lag with a longer jitter, after it": {func(c *LogConfig) { c.Compact, c.MaxCompactionLagMs, c.SegmentJitterMs = true, 300, 1e6 }, 0.5,
+		"jitter above the lag, after the roll time": {func(c *LogConfig) { c.Compact, c.MaxCompactionLagMs, c.SegmentJitterMs = true, 300, 1e6 }, 0.5,
 			151, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -47,13 +47,13 @@ func TestRollsByTime(t *testing.T) {
 				t.Errorf("%d segments", l.SegmentCount())
 			}
 			if c.rolls && l.active().base != kafka.Offset(1) {
-				t.Errorf("the new segment begins at %d", l.active().base)
+				t.Errorf("new segment: got base offset %d, want 1", l.active().base)
 			}
 		})
 	}
 }
 
-// builtBatch is a batch of one record with a key.
+// builtBatch returns a batch of one record with a key.
 func builtBatch(ms int64) []byte {
 	b := plainBuilder()
 	b.Add(ms, []byte("k"), []byte("v"))

@@ -11,8 +11,8 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// segment is one file of batches with its indexes (LogSegment). The log's lock
-// guards what changes it; lookups and reads run beside one append.
+// segment is one file of record batches together with its indexes (LogSegment). Log.appending guards modifications. Lookups and reads may run
+// concurrently with one append.
 type segment struct {
 	base    kafka.Offset
 	log     *file
@@ -20,43 +20,40 @@ type segment struct {
 	times   *timeIndex
 	aborted *txnIndex
 
-	// size is how many bytes of the file are whole batches of the log. It is
-	// stored after Log.end, so that who reads it first and the end of the log
-	// then knows an end that is not before those bytes.
+	// size is the number of bytes of the file that contain complete batches. An append stores it after Log.end. A reader that loads size first and
+	// Log.end second therefore sees a log end offset that covers those bytes.
 	size atomic.Int64
 
-	// synced is how many bytes are known to be on the disk, and -1 after a cut: the
-	// file's new size needs an fsync as new bytes do, even where none are left.
+	// synced is the number of bytes that are known to be durable, or -1 after a truncation. A truncation needs an fsync just as an append does, even if
+	// it leaves the file empty.
 	synced atomic.Int64
 
-	newest newest
+	lastBatch lastBatch
 
-	// The rest belongs to the appender.
+	// The remaining fields belong to the appender.
 
-	// prepare is not nil where the segment has no file yet: it makes ready what its
-	// first bytes need.
-	prepare    func() error
-	sinceIndex int64 // bytes since the last entry of the index
-	largest    timed // timestamp so far
-	timeKnown  bool  // largest has been read from the time index
-	timeRight  bool  // and was compared with the batches
-	createdMs  int64 // when this process made or opened it
-	first      int64 // timestamp of the first batch; noFirst: not read yet
-	unread     error // why largest may be too small: batches are damaged
-	unindexed  error // unread, and the indexes do not tell of what comes after them either
-	modified   int64 // ms, when records were last written to the file
-	reserved   int64 // up to where the file has room on the disk, as far as known; see reserve
+	// prepare is not nil if the segment has no file yet. It must be called before the first write.
+	prepare      func() error
+	sinceIndex   int64 // bytes since the last index entry
+	largest      timed // largest timestamp so far
+	timeLoaded   bool  // largest has been loaded from the time index
+	timeVerified bool  // largest has been verified against the batches
+	createdMs    int64 // when this process created or opened the segment
+	first        int64 // timestamp of the first batch, or noFirst
+	unread       error // corruption because of which largest may be too small
+	unindexed    error // like unread, and the indexes also lack the batches after the corruption
+	modified     int64 // time of the last append in milliseconds
+	reserved     int64 // known end of the preallocated space; see reserve
 
-	// damage is the first damaged place that was met: nothing is appended after it, for it
-	// would not be found.
-	damage atomic.Pointer[Damage]
+	// corruption is the first corruption found in the segment. Nothing is appended after it, because readers could not locate the new batches.
+	corruption atomic.Pointer[Damage]
 }
 
-// noFirst stands for a first timestamp that has not been read.
+// noFirst means that the first timestamp has not been read yet.
 const noFirst = math.MinInt64
 
-// newSegment describes the segment at base of a directory; extra is the suffix
-// of files that are not part of the log yet.
+// newSegment returns a handle for the segment with the given base offset, without any file I/O. extra is an additional suffix for files that are not
+// part of the log yet.
 func newSegment(files *Files, dir string, base kafka.Offset, extra string, nowMs int64) *segment {
 	at := func(suffix string) *file { return files.file(files.fs.PathJoin(dir, fileName(base, suffix+extra))) }
 	return &segment{
@@ -68,25 +65,24 @@ func newSegment(files *Files, dir string, base kafka.Offset, extra string, nowMs
 	}
 }
 
-// freshSegment describes an empty segment that has no file yet: the first append
-// makes its log file, and who finishes its indexes makes theirs. prepare is called
-// before.
+// freshSegment returns an empty segment that has no files yet. The first append calls prepare and then creates the log file. The index files are
+// created when the indexes are first written.
 func freshSegment(files *Files, dir string, base kafka.Offset, nowMs int64, prepare func() error) *segment {
 	s := newSegment(files, dir, base, "", nowMs)
 	s.empty()
-	s.offsets.unmade, s.times.unmade = true, true
+	s.offsets.uncreated, s.times.uncreated = true, true
 	s.prepare = prepare
 	return s
 }
 
-// empty says that the segment has no batch and its indexes no entry.
+// empty marks the segment as having no batches and no index entries.
 func (s *segment) empty() {
 	s.offsets.loaded, s.times.loaded, s.aborted.loaded = true, true, true
-	s.timeKnown, s.timeRight = true, true
+	s.timeLoaded, s.timeVerified = true, true
 }
 
-// createSegment makes the files of an empty segment. They replace what has
-// their names: remains of a segment whose log file is gone.
+// createSegment creates the files of an empty segment. It overwrites any files with the same names, which are left over from a segment whose log file
+// was deleted.
 func createSegment(files *Files, dir string, base kafka.Offset, extra string, nowMs int64) (*segment, error) {
 	s := newSegment(files, dir, base, extra, nowMs)
 	for _, h := range []*file{s.log, s.offsets.file, s.times.file} {
@@ -95,7 +91,7 @@ func createSegment(files *Files, dir string, base kafka.Offset, extra string, no
 		}
 	}
 	if err := files.fs.Remove(s.aborted.file.name()); err != nil && !errors.Is(err, errNotExist) {
-		return nil, fmt.Errorf("remove the index of a segment that is gone: %w", err)
+		return nil, fmt.Errorf("remove orphaned transaction index: %w", err)
 	}
 	s.empty()
 	return s, nil
@@ -112,9 +108,8 @@ func createEmpty(fs vfs.FS, path string) error {
 	return nil
 }
 
-// append writes whole batches, whose offsets are right, to the end of the file
-// and indexes them (LogSegment.append). The bytes are not counted in size yet:
-// publish does that. interval is index.interval.bytes.
+// append writes complete batches with their final offsets to the end of the file and indexes them (LogSegment.append). It does not update size. The
+// caller does that to publish the batches. interval is index.interval.bytes.
 func (s *segment) append(records []byte, interval int64) error {
 	if s.prepare != nil {
 		if err := s.prepare(); err != nil {
@@ -135,29 +130,29 @@ func (s *segment) append(records []byte, interval int64) error {
 	return s.index(records, position, interval)
 }
 
-// index adds the entries for batches at a position.
+// index adds the index entries for batches that were written at position.
 func (s *segment) index(records []byte, position, interval int64) error {
 	for len(records) > 0 {
 		v, rest, err := batch.Next(records)
 		if err != nil {
-			panic(fmt.Sprintf("storage: index batches that were not checked: %v", err))
+			panic(fmt.Sprintf("storage: indexing unvalidated batches: %v", err))
 		}
 		h := header{position: position, size: int64(v.Size()), base: v.BaseOffset(), last: v.LastOffset(), maxTimestamp: v.MaxTimestamp()}
-		if err := s.note(h, interval); err != nil {
+		if err := s.indexBatch(h, interval); err != nil {
 			return err
 		}
 		position += h.size
 		if records = rest; len(records) == 0 {
-			s.newest.set(h)
+			s.lastBatch.set(h)
 		}
 	}
 	return nil
 }
 
-// note takes one batch into account: its timestamp, and an entry in the indexes
-// when enough bytes have passed since the last one.
-func (s *segment) note(h header, interval int64) error {
-	if err := s.knowTime(); err != nil {
+// indexBatch updates the segment's timestamps for one batch, and adds index entries if more than interval bytes have been written since the last
+// entry.
+func (s *segment) indexBatch(h header, interval int64) error {
+	if err := s.loadMaxTimestamp(); err != nil {
 		return err
 	}
 	if h.maxTimestamp > s.largest.timestamp {
@@ -179,22 +174,20 @@ func (s *segment) note(h header, interval int64) error {
 	return nil
 }
 
-// knowTime reads the largest timestamp of a segment that was there before this
-// process.
-func (s *segment) knowTime() error {
-	if s.timeKnown {
+// loadMaxTimestamp loads the largest timestamp of a preexisting segment from its time index.
+func (s *segment) loadMaxTimestamp() error {
+	if s.timeLoaded {
 		return nil
 	}
 	t, err := s.times.max()
 	if err != nil {
 		return err
 	}
-	s.largest, s.timeKnown = t, true
+	s.largest, s.timeLoaded = t, true
 	return nil
 }
 
-// firstTimestamp is the largest timestamp of the segment's first batch, -1 where
-// it has none (LogSegment.loadFirstBatchTimestamp).
+// firstTimestamp returns the largest timestamp of the segment's first batch, or -1 if the batch has none (LogSegment.loadFirstBatchTimestamp).
 func (s *segment) firstTimestamp() (int64, error) {
 	if s.first != noFirst {
 		return s.first, nil
@@ -214,39 +207,37 @@ func (s *segment) firstTimestamp() (int64, error) {
 	return s.first, nil
 }
 
-// firstWritten is the timestamp of a segment's first batch; -1 where it has none, or is
-// damaged. appending is held.
+// firstWritten returns the timestamp of a segment's first batch, or -1 if the batch has none or is corrupt. l.appending must be held.
 func (l *Log) firstWritten(s *segment) (int64, error) {
 	t, err := s.firstTimestamp()
-	if damaged(err) {
-		l.noteDamage(s, err, s.base)
+	if isCorrupt(err) {
+		l.recordCorruption(s, err, s.base)
 		s.first = -1
 		return s.first, nil
 	}
 	return t, err
 }
 
-// seal finishes the indexes of a segment that takes no more appends. One that has
-// no file has no indexes either.
+// seal finalizes the indexes of a segment that receives no more appends. It does nothing if the segment has no file.
 func (s *segment) seal() error {
 	if s.prepare != nil {
 		return nil
 	}
-	if err := s.knowTime(); err != nil {
+	if err := s.loadMaxTimestamp(); err != nil {
 		return err
 	}
 	if err := s.times.add(s.largest); err != nil {
 		return err
 	}
-	return errors.Join(s.giveBack(), s.offsets.flush(), s.times.flush())
+	return errors.Join(s.releaseReserved(), s.offsets.flush(), s.times.flush())
 }
 
-// rest closes the segment's files until they are used again.
-func (s *segment) rest() error {
-	return errors.Join(s.log.rest(), s.offsets.file.rest(), s.times.file.rest(), s.aborted.file.rest())
+// closeIfIdle closes the segment's idle files until their next use.
+func (s *segment) closeIfIdle() error {
+	return errors.Join(s.log.closeIfIdle(), s.offsets.file.closeIfIdle(), s.times.file.closeIfIdle(), s.aborted.file.closeIfIdle())
 }
 
-// forget closes the segment's files as soon as nobody reads them.
-func (s *segment) forget() error {
-	return errors.Join(s.log.forget(), s.offsets.file.forget(), s.times.file.forget(), s.aborted.file.forget())
+// invalidate permanently closes the segment's files once they have no readers.
+func (s *segment) invalidate() error {
+	return errors.Join(s.log.invalidate(), s.offsets.file.invalidate(), s.times.file.invalidate(), s.aborted.file.invalidate())
 }

@@ -136,8 +136,8 @@ func (l *Log) unlist(segments []*segment) error {
 	return l.replaceList()
 }
 
-// replaceList durably invalidates the previous list and writes the current one; list.mu is held. Unless the log has a gap
-// it needs no disk space, so that retention works on a full disk.
+// replaceList durably invalidates the previous list and writes the current one. l.list.mu must be held. Unless the log has a gap, it needs no disk
+// space, so that retention works on a full disk.
 func (l *Log) replaceList() error {
 	path := l.at(segmentListFile)
 	if l.list.hasGap {
@@ -153,8 +153,8 @@ func (l *Log) replaceList() error {
 	return nil
 }
 
-// writeList writes the list; list.mu is held. A failure only disables the detection of missing segments until the next
-// write, so it does not take the log offline.
+// writeList writes the list. l.list.mu must be held. A failure only disables the detection of missing segments until the next write, so it does not
+// take the log offline.
 func (l *Log) writeList() {
 	write := writeFile
 	if l.list.hasGap {

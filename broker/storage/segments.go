@@ -9,16 +9,15 @@ import (
 
 // SegmentInfo describes one segment.
 type SegmentInfo struct {
-	// Base is its first offset, End the one of the next segment or of the log.
+	// Base is the base offset. End is the base offset of the next segment, or the log end offset for the active segment.
 	Base, End kafka.Offset
 	Bytes     int64
-	// MaxTimestampMs is the largest timestamp of its records; where they have
-	// none, when its file was last written.
+	// MaxTimestampMs is the largest record timestamp, or the file's modification time if the records have no timestamps.
 	MaxTimestampMs int64
 	File           string
 }
 
-// Segments lists the segments in order; the last one is active.
+// Segments lists the segments in offset order. The last one is the active segment.
 func (l *Log) Segments() ([]SegmentInfo, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
@@ -62,15 +61,14 @@ func (s *segment) rename(suffix string) error {
 	return nil
 }
 
-// Producers lists what is known of the partition's producers (DescribeProducers).
+// Producers returns the state of the partition's producers, for DescribeProducers.
 func (l *Log) Producers() []producer.Entry {
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	return l.producers.Entries()
 }
 
-// ExpireProducers forgets the producers that have not written for
-// producer.id.expiration.ms; it returns how many.
+// ExpireProducers removes the producers that have been idle for producer.id.expiration.ms, and returns their number.
 func (l *Log) ExpireProducers(nowMs int64) int {
 	l.producing.Lock()
 	defer l.producing.Unlock()

@@ -44,20 +44,20 @@ type SetAside struct {
 	// StartOffset is the first offset and EndOffset the offset after the last record.
 	StartOffset kafka.Offset `json:"start_offset"`
 	EndOffset   kafka.Offset `json:"end_offset"`
-	// HighWatermark is the replica's at that time. The records below it are known to have been committed.
+	// HighWatermark is the replica's high watermark at that time. The records below it are known to have been committed.
 	HighWatermark kafka.Offset `json:"high_watermark"`
 	// Committed is true if some of the records are known to have been committed. Such a copy never expires.
 	Committed bool `json:"committed"`
 	// Bytes is the size of the record batches.
 	Bytes     int64 `json:"bytes"`
 	CreatedMs int64 `json:"created_ms"`
-	// Path is the file on the broker.
+	// Path is the path of the file on the broker.
 	Path string `json:"path,omitempty"`
 
 	headerBytes int64
 }
 
-// TopicPartition is the partition that the records came from.
+// TopicPartition returns the partition that the records came from.
 func (a SetAside) TopicPartition() kafka.TopicPartition {
 	return kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}
 }
@@ -122,7 +122,7 @@ func (s *SetAsideStore) Add(t Tail, committed bool, nowMs int64) (SetAside, erro
 // fitsCopy reports whether a copy may be written. A large copy must not make the broker reject produce requests
 // for its other partitions.
 func fitsCopy(bytes int64, disk diskspace.Status) bool {
-	return hasRoom(Followers, disk) && (bytes <= smallTailBytes || disk.Free-bytes >= disk.NeedFree)
+	return hasSpace(Followers, disk) && (bytes <= smallTailBytes || disk.Free-bytes >= disk.NeedFree)
 }
 
 func (s *SetAsideStore) put(a SetAside) {

@@ -9,44 +9,42 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Retention and DeleteRecords take whole segments out of a log, and most logs of a small or
-// quiet cluster have only one. So on a disk that is low the first segment of a log is
-// shortened: what is to be kept of it is written anew and takes its place, with the same
-// base offset, as a compacted segment does (see swap). The offsets and bytes of what is
-// kept stay, so the replicas do not differ, whichever of their disks are low.
+// Retention and DeleteRecords remove only entire segments, and most logs in a small or quiet cluster have just one. On a disk that is low on space,
+// the first segment of a log is therefore shortened. The part to keep is copied to a new segment with the same base offset, which replaces the
+// original in the same way as a compacted segment (see swap). The remaining batches keep their offsets and bytes, so the replicas do not diverge,
+// regardless of which disks are low on space.
 
-// leastFreed is the least that a segment is shortened by, in bytes: less is not worth the
-// fsyncs.
-const leastFreed = 64 << 10
+// minFreed is the minimum number of bytes by which a segment is shortened. Less is not worth the fsyncs.
+const minFreed = 64 << 10
 
-// excess is what the first segment of a log has that need not be kept.
+// excess describes the prefix of a log's first segment that can be deleted.
 type excess struct {
-	segment *segment
-	start   kafka.Offset // the log's without it
-	bytes   int64        // from the segment's beginning
-	aged    int64        // of those, from here on they go for their age alone
-	rest    int64        // in bytes: what has to be written anew
-	cuts    int64        // Log.cuts when it was found
+	segment     *segment
+	start       kafka.Offset // log start offset after the deletion
+	bytes       int64        // length of the prefix
+	aged        int64        // position from which only retention.ms justifies the deletion
+	rest        int64        // number of bytes that must be copied
+	truncations int64        // Log.truncations when the excess was computed
 }
 
-// worthwhile reports whether enough is freed, and no less than is written.
-func (x excess) worthwhile() bool { return x.bytes >= max(leastFreed, x.rest) }
+// worthwhile reports whether shortening frees at least minFreed bytes, and at least as many as it writes.
+func (x excess) worthwhile() bool { return x.bytes >= max(minFreed, x.rest) }
 
-// findExcess applies the rules of countOld to the batches of the first segment. By size up
-// to index.interval.bytes and a batch more than retention.bytes are kept.
+// findExcess applies the rules of countOld to the batches of the first segment. The size rule may keep up to index.interval.bytes plus one batch more
+// than retention.bytes.
 func (l *Log) findExcess(nowMs int64) (excess, error) {
-	c, start, young := l.Config(), l.LogStart(), noRecord
+	c, start, firstUnexpired := l.Config(), l.LogStart(), noRecord
 	if c.Delete && c.RetentionMs >= 0 {
-		// Where damage hides how old records are, the other rules hold.
+		// If corruption hides the age of the records, only the other rules apply.
 		if found, err := l.OffsetForTimestamp(nowMs - c.RetentionMs); err == nil {
-			young = found
+			firstUnexpired = found
 		}
 	}
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	all := *l.segments.Load()
 	s := all[0]
-	if l.check() != nil || s.size.Load() < leastFreed {
+	if l.check() != nil || s.size.Load() < minFreed {
 		return excess{}, nil
 	}
 	if beyond := sizeOf(all) - c.RetentionBytes; c.Delete && c.RetentionBytes >= 0 && beyond > 0 {
@@ -62,20 +60,20 @@ func (l *Log) findExcess(nowMs int64) (excess, error) {
 	}
 	defer s.log.release()
 	hw := l.HighWatermark()
-	aged, _, err := s.cutPoint(f, min(start, hw))
+	aged, _, err := s.truncationPoint(f, min(start, hw))
 	if err != nil {
 		return excess{segment: s}, err
 	}
-	position, end, err := s.cutPoint(f, min(max(start, young.Offset), hw))
-	x := excess{segment: s, start: max(l.LogStart(), end), bytes: position, aged: aged, rest: s.size.Load() - position, cuts: l.cuts.Load()}
-	if d := s.damage.Load(); d != nil && d.Position >= position {
-		return excess{}, err // the rest cannot be written anew
+	position, end, err := s.truncationPoint(f, min(max(start, firstUnexpired.Offset), hw))
+	x := excess{segment: s, start: max(l.LogStart(), end), bytes: position, aged: aged, rest: s.size.Load() - position, truncations: l.truncations.Load()}
+	if d := s.corruption.Load(); d != nil && d.Position >= position {
+		return excess{}, err // The remainder is corrupt and cannot be copied.
 	}
 	return x, err
 }
 
-// keepUntimed leaves records out of x that go for their age alone and have no timestamp:
-// nobody knows how old they are (see lastWritten). So it is with all after a damaged batch.
+// keepUntimed shrinks x to exclude records that only retention.ms would delete but that have no timestamp, because their age is unknown (see
+// lastWritten). The age of everything after a corrupt batch is also unknown.
 func (l *Log) keepUntimed(x excess) (excess, error) {
 	f, err := x.segment.log.acquire()
 	if err != nil {
@@ -86,7 +84,7 @@ func (l *Log) keepUntimed(x excess) (excess, error) {
 	defer w.done()
 	for position := x.aged; position < x.bytes; {
 		h, err := w.next(position, x.bytes)
-		if damaged(err) {
+		if isCorrupt(err) {
 			return excess{}, nil
 		}
 		if err != nil {
@@ -101,18 +99,18 @@ func (l *Log) keepUntimed(x excess) (excess, error) {
 	return x, nil
 }
 
-// shorten frees what the first segment of a log on a low disk need not keep. What stands in
-// its way now may not at the next look.
-func (d *Dirs) shorten(ctx context.Context, e *holding, l *Log) {
+// shorten deletes the excess of the first segment of a log whose disk is low on space. If that is not possible now, the next retention check tries
+// again.
+func (d *Dirs) shorten(ctx context.Context, e *logEntry, l *Log) {
 	x, err := l.findExcess(d.wallMs())
 	if errors.Is(err, errIndex) {
-		err = l.reindex(x.segment, err) // for the next look
+		err = l.reindex(x.segment, err) // The next check uses the rebuilt index.
 		x = excess{}
 	}
 	if err == nil && x.worthwhile() {
 		x, err = l.keepUntimed(x)
 	}
-	if err != nil || !x.worthwhile() || !e.home.disk.Lend(x.rest) {
+	if err != nil || !x.worthwhile() || !e.parent.disk.Lend(x.rest) {
 		return
 	}
 	ctx, stop := context.WithCancel(ctx)
@@ -126,45 +124,45 @@ func (d *Dirs) shorten(ctx context.Context, e *holding, l *Log) {
 	defer d.doneCleaning(l)
 	switch err := d.replaceFirst(ctx, e, l, x); {
 	case isFull(err):
-		d.shortage(e.home, "retention goes on when there is room", err)
+		d.reportExhaustion(e.parent, "retention is paused", err)
 	case err != nil && !errors.Is(err, errCleaningStopped) && l.Err() == nil:
-		d.o.Logger.Warn("a segment keeps what could be deleted", "partition", e.partition.String(), "error", err)
+		d.o.Logger.Warn("cannot shorten segment to free disk space", "partition", e.partition.String(), "error", err)
 	}
 }
 
-// replaceFirst puts what is to be kept of the first segment of a log in its place.
-func (d *Dirs) replaceFirst(ctx context.Context, e *holding, l *Log, x excess) error {
-	c := &cleaning{l: l, nowMs: d.wallMs(), cuts: x.cuts, pace: func(ctx context.Context, _ int) error { return ctx.Err() }}
-	if err := l.give(x, c.nowMs); err != nil {
+// replaceFirst replaces the first segment of a log with the part of it that must be kept.
+func (d *Dirs) replaceFirst(ctx context.Context, e *logEntry, l *Log, x excess) error {
+	c := &cleaning{l: l, nowMs: d.wallMs(), truncations: x.truncations, throttle: func(ctx context.Context, _ int) error { return ctx.Err() }}
+	if err := l.prepareShorten(x, c.nowMs); err != nil {
 		return err
 	}
 	if x.rest == 0 {
 		d.deleteOld(e, l)
 		return nil
 	}
-	// After a crash the log begins where it does now, and recovery begins behind the
-	// segment: the producers whose records have gone are known by the snapshot there.
+	// Persist the log start offset and the recovery point first. After a crash, the log then keeps its new start offset and recovery starts after this
+	// segment, from a snapshot that still contains the producers of the deleted records.
 	if err := l.Flush(); err != nil {
 		return err
 	}
 	for _, name := range []string{checkpoint.LogStart, checkpoint.RecoveryPoint} {
-		if err := d.writeCheckpoint(e.home, name, false); err != nil {
+		if err := d.writeCheckpoint(e.parent, name, false); err != nil {
 			return err
 		}
 	}
 	paths, err := c.shorten(ctx, x)
-	d.doomFiles(e.home, paths, l.Config().FileDeleteDelayMs)
+	d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)
 	if err != nil {
 		return err
 	}
-	d.removeDoomed() // the next log may need the room
-	d.o.Logger.Info("a segment is shortened by retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
+	d.runPendingDeletes() // The next log may need the space.
+	d.o.Logger.Info("shortened segment due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
 		"bytes", x.bytes)
 	return nil
 }
 
-// give ends the active segment if it is the one to be shortened, and moves the log's start.
-func (l *Log) give(x excess, nowMs int64) error {
+// prepareShorten rolls the log if the segment to shorten is active, and advances the log start offset.
+func (l *Log) prepareShorten(x excess, nowMs int64) error {
 	if l.active() == x.segment {
 		if err := l.Roll(nowMs); err != nil {
 			return err
@@ -172,15 +170,14 @@ func (l *Log) give(x excess, nowMs int64) error {
 	}
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	if l.cuts.Load() != x.cuts {
+	if l.truncations.Load() != x.truncations {
 		return errCleaningStopped
 	}
 	l.moveStart(x.start)
 	return nil
 }
 
-// shorten writes the rest of a segment anew and swaps it in. It returns the files that have
-// gone.
+// shorten copies the remainder of a segment to a new segment and swaps it in. It returns the replaced files.
 func (c *cleaning) shorten(ctx context.Context, x excess) ([]string, error) {
 	l, s := c.l, x.segment
 	all := *l.segments.Load()
@@ -216,7 +213,7 @@ func (c *cleaning) shorten(ctx context.Context, x excess) ([]string, error) {
 	return c.swap(short, all[:1])
 }
 
-// copyFrom appends the batches of a segment from a position on to another.
+// copyFrom appends the batches of segment s, starting at position, to segment to.
 func (c *cleaning) copyFrom(ctx context.Context, s *segment, position int64, to *segment) error {
 	err := c.read(ctx, s, position, func(v batch.View) (bool, error) {
 		c.out = append(c.out, v...)
@@ -232,8 +229,7 @@ func (c *cleaning) copyFrom(ctx context.Context, s *segment, position int64, to 
 	return c.write(ctx, to)
 }
 
-// checkRest looks for damage in what is to be written anew, and notes where it is: such a
-// segment is left alone.
+// checkRest scans the part to be copied for corruption and records any that it finds. A corrupt segment is not shortened.
 func (l *Log) checkRest(x excess) error {
 	f, err := x.segment.log.acquire()
 	if err != nil {
@@ -244,8 +240,8 @@ func (l *Log) checkRest(x excess) error {
 	defer w.done()
 	for position, size := x.bytes, x.segment.size.Load(); position < size; {
 		h, err := w.next(position, size)
-		if damaged(err) {
-			l.noteDamage(x.segment, err, x.start)
+		if isCorrupt(err) {
+			l.recordCorruption(x.segment, err, x.start)
 		}
 		if err != nil {
 			return err

@@ -15,47 +15,46 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// TestALowDiskKeepsNoMoreThanRetention: a log with one segment of 100 records, a second
-// and 10,000 bytes each, gives up what its retention and DeleteRecords do not keep, and
-// nothing else.
-func TestALowDiskKeepsNoMoreThanRetention(t *testing.T) {
+// TestShortenOnLowDiskSpace uses a log with one segment of 100 records, each 10,000 bytes and ten seconds apart. Shortening must free what retention
+// and DeleteRecords no longer cover, and nothing else.
+func TestShortenOnLowDiskSpace(t *testing.T) {
 	const size = 10_000
 	for name, c := range map[string]struct {
-		room     bool
+		enough   bool
 		trim, hw kafka.Offset
 		change   func(*LogConfig)
-		untimed  int // the first record that has no timestamp, if not 0
+		untimed  int // index of a record without a timestamp, or 0 for none
 		start    kafka.Offset
-		records  int // that are still on the disk
+		records  int // number of records that remain on disk
 	}{
-		"the disk has room":                {room: true, trim: 90, hw: 100, start: 90, records: 100},
-		"all but ten deleted":              {trim: 90, hw: 100, start: 90, records: 10},
-		"all deleted":                      {trim: 100, hw: 100, start: 100},
-		"less than half deleted":           {trim: 40, hw: 100, start: 40, records: 100},
-		"by size":                          {hw: 100, change: func(c *LogConfig) { c.RetentionBytes = 20 * size }, start: 80, records: 20},
-		"by size, not above the watermark": {hw: 60, change: func(c *LogConfig) { c.RetentionBytes = 20 * size }, start: 60, records: 40},
-		"by time":                          {hw: 100, change: func(c *LogConfig) { c.RetentionMs = 205_000 }, start: 70, records: 30},
-		"by time, all known but one": {hw: 100, change: func(c *LogConfig) { c.RetentionMs = 205_000 }, untimed: 60, start: 60,
+		"enough disk space":                      {enough: true, trim: 90, hw: 100, start: 90, records: 100},
+		"all but ten deleted":                    {trim: 90, hw: 100, start: 90, records: 10},
+		"all deleted":                            {trim: 100, hw: 100, start: 100},
+		"less than half deleted":                 {trim: 40, hw: 100, start: 40, records: 100},
+		"by size":                                {hw: 100, change: func(c *LogConfig) { c.RetentionBytes = 20 * size }, start: 80, records: 20},
+		"by size, limited by the high watermark": {hw: 60, change: func(c *LogConfig) { c.RetentionBytes = 20 * size }, start: 60, records: 40},
+		"by time":                                {hw: 100, change: func(c *LogConfig) { c.RetentionMs = 205_000 }, start: 70, records: 30},
+		"by time, late record without timestamp": {hw: 100, change: func(c *LogConfig) { c.RetentionMs = 205_000 }, untimed: 60, start: 60,
 			records: 40},
-		"by time, which few records know": {hw: 100, change: func(c *LogConfig) { c.RetentionMs = 205_000 }, untimed: 10, records: 100},
-		"compacted, whatever retention says": {hw: 100, change: func(c *LogConfig) { c.Delete, c.Compact, c.RetentionBytes = false, true, 0 },
+		"by time, early record without timestamp": {hw: 100, change: func(c *LogConfig) { c.RetentionMs = 205_000 }, untimed: 10, records: 100},
+		"compacted log ignores retention": {hw: 100, change: func(c *LogConfig) { c.Delete, c.Compact, c.RetentionBytes = false, true, 0 },
 			records: 100},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mem := pebblevfs.NewMem()
 				o := dirsOptions(t, mem, "/a")
-				var room gauge
-				room.free.Store(1 << 30)
-				disk := room.watch(t, "/a", diskspace.Limits{MinFree: 16 << 20})
+				var space gauge
+				space.free.Store(1 << 30)
+				disk := space.watch(t, "/a", diskspace.Limits{MinFree: 16 << 20})
 				o.Disks = map[string]*diskspace.Disk{"/a": disk}
 				d := mustOpenDirs(t, o)
 				stop := runDirs(d)
-				time.Sleep(time.Minute) // the first look at retention is over
+				time.Sleep(time.Minute) // Wait until the first retention check has run.
 				l := mustCreate(t, d, part("t", 0))
 				var want [][]byte
 				for i := range 100 {
-					timestamp := time.Now().UnixMilli() + int64(i-90)*10_000 // so far apart that it does not matter which second retention looks in
+					timestamp := time.Now().UnixMilli() + int64(i-90)*10_000 // Far enough apart that the exact time of the retention check does not matter.
 					if i > 0 && i == c.untimed {
 						timestamp = -1
 					}
@@ -74,8 +73,8 @@ func TestALowDiskKeepsNoMoreThanRetention(t *testing.T) {
 				if _, err := d.DeleteRecords(part("t", 0), c.trim); err != nil {
 					t.Fatal(err)
 				}
-				if !c.room {
-					room.free.Store(10 << 20)
+				if !c.enough {
+					space.free.Store(10 << 20)
 				}
 				disk.Look()
 				time.Sleep(2 * time.Second)
@@ -85,7 +84,7 @@ func TestALowDiskKeepsNoMoreThanRetention(t *testing.T) {
 						t.Errorf("%s: %d to %d with %d records, want %d to 100 with %d", when, l.LogStart(), l.LogEnd(), got, c.start, c.records)
 					}
 					if !bytes.Equal(readAll(t, l, 1<<20), bytes.Join(want[c.start:], nil)) {
-						t.Errorf("%s: the records from %d on are not those that were written", when, c.start)
+						t.Errorf("%s: records from offset %d differ from what was written", when, c.start)
 					}
 				}
 				check("after retention", l)
@@ -94,37 +93,36 @@ func TestALowDiskKeepsNoMoreThanRetention(t *testing.T) {
 					t.Fatal(err)
 				}
 				d = mustOpenDirs(t, o)
-				check("opened again", mustGet(t, d, part("t", 0)))
+				check("after reopening", mustGet(t, d, part("t", 0)))
 			})
 		})
 	}
 }
 
-// shorten deletes what lies before an offset, as Dirs does on a low disk.
-func (x *world) shorten(to kafka.Offset) {
+// shorten deletes the records before an offset, as Dirs does on a disk that is low on space.
+func (x *crashSim) shorten(to kafka.Offset) {
 	x.t.Helper()
 	if _, err := x.l.DeleteRecordsTo(to); err != nil {
 		x.t.Fatal(err)
 	}
 	found, err := x.l.findExcess(testNow)
 	if err == nil {
-		err = x.l.give(found, testNow)
+		err = x.l.prepareShorten(found, testNow)
 	}
 	if err != nil || !found.worthwhile() || found.start != to {
 		x.t.Fatalf("%+v, %v", found, err)
 	}
 	x.flush()
 	x.start = to
-	c := &cleaning{l: x.l, cuts: found.cuts, pace: func(context.Context, int) error { return nil }}
+	c := &cleaning{l: x.l, truncations: found.truncations, throttle: func(context.Context, int) error { return nil }}
 	if _, err := c.shorten(context.Background(), found); err != nil {
 		x.t.Fatal(err)
 	}
 }
 
-// TestCrashWhileASegmentIsShortened: every image that a crash could leave has what is to be
-// kept, also of a transaction that was aborted.
+// TestCrashWhileASegmentIsShortened checks that every crash image contains the records to keep, and that an aborted transaction stays indexed.
 func TestCrashWhileASegmentIsShortened(t *testing.T) {
-	x := newWorld(t)
+	x := newCrashSim(t)
 	x.o.Config.SegmentBytes = 1 << 20
 	x.open(false)
 	for i := range int32(20) {
@@ -150,16 +148,16 @@ func TestCrashWhileASegmentIsShortened(t *testing.T) {
 	}
 }
 
-// TestATruncationEndsWhatIsWrittenAnew: what a compaction or a shortening has made of a
-// segment does not take the place of what was appended after a truncation.
-func TestATruncationEndsWhatIsWrittenAnew(t *testing.T) {
+// TestTruncationAbortsSegmentRewrite checks that the output of a compaction or a shortening never replaces records that were appended after a
+// truncation.
+func TestTruncationAbortsSegmentRewrite(t *testing.T) {
 	for name, rewrite := range map[string]func(*cleaning) error{
 		"shortening": func(c *cleaning) error {
 			found, err := c.l.findExcess(testNow)
 			if err != nil {
 				return err
 			}
-			c.cuts = found.cuts
+			c.truncations = found.truncations
 			_, err = c.shorten(context.Background(), found)
 			return err
 		},
@@ -197,7 +195,7 @@ func TestATruncationEndsWhatIsWrittenAnew(t *testing.T) {
 				t.Fatal(err)
 			}
 			done := false
-			c := &cleaning{l: l, nowMs: testNow, o: CleanerOptions{KeyMemory: 1 << 20}, pace: func(context.Context, int) error {
+			c := &cleaning{l: l, nowMs: testNow, o: CleanerOptions{KeyMemory: 1 << 20}, throttle: func(context.Context, int) error {
 				if !done {
 					done = true
 					if err := l.TruncateTo(18); err != nil {
@@ -211,10 +209,10 @@ func TestATruncationEndsWhatIsWrittenAnew(t *testing.T) {
 				return nil
 			}}
 			if err := rewrite(c); err != errCleaningStopped {
-				t.Errorf("the round ends with %v", err)
+				t.Errorf("got %v, want errCleaningStopped", err)
 			}
 			if !bytes.Equal(readAll(t, l, 1<<20), want) {
-				t.Error("what was appended after the truncation is gone")
+				t.Error("records appended after the truncation are missing")
 			}
 		})
 	}

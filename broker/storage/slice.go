@@ -10,25 +10,22 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// Slice is a run of whole batches in a segment's file. It holds no bytes; it
-// keeps the file open until Release, also when the segment is deleted meanwhile.
-// The zero Slice is empty.
+// Slice refers to consecutive, complete batches in a segment file. It does not buffer them. It keeps the file open until Release, even if the segment
+// is deleted in the meantime. The zero Slice is empty.
 type Slice struct {
 	file     *file
 	f        vfs.File
 	position int64
 	length   int64
 
-	// Base is the base offset of the first batch, which may be below the offset
-	// that was asked for.
+	// Base is the base offset of the first batch, which may be below the requested offset.
 	Base kafka.Offset
 }
 
-// Len is the number of bytes.
+// Len returns the length in bytes.
 func (s Slice) Len() int { return int(s.length) }
 
-// Next is the offset after the last batch, which is found by reading the header
-// of each; the Slice is not empty.
+// Next returns the offset after the last batch. It reads every batch header. The Slice must not be empty.
 func (s Slice) Next() (kafka.Offset, error) {
 	w := walk(s.f, s.file.name())
 	defer w.done()
@@ -59,14 +56,13 @@ func (s Slice) AppendTo(dst []byte) ([]byte, error) {
 	return dst, nil
 }
 
-// copyChunk is how much WriteTo holds in memory where it cannot use sendfile, as over TLS.
+// copyChunk is the buffer size of WriteTo when it cannot use sendfile, for example with TLS.
 const copyChunk = 64 << 10
 
 var copyBuffers = sync.Pool{New: func() any { b := make([]byte, copyChunk); return &b }}
 
-// WriteTo writes the bytes to w: by sendfile(2) where w is a connection of the
-// operating system (a *net.TCPConn), through memory otherwise. A write deadline
-// of the connection holds.
+// WriteTo writes the bytes to w. It uses sendfile(2) if w is a socket (a *net.TCPConn), and copies through a buffer otherwise. It honors the
+// connection's write deadline.
 func (s Slice) WriteTo(w io.Writer) (int64, error) {
 	if s.length == 0 {
 		return 0, nil
@@ -85,14 +81,13 @@ func (s Slice) WriteTo(w io.Writer) (int64, error) {
 	return n, err
 }
 
-// onlyWriter and onlyReader keep io.CopyBuffer to the buffer that it is given.
+// onlyWriter and onlyReader force io.CopyBuffer to use the provided buffer.
 type (
 	onlyWriter struct{ io.Writer }
 	onlyReader struct{ io.Reader }
 )
 
-// Release gives the file back; a Slice is released once, and not used after
-// that.
+// Release releases the file. It must be called only once, and the Slice must not be used afterwards.
 func (s Slice) Release() {
 	if s.file != nil {
 		s.file.release()

@@ -15,7 +15,7 @@ import (
 type Tail struct {
 	Partition kafka.TopicPartition
 	TopicID   kafka.TopicID
-	// Start is the first offset and End the offset after the last record. HighWatermark is the replica's.
+	// Start is the first offset and End the offset after the last record. HighWatermark is the replica's high watermark.
 	Start, End, HighWatermark kafka.Offset
 
 	logDir string
@@ -30,7 +30,7 @@ type byteRange struct {
 	position, size int64
 }
 
-// Bytes is the size of the tail. A tail of 0 bytes has nothing to set aside.
+// Bytes returns the size of the tail. A tail of 0 bytes has nothing to set aside.
 func (t Tail) Bytes() (n int64) {
 	for _, r := range t.ranges {
 		n += r.size - r.position
@@ -46,7 +46,7 @@ func (t Tail) copyTo(w io.Writer) error {
 		}
 		_, err = io.CopyN(w, io.NewSectionReader(f, r.position, r.size-r.position), r.size-r.position)
 		r.file.release()
-		if err := errors.Join(err, r.file.rest()); err != nil {
+		if err := errors.Join(err, r.file.closeIfIdle()); err != nil {
 			return fmt.Errorf("copy %s: %w", r.file.name(), err)
 		}
 	}
@@ -77,7 +77,7 @@ func (l *Log) Tail(from kafka.Offset) (Tail, error) {
 	}
 	h, found, err := all[0].find(t.Start)
 	switch {
-	case damaged(err) || errors.Is(err, errIndex):
+	case isCorrupt(err) || errors.Is(err, errIndex):
 		t.Start = all[0].base // The offset cannot be located, so the whole segment is included.
 	case err != nil:
 		return t, err
@@ -105,15 +105,15 @@ func (s *segment) find(at kafka.Offset) (h header, found bool, err error) {
 func (d *Dirs) UnreadableTail(replacement *Log) (Tail, error) {
 	p := replacement.Partition()
 	d.mu.RLock()
-	e := d.holdings[p]
+	e := d.partitions[p]
 	d.mu.RUnlock()
 	if e == nil {
 		return Tail{}, fmt.Errorf("%s: %w", p, ErrNoLog)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	t := Tail{Partition: p, TopicID: replacement.TopicID(), Start: replacement.LogEnd(), HighWatermark: e.high, logDir: e.home.Path, disk: e.home.disk}
-	dir := d.o.FS.PathJoin(e.home.Path, e.name)
+	t := Tail{Partition: p, TopicID: replacement.TopicID(), Start: replacement.LogEnd(), HighWatermark: e.high, logDir: e.parent.Path, disk: e.parent.disk}
+	dir := d.o.FS.PathJoin(e.parent.Path, e.name)
 	names, err := d.o.FS.List(dir)
 	if err != nil && !errors.Is(err, errNotExist) {
 		return t, err
@@ -153,7 +153,7 @@ func (t *Tail) prependUnshared(segment *file, other *Log) (shared bool, err erro
 	var first, last header
 	for position := int64(0); position < r.size; position = last.end() {
 		h, err := w.next(position, r.size)
-		if damaged(err) {
+		if isCorrupt(err) {
 			break
 		}
 		if err != nil {

@@ -7,10 +7,8 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// timeIndex maps timestamps to offsets (TimeIndex): an entry says that no record
-// up to and including offset has a timestamp above its own. Timestamps ascend
-// strictly. The last entry of a segment that has been rolled holds the largest
-// timestamp of the segment.
+// timeIndex maps timestamps to offsets (TimeIndex). An entry guarantees that no record up to and including its offset has a larger timestamp.
+// Timestamps are strictly increasing. The last entry of a rolled segment contains the segment's largest timestamp.
 type timeIndex struct {
 	entries
 	base kafka.Offset
@@ -27,8 +25,7 @@ func newTimeIndex(f *file, base kafka.Offset) *timeIndex {
 	return &timeIndex{entries: entries{file: f, width: timeEntry}, base: base}
 }
 
-// timed is a timestamp (ms) and the last offset of the batch that has it; -1 and
-// -1 stand for none.
+// timed is a timestamp in milliseconds and the last offset of the batch that contains it. Both are -1 if there is no timestamp.
 type timed struct {
 	timestamp int64
 	offset    kafka.Offset
@@ -40,7 +37,7 @@ func (x *timeIndex) decode(e entry) timed {
 	return timed{timestamp: columnTimestamp.of(e[:]), offset: x.base + kafka.Offset(columnTimeOffset.of(e[:]))}
 }
 
-// lookup finds the last entry with a timestamp of at most target.
+// lookup returns the last entry whose timestamp is at most target.
 func (x *timeIndex) lookup(target int64) (timed, error) {
 	i, e, err := x.floor(columnTimestamp, target)
 	if err != nil || i < 0 {
@@ -53,7 +50,7 @@ func (x *timeIndex) lookup(target int64) (timed, error) {
 	return t, nil
 }
 
-// max is the last entry, noTime where there is none.
+// max returns the last entry, or noTime if the index is empty.
 func (x *timeIndex) max() (timed, error) {
 	e, ok, err := x.last()
 	if err != nil || !ok {
@@ -62,7 +59,7 @@ func (x *timeIndex) max() (timed, error) {
 	return x.decode(e), nil
 }
 
-// add appends an entry where its timestamp is above the last one's.
+// add appends an entry if its timestamp is larger than the timestamp of the last entry.
 func (x *timeIndex) add(t timed) error {
 	last, err := x.max()
 	if err != nil || t.timestamp <= last.timestamp || t.offset < x.base {

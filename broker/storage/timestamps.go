@@ -10,8 +10,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TimestampOffset is a record found by its timestamp. Offset is NoOffset where
-// there is none.
+// TimestampOffset is the result of a timestamp lookup. Offset is NoOffset if no record matches.
 type TimestampOffset struct {
 	TimestampMs int64
 	Offset      kafka.Offset
@@ -20,9 +19,8 @@ type TimestampOffset struct {
 
 var noRecord = TimestampOffset{TimestampMs: -1, Offset: kafka.NoOffset, Epoch: kafka.NoEpoch}
 
-// OffsetForTimestamp finds the first record, by offset, whose timestamp is at
-// least targetMs (ListOffsets with a timestamp; UnifiedLog
-// .fetchOffsetByTimestamp). It reads one batch of records.
+// OffsetForTimestamp returns the record with the lowest offset whose timestamp is at least targetMs (ListOffsets with a timestamp;
+// UnifiedLog.fetchOffsetByTimestamp). It reads the records of one batch.
 func (l *Log) OffsetForTimestamp(targetMs int64) (TimestampOffset, error) {
 	return l.lookup(func(all []*segment) (TimestampOffset, error) {
 		start := l.LogStart()
@@ -43,7 +41,7 @@ func (l *Log) OffsetForTimestamp(targetMs int64) (TimestampOffset, error) {
 	})
 }
 
-// lookup searches the segments, again where one was deleted or replaced meanwhile.
+// lookup runs search on the segments, and retries if a segment was deleted or replaced concurrently.
 func (l *Log) lookup(search func([]*segment) (TimestampOffset, error)) (TimestampOffset, error) {
 	for {
 		if err := l.check(); err != nil {
@@ -56,8 +54,7 @@ func (l *Log) lookup(search func([]*segment) (TimestampOffset, error)) (Timestam
 	}
 }
 
-// OffsetOfMaxTimestamp finds the first record that has the largest timestamp of
-// the log (ListOffsets with -3).
+// OffsetOfMaxTimestamp returns the first record that has the log's largest timestamp (ListOffsets with -3).
 func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, error) {
 	return l.lookup(func(all []*segment) (TimestampOffset, error) {
 		best, in := noTime, (*segment)(nil)
@@ -77,7 +74,7 @@ func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, error) {
 	})
 }
 
-// lookupFailed is the error of a search for the client; appending is not held.
+// lookupFailed converts the error of a lookup into the error for the client. l.appending must not be held.
 func (l *Log) lookupFailed(err error) error {
 	if err == nil || errors.CodeOf(err) != errors.UnknownServerError {
 		return err
@@ -85,9 +82,8 @@ func (l *Log) lookupFailed(err error) error {
 	return l.readFailed(err, l.LogStart())
 }
 
-// largestTimestamp is the largest timestamp of a segment: where batches are damaged, what
-// its time index says, as with Apache's brokers. If that was built after the damage there
-// is an error beside the timestamp: a larger one may come after it.
+// largestTimestamp returns the largest timestamp of a segment. If batches are corrupt, it relies on the time index, as Apache Kafka does. If that
+// index was built after the corruption occurred, it returns an error along with the timestamp, because a larger timestamp may follow the corruption.
 func (l *Log) largestTimestamp(s *segment) (timed, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
@@ -95,32 +91,29 @@ func (l *Log) largestTimestamp(s *segment) (timed, error) {
 	return t, stderrors.Join(err, s.unindexed)
 }
 
-// timeOf is the largest timestamp of a segment; appending is held. What the last
-// entry of an old time index says is compared with the batch that it means,
-// because retention goes by it. Where batches are damaged it is that of the others, and
-// segment.unread says so.
+// timeOf returns the largest timestamp of a segment. l.appending must be held. Retention depends on this value, so the last entry of a preexisting
+// time index is verified against its batch. If batches are corrupt, the result covers only the other batches, and segment.unread is set.
 func (l *Log) timeOf(s *segment) (timed, error) {
-	if s.timeRight {
+	if s.timeVerified {
 		return s.largest, nil
 	}
-	err := s.knowTime()
+	err := s.loadMaxTimestamp()
 	if err == nil {
 		err = s.confirmTime()
 	}
 	if stderrors.Is(err, errIndex) {
-		l.logger.Warn("an index is built anew", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
+		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
 		err = l.rebuildIndexes(s, s.size.Load())
 	}
-	if damaged(err) {
-		l.noteDamage(s, err, s.base)
+	if isCorrupt(err) {
+		l.recordCorruption(s, err, s.base)
 		s.unread, err = err, nil
 	}
-	s.timeRight = err == nil
+	s.timeVerified = err == nil
 	return s.largest, err
 }
 
-// confirmTime compares the last entry of the time index with its batch, and
-// wants no larger timestamp after it.
+// confirmTime verifies that the last entry of the time index matches its batch, and that no later batch has a larger timestamp.
 func (s *segment) confirmTime() error {
 	t, size := s.largest, s.size.Load()
 	if size == 0 {
@@ -143,14 +136,14 @@ func (s *segment) confirmTime() error {
 	defer w.done()
 	for position := from; position < size; {
 		h, err := w.next(position, size)
-		if damaged(err) && (t == noTime || !s.indexedAfter(position)) {
+		if isCorrupt(err) && (t == noTime || !s.indexedAfter(position)) {
 			s.unindexed = err
 		}
 		if err != nil {
 			return err
 		}
 		if h.maxTimestamp > t.timestamp {
-			return fmt.Errorf("%w: %s ends with timestamp %d, and offset %d has %d", errIndex, s.times.file.name(), t.timestamp, h.last,
+			return fmt.Errorf("%w: %s ends with timestamp %d, but offset %d has timestamp %d", errIndex, s.times.file.name(), t.timestamp, h.last,
 				h.maxTimestamp)
 		}
 		position = h.end()
@@ -158,24 +151,22 @@ func (s *segment) confirmTime() error {
 	return nil
 }
 
-// indexedAfter reports whether the offset index leads beyond a position: then the indexes
-// were not built up to there only.
+// indexedAfter reports whether the offset index has an entry beyond position, which shows that indexing did not stop there.
 func (s *segment) indexedAfter(position int64) bool {
 	e, ok, err := s.offsets.last()
 	return err == nil && ok && columnPosition.of(e[:]) > position
 }
 
-// confirm finds the batch that an entry of the time index means.
+// confirm returns the batch that a time index entry refers to, or errIndex if they do not match.
 func (s *segment) confirm(f vfs.File, t timed, limit int64, exact bool) (header, error) {
 	h, found, err := s.seek(f, t.offset, limit, exact)
 	if err == nil && (!found || h.maxTimestamp != t.timestamp || t.offset < s.base) {
-		err = fmt.Errorf("%w: %s says that offset %d has timestamp %d", errIndex, s.times.file.name(), t.offset, t.timestamp)
+		err = fmt.Errorf("%w: %s has an entry for offset %d with timestamp %d that matches no batch", errIndex, s.times.file.name(), t.offset, t.timestamp)
 	}
 	return h, err
 }
 
-// findTimestamp searches one segment, once more where its indexes turned out
-// damaged and were built anew.
+// findTimestamp searches one segment. If the indexes turn out to be corrupt, it rebuilds them and searches again.
 func (l *Log) findTimestamp(s *segment, target int64, start kafka.Offset) (TimestampOffset, error) {
 	found, err := l.searchTimestamp(s, target, start, false)
 	if stderrors.Is(err, errIndex) {
@@ -183,7 +174,7 @@ func (l *Log) findTimestamp(s *segment, target int64, start kafka.Offset) (Times
 			found, err = l.searchTimestamp(s, target, start, false)
 		}
 	}
-	if stderrors.Is(err, errAhead) {
+	if stderrors.Is(err, errIndexAhead) {
 		l.appending.Lock()
 		defer l.appending.Unlock()
 		if found, err = l.searchTimestamp(s, target, start, true); stderrors.Is(err, errIndex) {
@@ -195,10 +186,9 @@ func (l *Log) findTimestamp(s *segment, target int64, start kafka.Offset) (Times
 	return found, err
 }
 
-// searchTimestamp finds the first record at or after an offset with a timestamp
-// of at least target in one segment.
+// searchTimestamp returns the first record of a segment that is at or after offset start and has a timestamp of at least target.
 func (l *Log) searchTimestamp(s *segment, target int64, start kafka.Offset, exact bool) (TimestampOffset, error) {
-	entry, err := s.times.lookup(target - 1) // nothing up to its offset reaches target
+	entry, err := s.times.lookup(target - 1) // All records up to the entry's offset are older than target.
 	if err != nil {
 		return noRecord, err
 	}
@@ -234,8 +224,7 @@ func (l *Log) searchTimestamp(s *segment, target int64, start kafka.Offset, exac
 	return noRecord, nil
 }
 
-// searchBatch finds the first record of a batch from an offset on with a
-// timestamp of at least target.
+// searchBatch returns the first record of a batch that is at or after offset start and has a timestamp of at least target.
 func searchBatch(f vfs.File, h header, target int64, start kafka.Offset) (TimestampOffset, error) {
 	data := make([]byte, h.size)
 	if _, err := f.ReadAt(data, h.position); err != nil {
@@ -245,7 +234,7 @@ func searchBatch(f vfs.File, h header, target int64, start kafka.Offset) (Timest
 	if err != nil {
 		return noRecord, err
 	}
-	if v.LogAppendTime() { // every record has the batch's time
+	if v.LogAppendTime() { // Every record has the batch's timestamp.
 		return TimestampOffset{TimestampMs: v.MaxTimestamp(), Offset: max(v.BaseOffset(), start), Epoch: v.Epoch()}, nil
 	}
 	found := noRecord

@@ -9,14 +9,15 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TruncateTo drops every batch that ends after an offset, so that the log ends
-// at it, or before it where it is inside a batch or a gap. An offset at or after
-// the end drops nothing but epochs that begin there. The high watermark follows
-// the end. The truncation is durable when TruncateTo returns. The remaining records
-// may not be: it requests a Flush and does not wait for it (see truncationMarker).
+// TruncateTo removes every batch that has records at or after offset to. The log then ends at to, or earlier if to is inside a batch or a gap. If to
+// is at or after the log end offset, only the leader epochs that start at or after to are removed. The high watermark is capped at the new log end
+// offset.
+//
+// The truncation is durable when TruncateTo returns, but the remaining records may not be. TruncateTo requests a Flush and does not wait for it (see
+// truncationMarker).
 func (l *Log) TruncateTo(to kafka.Offset) error {
 	if to < 0 {
-		panic(fmt.Sprintf("storage: truncate %s to offset %d", l.options.Partition, to))
+		panic(fmt.Sprintf("storage: cannot truncate %s to negative offset %d", l.options.Partition, to))
 	}
 	if err := l.flushTruncation(); err != nil { // There is only one marker at a time.
 		return err
@@ -29,10 +30,10 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 		return err
 	}
 	if to >= l.LogEnd() {
-		l.forgetEpochs(to)
+		l.truncateEpochs(to)
 		return nil
 	}
-	l.cuts.Add(1)
+	l.truncations.Add(1)
 	err := l.lowerRecoveryPoint(to)
 	if err == nil {
 		if to < (*l.segments.Load())[0].base {
@@ -42,14 +43,13 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 		}
 	}
 	if err != nil {
-		return l.fail(fmt.Errorf("truncate the log of %s to offset %d: %w", l.options.Partition, to, err))
+		return l.fail(fmt.Errorf("truncate log %s to offset %d: %w", l.options.Partition, to, err))
 	}
 	l.wantFlush()
 	return nil
 }
 
-// TruncateFullyAndStartAt drops everything; the log begins and ends at an offset
-// then.
+// TruncateFullyAndStartAt removes all records, and sets both the log start offset and the log end offset to at.
 func (l *Log) TruncateFullyAndStartAt(at kafka.Offset) error {
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
@@ -58,13 +58,13 @@ func (l *Log) TruncateFullyAndStartAt(at kafka.Offset) error {
 	if err := l.check(); err != nil {
 		return err
 	}
-	l.cuts.Add(1)
+	l.truncations.Add(1)
 	err := l.lowerRecoveryPoint(at)
 	if err == nil {
 		err = l.startAt(at)
 	}
 	if err != nil {
-		return l.fail(fmt.Errorf("start the log of %s anew at offset %d: %w", l.options.Partition, at, err))
+		return l.fail(fmt.Errorf("fully truncate log %s and restart it at offset %d: %w", l.options.Partition, at, err))
 	}
 	return nil
 }
@@ -73,8 +73,7 @@ func (l *Log) lowerRecoveryPoint(to kafka.Offset) error {
 	if to >= l.RecoveryPoint() {
 		return nil
 	}
-	// The point first: a checkpoint that is being written now must not put the
-	// higher one back.
+	// Lower the in-memory value first, so that a concurrent checkpoint cannot restore the higher recovery point.
 	l.recoveryPoint.Store(int64(to))
 	if l.options.LowerRecoveryPoint != nil {
 		return l.options.LowerRecoveryPoint(l, to)
@@ -82,13 +81,13 @@ func (l *Log) lowerRecoveryPoint(to kafka.Offset) error {
 	return nil
 }
 
-func (l *Log) forgetEpochs(end kafka.Offset) {
+func (l *Log) truncateEpochs(end kafka.Offset) {
 	l.epochLock.Lock()
 	defer l.epochLock.Unlock()
 	l.newEpochs = l.epochs.TruncateEnd(end) || l.newEpochs
 }
 
-// truncate cuts the log inside of its segments.
+// truncate truncates the log to an offset that is within its segments.
 func (l *Log) truncate(to kafka.Offset) error {
 	all := *l.segments.Load()
 	keep := floor(all, to) + 1
@@ -100,22 +99,22 @@ func (l *Log) truncate(to kafka.Offset) error {
 	}
 	s := kept[keep-1]
 	marker := l.markerFor(s, to)
-	end, err := l.cutSegment(s, to)
+	end, err := l.truncateSegment(s, to)
 	if err != nil {
 		return err
 	}
 	l.end.Store(int64(end))
 	l.start.Store(min(l.start.Load(), int64(end)))
-	l.forgetEpochs(end)
+	l.truncateEpochs(end)
 	if err := l.rewindProducers(end); err != nil {
 		return err
 	}
 	return l.persistTruncation(marker)
 }
 
-// cutPoint finds the first batch that ends after an offset: where it begins, or the
-// segment's end if there is none, and the offset after the batch before it.
-func (s *segment) cutPoint(f vfs.File, to kafka.Offset) (position int64, end kafka.Offset, err error) {
+// truncationPoint finds the first batch that ends at or after offset to. It returns the position of that batch, or the segment size if there is none,
+// and the offset after the preceding batch.
+func (s *segment) truncationPoint(f vfs.File, to kafka.Offset) (position int64, end kafka.Offset, err error) {
 	position = s.size.Load()
 	h, found, err := s.seek(f, to, position, true)
 	if err != nil {
@@ -128,11 +127,10 @@ func (s *segment) cutPoint(f vfs.File, to kafka.Offset) (position int64, end kaf
 	return position, end, err
 }
 
-// cutSegment cuts the active segment before the first batch that ends after an
-// offset, and returns where the log ends then: after the batch before it, as it
-// will be found when the log is opened again.
-func (l *Log) cutSegment(s *segment, to kafka.Offset) (kafka.Offset, error) {
-	if _, err := s.aborted.all(); stderrors.Is(err, errAborted) {
+// truncateSegment truncates the active segment before the first batch that ends at or after offset to. It returns the new log end offset. That is the
+// offset after the last remaining batch, which is also what the next Open would find.
+func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error) {
+	if _, err := s.aborted.all(); stderrors.Is(err, errTxnIndex) {
 		if err := l.rebuildAborted(); err != nil {
 			return 0, err
 		}
@@ -141,23 +139,23 @@ func (l *Log) cutSegment(s *segment, to kafka.Offset) (kafka.Offset, error) {
 	if err != nil {
 		return 0, err
 	}
-	size, end, err := s.cutPoint(f, to)
+	size, end, err := s.truncationPoint(f, to)
 	if stderrors.Is(err, errIndex) {
 		if err = l.rebuildIndexes(s, s.size.Load()); err == nil {
-			size, end, err = s.cutPoint(f, to)
+			size, end, err = s.truncationPoint(f, to)
 		}
 	}
 	s.log.release()
 	if err != nil {
 		return 0, err
 	}
-	if err := s.cutIndexes(size, end); err != nil {
+	if err := s.truncateIndexes(size, end); err != nil {
 		return 0, err
 	}
-	return end, s.cut(size)
+	return end, s.truncate(size)
 }
 
-// startAt drops all segments and begins one.
+// startAt removes all segments and creates an empty one with base offset at.
 func (l *Log) startAt(at kafka.Offset) error {
 	if err := l.persistTopicID(); err != nil {
 		return err
@@ -189,15 +187,13 @@ func (l *Log) startAt(at kafka.Offset) error {
 	defer l.producing.Unlock()
 	l.producers.Clear(at)
 	l.high.Store(int64(at))
-	l.showUnstable()
+	l.publishUnstable()
 	return nil
 }
 
-// DeleteRecordsTo makes an offset the log's start: what lies before it is not
-// read any more, and retention removes the segments that lie wholly before it.
-// It may not be above the high watermark (OFFSET_OUT_OF_RANGE); one below the
-// start changes nothing. It returns the log's start. That it survives a crash is
-// for the log-start checkpoint to see to.
+// DeleteRecordsTo advances the log start offset and returns the resulting value. Earlier records can no longer be read, and retention removes the
+// segments that lie entirely below the new offset. An offset above the high watermark causes OFFSET_OUT_OF_RANGE, and an offset below the log start
+// offset has no effect. The change survives a crash only after the log start offset checkpoint has been written.
 func (l *Log) DeleteRecordsTo(to kafka.Offset) (kafka.Offset, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
@@ -211,7 +207,7 @@ func (l *Log) DeleteRecordsTo(to kafka.Offset) (kafka.Offset, error) {
 	return l.LogStart(), nil
 }
 
-// moveStart moves the log's start forwards; appending is held.
+// moveStart advances the log start offset. l.appending must be held.
 func (l *Log) moveStart(to kafka.Offset) {
 	if to <= l.LogStart() {
 		return
@@ -223,5 +219,5 @@ func (l *Log) moveStart(to kafka.Offset) {
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	l.producers.LogStart(to)
-	l.showUnstable()
+	l.publishUnstable()
 }

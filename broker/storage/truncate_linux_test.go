@@ -11,13 +11,13 @@ import (
 	"kvorum/internal/vfs/powerloss"
 )
 
-// TestALossOfPowerBringsNoForkBack: a follower cuts records that were on the disk, and
-// appends none. The file system in memory cannot show this: its cuts are durable at once.
-func TestALossOfPowerBringsNoForkBack(t *testing.T) {
+// TestTruncationSurvivesPowerLoss has a follower truncate flushed records without appending new ones. The diverged records must not reappear. The
+// in-memory file system cannot test this, because its truncations are immediately durable.
+func TestTruncationSurvivesPowerLoss(t *testing.T) {
 	for name, then := range map[string]func(*Dirs) error{
-		"immediately":        func(d *Dirs) error { return d.unlock() },
-		"after a clean stop": func(d *Dirs) error { return d.Close(1) },
-		"after the chores have had their turn": func(d *Dirs) error {
+		"immediately":            func(d *Dirs) error { return d.unlock() },
+		"after a clean shutdown": func(d *Dirs) error { return d.Close(1) },
+		"after the background tasks have run": func(d *Dirs) error {
 			stop := runDirs(d)
 			synctest.Wait()
 			stop()
@@ -25,11 +25,11 @@ func TestALossOfPowerBringsNoForkBack(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(16) { // of which some lose nothing
+			for seed := range uint64(16) { // Some seeds lose nothing.
 				to := kafka.Offset(seed % 2 * 3)
 				synctest.Test(t, func(t *testing.T) {
 					if end := endAfterLoss(t, to, then, rand.New(rand.NewPCG(seed, 1))); end != to {
-						t.Errorf("seed %d: the log was cut to %d, and ends at %d", seed, to, end)
+						t.Errorf("seed %d: truncated to %d, but the log end offset is %d", seed, to, end)
 					}
 				})
 			}
@@ -37,16 +37,15 @@ func TestALossOfPowerBringsNoForkBack(t *testing.T) {
 	}
 }
 
-// endAfterLoss cuts a flushed log, takes the power away when then has returned, and says
-// where the log ends after that.
+// endAfterLoss truncates a flushed log, calls then, simulates a power loss, and returns the recovered log end offset.
 func endAfterLoss(t *testing.T, to kafka.Offset, then func(*Dirs) error, random *rand.Rand) kafka.Offset {
 	t.Helper()
-	journal, home := t.TempDir(), filepath.Join(t.TempDir(), "logs")
+	journal, parent := t.TempDir(), filepath.Join(t.TempDir(), "logs")
 	disk, err := powerloss.New(journal)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := mustOpenDirs(t, dirsOptions(t, disk, home))
+	d := mustOpenDirs(t, dirsOptions(t, disk, parent))
 	l := mustCreate(t, d, part("t", 0))
 	appendN(t, l, 5, 1, 50, 0)
 	for _, step := range []func() error{l.Flush, func() error { return l.TruncateTo(to) }, func() error { return then(d) }} {
@@ -57,7 +56,7 @@ func endAfterLoss(t *testing.T, to kafka.Offset, then func(*Dirs) error, random 
 	if _, err := powerloss.Lose(journal, random); err != nil {
 		t.Fatal(err)
 	}
-	d = mustOpenDirs(t, dirsOptions(t, vfs.Default, home))
+	d = mustOpenDirs(t, dirsOptions(t, vfs.Default, parent))
 	defer func() { _ = d.Close(2) }()
 	return mustGet(t, d, part("t", 0)).LogEnd()
 }
@@ -65,7 +64,7 @@ func endAfterLoss(t *testing.T, to kafka.Offset, then func(*Dirs) error, random 
 // The power loss is simulated by restoring the segment's old contents, which is the worst that it can do.
 func TestTruncationOfAnUnflushedLogIsDurableWithoutAFlush(t *testing.T) {
 	const batches, to = 30, 25
-	for name, refetch := range map[string]bool{"the fork is dropped": false, "records that were fetched again are retained": true} {
+	for name, refetch := range map[string]bool{"diverged records are dropped": false, "records that were fetched again are retained": true} {
 		t.Run(name, func(t *testing.T) {
 			o := testOptions(t, vfs.Default, t.TempDir())
 			l := mustOpen(t, o)
@@ -85,7 +84,7 @@ func TestTruncationOfAnUnflushedLogIsDurableWithoutAFlush(t *testing.T) {
 			if names := listAll(t, l.fs(), o.Dir); reopened.LogEnd() != want || countSuffix(names, truncationFile) > 0 {
 				t.Errorf("the log ends at %d, want %d; its files are %v", reopened.LogEnd(), want, names)
 			}
-			l.Fail(errTakenOut)
+			l.Fail(errRemoved)
 			mustSucceed(t, l.Close(), reopened.Close())
 		})
 	}

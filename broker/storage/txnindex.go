@@ -9,29 +9,26 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// AbortedTransaction is a transaction that was aborted: its records, of this
-// producer from First on, are not for readers of committed records.
+// AbortedTransaction describes an aborted transaction. read_committed consumers must skip the records of Producer from offset First up to the marker.
 type AbortedTransaction struct {
 	Producer kafka.ProducerID
-	First    kafka.Offset // of the first record
-	Last     kafka.Offset // of the abort marker
-	// LastStable is the last stable offset when the marker was written: no
-	// transaction that was aborted later began below it.
+	First    kafka.Offset // offset of the first record
+	Last     kafka.Offset // offset of the abort marker
+	// LastStable is the last stable offset at the time the marker was written. No transaction that was aborted later started below it.
 	LastStable kafka.Offset
 }
 
-// txnIndex lists the aborted transactions whose markers are in a segment, in
-// the order of the markers (TransactionIndex). The file is there only when
-// there is one. Entries are written at once, and fsynced with the segment: what
-// a reader of committed records must not see cannot be guessed from elsewhere.
+// txnIndex lists the aborted transactions whose markers are in a segment, in marker order (TransactionIndex). The file exists only if the segment has
+// had an aborted transaction. Entries are written immediately and fsynced together with the segment, because nothing else reveals which records
+// read_committed consumers must skip.
 type txnIndex struct {
 	file *file
 
 	mu     sync.RWMutex
 	loaded bool
-	lost   error // why the entries cannot be known, because batches are damaged
+	lost   error // corruption that prevents rebuilding the entries
 	list   []AbortedTransaction
-	dirty  bool // entries that are not fsynced
+	dirty  bool // some changes are not fsynced
 }
 
 const (
@@ -49,28 +46,27 @@ func appendAborted(dst []byte, a AbortedTransaction) []byte {
 	return dst
 }
 
-// parseAborted reads the content of a .txnindex file. Markers ascend and lie in
-// the segment that begins at base.
+// parseAborted parses the content of a .txnindex file. The marker offsets must be increasing and must not be below the segment's base offset.
 func parseAborted(data []byte, base kafka.Offset) ([]AbortedTransaction, error) {
 	if len(data)%txnEntry != 0 {
-		return nil, fmt.Errorf("%w: %d bytes of aborted transactions are no multiple of %d", errIndex, len(data), txnEntry)
+		return nil, fmt.Errorf("%w: transaction index size of %d bytes is not a multiple of %d", errIndex, len(data), txnEntry)
 	}
 	list := make([]AbortedTransaction, 0, len(data)/txnEntry)
 	for ; len(data) > 0; data = data[txnEntry:] {
 		if v := binary.BigEndian.Uint16(data); v > txnVersion {
-			return nil, fmt.Errorf("%w: an aborted transaction of version %d", errIndex, v)
+			return nil, fmt.Errorf("%w: aborted transaction has unsupported version %d", errIndex, v)
 		}
 		number := func(i int) int64 { return int64(binary.BigEndian.Uint64(data[2+8*i:])) }
 		a := AbortedTransaction{kafka.ProducerID(number(0)), kafka.Offset(number(1)), kafka.Offset(number(2)), kafka.Offset(number(3))}
 		if a.Last < base || a.First > a.Last || a.First < 0 || (len(list) > 0 && a.Last <= list[len(list)-1].Last) {
-			return nil, fmt.Errorf("%w: an aborted transaction from %d to %d", errIndex, a.First, a.Last)
+			return nil, fmt.Errorf("%w: aborted transaction has invalid offset range %d to %d", errIndex, a.First, a.Last)
 		}
 		list = append(list, a)
 	}
 	return list, nil
 }
 
-// load reads the file once; mu is held.
+// load reads the file on first use. x.mu must be held.
 func (x *txnIndex) load() error {
 	if x.loaded {
 		return nil
@@ -89,13 +85,13 @@ func (x *txnIndex) load() error {
 	base, _, _ := parseName(x.file.cache.fs.PathBase(x.file.name()))
 	if x.list, err = parseAborted(data, base); err != nil {
 		x.list = nil
-		return fmt.Errorf("read %s: %w: %w", x.file.name(), errAborted, err)
+		return fmt.Errorf("read %s: %w: %w", x.file.name(), errTxnIndex, err)
 	}
 	x.loaded = true
 	return nil
 }
 
-// all returns the entries; the slice is not to be changed.
+// all returns the entries. The caller must not modify the slice.
 func (x *txnIndex) all() ([]AbortedTransaction, error) {
 	x.mu.RLock()
 	if x.loaded {
@@ -109,8 +105,7 @@ func (x *txnIndex) all() ([]AbortedTransaction, error) {
 	return x.list, err
 }
 
-// add appends an entry. Entries that are already there are not added twice:
-// recovery meets markers that were indexed before the crash.
+// add appends an entry. It ignores entries that already exist, because recovery replays markers that were indexed before the crash.
 func (x *txnIndex) add(a AbortedTransaction) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -152,7 +147,7 @@ func (x *txnIndex) truncate(at kafka.Offset) error {
 	return x.file.truncate(int64(keep) * txnEntry)
 }
 
-// flush fsyncs what has been added.
+// flush fsyncs the index if it has changed.
 func (x *txnIndex) flush() error {
 	x.mu.Lock()
 	dirty := x.dirty
@@ -164,7 +159,7 @@ func (x *txnIndex) flush() error {
 	return x.file.sync()
 }
 
-// reset forgets all entries: recovery is about to find them again.
+// reset removes all entries before recovery rebuilds them.
 func (x *txnIndex) reset() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -13,42 +13,39 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Finding is something wrong in a file of a partition.
+// Finding is a problem in a file of a partition.
 type Finding struct {
 	File     string
-	Position int64        // in the file
-	Offset   kafka.Offset // of the batch there, NoOffset where it is not known
+	Position int64        // byte position in the file
+	Offset   kafka.Offset // base offset of the batch at Position, or NoOffset if unknown
 	Err      error
 }
 
-// String is a line for a report.
+// String formats the finding as one line of a report.
 func (f Finding) String() string {
 	return fmt.Sprintf("%s: position %d, offset %d: %v", f.File, f.Position, f.Offset, f.Err)
 }
 
-// Report is what Verify found in a directory.
+// Report is the result of Verify for one directory.
 type Report struct {
 	Segments, Batches, Records int64
 	Bytes                      int64
 	Findings                   []Finding
 }
 
-// maxFindings bounds a report: a disk that is full of damage says nothing new
-// after that.
+// maxFindings limits the size of a report. Further findings on a heavily corrupted disk add no information.
 const maxFindings = 1000
 
-// verifier reads one partition's directory and changes nothing.
+// verifier checks one partition directory without modifying it.
 type verifier struct {
 	fs     vfs.FS
 	dir    string
 	report Report
-	end    kafka.Offset // of the batches so far
+	end    kafka.Offset // end offset of the batches checked so far
 }
 
-// Verify reads every batch of the partition in a directory down to its records,
-// and every index, snapshot and checkpoint, and reports what is not as it has to
-// be. It may run on a directory that no broker has open; it writes nothing. The
-// error is one of the disk.
+// Verify checks every batch, record, index, snapshot and checkpoint in a partition directory, and reports the problems that it finds. It writes
+// nothing, and can run on a directory that no broker has open. It returns an error only for I/O failures.
 func Verify(fs vfs.FS, dir string) (Report, error) {
 	v := &verifier{fs: fs, dir: dir}
 	names, err := fs.List(dir)
@@ -62,11 +59,11 @@ func Verify(fs vfs.FS, dir string) (Report, error) {
 		case ok && suffix == logSuffix:
 			err = v.segment(base)
 		case ok && suffix == snapshotSuffix:
-			err = v.small(name, func(data []byte) error { _, err := producer.ParseSnapshot(data); return err })
+			err = v.checkFile(name, func(data []byte) error { _, err := producer.ParseSnapshot(data); return err })
 		case name == checkpoint.EpochsFile:
-			err = v.small(name, func(data []byte) error { _, err := checkpoint.ParseEpochs(name, data); return err })
+			err = v.checkFile(name, func(data []byte) error { _, err := checkpoint.ParseEpochs(name, data); return err })
 		case name == checkpoint.PartitionMetadata:
-			err = v.small(name, func(data []byte) error { _, err := checkpoint.ParseTopicID(name, data); return err })
+			err = v.checkFile(name, func(data []byte) error { _, err := checkpoint.ParseTopicID(name, data); return err })
 		}
 		if err != nil {
 			return v.report, fmt.Errorf("verify %s: %w", fs.PathJoin(dir, name), err)
@@ -75,15 +72,15 @@ func Verify(fs vfs.FS, dir string) (Report, error) {
 	return v.report, nil
 }
 
-// found adds a finding; more than the bound are dropped.
+// found adds a finding, unless the report already has maxFindings.
 func (v *verifier) found(name string, position int64, at kafka.Offset, err error) {
 	if len(v.report.Findings) < maxFindings {
 		v.report.Findings = append(v.report.Findings, Finding{File: v.fs.PathJoin(v.dir, name), Position: position, Offset: at, Err: err})
 	}
 }
 
-// small checks a file that is read whole.
-func (v *verifier) small(name string, check func([]byte) error) error {
+// checkFile reads an entire small file and checks its content.
+func (v *verifier) checkFile(name string, check func([]byte) error) error {
 	data, err := readFile(v.fs, v.fs.PathJoin(v.dir, name))
 	if err != nil {
 		return err
@@ -109,30 +106,29 @@ func (v *verifier) segment(base kafka.Offset) error {
 	return v.indexes(base, headers)
 }
 
-// batches checks the batches of a segment down to their records. After bytes
-// that are no batch nothing can be found in the file.
+// batches checks the batches of a segment and their records. It stops at the first invalid header, because later batches cannot be located.
 func (v *verifier) batches(f vfs.File, name string, base kafka.Offset) ([]header, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
 	}
-	w := walkWhole(f, v.fs.PathJoin(v.dir, name))
+	w := walkFull(f, v.fs.PathJoin(v.dir, name))
 	var headers []header
 	next := max(base, v.end)
 	for position := int64(0); position < info.Size(); {
 		h, err := w.next(position, info.Size())
 		if err != nil {
-			if !damaged(err) {
+			if !isCorrupt(err) {
 				return nil, err
 			}
 			v.found(name, position, kafka.NoOffset, err)
 			return headers, nil
 		}
 		if h.base < next {
-			v.found(name, position, h.base, fmt.Errorf("%w: it begins before offset %d", batch.ErrCorrupt, next))
+			v.found(name, position, h.base, fmt.Errorf("%w: base offset is below the expected offset %d", batch.ErrCorrupt, next))
 		}
 		if err := v.records(f, w, h); err != nil {
-			if !damaged(err) && !errors.Is(err, batch.ErrTooLarge) {
+			if !isCorrupt(err) && !errors.Is(err, batch.ErrTooLarge) {
 				return nil, err
 			}
 			v.found(name, position, h.base, err)
@@ -151,7 +147,7 @@ func (v *verifier) records(f vfs.File, w *walker, h header) error {
 	if err := w.checkCRC(h); err != nil {
 		return err
 	}
-	data := make([]byte, h.size) // the checksum says that the length is meant
+	data := make([]byte, h.size) // The checksum matched, so the length can be trusted.
 	if _, err := f.ReadAt(data, h.position); err != nil {
 		return err
 	}
@@ -163,7 +159,7 @@ func (v *verifier) records(f vfs.File, w *walker, h header) error {
 	err = b.Outlines(func(r batch.Outline) bool {
 		at := b.BaseOffset() + kafka.Offset(r.OffsetDelta)
 		if at <= last || at < b.BaseOffset() || at > b.LastOffset() {
-			disorder = fmt.Errorf("%w: a record at offset %d after %d", batch.ErrCorrupt, at, last)
+			disorder = fmt.Errorf("%w: invalid record offset %d after offset %d", batch.ErrCorrupt, at, last)
 			return false
 		}
 		last = at
@@ -193,12 +189,13 @@ func (v *verifier) indexes(base kafka.Offset, headers []header) error {
 	err = v.entries(fileName(base, timeIndexSuffix), timeEntry, func(e []byte) error {
 		t := timed{timestamp: columnTimestamp.of(e), offset: base + kafka.Offset(columnTimeOffset.of(e))}
 		if t.timestamp <= previous.timestamp || t.offset < previous.offset {
-			return fmt.Errorf("%w: timestamp %d at offset %d after %d at %d", errIndex, t.timestamp, t.offset, previous.timestamp, previous.offset)
+			return fmt.Errorf("%w: timestamp %d at offset %d is out of order after timestamp %d at offset %d", errIndex, t.timestamp, t.offset, previous.timestamp,
+				previous.offset)
 		}
 		previous = t
 		i := sort.Search(len(headers), func(i int) bool { return headers[i].last >= t.offset })
 		if i == len(headers) || headers[i].maxTimestamp != t.timestamp {
-			return fmt.Errorf("%w: the batch of offset %d has no largest timestamp %d", errIndex, t.offset, t.timestamp)
+			return fmt.Errorf("%w: the batch at offset %d does not have max timestamp %d", errIndex, t.offset, t.timestamp)
 		}
 		return nil
 	})
@@ -206,19 +203,19 @@ func (v *verifier) indexes(base kafka.Offset, headers []header) error {
 		return err
 	}
 	name := fileName(base, txnIndexSuffix)
-	err = v.small(name, func(data []byte) error { _, err := parseAborted(data, base); return err })
+	err = v.checkFile(name, func(data []byte) error { _, err := parseAborted(data, base); return err })
 	if errors.Is(err, errNotExist) {
 		return nil
 	}
 	return err
 }
 
-// entries runs check over the entries of an index; a missing one is a finding.
-// The zeroes of a file that Apache made its full size are no entries.
+// entries calls check for each entry of an index, and reports a missing index as a finding. Trailing zeros in a file that Apache Kafka preallocated
+// are not entries.
 func (v *verifier) entries(name string, width int, check func([]byte) error) error {
 	data, err := readFile(v.fs, v.fs.PathJoin(v.dir, name))
 	if errors.Is(err, errNotExist) {
-		v.found(name, 0, kafka.NoOffset, fmt.Errorf("%w: it is missing", errIndex))
+		v.found(name, 0, kafka.NoOffset, fmt.Errorf("%w: file is missing", errIndex))
 		return nil
 	}
 	if err != nil {
@@ -229,7 +226,7 @@ func (v *verifier) entries(name string, width int, check func([]byte) error) err
 		end += width - rest
 	}
 	if end > len(data) {
-		v.found(name, int64(len(data)), kafka.NoOffset, fmt.Errorf("%w: its last entry is cut short", errIndex))
+		v.found(name, int64(len(data)), kafka.NoOffset, fmt.Errorf("%w: last entry is truncated", errIndex))
 		end -= width
 	}
 	for i := 0; i < end; i += width {

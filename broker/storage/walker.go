@@ -14,49 +14,48 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// header is what is read of a batch without its records.
+// header contains the fields that are read from a batch header.
 type header struct {
-	position     int64 // in the segment's file
+	position     int64 // position in the segment file
 	size         int64
 	base, last   kafka.Offset
 	epoch        kafka.LeaderEpoch
 	maxTimestamp int64
 }
 
-// end is the position after the batch.
+// end returns the position after the batch.
 func (h header) end() int64 { return h.position + h.size }
 
-// walker reads the headers of batches one after the other. Small batches are
-// read many at a time, of large ones only the header.
+// walker reads batch headers sequentially. It reads many small batches with one call, and only the header of a large batch.
 type walker struct {
 	path  string
 	f     vfs.File
 	buf   []byte
-	at    int64 // position of buf[0]
-	n     int   // bytes in buf
-	chunk int   // bytes to read next
+	at    int64 // file position of buf[0]
+	n     int   // number of valid bytes in buf
+	chunk int   // size of the next read
 }
 
 const (
-	// firstChunk is what the first read takes: most walks end with the first batch.
+	// firstChunk is the size of the first read. Most scans end at the first batch.
 	firstChunk = 512
-	// walkChunk is what later reads of small batches take.
+	// walkChunk is the size of later reads if the batches are small.
 	walkChunk = 8 << 10
-	// checkChunk is what a walk takes that reads the records, too.
+	// checkChunk is the read size of a scan that also reads the records.
 	checkChunk = 256 << 10
 )
 
 var walkers = sync.Pool{New: func() any { return &walker{buf: make([]byte, walkChunk)} }}
 
-// walk begins to read f's headers; the walker goes back by done.
+// walk returns a pooled walker for the batch headers of f. The caller must call done.
 func walk(f vfs.File, path string) *walker {
 	w := walkers.Get().(*walker)
 	w.f, w.path, w.n, w.chunk = f, path, 0, firstChunk
 	return w
 }
 
-// walkWhole begins to read f's batches whole; the walker is not given back.
-func walkWhole(f vfs.File, path string) *walker {
+// walkFull returns a walker for reading entire batches of f. It is not pooled, so the caller must not call done.
+func walkFull(f vfs.File, path string) *walker {
 	return &walker{f: f, path: path, buf: make([]byte, checkChunk), chunk: checkChunk}
 }
 
@@ -65,8 +64,8 @@ func (w *walker) done() {
 	walkers.Put(w)
 }
 
-// next reads the header of the batch at a position. limit is where the whole
-// batches of the file end: a batch that reaches beyond it is an error.
+// next reads the header of the batch at position. limit is the end of the complete batches in the file. A batch that extends beyond limit is an
+// error.
 func (w *walker) next(position, limit int64) (header, error) {
 	raw, err := w.bytes(position, batch.HeaderSize, limit)
 	if err != nil {
@@ -79,15 +78,15 @@ func (w *walker) next(position, limit int64) (header, error) {
 	}
 	switch {
 	case raw[16] < 2:
-		return h, w.wrong(position, batch.ErrMagic, "magic %d", raw[16])
+		return h, w.badBatch(position, batch.ErrMagic, "magic byte %d", raw[16])
 	case raw[16] > 2:
-		return h, w.wrong(position, batch.ErrCorrupt, "magic %d", raw[16])
+		return h, w.badBatch(position, batch.ErrCorrupt, "magic byte %d", raw[16])
 	case h.size < batch.HeaderSize:
-		return h, w.wrong(position, batch.ErrCorrupt, "a length of %d bytes", h.size)
+		return h, w.badBatch(position, batch.ErrCorrupt, "an invalid length of %d bytes", h.size)
 	case h.base < 0 || h.last < h.base || h.last == math.MaxInt64:
-		return h, w.wrong(position, batch.ErrCorrupt, "offsets %d to %d", h.base, h.last)
+		return h, w.badBatch(position, batch.ErrCorrupt, "an invalid offset range %d to %d", h.base, h.last)
 	case h.end() > limit:
-		return h, w.wrong(position, batch.ErrShort, "%d bytes of which %d are there", h.size, limit-position)
+		return h, w.badBatch(position, batch.ErrShort, "a length of %d bytes, but only %d remain", h.size, limit-position)
 	}
 	if h.size < int64(len(w.buf))/2 {
 		w.chunk = len(w.buf)
@@ -95,12 +94,12 @@ func (w *walker) next(position, limit int64) (header, error) {
 	return h, nil
 }
 
-func (w *walker) wrong(position int64, kind error, format string, args ...any) error {
-	return &wrongBytes{kind: kind, file: w.path, position: position, what: fmt.Sprintf(format, args...)}
+func (w *walker) badBatch(position int64, kind error, format string, args ...any) error {
+	return &batchError{kind: kind, file: w.path, position: position, what: fmt.Sprintf(format, args...)}
 }
 
-// view is the header of the batch that next has just read, as a batch without
-// records; a control batch is read whole, as its record counts.
+// view returns the header of the batch that next has just read, as a batch without records. A control batch is read in full, because its record is
+// needed.
 func (w *walker) view(h header) (batch.View, error) {
 	raw := w.buf[h.position-w.at:]
 	v := batch.View(raw[:batch.HeaderSize:batch.HeaderSize])
@@ -108,25 +107,25 @@ func (w *walker) view(h header) (batch.View, error) {
 		return v, nil
 	}
 	if h.size > walkChunk {
-		return nil, w.wrong(h.position, batch.ErrCorrupt, "control records of %d bytes", h.size)
+		return nil, w.badBatch(h.position, batch.ErrCorrupt, "oversized control records (%d bytes)", h.size)
 	}
 	raw, err := w.bytes(h.position, int(h.size), h.end())
 	if err != nil {
 		return nil, err
 	}
 	if v, _, err = batch.Next(raw); err == nil {
-		err = v.CheckCRC() // it decides what readers of committed records see
+		err = v.CheckCRC() // The marker determines what read_committed consumers see.
 	}
 	if err != nil {
-		return nil, w.wrong(h.position, batch.ErrCorrupt, "no marker: %v", err)
+		return nil, w.badBatch(h.position, batch.ErrCorrupt, "an invalid transaction marker: %v", err)
 	}
 	return v, nil
 }
 
-// bytes returns n bytes at a position, at most as many as the walker's memory.
+// bytes returns the n bytes at position. n must not exceed the size of the walker's buffer.
 func (w *walker) bytes(position int64, n int, limit int64) ([]byte, error) {
 	if limit-position < int64(n) {
-		return nil, w.wrong(position, batch.ErrShort, "%d bytes of %d", limit-position, n)
+		return nil, w.badBatch(position, batch.ErrShort, "only %d of %d bytes", limit-position, n)
 	}
 	if w.n == 0 || position < w.at || position+int64(n) > w.at+int64(w.n) {
 		got, err := w.f.ReadAt(w.buf[:min(int64(max(w.chunk, n)), limit-position)], position)
@@ -135,14 +134,14 @@ func (w *walker) bytes(position int64, n int, limit int64) ([]byte, error) {
 		}
 		w.at, w.n = position, got
 		if got < n {
-			return nil, w.wrong(position, batch.ErrShort, "%d bytes of %d", got, n)
+			return nil, w.badBatch(position, batch.ErrShort, "only %d of %d bytes", got, n)
 		}
 	}
 	i := position - w.at
 	return w.buf[i : i+int64(n) : i+int64(n)], nil
 }
 
-// Places of fields in a batch, for checksums.
+// Positions of the checksums in a batch, and of the data that they cover.
 const (
 	crcAt         = 17
 	crcFrom       = 21
@@ -152,18 +151,16 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checkCRC compares the checksum of the batch that next has just read with its
-// bytes. It takes no more memory than the walker has, whatever the length says.
+// checkCRC verifies the checksum of the batch that next has just read. It uses only the walker's buffer, regardless of the batch's length field.
 func (w *walker) checkCRC(h header) error {
 	want, got, err := w.sum(h, crcAt, crcFrom, castagnoli)
 	if err == nil && want != got {
-		err = w.wrong(h.position, batch.ErrCorrupt, "the checksum %08x, stored is %08x (offset %d)", got, want, h.base)
+		err = w.badBatch(h.position, batch.ErrCorrupt, "a checksum mismatch: computed %08x, stored %08x (offset %d)", got, want, h.base)
 	}
 	return err
 }
 
-// legacy reports whether the bytes are a message of the formats before v2 and
-// not the remains of something: their checksum is right.
+// legacy reports whether the bytes have a valid checksum in a format older than v2, which distinguishes a real message from garbage.
 func (w *walker) legacy(h header, limit int64) bool {
 	if h.size < batch.LogOverhead+14 || h.end() > limit {
 		return false
@@ -181,7 +178,7 @@ func (w *walker) sum(h header, at, from int64, table *crc32.Table) (want, got ui
 	for position := h.position + from; position < h.end(); {
 		n := min(h.end()-position, int64(len(w.buf)))
 		if have := w.at + int64(w.n) - position; have > 0 && have < n && position >= w.at {
-			n = have // first what is in memory
+			n = have // Use the buffered bytes first.
 		}
 		raw, err := w.bytes(position, int(n), h.end())
 		if err != nil {

@@ -74,11 +74,11 @@ func TestRemovingLogsRewritesTheCheckpointsAtMostOnce(t *testing.T) {
 
 func TestRemovalsDoNotRetryAFailedInventoryWrite(t *testing.T) {
 	var full bool
-	var refused int
+	var failedWrites int
 	mem := pebblevfs.NewMem()
 	o := dirsOptions(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if full && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && strings.Contains(op.Path, inventoryFile) {
-			refused++
+			failedWrites++
 			return syscall.ENOSPC
 		}
 		return nil
@@ -89,8 +89,8 @@ func TestRemovalsDoNotRetryAFailedInventoryWrite(t *testing.T) {
 		appendN(t, mustCreate(t, d, part("t", i)), 1, 1, 10, 0)
 	}
 	full = true
-	if err := d.Delete(part("t", 0), part("t", 1), part("t", 2), part("t", 3)); err != nil || refused != 1 {
-		t.Errorf("%d failed writes, want 1 (%v)", refused, err)
+	if err := d.Delete(part("t", 0), part("t", 1), part("t", 2), part("t", 3)); err != nil || failedWrites != 1 {
+		t.Errorf("%d failed writes, want 1 (%v)", failedWrites, err)
 	}
 	full = false
 	d.retryInventories()

@@ -1,18 +1,14 @@
-// Package checkpoint reads and writes the small text files of a log directory
-// and of a partition's directory: offset checkpoints, leader-epoch-checkpoint,
-// partition.metadata and .kafka_cleanshutdown. Apache Kafka 3.9 and 4.3 read what
-// it writes, and it reads theirs.
+// Package checkpoint reads and writes the small text files in log directories and partition directories for package storage. These are the offset
+// checkpoints, leader-epoch-checkpoint, partition.metadata and .kafka_cleanshutdown. The formats are compatible with Apache Kafka 3.9 and 4.3 in both
+// directions.
 //
-// It also holds Epochs, what a log knows of the leaders that wrote it, because
-// that is the content of one of these files and nothing more.
+// The package also defines Epochs, the leader epoch cache of a log, because it is exactly the content of leader-epoch-checkpoint.
 //
-// Every write but that of partition.metadata is durable when it returns
-// (vfs.Replace: temporary file, fsync, rename, fsync of the directory): after a
-// crash there is the old content or the new. A damaged file gives an error that names the file and the line; the caller
-// knows whether it can do without.
+// Every write, except for partition.metadata, is atomic and durable when it returns (vfs.Replace writes a temporary file, fsyncs it, renames it and
+// fsyncs the directory). After a crash, a file has either the old or the new content. A corrupt file causes an error that names the file and the
+// line, and the caller decides whether it can continue without the file.
 //
-// The functions hold no state and may be called from anywhere; writes of one file
-// at the same time must be kept apart by the caller.
+// The functions are stateless and safe for concurrent use, but the caller must serialize writes to the same file.
 package checkpoint
 
 import (
@@ -26,19 +22,19 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// maxFile bounds what is read of a file, in bytes: 200,000 partitions with names
-// of the longest kind. Nothing that Kafka writes is longer.
+// maxFile limits how many bytes are read from a file. It is enough for 200,000 partitions with names of maximum length. Apache Kafka writes nothing
+// larger.
 const maxFile = 64 << 20
 
-// ErrDamaged is in the chain of every error about a file's content.
-var ErrDamaged = errors.New("file is damaged")
+// ErrDamaged is wrapped by every error about the content of a file.
+var ErrDamaged = errors.New("file is corrupt")
 
-// damaged is an error about one line of a file; line counts from 1.
-func damaged(path string, line int, format string, args ...any) error {
+// corruptf returns an error about one line of a file. Lines are numbered from 1.
+func corruptf(path string, line int, format string, args ...any) error {
 	return fmt.Errorf("%s, line %d: %w: %s", path, line, ErrDamaged, fmt.Sprintf(format, args...))
 }
 
-// read returns a file's bytes; missing is true where there is none.
+// read returns the content of a file. missing is true if the file does not exist.
 func read(fs vfs.FS, path string) (data []byte, missing bool, err error) {
 	data, err = vfs.ReadStart(fs, path, maxFile+1)
 	if errors.Is(err, iofs.ErrNotExist) {
@@ -48,34 +44,33 @@ func read(fs vfs.FS, path string) (data []byte, missing bool, err error) {
 		return nil, false, fmt.Errorf("read %s: %w", path, err)
 	}
 	if len(data) > maxFile {
-		return nil, false, damaged(path, 1, "it is longer than %d bytes", maxFile)
+		return nil, false, corruptf(path, 1, "size exceeds the limit of %d bytes", maxFile)
 	}
 	return data, false, nil
 }
 
-// version is that of the files with a count (CheckpointFile).
+// version is the format version of the checkpoint files (CheckpointFile).
 const version = 0
 
-// entries walks the lines of a checkpoint file (CheckpointFile): a version, a
-// count and as many entries. A file that ends before its count has no entries,
-// as Kafka creates it so. each gets the fields of a line.
+// entries parses a checkpoint file (CheckpointFile), which consists of a version, a count and that number of entries. It calls each with the fields
+// of every entry. A file that ends before the count has no entries, because Apache Kafka creates the files empty.
 func entries(path string, data []byte, each func(line int, fields []string) error) error {
 	lines := strings.Split(string(bytes.TrimSuffix(data, []byte("\n"))), "\n")
 	if len(data) == 0 {
 		return nil
 	}
 	if v, err := strconv.ParseInt(strings.TrimSpace(lines[0]), 10, 32); err != nil || v != version {
-		return damaged(path, 1, "version %.40q is not known, %d is", lines[0], version)
+		return corruptf(path, 1, "unsupported version %.40q, expected %d", lines[0], version)
 	}
 	if len(lines) == 1 {
 		return nil
 	}
 	count, err := strconv.ParseInt(strings.TrimSpace(lines[1]), 10, 32)
 	if err != nil || count < 0 {
-		return damaged(path, 2, "%.40q is no number of entries", lines[1])
+		return corruptf(path, 2, "invalid entry count %.40q", lines[1])
 	}
 	if have := int64(len(lines) - 2); have != count {
-		return damaged(path, 2, "it declares %d entries and has %d", count, have)
+		return corruptf(path, 2, "expected %d entries, found %d", count, have)
 	}
 	for i, line := range lines[2:] {
 		if err := each(i+3, strings.Fields(line)); err != nil {
@@ -85,7 +80,7 @@ func entries(path string, data []byte, each func(line int, fields []string) erro
 	return nil
 }
 
-// header begins a checkpoint file of count entries.
+// header appends the header of a checkpoint file with count entries.
 func header(dst []byte, count int) []byte {
 	dst = strconv.AppendInt(dst, version, 10)
 	dst = append(dst, '\n')

@@ -29,7 +29,7 @@ func golden(t testing.TB, name string) []byte {
 	return b
 }
 
-func TestApachesFiles(t *testing.T) {
+func TestApacheKafkaFiles(t *testing.T) {
 	dir := filepath.FromSlash(apache)
 	for name, want := range map[string]int{RecoveryPoint: 28, HighWatermark: 28, LogStart: 0, Cleaner: 0} {
 		offsets, err := ReadOffsets(vfs.Default, filepath.Join(dir, name))
@@ -38,10 +38,10 @@ func TestApachesFiles(t *testing.T) {
 		}
 		again, err := ParseOffsets(name, offsets.Append(nil))
 		if err != nil || fmt.Sprint(again) != fmt.Sprint(offsets) {
-			t.Errorf("%s comes back as %v, %v", name, again, err)
+			t.Errorf("%s after a round trip: %v, %v", name, again, err)
 		}
 		if mine, theirs := len(offsets.Append(nil)), len(golden(t, name)); mine != theirs {
-			t.Errorf("%s: we write %d bytes, Apache %d", name, mine, theirs)
+			t.Errorf("%s: encoded %d bytes, Apache Kafka wrote %d", name, mine, theirs)
 		}
 	}
 	epochs, err := ReadEpochs(vfs.Default, dir)
@@ -54,14 +54,14 @@ func TestApachesFiles(t *testing.T) {
 	}
 	id, ok, err := ReadTopicID(vfs.Default, dir)
 	if !ok || err != nil || id.String() != "TpsxZGCdSfaC7IAPSdWcEw" {
-		t.Fatalf("topic id %v, %v, %v", id, ok, err)
+		t.Fatalf("topic ID %v, %v, %v", id, ok, err)
 	}
 	if got := AppendTopicID(nil, id); !bytes.Equal(got, golden(t, PartitionMetadata)) {
 		t.Errorf("partition.metadata is written as %q", got)
 	}
 }
 
-func TestDamagedFilesAreNamedWithTheLine(t *testing.T) {
+func TestCorruptFileErrorsNameTheLine(t *testing.T) {
 	for content, want := range map[string]string{
 		"1\n0\n":                           "f, line 1:",
 		"x":                                "f, line 1:",
@@ -108,7 +108,7 @@ func TestDamagedFilesAreNamedWithTheLine(t *testing.T) {
 	}
 }
 
-// TestEmptyCheckpointsHoldNothing: Kafka makes checkpoint files empty before it writes them.
+// TestEmptyCheckpointsHoldNothing covers the empty checkpoint files that Apache Kafka creates before it first writes them.
 func TestEmptyCheckpointsHoldNothing(t *testing.T) {
 	for _, content := range []string{"", "0", "0\n", "0\n0", "0\n0\n"} {
 		if o, err := ParseOffsets("f", []byte(content)); err != nil || len(o) != 0 {
@@ -153,11 +153,11 @@ func TestCleanShutdown(t *testing.T) {
 		}
 	}
 	if _, clean, err := ReadCleanShutdown(mem.CrashClone(vfs.CrashCloneCfg{}), ""); clean || err != nil {
-		t.Fatal("the word is back after a crash", err)
+		t.Fatal("clean shutdown marker reappeared after a crash", err)
 	}
 }
 
-// TestWritesAreDurable cuts the power right after each write.
+// TestWritesAreDurable simulates a power loss immediately after each write.
 func TestWritesAreDurable(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	id := kafka.TopicID{1, 2, 3}
@@ -182,9 +182,9 @@ func TestWritesAreDurable(t *testing.T) {
 	}
 }
 
-// TestTopicIDIsWholeOrNothing: a power loss before SyncTopicID may take partition.metadata, or leave
-// it empty, which is the same; after that it has all of it.
-func TestTopicIDIsWholeOrNothing(t *testing.T) {
+// TestTopicIDIsCompleteOrMissing checks that a power loss before SyncTopicID leaves partition.metadata missing or empty, which are equivalent, and
+// that the file is complete afterwards.
+func TestTopicIDIsCompleteOrMissing(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	id := kafka.TopicID{1, 2, 3}
 	if err := WriteTopicID(mem, "", id); err != nil {
@@ -221,7 +221,7 @@ func FuzzOffsets(f *testing.F) {
 		}
 		again, err := ParseOffsets("f", o.Append(nil))
 		if err != nil || len(again) != len(o) {
-			t.Fatalf("%q: %v comes back as %v, %v", b, o, again, err)
+			t.Fatalf("%q: %v after a round trip is %v, %v", b, o, again, err)
 		}
 	})
 }
@@ -236,7 +236,7 @@ func FuzzEpochs(f *testing.F) {
 		}
 		again, err := ParseEpochs("f", e.Append(nil))
 		if err != nil || fmt.Sprint(again.All()) != fmt.Sprint(e.All()) {
-			t.Fatalf("%q: %v comes back as %v, %v", b, e, again, err)
+			t.Fatalf("%q: %v after a round trip is %v, %v", b, e, again, err)
 		}
 	})
 }
@@ -246,7 +246,7 @@ func FuzzTopicID(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if id, err := ParseTopicID("f", b); err == nil {
 			if again, err := ParseTopicID("f", AppendTopicID(nil, id)); err != nil || again != id {
-				t.Fatalf("%v comes back as %v, %v", id, again, err)
+				t.Fatalf("%v after a round trip is %v, %v", id, again, err)
 			}
 		}
 	})
@@ -260,7 +260,7 @@ func epochsOf(pairs ...int64) *Epochs {
 	return e
 }
 
-func TestWhichEpochsAnAssignmentKeeps(t *testing.T) {
+func TestEpochsAssign(t *testing.T) {
 	for _, c := range []struct {
 		before  *Epochs
 		epoch   kafka.LeaderEpoch
@@ -271,8 +271,8 @@ func TestWhichEpochsAnAssignmentKeeps(t *testing.T) {
 		{epochsOf(), 0, 0, epochsOf(0, 0), true},
 		{epochsOf(0, 0), 0, 5, epochsOf(0, 0), false},
 		{epochsOf(0, 0), 1, 5, epochsOf(0, 0, 1, 5), true},
-		{epochsOf(0, 5), 0, 3, epochsOf(0, 3), true},             // the same epoch, earlier
-		{epochsOf(0, 0, 1, 5), 2, 5, epochsOf(0, 0, 2, 5), true}, // a leader that wrote nothing
+		{epochsOf(0, 5), 0, 3, epochsOf(0, 3), true},             // same epoch, earlier offset
+		{epochsOf(0, 0, 1, 5), 2, 5, epochsOf(0, 0, 2, 5), true}, // the previous leader wrote nothing
 		{epochsOf(0, 0, 2, 5, 3, 9), 1, 7, epochsOf(0, 0, 1, 7), true},
 		{epochsOf(0, 0, 2, 5, 3, 9), 4, 4, epochsOf(0, 0, 4, 4), true},
 		{epochsOf(3, 7), 1, 2, epochsOf(1, 2), true},
@@ -285,36 +285,35 @@ func TestWhichEpochsAnAssignmentKeeps(t *testing.T) {
 	}
 }
 
-// TestEpochEnd is the table of KIP-101 and KIP-279: what a leader answers to a
-// follower that asks where an epoch ended.
+// TestEpochEnd checks the cases of KIP-101 and KIP-279, in which a follower asks the leader for the end offset of an epoch.
 func TestEpochEnd(t *testing.T) {
 	e := epochsOf(2, 10, 4, 20, 7, 30)
-	for asked, want := range map[kafka.LeaderEpoch]kafka.EpochStart{
+	for requested, want := range map[kafka.LeaderEpoch]kafka.EpochStart{
 		-1: {Epoch: -1, Start: -1},
-		0:  {Epoch: 0, Start: 10}, // before everything known: the data is gone by retention
+		0:  {Epoch: 0, Start: 10}, // below all known epochs, because retention deleted the records
 		1:  {Epoch: 1, Start: 10},
 		2:  {Epoch: 2, Start: 20},
-		3:  {Epoch: 2, Start: 20}, // an epoch the leader never saw: the one below it
+		3:  {Epoch: 2, Start: 20}, // unknown to the leader, so the next lower epoch applies
 		4:  {Epoch: 4, Start: 30},
 		6:  {Epoch: 4, Start: 30},
-		7:  {Epoch: 7, Start: 99}, // the latest: the log's end
+		7:  {Epoch: 7, Start: 99}, // the latest epoch ends at the log end offset
 		8:  {Epoch: -1, Start: -1},
 	} {
-		if epoch, end := e.End(asked, 99); epoch != want.Epoch || end != want.Start {
-			t.Errorf("epoch %d: %d ends at %d, want %v", asked, epoch, end, want)
+		if epoch, end := e.End(requested, 99); epoch != want.Epoch || end != want.Start {
+			t.Errorf("epoch %d: got epoch %d with end offset %d, want %v", requested, epoch, end, want)
 		}
 	}
 	if epoch, end := (&Epochs{}).End(0, 5); epoch != -1 || end != -1 {
-		t.Errorf("no epochs: %d ends at %d", epoch, end)
+		t.Errorf("empty cache: got epoch %d with end offset %d, want -1 and -1", epoch, end)
 	}
 	for at, want := range map[kafka.Offset]kafka.LeaderEpoch{9: -1, 10: 2, 19: 2, 20: 4, 1000: 7} {
 		if got := e.ForOffset(at); got != want {
-			t.Errorf("offset %d is of epoch %d, want %d", at, got, want)
+			t.Errorf("offset %d: got epoch %d, want %d", at, got, want)
 		}
 	}
 	for epoch, want := range map[kafka.LeaderEpoch]kafka.LeaderEpoch{1: -1, 2: -1, 3: 2, 7: 4, 9: 7} {
 		if got, _ := e.Previous(epoch); got.Epoch != want {
-			t.Errorf("before epoch %d comes %d, want %d", epoch, got.Epoch, want)
+			t.Errorf("epoch before %d: got %d, want %d", epoch, got.Epoch, want)
 		}
 	}
 }
@@ -355,16 +354,15 @@ func TestTruncation(t *testing.T) {
 	}
 	var e Epochs
 	if e.TruncateAbove(math.MaxInt32) || e.TruncateEnd(-1) || e.TruncateStart(3) {
-		t.Error("no epochs changed")
+		t.Error("truncating an empty cache reported a change")
 	}
 }
 
-// TestEpochsAgainstTheRecords keeps the epoch of every record beside the cache,
-// and asks both.
+// TestEpochsAgainstTheRecords compares the cache with a model that stores the epoch of every record.
 func TestEpochsAgainstTheRecords(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var e Epochs
-		var records []kafka.LeaderEpoch // by offset - start
+		var records []kafka.LeaderEpoch // indexed by offset - start
 		start, epoch := kafka.Offset(0), kafka.LeaderEpoch(0)
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			end := start + kafka.Offset(len(records))
@@ -386,7 +384,7 @@ func TestEpochsAgainstTheRecords(t *testing.T) {
 			}
 			for i, want := range records {
 				if got := e.ForOffset(start + kafka.Offset(i)); got != want {
-					t.Fatalf("offset %d is of epoch %d, want %d: %v", start+kafka.Offset(i), got, want, e.All())
+					t.Fatalf("offset %d: got epoch %d, want %d: %v", start+kafka.Offset(i), got, want, e.All())
 				}
 			}
 			checkEnds(t, &e, records, start)
@@ -394,7 +392,7 @@ func TestEpochsAgainstTheRecords(t *testing.T) {
 	})
 }
 
-// checkEnds compares the end of every epoch that has records with theirs.
+// checkEnds verifies the end offset of every epoch that has records.
 func checkEnds(t *rapid.T, e *Epochs, records []kafka.LeaderEpoch, start kafka.Offset) {
 	for i, epoch := range records {
 		if i+1 < len(records) && records[i+1] == epoch {
@@ -402,7 +400,7 @@ func checkEnds(t *rapid.T, e *Epochs, records []kafka.LeaderEpoch, start kafka.O
 		}
 		want := start + kafka.Offset(i+1)
 		if got, end := e.End(epoch, start+kafka.Offset(len(records))); got != epoch || end != want {
-			t.Fatalf("epoch %d is said to be %d and to end at %d, want %d: %v", epoch, got, end, want, e.All())
+			t.Fatalf("epoch %d: got epoch %d with end offset %d, want end offset %d: %v", epoch, got, end, want, e.All())
 		}
 	}
 }

@@ -11,28 +11,26 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// EpochsFile is the name of the file of a partition's leader epochs.
+// EpochsFile is the name of a partition's leader epoch checkpoint.
 const EpochsFile = "leader-epoch-checkpoint"
 
-// Epochs are the leader epochs of a log and where each begins; epochs and
-// offsets both ascend strictly (LeaderEpochFileCache). Each ends where the next
-// begins, and the last at the log's end.
+// Epochs is the leader epoch cache of a log (LeaderEpochFileCache). It maps each epoch to its start offset, and both are strictly increasing. An
+// epoch ends where the next one starts, and the last one ends at the log end offset.
 //
-// The file is written before the recovery point moves past a change. Past the
-// point it may stay behind, and the log derives the epochs from its batches.
+// The file is written before the recovery point advances past a change. Beyond the recovery point the file may be stale, and recovery derives the
+// epochs from the batches.
 //
-// The zero value has no epochs. It is not safe for concurrent use. It grows by 16
-// bytes for every change of leader and shrinks as retention moves the log's start.
+// The zero value is an empty cache. Epochs is not safe for concurrent use. It grows by 16 bytes per leader change and shrinks as retention advances
+// the log start offset.
 type Epochs struct {
 	starts []kafka.EpochStart
 }
 
-// Assign says that the records from start on are of epoch; it reports whether
-// that is news. Entries that contradict it, of the same or later epochs or
-// offsets, are dropped. The epoch and the offset are not negative.
+// Assign records that epoch starts at offset start, and reports whether the cache changed. It removes conflicting entries, which have an equal or
+// higher epoch or start offset. Neither argument may be negative.
 func (e *Epochs) Assign(epoch kafka.LeaderEpoch, start kafka.Offset) bool {
 	if epoch < 0 || start < 0 {
-		invariant.Broken("leader epoch %d begins at offset %d", epoch, start)
+		invariant.Broken("invalid leader epoch %d at start offset %d", epoch, start)
 	}
 	if last, ok := e.Latest(); ok && last.Epoch == epoch && start >= last.Start && !planted.Is(planted.SameEpochAgain) {
 		return false
@@ -45,8 +43,7 @@ func (e *Epochs) Assign(epoch kafka.LeaderEpoch, start kafka.Offset) bool {
 	return true
 }
 
-// TruncateEnd forgets the epochs that begin at or after end; it reports whether
-// there were any.
+// TruncateEnd removes the epochs that start at or after end, and reports whether there were any.
 func (e *Epochs) TruncateEnd(end kafka.Offset) bool {
 	if end < 0 {
 		return false
@@ -60,8 +57,7 @@ func (e *Epochs) TruncateEnd(end kafka.Offset) bool {
 	return changed
 }
 
-// TruncateAbove forgets the epochs that are later than one; it reports whether
-// there were any.
+// TruncateAbove removes the epochs that are higher than epoch, and reports whether there were any.
 func (e *Epochs) TruncateAbove(epoch kafka.LeaderEpoch) bool {
 	n := e.above(epoch)
 	changed := n < len(e.starts)
@@ -69,8 +65,7 @@ func (e *Epochs) TruncateAbove(epoch kafka.LeaderEpoch) bool {
 	return changed
 }
 
-// TruncateStart forgets what lies before start: the epoch that holds start
-// begins there now. It reports whether something changed.
+// TruncateStart removes everything before offset start. The epoch that contains start then starts there. It reports whether the cache changed.
 func (e *Epochs) TruncateStart(start kafka.Offset) bool {
 	n := 0
 	for n < len(e.starts) && e.starts[n].Start <= start {
@@ -84,16 +79,16 @@ func (e *Epochs) TruncateStart(start kafka.Offset) bool {
 	return true
 }
 
-// Clear forgets all epochs.
+// Clear removes all epochs.
 func (e *Epochs) Clear() { e.starts = nil }
 
-// Len is the number of epochs.
+// Len returns the number of epochs.
 func (e *Epochs) Len() int { return len(e.starts) }
 
-// All copies the epochs, ascending.
+// All returns a copy of the epochs in ascending order.
 func (e *Epochs) All() []kafka.EpochStart { return slices.Clone(e.starts) }
 
-// Latest is the last epoch with a record, or the one that a leader has begun.
+// Latest returns the highest epoch, which has no records yet if a leader has only just started it.
 func (e *Epochs) Latest() (kafka.EpochStart, bool) {
 	if len(e.starts) == 0 {
 		return kafka.EpochStart{Epoch: kafka.NoEpoch, Start: kafka.NoOffset}, false
@@ -101,7 +96,7 @@ func (e *Epochs) Latest() (kafka.EpochStart, bool) {
 	return e.starts[len(e.starts)-1], true
 }
 
-// Earliest is the epoch that the log begins with.
+// Earliest returns the first epoch of the log.
 func (e *Epochs) Earliest() (kafka.EpochStart, bool) {
 	if len(e.starts) == 0 {
 		return kafka.EpochStart{Epoch: kafka.NoEpoch, Start: kafka.NoOffset}, false
@@ -109,7 +104,7 @@ func (e *Epochs) Earliest() (kafka.EpochStart, bool) {
 	return e.starts[0], true
 }
 
-// Previous is the latest epoch before epoch.
+// Previous returns the highest epoch below epoch.
 func (e *Epochs) Previous(epoch kafka.LeaderEpoch) (kafka.EpochStart, bool) {
 	if i := e.above(epoch - 1); i > 0 {
 		return e.starts[i-1], true
@@ -117,8 +112,7 @@ func (e *Epochs) Previous(epoch kafka.LeaderEpoch) (kafka.EpochStart, bool) {
 	return kafka.EpochStart{Epoch: kafka.NoEpoch, Start: kafka.NoOffset}, false
 }
 
-// ForOffset is the epoch of the record at offset, NoEpoch where that is before
-// the first known epoch.
+// ForOffset returns the epoch of the record at offset, or NoEpoch if offset precedes the first known epoch.
 func (e *Epochs) ForOffset(offset kafka.Offset) kafka.LeaderEpoch {
 	for i := len(e.starts) - 1; i >= 0; i-- {
 		if e.starts[i].Start <= offset {
@@ -128,11 +122,11 @@ func (e *Epochs) ForOffset(offset kafka.Offset) kafka.LeaderEpoch {
 	return kafka.NoEpoch
 }
 
-// End answers OffsetForLeaderEpoch and a follower's check before it fetches
-// (KIP-101, KIP-279): the largest known epoch that is not above the one asked for,
-// and where it ends. The latest epoch ends at logEnd. An epoch before the first
-// known one ends where that begins, under the number that was asked for. An epoch
-// above all known ones, or NoEpoch, has no answer: NoEpoch and NoOffset.
+// End returns the largest known epoch that does not exceed the requested one, and its end offset. It implements OffsetForLeaderEpoch and a follower's
+// divergence check before it fetches (KIP-101, KIP-279).
+//
+// The latest epoch ends at logEnd. For an epoch below the first known one, End returns the requested epoch and the start offset of the first known
+// epoch. For an epoch above all known ones, or for NoEpoch, it returns NoEpoch and NoOffset.
 func (e *Epochs) End(epoch kafka.LeaderEpoch, logEnd kafka.Offset) (kafka.LeaderEpoch, kafka.Offset) {
 	if epoch == kafka.NoEpoch {
 		return kafka.NoEpoch, kafka.NoOffset
@@ -150,7 +144,7 @@ func (e *Epochs) End(epoch kafka.LeaderEpoch, logEnd kafka.Offset) (kafka.Leader
 	return e.starts[next-1].Epoch, e.starts[next].Start
 }
 
-// above is the index of the first epoch above epoch.
+// above returns the index of the first entry whose epoch is higher than epoch.
 func (e *Epochs) above(epoch kafka.LeaderEpoch) int {
 	i, found := slices.BinarySearchFunc(e.starts, epoch, func(s kafka.EpochStart, to kafka.LeaderEpoch) int {
 		return int(s.Epoch) - int(to)
@@ -161,9 +155,8 @@ func (e *Epochs) above(epoch kafka.LeaderEpoch) int {
 	return i
 }
 
-// ReadEpochs reads leader-epoch-checkpoint of a partition's directory; there are
-// no epochs where there is no file. A log whose file is damaged can find its
-// epochs in its batches.
+// ReadEpochs reads leader-epoch-checkpoint in a partition directory. A missing file yields an empty cache. If the file is corrupt, the log can
+// rebuild the epochs from its batches.
 func ReadEpochs(fs vfs.FS, dir string) (*Epochs, error) {
 	path := fs.PathJoin(dir, EpochsFile)
 	data, _, err := read(fs, path)
@@ -173,8 +166,7 @@ func ReadEpochs(fs vfs.FS, dir string) (*Epochs, error) {
 	return ParseEpochs(path, data)
 }
 
-// WriteEpochs replaces leader-epoch-checkpoint of a partition's directory
-// durably.
+// WriteEpochs durably replaces leader-epoch-checkpoint in a partition directory.
 func WriteEpochs(fs vfs.FS, dir string, e *Epochs) error {
 	path := fs.PathJoin(dir, EpochsFile)
 	if err := vfs.Replace(fs, path, e.Append(nil)); err != nil {
@@ -183,25 +175,24 @@ func WriteEpochs(fs vfs.FS, dir string, e *Epochs) error {
 	return nil
 }
 
-// ParseEpochs reads the content of leader-epoch-checkpoint: "epoch offset" a
-// line. path is for errors.
+// ParseEpochs parses the content of leader-epoch-checkpoint, which has one "epoch offset" entry per line. path is used only in errors.
 func ParseEpochs(path string, data []byte) (*Epochs, error) {
 	e := &Epochs{}
 	err := entries(path, data, func(line int, fields []string) error {
 		if len(fields) != 2 {
-			return damaged(path, line, "%d fields instead of epoch and offset", len(fields))
+			return corruptf(path, line, "found %d fields, expected epoch and offset", len(fields))
 		}
 		epoch, err := strconv.ParseInt(fields[0], 10, 32)
 		if err != nil || epoch < 0 {
-			return damaged(path, line, "%.40q is no leader epoch", fields[0])
+			return corruptf(path, line, "invalid leader epoch %.40q", fields[0])
 		}
 		start, err := strconv.ParseInt(fields[1], 10, 64)
 		if err != nil || start < 0 {
-			return damaged(path, line, "%.40q is no offset", fields[1])
+			return corruptf(path, line, "invalid offset %.40q", fields[1])
 		}
 		next := kafka.EpochStart{Epoch: kafka.LeaderEpoch(epoch), Start: kafka.Offset(start)}
 		if last, ok := e.Latest(); ok && (next.Epoch <= last.Epoch || next.Start <= last.Start) {
-			return damaged(path, line, "epoch %d at offset %d does not follow epoch %d at offset %d", next.Epoch, next.Start, last.Epoch, last.Start)
+			return corruptf(path, line, "epoch %d at offset %d is out of order after epoch %d at offset %d", next.Epoch, next.Start, last.Epoch, last.Start)
 		}
 		e.starts = append(e.starts, next)
 		return nil

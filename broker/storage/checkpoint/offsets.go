@@ -11,23 +11,23 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// The offset checkpoints of a log directory.
+// The names of the offset checkpoint files in a log directory.
 const (
-	// RecoveryPoint: up to where each log has been fsynced. After an unclean stop
-	// what lies from there on is checked.
+	// RecoveryPoint records the offset up to which each log has been fsynced. After an unclean shutdown, recovery validates everything from that offset
+	// onward.
 	RecoveryPoint = "recovery-point-offset-checkpoint"
-	// LogStart: where a log begins, if that is later than its first segment does.
+	// LogStart records the log start offset of each log that starts after the base offset of its first segment.
 	LogStart = "log-start-offset-checkpoint"
-	// HighWatermark: up to where each log was known to be committed.
+	// HighWatermark records the offset up to which each log was known to be committed.
 	HighWatermark = "replication-offset-checkpoint"
-	// Cleaner: up to where each log has been compacted.
+	// Cleaner records the offset up to which each log has been compacted.
 	Cleaner = "cleaner-offset-checkpoint"
 )
 
-// Offsets is the content of an offset checkpoint: one offset a partition.
+// Offsets is the content of an offset checkpoint, with one offset per partition.
 type Offsets map[kafka.TopicPartition]kafka.Offset
 
-// ReadOffsets reads an offset checkpoint; it is empty where there is no file.
+// ReadOffsets reads an offset checkpoint. A missing file yields an empty result.
 func ReadOffsets(fs vfs.FS, path string) (Offsets, error) {
 	data, _, err := read(fs, path)
 	if err != nil {
@@ -44,25 +44,25 @@ func WriteOffsets(fs vfs.FS, path string, offsets Offsets) error {
 	return nil
 }
 
-// ParseOffsets reads the content of an offset checkpoint (OffsetCheckpointFile):
-// "topic partition offset" a line. path is for errors.
+// ParseOffsets parses the content of an offset checkpoint (OffsetCheckpointFile), which has one "topic partition offset" entry per line. path is used
+// only in errors.
 func ParseOffsets(path string, data []byte) (Offsets, error) {
 	offsets := Offsets{}
 	err := entries(path, data, func(line int, fields []string) error {
 		if len(fields) != 3 {
-			return damaged(path, line, "%d fields instead of topic, partition and offset", len(fields))
+			return corruptf(path, line, "found %d fields, expected topic, partition and offset", len(fields))
 		}
 		partition, err := strconv.ParseInt(fields[1], 10, 32)
 		if err != nil || partition < 0 {
-			return damaged(path, line, "%.40q is no partition", fields[1])
+			return corruptf(path, line, "invalid partition %.40q", fields[1])
 		}
 		offset, err := strconv.ParseInt(fields[2], 10, 64)
 		if err != nil || offset < 0 {
-			return damaged(path, line, "%.40q is no offset", fields[2])
+			return corruptf(path, line, "invalid offset %.40q", fields[2])
 		}
 		p := kafka.TopicPartition{Topic: fields[0], Partition: kafka.PartitionID(partition)}
-		if _, twice := offsets[p]; twice {
-			return damaged(path, line, "%s is in it twice", p)
+		if _, duplicate := offsets[p]; duplicate {
+			return corruptf(path, line, "duplicate partition %s", p)
 		}
 		offsets[p] = kafka.Offset(offset)
 		return nil
@@ -73,8 +73,7 @@ func ParseOffsets(path string, data []byte) (Offsets, error) {
 	return offsets, nil
 }
 
-// Append appends the content of a checkpoint file to dst, by ascending topic and
-// partition.
+// Append appends the content of the checkpoint file to dst, sorted by topic and partition.
 func (o Offsets) Append(dst []byte) []byte {
 	dst = header(dst, len(o))
 	for _, p := range slices.SortedFunc(maps.Keys(o), comparePartitions) {

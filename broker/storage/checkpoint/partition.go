@@ -12,13 +12,11 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// PartitionMetadata is the name of the file that says whose partition a
-// directory is.
+// PartitionMetadata is the name of the file that contains the topic ID of a partition directory.
 const PartitionMetadata = "partition.metadata"
 
-// ReadTopicID reads partition.metadata of a partition's directory. ok is false
-// where there is no file, or one without content, as a power loss leaves it: such a
-// directory is a stray to a KRaft broker.
+// ReadTopicID reads partition.metadata in a partition directory. ok is false if the file is missing, or if it is empty or all zeros, as after a power
+// loss. A KRaft broker treats such a directory as a stray.
 func ReadTopicID(fs vfs.FS, dir string) (id kafka.TopicID, ok bool, err error) {
 	path := fs.PathJoin(dir, PartitionMetadata)
 	data, missing, err := read(fs, path)
@@ -29,11 +27,9 @@ func ReadTopicID(fs vfs.FS, dir string) (id kafka.TopicID, ok bool, err error) {
 	return id, err == nil, err
 }
 
-// WriteTopicID gives a new partition's directory its partition.metadata. It is written
-// once, in place, and not fsynced, so that the end of the process may leave it empty, and
-// a power loss missing, too: both are what ReadTopicID takes for no file, and nothing else
-// is in the directory yet. SyncTopicID rules that out before the first append, so
-// creating a partition costs no fsync.
+// WriteTopicID writes partition.metadata in a new partition directory. The file is written once, in place and without an fsync, so creating a
+// partition needs no fsync. A process crash may leave the file empty, and a power loss may also leave it missing. ReadTopicID treats both as a
+// missing file, and the directory contains nothing else at that point. SyncTopicID closes this window before the first append.
 func WriteTopicID(fs vfs.FS, dir string, id kafka.TopicID) error {
 	path := fs.PathJoin(dir, PartitionMetadata)
 	f, err := vfs.Create(fs, path)
@@ -47,9 +43,8 @@ func WriteTopicID(fs vfs.FS, dir string, id kafka.TopicID) error {
 	return nil
 }
 
-// SyncTopicID makes the content of partition.metadata durable; its name is with
-// the next fsync of the partition's directory. A directory without the file is
-// left as it is: it is one from before topics had ids.
+// SyncTopicID makes the content of partition.metadata durable. The file's name becomes durable with the next fsync of the partition directory. A
+// directory without the file predates topic IDs and is left unchanged.
 func SyncTopicID(fs vfs.FS, dir string) error {
 	path := fs.PathJoin(dir, PartitionMetadata)
 	switch _, err := fs.Stat(path); {
@@ -62,31 +57,29 @@ func SyncTopicID(fs vfs.FS, dir string) error {
 			return fmt.Errorf("fsync %s: %w", path, err)
 		}
 	case !errors.Is(err, iofs.ErrNotExist):
-		return fmt.Errorf("look for %s: %w", path, err)
+		return fmt.Errorf("stat %s: %w", path, err)
 	}
 	return nil
 }
 
-// AppendTopicID appends the content of partition.metadata to dst. It ends
-// without a newline, as Kafka's does.
+// AppendTopicID appends the content of partition.metadata to dst. Like Apache Kafka, it writes no trailing newline.
 func AppendTopicID(dst []byte, id kafka.TopicID) []byte {
 	return fmt.Appendf(dst, "version: %d\ntopic_id: %s", version, id)
 }
 
-// ParseTopicID reads the content of partition.metadata. A later version is
-// taken, as by Kafka, so that a newer broker's directory can come back. path is
-// for errors.
+// ParseTopicID parses the content of partition.metadata. Like Apache Kafka, it accepts later versions, so that a broker can be downgraded. path is
+// used only in errors.
 func ParseTopicID(path string, data []byte) (kafka.TopicID, error) {
 	first, rest, _ := strings.Cut(string(data), "\n")
 	second, _, _ := strings.Cut(rest, "\n")
 	v, ok := value(first, "version")
 	if n, err := strconv.ParseInt(v, 10, 32); !ok || err != nil || n < version {
-		return kafka.TopicID{}, damaged(path, 1, "%.40q is no version", first)
+		return kafka.TopicID{}, corruptf(path, 1, "invalid version %.40q", first)
 	}
 	text, ok := value(second, "topic_id")
 	id, err := kafka.ParseUUID(text)
 	if !ok || err != nil || id.IsZero() {
-		return kafka.TopicID{}, damaged(path, 2, "%.60q is no topic id", second)
+		return kafka.TopicID{}, corruptf(path, 2, "invalid topic ID %.60q", second)
 	}
 	return id, nil
 }

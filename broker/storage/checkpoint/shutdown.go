@@ -10,19 +10,18 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// CleanShutdown is the name of the file that a broker leaves in each log
-// directory when it has closed all its logs.
+// CleanShutdown is the name of the marker file that a broker writes in each log directory after it has closed all logs.
 const CleanShutdown = ".kafka_cleanshutdown"
 
-// shutdown is its content. Kafka 3.7 and before have no epoch in it, and earlier
-// ones an empty file: all of them say that the stop was clean.
+// shutdown is the content of the marker. Apache Kafka 3.7 and earlier may omit the broker epoch or write an empty file. All variants indicate a clean
+// shutdown.
 type shutdown struct {
 	Version     int    `json:"version"`
 	BrokerEpoch *int64 `json:"brokerEpoch"`
 }
 
-// ReadCleanShutdown reports whether a log directory was closed cleanly, and by
-// which registration of the broker; NoBrokerEpoch where the file does not say it.
+// ReadCleanShutdown reports whether a log directory was shut down cleanly, and returns the broker epoch of that shutdown. The epoch is NoBrokerEpoch
+// if the marker contains none.
 func ReadCleanShutdown(fs vfs.FS, dir string) (epoch kafka.BrokerEpoch, clean bool, err error) {
 	data, missing, err := read(fs, fs.PathJoin(dir, CleanShutdown))
 	if err != nil || missing {
@@ -39,8 +38,7 @@ func parseShutdown(data []byte) kafka.BrokerEpoch {
 	return kafka.BrokerEpoch(*s.BrokerEpoch)
 }
 
-// WriteCleanShutdown says durably that everything in a log directory is closed
-// and on disk. epoch is the broker's last registration.
+// WriteCleanShutdown durably records that all logs in a directory are closed and synced. epoch is the epoch of the broker's last registration.
 func WriteCleanShutdown(fs vfs.FS, dir string, epoch kafka.BrokerEpoch) error {
 	path := fs.PathJoin(dir, CleanShutdown)
 	e := int64(epoch)
@@ -54,8 +52,7 @@ func WriteCleanShutdown(fs vfs.FS, dir string, epoch kafka.BrokerEpoch) error {
 	return nil
 }
 
-// RemoveCleanShutdown takes the word back, durably: it must not be there when
-// the first byte of a log changes, or a crash would pass for a clean stop.
+// RemoveCleanShutdown durably removes the marker. This must happen before any log is modified, or a crash would be mistaken for a clean shutdown.
 func RemoveCleanShutdown(fs vfs.FS, dir string) error {
 	path := fs.PathJoin(dir, CleanShutdown)
 	err := fs.Remove(path)

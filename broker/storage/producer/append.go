@@ -7,22 +7,21 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// pending is an append that is checked but not yet written. Its memory is kept
-// from one append to the next.
+// pending is an append that has been validated but not yet written. Its memory is reused across appends.
 type pending struct {
 	origin    Origin
 	guard     kafka.Guard
 	updates   []update
-	index     map[kafka.ProducerID]int // into updates
+	index     map[kafka.ProducerID]int // index into updates
 	started   []transaction
 	completed []Completed
 }
 
-// update is what a producer's entry will be.
+// update is the state that a producer will have after the append.
 type update struct {
 	Entry
-	// unknown: there was no entry before this append, so any sequence number is
-	// taken (the records of the producer may be gone by retention).
+	// unknown is true if the producer had no entry before this append. Any sequence number is then accepted, because retention may have deleted the
+	// producer's records.
 	unknown bool
 }
 
@@ -32,21 +31,18 @@ func (p *pending) reset(origin Origin) {
 	p.updates, p.started, p.completed = p.updates[:0], p.started[:0], p.completed[:0]
 }
 
-// Begin starts an append and drops the one before if it was not committed.
+// Begin starts an append. It discards the previous append if that was not committed.
 func (s *State) Begin(origin Origin) { s.pending.reset(origin) }
 
-// Add checks one batch of the append, after the batches added before it. Its
-// offsets are final. A batch without a producer id changes nothing.
+// Add validates one batch of the append against the state and the batches added before it. The batch must have its final offsets. A batch without a
+// producer ID has no effect.
 //
-// A client's batch that is remembered is a duplicate: the earlier one is
-// returned, and the append must not be written. transactionVersion is that of the
-// WriteTxnMarkers request and only matters to markers; 0 where none is known.
+// If a client's batch matches a retained batch, it is a duplicate. Add then returns the original batch, and the append must not be written.
+// transactionVersion comes from the WriteTxnMarkers request and applies only to markers. It is 0 if unknown.
 //
-// Errors are wire errors: OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH,
-// TRANSACTION_COORDINATOR_FENCED, INVALID_TXN_STATE (a batch outside the open
-// transaction of its own producer), CORRUPT_MESSAGE (a marker that is none).
-// UNKNOWN_PRODUCER_ID is not among them: since 2.4 a producer that is not known
-// may begin with any sequence number. After an error the append must be dropped.
+// Add returns the protocol errors OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED, INVALID_TXN_STATE (a batch
+// outside its producer's open transaction) and CORRUPT_MESSAGE (an invalid marker). It never returns UNKNOWN_PRODUCER_ID, because since Apache Kafka
+// 2.4 an unknown producer may start with any sequence number. After an error, the caller must discard the append.
 func (s *State) Add(v batch.View, transactionVersion int16) (earlier Batch, duplicate bool, err error) {
 	id := v.ProducerID()
 	if id < 0 {
@@ -95,8 +91,8 @@ func (s *State) update(id kafka.ProducerID) *update {
 	return &p.updates[len(p.updates)-1]
 }
 
-// checkData checks the epoch first: a producer that was fenced can go on after that, and not
-// after it was told that it is outside of its transaction (KAFKA-19690).
+// checkData validates a data batch. It checks the epoch first, because a producer can recover from being fenced but not from INVALID_TXN_STATE
+// (KAFKA-19690).
 func (s *State) checkData(u *update, v batch.View) error {
 	if s.pending.origin == Replication {
 		return nil
@@ -111,24 +107,24 @@ func (s *State) checkData(u *update, v batch.View) error {
 }
 
 func staleEpoch(u *update, epoch int16) error {
-	return errors.New(errors.InvalidProducerEpoch, "producer %d wrote with epoch %d, and its epoch is %d already", u.ID, epoch, u.Epoch)
+	return errors.New(errors.InvalidProducerEpoch, "producer %d sent epoch %d, but its current epoch is %d", u.ID, epoch, u.Epoch)
 }
 
 func (u *update) checkSequence(epoch int16, first int32) error {
 	if epoch != u.Epoch {
 		if first != 0 && u.Epoch != NoEpoch {
 			return errors.New(errors.OutOfOrderSequenceNumber,
-				"producer %d begins epoch %d with sequence number %d instead of 0 (its epoch was %d)", u.ID, epoch, first, u.Epoch)
+				"producer %d started epoch %d with sequence number %d, expected 0 (previous epoch %d)", u.ID, epoch, first, u.Epoch)
 		}
 		return nil
 	}
 	last := u.LastSequence()
-	// Not Increment: it would let -1 follow nothing, and Kafka counts in 64 bits.
+	// Compare in 64 bits, as Apache Kafka does. Increment would let -1 follow a producer that has no sequence number.
 	if u.unknown || int64(first) == int64(last)+1 || first == 0 && last == maxSequence {
 		return nil
 	}
 	return errors.New(errors.OutOfOrderSequenceNumber,
-		"producer %d sent sequence number %d, and its last was %d", u.ID, first, last)
+		"producer %d sent out-of-order sequence number %d; its last sequence number is %d", u.ID, first, last)
 }
 
 const maxSequence = 1<<31 - 1
@@ -145,7 +141,7 @@ func (s *State) addData(u *update, v batch.View, lastSequence int32) error {
 	switch open := u.TransactionFirst != kafka.NoOffset; {
 	case open && !v.Transactional():
 		return errors.New(errors.InvalidTxnState,
-			"producer %d wrote outside of its transaction, which is open since offset %d", u.ID, u.TransactionFirst)
+			"producer %d sent a non-transactional batch while its transaction from offset %d is open", u.ID, u.TransactionFirst)
 	case !open && v.Transactional():
 		u.TransactionFirst = v.BaseOffset()
 		s.pending.started = append(s.pending.started, transaction{producer: u.ID, first: v.BaseOffset(), last: kafka.NoOffset})
@@ -153,10 +149,8 @@ func (s *State) addData(u *update, v batch.View, lastSequence int32) error {
 	return nil
 }
 
-// Commit makes the append part of the state, once it is written; end is the
-// log's end after it. It returns the transactions that the append ended, in the
-// order of their markers: the aborted ones belong in the transaction index. The
-// slice is valid until the next Begin.
+// Commit applies the append to the state after it has been written. end is the new log end offset. Commit returns the transactions that the append
+// completed, in marker order. The caller adds the aborted ones to the transaction index. The slice is valid until the next Begin.
 func (s *State) Commit(end kafka.Offset) []Completed {
 	p := &s.pending
 	for i := range p.updates {
@@ -170,7 +164,7 @@ func (s *State) Commit(end kafka.Offset) []Completed {
 		s.complete(&p.completed[i])
 	}
 	if end < s.end {
-		invariant.Broken("producer state goes from offset %d back to %d", s.end, end)
+		invariant.Broken("producer state end offset moved backward from %d to %d", s.end, end)
 	}
 	s.end = end
 	done := p.completed

@@ -9,48 +9,44 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// A producer's first batch in a partition opens its transaction there, and only a marker
-// ends that. So the leader asks the coordinator first whether the partition belongs to the
-// transaction (KIP-890); without that nobody would send the marker. What the coordinator says
-// is true of a moment, and the transaction may end before the append. Therefore it is bound
-// to a guard, which is good until the transaction has begun or ended in the log.
+// A producer's first transactional batch opens its transaction in a partition, and only a marker ends it. The leader therefore first verifies with
+// the transaction coordinator that the partition is part of the transaction (KIP-890). Otherwise no marker would ever be written. The transaction may
+// end between the verification and the append, so the verification is tied to a guard. The guard is valid until the transaction starts or ends in the
+// log.
 
-// Beginning is a transactional batch that may be the first one of its transaction.
+// Beginning describes a transactional batch that may be the first of its transaction.
 type Beginning struct {
 	Producer kafka.ProducerID
 	Epoch    int16
 	Sequence int32
-	// Version is that of the protocol. From 2 on every transaction has an epoch, in which
-	// the first sequence number is 0.
+	// Version is the transaction protocol version. From version 2, every transaction has its own epoch, which starts at sequence number 0.
 	Version int16
 }
 
-// guarded is a producer whose coordinator is being asked.
+// guarded is the state of a producer whose verification is in progress.
 type guarded struct {
 	guard kafka.Guard
-	// first is the batch with the lowest sequence number that was seen: one after it would
-	// leave it out of order for ever.
+	// first is the batch with the lowest sequence number seen so far. If a later batch were appended before it, it would be permanently out of order.
 	first   Beginning
 	sinceMs int64
 }
 
 const (
-	// maxGuarded bounds the producers whose coordinators are being asked at a time, as
-	// MaxIdle does those that are known.
+	// maxGuarded limits the number of producers with a verification in progress, just as MaxIdle limits the number of known producers.
 	maxGuarded = MaxIdle
-	// guardedMs is after how long nobody waits for a coordinator any more: requests among
-	// brokers take request.timeout.ms at most, which is half of it.
+	// guardedMs is the time after which an unused guard expires. A request between brokers takes at most request.timeout.ms, whose default is half of
+	// this.
 	guardedMs = 60_000
 )
 
-// Guard is what a transactional batch has to be appended with: kafka.OpenTransaction, or a
-// guard that is good once the coordinator says yes.
+// Guard returns the guard with which a transactional batch must be appended. It is either kafka.OpenTransaction or a guard that may be used once the
+// coordinator has verified the partition.
 func (s *State) Guard(b Beginning, nowMs int64) (kafka.Guard, error) {
 	if e := s.producers[b.Producer]; e != nil {
 		if b.Epoch < e.Epoch {
 			return 0, staleEpoch(&update{Entry: *e}, b.Epoch)
 		}
-		if e.writes(b.Epoch) {
+		if e.inTransaction(b.Epoch) {
 			return kafka.OpenTransaction, nil
 		}
 	}
@@ -58,10 +54,10 @@ func (s *State) Guard(b Beginning, nowMs int64) (kafka.Guard, error) {
 	switch {
 	case g == nil:
 		if len(s.guarded) >= maxGuarded {
-			s.forgetGuards(nowMs)
+			s.expireGuards(nowMs)
 		}
 		if len(s.guarded) >= maxGuarded {
-			return 0, errors.New(errors.NotEnoughReplicas, "%d producers wait for their coordinators already", len(s.guarded))
+			return 0, errors.New(errors.NotEnoughReplicas, "too many producers (%d) are waiting for transaction verification", len(s.guarded))
 		}
 		if s.guarded == nil {
 			s.guarded = make(map[kafka.ProducerID]*guarded)
@@ -72,46 +68,45 @@ func (s *State) Guard(b Beginning, nowMs int64) (kafka.Guard, error) {
 	case b.Epoch > g.first.Epoch, b.Epoch == g.first.Epoch && b.Sequence < g.first.Sequence:
 		g.first = b
 	}
-	g.sinceMs = nowMs // the coordinator may have been away for long
+	g.sinceMs = nowMs // The coordinator may have been unavailable for a long time.
 	return g.guard, nil
 }
 
-// writes reports whether a transaction of the producer is open in an epoch.
-func (e *Entry) writes(epoch int16) bool {
+// inTransaction reports whether the producer has an open transaction in the given epoch.
+func (e *Entry) inTransaction(epoch int16) bool {
 	return e.TransactionFirst != kafka.NoOffset && e.Epoch == epoch
 }
 
-// Show says what guard the append was given, after Begin.
+// Show sets the guard of the current append. It must be called after Begin.
 func (s *State) Show(g kafka.Guard) { s.pending.guard = g }
 
-// checkGuard refuses a batch that would open a transaction without leave, and one that has
-// overtaken the first.
+// checkGuard rejects a batch that would open a transaction without a valid guard, and a batch that has overtaken the transaction's first batch.
 func (s *State) checkGuard(u *update, v batch.View) error {
-	shown := s.pending.guard
-	if shown == 0 || !v.Transactional() || u.writes(v.ProducerEpoch()) {
+	presented := s.pending.guard
+	if presented == 0 || !v.Transactional() || u.inTransaction(v.ProducerEpoch()) {
 		return nil
 	}
 	g := s.guarded[u.ID]
-	if g == nil || g.guard != shown {
-		return errors.New(errors.InvalidTxnState, "producer %d has no open transaction, and what its coordinator has said is out of date", u.ID)
+	if g == nil || g.guard != presented {
+		return errors.New(errors.InvalidTxnState, "producer %d has no open transaction, and its transaction verification is no longer valid", u.ID)
 	}
 	first := v.BaseSequence()
 	switch {
 	case s.pending.origin != Client || v.ProducerEpoch() != g.first.Epoch:
 		return nil
-	case !u.unknown: // its sequence is checked as ever; the first that was seen may be an old one that came late
+	case !u.unknown: // The usual sequence check applies. The lowest sequence number seen may belong to a delayed old batch.
 		return nil
 	case first > g.first.Sequence:
 		return errors.New(errors.OutOfOrderSequenceNumber, "producer %d sent sequence number %d before %d", u.ID, first, g.first.Sequence)
 	case g.first.Version >= 2 && first != 0:
-		return errors.New(errors.OutOfOrderSequenceNumber, "producer %d begins epoch %d with sequence number %d instead of 0", u.ID, g.first.Epoch, first)
+		return errors.New(errors.OutOfOrderSequenceNumber, "producer %d started epoch %d with sequence number %d, expected 0", u.ID, g.first.Epoch, first)
 	}
 	return nil
 }
 
-// dropGuard makes the guard of a producer void after its batch or marker, which has led to e.
-// What comes late of an earlier epoch says nothing of the transaction that is asked for. By
-// version 2 that begins in the epoch of the last one's marker: only a later one ends it.
+// dropGuard invalidates a producer's guard after one of its batches or markers has resulted in state e. A delayed batch or marker from an earlier
+// epoch does not affect the transaction that is being verified. In version 2, that transaction starts in the epoch of the previous transaction's
+// marker, so only a marker with a later epoch ends it.
 func (s *State) dropGuard(e *Entry) {
 	g, ended := s.guarded[e.ID], e.TransactionFirst == kafka.NoOffset
 	switch {
@@ -121,8 +116,7 @@ func (s *State) dropGuard(e *Entry) {
 	}
 }
 
-// Inherit takes over the guards of a State whose log this one's replaces: both have the same
-// records, so that what a coordinator says is true of both.
+// Inherit copies the guards from the State of the log that this log replaces. Both logs have the same records, so a verification is valid for both.
 func (s *State) Inherit(from *State) {
 	s.guards, s.guarded = from.guards, make(map[kafka.ProducerID]*guarded, len(from.guarded))
 	for id, g := range from.guarded {
@@ -131,7 +125,7 @@ func (s *State) Inherit(from *State) {
 	}
 }
 
-// forgetGuards forgets those that nobody waits for any more.
-func (s *State) forgetGuards(nowMs int64) {
+// expireGuards removes the guards that have not been requested for guardedMs.
+func (s *State) expireGuards(nowMs int64) {
 	maps.DeleteFunc(s.guarded, func(_ kafka.ProducerID, g *guarded) bool { return nowMs-g.sinceMs >= guardedMs })
 }

@@ -8,8 +8,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// show appends a batch with a guard.
-func show(s *State, g kafka.Guard, v batch.View) errors.Code {
+// appendGuarded appends a batch with a guard.
+func appendGuarded(s *State, g kafka.Guard, v batch.View) errors.Code {
 	s.Begin(Client)
 	s.Show(g)
 	if _, _, err := s.Add(v, 0); err != nil {
@@ -28,7 +28,7 @@ func guard(t *testing.T, s *State, b Beginning) kafka.Guard {
 	return g
 }
 
-// A guard is good for the first batch of the transaction that it was asked for.
+// TestGuards checks that a guard is valid only for the first batch of the transaction for which it was issued.
 func TestGuards(t *testing.T) {
 	s := New(0, day)
 	first := Beginning{Producer: 7, Epoch: 3}
@@ -37,75 +37,75 @@ func TestGuards(t *testing.T) {
 		return data{id: 7, epoch: 3, seq: seq, offset: offset, transactional: true}.view()
 	}
 	for _, wrong := range []kafka.Guard{kafka.OpenTransaction, g + 1} {
-		if code := show(s, wrong, batchAt(0, 0)); code != errors.InvalidTxnState {
-			t.Errorf("with %d instead of %d: %v", wrong, g, code)
+		if code := appendGuarded(s, wrong, batchAt(0, 0)); code != errors.InvalidTxnState {
+			t.Errorf("append with guard %d instead of %d: got %v, want INVALID_TXN_STATE", wrong, g, code)
 		}
 	}
 	if again := guard(t, s, first); again != g {
-		t.Errorf("asked again it is %d, and was %d", again, g)
+		t.Errorf("second request: got guard %d, want %d", again, g)
 	}
-	if code := show(s, g, batchAt(0, 0)); code != errors.None {
-		t.Fatalf("with the guard: %v", code)
+	if code := appendGuarded(s, g, batchAt(0, 0)); code != errors.None {
+		t.Fatalf("append with the valid guard: %v", code)
 	}
 	if open := guard(t, s, first); open != kafka.OpenTransaction {
-		t.Errorf("its transaction is open, and the guard is %d", open)
+		t.Errorf("open transaction: got guard %d, want OpenTransaction", open)
 	}
-	for seq, shown := range []kafka.Guard{g, kafka.OpenTransaction} { // the old one does no harm
-		if code := show(s, shown, batchAt(kafka.Offset(seq)+1, int32(seq)+1)); code != errors.None {
-			t.Errorf("the next batch with %d: %v", shown, code)
+	for seq, presented := range []kafka.Guard{g, kafka.OpenTransaction} { // The old guard is harmless.
+		if code := appendGuarded(s, presented, batchAt(kafka.Offset(seq)+1, int32(seq)+1)); code != errors.None {
+			t.Errorf("next batch with guard %d: %v", presented, code)
 		}
 	}
 	must(t, s, Coordinator, end{id: 7, epoch: 3, offset: 3, commit: true}.view())
 	for _, old := range []kafka.Guard{g, kafka.OpenTransaction} {
-		if code := show(s, old, batchAt(4, 3)); code != errors.InvalidTxnState {
-			t.Errorf("a late batch with %d: %v", old, code)
+		if code := appendGuarded(s, old, batchAt(4, 3)); code != errors.InvalidTxnState {
+			t.Errorf("late batch with guard %d: got %v, want INVALID_TXN_STATE", old, code)
 		}
 	}
 	if _, open := s.FirstUndecided(); open {
-		t.Error("a transaction is open that nobody ends")
+		t.Error("a hanging transaction is open")
 	}
 }
 
-// The coordinator says yes, ends the transaction, and the batch comes after that.
+// TestGuardsEndWithTheTransaction covers a batch that arrives after the coordinator has verified the partition and then ended the transaction.
 func TestGuardsEndWithTheTransaction(t *testing.T) {
 	s := New(0, day)
 	g := guard(t, s, Beginning{Producer: 7})
 	must(t, s, Coordinator, end{id: 7, offset: 0}.view())
 	late := data{id: 7, offset: 1, transactional: true}.view()
-	if code := show(s, g, late); code != errors.InvalidTxnState {
-		t.Errorf("a late batch: %v", code)
+	if code := appendGuarded(s, g, late); code != errors.InvalidTxnState {
+		t.Errorf("late batch: got %v, want INVALID_TXN_STATE", code)
 	}
 	if next := guard(t, s, Beginning{Producer: 7}); next == g {
-		t.Error("the guard of the next transaction is the same")
+		t.Error("the next transaction got the same guard")
 	}
-	if code := show(s, 0, late); code != errors.None {
-		t.Errorf("where nobody asks for a guard: %v", code)
+	if code := appendGuarded(s, 0, late); code != errors.None {
+		t.Errorf("append without verification: %v", code)
 	}
 }
 
-// By version 2 a producer goes on while the marker of its last transaction is on its way.
-func TestGuardsOutliveTheMarkerBefore(t *testing.T) {
+// TestGuardsOutlivePreviousMarker covers version 2, in which a producer continues while the marker of its previous transaction is still in flight.
+func TestGuardsOutlivePreviousMarker(t *testing.T) {
 	s := New(0, day)
 	must(t, s, Client, data{id: 7, transactional: true}.view())
 	g := guard(t, s, Beginning{Producer: 7, Epoch: 1, Version: 2})
 	must(t, s, Coordinator, end{id: 7, epoch: 1, offset: 1, commit: true}.view())
 	next := data{id: 7, epoch: 1, offset: 2, transactional: true}.view()
-	if code := show(s, g, next); code != errors.None {
+	if code := appendGuarded(s, g, next); code != errors.None {
 		t.Errorf("the next transaction: %v", code)
 	}
 	must(t, s, Coordinator, end{id: 7, epoch: 2, offset: 3, commit: true}.view())
 	g = guard(t, s, Beginning{Producer: 7, Epoch: 2, Version: 2})
 	must(t, s, Coordinator, end{id: 7, epoch: 3, offset: 4}.view())
-	for _, late := range []kafka.Guard{g, kafka.OpenTransaction} { // Kafka Streams ends with INVALID_TXN_STATE
-		if code := show(s, late, data{id: 7, epoch: 2, offset: 5, transactional: true}.view()); code != errors.InvalidProducerEpoch {
-			t.Errorf("after its own end, with %d: %v", late, code)
+	for _, late := range []kafka.Guard{g, kafka.OpenTransaction} { // INVALID_TXN_STATE would be fatal for Kafka Streams.
+		if code := appendGuarded(s, late, data{id: 7, epoch: 2, offset: 5, transactional: true}.view()); code != errors.InvalidProducerEpoch {
+			t.Errorf("batch after its transaction's marker, with guard %d: got %v, want INVALID_PRODUCER_EPOCH", late, code)
 		}
 	}
 }
 
-// A producer asks again and again while its coordinator is away, and the leave that comes in
-// the end is good.
-func TestGuardsLiveWhileSomebodyAsks(t *testing.T) {
+// TestGuardsAreRefreshedByRetries has a producer retry while its coordinator is unavailable. The verification that eventually succeeds must still be
+// valid.
+func TestGuardsAreRefreshedByRetries(t *testing.T) {
 	s := New(0, day)
 	var g kafka.Guard
 	for nowMs := int64(0); nowMs <= 3*guardedMs; nowMs += guardedMs / 2 {
@@ -115,24 +115,25 @@ func TestGuardsLiveWhileSomebodyAsks(t *testing.T) {
 		}
 		s.Expire(nowMs + 1)
 	}
-	if code := show(s, g, data{id: 7, transactional: true}.view()); code != errors.None {
+	if code := appendGuarded(s, g, data{id: 7, transactional: true}.view()); code != errors.None {
 		t.Errorf("the first batch: %v", code)
 	}
 }
 
-// A batch of an aborted transaction may come between the leave for the next one and that.
+// TestGuardsOutliveLateBatches covers a batch of an aborted transaction that arrives between the verification of the next transaction and its first
+// batch.
 func TestGuardsOutliveLateBatches(t *testing.T) {
 	s := New(0, day)
 	must(t, s, Client, data{id: 7, transactional: true}.view())
 	g := guard(t, s, Beginning{Producer: 7, Epoch: 1, Version: 2})
 	must(t, s, Client, data{id: 7, seq: 1, offset: 1, transactional: true}.view())
 	must(t, s, Coordinator, end{id: 7, epoch: 1, offset: 2}.view())
-	if code := show(s, g, data{id: 7, epoch: 1, offset: 3, transactional: true}.view()); code != errors.None {
+	if code := appendGuarded(s, g, data{id: 7, epoch: 1, offset: 3, transactional: true}.view()); code != errors.None {
 		t.Errorf("the next transaction: %v", code)
 	}
 }
 
-// Before version 2 an old batch that comes late may ask first.
+// TestGuardsAfterAnOldBatch covers versions before 2, in which a delayed old batch may request the guard first.
 func TestGuardsAfterAnOldBatch(t *testing.T) {
 	s := New(0, day)
 	must(t, s, Client, data{id: 7, transactional: true}.view())
@@ -140,59 +141,58 @@ func TestGuardsAfterAnOldBatch(t *testing.T) {
 	must(t, s, Coordinator, end{id: 7, offset: 2, commit: true}.view())
 	guard(t, s, Beginning{Producer: 7})
 	g := guard(t, s, Beginning{Producer: 7, Sequence: 2})
-	if code := show(s, g, data{id: 7, seq: 2, offset: 3, transactional: true}.view()); code != errors.None {
+	if code := appendGuarded(s, g, data{id: 7, seq: 2, offset: 3, transactional: true}.view()); code != errors.None {
 		t.Errorf("the next transaction: %v", code)
 	}
 }
 
 func TestGuardedSequences(t *testing.T) {
 	for name, c := range map[string]struct {
-		asked []Beginning
-		seq   int32
-		code  errors.Code
+		requested []Beginning
+		seq       int32
+		code      errors.Code
 	}{
-		"the first":                  {[]Beginning{{Sequence: 5}}, 5, errors.None},
-		"one that has overtaken it":  {[]Beginning{{Sequence: 5}, {Sequence: 9}}, 9, errors.OutOfOrderSequenceNumber},
-		"one before it":              {[]Beginning{{Sequence: 9}, {Sequence: 5}}, 9, errors.OutOfOrderSequenceNumber},
-		"an epoch that has begun":    {[]Beginning{{Sequence: 0, Version: 2}}, 0, errors.None},
-		"an epoch without its first": {[]Beginning{{Sequence: 5, Version: 2}}, 5, errors.OutOfOrderSequenceNumber},
+		"first batch":                      {[]Beginning{{Sequence: 5}}, 5, errors.None},
+		"later batch overtakes the first":  {[]Beginning{{Sequence: 5}, {Sequence: 9}}, 9, errors.OutOfOrderSequenceNumber},
+		"lower sequence number seen later": {[]Beginning{{Sequence: 9}, {Sequence: 5}}, 9, errors.OutOfOrderSequenceNumber},
+		"version 2, starts at 0":           {[]Beginning{{Sequence: 0, Version: 2}}, 0, errors.None},
+		"version 2, does not start at 0":   {[]Beginning{{Sequence: 5, Version: 2}}, 5, errors.OutOfOrderSequenceNumber},
 	} {
 		s := New(0, day)
 		var g kafka.Guard
-		for _, b := range c.asked {
+		for _, b := range c.requested {
 			b.Producer = 7
 			g = guard(t, s, b)
 		}
-		if code := show(s, g, data{id: 7, seq: c.seq, transactional: true}.view()); code != c.code {
+		if code := appendGuarded(s, g, data{id: 7, seq: c.seq, transactional: true}.view()); code != c.code {
 			t.Errorf("%s: %v, want %v", name, code, c.code)
 		}
 	}
 	s := New(0, day)
 	must(t, s, Client, data{id: 7, epoch: 3}.view())
 	if _, err := s.Guard(Beginning{Producer: 7, Epoch: 2}, 0); errors.CodeOf(err) != errors.InvalidProducerEpoch {
-		t.Errorf("a fenced producer: %v", err)
+		t.Errorf("fenced producer: got %v, want INVALID_PRODUCER_EPOCH", err)
 	}
 }
 
-// Who asks for guards and does not use them cannot fill the memory.
-func TestGuardsAreForgotten(t *testing.T) {
+// TestGuardsExpire checks that clients cannot exhaust memory by requesting guards that they never use.
+func TestGuardsExpire(t *testing.T) {
 	s := New(0, day)
 	for id := range kafka.ProducerID(maxGuarded) {
 		guard(t, s, Beginning{Producer: id})
 	}
 	if _, err := s.Guard(Beginning{Producer: maxGuarded}, guardedMs-1); errors.CodeOf(err) != errors.NotEnoughReplicas {
-		t.Errorf("one more: %v", err)
+		t.Errorf("guard above the limit: got %v, want NOT_ENOUGH_REPLICAS", err)
 	}
 	if _, err := s.Guard(Beginning{Producer: maxGuarded}, guardedMs); err != nil || len(s.guarded) != 1 {
-		t.Errorf("when nobody waits for the others: %v, %d are left", err, len(s.guarded))
+		t.Errorf("after the other guards expired: got error %v and %d guards, want 1 guard", err, len(s.guarded))
 	}
 	if s.Expire(2 * guardedMs); len(s.guarded) != 0 {
-		t.Error("the last one is left")
+		t.Error("the last guard did not expire")
 	}
 }
 
-// What a coordinator is asked for is appended to a log that has taken the place of the one that
-// it was asked for.
+// TestGuardsAreInherited checks that a guard remains valid in the log that replaces the one that issued it.
 func TestGuardsAreInherited(t *testing.T) {
 	old, s := New(0, day), New(0, day)
 	first := Beginning{Producer: 7, Epoch: 3}
@@ -201,7 +201,7 @@ func TestGuardsAreInherited(t *testing.T) {
 	if next := guard(t, s, Beginning{Producer: 8}); next == g {
 		t.Error("another producer has the same guard")
 	}
-	if code := show(s, g, data{id: 7, epoch: 3, transactional: true}.view()); code != errors.None {
-		t.Errorf("with the guard of before: %v", code)
+	if code := appendGuarded(s, g, data{id: 7, epoch: 3, transactional: true}.view()); code != errors.None {
+		t.Errorf("append with the inherited guard: %v", code)
 	}
 }

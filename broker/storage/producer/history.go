@@ -53,8 +53,8 @@ func (s *State) LacksBatches() bool {
 	return false
 }
 
-// RestoreBatches gives producers their earlier batches back after Load. An entry is used only if it
-// ends with the same batch as the producer's state, so a stale history changes nothing.
+// RestoreBatches restores the producers' earlier batches after Load. An entry is used only if it ends with the same batch as the producer's state, so
+// a stale history changes nothing.
 func (s *State) RestoreBatches(history []Entry) {
 	for i := range history {
 		known := &history[i]
@@ -62,7 +62,7 @@ func (s *State) RestoreBatches(history []Entry) {
 		if e == nil || e.Epoch != known.Epoch || e.count >= known.count {
 			continue
 		}
-		// The timestamps are not compared: a snapshot stores the producer's, which a marker may have set.
+		// Timestamps are not compared, because a snapshot stores the producer's last timestamp, which may come from a marker.
 		last, _ := e.Last()
 		if b, _ := known.Last(); b.LastOffset == last.LastOffset && b.LastSequence == last.LastSequence {
 			e.batches, e.count = known.batches, known.count

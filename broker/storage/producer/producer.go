@@ -1,27 +1,21 @@
-// Package producer is the state that one partition keeps about the producers
-// that write to it: enough to recognise a batch that was sent twice, to refuse
-// one that is out of order or comes from a fenced producer, and to know which
-// transactions are open (ProducerStateManager, ProducerStateEntry and
-// ProducerAppendInfo in Apache Kafka 4.3).
+// Package producer tracks the producer state of one partition (ProducerStateManager, ProducerStateEntry and ProducerAppendInfo in Apache Kafka 4.3).
+// It detects duplicate batches, rejects batches that are out of order or come from a fenced producer, and tracks open transactions.
 //
 // A partition's log owns one State and calls it under its append lock:
 //
 //	s.Begin(origin)
-//	for every batch that has a producer id:
+//	for every batch that has a producer ID:
 //		earlier, duplicate, err := s.Add(view, transactionVersion)
 //	... write the batches ...
-//	completed := s.Commit(end)   // aborted ones go into the transaction index
+//	completed := s.Commit(end)   // add the aborted ones to the transaction index
 //
-// Nothing changes before Commit; the next Begin drops what was not committed.
-// The package is pure: times come in as values, and files are its caller's. It
-// reads and writes bytes of .snapshot files (Snapshot).
+// The state does not change before Commit, and the next Begin discards an uncommitted append. The package does no I/O and reads no clock. The caller
+// passes in times and handles the files. The package only encodes and decodes the content of .snapshot files (see Snapshot).
 //
-// Memory: an entry is about 200 bytes. Entries go away after
-// producer.id.expiration.ms without a batch (Expire), and there are never more
-// than MaxIdle of them without an open transaction: past that the longest idle
-// are forgotten as if they had expired. Those with an open transaction stay
-// whatever happens; a transaction coordinator lets in one per transactional id and
-// ends it after transaction.max.timeout.ms.
+// Each entry uses about 200 bytes. Expire removes an entry after producer.id.expiration.ms without a batch. At most MaxIdle entries have no open
+// transaction. Beyond that limit, the producers that have been idle longest are evicted as if they had expired. A producer with an open transaction
+// is never removed. The transaction coordinator admits one such producer per transactional ID, and ends its transaction after
+// transaction.max.timeout.ms.
 package producer
 
 import (
@@ -31,37 +25,35 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// MaxIdle bounds the producers without an open transaction that a partition
-// remembers. Kafka has no such bound; it is here because every InitProducerId is
-// another id and a day of short-lived clients would otherwise fill the memory.
+// MaxIdle limits the number of producers without an open transaction per partition. Apache Kafka has no such limit. Every InitProducerId request
+// allocates a new ID, so a day of short-lived clients could otherwise exhaust memory.
 const MaxIdle = 100_000
 
-// Retained is how many batches of a producer are remembered: a client has at
-// most five requests under way (ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
+// Retained is the number of batches retained per producer. A client has at most five requests in flight (ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
 const Retained = 5
 
 // NoEpoch is the epoch of a producer that has not written, and of a batch
 // without a producer.
 const NoEpoch int16 = -1
 
-// NoSequence is the sequence number of batches that have none: coordinators'.
+// NoSequence is the sequence number of batches that have none, such as those that coordinators write.
 const NoSequence int32 = -1
 
-// Origin says who wrote a batch, and so how much of it is checked (AppendOrigin).
+// Origin identifies the source of a batch, which determines how it is validated (AppendOrigin).
 type Origin uint8
 
 const (
-	// Client: a producer. Duplicates, epoch and sequence are checked.
+	// Client is a producer. Its batches are checked for duplicates, epoch and sequence number.
 	Client Origin = iota
-	// Coordinator: the group or transaction coordinator of this broker. It has no
-	// sequence numbers; the epoch is checked.
+	// Coordinator is the group coordinator or the transaction coordinator of this broker. Its batches have no sequence numbers, so only the epoch is
+	// checked.
 	Coordinator
-	// Replication: the partition's leader, or the log itself at recovery. The leader
-	// has checked already, so nothing is refused for its epoch or sequence.
+	// Replication is the partition's leader, or the log itself during recovery. The leader has already validated the batches, so none is rejected for
+	// its epoch or sequence number.
 	Replication
 )
 
-// Batch is the memory of one batch that was appended.
+// Batch is the retained metadata of an appended batch.
 type Batch struct {
 	// LastSequence is the sequence number of its last record.
 	LastSequence int32
@@ -72,14 +64,13 @@ type Batch struct {
 	TimestampMs int64
 }
 
-// FirstOffset is the offset of the batch's first record.
+// FirstOffset returns the offset of the batch's first record.
 func (b Batch) FirstOffset() kafka.Offset { return b.LastOffset - kafka.Offset(b.OffsetDelta) }
 
-// FirstSequence is the sequence number of the batch's first record.
+// FirstSequence returns the sequence number of the batch's first record.
 func (b Batch) FirstSequence() int32 { return Decrement(b.LastSequence, b.OffsetDelta) }
 
-// Increment adds by to a sequence number; after the largest int32 comes 0
-// (DefaultRecordBatch.incrementSequence).
+// Increment adds by to a sequence number, wrapping from the largest int32 to 0 (DefaultRecordBatch.incrementSequence).
 func Increment(sequence, by int32) int32 {
 	if sequence > math.MaxInt32-by {
 		return by - (math.MaxInt32 - sequence) - 1
@@ -87,7 +78,7 @@ func Increment(sequence, by int32) int32 {
 	return sequence + by
 }
 
-// Decrement is the reverse of Increment.
+// Decrement is the inverse of Increment.
 func Decrement(sequence, by int32) int32 {
 	if sequence < by {
 		return math.MaxInt32 - (by - sequence) + 1
@@ -95,32 +86,31 @@ func Decrement(sequence, by int32) int32 {
 	return sequence - by
 }
 
-// Entry is what is known of one producer.
+// Entry is the state of one producer.
 type Entry struct {
 	ID    kafka.ProducerID
 	Epoch int16 // NoEpoch before its first batch or marker
-	// CoordinatorEpoch is that of the last marker, -1 before the first.
+	// CoordinatorEpoch is the coordinator epoch of the last marker, or -1 if there has been none.
 	CoordinatorEpoch int32
-	// TimestampMs is when it last wrote, by its batch's largest timestamp or its
-	// marker's; expiry counts from here.
+	// TimestampMs is the largest timestamp of the producer's last batch, or the timestamp of its last marker. Expiration is measured from it.
 	TimestampMs int64
 	// TransactionFirst is the first offset of the open transaction, or NoOffset.
 	TransactionFirst kafka.Offset
 
-	// batches[:count] are the last batches, oldest first, all of Epoch.
+	// batches[:count] are the latest batches, oldest first. All of them belong to Epoch.
 	batches [Retained]Batch
 	count   uint8
 }
 
-// blank is a producer that is not known.
+// blank returns the initial entry of an unknown producer.
 func blank(id kafka.ProducerID) Entry {
 	return Entry{ID: id, Epoch: NoEpoch, CoordinatorEpoch: -1, TimestampMs: -1, TransactionFirst: kafka.NoOffset}
 }
 
-// Batches are the batches that are remembered, oldest first. They are e's own.
+// Batches returns the retained batches, oldest first. The slice aliases e.
 func (e *Entry) Batches() []Batch { return e.batches[:e.count] }
 
-// Last is the newest batch; false where none is remembered.
+// Last returns the latest batch, or false if none is retained.
 func (e *Entry) Last() (Batch, bool) {
 	if e.count == 0 {
 		return Batch{LastSequence: NoSequence, LastOffset: kafka.NoOffset}, false
@@ -128,7 +118,7 @@ func (e *Entry) Last() (Batch, bool) {
 	return e.batches[e.count-1], true
 }
 
-// LastSequence is the sequence number of the newest record, or NoSequence.
+// LastSequence returns the sequence number of the latest record, or NoSequence.
 func (e *Entry) LastSequence() int32 { b, _ := e.Last(); return b.LastSequence }
 
 func (e *Entry) setEpoch(epoch int16) {
@@ -146,7 +136,7 @@ func (e *Entry) push(b Batch) {
 	e.count++
 }
 
-// find returns the remembered batch with exactly these sequence numbers.
+// find returns the retained batch that has exactly this epoch and these sequence numbers.
 func (e *Entry) find(epoch int16, first, last int32) (Batch, bool) {
 	if e.Epoch != epoch {
 		return Batch{}, false
@@ -159,34 +149,31 @@ func (e *Entry) find(epoch int16, first, last int32) (Batch, bool) {
 	return Batch{}, false
 }
 
-// State is a partition's memory of its producers. It is not safe for
-// concurrent use: the log's append lock guards it. The zero value is no State;
-// use New.
+// State is the producer state of one partition. It is not safe for concurrent use, and the log's lock guards it. The zero value is not usable. Use
+// New.
 type State struct {
 	expirationMs int64
 	producers    map[kafka.ProducerID]*Entry
 	// idle counts the producers without an open transaction.
 	idle int
-	// open has the transactions without an end, unreplicated those whose end is at
-	// or above the high watermark; both ascend by first offset.
+	// open contains the transactions that have no marker yet. unreplicated contains those whose marker is at or above the high watermark. Both are
+	// sorted by first offset.
 	open, unreplicated []transaction
 	// end is the offset up to which the log is folded into the state.
 	end     kafka.Offset
 	pending pending
-	// guarded are the producers whose coordinators are being asked, and guards the guards
-	// that were given.
+	// guarded contains the producers whose verification is in progress. guards is the last guard that was issued.
 	guarded map[kafka.ProducerID]*guarded
 	guards  kafka.Guard
 }
 
-// transaction is one producer's range of offsets; last is where its marker is.
+// transaction is the offset range of one transaction. last is the offset of its marker.
 type transaction struct {
 	producer    kafka.ProducerID
 	first, last kafka.Offset
 }
 
-// New makes the state of a log that begins at start; expirationMs is
-// producer.id.expiration.ms.
+// New returns the empty state of a log that starts at offset start. expirationMs is producer.id.expiration.ms.
 func New(start kafka.Offset, expirationMs int64) *State {
 	return &State{expirationMs: expirationMs, end: start}
 }
@@ -194,18 +181,16 @@ func New(start kafka.Offset, expirationMs int64) *State {
 // SetExpiration changes producer.id.expiration.ms.
 func (s *State) SetExpiration(ms int64) { s.expirationMs = ms }
 
-// End is the offset (exclusive) up to which the log has been folded into s
-// (mapEndOffset).
+// End returns the offset (exclusive) up to which the log has been folded into s (mapEndOffset).
 func (s *State) End() kafka.Offset { return s.end }
 
-// SetEnd says that the log up to end holds nothing more for s: batches without
-// producers were appended, or a replay is over.
+// SetEnd sets the end offset without changing any producer. It is used after appending batches that have no producer ID, and after a replay.
 func (s *State) SetEnd(end kafka.Offset) { s.end = end }
 
-// Len is the number of producers that are remembered.
+// Len returns the number of producers.
 func (s *State) Len() int { return len(s.producers) }
 
-// Get returns what is known of a producer.
+// Get returns the state of a producer.
 func (s *State) Get(id kafka.ProducerID) (Entry, bool) {
 	if e := s.producers[id]; e != nil {
 		return *e, true
@@ -213,8 +198,7 @@ func (s *State) Get(id kafka.ProducerID) (Entry, bool) {
 	return Entry{}, false
 }
 
-// Entries copies what is known of all producers, by ascending id
-// (DescribeProducers; Snapshot).
+// Entries returns a copy of all entries, sorted by producer ID, for DescribeProducers and Snapshot.
 func (s *State) Entries() []Entry {
 	all := make([]Entry, 0, len(s.producers))
 	for _, e := range s.producers {
@@ -224,8 +208,7 @@ func (s *State) Entries() []Entry {
 	return all
 }
 
-// Clear forgets everything; the log now begins and ends at offset
-// (truncateFullyAndStartAt, and the first half of truncateAndReload).
+// Clear resets the state to an empty log that starts and ends at offset (truncateFullyAndStartAt, and the first half of truncateAndReload).
 func (s *State) Clear(offset kafka.Offset) {
 	clear(s.producers)
 	clear(s.guarded)
@@ -234,9 +217,9 @@ func (s *State) Clear(offset kafka.Offset) {
 	s.end = offset
 }
 
-// Load replaces the state by the entries of a snapshot taken at offset. The caller then
-// adds the log's batches from offset on. Expiry is left to Expire: it uses record timestamps,
-// so a producer that writes old records looks expired while its retries are still in flight.
+// Load replaces the state with the entries of a snapshot taken at offset. The caller then adds the log's batches from that offset onward. Load does
+// not expire producers. Expiration uses record timestamps, so a producer that writes old records would look expired while its retries are still in
+// flight.
 func (s *State) Load(entries []Entry, offset kafka.Offset) {
 	s.Clear(offset)
 	for i := range entries {
@@ -248,10 +231,9 @@ func (s *State) Load(entries []Entry, offset kafka.Offset) {
 	}
 }
 
-// Expire forgets the producers that have not written for
-// producer.id.expiration.ms and have no open transaction; it returns how many.
+// Expire removes the producers that have been idle for producer.id.expiration.ms and have no open transaction, and returns their number.
 func (s *State) Expire(nowMs int64) int {
-	s.forgetGuards(nowMs)
+	s.expireGuards(nowMs)
 	before := len(s.producers)
 	for id, e := range s.producers {
 		if s.expired(e, nowMs) {
@@ -266,7 +248,7 @@ func (s *State) expired(e *Entry, nowMs int64) bool {
 	return e.TransactionFirst == kafka.NoOffset && nowMs-e.TimestampMs >= s.expirationMs
 }
 
-// put makes e the entry of its producer and keeps idle and MaxIdle.
+// put stores e as the entry of its producer, updates the idle count, and enforces MaxIdle.
 func (s *State) put(e *Entry) {
 	if s.producers == nil {
 		s.producers = make(map[kafka.ProducerID]*Entry)
@@ -289,8 +271,7 @@ func (s *State) put(e *Entry) {
 	}
 }
 
-// evict forgets the sixteenth of the idle producers that wrote longest ago, so
-// that the sort is paid for by as many appends.
+// evict removes the MaxIdle/16 producers that have been idle longest. Evicting in bulk amortizes the sort over that number of appends.
 func (s *State) evict() {
 	idle := make([]*Entry, 0, s.idle)
 	for _, e := range s.producers {

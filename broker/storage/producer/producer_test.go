@@ -14,7 +14,7 @@ import (
 
 const day = 24 * 60 * 60 * 1000
 
-// data is the header of a data batch; the state looks at nothing else.
+// data describes the header of a data batch, which is all that the state reads.
 type data struct {
 	id            kafka.ProducerID
 	epoch         int16
@@ -50,7 +50,7 @@ func (d data) view() batch.View {
 	return v
 }
 
-// end is a control batch with the end of a transaction.
+// end describes a control batch with a transaction marker.
 type end struct {
 	id          kafka.ProducerID
 	epoch       int16
@@ -100,33 +100,33 @@ func TestSequences(t *testing.T) {
 		code   errors.Code
 		dup    bool
 	}{
-		"the next":                         {known, data{id: 7, epoch: 3, seq: 10}, Client, errors.None, false},
-		"a gap":                            {known, data{id: 7, epoch: 3, seq: 11}, Client, errors.OutOfOrderSequenceNumber, false},
-		"the last again":                   {known, data{id: 7, epoch: 3, seq: 5, count: 5}, Client, errors.None, true},
-		"one before again":                 {known, data{id: 7, epoch: 3, seq: 0, count: 5}, Client, errors.None, true},
-		"the last again, cut otherwise":    {known, data{id: 7, epoch: 3, seq: 5, count: 4}, Client, errors.OutOfOrderSequenceNumber, false},
-		"the last again of an older epoch": {known, data{id: 7, epoch: 2, seq: 5, count: 5}, Client, errors.InvalidProducerEpoch, false},
-		"a new epoch from 0":               {known, data{id: 7, epoch: 4, seq: 0}, Client, errors.None, false},
-		"a new epoch from elsewhere":       {known, data{id: 7, epoch: 4, seq: 10}, Client, errors.OutOfOrderSequenceNumber, false},
-		"unknown from 0":                   {nil, data{id: 7, epoch: 0, seq: 0}, Client, errors.None, false},
-		"unknown from elsewhere":           {nil, data{id: 7, epoch: 5, seq: 100}, Client, errors.None, false},
-		"replicated gap":                   {known, data{id: 7, epoch: 3, seq: 99}, Replication, errors.None, false},
-		"replicated old epoch":             {known, data{id: 7, epoch: 1, seq: 0}, Replication, errors.None, false},
-		"replicated duplicate":             {known, data{id: 7, epoch: 3, seq: 5, count: 5}, Replication, errors.None, false},
-		"a coordinator without sequence":   {known, data{id: 7, epoch: 3, seq: NoSequence}, Coordinator, errors.None, false},
-		"a coordinator with an old epoch":  {known, data{id: 7, epoch: 2, seq: NoSequence}, Coordinator, errors.InvalidProducerEpoch, false},
+		"next sequence number":                {known, data{id: 7, epoch: 3, seq: 10}, Client, errors.None, false},
+		"gap":                                 {known, data{id: 7, epoch: 3, seq: 11}, Client, errors.OutOfOrderSequenceNumber, false},
+		"retry of the last batch":             {known, data{id: 7, epoch: 3, seq: 5, count: 5}, Client, errors.None, true},
+		"retry of an earlier batch":           {known, data{id: 7, epoch: 3, seq: 0, count: 5}, Client, errors.None, true},
+		"retry with a different record count": {known, data{id: 7, epoch: 3, seq: 5, count: 4}, Client, errors.OutOfOrderSequenceNumber, false},
+		"retry with an older epoch":           {known, data{id: 7, epoch: 2, seq: 5, count: 5}, Client, errors.InvalidProducerEpoch, false},
+		"new epoch from 0":                    {known, data{id: 7, epoch: 4, seq: 0}, Client, errors.None, false},
+		"new epoch not from 0":                {known, data{id: 7, epoch: 4, seq: 10}, Client, errors.OutOfOrderSequenceNumber, false},
+		"unknown producer from 0":             {nil, data{id: 7, epoch: 0, seq: 0}, Client, errors.None, false},
+		"unknown producer not from 0":         {nil, data{id: 7, epoch: 5, seq: 100}, Client, errors.None, false},
+		"replicated gap":                      {known, data{id: 7, epoch: 3, seq: 99}, Replication, errors.None, false},
+		"replicated old epoch":                {known, data{id: 7, epoch: 1, seq: 0}, Replication, errors.None, false},
+		"replicated duplicate":                {known, data{id: 7, epoch: 3, seq: 5, count: 5}, Replication, errors.None, false},
+		"a coordinator without sequence":      {known, data{id: 7, epoch: 3, seq: NoSequence}, Coordinator, errors.None, false},
+		"a coordinator with an old epoch":     {known, data{id: 7, epoch: 2, seq: NoSequence}, Coordinator, errors.InvalidProducerEpoch, false},
 		"wrap to 0": {[]data{{id: 7, seq: math.MaxInt32 - 1, count: 2}}, data{id: 7, seq: 0}, Client, errors.None,
 			false},
 		"wrap within a batch": {[]data{{id: 7, seq: math.MaxInt32 - 1, count: 4}}, data{id: 7, seq: 2}, Client, errors.None,
 			false},
 		"wrapped duplicate": {[]data{{id: 7, seq: math.MaxInt32 - 1, count: 4}}, data{id: 7, seq: math.MaxInt32 - 1, count: 4},
 			Client, errors.None, true},
-		"0 again without wrap":                 {known, data{id: 7, epoch: 3, seq: 0}, Client, errors.OutOfOrderSequenceNumber, false},
-		"another producer":                     {known, data{id: 8, epoch: 0, seq: 0}, Client, errors.None, false},
-		"no producer":                          {known, data{id: -1, epoch: -1, seq: -1}, Client, errors.None, false},
-		"the sixth batch back is forgotten":    {sixBatches(), data{id: 7, seq: 0}, Client, errors.OutOfOrderSequenceNumber, false},
-		"the fifth batch back is remembered":   {sixBatches(), data{id: 7, seq: 1}, Client, errors.None, true},
-		"after a coordinator's unnumbered one": {[]data{{id: 7, seq: NoSequence}}, data{id: 7, seq: 0}, Client, errors.None, false},
+		"0 again without wrap":                    {known, data{id: 7, epoch: 3, seq: 0}, Client, errors.OutOfOrderSequenceNumber, false},
+		"another producer":                        {known, data{id: 8, epoch: 0, seq: 0}, Client, errors.None, false},
+		"no producer":                             {known, data{id: -1, epoch: -1, seq: -1}, Client, errors.None, false},
+		"sixth latest batch is not retained":      {sixBatches(), data{id: 7, seq: 0}, Client, errors.OutOfOrderSequenceNumber, false},
+		"fifth latest batch is retained":          {sixBatches(), data{id: 7, seq: 1}, Client, errors.None, true},
+		"after a batch without a sequence number": {[]data{{id: 7, seq: NoSequence}}, data{id: 7, seq: 0}, Client, errors.None, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := New(0, day)
@@ -157,7 +157,7 @@ func sixBatches() []data {
 	return all
 }
 
-func TestDuplicateNamesTheEarlierBatch(t *testing.T) {
+func TestDuplicateReturnsOriginalBatch(t *testing.T) {
 	s := New(0, day)
 	must(t, s, Client, data{id: 1, seq: 0, offset: 10, count: 3, at: 77}.view())
 	must(t, s, Client, data{id: 1, seq: 3, offset: 20, count: 1, at: 78}.view())
@@ -177,17 +177,17 @@ func TestMarkers(t *testing.T) {
 		origin  Origin
 		code    errors.Code
 	}{
-		"commits":                           {true, end{epoch: 2, coordinator: 5}, 0, Coordinator, errors.None},
-		"old epoch":                         {true, end{epoch: 1, coordinator: 5}, 0, Coordinator, errors.InvalidProducerEpoch},
-		"old epoch replicated":              {true, end{epoch: 1, coordinator: 5}, 0, Replication, errors.None},
-		"bumped epoch":                      {true, end{epoch: 3, coordinator: 5}, 0, Coordinator, errors.None},
-		"fenced coordinator":                {true, end{epoch: 2, coordinator: 3}, 0, Coordinator, errors.TransactionCoordinatorFenced},
-		"fenced coordinator replicated":     {true, end{epoch: 2, coordinator: 3}, 0, Replication, errors.None},
-		"version 2, the data's epoch":       {true, end{epoch: 2, coordinator: 5}, 2, Coordinator, errors.InvalidProducerEpoch},
-		"version 2, the next epoch":         {true, end{epoch: 3, coordinator: 5}, 2, Coordinator, errors.None},
-		"version 2, sent again":             {false, end{epoch: 2, coordinator: 5}, 2, Coordinator, errors.None},
-		"version 2, older than sent again":  {false, end{epoch: 1, coordinator: 5}, 2, Coordinator, errors.InvalidProducerEpoch},
-		"version 2, old epoch but no check": {true, end{epoch: 2, coordinator: 5}, 2, Replication, errors.None},
+		"commits":                              {true, end{epoch: 2, coordinator: 5}, 0, Coordinator, errors.None},
+		"old epoch":                            {true, end{epoch: 1, coordinator: 5}, 0, Coordinator, errors.InvalidProducerEpoch},
+		"old epoch replicated":                 {true, end{epoch: 1, coordinator: 5}, 0, Replication, errors.None},
+		"bumped epoch":                         {true, end{epoch: 3, coordinator: 5}, 0, Coordinator, errors.None},
+		"fenced coordinator":                   {true, end{epoch: 2, coordinator: 3}, 0, Coordinator, errors.TransactionCoordinatorFenced},
+		"fenced coordinator replicated":        {true, end{epoch: 2, coordinator: 3}, 0, Replication, errors.None},
+		"version 2, the data's epoch":          {true, end{epoch: 2, coordinator: 5}, 2, Coordinator, errors.InvalidProducerEpoch},
+		"version 2, the next epoch":            {true, end{epoch: 3, coordinator: 5}, 2, Coordinator, errors.None},
+		"version 2, retry":                     {false, end{epoch: 2, coordinator: 5}, 2, Coordinator, errors.None},
+		"version 2, retry with an older epoch": {false, end{epoch: 1, coordinator: 5}, 2, Coordinator, errors.InvalidProducerEpoch},
+		"version 2, stale epoch replicated":    {true, end{epoch: 2, coordinator: 5}, 2, Replication, errors.None},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := New(0, day)
@@ -231,13 +231,13 @@ func TestTransactionsAndTheLastStableOffset(t *testing.T) {
 		t.Errorf("oldest transaction wrote at %d, want 7", got)
 	}
 	if _, _, err := feed(s, Client, data{id: 1, offset: 3, seq: 2}.view(), 0); errors.CodeOf(err) != errors.InvalidTxnState {
-		t.Errorf("a plain batch within a transaction: %v", err)
+		t.Errorf("non-transactional batch in a transaction: got %v, want INVALID_TXN_STATE", err)
 	}
 	done := must(t, s, Coordinator, end{id: 1, offset: 3}.view())
 	if want := (Completed{Producer: 1, First: 0, Last: 3, Aborted: true, LastStable: 1}); len(done) != 1 || done[0] != want {
 		t.Fatalf("completed %+v, want %+v", done, want)
 	}
-	unstable(0) // its marker is not below the high watermark
+	unstable(0) // Its marker is not below the high watermark.
 	if o, _ := s.FirstUndecided(); o != 1 {
 		t.Errorf("first undecided offset is %d, want 1", o)
 	}
@@ -256,7 +256,7 @@ func TestTransactionsAndTheLastStableOffset(t *testing.T) {
 	}
 }
 
-// TestEmptyControlBatch: cleaning leaves the header of a marker behind.
+// TestEmptyControlBatch covers the empty batch that compaction leaves in place of a marker.
 func TestEmptyControlBatch(t *testing.T) {
 	s := New(0, day)
 	v := data{id: 4, epoch: 2, offset: 9}.view()
@@ -291,7 +291,7 @@ func TestProducersExpireOutsideOfTransactions(t *testing.T) {
 		t.Fatalf("%d expired, %d left", n, s.Len())
 	}
 	if n := s.Expire(1 << 40); n != 1 || s.Len() != 1 {
-		t.Fatalf("%d expired, %d left: the open transaction stays", n, s.Len())
+		t.Fatalf("%d expired, %d left; want only the producer with an open transaction to remain", n, s.Len())
 	}
 	entries := s.Entries()
 	s.Load([]Entry{entries[0], {ID: 9, TimestampMs: 1, TransactionFirst: kafka.NoOffset}}, 3)
@@ -303,20 +303,20 @@ func TestProducersExpireOutsideOfTransactions(t *testing.T) {
 	}
 }
 
-func TestTheLongestIdleProducersAreForgotten(t *testing.T) {
+func TestLongestIdleProducersAreEvicted(t *testing.T) {
 	s := New(0, day)
 	must(t, s, Client, data{id: 0, offset: 0, at: 1, transactional: true}.view())
 	for i := range MaxIdle + 1 {
 		must(t, s, Client, data{id: kafka.ProducerID(i + 1), offset: kafka.Offset(i + 1), at: int64(i)}.view())
 	}
 	if want := MaxIdle + 1 - MaxIdle/16 + 1; s.Len() != want {
-		t.Fatalf("%d producers are remembered, want %d", s.Len(), want)
+		t.Fatalf("got %d producers, want %d", s.Len(), want)
 	}
 	if _, ok := s.Get(0); !ok {
-		t.Error("a producer with an open transaction was forgotten")
+		t.Error("a producer with an open transaction was evicted")
 	}
 	if _, ok := s.Get(1); ok {
-		t.Error("the longest idle producer is still there")
+		t.Error("the longest idle producer was not evicted")
 	}
 }
 
@@ -336,15 +336,13 @@ func TestNoAllocationForAKnownProducer(t *testing.T) {
 	}
 	next()
 	if n := testing.AllocsPerRun(1000, next); n != 0 {
-		t.Errorf("%v allocations an append", n)
+		t.Errorf("got %v allocations per append, want 0", n)
 	}
 }
 
-// TestReplayIsTheState: what a follower builds from the log with Replication is
-// what the leader built while it checked clients and coordinators, and a snapshot
-// anywhere plus the rest of the log gives the same, but for batches older than the
-// snapshot's newest.
-func TestReplayIsTheState(t *testing.T) {
+// TestReplayRebuildsState checks that a follower that replays the log with Replication builds the same state as the leader that validated the
+// batches. A snapshot at any point plus the rest of the log must give the same state, except for batches older than the snapshot's latest.
+func TestReplayRebuildsState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		leader := New(0, day)
 		var log []batch.View

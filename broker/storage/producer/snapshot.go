@@ -9,18 +9,17 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// ErrCorrupt marks a producer snapshot that cannot be believed. The log then
-// deletes the file and builds the state from an older one or from its batches.
+// ErrCorrupt marks an invalid producer snapshot. The log then deletes the file and rebuilds the state from an older snapshot or from its batches.
 var ErrCorrupt = errors.New("producer snapshot is corrupt")
 
-// A .snapshot file, big endian (ProducerSnapshot v1). Only the newest batch of
-// a producer is in it (see History for the others):
+// The layout of a .snapshot file is big-endian (ProducerSnapshot v1). It contains only the latest batch of each producer. See History for the other
+// batches.
 //
 //	 0 version   int16   1
-//	 2 crc       uint32  CRC-32C of byte 6 to the end
+//	 2 crc       uint32  CRC-32C from byte 6 to the end
 //	 6 count     int32
 //	10 entries   count times:
-//	    0 producer id               int64
+//	    0 producer ID               int64
 //	    8 epoch                     int16
 //	   10 last sequence             int32  -1 without a batch
 //	   14 last offset               int64  -1 without a batch
@@ -37,11 +36,10 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checksum is that of a whole file.
+// checksum computes the checksum of a complete snapshot file.
 func checksum(file []byte) uint32 { return crc32.Checksum(file[crcFrom:], castagnoli) }
 
-// AppendSnapshot appends the bytes of a .snapshot file with these entries, in
-// their order, to dst.
+// AppendSnapshot appends to dst the content of a .snapshot file with the given entries, in the given order.
 func AppendSnapshot(dst []byte, entries []Entry) []byte {
 	from := len(dst)
 	dst = binary.BigEndian.AppendUint16(dst, snapshotVersion)
@@ -63,13 +61,12 @@ func AppendSnapshot(dst []byte, entries []Entry) []byte {
 	return dst
 }
 
-// Snapshot is the bytes of a .snapshot file of s at its End.
+// Snapshot returns the content of a .snapshot file for s at offset s.End().
 func (s *State) Snapshot() []byte {
 	return AppendSnapshot(make([]byte, 0, snapshotHeader+snapshotEntry*len(s.producers)), s.Entries())
 }
 
-// ParseSnapshot reads the bytes of a .snapshot file. It fails with ErrCorrupt.
-// The entries take about five times the memory of data.
+// ParseSnapshot parses the content of a .snapshot file. All errors wrap ErrCorrupt. The entries use about five times as much memory as data.
 func ParseSnapshot(data []byte) ([]Entry, error) {
 	entries, err := parseEntries(data)
 	if err != nil {
@@ -80,17 +77,17 @@ func ParseSnapshot(data []byte) ([]Entry, error) {
 
 func parseEntries(data []byte) ([]Entry, error) {
 	if len(data) < snapshotHeader {
-		return nil, fmt.Errorf("%w: it has %d bytes, and its header %d", ErrCorrupt, len(data), snapshotHeader)
+		return nil, fmt.Errorf("%w: %d bytes is shorter than the %d-byte header", ErrCorrupt, len(data), snapshotHeader)
 	}
 	if v := int16(binary.BigEndian.Uint16(data)); v != snapshotVersion {
-		return nil, fmt.Errorf("%w: version %d is not known", ErrCorrupt, v)
+		return nil, fmt.Errorf("%w: unsupported version %d", ErrCorrupt, v)
 	}
 	if stored, computed := binary.BigEndian.Uint32(data[2:]), checksum(data); stored != computed {
-		return nil, fmt.Errorf("%w: its checksum is %08x, and its bytes have %08x", ErrCorrupt, stored, computed)
+		return nil, fmt.Errorf("%w: checksum mismatch: stored %08x, computed %08x", ErrCorrupt, stored, computed)
 	}
 	count := int64(int32(binary.BigEndian.Uint32(data[crcFrom:])))
 	if rest := int64(len(data) - snapshotHeader); count*snapshotEntry != rest {
-		return nil, fmt.Errorf("%w: it declares %d producers in %d bytes", ErrCorrupt, count, rest)
+		return nil, fmt.Errorf("%w: producer count %d does not match %d bytes of entries", ErrCorrupt, count, rest)
 	}
 	entries := make([]Entry, 0, count)
 	for rest := data[snapshotHeader:]; len(rest) > 0; rest = rest[snapshotEntry:] {
@@ -99,22 +96,22 @@ func parseEntries(data []byte) ([]Entry, error) {
 	return entries, nil
 }
 
-// distinct refuses two entries of one producer, and two transactions that begin
-// at one offset: the state could not hold both, and no log has them.
+// distinct rejects two entries for the same producer, and two transactions that start at the same offset. The state could not represent them, and no
+// valid log contains them.
 func distinct(entries []Entry) error {
 	producers := make(map[kafka.ProducerID]bool, len(entries))
 	transactions := make(map[kafka.Offset]bool)
 	for i := range entries {
 		e := &entries[i]
 		if e.ID < 0 || producers[e.ID] {
-			return fmt.Errorf("%w: producer %d is in it twice, or is none", ErrCorrupt, e.ID)
+			return fmt.Errorf("%w: invalid or duplicate producer ID %d", ErrCorrupt, e.ID)
 		}
 		producers[e.ID] = true
 		if e.TransactionFirst == kafka.NoOffset {
 			continue
 		}
 		if transactions[e.TransactionFirst] {
-			return fmt.Errorf("%w: two transactions begin at offset %d", ErrCorrupt, e.TransactionFirst)
+			return fmt.Errorf("%w: two transactions start at offset %d", ErrCorrupt, e.TransactionFirst)
 		}
 		transactions[e.TransactionFirst] = true
 	}

@@ -23,10 +23,9 @@ func golden(t testing.TB, version, name string) []byte {
 	return b
 }
 
-// TestApachesLogGivesApachesFiles replays a partition that Apache wrote (five
-// codecs, idempotent producers, committed and aborted transactions, a fenced
-// epoch), and compares with the snapshots and the transaction index beside it.
-func TestApachesLogGivesApachesFiles(t *testing.T) {
+// TestReplayMatchesApacheFiles replays a partition that Apache Kafka wrote, and compares the result with that partition's snapshots and transaction
+// index. The partition has five codecs, idempotent producers, committed and aborted transactions, and a fenced epoch.
+func TestReplayMatchesApacheFiles(t *testing.T) {
 	for _, version := range versions {
 		t.Run(version, func(t *testing.T) {
 			s := New(0, 1<<60)
@@ -37,7 +36,7 @@ func TestApachesLogGivesApachesFiles(t *testing.T) {
 						t.Fatal(err)
 					}
 					if v.BaseOffset() == 46 && !bytes.Equal(s.Snapshot(), golden(t, version, "00000000000000000046.snapshot")) {
-						t.Errorf("another snapshot at 46: %+v", s.Entries())
+						t.Errorf("snapshot at offset 46 differs: %+v", s.Entries())
 					}
 					for _, c := range must(t, s, Replication, v) {
 						if c.Aborted {
@@ -47,16 +46,16 @@ func TestApachesLogGivesApachesFiles(t *testing.T) {
 				}
 			}
 			if !bytes.Equal(s.Snapshot(), golden(t, version, "00000000000000000058.snapshot")) {
-				t.Errorf("another snapshot at 58: %+v", s.Entries())
+				t.Errorf("snapshot at offset 58 differs: %+v", s.Entries())
 			}
 			if !bytes.Equal(index, golden(t, version, "00000000000000000046.txnindex")) {
-				t.Errorf("another transaction index: %x", index)
+				t.Errorf("transaction index differs: %x", index)
 			}
 		})
 	}
 }
 
-// appendIndex is an entry of a .txnindex file.
+// appendIndex appends an entry of a .txnindex file.
 func appendIndex(dst []byte, c Completed) []byte {
 	dst = append(dst, 0, 0)
 	for _, n := range []int64{int64(c.Producer), int64(c.First), int64(c.Last), int64(c.LastStable)} {
@@ -65,23 +64,23 @@ func appendIndex(dst []byte, c Completed) []byte {
 	return dst
 }
 
-func TestDamagedSnapshots(t *testing.T) {
+func TestCorruptSnapshots(t *testing.T) {
 	good := golden(t, "4.3.1", "00000000000000000058.snapshot")
 	for i := range good {
 		if _, err := ParseSnapshot(good[:i]); !errors.Is(err, ErrCorrupt) {
-			t.Fatalf("cut to %d bytes: %v", i, err)
+			t.Fatalf("truncated to %d bytes: got %v, want ErrCorrupt", i, err)
 		}
-		damaged := bytes.Clone(good)
-		damaged[i] ^= 0x40
-		if _, err := ParseSnapshot(damaged); !errors.Is(err, ErrCorrupt) {
-			t.Fatalf("byte %d changed: %v", i, err)
+		corrupt := bytes.Clone(good)
+		corrupt[i] ^= 0x40
+		if _, err := ParseSnapshot(corrupt); !errors.Is(err, ErrCorrupt) {
+			t.Fatalf("byte %d changed: got %v, want ErrCorrupt", i, err)
 		}
 	}
 	one := Entry{ID: 1, TransactionFirst: 5}
 	for name, entries := range map[string][]Entry{
-		"one producer twice":          {one, {ID: 1, TransactionFirst: -1}},
-		"two transactions, one start": {one, {ID: 2, TransactionFirst: 5}},
-		"no producer":                 {{ID: -1, TransactionFirst: -1}},
+		"duplicate producer":                          {one, {ID: 1, TransactionFirst: -1}},
+		"two transactions with the same first offset": {one, {ID: 2, TransactionFirst: 5}},
+		"negative producer ID":                        {{ID: -1, TransactionFirst: -1}},
 	} {
 		if _, err := ParseSnapshot(AppendSnapshot(nil, entries)); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)
@@ -98,7 +97,7 @@ func FuzzParseSnapshot(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		entries, err := ParseSnapshot(b)
 		if err != nil {
-			// With the right checksum the rest of the parser is reached.
+			// Fix the checksum to reach the rest of the parser.
 			if len(b) < snapshotHeader {
 				return
 			}
@@ -111,11 +110,11 @@ func FuzzParseSnapshot(f *testing.F) {
 		}
 		again, err := ParseSnapshot(AppendSnapshot(nil, entries))
 		if err != nil || len(again) != len(entries) {
-			t.Fatalf("%d entries come back as %d: %v", len(entries), len(again), err)
+			t.Fatalf("%d entries became %d after a round trip: %v", len(entries), len(again), err)
 		}
 		for i := range again {
 			if again[i] != entries[i] {
-				t.Fatalf("%+v comes back as %+v", entries[i], again[i])
+				t.Fatalf("%+v after a round trip is %+v", entries[i], again[i])
 			}
 		}
 		s := New(0, 1000)

@@ -11,29 +11,26 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Completed is a transaction with its end: what an entry of the transaction
-// index says if it was aborted (CompletedTxn, AbortedTxn).
+// Completed is a completed transaction. If it was aborted, it becomes an entry of the transaction index (CompletedTxn, AbortedTxn).
 type Completed struct {
 	Producer kafka.ProducerID
-	// First is the offset of the transaction's first batch, Last that of its marker.
+	// First is the offset of the transaction's first batch, and Last is the offset of its marker.
 	First, Last kafka.Offset
 	Aborted     bool
-	// LastStable is the last stable offset once this transaction has ended: the
-	// first offset of the next open one, or the offset after the marker.
+	// LastStable is the last stable offset after this transaction completes. It is the first offset of the oldest open transaction, or the offset after
+	// the marker if none is open.
 	LastStable kafka.Offset
 }
 
-// marker is the end of a transaction as a control batch says it.
+// marker is a decoded transaction marker.
 type marker struct {
 	coordinatorEpoch int32
 	abort            bool
 	timestampMs      int64
 }
 
-// readMarker reads the first record of a control batch; ok is false in an empty
-// batch, which cleaning leaves behind. The key is a version and a type, the value
-// a version and the coordinator's epoch (EndTransactionMarker); later versions may
-// only append fields.
+// readMarker parses the first record of a control batch. ok is false for an empty batch, which compaction can leave behind. The key contains a
+// version and a type, and the value contains a version and the coordinator epoch (EndTransactionMarker). Later versions may only append fields.
 func readMarker(v batch.View) (m marker, ok bool, err error) {
 	it := v.Records()
 	if !it.Next() {
@@ -46,7 +43,7 @@ func readMarker(v batch.View) (m marker, ok bool, err error) {
 	}
 	kind := int16(binary.BigEndian.Uint16(r.Key[2:]))
 	if kind != 0 && kind != 1 {
-		return marker{}, false, errors.New(errors.CorruptMessage, "control record at offset %d has type %d, which is no transaction marker",
+		return marker{}, false, errors.New(errors.CorruptMessage, "control record at offset %d has type %d, which is not a transaction marker",
 			v.BaseOffset(), kind)
 	}
 	m = marker{
@@ -71,8 +68,7 @@ func (s *State) addMarker(v batch.View, transactionVersion int16) error {
 			return err
 		}
 	}
-	// A transaction without data has no effect on the last stable offset, and so
-	// no entry in the index.
+	// A transaction without data does not affect the last stable offset, so it needs no index entry.
 	if u.TransactionFirst != kafka.NoOffset {
 		s.pending.completed = append(s.pending.completed, Completed{
 			Producer: u.ID, First: u.TransactionFirst, Last: v.BaseOffset(), Aborted: m.abort})
@@ -82,10 +78,9 @@ func (s *State) addMarker(v batch.View, transactionVersion int16) error {
 	return nil
 }
 
-// checkMarker refuses markers of fenced producers and fenced coordinators. From
-// transaction version 2 on every transaction has an epoch of its own (KIP-890), so
-// that a marker of the present epoch is stale, too; but a marker that is sent
-// again after its transaction has ended is taken, as is one of the last epoch.
+// checkMarker rejects markers from fenced producers and fenced coordinators. From transaction version 2, every transaction has its own epoch
+// (KIP-890), so a marker with the current epoch is also stale. The exceptions are a marker that is retried after its transaction has ended, and a
+// marker with the maximum epoch.
 func (u *update) checkMarker(m marker, epoch, transactionVersion int16) error {
 	stale := epoch < u.Epoch && !planted.Is(planted.MarkerWithoutEpoch)
 	if transactionVersion >= 2 && epoch == u.Epoch && !planted.Is(planted.DelayedEndTxn) {
@@ -96,16 +91,15 @@ func (u *update) checkMarker(m marker, epoch, transactionVersion int16) error {
 	}
 	if u.CoordinatorEpoch > m.coordinatorEpoch && !planted.Is(planted.AnyCoordinatorEpoch) {
 		return errors.New(errors.TransactionCoordinatorFenced,
-			"marker for producer %d comes from coordinator epoch %d, and epoch %d has been seen", u.ID, m.coordinatorEpoch, u.CoordinatorEpoch)
+			"marker for producer %d has stale coordinator epoch %d; the current coordinator epoch is %d", u.ID, m.coordinatorEpoch, u.CoordinatorEpoch)
 	}
 	return nil
 }
 
 const maxEpoch = 1<<15 - 1
 
-// FirstUnstable is the first offset of the oldest transaction that is open or
-// whose marker is not below the high watermark yet; false where there is none. The
-// last stable offset is this, or the high watermark.
+// FirstUnstable returns the first offset of the oldest transaction that is open or whose marker is not yet below the high watermark. It returns false
+// if there is none. The last stable offset is the minimum of this offset and the high watermark.
 func (s *State) FirstUnstable() (kafka.Offset, bool) {
 	switch {
 	case len(s.open) == 0 && len(s.unreplicated) == 0:
@@ -118,8 +112,8 @@ func (s *State) FirstUnstable() (kafka.Offset, bool) {
 	return min(s.open[0].first, s.unreplicated[0].first), true
 }
 
-// FirstUndecided is the first offset of the oldest open transaction, wherever
-// the high watermark is: compaction stops there. False where none is open.
+// FirstUndecided returns the first offset of the oldest open transaction, regardless of the high watermark, or false if none is open. Compaction must
+// not go beyond that offset.
 func (s *State) FirstUndecided() (kafka.Offset, bool) {
 	if len(s.open) == 0 {
 		return kafka.NoOffset, false
@@ -127,8 +121,8 @@ func (s *State) FirstUndecided() (kafka.Offset, bool) {
 	return s.open[0].first, true
 }
 
-// OldestTransactionMs is when the producer of the oldest open transaction last
-// wrote, or -1: a transaction is late when that is long ago.
+// OldestTransactionMs returns the time of the last write by the producer of the oldest open transaction, or -1 if there is none. A transaction is
+// late if that time is long ago.
 func (s *State) OldestTransactionMs() int64 {
 	if len(s.open) == 0 {
 		return -1
@@ -139,14 +133,14 @@ func (s *State) OldestTransactionMs() int64 {
 	return -1
 }
 
-// HighWatermark makes the transactions stable whose markers are below hw.
+// HighWatermark marks the transactions whose markers are below hw as stable.
 func (s *State) HighWatermark(hw kafka.Offset) {
 	if len(s.unreplicated) > 0 {
 		s.unreplicated = slices.DeleteFunc(s.unreplicated, func(t transaction) bool { return t.last < hw })
 	}
 }
 
-// LogStart says that the log begins at start now (onLogStartOffsetIncremented).
+// LogStart updates the state for a new log start offset (onLogStartOffsetIncremented).
 func (s *State) LogStart(start kafka.Offset) {
 	s.HighWatermark(start)
 	s.end = max(s.end, start)
@@ -157,13 +151,13 @@ func (s *State) start(t transaction) { s.open = insert(s.open, t) }
 func (s *State) complete(c *Completed) {
 	i, found := search(s.open, c.First)
 	if !found {
-		invariant.Broken("transaction of producer %d at offset %d ends at %d and was never begun", c.Producer, c.First, c.Last)
+		invariant.Broken("transaction of producer %d from offset %d was completed at offset %d but is not open", c.Producer, c.First, c.Last)
 	}
 	t := s.open[i]
 	t.last = c.Last
 	s.open = slices.Delete(s.open, i, i+1)
 	c.LastStable = c.Last + 1
-	// The next one may be the same producer's, where a follower appends both at once.
+	// The next open transaction may belong to the same producer if a follower appends both in one call.
 	for _, other := range s.open {
 		if other.producer != c.Producer || !planted.Is(planted.ForgetNextOfProducer) {
 			c.LastStable = other.first
@@ -173,7 +167,7 @@ func (s *State) complete(c *Completed) {
 	s.unreplicated = insert(s.unreplicated, t)
 }
 
-// insert puts t where it belongs, which nearly always is the end.
+// insert inserts t in order of first offset, which is almost always at the end.
 func insert(list []transaction, t transaction) []transaction {
 	i, found := search(list, t.first)
 	if found {

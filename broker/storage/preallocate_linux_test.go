@@ -16,7 +16,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// mountExt4 mounts a file system of its own, where alone room is reserved.
+// mountExt4 mounts a dedicated ext4 file system, because space is preallocated only on ext4.
 func mountExt4(t *testing.T, size int64) string {
 	t.Helper()
 	image, dir := filepath.Join(t.TempDir(), "image"), t.TempDir()
@@ -28,7 +28,7 @@ func mountExt4(t *testing.T, size int64) string {
 	}
 	for _, command := range [][]string{{"mkfs.ext4", "-q", "-m", "0", image}, {"mount", "-o", "loop", image, dir}} {
 		if out, err := exec.CommandContext(t.Context(), command[0], command[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("skipped: no ext4 of its own can be mounted: %v, %s", err, out)
+			t.Skipf("skipped: cannot mount an ext4 file system: %v, %s", err, out)
 		}
 	}
 	t.Cleanup(func() {
@@ -39,15 +39,15 @@ func mountExt4(t *testing.T, size int64) string {
 	return dir
 }
 
-// TestReservedRoomIsGivenBack: a segment that grows by large appends has little more room
-// on the disk than it needs, and none once it is full or cut, or its log closed.
-func TestReservedRoomIsGivenBack(t *testing.T) {
+// TestPreallocatedSpaceIsReleased checks that a segment that grows by large appends has only a little preallocated space, and none after it is rolled
+// or truncated or its log is closed.
+func TestPreallocatedSpaceIsReleased(t *testing.T) {
 	o := testOptions(t, vfs.Default, mountExt4(t, 256<<20))
 	o.Config.MaxMessageBytes = 2 << 20
 	l := mustOpen(t, o)
 	idle := func(when string) int64 {
 		t.Helper()
-		if err := l.Flush(); err != nil { // blocks that are only promised are counted later
+		if err := l.Flush(); err != nil { // Delayed allocations are not counted until they are flushed.
 			t.Fatal(err)
 		}
 		files, err := filepath.Glob(filepath.Join(o.Dir, "*"+logSuffix))
@@ -64,23 +64,23 @@ func TestReservedRoomIsGivenBack(t *testing.T) {
 		}
 		return idle
 	}
-	const block = 64 << 10 // and what the file system needs to find them
+	const block = 64 << 10 // includes the file system's metadata for the blocks
 	want := appendN(t, l, 32, 1000, 1000, 1)
 	if got := idle("active"); got <= block || got > maxAhead {
-		t.Errorf("an active segment of %d bytes has %d more on the disk", l.Size(), got)
+		t.Errorf("active segment of %d bytes has an unexpected %d preallocated bytes", l.Size(), got)
 	}
 	if err := l.Roll(testNow); err != nil {
 		t.Fatal(err)
 	}
 	if got := idle("full"); got > block {
-		t.Errorf("a full segment has %d bytes on the disk that nobody writes to", got)
+		t.Errorf("rolled segment has %d unused preallocated bytes", got)
 	}
 	want = append(want, appendN(t, l, 32, 1000, 1000, 1)...)
 	if err := l.TruncateTo(l.LogEnd() - 1000); err != nil {
 		t.Fatal(err)
 	}
-	if got := idle("cut"); got > block {
-		t.Errorf("a segment that was cut has %d bytes on the disk that nobody writes to", got)
+	if got := idle("truncated"); got > block {
+		t.Errorf("truncated segment has %d unused preallocated bytes", got)
 	}
 	kept := want[:l.Size()]
 	kept = append(kept[:len(kept):len(kept)], appendN(t, l, 2, 1000, 1000, 1)...)
@@ -91,21 +91,21 @@ func TestReservedRoomIsGivenBack(t *testing.T) {
 	l = mustOpen(t, o)
 	defer l.Close()
 	if got := idle("closed"); got > 2*block {
-		t.Errorf("a log that was closed has %d bytes on the disk that nobody writes to", got)
+		t.Errorf("closed log has %d unused preallocated bytes", got)
 	}
 	if got := readAll(t, l, 8<<20); !bytes.Equal(got, kept) {
-		t.Errorf("%d bytes came back, want %d", len(got), len(kept))
+		t.Errorf("got %d bytes after reopening, want %d", len(got), len(kept))
 	}
 }
 
-// TestReserveLeavesOthersTheLastRoom: on a disk that is nearly full an append takes what it needs. Asked for more than
-// there is, ext4 takes all that is left, and nobody else can write.
-func TestReserveLeavesOthersTheLastRoom(t *testing.T) {
+// TestNoPreallocationOnNearlyFullDisk checks that an append to a nearly full disk takes only the space that it needs. If a preallocation exceeds the
+// free space, ext4 allocates all of it, and all other writes fail.
+func TestNoPreallocationOnNearlyFullDisk(t *testing.T) {
 	o := testOptions(t, vfs.Default, mountExt4(t, 128<<20))
 	l := mustOpen(t, o)
 	defer l.Close()
 	appendN(t, l, 32, 1000, 1000, 1)
-	if err := l.TruncateTo(l.LogEnd() - 1000); err != nil { // nothing is reserved now
+	if err := l.TruncateTo(l.LogEnd() - 1000); err != nil { // This releases the preallocated space.
 		t.Fatal(err)
 	}
 	free := func() int64 {
@@ -127,13 +127,13 @@ func TestReserveLeavesOthersTheLastRoom(t *testing.T) {
 	}
 	appendN(t, l, 1, 100, 1000, 1)
 	if left := free(); left < last/2 {
-		t.Errorf("of %d bytes that were free an append of 100 kB has left %d", last, left)
+		t.Errorf("%d bytes were free, and an append of 100 kB left only %d", last, left)
 	}
 }
 
-// TestGivingBackRoomKeepsTheAgeOfASegment: after a restart the time of its file is all that tells
-// how old records without timestamps are.
-func TestGivingBackRoomKeepsTheAgeOfASegment(t *testing.T) {
+// TestReleasingSpaceKeepsModTime checks that releasing preallocated space preserves the modification time. After a restart, that time alone
+// determines the age of records without timestamps.
+func TestReleasingSpaceKeepsModTime(t *testing.T) {
 	l := mustOpen(t, testOptions(t, vfs.Default, t.TempDir()))
 	written := time.Unix(1_000_000_000, 0)
 	keeps := func(when string, do func() error) {
@@ -150,7 +150,7 @@ func TestGivingBackRoomKeepsTheAgeOfASegment(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !info.ModTime().Equal(written) {
-			t.Errorf("%s: a segment of %v seems to be of %v", when, written, info.ModTime())
+			t.Errorf("%s: modification time changed from %v to %v", when, written, info.ModTime())
 		}
 	}
 	keeps("rolled", func() error { return l.Roll(testNow) })

@@ -12,9 +12,8 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// TestKeptLogs: the log of a deleted topic is given back whole, also by the next process and under another
-// name, until its time is over.
-func TestKeptLogs(t *testing.T) {
+// TestRetainedLogs checks that the log of a deleted topic can be restored intact until it expires, even after a restart and under another name.
+func TestRetainedLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const day = 24 * time.Hour
 		mem := vfs.FS(pebblevfs.NewMem())
@@ -27,32 +26,32 @@ func TestKeptLogs(t *testing.T) {
 		kept := func(i int) Kept {
 			return Kept{Topic: "t", TopicID: topicA, Partition: kafka.PartitionID(i), Partitions: 3, Configs: map[string]string{"k": "v"}}
 		}
-		mustCreate(t, d, part("t", 3)) // it has no directory yet
+		mustCreate(t, d, part("t", 3)) // This log has no directory yet.
 		if err := d.Keep(day.Milliseconds(), kept(0), kept(1), kept(2), kept(3)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := d.Get(part("t", 0)); !stderrors.Is(err, ErrNoLog) {
-			t.Errorf("a deleted log: %v", err)
+			t.Errorf("Get of a deleted log: got %v, want ErrNoLog", err)
 		}
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		for _, k := range d.Kept() {
 			if k.LogEnd != 10 && k.Partition != 3 || !k.Synced || k.Configs["k"] != "v" ||
 				k.Directory != o.Directories[0].ID || k.LeftMs > (23*time.Hour).Milliseconds() {
-				t.Errorf("kept is %+v", k)
+				t.Errorf("unexpected retained log %+v", k)
 			}
 		}
 		revive := func(p kafka.TopicPartition, topic kafka.TopicID, want bool) {
 			t.Helper()
 			if was, err := d.Revive(p, topic); was != want || err != nil {
-				t.Fatalf("%s is given back: %t, %v", p, was, err)
+				t.Fatalf("restore %s: unexpected result %t, %v", p, was, err)
 			}
 		}
-		revive(part("t", 0), kafka.TopicID{0xbb}, false) // another topic of the name
+		revive(part("t", 0), kafka.TopicID{0xbb}, false) // a different topic with the same name
 		revive(part("t", 0), topicA, true)
 		revive(part("t", 0), topicA, false)
 		if l := mustGet(t, d, part("t", 0)); l.LogEnd() != 10 || l.TopicID() != topicA {
-			t.Errorf("the log ends at %d", l.LogEnd())
+			t.Errorf("restored log: got log end offset %d, want 10", l.LogEnd())
 		}
 		stop()
 		if err := d.Close(1); err != nil {
@@ -62,16 +61,16 @@ func TestKeptLogs(t *testing.T) {
 		d = mustOpenDirs(t, o)
 		stop = runDirs(d)
 		if n := len(d.Kept()); n != 3 {
-			t.Errorf("%d logs are kept after a restart, want 3", n)
+			t.Errorf("got %d retained logs after a restart, want 3", n)
 		}
 		revive(part("other", 1), topicA, true)
 		if l := mustGet(t, d, part("other", 1)); l.LogEnd() != 10 {
-			t.Errorf("under another name the log ends at %d", l.LogEnd())
+			t.Errorf("log restored under another name: got log end offset %d, want 10", l.LogEnd())
 		}
 		time.Sleep(day)
 		synctest.Wait()
 		if n := countSuffix(listAll(t, mem, "/a"), "-delete"); n != 0 || len(d.Kept()) != 0 {
-			t.Errorf("%d directories are left after the time", n)
+			t.Errorf("got %d deleted directories after expiry, want 0", n)
 		}
 		if err := d.Keep(day.Milliseconds(), Kept{Topic: "other", TopicID: topicA, Partition: 1, Partitions: 3}); err != nil {
 			t.Fatal(err)
@@ -80,7 +79,7 @@ func TestKeptLogs(t *testing.T) {
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if n := countSuffix(listAll(t, mem, "/a"), "-delete"); n != 0 {
-			t.Errorf("%d directories are left that were purged", n)
+			t.Errorf("got %d deleted directories after the purge, want 0", n)
 		}
 		stop()
 		if err := d.Close(1); err != nil {

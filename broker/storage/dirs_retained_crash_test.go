@@ -10,10 +10,9 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestKeptLogsSurviveACrash kills the process, and cuts the power, at every change of a name while a log is deleted and
-// given back. After a kill it is there or can be given back; after a power cut that holds from when it was brought to
-// the disk.
-func TestKeptLogsSurviveACrash(t *testing.T) {
+// TestRetainedLogsSurviveACrash simulates a kill and a power loss at every rename and removal while a log is deleted and restored. After a kill, the
+// log must exist or be restorable. After a power loss, the same holds once the log has been synced.
+func TestRetainedLogsSurviveACrash(t *testing.T) {
 	mem := pebblevfs.NewCrashableMem()
 	disk := &crashing{FS: mem, mem: mem}
 	o := dirsOptions(t, disk, "/a")
@@ -27,13 +26,13 @@ func TestKeptLogsSurviveACrash(t *testing.T) {
 	if err := d.Keep(1<<40, Kept{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}
-	d.mindKept()
-	disk.cut("on the disk")
+	d.maintainRetained()
+	disk.takeImages("synced")
 	safe := len(disk.images) - 3
 	if was, err := d.Revive(p, topicA); !was || err != nil {
 		t.Fatal(was, err)
 	}
-	disk.cut("given back")
+	disk.takeImages("restored")
 	if safe < 6 || len(disk.images) < safe+9 {
 		t.Fatal("too few images", safe, len(disk.images))
 	}
@@ -41,17 +40,17 @@ func TestKeptLogsSurviveACrash(t *testing.T) {
 		crashed, at := o, disk.at[i]
 		crashed.FS = image
 		again := mustOpenDirs(t, crashed)
-		_, there := again.Where(p)
-		if killed := i%3 == 2; (killed || i >= safe) && !there && len(again.Kept()) == 0 {
+		_, exists := again.Where(p)
+		if killed := i%3 == 2; (killed || i >= safe) && !exists && len(again.Kept()) == 0 {
 			t.Errorf("%s: the log is lost", at)
 		}
-		if !there {
-			if there, _ = again.Revive(p, topicA); !there {
+		if !exists {
+			if exists, _ = again.Revive(p, topicA); !exists {
 				continue
 			}
 		}
 		if got := readAll(t, mustGet(t, again, p), 1<<20); !bytes.Equal(got, written) {
-			t.Errorf("%s: %d bytes of %d", at, len(got), len(written))
+			t.Errorf("%s: got %d bytes, want %d", at, len(got), len(written))
 		}
 		if err := again.Close(1); err != nil {
 			t.Errorf("%s: %v", at, err)
@@ -59,9 +58,9 @@ func TestKeptLogsSurviveACrash(t *testing.T) {
 	}
 }
 
-// TestUnopenedRevivedLogs: a log that was given back, and that nobody has asked for, does not make the next stop an
-// unclean one, whether it was brought to the disk before or not.
-func TestUnopenedRevivedLogs(t *testing.T) {
+// TestUnopenedRestoredLogs checks that a restored log that was never opened does not make the next shutdown unclean, whether or not it had been
+// synced.
+func TestUnopenedRestoredLogs(t *testing.T) {
 	for _, synced := range []bool{true, false} {
 		mem := pebblevfs.NewMem()
 		o := dirsOptions(t, mem, "/a")
@@ -71,7 +70,7 @@ func TestUnopenedRevivedLogs(t *testing.T) {
 			t.Fatal(err)
 		}
 		if synced {
-			d.mindKept()
+			d.maintainRetained()
 		}
 		if was, err := d.Revive(part("t", 0), topicA); !was || err != nil {
 			t.Fatal(was, err)
@@ -81,10 +80,10 @@ func TestUnopenedRevivedLogs(t *testing.T) {
 		}
 		d = mustOpenDirs(t, o)
 		if got := d.PreviousEpoch(); got != 7 {
-			t.Errorf("synced %t: the stop was not clean: epoch %d", synced, got)
+			t.Errorf("synced %t: shutdown was not clean: got epoch %d, want 7", synced, got)
 		}
 		if got := readAll(t, mustGet(t, d, part("t", 0)), 1<<20); !bytes.Equal(got, written) {
-			t.Errorf("synced %t: %d bytes of %d", synced, len(got), len(written))
+			t.Errorf("synced %t: got %d bytes, want %d", synced, len(got), len(written))
 		}
 		if err := d.Close(8); err != nil {
 			t.Fatal(err)
@@ -92,8 +91,8 @@ func TestUnopenedRevivedLogs(t *testing.T) {
 	}
 }
 
-// TestWhoWantsTheRoomOfKeptLogs: a disk with less free than is to be, and one that refuses clients.
-func TestWhoWantsTheRoomOfKeptLogs(t *testing.T) {
+// TestRetainedShortfall covers a disk below the required free percentage, and a disk that rejects produce requests.
+func TestRetainedShortfall(t *testing.T) {
 	for _, c := range []struct {
 		s       diskspace.Status
 		percent int
@@ -104,13 +103,13 @@ func TestWhoWantsTheRoomOfKeptLogs(t *testing.T) {
 		{diskspace.Status{Free: 150, Total: 1000}, 0, -150},
 		{diskspace.Status{Free: 10, Total: 1000, State: diskspace.Low, NeedFree: 60}, 0, 50},
 	} {
-		if got := missingForKept(c.s, c.percent); got != c.want {
-			t.Errorf("%+v lacks %d bytes for %d%%, want %d", c.s, got, c.percent, c.want)
+		if got := retainedShortfall(c.s, c.percent); got != c.want {
+			t.Errorf("%+v: got a shortfall of %d bytes for %d%%, want %d", c.s, got, c.percent, c.want)
 		}
 	}
 }
 
-// TestPurgedBeforeTheDeletion: what is purged before this broker hears of the deletion is not kept.
+// TestPurgedBeforeTheDeletion checks that a topic that is purged before this broker learns of its deletion is not retained.
 func TestPurgedBeforeTheDeletion(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
 	for i := range 2 {
@@ -121,10 +120,10 @@ func TestPurgedBeforeTheDeletion(t *testing.T) {
 		t.Fatal(err)
 	}
 	if kept := d.Kept(); len(kept) != 0 {
-		t.Errorf("kept are %+v", kept)
+		t.Errorf("got retained logs %+v, want none", kept)
 	}
-	if _, there := d.Where(kafka.TopicPartition{Topic: "t"}); there {
-		t.Error("it is there still")
+	if _, exists := d.Where(kafka.TopicPartition{Topic: "t"}); exists {
+		t.Error("partition still exists")
 	}
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)

@@ -16,18 +16,18 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// TestRevivedAfterAPassingError: where the directory of a kept log cannot be renamed for a moment, the log is given back the
-// next time. Who was told that there is none would make an empty one in its place. Where the new name alone is not on the disk,
-// the log is given back, and what said that it was deleted stays; it says nothing of the next deletion.
-func TestRevivedAfterAPassingError(t *testing.T) {
+// TestRestoreAfterTransientError checks that a restore whose rename fails returns an error and succeeds on retry. A caller that was told that there
+// is no retained log would create an empty one instead. If only the fsync of the new name fails, the log is restored and its metadata file remains.
+// That file must not apply to the next deletion.
+func TestRestoreAfterTransientError(t *testing.T) {
 	for _, c := range []struct {
-		name    string
-		refused errorfs.OpKind
-		back    bool
+		name   string
+		failOp errorfs.OpKind
+		back   bool
 	}{{"rename", errorfs.OpRename, false}, {"fsync", errorfs.OpOpenDir, true}} {
 		failing := false
 		disk := errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if failing && op.Kind == c.refused {
+			if failing && op.Kind == c.failOp {
 				return syscall.EMFILE
 			}
 			return nil
@@ -40,14 +40,14 @@ func TestRevivedAfterAPassingError(t *testing.T) {
 		}
 		failing = true
 		if was, err := d.Revive(p, topicA); was != c.back || (err == nil) != c.back {
-			t.Fatalf("%s: given back: %t, %v", c.name, was, err)
+			t.Fatalf("%s: first restore: unexpected result %t, %v", c.name, was, err)
 		}
 		failing = false
 		if was, err := d.Revive(p, topicA); was == c.back || err != nil {
-			t.Fatalf("%s: given back the second time: %t, %v", c.name, was, err)
+			t.Fatalf("%s: second restore: unexpected result %t, %v", c.name, was, err)
 		}
 		if got := readAll(t, mustGet(t, d, p), 1<<20); !bytes.Equal(got, written) {
-			t.Errorf("%s: %d bytes of %d", c.name, len(got), len(written))
+			t.Errorf("%s: got %d bytes, want %d", c.name, len(got), len(written))
 		}
 		if err := d.Delete(p); err != nil {
 			t.Fatal(err)
@@ -57,7 +57,7 @@ func TestRevivedAfterAPassingError(t *testing.T) {
 		}
 		d = mustOpenDirs(t, o)
 		if kept := d.Kept(); len(kept) != 0 {
-			t.Errorf("%s: what was deleted for good is kept: %+v", c.name, kept)
+			t.Errorf("%s: permanently deleted log is retained: %+v", c.name, kept)
 		}
 		if err := d.Close(1); err != nil {
 			t.Fatal(err)
@@ -65,67 +65,67 @@ func TestRevivedAfterAPassingError(t *testing.T) {
 	}
 }
 
-// TestTwoKeptLogsOfAPartition: a disk that was away brings one of an earlier deletion. The newer can be given back, and the
-// other is removed.
-func TestTwoKeptLogsOfAPartition(t *testing.T) {
+// TestTwoRetainedLogsOfAPartition simulates a disk that returns with the retained log of an earlier deletion. The newer log must be restorable, and
+// the older one must be deleted.
+func TestTwoRetainedLogsOfAPartition(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	o := dirsOptions(t, mem, "/a", "/b")
 	for i, dir := range o.Directories {
 		name := dirName(part("t", 0), deleting, kafka.UUID{byte(i)})
 		kept := Kept{Topic: "t", TopicID: topicA, Partitions: 1, PartitionEpoch: kafka.PartitionEpoch(5 - i), LeftMs: 1 << 40}
-		text, err := json.Marshal(keptNote{kept, name})
+		text, err := json.Marshal(retainedMetadata{kept, name})
 		if err == nil {
 			err = mem.MkdirAll(mem.PathJoin(dir.Path, name), 0o755)
 		}
 		if err == nil {
-			err = vfs.Replace(mem, mem.PathJoin(dir.Path, name, keptFile), text)
+			err = vfs.Replace(mem, mem.PathJoin(dir.Path, name, retainedFile), text)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	d := mustOpenDirs(t, o)
-	if kept := d.Kept(); len(kept) != 1 || kept[0].PartitionEpoch != 5 || len(d.doomed) != 1 || !strings.HasPrefix(d.doomed[0].path, "/b/") {
-		t.Errorf("kept are %+v, and removed is %+v", kept, d.doomed)
+	if kept := d.Kept(); len(kept) != 1 || kept[0].PartitionEpoch != 5 || len(d.pendingDeletes) != 1 || !strings.HasPrefix(d.pendingDeletes[0].path, "/b/") {
+		t.Errorf("got retained logs %+v and pending deletions %+v, want the newer log retained and the one in /b deleted", kept, d.pendingDeletes)
 	}
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestHeldLogsAreNotGivenUp, also if somebody has asked for them just now, while the room was counted.
-func TestHeldLogsAreNotGivenUp(t *testing.T) {
+// TestHeldLogsAreNotEvicted checks that a hold protects a log even if it arrives after the log was selected for eviction.
+func TestHeldLogsAreNotEvicted(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
 	appendN(t, mustCreate(t, d, part("t", 0)), 1, 1, 50, 0)
 	if err := d.Keep(1<<40, Kept{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}
-	k := d.kept[keptID{topicA, 0}]
+	k := d.retained[retainedID{topicA, 0}]
 	d.Hold(topicA)
-	if d.giveUp(k, d.nowMs()) || len(d.Kept()) != 1 {
-		t.Error("it was given up")
+	if d.evictOne(k, d.nowMs()) || len(d.Kept()) != 1 {
+		t.Error("held log was evicted")
 	}
-	if !d.giveUp(k, d.nowMs()+holdMs) || len(d.Kept()) != 0 {
-		t.Error("it is held for too long")
+	if !d.evictOne(k, d.nowMs()+holdMs) || len(d.Kept()) != 0 {
+		t.Error("log was not evicted after the hold expired")
 	}
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// slowly is a disk on which a new name takes a while.
-type slowly struct{ vfs.FS }
+// slowRenameFS is a file system with slow renames.
+type slowRenameFS struct{ vfs.FS }
 
-func (s slowly) Rename(from, to string) error {
+func (s slowRenameFS) Rename(from, to string) error {
 	time.Sleep(50 * time.Millisecond)
 	return s.FS.Rename(from, to)
 }
 
-// TestManyKeptLogs: they are brought to the disk by and by, and those that somebody waits for at once.
-func TestManyKeptLogs(t *testing.T) {
+// TestManyRetainedLogs checks that retained logs are synced gradually, except for held logs, which are synced immediately.
+func TestManyRetainedLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const partitions = 40
-		d := mustOpenDirs(t, dirsOptions(t, slowly{pebblevfs.NewMem()}, "/a"))
+		d := mustOpenDirs(t, dirsOptions(t, slowRenameFS{pebblevfs.NewMem()}, "/a"))
 		for i := range partitions {
 			appendN(t, mustCreate(t, d, part("t", i)), 1, 1, 50, 0)
 			if err := d.Keep(1<<40, Kept{Topic: "t", TopicID: topicA, Partition: kafka.PartitionID(i), Partitions: partitions}); err != nil {
@@ -141,14 +141,14 @@ func TestManyKeptLogs(t *testing.T) {
 			return n
 		}
 		if d.KeptBytes() == 0 {
-			t.Error("what is kept has no size")
+			t.Error("retained logs have a total size of 0")
 		}
-		if d.mindKept(); safe() == 0 || safe() > partitions/2 {
-			t.Errorf("%d of %d after the first turn", safe(), partitions)
+		if d.maintainRetained(); safe() == 0 || safe() > partitions/2 {
+			t.Errorf("%d of %d logs synced after the first pass, want some but at most half", safe(), partitions)
 		}
 		d.Hold(topicA)
-		if d.mindKept(); safe() != partitions {
-			t.Errorf("%d of %d when they are wanted", safe(), partitions)
+		if d.maintainRetained(); safe() != partitions {
+			t.Errorf("%d of %d logs synced after the hold, want all", safe(), partitions)
 		}
 	})
 }

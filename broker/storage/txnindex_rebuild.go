@@ -10,43 +10,42 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// errAborted marks an index of aborted transactions that does not read back. It is found
-// out from the log then, as by Apache when a log is loaded (LogLoader.recoverSegment).
-var errAborted = errors.New("the aborted transactions cannot be read")
+// errTxnIndex marks a corrupt transaction index. The index is rebuilt from the log, as Apache Kafka does when it loads a log
+// (LogLoader.recoverSegment).
+var errTxnIndex = errors.New("cannot read the aborted transactions")
 
-// mendAborted builds the indexes of aborted transactions anew that do not read back.
-func (l *Log) mendAborted() error {
+// repairAborted rebuilds all corrupt transaction indexes.
+func (l *Log) repairAborted() error {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	return l.rebuildAborted()
 }
 
-// rebuildAborted is mendAborted with appending held. An index that cannot be built
-// because batches are damaged stays lost: nobody may read committed records from its
-// segment, as nothing says which those are.
+// rebuildAborted is like repairAborted, but l.appending must be held. If corrupt batches prevent the rebuild, the index stays unavailable.
+// read_committed fetches from its segment then fail, because it is unknown which records are committed.
 func (l *Log) rebuildAborted() error {
 	all := *l.segments.Load()
 	var lost error
 	for i, s := range all {
 		_, err := s.aborted.all()
-		if !errors.Is(err, errAborted) {
+		if !errors.Is(err, errTxnIndex) {
 			continue
 		}
-		l.logger.Warn("an index is built anew", "partition", l.options.Partition.String(), "file", s.aborted.file.name(), "error", err)
+		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.aborted.file.name(), "error", err)
 		list, err := l.findAborted(all, i)
 		switch {
 		case err == nil:
 			err = s.aborted.replace(list)
-		case faultOf(err) == damageFault:
-			s.aborted.lose(err)
+		case faultOf(err) == corruptionFault:
+			s.aborted.markLost(err)
 		}
 		lost = errors.Join(lost, err)
 	}
 	return lost
 }
 
-// findAborted reads the aborted transactions whose markers are in the i-th segment from
-// the batches, beginning with the producers' states before it.
+// findAborted returns the aborted transactions whose markers are in segment i. It replays the batches, starting from the latest producer snapshot
+// before that segment.
 func (l *Log) findAborted(all []*segment, i int) ([]AbortedTransaction, error) {
 	states, from := l.statesBefore(all[0].base, all[i].base)
 	var found []AbortedTransaction
@@ -62,9 +61,8 @@ func (l *Log) findAborted(all []*segment, i int) ([]AbortedTransaction, error) {
 	return found, nil
 }
 
-// statesBefore are the producers' states of the newest snapshot that is not after an
-// offset and reads back, and where it was taken; none at the log's first offset if there
-// is no such snapshot.
+// statesBefore returns the producer state from the latest readable snapshot at or before base, and the offset of that snapshot. If there is no such
+// snapshot, it returns an empty state at offset first.
 func (l *Log) statesBefore(first, base kafka.Offset) (*producer.State, kafka.Offset) {
 	states := producer.New(first, math.MaxInt64)
 	for i := len(l.snapshots) - 1; i >= 0; i-- {
@@ -116,7 +114,7 @@ func (s *segment) replay(states *producer.State, position int64, from, to kafka.
 	return found, nil
 }
 
-// abortedOf are the aborted ones of transactions that have ended.
+// abortedOf returns the aborted transactions among the completed ones.
 func abortedOf(ended []producer.Completed) (all []AbortedTransaction) {
 	for _, t := range ended {
 		if t.Aborted {
@@ -126,8 +124,7 @@ func abortedOf(ended []producer.Completed) (all []AbortedTransaction) {
 	return all
 }
 
-// replace makes these the entries of an index that did not read back, durably and at
-// once: one that lacks some would show what was aborted.
+// replace durably and atomically replaces the entries of a corrupt index. A partial index would expose aborted records.
 func (x *txnIndex) replace(list []AbortedTransaction) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -136,14 +133,14 @@ func (x *txnIndex) replace(list []AbortedTransaction) error {
 		data = appendAborted(data, a)
 	}
 	if err := vfs.Replace(x.file.cache.fs, x.file.name(), data); err != nil {
-		return fmt.Errorf("build %s anew: %w", x.file.name(), err)
+		return fmt.Errorf("rebuild %s: %w", x.file.name(), err)
 	}
 	x.loaded, x.lost, x.list, x.dirty = true, nil, list, false
-	return x.file.rest() // whoever opens it next gets the new file
+	return x.file.closeIfIdle() // The next acquire opens the new file.
 }
 
-// lose notes that the entries cannot be known.
-func (x *txnIndex) lose(why error) {
+// markLost records that the entries cannot be recovered.
+func (x *txnIndex) markLost(why error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.lost = why

@@ -9,17 +9,15 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// settleNames finishes what a crash interrupted (LogLoader
-// .removeTempFilesAndCollectSwapFiles and what follows it) and returns the names
-// that stay: deletions are finished, compactions that had not ended are thrown
-// away, and those that had ended take the place of the segments they were made
-// from.
-func (l *Log) settleNames() ([]string, error) {
+// completeInterruptedOps completes the file operations that a crash interrupted, and returns the remaining file names
+// (LogLoader.removeTempFilesAndCollectSwapFiles and the steps after it). It finishes deletions, discards unfinished compactions, and swaps in the
+// output of finished compactions.
+func (l *Log) completeInterruptedOps() ([]string, error) {
 	names, err := l.fs().List(l.dir)
 	if err != nil {
 		return nil, err
 	}
-	swaps, changed, err := l.removeRemains(names)
+	swaps, changed, err := l.removeTempFiles(names)
 	if err != nil {
 		return nil, err
 	}
@@ -42,10 +40,9 @@ func (l *Log) settleNames() ([]string, error) {
 	return l.fs().List(l.dir)
 }
 
-// removeRemains removes what is to be deleted or was never finished, and returns
-// the files of finished compactions. A compaction that was about to give its
-// files their names has both kinds: all of it is thrown away.
-func (l *Log) removeRemains(names []string) (swaps []string, changed bool, err error) {
+// removeTempFiles removes deleted and unfinished files, and returns the .swap files of finished compactions. A compaction that crashed while renaming
+// its files to .swap has both .cleaned and .swap files, and all of them are discarded.
+func (l *Log) removeTempFiles(names []string) (swaps []string, changed bool, err error) {
 	unfinished := kafka.Offset(math.MaxInt64)
 	for _, name := range names {
 		base, suffix, ok := parseName(name)
@@ -76,8 +73,7 @@ func (l *Log) removeRemains(names []string) (swaps []string, changed bool, err e
 	return swaps, changed, err
 }
 
-// finishSwap removes the segments that the finished ones replace and gives these
-// their names.
+// finishSwap removes the segments that the .swap files replace, and then removes the .swap suffix.
 func (l *Log) finishSwap(swaps []string) error {
 	first, end := kafka.Offset(math.MaxInt64), kafka.Offset(0)
 	for _, name := range swaps {
@@ -112,7 +108,7 @@ func (l *Log) finishSwap(swaps []string) error {
 	return nil
 }
 
-// endOf is the offset after the last batch of a segment's file.
+// endOf returns the offset after the last batch of a segment file.
 func (l *Log) endOf(name string, base kafka.Offset) (kafka.Offset, error) {
 	f, err := l.fs().Open(l.at(name))
 	if err != nil {
@@ -144,7 +140,7 @@ func segmentFile(suffix string) bool {
 	return false
 }
 
-// removeOrphans removes indexes whose log file is gone, and history files whose snapshot is gone.
+// removeOrphans removes indexes whose log file is missing, and history files whose snapshot is missing.
 func (l *Log) removeOrphans(names []string) (changed bool, err error) {
 	exists := make(map[string]bool, len(names))
 	for _, name := range names {

@@ -20,8 +20,8 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// TestCreateTouchesNoFile: a new log is in memory until its directory is made by
-// the chores; its files come with its first record.
+// TestCreateTouchesNoFile checks that a new log exists only in memory until a background task creates its directory, and that its segment file is
+// created with the first record.
 func TestCreateTouchesNoFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := pebblevfs.NewMem()
@@ -32,7 +32,7 @@ func TestCreateTouchesNoFile(t *testing.T) {
 			mustCreate(t, d, part("u", i))
 		}
 		if l.LogEnd() != 0 || l.LogStart() != 0 || l.Size() != 0 || l.SegmentCount() != 1 {
-			t.Errorf("a new log: %d to %d, %d bytes", l.LogStart(), l.LogEnd(), l.Size())
+			t.Errorf("new log is not empty: offsets %d to %d, %d bytes", l.LogStart(), l.LogEnd(), l.Size())
 		}
 		if s, err := l.Read(0, 100, 100, true); err != nil || s.Len() != 0 {
 			t.Errorf("read a new log: %d bytes, %v", s.Len(), err)
@@ -44,20 +44,20 @@ func TestCreateTouchesNoFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		if after := listAll(t, mem, "/a"); len(after) != len(before) {
-			t.Fatalf("creating made %v of %v", after, before)
+			t.Fatalf("Create touched the disk: got %v, want %v", after, before)
 		}
 		stop := runDirs(d)
 		time.Sleep(time.Second)
 		synctest.Wait()
 		if n := len(listAll(t, mem, "/a")) - len(before); n != 20 {
-			t.Errorf("%d directories were made, want 20", n)
+			t.Errorf("got %d new directories, want 20", n)
 		}
 		if names := listAll(t, mem, "/a/t-0"); len(names) != 1 || names[0] != checkpoint.PartitionMetadata {
-			t.Errorf("in the directory of a new log: %v", names)
+			t.Errorf("directory of a new log: got %v, want only partition.metadata", names)
 		}
 		appendN(t, l, 1, 1, 10, 0)
 		if names := listAll(t, mem, "/a/t-0"); len(names) != 2 {
-			t.Errorf("in the directory after the first record: %v", names)
+			t.Errorf("directory after the first record: got %v, want 2 files", names)
 		}
 		mustCreate(t, d, part("late", 0))
 		stop()
@@ -73,31 +73,29 @@ func TestCreateTouchesNoFile(t *testing.T) {
 			}
 			slices.Sort(kinds)
 			if got := strings.Join(kinds, " "); got != want {
-				t.Errorf("%s has %q after a clean stop, want %q", dir, got, want)
+				t.Errorf("%s has %q after a clean shutdown, want %q", dir, got, want)
 			}
 		}
 	})
 }
 
-// TestNewLogsSurviveACrash cuts the power before every change of the disk while
-// two partitions are made, written, flushed and rolled. A broker that starts on
-// what is left, and creates the partitions again because the image has them, can
-// use them: with everything that was flushed, with everything that was written
-// where only the process died, and never with the records of nobody.
+// TestNewLogsSurviveACrash simulates a crash before every write operation while two partitions are created, written, flushed and rolled. A broker
+// then starts on each image and creates the partitions again, as it would from the cluster metadata. The logs must be usable and contain all flushed
+// records, or all written records if only the process crashed. No directory may have records without a topic ID.
 func TestNewLogsSurviveACrash(t *testing.T) {
 	mem := pebblevfs.NewCrashableMem()
 	var (
 		o                 DirsOptions
 		appended, flushed [2]kafka.Offset
 		images, torn      int
-		looking           sync.Mutex // logs are closed side by side
+		checking          sync.Mutex // Logs are closed concurrently.
 	)
-	look := func(op errorfs.Op) error {
+	checkImages := func(op errorfs.Op) error {
 		if op.Kind.ReadOrWrite() != errorfs.OpIsWrite || o.FS == nil {
 			return nil
 		}
-		looking.Lock()
-		defer looking.Unlock()
+		checking.Lock()
+		defer checking.Unlock()
 		for _, percent := range []int{0, 30, 70, 100} {
 			images++
 			image := mem.CrashClone(pebblevfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rand.New(rand.NewPCG(uint64(images), 1))})
@@ -108,14 +106,14 @@ func TestNewLogsSurviveACrash(t *testing.T) {
 			crashed := o
 			crashed.FS = image
 			name := fmt.Sprintf("image %d before %v of %s, %d%%", images, op.Kind, op.Path, percent)
-			torn += checkMade(t, crashed, name, want)
+			torn += checkCreated(t, crashed, name, want)
 		}
 		return nil
 	}
-	watched := errorfs.Wrap(mem, errorfs.InjectorFunc(look))
-	made := dirsOptions(t, watched, "/a")
-	d := mustOpenDirs(t, made)
-	o = made
+	watched := errorfs.Wrap(mem, errorfs.InjectorFunc(checkImages))
+	options := dirsOptions(t, watched, "/a")
+	d := mustOpenDirs(t, options)
+	o = options
 	steps := func(i int, l *Log) {
 		for round := range 4 {
 			appendN(t, l, 1, 2, 100, 3)
@@ -136,28 +134,27 @@ func TestNewLogsSurviveACrash(t *testing.T) {
 		}
 	}
 	early := mustCreate(t, d, part("t", 0))
-	if err := early.Make(); err != nil { // by the chores
+	if err := early.Make(); err != nil { // as the background task would
 		t.Fatal(err)
 	}
 	steps(0, early)
-	steps(1, mustCreate(t, d, part("t", 1))) // by the first record
+	steps(1, mustCreate(t, d, part("t", 1))) // The first append creates the directory.
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
 	}
 	if images < 100 || torn < 5 {
-		t.Fatalf("only %d images, of which %d had a directory without a topic", images, torn)
+		t.Fatalf("only %d images, of which %d had a directory without a topic ID", images, torn)
 	}
-	t.Logf("%d images, of which %d had a directory without a topic", images, torn)
+	t.Logf("%d images, of which %d had a directory without a topic ID", images, torn)
 }
 
-// checkMade starts on an image as a broker does, and returns how many directories
-// did not say whose they are.
-func checkMade(t *testing.T, o DirsOptions, name string, want [2]kafka.Offset) (torn int) {
+// checkCreated starts on a crash image like a broker, and returns the number of directories that had no topic ID.
+func checkCreated(t *testing.T, o DirsOptions, name string, want [2]kafka.Offset) (torn int) {
 	d, err := OpenDirs(o)
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
-	for _, s := range d.All() { // as Publish looks for strays
+	for _, s := range d.All() { // Look for strays, as Publish does.
 		id, err := d.TopicIDOf(s)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
@@ -171,7 +168,7 @@ func checkMade(t *testing.T, o DirsOptions, name string, want [2]kafka.Offset) (
 		}
 	}
 	if n := countSuffix(listAll(t, o.FS, "/a"), "-stray"); n > 0 {
-		t.Fatalf("%s: the crash left %d directories with records and without a topic", name, n)
+		t.Fatalf("%s: the crash left %d directories with records but no topic ID", name, n)
 	}
 	for i, end := range want {
 		l, err := d.Create(part("t", i), topicA, NewLogConfig(config.Layers{}, nil), kafka.DirectoryUnassigned)
@@ -179,7 +176,7 @@ func checkMade(t *testing.T, o DirsOptions, name string, want [2]kafka.Offset) (
 			t.Fatalf("%s: %v", name, err)
 		}
 		if l.LogEnd() < end {
-			t.Fatalf("%s: %s ends at %d and not at %d or later", name, l.Partition(), l.LogEnd(), end)
+			t.Fatalf("%s: %s has log end offset %d, want at least %d", name, l.Partition(), l.LogEnd(), end)
 		}
 		end = l.LogEnd()
 		appendN(t, l, 1, 1, 50, 9)
@@ -196,24 +193,24 @@ func checkMade(t *testing.T, o DirsOptions, name string, want [2]kafka.Offset) (
 	return torn
 }
 
-// checkFlushed wants a partition with its topic and its records after a power loss.
+// checkFlushed verifies that a partition has its topic ID and its records after a power loss.
 func checkFlushed(t *testing.T, o DirsOptions, name string, p kafka.TopicPartition, end kafka.Offset) {
 	d, err := OpenDirs(o)
 	if err != nil {
-		t.Fatalf("%s, a second crash: %v", name, err)
+		t.Fatalf("%s, second crash: %v", name, err)
 	}
 	l, err := d.Get(p)
 	if err != nil || l.TopicID() != topicA || l.LogEnd() != end {
-		t.Fatalf("%s, a second crash: %s, want the end %d: %v", name, p, end, err)
+		t.Fatalf("%s, second crash: %s: want log end offset %d: %v", name, p, end, err)
 	}
 	if err := d.Close(1); err != nil {
-		t.Fatalf("%s, a second crash: %v", name, err)
+		t.Fatalf("%s, second crash: %v", name, err)
 	}
 }
 
-// TestWorthlessDirectories: without a record and without a topic's id a directory
-// is nobody's loss; with either it is kept as a stray.
-func TestWorthlessDirectories(t *testing.T) {
+// TestBlankDirectoriesAreDeleted checks that Stray deletes a directory that has neither records nor a topic ID, and keeps one that has either as a
+// stray.
+func TestBlankDirectoriesAreDeleted(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	o := dirsOptions(t, mem, "/a")
 	put := func(path, content string) {
@@ -245,11 +242,11 @@ func TestWorthlessDirectories(t *testing.T) {
 		switch topic, _, _ := strings.Cut(name, "-"); topic {
 		case "none", "torn":
 			if !strings.HasSuffix(name, "-delete") {
-				t.Errorf("%s is kept", name)
+				t.Errorf("%s was not marked for deletion", name)
 			}
 		case "record", "named":
 			if !strings.HasSuffix(name, "-stray") {
-				t.Errorf("%s is not kept", name)
+				t.Errorf("%s was not kept as a stray", name)
 			}
 		}
 	}
@@ -258,8 +255,8 @@ func TestWorthlessDirectories(t *testing.T) {
 	}
 }
 
-// TestAnEpochWithoutRecordsIsNotWritten: to lead a log and to write nothing costs
-// no fsync; the epoch is in its file with the first record that was flushed.
+// TestAnEpochWithoutRecordsIsNotWritten checks that becoming leader without appending needs no fsync. The epoch is checkpointed when its first record
+// is flushed.
 func TestAnEpochWithoutRecordsIsNotWritten(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
@@ -281,7 +278,7 @@ func TestAnEpochWithoutRecordsIsNotWritten(t *testing.T) {
 	}
 	l.AssignEpochStart(7, l.LogEnd())
 	if got := stored(); got != "[{3 0}]" || l.LatestEpoch() != 7 {
-		t.Errorf("an epoch without a record is stored: %s, %d", got, l.LatestEpoch())
+		t.Errorf("an epoch without records was checkpointed: %s, latest epoch %d", got, l.LatestEpoch())
 	}
 	appendN(t, l, 1, 2, 10, 7)
 	if got := stored(); got != "[{3 0} {7 2}]" {

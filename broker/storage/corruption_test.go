@@ -22,7 +22,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// overwrite puts bytes into a file at a position.
+// overwrite writes bytes to a file at a position.
 func overwrite(t interface {
 	Helper()
 	Fatal(...any)
@@ -37,10 +37,10 @@ func overwrite(t interface {
 	}
 }
 
-// TestDamagedLengthIsOfOnePartition: the length of a stored batch is not one. Records
-// before it are read, new ones are taken, and the log directory stays online.
-func TestDamagedLengthIsOfOnePartition(t *testing.T) {
-	for name, damagedBatch := range map[string]int64{"the first batch": 0, "one in the middle": 3} {
+// TestCorruptLengthAffectsOnePartition corrupts the length field of a stored batch. Earlier records must remain readable, appends must succeed, and
+// the log directory must stay online.
+func TestCorruptLengthAffectsOnePartition(t *testing.T) {
+	for name, corruptIndex := range map[string]int64{"first batch": 0, "middle batch": 3} {
 		t.Run(name, func(t *testing.T) {
 			mem := pebblevfs.NewMem()
 			d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
@@ -55,33 +55,33 @@ func TestDamagedLengthIsOfOnePartition(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			overwrite(t, mem, "/a/t-0/00000000000000000000.log", damagedBatch*size+8, 0xff, 0xff, 0xff, 0xff)
+			overwrite(t, mem, "/a/t-0/00000000000000000000.log", corruptIndex*size+8, 0xff, 0xff, 0xff, 0xff)
 			if _, err := l.AppendLeader(records(1, 100, testNow), 0, AppendOptions{NowMs: testNow}); err != nil || l.LogEnd() != 7 {
-				t.Errorf("append: %v, the log ends at %d", err, l.LogEnd())
+				t.Errorf("append: got error %v and log end offset %d, want no error and 7", err, l.LogEnd())
 			}
-			if _, err := l.Read(kafka.Offset(damagedBatch), 1<<20, 7, true); errors.CodeOf(err) != errors.CorruptMessage {
-				t.Errorf("the damaged batch gives %v", err)
+			if _, err := l.Read(kafka.Offset(corruptIndex), 1<<20, 7, true); errors.CodeOf(err) != errors.CorruptMessage {
+				t.Errorf("read of the corrupt batch: got %v, want CORRUPT_MESSAGE", err)
 			}
-			if damagedBatch > 0 {
+			if corruptIndex > 0 {
 				s, err := l.Read(0, 1<<20, 7, true)
-				if err != nil || s.Len() != int(damagedBatch*size) {
-					t.Errorf("before the damage there are %d bytes, %v; want %d", s.Len(), err, damagedBatch*size)
+				if err != nil || s.Len() != int(corruptIndex*size) {
+					t.Errorf("read before the corruption: got %d bytes, %v; want %d", s.Len(), err, corruptIndex*size)
 				}
 				s.Release()
 			}
 			if err := stderrors.Join(l.Err(), d.dirs[0].offline()); err != nil {
 				t.Error(err)
 			}
-			if where := l.Damage(); where == nil || where.Segment != 0 || where.Position != damagedBatch*size || !strings.HasSuffix(where.File,
+			if where := l.Damage(); where == nil || where.Segment != 0 || where.Position != corruptIndex*size || !strings.HasSuffix(where.File,
 				".log") {
-				t.Errorf("the damage is said to be at %+v", where)
+				t.Errorf("corruption reported at the wrong location: %+v", where)
 			}
 		})
 	}
 }
 
-// damageBatch makes the length of the batch at an offset none, and has it read.
-func damageBatch(t *testing.T, fsys vfs.FS, l *Log, at kafka.Offset) {
+// corruptBatch corrupts the length field of the batch at an offset, and reads the batch so that the log detects it.
+func corruptBatch(t *testing.T, fsys vfs.FS, l *Log, at kafka.Offset) {
 	t.Helper()
 	where, err := l.Locate(at)
 	if err != nil {
@@ -89,43 +89,43 @@ func damageBatch(t *testing.T, fsys vfs.FS, l *Log, at kafka.Offset) {
 	}
 	overwrite(t, fsys, where.File, where.Position+8, 0xff, 0xff, 0xff, 0xff)
 	if _, err := l.Read(at, 1<<20, l.LogEnd(), true); errors.CodeOf(err) != errors.CorruptMessage {
-		t.Fatalf("the damaged batch at offset %d gives %v", at, err)
+		t.Fatalf("read of the corrupt batch at offset %d: got %v, want CORRUPT_MESSAGE", at, err)
 	}
 }
 
-// wantWhole: the last batch of the log is read from its first offset on.
-func wantWhole(t *testing.T, l *Log, a Appended, size int) {
+// wantReadable verifies that the last batch of the log can be read at its first offset.
+func wantReadable(t *testing.T, l *Log, a Appended, size int) {
 	t.Helper()
 	s, err := l.Read(a.First, 1<<20, l.LogEnd(), true)
 	if err != nil || s.Len() != size {
-		t.Errorf("from offset %d there are %d bytes, %v; want %d", a.First, s.Len(), err, size)
+		t.Errorf("read at offset %d: got %d bytes, %v; want %d", a.First, s.Len(), err, size)
 	}
 	s.Release()
 }
 
-// TestNothingIsAppendedAfterDamage: what comes after a damaged batch in its segment is not
-// found, also where another segment was damaged before.
-func TestNothingIsAppendedAfterDamage(t *testing.T) {
+// TestAppendAfterCorruptionRolls checks that an append after a corrupt batch goes to a new segment, where readers can locate it. This must also hold
+// if an earlier segment is already corrupt.
+func TestAppendAfterCorruptionRolls(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	l := mustOpen(t, testOptions(t, mem, "/orders-3"))
 	for range 2 {
 		appendN(t, l, 3, 1, 100, 0)
-		damageBatch(t, mem, l, l.LogEnd()-2)
+		corruptBatch(t, mem, l, l.LogEnd()-2)
 		data := records(1, 100, testNow)
 		a, err := l.AppendLeader(data, 0, AppendOptions{NowMs: testNow})
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantWhole(t, l, a, len(data))
+		wantReadable(t, l, a, len(data))
 	}
 }
 
-// TestDamageGoesWithItsBatch: where a damaged batch was cut off, others are whole.
-func TestDamageGoesWithItsBatch(t *testing.T) {
+// TestTruncationClearsCorruption checks that a log is intact again once the corrupt batch has been truncated.
+func TestTruncationClearsCorruption(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	l := mustOpen(t, testOptions(t, mem, "/orders-3"))
 	appendN(t, l, 3, 1, 100, 0)
-	damageBatch(t, mem, l, 1)
+	corruptBatch(t, mem, l, 1)
 	if err := l.TruncateTo(0); err != nil {
 		t.Fatal(err)
 	}
@@ -134,27 +134,26 @@ func TestDamageGoesWithItsBatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantWhole(t, l, a, len(data))
+	wantReadable(t, l, a, len(data))
 	if l.Damage() != nil {
-		t.Errorf("the log is said to be damaged: %v", l.Damage().Err)
+		t.Errorf("log is still reported as corrupt: %v", l.Damage().Err)
 	}
 	if found, err := l.OffsetForTimestamp(testNow); err != nil || found.Offset != 0 {
-		t.Errorf("the record is not found by its time: %+v, %v", found, err)
+		t.Errorf("timestamp lookup: got %+v, %v; want offset 0", found, err)
 	}
 }
 
-// TestTimesBeyondDamage: a damaged batch in an old segment does not stand in the way of a
-// search for later times. Where the segment's indexes were built after the damage, nobody
-// knows what comes after it there.
-func TestTimesBeyondDamage(t *testing.T) {
+// TestTimestampLookupPastCorruption checks that a corrupt batch in an old segment does not block lookups of later timestamps. If the segment's
+// indexes were built after the corruption, the timestamps that follow it are unknown and those lookups fail.
+func TestTimestampLookupPastCorruption(t *testing.T) {
 	for name, c := range map[string]struct {
-		at       kafka.Offset // of the damaged batch, in the segment of offsets 0 to 2
-		indexes  bool         // are kept
-		from, to kafka.Offset // what is found by its time, but for the damaged batch
+		at       kafka.Offset // offset of the corrupt batch in the segment with offsets 0 to 2
+		indexes  bool         // keep the index files
+		from, to kafka.Offset // offsets that a lookup finds, except for the corrupt batch
 	}{
-		"the first batch":                   {0, true, 3, 6},
-		"the last batch":                    {2, true, 0, 6},
-		"the last batch, without its index": {2, false, 0, 2},
+		"first batch":                 {0, true, 3, 6},
+		"last batch":                  {2, true, 0, 6},
+		"last batch, indexes missing": {2, false, 0, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := pebblevfs.NewMem()
@@ -179,13 +178,13 @@ func TestTimesBeyondDamage(t *testing.T) {
 				}
 			}
 			o.Clean, o.Files = true, NewFiles(mem, 8)
-			for range 2 { // also when the indexes were written anew
+			for range 2 { // The second pass uses the rebuilt indexes.
 				l = mustOpen(t, o)
 				for at := kafka.Offset(0); at < 6; at++ {
 					found, err := l.OffsetForTimestamp(testNow + int64(at))
 					if want := at >= c.from && at < c.to && at != c.at; want != (err == nil && found.Offset == at) || !want &&
 						errors.CodeOf(err) != errors.CorruptMessage {
-						t.Errorf("the time of offset %d: %+v, %v", at, found, err)
+						t.Errorf("lookup of the timestamp of offset %d: unexpected result %+v, %v", at, found, err)
 					}
 				}
 				if err := l.Close(); err != nil {
@@ -197,18 +196,17 @@ func TestTimesBeyondDamage(t *testing.T) {
 	}
 }
 
-// TestAbortedIndexIsFoundOutAnew: a file of aborted transactions that does not read back
-// is built from the batches, whoever needs it first.
-func TestAbortedIndexIsFoundOutAnew(t *testing.T) {
+// TestCorruptTxnIndexIsRebuilt checks that the first operation that needs a corrupt transaction index rebuilds it from the batches.
+func TestCorruptTxnIndexIsRebuilt(t *testing.T) {
 	for name, first := range map[string]func(testing.TB, *Log){
-		"a reader": func(testing.TB, *Log) {},
-		"an append": func(t testing.TB, l *Log) {
+		"read": func(testing.TB, *Log) {},
+		"append": func(t testing.TB, l *Log) {
 			abort := batch.AppendEndTxn(nil, 0, 0, testNow, batch.EndTxn{ProducerID: 7})
 			if _, err := l.AppendLeader(abort, 0, AppendOptions{Origin: producer.Coordinator, NowMs: testNow}); err != nil {
 				t.Error(err)
 			}
 		},
-		"a truncation": func(t testing.TB, l *Log) {
+		"truncation": func(t testing.TB, l *Log) {
 			if err := l.TruncateTo(l.LogEnd() - 1); err != nil {
 				t.Error(err)
 			}
@@ -238,18 +236,18 @@ func TestAbortedIndexIsFoundOutAnew(t *testing.T) {
 			l.SetHighWatermark(l.LogEnd())
 			s, aborted, err := l.ReadCommitted(0, 1<<20, l.LastStable(), true)
 			if err != nil || len(aborted) != 1 || aborted[0].Producer != 7 || aborted[0].First != 1 {
-				t.Errorf("the aborted transactions are %v, %v", aborted, err)
+				t.Errorf("got aborted transactions %v, %v; want one of producer 7 at offset 1", aborted, err)
 			}
 			s.Release()
 			if got, err := readFile(mem, index); err != nil || !bytes.Equal(got, want) {
-				t.Errorf("the index has %x, %v; want %x", got, err, want)
+				t.Errorf("index content: got %x, %v; want %x", got, err, want)
 			}
 		})
 	}
 }
 
-// TestHugeBatch: what producers may send is found by its time, and is no finding of
-// Verify. What inflates to more is an error for who looks into it, and for nobody else.
+// TestHugeBatch checks that the largest batch that a producer may send supports timestamp lookups and passes Verify. A batch that decompresses to
+// more than the limit fails only the operations that read its records.
 func TestHugeBatch(t *testing.T) {
 	for name, c := range map[string]struct {
 		batch []byte
@@ -267,10 +265,10 @@ func TestHugeBatch(t *testing.T) {
 			}
 			found, err := l.OffsetForTimestamp(testNow + 1)
 			if errors.CodeOf(err) != c.code || err == nil && found.Offset != 1 {
-				t.Errorf("found %+v, %v", found, err)
+				t.Errorf("timestamp lookup: unexpected result %+v, %v", found, err)
 			}
 			if l.Err() != nil || l.Damage() != nil {
-				t.Errorf("the log is offline: %v, damaged: %v", l.Err(), l.Damage())
+				t.Errorf("got log error %v and corruption %v, want neither", l.Err(), l.Damage())
 			}
 			appendN(t, l, 1, 1, 10, 0)
 			if err := l.Close(); err != nil {
@@ -278,13 +276,13 @@ func TestHugeBatch(t *testing.T) {
 			}
 			report, err := Verify(mem, "/orders-3")
 			if err != nil || (len(report.Findings) == 0) != (c.code == errors.None) {
-				t.Errorf("%d batches, found %v, %v", report.Batches, report.Findings, err)
+				t.Errorf("Verify checked %d batches: unexpected findings %v, %v", report.Batches, report.Findings, err)
 			}
 		})
 	}
 }
 
-// hugeBatch has a record with a value of size bytes, and one that is a millisecond newer.
+// hugeBatch returns a batch with a value of size bytes, followed by a record that is one millisecond newer.
 func hugeBatch(codec batch.Codec, size int) []byte {
 	b := batch.NewBuilder(codec.Default())
 	b.Add(testNow, nil, make([]byte, size))
@@ -292,28 +290,28 @@ func hugeBatch(codec batch.Codec, size int) []byte {
 	return b.AppendTo(nil, 0, 0)
 }
 
-// inflatingTo is a batch that declares one block of snappy with so many bytes.
+// inflatingTo returns a batch with one snappy block that declares the given uncompressed size.
 func inflatingTo(size uint64) []byte {
-	b := hugeBatch(batch.None, int(size)/20) // snappy can make 21 times as much of it
-	b[22] |= byte(batch.Snappy)              // the attributes
+	b := hugeBatch(batch.None, int(size)/20) // Snappy can expand data by a factor of up to 21.
+	b[22] |= byte(batch.Snappy)              // attributes field
 	binary.PutUvarint(b[batch.HeaderSize:], size)
 	binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli)))
 	return b
 }
 
-// flipped is a partition with a damaged file, beside one that is well.
+// flipped is a fixture with one intact partition and one that has a corrupt file.
 type flipped struct {
 	mem     vfs.FS
 	d       *Dirs
-	batches map[kafka.Offset][]byte // what was written
-	aborted []kafka.Offset          // where transactions began that were aborted
-	// uncovered says that the damage is where no checksum is: in a batch's base offset or
-	// leader epoch, or in an index of aborted transactions that still reads as one.
+	batches map[kafka.Offset][]byte // the batches that were written
+	aborted []kafka.Offset          // first offsets of the aborted transactions
+	// uncovered is true if no checksum covers the corrupt byte. That applies to a batch's base offset and leader epoch, the leader epoch checkpoint, and
+	// a transaction index that still parses.
 	uncovered bool
-	// whose says that the damage is in a batch's header, which says whose transaction it is
-	// in. Checksums of records that are fsynced are left to their readers.
-	whose bool
-	// records says that the damage is in a segment.
+	// inHeader is true if the corruption is in a batch header, which identifies the batch's transaction. The log leaves the checksum validation of
+	// fsynced records to their readers.
+	inHeader bool
+	// records is true if the corruption is in a segment file.
 	records bool
 }
 
@@ -356,8 +354,8 @@ func (f *flipped) write(t testing.TB) {
 	}
 }
 
-// damage changes one byte of a file of the first partition, or cuts the file.
-func (f *flipped) damage(t *rapid.T) {
+// corrupt changes one byte in a file of the first partition.
+func (f *flipped) corrupt(t *rapid.T) {
 	names, err := f.mem.List(victim)
 	if err != nil {
 		t.Fatal(err)
@@ -378,11 +376,11 @@ func (f *flipped) damage(t *rapid.T) {
 	case strings.HasSuffix(name, logSuffix):
 		within := inBatch(data, at)
 		f.uncovered = within < 8 || within >= 12 && within < 16
-		f.whose, f.records = within < batch.HeaderSize, true
+		f.inHeader, f.records = within < batch.HeaderSize, true
 	}
 }
 
-// inBatch is the place of a segment's byte in its batch.
+// inBatch returns the position within its batch of the segment byte at position at.
 func inBatch(data []byte, at int) int {
 	for {
 		size := batch.LogOverhead + int(binary.BigEndian.Uint32(data[8:]))
@@ -393,13 +391,13 @@ func inBatch(data []byte, at int) int {
 	}
 }
 
-// checkReads: from each offset there are the right bytes, or an error.
+// checkReads verifies that a read at every offset returns either the correct bytes or an error.
 func (f *flipped) checkReads(t *rapid.T, l *Log) {
 	for at := kafka.Offset(0); at < kafka.Offset(len(f.batches)); at++ {
 		s, aborted, err := l.ReadCommitted(at, 2000, l.LogEnd(), true)
 		if err != nil {
 			if errors.CodeOf(err) == errors.UnknownServerError {
-				t.Fatalf("the error for offset %d is none for a client: %v", at, err)
+				t.Fatalf("read at offset %d returned an error without a protocol error code: %v", at, err)
 			}
 			continue
 		}
@@ -410,24 +408,23 @@ func (f *flipped) checkReads(t *rapid.T, l *Log) {
 		}
 		for v, err := range batch.All(data) {
 			if err != nil || v.CheckCRC() != nil {
-				break // which the client finds out
+				break // The client detects this.
 			}
 			if _, ours := f.batches[v.BaseOffset()]; f.uncovered || !ours {
 				continue
 			}
 			if !bytes.Equal(v, f.batches[v.BaseOffset()]) {
-				t.Fatalf("a read from offset %d gives %x at %d, written was %x", at, v, v.BaseOffset(), f.batches[v.BaseOffset()])
+				t.Fatalf("read at offset %d: got %x at offset %d, want %x", at, v, v.BaseOffset(), f.batches[v.BaseOffset()])
 			}
-			if !f.whose && slices.Contains(f.aborted, v.BaseOffset()) && !slices.ContainsFunc(aborted,
+			if !f.inHeader && slices.Contains(f.aborted, v.BaseOffset()) && !slices.ContainsFunc(aborted,
 				func(a AbortedTransaction) bool { return a.First == v.BaseOffset() }) {
-				t.Fatalf("the transaction at offset %d was aborted, and a reader is told of %v", v.BaseOffset(), aborted)
+				t.Fatalf("aborted transaction at offset %d is missing from %v", v.BaseOffset(), aborted)
 			}
 		}
 	}
 }
 
-// use does with a log what brokers do. It may fail, and may not end the process or touch
-// anything else.
+// use runs the usual broker operations on a log. They may fail, but must not crash the process or affect anything else.
 func (f *flipped) use(t *rapid.T, l *Log) {
 	f.checkReads(t, l)
 	for _, ms := range []int64{0, testNow + 5, math.MaxInt64} {
@@ -440,11 +437,11 @@ func (f *flipped) use(t *rapid.T, l *Log) {
 	c.RetentionMs, c.RetentionBytes = math.MaxInt64/2, math.MaxInt64/2
 	l.SetConfig(c)
 	if _, err := l.deleteOld(testNow); err != nil || l.LogStart() != 0 {
-		t.Fatalf("retention has deleted to %d, %v", l.LogStart(), err)
+		t.Fatalf("retention: got log start offset %d, %v; want 0", l.LogStart(), err)
 	}
 	end := l.LogEnd()
 	if a, err := l.AppendLeader(records(1, 10, testNow), 3, AppendOptions{NowMs: testNow}); err != nil || a.First != end {
-		t.Fatalf("a record goes to offset %d, %v; want %d", a.First, err, end)
+		t.Fatalf("append: got offset %d, %v; want %d", a.First, err, end)
 	}
 	if err := stderrors.Join(l.Roll(testNow), l.Flush()); err != nil {
 		t.Fatal(err)
@@ -453,10 +450,9 @@ func (f *flipped) use(t *rapid.T, l *Log) {
 	_ = l.TruncateTo(end / 2)
 }
 
-// TestDamageStaysInItsPartition changes a byte in any file of a partition, while its log
-// is open or closed: no other partition notices, the log directory stays online, and reads
-// give the right bytes or an error.
-func TestDamageStaysInItsPartition(t *testing.T) {
+// TestCorruptionStaysInItsPartition changes one byte in any file of a partition while its log is open or closed. Other partitions must be unaffected,
+// the log directory must stay online, and reads must return the correct bytes or an error.
+func TestCorruptionStaysInItsPartition(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		f := &flipped{mem: pebblevfs.NewMem()}
 		o := dirsOptions(t, f.mem, "/a")
@@ -466,16 +462,16 @@ func TestDamageStaysInItsPartition(t *testing.T) {
 		how := rapid.SampledFrom([]string{"open", "closed", "killed"}).Draw(rt, "the log is")
 		switch how {
 		case "open":
-			f.damage(rt)
+			f.corrupt(rt)
 		case "closed":
 			if err := f.d.Close(1); err != nil {
 				rt.Fatal(err)
 			}
-			f.damage(rt)
+			f.corrupt(rt)
 			f.d = mustOpenDirs(t, o)
 		case "killed":
 			f.d.checkpointAll("recovery-point-offset-checkpoint")
-			f.damage(rt)
+			f.corrupt(rt)
 			if err := f.d.unlock(); err != nil {
 				rt.Fatal(err)
 			}
@@ -492,7 +488,7 @@ func TestDamageStaysInItsPartition(t *testing.T) {
 		}
 		if _, err := other.AppendLeader(records(1, 10, testNow), 3, AppendOptions{NowMs: testNow}); err != nil ||
 			other.LogEnd() != kafka.Offset(len(f.batches))+1 {
-			rt.Fatalf("the other partition ends at %d, %v", other.LogEnd(), err)
+			rt.Fatalf("append to the other partition: got log end offset %d, %v", other.LogEnd(), err)
 		}
 		if err := stderrors.Join(f.d.dirs[0].offline(), f.d.Close(1)); err != nil {
 			rt.Fatal(err)
@@ -500,20 +496,19 @@ func TestDamageStaysInItsPartition(t *testing.T) {
 	})
 }
 
-// TestDamagedTopicIDKeepsTheRecords: what no longer says whose records a directory has is
-// no proof that they are another topic's. Only a directory without records, or one whose
-// file a power loss has emptied, counts as a stray.
-func TestDamagedTopicIDKeepsTheRecords(t *testing.T) {
+// TestCorruptTopicIDKeepsRecords checks that a corrupt partition.metadata is not taken as proof that the records belong to another topic. The
+// directory counts as a stray only if it has no records, or if a power loss emptied the file.
+func TestCorruptTopicIDKeepsRecords(t *testing.T) {
 	for name, c := range map[string]struct {
 		records int
 		content string
 		want    errors.Code
 	}{
-		"a flipped byte":                {3, "version: 0\ntopic_id= AAAAAAAAAAAAAAAAAAAAAQ", errors.KafkaStorageError},
-		"a flipped byte, no records":    {0, "version: 0\ntopic_id= AAAAAAAAAAAAAAAAAAAAAQ", errors.InconsistentTopicID},
-		"emptied by a loss of power":    {3, "", errors.InconsistentTopicID},
-		"zeros after a loss of power":   {3, "\x00\x00\x00\x00", errors.InconsistentTopicID},
-		"another topic's id, and whole": {3, string(checkpoint.AppendTopicID(nil, kafka.TopicID{7})), errors.InconsistentTopicID},
+		"flipped byte":              {3, "version: 0\ntopic_id= AAAAAAAAAAAAAAAAAAAAAQ", errors.KafkaStorageError},
+		"flipped byte, no records":  {0, "version: 0\ntopic_id= AAAAAAAAAAAAAAAAAAAAAQ", errors.InconsistentTopicID},
+		"empty after a power loss":  {3, "", errors.InconsistentTopicID},
+		"zeros after a power loss":  {3, "\x00\x00\x00\x00", errors.InconsistentTopicID},
+		"valid ID of another topic": {3, string(checkpoint.AppendTopicID(nil, kafka.TopicID{7})), errors.InconsistentTopicID},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := pebblevfs.NewMem()
@@ -530,7 +525,7 @@ func TestDamagedTopicIDKeepsTheRecords(t *testing.T) {
 			overwriteFile(t, mem, "/a/t-0/"+checkpoint.PartitionMetadata, c.content)
 			d = mustOpenDirs(t, dirsOptions(t, mem, "/a"))
 			if _, err := d.Create(part("t", 0), id, LogConfig{}, kafka.DirectoryUnassigned); errors.CodeOf(err) != c.want {
-				t.Errorf("%v, want %v", err, c.want)
+				t.Errorf("got %v, want %v", err, c.want)
 			}
 			if err := d.dirs[0].offline(); err != nil {
 				t.Error(err)

@@ -10,19 +10,18 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestDamageAtTheEndOutlastsStops: a log with a damaged batch among its last ones opens
-// after a clean stop. It ends where it ended, has what could be read before, and takes new
-// records, which are there after a crash, too.
-func TestDamageAtTheEndOutlastsStops(t *testing.T) {
+// TestCorruptTailAcrossRestarts checks that a log with a corrupt batch near its end opens after a clean shutdown. It must keep its log end offset and
+// its readable records, and accept new records that also survive a crash.
+func TestCorruptTailAcrossRestarts(t *testing.T) {
 	for name, change := range map[string]struct {
 		within int64
 		bytes  []byte
 		code   errors.Code
 	}{
-		"a length beyond the file": {8, []byte{0x77, 0x35, 0x94, 0x00}, errors.CorruptMessage},
-		"no length":                {8, []byte{0xff, 0xff, 0xff, 0xff}, errors.CorruptMessage},
-		"an old magic":             {16, []byte{1}, errors.UnsupportedForMessageFormat},
-		"an unknown magic":         {16, []byte{9}, errors.CorruptMessage},
+		"length beyond the file": {8, []byte{0x77, 0x35, 0x94, 0x00}, errors.CorruptMessage},
+		"negative length":        {8, []byte{0xff, 0xff, 0xff, 0xff}, errors.CorruptMessage},
+		"old magic byte":         {16, []byte{1}, errors.UnsupportedForMessageFormat},
+		"unknown magic byte":     {16, []byte{9}, errors.CorruptMessage},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := pebblevfs.NewMem()
@@ -36,7 +35,7 @@ func TestDamageAtTheEndOutlastsStops(t *testing.T) {
 			overwrite(t, mem, "/a/t-0/00000000000000000000.log", 3*size+change.within, change.bytes...)
 			end := kafka.Offset(6)
 			for _, stop := range []func() error{
-				func() error { return d.unlock() }, // killed before anything was written
+				func() error { return d.unlock() }, // Simulate a kill before any checkpoint is written.
 				func() error { return d.Close(1) },
 				func() error { return d.unlock() },
 				func() error { return d.Close(1) },
@@ -44,25 +43,25 @@ func TestDamageAtTheEndOutlastsStops(t *testing.T) {
 				d = mustOpenDirs(t, dirsOptions(t, mem, "/a"))
 				l, err := d.Get(part("t", 0))
 				if err != nil || l.LogEnd() != end {
-					t.Fatalf("the log ends at %d, %v; want %d", l.LogEnd(), err, end)
+					t.Fatalf("log end offset: got %d, %v; want %d", l.LogEnd(), err, end)
 				}
 				if where := l.Damage(); end == 6 && (where == nil || where.From != 3) {
-					t.Errorf("the damage is said to be at %+v", where)
+					t.Errorf("got corruption %+v, want it at offset 3", where)
 				}
 				s, err := l.Read(0, 1<<20, end, true)
 				if err != nil || s.Len() < int(3*size) {
-					t.Errorf("before the damage there are %d bytes, %v; want %d", s.Len(), err, 3*size)
+					t.Errorf("read before the corruption: got %d bytes, %v; want %d", s.Len(), err, 3*size)
 				}
 				s.Release()
 				if _, err := l.Read(3, 1<<20, end, true); errors.CodeOf(err) != change.code {
-					t.Errorf("the damaged batch gives %v", err)
+					t.Errorf("read of the corrupt batch: unexpected result %v", err)
 				}
 				data := records(1, 100, testNow)
 				a, err := l.AppendLeader(data, 0, AppendOptions{NowMs: testNow})
 				if err != nil || a.First != end {
-					t.Fatalf("a record goes to offset %d, %v; want %d", a.First, err, end)
+					t.Fatalf("append: got offset %d, %v; want %d", a.First, err, end)
 				}
-				wantWhole(t, l, a, len(data))
+				wantReadable(t, l, a, len(data))
 				end++
 				if err := stderrors.Join(l.Flush(), stop()); err != nil {
 					t.Fatal(err)

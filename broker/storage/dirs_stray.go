@@ -10,10 +10,10 @@ import (
 // Retained is a log that was renamed to a stray because it has a gap.
 type Retained struct{ options Options }
 
-// Retain is Stray for an open log whose records are still of interest.
+// Retain is like Stray for an open log whose records the caller still needs to read.
 func (d *Dirs) Retain(l *Log) (*Retained, error) {
 	d.mu.RLock()
-	e := d.holdings[l.Partition()]
+	e := d.partitions[l.Partition()]
 	d.mu.RUnlock()
 	if e == nil {
 		return nil, fmt.Errorf("retain %s: %w", l.Partition(), ErrNoLog)
@@ -24,14 +24,14 @@ func (d *Dirs) Retain(l *Log) (*Retained, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return &Retained{Options{
-		Partition: l.Partition(), TopicID: l.TopicID(), Dir: d.o.FS.PathJoin(e.home.Path, e.name), Files: d.files, Config: l.Config(),
-		LogStart: l.LogStart(), RecoveryPoint: l.RecoveryPoint(), HighWatermark: l.HighWatermark(), Disk: e.home.disk,
+		Partition: l.Partition(), TopicID: l.TopicID(), Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: l.Config(),
+		LogStart: l.LogStart(), RecoveryPoint: l.RecoveryPoint(), HighWatermark: l.HighWatermark(), Disk: e.parent.disk,
 		ProducerExpirationMs: l.options.ProducerExpirationMs, NowMs: d.wallMs(),
-		Lost: func(Loss) {}, // The segment list keeps recovery from truncating the log at the gap.
+		Lost: func(Loss) {}, // The segment list prevents recovery from truncating the log at the gap.
 	}}, nil
 }
 
-// Open opens the retained log. The caller closes it.
+// Open opens the stray log. The caller must close it.
 func (r *Retained) Open() (*Log, error) {
 	l, err := Open(r.options)
 	if err == nil {

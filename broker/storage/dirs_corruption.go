@@ -1,0 +1,35 @@
+package storage
+
+import (
+	"errors"
+
+	"kvorum/protocol/batch"
+)
+
+// Damaged lists the partitions whose logs are known to be corrupt, including logs that corruption prevents from opening. It does not open any log.
+func (d *Dirs) Damaged() []Damage {
+	var all []Damage
+	for _, e := range d.list(func(e *logEntry) bool { return e.parent.offline() == nil }) {
+		if found := e.corruption(); found != nil {
+			all = append(all, *found)
+		}
+	}
+	return all
+}
+
+func (e *logEntry) corruption() *Damage {
+	if l := e.log.Load(); l != nil {
+		if d, err := l.Damage(), l.Err(); d != nil || err == nil || faultOf(err) != corruptionFault {
+			return d
+		}
+		return corruptionOf(e.partition, l.Err(), l.LogStart()) // The corruption took the log offline.
+	}
+	if !e.mu.TryLock() {
+		return nil // The log is being opened.
+	}
+	defer e.mu.Unlock()
+	if e.err == nil || faultOf(e.err) != corruptionFault || errors.Is(e.err, batch.ErrMagic) {
+		return nil
+	}
+	return corruptionOf(e.partition, e.err, e.start)
+}
