@@ -22,42 +22,40 @@ import (
 )
 
 const (
-	// maxCreating bounds the topics that are being made at a time because somebody
-	// asked for them. Whoever asks for one more is told that it is not there.
+	// maxCreating limits the number of topics that are auto-created concurrently. A client that requests a further topic is told that the topic does not
+	// exist.
 	maxCreating = 1024
-	// createTimeout bounds the making of topics, whoever waits for it.
+	// createTimeout limits the duration of an auto-creation, whichever request waits for it.
 	createTimeout = 30 * time.Second
-	// deletedRest is how long the name of a deleted topic rests before using it
-	// makes a topic of it again: a client that has not heard of the deletion yet
-	// would bring the topic back at once.
-	deletedRest = time.Second
-	// maxResting bounds the names that rest; beyond it the rest is not observed.
-	maxResting = 10_000
+	// deleteCooldown is how long the name of a deleted topic is excluded from auto-creation. Without it, a client that has not yet seen the deletion
+	// would recreate the topic immediately.
+	deleteCooldown = time.Second
+	// maxCooldowns limits the number of names in cooldown. Topics deleted beyond the limit get no cooldown.
+	maxCooldowns = 10_000
 )
 
-// autoCreate makes topics that are used before they are made
-// (AutoTopicCreationManager). A topic that is being made is not asked for twice.
+// autoCreate creates topics on first use (AutoTopicCreationManager). It does not send a second request for a topic whose creation is in progress.
 type autoCreate struct {
 	client *controllers.Client
 	node   *config.Node
 	wait   func(context.Context, func(*image.Image) bool) error
 	logger *slog.Logger
 
-	mu     sync.Mutex
-	making map[string]chan struct{} // closed when it is made, or was refused
-	// resting has the topics that were deleted, and when each was.
-	resting map[string]time.Time
+	mu       sync.Mutex
+	creating map[string]chan struct{} // closed when the creation has succeeded or failed
+	// cooldowns maps the names of recently deleted topics to their deletion time.
+	cooldowns map[string]time.Time
 }
 
-// deleted lets the names of the topics that are gone rest.
+// deleted starts the cooldown of each topic that c deletes.
 func (a *autoCreate) deleted(c *image.Changes, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for t := range c.Topics() {
-		if t.Old == nil || t.New != nil || len(a.resting) >= maxResting {
+		if t.Old == nil || t.New != nil || len(a.cooldowns) >= maxCooldowns {
 			continue
 		}
-		a.resting[t.Old.Name] = now
+		a.cooldowns[t.Old.Name] = now
 	}
 }
 
@@ -75,28 +73,27 @@ func (a *autoCreate) Create(ctx context.Context, by *listener.Request, names []s
 	}
 }
 
-// claim splits the names into those that the caller is to make and those that are
-// being made. Names that rest, and those beyond maxCreating, are neither.
+// claim splits names into the topics that the caller must create and the creations that are already in progress. Names in cooldown and names beyond
+// maxCreating are in neither result.
 func (a *autoCreate) claim(names []string, now time.Time) (mine []string, others []chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.resting, func(_ string, at time.Time) bool { return now.Sub(at) >= deletedRest })
+	maps.DeleteFunc(a.cooldowns, func(_ string, at time.Time) bool { return now.Sub(at) >= deleteCooldown })
 	for _, name := range names {
-		if _, rests := a.resting[name]; rests {
+		if _, cooling := a.cooldowns[name]; cooling {
 			continue
 		}
-		if other, ok := a.making[name]; ok {
+		if other, ok := a.creating[name]; ok {
 			others = append(others, other)
-		} else if len(a.making) < maxCreating {
-			a.making[name] = make(chan struct{})
+		} else if len(a.creating) < maxCreating {
+			a.creating[name] = make(chan struct{})
 			mine = append(mine, name)
 		}
 	}
 	return mine, others
 }
 
-// create asks for the topics and waits until this broker knows those that were
-// made.
+// create sends a CreateTopics request and waits until the created topics appear in this broker's image.
 func (a *autoCreate) create(ctx context.Context, by *listener.Request, names []string) {
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
@@ -104,8 +101,8 @@ func (a *autoCreate) create(ctx context.Context, by *listener.Request, names []s
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		for _, name := range names {
-			close(a.making[name])
-			delete(a.making, name)
+			close(a.creating[name])
+			delete(a.creating, name)
 		}
 	}()
 	req := kmsg.NewPtrCreateTopicsRequest()
@@ -113,9 +110,9 @@ func (a *autoCreate) create(ctx context.Context, by *listener.Request, names []s
 	for _, name := range names {
 		req.Topics = append(req.Topics, a.topic(name))
 	}
-	body, err := a.ask(ctx, by, req)
+	body, err := a.send(ctx, by, req)
 	if err != nil {
-		a.logger.Warn("topics that clients asked for could not be made", "topics", len(names), "error", err)
+		a.logger.Warn("topic auto-creation request failed", "topics", len(names), "error", err)
 		return
 	}
 	for _, t := range body.(*kmsg.CreateTopicsResponse).Topics {
@@ -129,14 +126,14 @@ func (a *autoCreate) create(ctx context.Context, by *listener.Request, names []s
 			if t.ErrorMessage != nil {
 				text = *t.ErrorMessage
 			}
-			a.logger.Warn("a topic that a client asked for could not be made", "topic", t.Topic, "error", code, "message", text)
+			a.logger.Warn("failed to auto-create topic", "topic", t.Topic, "error", code, "message", text)
 		}
 	}
 }
 
-// ask sends a request of the broker's own, or in an Envelope that of a client, who has to be
-// allowed to create topics.
-func (a *autoCreate) ask(ctx context.Context, by *listener.Request, req *kmsg.CreateTopicsRequest) (kmsg.Response, error) {
+// send sends req to the active controller. If by is nil, the broker sends it as its own request. Otherwise it forwards req in an Envelope on behalf
+// of the client, which must be authorized to create topics.
+func (a *autoCreate) send(ctx context.Context, by *listener.Request, req *kmsg.CreateTopicsRequest) (kmsg.Response, error) {
 	if by == nil {
 		return a.client.Do(ctx, req)
 	}
@@ -147,7 +144,7 @@ func (a *autoCreate) ask(ctx context.Context, by *listener.Request, req *kmsg.Cr
 	return a.client.Forward(ctx, by.Principal, by.Client.Addr(), &protocol.Request{Header: header, API: api, Body: req})
 }
 
-// topic is a topic as its name and the broker's defaults want it
+// topic returns the CreateTopics entry for name. Internal topics get their own settings, and other topics get the broker's defaults
 // (AutoTopicCreationManager.creatableTopic).
 func (a *autoCreate) topic(name string) kmsg.CreateTopicsRequestTopic {
 	t := kmsg.NewCreateTopicsRequestTopic()

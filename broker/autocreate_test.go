@@ -10,9 +10,8 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// TestDeletedNamesRest: a topic that was deleted is not made again, for a while,
-// for somebody who has not heard of it.
-func TestDeletedNamesRest(t *testing.T) {
+// TestDeletedTopicCooldown checks that a client that has not yet seen a deletion cannot auto-create the topic again during the cooldown.
+func TestDeletedTopicCooldown(t *testing.T) {
 	id := kafka.TopicID{1}
 	fold := func(base *image.Image, r record.Record) *image.Image {
 		im, err := image.Fold(base, base.At().Offset+1, 1, 0, []record.Message{{Record: r}})
@@ -31,28 +30,28 @@ func TestDeletedNamesRest(t *testing.T) {
 		after   time.Duration
 		made    []string
 	}{
-		{"a new topic", image.Diff(image.Empty(), with), 0, []string{"gone", "other"}},
-		{"right after its deletion", image.Diff(with, without), deletedRest - 1, []string{"other"}},
-		{"after its rest", image.Diff(with, without), deletedRest, []string{"gone", "other"}},
+		{"new topic", image.Diff(image.Empty(), with), 0, []string{"gone", "other"}},
+		{"during the cooldown", image.Diff(with, without), deleteCooldown - 1, []string{"other"}},
+		{"after the cooldown", image.Diff(with, without), deleteCooldown, []string{"gone", "other"}},
 		{"unchanged", image.Diff(with, with), 0, []string{"gone", "other"}},
-		{"made again since", image.Diff(with, again), 0, []string{"other"}},
+		{"already recreated", image.Diff(with, again), 0, []string{"other"}},
 	} {
-		a := &autoCreate{making: map[string]chan struct{}{}, resting: map[string]time.Time{}}
+		a := &autoCreate{creating: map[string]chan struct{}{}, cooldowns: map[string]time.Time{}}
 		a.deleted(c.changes, now)
 		if mine, _ := a.claim([]string{"gone", "other"}, now.Add(c.after)); !slices.Equal(mine, c.made) {
-			t.Errorf("%s: %v are made, want %v", c.name, mine, c.made)
+			t.Errorf("%s: got topics to create %v, want %v", c.name, mine, c.made)
 		}
 	}
 }
 
-// TestCreationIsAskedForOnce: who comes second waits for the first.
-func TestCreationIsAskedForOnce(t *testing.T) {
-	a := &autoCreate{making: map[string]chan struct{}{}, resting: map[string]time.Time{}}
+// TestConcurrentAutoCreateSendsOneRequest checks that a second caller waits for the creation that the first caller started.
+func TestConcurrentAutoCreateSendsOneRequest(t *testing.T) {
+	a := &autoCreate{creating: map[string]chan struct{}{}, cooldowns: map[string]time.Time{}}
 	mine, others := a.claim([]string{"a", "b"}, time.Now())
 	if len(mine) != 2 || len(others) != 0 {
-		t.Fatalf("the first makes %v and waits for %d", mine, len(others))
+		t.Fatalf("first caller creates %v and waits for %d, want [a b] and 0", mine, len(others))
 	}
 	if mine, others = a.claim([]string{"b", "c"}, time.Now()); !slices.Equal(mine, []string{"c"}) || len(others) != 1 {
-		t.Errorf("the second makes %v and waits for %d", mine, len(others))
+		t.Errorf("second caller creates %v and waits for %d, want [c] and 1", mine, len(others))
 	}
 }

@@ -25,57 +25,56 @@ import (
 )
 
 const (
-	// DefaultShutdownTimeout is how long the controllers may take to give leave
-	// (BrokerServer.shutdown waits 5 minutes).
+	// DefaultShutdownTimeout is how long the broker waits for the active controller to approve a controlled shutdown (BrokerServer.shutdown waits 5
+	// minutes).
 	DefaultShutdownTimeout = 5 * time.Minute
-	// drainTime is how long connections may finish what they are at when the broker
-	// stops.
+	// drainTime is how long connections have to finish their in-flight requests when the broker stops.
 	drainTime = 5 * time.Second
 )
 
-// Broker is one broker. Make it with New, run it once with Run.
+// Broker is a single broker. Create it with New and call Run once.
 type Broker struct {
-	cfg    Config
-	logger *slog.Logger
-	began  time.Time
+	cfg       Config
+	logger    *slog.Logger
+	startedAt time.Time
 
-	// heartbeats has a connection of its own, so that nothing is in its way;
-	// requests are the broker's other ones, forwarding those of its clients.
+	// heartbeats has a dedicated connection, so that no other request can delay a heartbeat. requests carries the broker's other requests, and
+	// forwarding carries those forwarded for clients.
 	heartbeats, requests, forwarding *controllers.Client
 	registrar                        *lifecycle.Registrar
-	// registration is what it registers with.
+	// registration is the request that the broker registers with.
 	registration *kmsg.BrokerRegistrationRequest
 
 	source    loader.Source
-	fetcher   *metadata.Fetcher // source's; nil in a combined node
+	fetcher   *metadata.Fetcher // feeds source; nil on a combined node
 	visible   *metadata.Visible
 	publisher *publisher
 
 	services
-	// begun is as whom this broker starts, and memories where that is kept; waits is why
-	// it waits for a controller instead of serving alone.
-	begun    incarnation.Start
-	memories *lifecycle.Memories
-	waits    atomic.Pointer[string]
-	// failed takes the first reason why the broker cannot go on.
+	// identity is the incarnation that this broker starts as, and incarnationFiles persists it. waitReason is the reason why the broker waits for a
+	// controller instead of serving without a quorum.
+	identity         incarnation.Start
+	incarnationFiles *lifecycle.Memories
+	waitReason       atomic.Pointer[string]
+	// failed receives the first fatal error.
 	failed    chan error
 	listeners []*listener.Listener
-	// certificates are what the listeners with TLS show.
+	// certificates holds the certificates of the TLS listeners.
 	certificates []*secure.Server
-	logins       []*secure.Logins // of the listeners with SASL
-	slots        *listener.Slots  // of all listeners together
+	logins       []*secure.Logins // one per SASL listener
+	slots        *listener.Slots  // connection slots, shared by all listeners
 	hosts        *hostLimits
 	groupLags    groupLags
 }
 
-// State is where the broker stands in its life.
+// State returns the broker's lifecycle state.
 func (b *Broker) State() core.State { return b.registrar.State() }
 
-// Image is the newest metadata that the whole broker goes by.
+// Image returns the latest metadata image that all components of the broker have applied.
 func (b *Broker) Image() *image.Image { return b.visible.Load() }
 
-// Features is what ApiVersions says: the levels of the image that every publisher
-// has acted on, by whose offset the controllers know what this broker has applied.
+// Features returns the features that ApiVersions reports. The levels come from the image that every publisher has applied. The broker reports the
+// offset of the same image to the controllers.
 func (b *Broker) Features() protocol.Features {
 	f := protocol.Features{Epoch: int64(kafka.NoOffset)}
 	for _, s := range image.SupportedFeatures() {
@@ -92,14 +91,14 @@ func (b *Broker) Features() protocol.Features {
 	return f
 }
 
-// introduction is what a listener says in ApiVersions: Features, and whose they are.
-func (b *Broker) introduction() protocol.Features {
+// apiVersionsInfo returns what a listener reports in ApiVersions: the result of Features plus the cluster ID and node ID.
+func (b *Broker) apiVersionsInfo() protocol.Features {
 	f := b.Features()
 	f.ClusterID, f.NodeID = b.cfg.ClusterID, int32(b.cfg.Node.ID)
 	return f
 }
 
-// kraftVersion is the quorum's kraft.version, 0 until it is known.
+// kraftVersion returns the quorum's kraft.version, or 0 if it is not known yet.
 func (b *Broker) kraftVersion() int16 {
 	if b.fetcher != nil {
 		return b.fetcher.KRaftVersion()
@@ -107,9 +106,8 @@ func (b *Broker) kraftVersion() int16 {
 	return b.cfg.KRaftVersion()
 }
 
-// Run runs the broker until ctx ends; then it asks the controllers for leave,
-// finishes what its clients have asked for and stops. The error says why it could
-// not start or go on.
+// Run runs the broker until ctx is canceled. It then requests a controlled shutdown, finishes in-flight client requests and stops. It returns an
+// error if the broker could not start or continue.
 func (b *Broker) Run(ctx context.Context) error {
 	work, abandon := context.WithCancel(context.WithoutCancel(ctx))
 	defer abandon()
@@ -120,8 +118,8 @@ func (b *Broker) Run(ctx context.Context) error {
 	}
 	group.Go(func() error { return b.confirm(work) })
 	group.Go(func() error {
-		err := b.registrar.Run(work, b.registration, b.memories)
-		abandon() // it ends when the broker may stop
+		err := b.registrar.Run(work, b.registration, b.incarnationFiles)
+		abandon() // the registrar returns once the broker may stop
 		return err
 	})
 	group.Go(func() error {
@@ -148,23 +146,22 @@ func (b *Broker) Run(ctx context.Context) error {
 	return errors.Join(err, b.stop(ctx, stopServices))
 }
 
-// fail ends Run with err.
+// fail makes Run return err.
 func (b *Broker) fail(err error) {
 	select {
 	case b.failed <- err:
-	default: // the first reason is enough
+	default: // keep only the first error
 	}
 }
 
-// start takes the broker to where it serves. ctx ends when it is to stop, work
-// when it has to.
+// start brings the broker to the serving state. ctx is canceled when a shutdown is requested, and work is canceled when the broker must stop.
 func (b *Broker) start(ctx, work context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer context.AfterFunc(work, cancel)()
 	defer cancel()
-	ctx, timely := context.WithTimeoutCause(ctx, b.cfg.Node.Broker.StartupTimeout, errSlowStart)
-	defer timely()
-	if err := b.arrive(ctx); err != nil {
+	ctx, cancelTimeout := context.WithTimeoutCause(ctx, b.cfg.Node.Broker.StartupTimeout, errSlowStart)
+	defer cancelTimeout()
+	if err := b.awaitRunning(ctx); err != nil {
 		if context.Cause(ctx) == errSlowStart {
 			return fmt.Errorf("%w=%d: state %s: %w", errSlowStart, b.cfg.Node.Broker.StartupTimeout.Milliseconds(), b.State(), err)
 		}
@@ -179,13 +176,13 @@ func (b *Broker) start(ctx, work context.Context) error {
 	return nil
 }
 
-// errSlowStart ends a broker that took too long to come to where it serves.
-var errSlowStart = errors.New("the start took longer than server.max.startup.time.ms")
+// errSlowStart is the error of a broker that did not reach the serving state in time.
+var errSlowStart = errors.New("startup took longer than server.max.startup.time.ms")
 
-// arrive follows the metadata log until the broker is one that may lead: by the word
-// of the controllers, or by its own where there are none and it may.
-func (b *Broker) arrive(ctx context.Context) error {
-	alone := b.alone(ctx)
+// awaitRunning follows the metadata log until the broker may lead partitions. Normally the active controller must unfence the broker. If no
+// controller is reachable and the broker may serve without a quorum, it relies on its local copy of the metadata.
+func (b *Broker) awaitRunning(ctx context.Context) error {
+	alone := b.startsWithoutQuorum(ctx)
 	if alone {
 		b.replicas.Distrust()
 	} else if err := b.waitConfirmed(ctx); err != nil {
@@ -200,7 +197,7 @@ func (b *Broker) arrive(ctx context.Context) error {
 	}
 	if err != nil {
 		if b.fetcher != nil && errors.Is(err, loader.ErrStopped) {
-			<-ctx.Done() // the loader's own error ends the broker: it says why
+			<-ctx.Done() // the loader's own error, which has the cause, stops the broker
 			return ctx.Err()
 		}
 		return fmt.Errorf("follow the metadata log: %w", err)
@@ -210,15 +207,15 @@ func (b *Broker) arrive(ctx context.Context) error {
 		return err
 	}
 	if alone {
-		b.logger.Warn("no controller can be reached: the broker serves from its own copy of the metadata log",
+		b.logger.Warn("no controller is reachable, serving from the local copy of the metadata log",
 			"offset", b.visible.Load().At().Offset)
 		return nil
 	}
 	return b.publisher.waitUnfenced(ctx)
 }
 
-// confirm waits for the controllers to confirm the image by which the broker serves
-// alone.
+// confirm waits until the controllers have confirmed the image that the broker has been serving from without a quorum, and then notifies the
+// publisher.
 func (b *Broker) confirm(ctx context.Context) error {
 	if b.waitConfirmed(ctx) == nil {
 		b.publisher.confirm()
@@ -226,7 +223,7 @@ func (b *Broker) confirm(ctx context.Context) error {
 	return nil
 }
 
-// waitConfirmed waits until the images hold what was committed before.
+// waitConfirmed waits until the images contain all metadata that was committed before the broker started.
 func (b *Broker) waitConfirmed(ctx context.Context) error {
 	select {
 	case <-b.confirmed():
@@ -243,10 +240,10 @@ func (b *Broker) confirmed() <-chan struct{} {
 	return b.cfg.Confirmed
 }
 
-// stop ends everything in the order of its use.
+// stop shuts down the components, each one before the components that it depends on.
 func (b *Broker) stop(ctx context.Context, stopServices func()) error {
 	err := b.closeListeners(ctx)
-	if b.fetcher == nil { // else its loader has ended
+	if b.fetcher == nil { // otherwise the fetcher's loader has already stopped
 		if stopped := b.source.RemovePublisher(context.WithoutCancel(ctx), b.publisher); !errors.Is(stopped, loader.ErrStopped) {
 			err = errors.Join(err, stopped)
 		}
@@ -256,13 +253,13 @@ func (b *Broker) stop(ctx context.Context, stopServices func()) error {
 	b.groups.Close()
 	b.transactions.Close()
 	b.persister.Close()
-	b.endOffsets.couriers.Close()
+	b.endOffsets.batcher.Close()
 	b.shareStates.Close()
 	stopServices()
 	return errors.Join(err, b.closeAll(ctx))
 }
 
-// closeAll closes what New opened; closing twice does nothing.
+// closeAll closes everything that New opened. It is idempotent.
 func (b *Broker) closeAll(ctx context.Context) error {
 	err := b.closeListeners(ctx)
 	for _, c := range []*controllers.Client{b.heartbeats, b.requests, b.forwarding} {

@@ -14,36 +14,35 @@ import (
 )
 
 const (
-	// settleTime passes after a pause before the controllers are asked. A verdict on this broker
-	// may be on its way into the log, and a controller in this process may not know yet that it has
-	// a successor.
+	// settleTime is how long the broker waits after a process pause before it queries the controllers. A record that fences this broker may not be
+	// committed yet, and a controller in this process may not know yet that it has been replaced.
 	settleTime = 500 * time.Millisecond
-	// answerTime is how long they have to answer then; after it there are taken to be none.
-	answerTime = 2 * time.Second
+	// responseTimeout is how long the controllers then have to respond. After that, the broker assumes that no controller is available.
+	responseTimeout = 2 * time.Second
 )
 
-// catchUp is replica.Config.CatchUp. It takes a session at most, so that a broker that cannot keep
-// the metadata log goes on as one does that is cut off from the controllers.
+// catchUp implements replica.Config.CatchUp. It takes at most one session timeout, so that a broker that cannot keep up its copy of the metadata log
+// continues like a broker that is disconnected from the controllers.
 func (b *Broker) catchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Node.Broker.SessionTimeout)
 	defer cancel()
 	awaitCommitted(ctx, b.requests, b.visible)
 }
 
-// awaitCommitted waits until all is visible that the active controller has committed, or none says
-// how much that is.
+// awaitCommitted waits until everything that the active controller has committed is visible. It gives up if no controller reports a high watermark in
+// time.
 func awaitCommitted(ctx context.Context, active replica.Controller, visible *metadata.Visible) {
-	asking, cancel := context.WithTimeout(ctx, settleTime+answerTime)
+	queryCtx, cancel := context.WithTimeout(ctx, settleTime+responseTimeout)
 	defer cancel()
-	for pause := settleTime; clock.Rest(asking, pause); pause = settleTime / 2 {
-		if end := committedEnd(asking, active); end > 0 {
-			_ = visible.Wait(ctx, func(im *image.Image) bool { return im.At().Offset >= end-1 }) // fails with ctx only
+	for pause := settleTime; clock.Rest(queryCtx, pause); pause = settleTime / 2 {
+		if end := committedEnd(queryCtx, active); end > 0 {
+			_ = visible.Wait(ctx, func(im *image.Image) bool { return im.At().Offset >= end-1 }) // fails only if ctx is canceled
 			return
 		}
 	}
 }
 
-// committedEnd is the high watermark of the metadata log, kafka.NoOffset if no leader tells it.
+// committedEnd returns the high watermark of the metadata log, or kafka.NoOffset if no leader reports it.
 func committedEnd(ctx context.Context, active replica.Controller) kafka.Offset {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	first := make([]kmsg.DescribeQuorumRequestTopicPartition, 1)

@@ -13,7 +13,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// committedTo is an active controller with this high watermark; with 0 there is none.
+// committedTo is a fake active controller that reports this high watermark. Zero simulates the absence of an active controller.
 type committedTo int64
 
 func (end committedTo) Do(ctx context.Context, _ kmsg.Request) (kmsg.Response, error) {
@@ -25,7 +25,7 @@ func (end committedTo) Do(ctx context.Context, _ kmsg.Request) (kmsg.Response, e
 	return &kmsg.DescribeQuorumResponse{Topics: []kmsg.DescribeQuorumResponseTopic{{Partitions: parts}}}, nil
 }
 
-func TestABrokerHasCaughtUpWhenAllThatIsCommittedIsVisible(t *testing.T) {
+func TestCatchUpWaitsForCommittedMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		visible, caughtUp := metadata.NewVisible(), make(chan struct{})
 		go func() {
@@ -36,7 +36,7 @@ func TestABrokerHasCaughtUpWhenAllThatIsCommittedIsVisible(t *testing.T) {
 			time.Sleep(time.Minute)
 			select {
 			case <-caughtUp:
-				t.Fatalf("it has caught up before offset %d", offset)
+				t.Fatalf("caught up before offset %d was visible", offset)
 			default:
 			}
 			visible.Show(image.NewDelta(image.Empty()).Apply(image.Position{Offset: offset}))

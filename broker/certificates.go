@@ -6,8 +6,8 @@ import (
 	"kvorum/listener/secure"
 )
 
-// Certificates tells when the certificates of listeners end: those of a controller under the
-// same name as a broker's own.
+// Certificates is a Prometheus collector for the expiration times of listener certificates. It exports a controller's certificates under the same
+// metric name as a broker's.
 type Certificates []*secure.Server
 
 // Describe implements prometheus.Collector; see collector.

@@ -10,21 +10,20 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// openDisks begins to watch the disks of the log directories, each disk once: that of the
-// metadata log is watched already. It comes before anything is written there: a full disk
-// gives its reserve up for the start. A directory that cannot be watched is left to
-// storage, which says what is wrong with it.
+// openDisks starts to monitor the disks of the log directories, once per disk. The disk of the metadata log is already monitored. openDisks must run
+// before anything is written, because a full disk releases its reserve so that the broker can start. A directory that cannot be monitored is skipped,
+// and package storage reports its error.
 func (b *Broker) openDisks() {
 	node := b.cfg.Node
 	b.disks = map[string]*diskspace.Disk{}
 	watched := []*diskspace.Disk{b.cfg.Disk}
 	for _, path := range node.LogDirs {
-		disk := b.covering(watched, path)
+		disk := b.diskOf(watched, path)
 		if disk == nil {
 			limits := diskspace.Limits{MinFree: node.DiskMinFree, Reserve: node.DiskReserve}
 			var err error
 			if disk, err = diskspace.Open(path, diskspace.Options{Limits: limits, Logger: b.logger}); err != nil {
-				b.logger.Warn("the room on the disk of a directory is not watched", "path", path, "error", err)
+				b.logger.Warn("cannot monitor disk space of log directory", "path", path, "error", err)
 				continue
 			}
 			watched = append(watched, disk)
@@ -34,12 +33,12 @@ func (b *Broker) openDisks() {
 	b.ownDisks = watched[1:]
 }
 
-// covering is the one of some disks that a directory is on; nil if it is on another.
-func (b *Broker) covering(disks []*diskspace.Disk, path string) *diskspace.Disk {
+// diskOf returns the element of disks that contains path, or nil if path is on another disk.
+func (b *Broker) diskOf(disks []*diskspace.Disk, path string) *diskspace.Disk {
 	for _, disk := range disks {
 		covers, err := disk.Covers(path)
 		if err != nil {
-			b.logger.Warn("the room that a directory held back cannot be given up", "path", path, "error", err)
+			b.logger.Warn("failed to release the disk reserve of log directory", "path", path, "error", err)
 		}
 		if covers {
 			return disk
@@ -48,8 +47,7 @@ func (b *Broker) covering(disks []*diskspace.Disk, path string) *diskspace.Disk 
 	return nil
 }
 
-// Disks say how full the disks of the log directories are, by their paths. Safe for
-// concurrent use.
+// Disks returns the disk usage of each log directory, sorted by path. It is safe for concurrent use.
 func (b *Broker) Disks() []diskspace.Status {
 	all := make([]diskspace.Status, 0, len(b.disks))
 	for path, disk := range b.disks {
@@ -61,12 +59,12 @@ func (b *Broker) Disks() []diskspace.Status {
 	return all
 }
 
-// RemoveDeleted removes at once what was deleted in the log directories of a broker that is
-// not open yet: a node whose disk is full would wait for room before it opens one.
+// RemoveDeleted immediately removes deleted data from the log directories of a broker that has not been opened yet. Otherwise a node with a full disk
+// would wait for disk space before it opens the broker.
 func RemoveDeleted(dirs []string, logger *slog.Logger) {
 	for _, dir := range dirs {
 		if err := storage.RemoveDeleted(vfs.Default, dir); err != nil {
-			logger.Warn("what was deleted cannot be removed yet", "path", dir, "error", err)
+			logger.Warn("cannot remove deleted data yet", "path", dir, "error", err)
 		}
 	}
 }

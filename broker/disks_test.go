@@ -10,9 +10,9 @@ import (
 	"kvorum/internal/diskspace"
 )
 
-// TestOneReserveForADisk: log directories on the disk of the metadata log share its reserve,
-// and what it knows. Each with its own would wait for the room that the other takes.
-func TestOneReserveForADisk(t *testing.T) {
+// TestLogDirsShareDiskReserve checks that log directories on the disk of the metadata log share its reserve and its status. With separate reserves,
+// each would wait for the disk space that the other holds.
+func TestLogDirsShareDiskReserve(t *testing.T) {
 	root := t.TempDir()
 	var dirs []string
 	for _, name := range []string{"metadata", "a", "b"} {
@@ -28,18 +28,18 @@ func TestOneReserveForADisk(t *testing.T) {
 	}
 	b := &Broker{cfg: Config{Node: &config.Node{LogDirs: dirs[1:], DiskReserve: 1 << 20}, Disk: disk}, logger: logger}
 	b.openDisks()
-	disk.Look() // which takes the reserve
+	disk.Look() // allocates the reserve
 	if held, err := filepath.Glob(filepath.Join(root, "*", diskspace.ReserveFile)); err != nil || len(held) != 1 {
-		t.Errorf("the disk has the reserves %q: %v", held, err)
+		t.Errorf("got reserve files %q (error %v), want one", held, err)
 	}
 	disk.Refused()
 	disk.Look()
 	for i, s := range b.Disks() {
 		if s.Directory != dirs[i+1] || s.Free != disk.Status().Free {
-			t.Errorf("%+v is said of %s", s, dirs[i+1])
+			t.Errorf("unexpected status %+v for %s", s, dirs[i+1])
 		}
 	}
 	if len(b.Disks()) != 2 || len(b.ownDisks) != 0 {
-		t.Errorf("%d directories, and %d disks beside that of the metadata log", len(b.Disks()), len(b.ownDisks))
+		t.Errorf("got %d directories and %d disks other than the metadata log's, want 2 and 0", len(b.Disks()), len(b.ownDisks))
 	}
 }

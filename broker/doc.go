@@ -1,11 +1,7 @@
-// Package broker is a broker's life: it follows the metadata log, registers with
-// the active controller, tells it that it lives, and acts on each image through
-// its publishers, until it is told to stop.
+// Package broker runs one broker from startup to shutdown. The broker follows the metadata log, registers with the active controller, sends
+// heartbeats, and applies each metadata image through its publishers.
 //
-// It stands between the controllers and everything a broker does, and makes all of it
-// (New). A separate broker fetches the metadata log into a store of its own
-// (broker/metadata); in a combined node the controller's images come through the same
-// loader.Source. The registrar (broker/lifecycle) takes the broker from its registration to
-// serving. Its requests and those of its clients go to the active controller through
-// broker/controllers.
+// New assembles all components of a broker. A broker-only node fetches the metadata log into its own store (broker/metadata). A combined node
+// receives the images of its local controller through the same loader.Source interface. The registrar (broker/lifecycle) takes the broker from
+// registration to serving. The broker's own requests and forwarded client requests reach the active controller through broker/controllers.
 package broker

@@ -12,58 +12,58 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// endOffsets asks the leaders of partitions where these end (NetworkPartitionMetadataClient).
+// endOffsets queries partition leaders for their end offsets (NetworkPartitionMetadataClient).
 type endOffsets struct {
-	leader   func(kafka.TopicPartition) (kafka.BrokerID, bool)
-	couriers *courier.Couriers[*ending]
+	leader  func(kafka.TopicPartition) (kafka.BrokerID, bool)
+	batcher *courier.Couriers[*endQuery]
 }
 
-// ending is a partition whose end is asked for.
-type ending struct {
+// endQuery is the end offset query for one partition, and its result.
+type endQuery struct {
 	kafka.TopicPartition
 	end kafka.Offset
 	err error
 }
 
 func newEndOffsets(dial courier.Dial, leader func(kafka.TopicPartition) (kafka.BrokerID, bool), within time.Duration) *endOffsets {
-	return &endOffsets{leader, courier.New(courier.Options[*ending]{
-		Dial: dial, Carry: listEnds, Key: func(e *ending) any { return e.TopicPartition }, AtOnce: 2, Timeout: within,
+	return &endOffsets{leader, courier.New(courier.Options[*endQuery]{
+		Dial: dial, Carry: listEnds, Key: func(e *endQuery) any { return e.TopicPartition }, AtOnce: 2, Timeout: within,
 	})}
 }
 
 // EndOffsets implements handler.EndOffsets.
 func (e *endOffsets) EndOffsets(ctx context.Context, of []kafka.TopicPartition) ([]kafka.Offset, []error) {
 	ends, errs := make([]kafka.Offset, len(of)), make([]error, len(of))
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, tp := range of {
 		to, ok := e.leader(tp)
 		if !ok || to == kafka.NoLeader {
 			errs[i] = errors.LeaderNotAvailable.Err()
 			continue
 		}
-		asked.Go(func() {
-			one := &ending{TopicPartition: tp}
-			if err := e.couriers.Send(ctx, to, one); err != nil {
-				errs[i] = errors.New(errors.NetworkException, "broker %d, which leads %s, does not answer", to, tp)
+		wg.Go(func() {
+			one := &endQuery{TopicPartition: tp}
+			if err := e.batcher.Send(ctx, to, one); err != nil {
+				errs[i] = errors.New(errors.NetworkException, "no response from broker %d, the leader of %s", to, tp)
 				return
 			}
 			ends[i], errs[i] = one.end, one.err
 		})
 	}
-	asked.Wait()
+	wg.Wait()
 	return ends, errs
 }
 
-// listEnds makes one request for some partitions.
-func listEnds(ctx context.Context, by courier.Link, some []*ending) error {
+// listEnds sends one ListOffsets request for the given partitions and stores the results in them.
+func listEnds(ctx context.Context, by courier.Link, queries []*endQuery) error {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
-	places := map[kafka.TopicPartition]*ending{}
-	for _, e := range some {
+	byPartition := map[kafka.TopicPartition]*endQuery{}
+	for _, e := range queries {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Partition, p.Timestamp, p.CurrentLeaderEpoch = int32(e.Partition), -1, -1
 		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: e.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}})
-		places[e.TopicPartition], e.err = e, errors.UnknownServerError.Err()
+		byPartition[e.TopicPartition], e.err = e, errors.UnknownServerError.Err()
 	}
 	body, err := by.Do(ctx, req)
 	if err != nil {
@@ -71,7 +71,7 @@ func listEnds(ctx context.Context, by courier.Link, some []*ending) error {
 	}
 	for _, t := range body.(*kmsg.ListOffsetsResponse).Topics {
 		for _, p := range t.Partitions {
-			if e := places[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}]; e != nil {
+			if e := byPartition[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}]; e != nil {
 				e.end, e.err = kafka.Offset(p.Offset), errors.Code(p.ErrorCode).Err()
 			}
 		}

@@ -20,54 +20,53 @@ import (
 	"kvorum/protocol/link"
 )
 
-// How far groups are behind, under the names of kafka_exporter. Each broker tells of the
-// groups that it coordinates, so that every group is there once. Where a log ends, its
-// leader knows: other brokers are asked once for all their partitions, and what they
-// said is good for lagAge, however many scrape.
+// Consumer group lag is exported under the metric names of kafka_exporter. Each broker reports the groups that it coordinates, so every group appears
+// once. Only a partition's leader knows its high watermark, so the broker sends one request to each other leader for all of that leader's partitions.
+// The results are cached for lagAge, regardless of the number of scrapes.
 const (
 	lagAge = 10 * time.Second
-	// maxLagOffsets bounds the offsets that have a line of their own; groups beyond have
-	// their sums by topic. A line has some 150 bytes, in all answers together 6 MB.
+	// maxLagOffsets limits the committed offsets that get their own series. Groups beyond the limit get only per-topic sums. A line is about 150 bytes,
+	// so these series add at most 6 MB to a scrape.
 	maxLagOffsets = 20_000
 )
 
 var (
-	offsetMetric    = lagDesc("current_offset", "Offset that the group has committed.", "topic", "partition")
-	lagMetric       = lagDesc("lag", "Records between that offset and the high watermark.", "topic", "partition")
-	offsetSumMetric = lagDesc("current_offset_sum", "Sum of the offsets that the group has committed for a topic.", "topic")
-	lagSumMetric    = lagDesc("lag_sum", "Sum of the group's lags of a topic.", "topic")
-	membersMetric   = lagDesc("members", "Members of the group.")
+	offsetMetric    = lagDesc("current_offset", "Committed offset of the group.", "topic", "partition")
+	lagMetric       = lagDesc("lag", "Number of records between the committed offset and the high watermark.", "topic", "partition")
+	offsetSumMetric = lagDesc("current_offset_sum", "Sum of the group's committed offsets for a topic.", "topic")
+	lagSumMetric    = lagDesc("lag_sum", "Sum of the group's lag over the partitions of a topic.", "topic")
+	membersMetric   = lagDesc("members", "Number of members in the group.")
 )
 
 func lagDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("kafka_consumergroup_"+name, help, append([]string{"consumergroup"}, labels...), nil)
 }
 
-// groupOffsets is what one group has committed.
+// groupOffsets holds the committed offsets of one group.
 type groupOffsets struct {
 	id      string
 	members int
 	offsets map[kafka.TopicPartition]kafka.Offset
 }
 
-// groupLags keeps what was found last.
+// groupLags caches the latest committed offsets and high watermarks.
 type groupLags struct {
-	mu     sync.Mutex // held while somebody looks, so that others wait for the same answer
+	mu     sync.Mutex // held during a refresh, so that concurrent scrapes share its result
 	at     time.Time
 	groups []groupOffsets
 	ends   map[kafka.TopicPartition]kafka.Offset
 }
 
-// lags writes the metrics of at most so many groups.
-func (b *Broker) lags(ctx context.Context, out chan<- prometheus.Metric, most int) {
-	if most == 0 {
+// lags exports the lag metrics of at most limit groups.
+func (b *Broker) lags(ctx context.Context, out chan<- prometheus.Metric, limit int) {
+	if limit == 0 {
 		return
 	}
 	l := &b.groupLags
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.at) >= lagAge {
-		l.groups = b.committed(ctx, most)
+		l.groups = b.committed(ctx, limit)
 		l.ends = b.logEnds(ctx, b.visible.Load(), l.groups)
 		l.at = time.Now()
 	}
@@ -76,7 +75,7 @@ func (b *Broker) lags(ctx context.Context, out chan<- prometheus.Metric, most in
 	})
 }
 
-// emitLags tells of each group. A partition whose end nobody has said has no lag.
+// emitLags emits the metrics of each group. A partition with an unknown high watermark gets no lag metric.
 func emitLags(groups []groupOffsets, ends map[kafka.TopicPartition]kafka.Offset, emit func(*prometheus.Desc, float64, ...string)) {
 	lines := 0
 	for _, g := range groups {
@@ -109,11 +108,11 @@ func emitLags(groups []groupOffsets, ends map[kafka.TopicPartition]kafka.Offset,
 	}
 }
 
-// committed reads the groups that are coordinated here, by name.
-func (b *Broker) committed(ctx context.Context, most int) []groupOffsets {
+// committed returns the committed offsets of at most limit groups that this broker coordinates, in name order.
+func (b *Broker) committed(ctx context.Context, limit int) []groupOffsets {
 	listed := b.groups.ListGroups(ctx, &kmsg.ListGroupsRequest{Version: 5}).Groups
-	found := make([]groupOffsets, 0, min(len(listed), most))
-	for _, listed := range listed[:min(len(listed), most)] {
+	found := make([]groupOffsets, 0, min(len(listed), limit))
+	for _, listed := range listed[:min(len(listed), limit)] {
 		if ctx.Err() != nil {
 			break
 		}
@@ -121,8 +120,8 @@ func (b *Broker) committed(ctx context.Context, most int) []groupOffsets {
 		g := groupOffsets{id: id, members: b.groups.Members(ctx, id), offsets: map[kafka.TopicPartition]kafka.Offset{}}
 		all := kmsg.NewOffsetFetchRequestGroup()
 		all.Group = id
-		ask := &kmsg.OffsetFetchRequest{Version: 8, Groups: []kmsg.OffsetFetchRequestGroup{all}}
-		for _, t := range b.groups.OffsetFetch(ctx, group.Client{}, ask).Groups[0].Topics {
+		req := &kmsg.OffsetFetchRequest{Version: 8, Groups: []kmsg.OffsetFetchRequestGroup{all}}
+		for _, t := range b.groups.OffsetFetch(ctx, group.Client{}, req).Groups[0].Topics {
 			for _, p := range t.Partitions {
 				if p.ErrorCode == 0 && p.Offset >= 0 {
 					g.offsets[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}] = kafka.Offset(p.Offset)
@@ -134,7 +133,7 @@ func (b *Broker) committed(ctx context.Context, most int) []groupOffsets {
 	return found
 }
 
-// logEnds finds the high watermarks of all partitions of which groups have offsets.
+// logEnds returns the high watermarks of all partitions for which the groups have committed offsets.
 func (b *Broker) logEnds(ctx context.Context, im *image.Image, groups []groupOffsets) map[kafka.TopicPartition]kafka.Offset {
 	wanted := map[kafka.BrokerID]map[kafka.TopicPartition]bool{}
 	for _, g := range groups {
@@ -158,38 +157,38 @@ func (b *Broker) logEnds(ctx context.Context, im *image.Image, groups []groupOff
 	}
 	delete(wanted, kafka.BrokerID(b.cfg.Node.ID))
 	var mu sync.Mutex
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for leader, of := range wanted {
 		address, ok := b.peerEndpoint(im, leader)
 		if !ok {
 			continue
 		}
-		asking.Go(func() {
-			found, err := b.askEnds(ctx, address, of)
+		wg.Go(func() {
+			found, err := b.requestEnds(ctx, address, of)
 			if err != nil {
-				b.logger.Debug("ask a broker where its logs end", "broker", leader, "error", err)
+				b.logger.Debug("failed to fetch end offsets from broker", "broker", leader, "error", err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			maps.Copy(ends, found)
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return ends
 }
 
-// peerEndpoint is where other brokers reach one, if it lives.
+// peerEndpoint returns the inter-broker endpoint of a broker. It returns false if the broker has no such endpoint or is fenced.
 func (b *Broker) peerEndpoint(im *image.Image, id kafka.BrokerID) (kafka.Endpoint, bool) {
 	peer := im.Broker(id)
 	at, ok := peer.Endpoint(b.cfg.Node.Broker.InterBroker)
 	return at, ok && !peer.Fenced
 }
 
-// askEnds asks a leader for the ends of its logs, as consumers do.
-func (b *Broker) askEnds(
+// requestEnds requests high watermarks from a leader, in the same way as a consumer.
+func (b *Broker) requestEnds(
 	ctx context.Context, address kafka.Endpoint, of map[kafka.TopicPartition]bool,
 ) (map[kafka.TopicPartition]kafka.Offset, error) {
-	c, err := link.Open(ctx, address, b.cfg.to("broker", fmt.Sprintf("broker-%d-metrics", b.cfg.Node.ID)))
+	c, err := link.Open(ctx, address, b.cfg.linkOptions("broker", fmt.Sprintf("broker-%d-metrics", b.cfg.Node.ID)))
 	if err != nil {
 		return nil, err
 	}
@@ -204,16 +203,16 @@ func (b *Broker) askEnds(
 			req.Topics = append(req.Topics, topic)
 		}
 		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = int32(tp.Partition), -1 // the end
+		p.Partition, p.Timestamp = int32(tp.Partition), -1 // the latest offset
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, p)
 	}
-	answer, err := c.Do(ctx, req)
+	resp, err := c.Do(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	ends := make(map[kafka.TopicPartition]kafka.Offset, len(of))
-	for _, t := range answer.(*kmsg.ListOffsetsResponse).Topics {
+	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
 		for _, p := range t.Partitions {
 			if errors.Code(p.ErrorCode) == errors.None {
 				ends[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}] = kafka.Offset(p.Offset)

@@ -24,7 +24,7 @@ func TestLagsOfGroupsAsMetrics(t *testing.T) {
 		slices.Sort(lines)
 		return lines
 	}
-	// b's leader did not answer, and a-1 was committed beyond an end that is older.
+	// The leader of b did not respond, and the committed offset of a-1 is beyond a stale high watermark.
 	got := lines([]groupOffsets{{
 		id: "g", members: 2, offsets: map[kafka.TopicPartition]kafka.Offset{at("a", 0): 7, at("a", 1): 6, at("b", 0): 1},
 	}})

@@ -19,8 +19,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// stateLog is a partition of __consumer_offsets, or of another topic that a coordinator
-// keeps its state in, as its coordinator sees it, in one leader epoch.
+// stateLog is a coordinator's view of one partition of its state topic, such as __consumer_offsets, in one leader epoch.
 type stateLog struct {
 	partition *replica.Partition
 	epoch     kafka.LeaderEpoch
@@ -76,37 +75,36 @@ func groupConfig(r config.GroupRules, restoreWindow time.Duration) group.Config 
 		RetentionCheckMs: r.RetentionCheck.Milliseconds(), Ranges: r.Ranges,
 		Consumer: consumer.Rules{
 			Assignors: consumer.Assignors(r.ConsumerAssignors), MaxSize: r.ConsumerMaxSize, ClassicMaxSize: r.MaxSize,
-			SessionTimeoutMs: int32(r.ConsumerSession.Milliseconds()), Heartbeat: paceOf(r.ConsumerHeartbeat),
+			SessionTimeoutMs: int32(r.ConsumerSession.Milliseconds()), Heartbeat: heartbeatPace(r.ConsumerHeartbeat),
 			AssignmentMs: int32(r.ConsumerAssignment.Milliseconds()), ExpressionRefreshMs: r.PatternRefresh.Milliseconds(),
 			Upgrade: r.Migration == "bidirectional" || r.Migration == "upgrade", Downgrade: r.Migration == "bidirectional" || r.Migration == "downgrade",
 		},
 		Streams: streamsRules(r.Streams),
 		Share: share.Rules{
 			MaxSize: r.Share.MaxSize, SessionTimeoutMs: int32(r.Share.Session.Milliseconds()),
-			Heartbeat: paceOf(r.Share.Heartbeat), AssignmentMs: int32(r.Share.Assignment.Milliseconds()), RestoreWindowMs: restoreWindow.Milliseconds(),
+			Heartbeat: heartbeatPace(r.Share.Heartbeat), AssignmentMs: int32(r.Share.Assignment.Milliseconds()), RestoreWindowMs: restoreWindow.Milliseconds(),
 		},
 	}
 }
 
-// paceOf lets the coordinator choose what nobody has set.
-func paceOf(h config.Heartbeat) group.Pace {
-	own := group.Defaults.Consumer.Heartbeat // that of all kinds
+// heartbeatPace converts the heartbeat configs. It lets the coordinator choose the values that are not configured.
+func heartbeatPace(h config.Heartbeat) group.Pace {
+	own := group.Defaults.Consumer.Heartbeat // the same for all group types
 	return group.Pace{MostMs: int32(h.Interval.Milliseconds()), LeastMs: max(own.LeastMs, int32(h.Least.Milliseconds()))}
 }
 
 func streamsRules(r config.StreamsRules) streams.Rules {
 	rules := streams.Defaults
 	rules.MaxSize, rules.Standbys = r.MaxSize, int32(r.Standbys)
-	rules.SessionTimeoutMs, rules.Heartbeat = int32(r.Session.Milliseconds()), paceOf(r.Heartbeat)
+	rules.SessionTimeoutMs, rules.Heartbeat = int32(r.Session.Milliseconds()), heartbeatPace(r.Heartbeat)
 	rules.InitialDelayMs, rules.AssignmentMs = int32(r.InitialDelay.Milliseconds()), int32(r.Assignment.Milliseconds())
 	rules.TaskOffsetMs, rules.Tags, rules.RecoveryLag = int32(r.TaskOffsets.Milliseconds()), r.Tags, r.RecoveryLag
 	return rules
 }
 
-// electCoordinators makes this broker the coordinator of what it leads of
-// __consumer_offsets and its like, and nothing else (GroupCoordinator.onElection and
-// onResignation), and has offsets of deleted topics removed. The replicas have
-// followed the image before.
+// electCoordinators makes this broker the coordinator of exactly those partitions of the coordinator state topics that it leads
+// (GroupCoordinator.onElection and onResignation). It also triggers the removal of the offsets of deleted topics. The replicas must already have
+// applied the image.
 func (b *Broker) electCoordinators(c *image.Changes, im *image.Image) {
 	b.groups.Follow(c)
 	b.shareStates.Follow(c)
@@ -136,33 +134,33 @@ func (b *Broker) electCoordinators(c *image.Changes, im *image.Image) {
 	if len(deleted) > 0 {
 		b.groups.TopicsDeleted(deleted, window)
 	}
-	b.tellRestored(im, restored, now)
+	b.notifyRestored(im, restored, now)
 }
 
-// restoredTopic is one that was deleted and is there again, under a name.
+// restoredTopic is a deleted topic that has been restored under name.
 type restoredTopic struct {
 	id   kafka.TopicID
 	name string
-	at   time.Time // when this broker heard of it
+	at   time.Time // when this broker saw the restore
 }
 
 const (
-	// A coordinator that is loading does not hear of restored topics. So they are told again, until all that
-	// began before the topic was there have loaded.
-	tellRestoredAgain = 30 * time.Second
-	tellRestoredFor   = 10 * time.Minute
+	// A coordinator that is still loading misses the notification about a restored topic. The broker therefore repeats the notification until every load
+	// that started before the restore can be expected to have finished.
+	restoredNotifyInterval = 30 * time.Second
+	restoredNotifyPeriod   = 10 * time.Minute
 )
 
-// tellRestored has the offsets committed again that were kept of restored topics.
-func (b *Broker) tellRestored(im *image.Image, fresh []restoredTopic, now time.Time) {
-	over := func(t restoredTopic) bool { return now.Sub(t.at) > tellRestoredFor }
-	if len(b.restoredTopics) > 0 && over(b.restoredTopics[0]) { // the oldest: after a restart there may be thousands
+// notifyRestored tells the group coordinator to commit the retained offsets of restored topics again.
+func (b *Broker) notifyRestored(im *image.Image, fresh []restoredTopic, now time.Time) {
+	over := func(t restoredTopic) bool { return now.Sub(t.at) > restoredNotifyPeriod }
+	if len(b.restoredTopics) > 0 && over(b.restoredTopics[0]) { // check the oldest first, because there may be thousands after a restart
 		b.restoredTopics = slices.DeleteFunc(b.restoredTopics, over)
 	}
-	if len(fresh) == 0 && (len(b.restoredTopics) == 0 || now.Sub(b.toldRestored) < tellRestoredAgain) {
+	if len(fresh) == 0 && (len(b.restoredTopics) == 0 || now.Sub(b.restoredNotifiedAt) < restoredNotifyInterval) {
 		return
 	}
-	b.restoredTopics, b.toldRestored = append(b.restoredTopics, fresh...), now
+	b.restoredTopics, b.restoredNotifiedAt = append(b.restoredTopics, fresh...), now
 	topics := make(map[kafka.TopicID]string, len(b.restoredTopics))
 	for _, t := range b.restoredTopics {
 		if im.Topic(t.id) != nil {
@@ -172,7 +170,7 @@ func (b *Broker) tellRestored(im *image.Image, fresh []restoredTopic, now time.T
 	b.groups.TopicsRestored(topics)
 }
 
-// wasRestored reports whether a topic that is new to this broker has a history: a new one begins with leader epoch 0.
+// wasRestored reports whether a topic that is new to this broker existed before. A newly created topic starts at leader epoch 0.
 func wasRestored(t *image.Topic) bool {
 	p := t.Partition(0)
 	return p != nil && p.LeaderEpoch > 0
@@ -194,7 +192,7 @@ func (b *Broker) coordinate(r *statelog.Runtime, id kafka.PartitionID, epoch kaf
 	partition, err := b.replicas.Lookup(kafka.TopicPartition{Topic: r.Topic, Partition: id})
 	switch {
 	case err != nil:
-		b.logger.Error("a partition of the coordinator cannot be led", "topic", r.Topic, "partition", id, "error", err)
+		b.logger.Error("cannot become coordinator of partition", "topic", r.Topic, "partition", id, "error", err)
 		r.Resign(id, epoch)
 	case b.replicas.Unconfirmed():
 		r.ElectUnconfirmed(id, epoch, stateLog{partition, epoch})
@@ -203,9 +201,9 @@ func (b *Broker) coordinate(r *statelog.Runtime, id kafka.PartitionID, epoch kaf
 	}
 }
 
-// electLeft makes this broker the coordinator of what it leads by an image and could
-// not coordinate before that was confirmed; the others are not disturbed.
-func (b *Broker) electLeft(im *image.Image) {
+// electRemaining makes this broker the coordinator of the partitions that it leads in im but could not coordinate while the image was unconfirmed.
+// Partitions that it already coordinates are not affected.
+func (b *Broker) electRemaining(im *image.Image) {
 	for name, r := range b.stateLogs {
 		topic := im.TopicByName(name)
 		if topic == nil {
@@ -219,12 +217,12 @@ func (b *Broker) electLeft(im *image.Image) {
 	}
 }
 
-// layersOf are the node keys in effect in an image.
+// layersOf returns the node configs that are in effect in im.
 func (b *Broker) layersOf(im *image.Image) *config.Layers {
 	layers, ignored := im.Layers(b.cfg.Node.ID, b.cfg.Node.Static)
 	if len(ignored) > 0 {
-		b.logger.Warn("stored configs of brokers are ignored: no broker can take them; remove them with kafka-configs --entity-type brokers "+
-			"--delete-config", "ignored", ignored)
+		b.logger.Warn("ignoring stored broker configs that no broker can apply; remove them with kafka-configs --entity-type brokers --delete-config", "ignored",
+			ignored)
 	}
 	return &layers
 }

@@ -7,30 +7,29 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Health is what a broker says of itself.
+// Health is a broker's report on its own health.
 type Health struct {
 	State string `json:"state"`
-	// Alive is whether its loop turns; NotReady says why it does not serve all that
-	// it should, and is empty for a broker that does.
+	// Alive reports whether the lifecycle loop is making progress. NotReady lists the reasons why the broker is not fully serving. It is empty if the
+	// broker is ready.
 	Alive    bool     `json:"alive"`
 	NotReady []string `json:"not_ready,omitempty"`
 	Fenced   bool     `json:"fenced"`
-	// Offset is the last of the metadata log that the broker acts on.
+	// Offset is the last metadata log offset that the broker has applied.
 	Offset kafka.Offset `json:"metadata_offset"`
-	// SecondsSinceController is how long no active controller has answered a
-	// heartbeat; -1: none has yet.
+	// SecondsSinceController is the time since an active controller last responded to a heartbeat, or -1 if none has responded yet.
 	SecondsSinceController float64 `json:"seconds_since_controller"`
 	OfflineDirectories     int     `json:"offline_log_directories"`
-	// Unconfirmed says that the broker has started without any controller, serves from
-	// its own copy of the metadata log, and has found none since.
+	// Unconfirmed reports whether the broker started without a controller, serves from its local copy of the metadata log, and has not reached a
+	// controller since.
 	Unconfirmed bool `json:"unconfirmed_metadata"`
 }
 
-// stalled is after how long a loop that has not turned is held for dead: it has
-// something to do each broker.heartbeat.interval.ms, 2 s by default.
-const stalled = 60 * time.Second
+// stallTimeout is how long the lifecycle loop may be inactive before it is considered stalled. The loop normally runs once per
+// broker.heartbeat.interval.ms, which defaults to 2 s.
+const stallTimeout = 60 * time.Second
 
-// Health is the broker's health now. Safe for concurrent use.
+// Health returns the broker's current health. It is safe for concurrent use.
 func (b *Broker) Health() Health {
 	im := b.visible.Load()
 	h := Health{
@@ -39,24 +38,24 @@ func (b *Broker) Health() Health {
 	if own := im.Broker(kafka.BrokerID(b.cfg.Node.ID)); own != nil && own.Epoch == b.registrar.Epoch() {
 		h.Fenced = own.Fenced
 	}
-	turned, heard := b.registrar.TurnedAt(), b.registrar.HeardAt()
-	h.Alive = turned.IsZero() || time.Since(turned) < stalled // it has not begun, or goes on
+	lastStep, lastResponse := b.registrar.TurnedAt(), b.registrar.HeardAt()
+	h.Alive = lastStep.IsZero() || time.Since(lastStep) < stallTimeout // the loop has not started yet, or is making progress
 	h.SecondsSinceController = -1
-	if !heard.IsZero() {
-		h.SecondsSinceController = time.Since(heard).Seconds()
+	if !lastResponse.IsZero() {
+		h.SecondsSinceController = time.Since(lastResponse).Seconds()
 	}
 	h.Unconfirmed = b.replicas.Unconfirmed()
 	switch state := b.State(); {
 	case state != core.Running:
 		h.NotReady = append(h.NotReady, "the broker is "+h.State)
-		if why := b.waits.Load(); why != nil && heard.IsZero() {
-			h.NotReady = append(h.NotReady, "no controller has answered yet, and it does not serve without one: "+*why)
+		if why := b.waitReason.Load(); why != nil && lastResponse.IsZero() {
+			h.NotReady = append(h.NotReady, "no controller has responded yet, and the broker cannot serve without one: "+*why)
 		}
 	case h.Fenced:
-		h.NotReady = append(h.NotReady, "the controllers hold the broker fenced")
+		h.NotReady = append(h.NotReady, "the controller has fenced the broker")
 	}
 	if !h.Alive {
-		h.NotReady = append(h.NotReady, "the broker's loop stands still")
+		h.NotReady = append(h.NotReady, "the broker's lifecycle loop has stalled")
 	}
 	return h
 }

@@ -8,41 +8,40 @@ import (
 	"kvorum/listener"
 )
 
-// hostLimits puts the limits of single hosts (max.connections.per.ip.overrides) into
-// force. Name servers may be slow: whoever follows the metadata log does not wait for
-// them.
+// hostLimits applies the per-host connection limits (max.connections.per.ip.overrides). It resolves host names in its own goroutine, so that slow DNS
+// does not block the goroutine that applies metadata.
 type hostLimits struct {
-	slots  *listener.Slots
-	logger *slog.Logger
-	wanted chan map[string]int // the newest ones that run has not seen
-	now    map[string]int      // in force; set before run, and then its own
+	slots   *listener.Slots
+	logger  *slog.Logger
+	pending chan map[string]int // the latest limits that run has not received yet
+	current map[string]int      // the limits in effect; owned by run once it has started
 }
 
-// newHostLimits begins with the hosts whose limits slots has.
+// newHostLimits returns a hostLimits. hosts must be the limits that slots already enforces.
 func newHostLimits(slots *listener.Slots, hosts map[string]int, logger *slog.Logger) *hostLimits {
-	return &hostLimits{slots: slots, logger: logger, wanted: make(chan map[string]int, 1), now: hosts}
+	return &hostLimits{slots: slots, logger: logger, pending: make(chan map[string]int, 1), current: hosts}
 }
 
-// want changes the limits soon; one caller at a time.
-func (h *hostLimits) want(hosts map[string]int) {
+// update changes the limits asynchronously. It must not be called concurrently.
+func (h *hostLimits) update(hosts map[string]int) {
 	select {
-	case <-h.wanted:
+	case <-h.pending:
 	default:
 	}
-	h.wanted <- hosts
+	h.pending <- hosts
 }
 
-// run puts what is wanted into force until ctx ends. Where a host is not known nothing
-// changes until the configs do.
+// run applies pending limits until ctx is canceled. If a host name cannot be resolved, the previous limits stay in effect until the configs change
+// again.
 func (h *hostLimits) run(ctx context.Context) {
 	for {
 		select {
-		case hosts := <-h.wanted:
-			if maps.Equal(hosts, h.now) {
+		case hosts := <-h.pending:
+			if maps.Equal(hosts, h.current) {
 				continue
 			}
 			if err := h.apply(ctx, hosts); err != nil && ctx.Err() == nil {
-				h.logger.Error("the limits of connections from single hosts stay as they were; set them again when every host is known", "error", err)
+				h.logger.Error("keeping the previous per-host connection limits; set them again when every host name resolves", "error", err)
 			}
 		case <-ctx.Done():
 			return
@@ -56,6 +55,6 @@ func (h *hostLimits) apply(ctx context.Context, hosts map[string]int) error {
 		return err
 	}
 	h.slots.SetAddresses(addresses)
-	h.now = hosts
+	h.current = hosts
 	return nil
 }

@@ -10,27 +10,24 @@ import (
 	"kvorum/protocol/link"
 )
 
-// maxAnswer bounds one answer of a controller or of another broker: the largest are a
-// Fetch and a FetchSnapshot of 8 MiB, and admin answers that list every partition of the
-// cluster.
-const maxAnswer = 128 << 20
+// maxResponseBytes limits the size of a response from a controller or another broker. The largest responses are Fetch and FetchSnapshot responses of
+// 8 MiB, and admin responses that list every partition in the cluster.
+const maxResponseBytes = 128 << 20
 
-// to is how this broker speaks to its peers, which are "controller" or "broker", under a
-// client id.
-func (c *Config) to(peer, clientID string) link.Options {
-	return link.Options{Dial: c.Dialer.Dial, ClientID: clientID, Peer: peer, MaxAnswer: maxAnswer, Negotiate: true}
+// linkOptions returns the options for a connection to a peer under the given client ID. peer is "controller" or "broker".
+func (c *Config) linkOptions(peer, clientID string) link.Options {
+	return link.Options{Dial: c.Dialer.Dial, ClientID: clientID, Peer: peer, MaxAnswer: maxResponseBytes, Negotiate: true}
 }
 
-// peers reaches the other brokers, at the listener that inter.broker.listener.name
-// names: replica.Peers.
+// peers implements replica.Peers. It connects to other brokers on the listener named by inter.broker.listener.name.
 type peers struct {
 	listener config.Listener
 	options  link.Options
 }
 
 func newPeers(cfg *Config) *peers {
-	options := cfg.to("broker", fmt.Sprintf("broker-%d-fetcher", cfg.Node.ID))
-	options.Reuse = true // what a Fetch brought is written to the log before the next one
+	options := cfg.linkOptions("broker", fmt.Sprintf("broker-%d-fetcher", cfg.Node.ID))
+	options.Reuse = true // fetched records are written to the log before the next Fetch
 	return &peers{listener: cfg.Node.Broker.InterBrokerListener(), options: options}
 }
 
@@ -39,10 +36,10 @@ func (p *peers) Endpoint() string { return p.listener.Name }
 
 // Dial implements replica.Peers.
 func (p *peers) Dial(ctx context.Context, to kafka.Endpoint) (replica.Link, error) {
-	to.Security = p.listener.Security // as with Apache's brokers, this one's own file says what they speak
+	to.Security = p.listener.Security // as in Apache Kafka, the local config determines the security protocol
 	c, err := link.Open(ctx, to, p.options)
 	if err != nil {
-		return nil, err // a nil connection would be a Link that is there
+		return nil, err // avoid returning a non-nil Link that holds a nil connection
 	}
 	return c, nil
 }

@@ -18,7 +18,7 @@ import (
 	"kvorum/protocol"
 )
 
-// bind takes the ports of all listeners.
+// bind binds the ports of all listeners.
 func (b *Broker) bind(ctx context.Context) error {
 	connections := b.cfg.Node.Connections
 	var err error
@@ -42,7 +42,7 @@ func (b *Broker) bind(ctx context.Context) error {
 		}
 		bound, err := listener.New(ctx, listener.Config{
 			Name: l.Name, Addr: l.Bind.String(), Listen: b.cfg.Listen, TLS: secured, Authenticate: authenticate,
-			Handlers: b.handlers.Bind(kind), Features: b.introduction,
+			Handlers: b.handlers.Bind(kind), Features: b.apiVersionsInfo,
 			Slots: b.slots, Privileged: kind&protocol.InterBroker != 0 && len(b.cfg.Node.Broker.Listeners) > 1,
 			IdleTimeout: max(0, connections.MaxIdle), MaxRequestBytes: b.cfg.Node.MaxRequestBytes, Budget: b.cfg.Budget, Quotas: b.quotas,
 			MaxLoginBytes: l.SASL.Message(),
@@ -51,13 +51,13 @@ func (b *Broker) bind(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("listen on %s for %s: %w", l.Bind, l.Name, err)
 		}
-		bound.SetLimits(b.limits(b.layers.Load(), l.Name)) // by the file, until the first image comes
+		bound.SetLimits(b.limits(b.layers.Load(), l.Name)) // from the static config, until the first image arrives
 		b.listeners = append(b.listeners, bound)
 	}
 	return nil
 }
 
-// topicName is what the audit calls a topic.
+// topicName returns the name of a topic for audit events, or its ID if the topic is unknown.
 func (b *Broker) topicName(id kafka.UUID) string {
 	if t := b.visible.Load().Topic(id); t != nil {
 		return t.Name
@@ -65,7 +65,7 @@ func (b *Broker) topicName(id kafka.UUID) string {
 	return id.String()
 }
 
-// secure reads the keys and certificates of a listener that speaks TLS; nil for others.
+// secure loads the keys and certificates of a TLS listener. It returns nil if the listener does not use TLS.
 func (b *Broker) secure(l *config.Listener) (listener.TLS, error) {
 	if l.TLS == nil {
 		return nil, nil
@@ -78,12 +78,12 @@ func (b *Broker) secure(l *config.Listener) (listener.TLS, error) {
 	return server, nil
 }
 
-// authenticate is how clients of a listener log in; nil where they do not.
+// authenticate returns the function that creates a listener's SASL authenticators. It returns nil if the listener does not use SASL.
 func (b *Broker) authenticate(l *config.Listener) (func() listener.Authenticator, error) {
 	if l.SASL == nil {
 		return nil, nil
 	}
-	known := secure.Known{Image: b.visible.Load, Cluster: b.cfg.ClusterID, Old: b.oldFor}
+	known := secure.Known{Image: b.visible.Load, Cluster: b.cfg.ClusterID, Old: b.credentialsStale}
 	logins, err := secure.OpenLogins(l, known, b.logger)
 	if err != nil {
 		return nil, err
@@ -92,16 +92,16 @@ func (b *Broker) authenticate(l *config.Listener) (func() listener.Authenticator
 	return logins.New, nil
 }
 
-// oldFor reports whether the image is too old to let a user in. Super users get in by any: nodes are
-// among them, and replicate without controllers, too.
-func (b *Broker) oldFor(user string) bool {
+// credentialsStale reports whether the image is too old to authenticate user. Super users can authenticate with an image of any age, because nodes
+// are super users and must replicate even without controllers.
+func (b *Broker) credentialsStale(user string) bool {
 	limit := b.cfg.Node.Broker.LoginsWithoutQuorum
-	if limit < 0 || slices.Contains(b.cfg.Node.SuperUsers, "User:"+user) || !b.hearsNoController() {
+	if limit < 0 || slices.Contains(b.cfg.Node.SuperUsers, "User:"+user) || !b.controllersUnreachable() {
 		return false
 	}
 	age := time.Since(time.UnixMilli(b.visible.Load().At().TimestampMs))
-	if heard := b.registrar.HeardAt(); !heard.IsZero() { // a quiet log may have no new records
-		age = min(age, time.Since(heard))
+	if lastResponse := b.registrar.HeardAt(); !lastResponse.IsZero() { // an idle metadata log may have no recent records
+		age = min(age, time.Since(lastResponse))
 	}
 	return age > limit
 }
@@ -116,10 +116,10 @@ func (b *Broker) closeListeners(ctx context.Context) error {
 	if err := group.Wait(); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	return nil // those that did not end in time were cut off
+	return nil // connections that did not drain in time have been closed
 }
 
-// Addr is the bound address of a listener, nil if there is none of that name.
+// Addr returns the bound address of the named listener, or nil if no such listener exists.
 func (b *Broker) Addr(name string) net.Addr {
 	for i, l := range b.cfg.Node.Broker.Listeners {
 		if l.Name == name {
@@ -129,7 +129,7 @@ func (b *Broker) Addr(name string) net.Addr {
 	return nil
 }
 
-// endpoints are what the broker registers.
+// endpoints returns the endpoints that the broker registers.
 func (b *Broker) endpoints() ([]image.Endpoint, error) {
 	host := ""
 	if slices.ContainsFunc(b.cfg.Node.Broker.Listeners, func(l config.Listener) bool { return l.Advertised.Host == "" }) {
@@ -146,9 +146,8 @@ func (b *Broker) endpoints() ([]image.Endpoint, error) {
 	}), nil
 }
 
-// advertised are the endpoints that the broker registers, the inter-broker
-// listener's name included. port says what a listener that asked for any port
-// got.
+// advertised returns the advertised endpoints of all listeners, including the inter-broker listener. port returns the bound port of a listener that
+// is configured with port 0.
 func advertised(b *config.Broker, hostname string, port func(name string) uint16) []image.Endpoint {
 	var out []image.Endpoint
 	for _, l := range b.Listeners {

@@ -23,7 +23,7 @@ func (i incarnations) Lost(p kafka.TopicPartition, loss storage.Loss) {
 		b.fail(fmt.Errorf("generate an incarnation ID after %s lost records: %w", p, err))
 		return
 	}
-	switch renewed := b.registrar.RenewAfterLoss(b.memories, fresh, loss.Running); {
+	switch renewed := b.registrar.RenewAfterLoss(b.incarnationFiles, fresh, loss.Running); {
 	case renewed:
 		b.logger.Error("a replica may have lost records; registering again as after an unclean shutdown", "partition", p, "reason", loss.Reason)
 	case !loss.Suspected:
@@ -34,7 +34,7 @@ func (i incarnations) Lost(p kafka.TopicPartition, loss storage.Loss) {
 // Registered implements replica.Incarnations.
 func (i incarnations) Registered(im *image.Image) bool {
 	own := im.Broker(kafka.BrokerID(i.broker.cfg.Node.ID))
-	return own != nil && own.IncarnationID == i.broker.memories.ID()
+	return own != nil && own.IncarnationID == i.broker.incarnationFiles.ID()
 }
 
 // registrationWatch is a publisher that calls found for every image that contains the broker's registration.

@@ -19,19 +19,18 @@ import (
 	"kvorum/listener/secure"
 )
 
-// The metrics of a broker have the names of Kafka's beans: "kafka_", the type
-// without Kafka in front and Metrics at the end, the name, all in snake case; a
-// meter (...PerSec) is a counter (..._total). docs/operate/monitoring.md has the table.
-// What kvorum alone has begins with "kvorum_".
+// Broker metrics are named after Apache Kafka's MBeans. A name consists of "kafka_", the MBean type without its Kafka prefix and Metrics suffix, and
+// the MBean name, all in snake case. A meter (...PerSec) becomes a counter (..._total). docs/operate/monitoring.md has the full table. Metrics that
+// are specific to kvorum start with "kvorum_".
 
-// metric is a value that is read from a T.
+// metric describes a value that is read from a T.
 type metric[T any] struct {
 	desc *prometheus.Desc
 	kind prometheus.ValueType
 	read func(T) float64
 }
 
-// number is what a metric is read as.
+// number is the set of types that a metric value can have.
 type number interface{ ~int | ~int64 | ~float64 }
 
 func gauge[T any, N number](name, help string, read func(T) N, labels ...string) metric[T] {
@@ -42,7 +41,7 @@ func counter[T any](name, help string, read func(T) int64, labels ...string) met
 	return metric[T]{prometheus.NewDesc(name, help, labels, nil), prometheus.CounterValue, func(from T) float64 { return float64(read(from)) }}
 }
 
-// collect reads all metrics from a value, under the same labels.
+// collect reads each metric in all from one value and emits it with the given labels.
 func collect[T any](out chan<- prometheus.Metric, all []metric[T], from T, labels ...string) {
 	for _, m := range all {
 		out <- prometheus.MustNewConstMetric(m.desc, m.kind, m.read(from), labels...)
@@ -51,133 +50,134 @@ func collect[T any](out chan<- prometheus.Metric, all []metric[T], from T, label
 
 // kafka.server:type=BrokerTopicMetrics.
 var topicMetrics = []metric[*handler.TopicCounts]{
-	counter("kafka_broker_topic_messages_in_total", "Records that producers wrote.",
+	counter("kafka_broker_topic_messages_in_total", "Records written by producers.",
 		func(t *handler.TopicCounts) int64 { return t.MessagesIn.Load() }, "topic"),
-	counter("kafka_broker_topic_bytes_in_total", "Bytes that producers wrote.",
+	counter("kafka_broker_topic_bytes_in_total", "Bytes written by producers.",
 		func(t *handler.TopicCounts) int64 { return t.BytesIn.Load() }, "topic"),
-	counter("kafka_broker_topic_bytes_out_total", "Bytes that consumers read.",
+	counter("kafka_broker_topic_bytes_out_total", "Bytes read by consumers.",
 		func(t *handler.TopicCounts) int64 { return t.BytesOut.Load() }, "topic"),
-	counter("kafka_broker_topic_bytes_rejected_total", "Bytes of batches that were too large.",
+	counter("kafka_broker_topic_bytes_rejected_total", "Bytes in batches that were rejected as too large.",
 		func(t *handler.TopicCounts) int64 { return t.BytesRejected.Load() }, "topic"),
-	counter("kafka_broker_topic_total_produce_requests_total", "Produce requests, one for each partition.",
+	counter("kafka_broker_topic_total_produce_requests_total", "Produce requests, counted once per partition.",
 		func(t *handler.TopicCounts) int64 { return t.ProduceRequests.Load() }, "topic"),
-	counter("kafka_broker_topic_failed_produce_requests_total", "Of these, those that failed.",
+	counter("kafka_broker_topic_failed_produce_requests_total", "Failed Produce requests, counted once per partition.",
 		func(t *handler.TopicCounts) int64 { return t.FailedProduceRequests.Load() }, "topic"),
-	counter("kafka_broker_topic_total_fetch_requests_total", "Fetch requests, one for each partition.",
+	counter("kafka_broker_topic_total_fetch_requests_total", "Fetch requests, counted once per partition.",
 		func(t *handler.TopicCounts) int64 { return t.FetchRequests.Load() }, "topic"),
-	counter("kafka_broker_topic_failed_fetch_requests_total", "Of these, those that failed.",
+	counter("kafka_broker_topic_failed_fetch_requests_total", "Failed Fetch requests, counted once per partition.",
 		func(t *handler.TopicCounts) int64 { return t.FailedFetchRequests.Load() }, "topic"),
 }
 
-// The same, of topics that share groups read.
+// kafka.server:type=BrokerTopicMetrics, for topics that share groups consume.
 var sharedTopicMetrics = []metric[*handler.TopicCounts]{
-	counter("kafka_broker_topic_total_share_fetch_requests_total", "ShareFetch requests, one for each topic.",
+	counter("kafka_broker_topic_total_share_fetch_requests_total", "ShareFetch requests, counted once per topic.",
 		func(t *handler.TopicCounts) int64 { return t.ShareFetches.Load() }, "topic"),
-	counter("kafka_broker_topic_failed_share_fetch_requests_total", "Of these, those that failed.",
+	counter("kafka_broker_topic_failed_share_fetch_requests_total", "Failed ShareFetch requests, counted once per topic.",
 		func(t *handler.TopicCounts) int64 { return t.FailedShareFetches.Load() }, "topic"),
-	counter("kafka_broker_topic_total_share_acknowledgement_requests_total", "Requests with acknowledgements of share groups, one for each topic.",
+	counter("kafka_broker_topic_total_share_acknowledgement_requests_total", "Requests with share group acknowledgements, counted once per topic.",
 		func(t *handler.TopicCounts) int64 { return t.ShareAcknowledgements.Load() }, "topic"),
-	counter("kafka_broker_topic_failed_share_acknowledgement_requests_total", "Of these, those that failed.",
+	counter("kafka_broker_topic_failed_share_acknowledgement_requests_total", "Failed requests with share group acknowledgements, counted once per topic.",
 		func(t *handler.TopicCounts) int64 { return t.FailedShareAcknowledgements.Load() }, "topic"),
 }
 
-// kafka.server:type=BrokerTopicMetrics, what has no topic, and ReplicaManager.
+// kafka.server:type=BrokerTopicMetrics without a topic label, and kafka.server:type=ReplicaManager.
 var replicaMetrics = []metric[replica.Counts]{
-	counter("kafka_broker_topic_replication_bytes_out_total", "Bytes that followers read here.",
+	counter("kafka_broker_topic_replication_bytes_out_total", "Bytes that followers fetched from this broker.",
 		func(n replica.Counts) int64 { return n.ReplicationBytesOut }),
 	counter("kafka_broker_topic_replication_bytes_in_total", "Bytes that this broker fetched as a follower.",
 		func(n replica.Counts) int64 { return n.ReplicationBytesIn }),
-	gauge("kafka_replica_manager_partition_count", "Partitions that are hosted here.", func(n replica.Counts) int { return n.Partitions }),
-	gauge("kafka_replica_manager_leader_count", "Partitions that are led here.", func(n replica.Counts) int { return n.Leaders }),
+	gauge("kafka_replica_manager_partition_count", "Partitions hosted on this broker.", func(n replica.Counts) int { return n.Partitions }),
+	gauge("kafka_replica_manager_leader_count", "Partitions led by this broker.", func(n replica.Counts) int { return n.Leaders }),
 	gauge("kafka_replica_manager_offline_replica_count", "Partitions whose log directory has failed.",
 		func(n replica.Counts) int { return n.Offline }),
-	gauge("kafka_replica_manager_under_replicated_partitions", "Led partitions with fewer in-sync replicas than replicas.",
+	gauge("kafka_replica_manager_under_replicated_partitions", "Partitions led by this broker whose ISR is smaller than the replica set.",
 		func(n replica.Counts) int { return n.UnderReplicated }),
 	gauge("kafka_replica_manager_under_min_isr_partition_count",
-		"Led partitions with fewer in-sync replicas than min.insync.replicas: acks=all fails.",
+		"Partitions led by this broker whose ISR is smaller than min.insync.replicas. Writes with acks=all fail on them.",
 		func(n replica.Counts) int { return n.UnderMinISR }),
-	gauge("kafka_replica_manager_at_min_isr_partition_count", "Led partitions with just min.insync.replicas in-sync replicas.",
+	gauge("kafka_replica_manager_at_min_isr_partition_count", "Partitions led by this broker whose ISR size equals min.insync.replicas.",
 		func(n replica.Counts) int { return n.AtMinISR }),
-	counter("kafka_replica_manager_isr_shrinks_total", "In-sync replicas that were taken out.",
+	counter("kafka_replica_manager_isr_shrinks_total", "ISR shrinks.",
 		func(n replica.Counts) int64 { return n.ISRShrinks }),
-	counter("kafka_replica_manager_isr_expands_total", "In-sync replicas that were taken in.",
+	counter("kafka_replica_manager_isr_expands_total", "ISR expansions.",
 		func(n replica.Counts) int64 { return n.ISRExpands }),
-	counter("kafka_replica_manager_failed_isr_updates_total", "Changes of the in-sync replicas that the controllers refused.",
+	counter("kafka_replica_manager_failed_isr_updates_total", "ISR updates that the controller rejected.",
 		func(n replica.Counts) int64 { return n.FailedISRUpdates }),
 }
 
-// directories is what the log directories hold now.
-type directories struct {
-	offline, open int
-	bytes, kept   int64
+// dirStats summarizes the current contents of the log directories.
+type dirStats struct {
+	offline, open   int
+	bytes, retained int64
 }
 
 // kafka.log:type=LogManager.
-var directoryMetrics = []metric[directories]{
-	gauge("kafka_log_manager_offline_log_directory_count", "Log directories that have failed.", func(d directories) int { return d.offline }),
-	gauge("kvorum_log_open_logs", "Logs that are open; the others are opened when they are used.", func(d directories) int { return d.open }),
-	gauge("kvorum_log_open_bytes", "Bytes of the logs that are open.", func(d directories) int64 { return d.bytes }),
-	gauge("kvorum_log_deleted_bytes", "Bytes of deleted topics that can be given back still.", func(d directories) int64 { return d.kept }),
+var directoryMetrics = []metric[dirStats]{
+	gauge("kafka_log_manager_offline_log_directory_count", "Log directories that have failed.", func(d dirStats) int { return d.offline }),
+	gauge("kvorum_log_open_logs", "Open logs. Other logs are opened on first use.", func(d dirStats) int { return d.open }),
+	gauge("kvorum_log_open_bytes", "Total size of the open logs in bytes.", func(d dirStats) int64 { return d.bytes }),
+	gauge("kvorum_log_deleted_bytes", "Total size in bytes of deleted topics that can still be restored.", func(d dirStats) int64 { return d.retained }),
 }
 
 // kafka.log:type=LogCleaner and LogCleanerManager.
 var cleanerMetrics = []metric[storage.CleanerStats]{
-	gauge("kafka_log_cleaner_manager_uncleanable_partitions_count", "Partitions that could not be compacted; the log says why.",
+	gauge("kafka_log_cleaner_manager_uncleanable_partitions_count", "Partitions that could not be compacted. The broker's log has the reason.",
 		func(s storage.CleanerStats) int { return s.Uncleanable }),
-	gauge("kafka_log_cleaner_manager_uncleanable_bytes", "Bytes of those partitions that are to be compacted.",
+	gauge("kafka_log_cleaner_manager_uncleanable_bytes", "Bytes awaiting compaction in uncleanable partitions.",
 		func(s storage.CleanerStats) int64 { return s.UncleanableBytes }),
-	gauge("kafka_log_cleaner_manager_max_dirty_percent", "Largest share of uncompacted bytes of a log, in percent.",
+	gauge("kafka_log_cleaner_manager_max_dirty_percent", "Highest percentage of uncompacted bytes in any log.",
 		func(s storage.CleanerStats) float64 { return 100 * s.DirtyRatio }),
-	gauge("kafka_log_cleaner_manager_time_since_last_run_ms", "Milliseconds since the cleaner last looked for logs to compact.",
+	gauge("kafka_log_cleaner_manager_time_since_last_run_ms", "Milliseconds since the log cleaner last checked for logs to compact.",
 		func(s storage.CleanerStats) int64 { return s.SinceLook.Milliseconds() }),
-	gauge("kafka_log_cleaner_max_clean_time_secs", "Seconds that the newest compaction of a log took.",
+	gauge("kafka_log_cleaner_max_clean_time_secs", "Duration of the latest log compaction in seconds.",
 		func(s storage.CleanerStats) float64 { return s.Took.Seconds() }),
 }
 
 // kafka.log:type=Log.
 var logMetrics = []metric[*storage.Log]{
-	gauge("kafka_log_size", "Bytes of a partition's log.", func(l *storage.Log) int64 { return l.Size() }, "topic", "partition"),
-	gauge("kafka_log_num_log_segments", "Segments of a partition's log.",
+	gauge("kafka_log_size", "Size of the partition's log in bytes.", func(l *storage.Log) int64 { return l.Size() }, "topic", "partition"),
+	gauge("kafka_log_num_log_segments", "Number of segments in the partition's log.",
 		func(l *storage.Log) int { return l.SegmentCount() }, "topic", "partition"),
-	gauge("kafka_log_log_end_offset", "End of a partition's log, exclusive.",
+	gauge("kafka_log_log_end_offset", "Log end offset of the partition (exclusive).",
 		func(l *storage.Log) kafka.Offset { return l.LogEnd() }, "topic", "partition"),
-	gauge("kafka_log_log_start_offset", "First offset of a partition's log.",
+	gauge("kafka_log_log_start_offset", "Log start offset of the partition.",
 		func(l *storage.Log) kafka.Offset { return l.LogStart() }, "topic", "partition"),
 }
 
 // kafka.server:type=group-coordinator-metrics.
 var coordinatorMetrics = []metric[*coordinator.Metrics]{
-	counter("kafka_group_coordinator_offset_commit_total", "Offsets that were committed.",
+	counter("kafka_group_coordinator_offset_commit_total", "Committed offsets.",
 		func(m *coordinator.Metrics) int64 { return m.Commits.Load() }),
-	counter("kafka_group_coordinator_offset_expiration_total", "Offsets that expired.",
+	counter("kafka_group_coordinator_offset_expiration_total", "Expired offsets.",
 		func(m *coordinator.Metrics) int64 { return m.Expirations.Load() }),
-	counter("kafka_group_coordinator_offset_deletion_total", "Offsets that were deleted.",
+	counter("kafka_group_coordinator_offset_deletion_total", "Deleted offsets.",
 		func(m *coordinator.Metrics) int64 { return m.Deletions.Load() }),
-	counter("kafka_group_coordinator_group_completed_rebalance_total", "Rebalances of classic groups that came to their end.",
+	counter("kafka_group_coordinator_group_completed_rebalance_total", "Completed rebalances of classic groups.",
 		func(m *coordinator.Metrics) int64 { return m.Rebalances.Load() }),
-	counter("kafka_group_coordinator_consumer_group_rebalance_total", "Rebalances of groups of the consumer protocol.",
+	counter("kafka_group_coordinator_consumer_group_rebalance_total", "Rebalances of groups that use the consumer protocol.",
 		func(m *coordinator.Metrics) int64 { return m.ConsumerRebalances.Load() }),
-	counter("kafka_group_coordinator_streams_group_rebalance_total", "Rebalances of groups of the streams protocol.",
+	counter("kafka_group_coordinator_streams_group_rebalance_total", "Rebalances of groups that use the streams protocol.",
 		func(m *coordinator.Metrics) int64 { return m.StreamsRebalances.Load() }),
 	counter("kafka_group_coordinator_share_group_rebalance_total", "Rebalances of share groups.",
 		func(m *coordinator.Metrics) int64 { return m.ShareRebalances.Load() }),
-	counter("kafka_group_coordinator_partition_load_total", "Partitions of __consumer_offsets that were loaded.",
+	counter("kafka_group_coordinator_partition_load_total", "Completed loads of __consumer_offsets partitions.",
 		func(m *coordinator.Metrics) int64 { return m.Loads.Load() }),
-	counter("kafka_group_coordinator_partition_load_failed_total", "Loads that failed.",
+	counter("kafka_group_coordinator_partition_load_failed_total", "Failed loads of __consumer_offsets partitions.",
 		func(m *coordinator.Metrics) int64 { return m.LoadFailures.Load() }),
-	counter("kvorum_group_coordinator_commit_timeouts_total", "Answers that did not wait for the high watermark any longer.",
+	counter("kvorum_group_coordinator_commit_timeouts_total", "Requests that timed out waiting for the high watermark of __consumer_offsets.",
 		func(m *coordinator.Metrics) int64 { return m.CommitTimeouts.Load() }),
-	counter("kvorum_group_coordinator_failed_appends_total", "Batches of decisions that could not be written.",
+	counter("kvorum_group_coordinator_failed_appends_total", "Batches of group state that could not be written.",
 		func(m *coordinator.Metrics) int64 { return m.FailedAppends.Load() }),
 }
 
-// kafka.coordinator.transaction:type=TransactionMarkerChannelManager, and kvorum's own.
+// kafka.coordinator.transaction:type=TransactionMarkerChannelManager, and metrics specific to kvorum.
 var transactionMetrics = []metric[*transactions.Metrics]{
 	gauge("kafka_transaction_marker_channel_manager_unknown_destination_queue_size",
-		"Ends of transactions that wait because nobody leads their partitions.", func(m *transactions.Metrics) int64 { return m.Stranded.Load() }),
-	gauge("kvorum_transaction_coordinator_ending_transactions", "Transactions that are decided, and whose partitions do not all know it yet.",
+		"Transaction markers that are waiting because their partitions have no leader.", func(m *transactions.Metrics) int64 { return m.Stranded.Load() }),
+	gauge("kvorum_transaction_coordinator_ending_transactions",
+		"Transactions that are committed or aborted but whose markers have not reached all partitions yet.",
 		func(m *transactions.Metrics) int64 { return m.Ending.Load() }),
-	counter("kvorum_transaction_coordinator_partition_load_failed_total", "Partitions of __transaction_state that could not be loaded, each time.",
+	counter("kvorum_transaction_coordinator_partition_load_failed_total", "Failed loads of __transaction_state partitions, counted once per attempt.",
 		func(m *transactions.Metrics) int64 { return m.LoadFailures.Load() }),
 }
 
@@ -185,20 +185,20 @@ var transactionMetrics = []metric[*transactions.Metrics]{
 // kafka.server:type=group-coordinator-metrics.
 var (
 	groupMetrics = []metric[*group.Counts]{
-		gauge("kafka_group_metadata_manager_num_offsets", "Committed offsets that are coordinated here.",
+		gauge("kafka_group_metadata_manager_num_offsets", "Committed offsets managed by this coordinator.",
 			func(c *group.Counts) int { return c.Offsets }),
-		gauge("kafka_group_coordinator_offset_count", "The same, by the name that it has since Kafka 4.4.",
+		gauge("kafka_group_coordinator_offset_count", "Committed offsets managed by this coordinator, under the metric name used since Apache Kafka 4.4.",
 			func(c *group.Counts) int { return c.Offsets }),
-		gauge("kafka_group_metadata_manager_num_groups", "Groups of the classic protocol that are coordinated here.",
+		gauge("kafka_group_metadata_manager_num_groups", "Classic groups managed by this coordinator.",
 			(*group.Counts).ClassicGroups),
 		groupsIn(group.PreparingRebalance, "preparing_rebalance"), groupsIn(group.CompletingRebalance, "completing_rebalance"),
 		groupsIn(group.Stable, "stable"), groupsIn(group.Dead, "dead"), groupsIn(group.Empty, "empty"),
 	}
 	protocolMetrics = []metric[int]{
-		gauge("kafka_group_coordinator_group_count", "Groups that are coordinated here, by protocol.",
+		gauge("kafka_group_coordinator_group_count", "Groups managed by this coordinator, by protocol.",
 			func(n int) int { return n }, "protocol"),
 	}
-	// stateMetrics are by protocol.
+	// stateMetrics is keyed by group protocol.
 	stateMetrics = map[string][]metric[int]{
 		"classic": groupsByState("classic"), "consumer": groupsByState("consumer"), "streams": groupsByState("streams"),
 		"share": groupsByState("share"),
@@ -207,33 +207,33 @@ var (
 
 func groupsByState(protocol string) []metric[int] {
 	return []metric[int]{gauge("kafka_group_coordinator_"+protocol+"_group_count",
-		"Groups of the "+protocol+" protocol that are coordinated here, by state.", func(n int) int { return n }, "state")}
+		"Groups that use the "+protocol+" protocol and are managed by this coordinator, by state.", func(n int) int { return n }, "state")}
 }
 
 func groupsIn(phase group.Phase, name string) metric[*group.Counts] {
-	return gauge("kafka_group_metadata_manager_num_groups_"+name, "Groups of the classic protocol in state "+phase.String()+".",
+	return gauge("kafka_group_metadata_manager_num_groups_"+name, "Classic groups in state "+phase.String()+".",
 		func(c *group.Counts) int { return c.Classic[phase] })
 }
 
-// followed is how far a broker follows its controllers.
-type followed struct {
-	state          core.State
-	offset         kafka.Offset
-	timestampMs    int64
-	lagMs          int64
-	silenceSeconds float64
-	fenced         int
-	unconfirmed    int
-	waits          int
+// lifecycleStats holds the broker's lifecycle state and its progress in the metadata log.
+type lifecycleStats struct {
+	state                  core.State
+	offset                 kafka.Offset
+	timestampMs            int64
+	lagMs                  int64
+	secondsSinceController float64
+	fenced                 int
+	unconfirmed            int
+	waits                  int
 }
 
 var unansweredMetrics = []metric[int64]{
 	counter("kvorum_broker_controller_requests_unanswered_total",
-		"Requests of this broker and its clients that no active controller has answered in time.",
+		"Requests from this broker and its clients that got no response from an active controller in time.",
 		func(n int64) int64 { return n }, "request"),
 }
 
-// unanswered are the requests that no controller has answered, by their name.
+// unanswered returns the number of requests that got no response from a controller, by request name.
 func (b *Broker) unanswered() map[string]int64 {
 	counts := map[string]int64{}
 	for _, c := range []*controllers.Client{b.heartbeats, b.requests, b.forwarding} {
@@ -242,51 +242,50 @@ func (b *Broker) unanswered() map[string]int64 {
 	return counts
 }
 
-// kafka.server:type=KafkaServer and broker-metadata-metrics, and kvorum's own.
-var lifecycleMetrics = []metric[followed]{
+// kafka.server:type=KafkaServer and broker-metadata-metrics, and metrics specific to kvorum.
+var lifecycleMetrics = []metric[lifecycleStats]{
 	gauge("kafka_server_broker_state",
 		"State of the broker: 1 starting, 2 recovery, 3 running, 6 pending controlled shutdown, 7 shutting down.",
-		func(f followed) int { return int(f.state) }),
-	gauge("kafka_broker_metadata_last_applied_record_offset", "Last offset of the metadata log that this broker acts on.",
-		func(f followed) kafka.Offset { return f.offset }),
-	gauge("kafka_broker_metadata_last_applied_record_timestamp", "When that record was written, in milliseconds since 1970.",
-		func(f followed) int64 { return f.timestampMs }),
-	gauge("kafka_broker_metadata_last_applied_record_lag_ms", "How long ago that was, in milliseconds.",
-		func(f followed) int64 { return f.lagMs }),
-	gauge("kvorum_broker_seconds_since_controller", "Seconds since an active controller last answered a heartbeat of this broker.",
-		func(f followed) float64 { return f.silenceSeconds }),
+		func(f lifecycleStats) int { return int(f.state) }),
+	gauge("kafka_broker_metadata_last_applied_record_offset", "Offset of the last metadata record that this broker applied.",
+		func(f lifecycleStats) kafka.Offset { return f.offset }),
+	gauge("kafka_broker_metadata_last_applied_record_timestamp", "Timestamp of the last applied metadata record, in milliseconds since the Unix epoch.",
+		func(f lifecycleStats) int64 { return f.timestampMs }),
+	gauge("kafka_broker_metadata_last_applied_record_lag_ms", "Age of the last applied metadata record in milliseconds.",
+		func(f lifecycleStats) int64 { return f.lagMs }),
+	gauge("kvorum_broker_seconds_since_controller", "Seconds since an active controller last responded to a heartbeat from this broker.",
+		func(f lifecycleStats) float64 { return f.secondsSinceController }),
 	gauge("kvorum_broker_unconfirmed_metadata",
-		"1 while the broker serves from its own copy of the metadata log since it was started without any controller, else 0.",
-		func(f followed) int { return f.unconfirmed }),
+		"1 if the broker started without a controller and still serves from its local copy of the metadata log, otherwise 0.",
+		func(f lifecycleStats) int { return f.unconfirmed }),
 	gauge("kvorum_broker_waits_for_controller",
-		"1 while no controller has answered since the start of the broker, which does not serve without one; /ready says why. Else 0.",
-		func(f followed) int { return f.waits }),
-	gauge("kvorum_broker_fenced", "1 while the controllers hold this broker back from leading, else 0.",
-		func(f followed) int { return f.fenced }),
+		"1 if no controller has responded since startup and the broker cannot serve without one, otherwise 0. /ready reports the reason.",
+		func(f lifecycleStats) int { return f.waits }),
+	gauge("kvorum_broker_fenced", "1 if the broker is fenced and cannot lead partitions, otherwise 0.",
+		func(f lifecycleStats) int { return f.fenced }),
 }
 
 var certificateMetrics = []metric[*secure.Server]{
 	gauge("kvorum_listener_certificate_expiration_timestamp_seconds",
-		"When the certificate that the listener shows ends, in seconds since 1970; of several it is the first.",
+		"Expiration time of the listener's certificate, in seconds since the Unix epoch. With several certificates, the first one is reported.",
 		func(c *secure.Server) int64 { return c.Ends().Unix() }, "listener"),
 }
 
-// groupsTimeout bounds how long a scrape waits for the coordinators' loops.
+// groupsTimeout limits how long a scrape waits for the coordinators' event loops.
 const groupsTimeout = 2 * time.Second
 
-// collector reads a broker when it is scraped; nothing is counted for it.
+// collector reads the broker's state at scrape time. It keeps no counters of its own.
 type collector struct{ b *Broker }
 
-// Collector is for Prometheus.
+// Collector returns a Prometheus collector for the broker's metrics.
 func (b *Broker) Collector() prometheus.Collector { return collector{b} }
 
-// Describe implements prometheus.Collector. The metrics are unchecked: none is
-// announced before it is collected.
+// Describe implements prometheus.Collector. It sends no descriptors, which makes this an unchecked collector.
 func (c collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c collector) Collect(out chan<- prometheus.Metric) {
-	collect(out, lifecycleMetrics, c.b.followed())
+	collect(out, lifecycleMetrics, c.b.lifecycleStats())
 	for name, n := range c.b.unanswered() {
 		collect(out, unansweredMetrics, n, name)
 	}
@@ -307,9 +306,9 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.shares(out)
 }
 
-func (b *Broker) followed() followed {
+func (b *Broker) lifecycleStats() lifecycleStats {
 	h, at := b.Health(), b.visible.Load().At()
-	f := followed{state: b.State(), offset: at.Offset, timestampMs: at.TimestampMs, silenceSeconds: h.SecondsSinceController}
+	f := lifecycleStats{state: b.State(), offset: at.Offset, timestampMs: at.TimestampMs, secondsSinceController: h.SecondsSinceController}
 	f.lagMs = max(0, time.Now().UnixMilli()-at.TimestampMs)
 	if h.Fenced {
 		f.fenced = 1
@@ -317,7 +316,7 @@ func (b *Broker) followed() followed {
 	if h.Unconfirmed {
 		f.unconfirmed = 1
 	}
-	if b.waits.Load() != nil && f.state != core.Running && h.SecondsSinceController < 0 {
+	if b.waitReason.Load() != nil && f.state != core.Running && h.SecondsSinceController < 0 {
 		f.waits = 1
 	}
 	return f
@@ -325,22 +324,22 @@ func (b *Broker) followed() followed {
 
 func (c collector) logs(out chan<- prometheus.Metric) {
 	dirs := c.b.dirs
-	d := directories{offline: len(c.b.cfg.Node.LogDirs) - len(dirs.Online())}
+	d := dirStats{offline: len(c.b.cfg.Node.LogDirs) - len(dirs.Online())}
 	d.open, d.bytes = dirs.SizeOf()
-	d.kept = dirs.KeptBytes()
+	d.retained = dirs.KeptBytes()
 	collect(out, directoryMetrics, d)
 	collect(out, cleanerMetrics, dirs.CleanerStats())
-	c.damage(out, dirs.Damaged())
+	c.corruption(out, dirs.Damaged())
 	if !c.b.cfg.Node.Broker.PartitionMetrics {
 		return
 	}
 	for _, stored := range dirs.All() {
 		if stored.Future || dirs.Unopened(stored.Partition) {
-			continue // to look at it would open it
+			continue // reading the log's metrics would open it
 		}
 		log, err := dirs.Get(stored.Partition)
 		if err != nil {
-			continue // deleted meanwhile, or offline
+			continue // deleted concurrently, or offline
 		}
 		collect(out, logMetrics, log, stored.Partition.Topic, strconv.Itoa(int(stored.Partition.Partition)))
 	}
@@ -352,8 +351,8 @@ func (c collector) groups(out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), groupsTimeout)
 	defer cancel()
 	c.b.lags(ctx, out, c.b.cfg.Node.Broker.GroupMetrics)
-	counts, whole := c.b.services.groups.Count(ctx)
-	if !whole {
+	counts, complete := c.b.services.groups.Count(ctx)
+	if !complete {
 		return
 	}
 	collect(out, groupMetrics, &counts)

@@ -22,63 +22,59 @@ import (
 	"kvorum/protocol/link"
 )
 
-// Config is what a broker is made of.
+// Config holds the configuration and dependencies of a broker.
 type Config struct {
-	// Node is the configuration; its Broker is not nil.
+	// Node is the node's configuration. Node.Broker must not be nil.
 	Node      *config.Node
 	ClusterID string
-	// Source is where a combined node's images come from: its own controller. Nil
-	// for a broker alone, which fetches the metadata log.
+	// Source supplies the images of a combined node from its local controller. It is nil on a broker-only node, which fetches the metadata log.
 	Source loader.Source
-	// Confirmed is closed when the images of Source hold everything that was committed
-	// before. It is set where Source is.
+	// Confirmed is closed once the images from Source contain all metadata that was committed before startup. It must be set if Source is set.
 	Confirmed <-chan struct{}
-	// KRaftVersion is the quorum's kraft.version, which is not in the images. It is
-	// set where Source is: a broker alone reads it in the log.
+	// KRaftVersion returns the quorum's kraft.version, which is not part of the images. It must be set if Source is set. A broker-only node reads the
+	// version from the metadata log.
 	KRaftVersion func() int16
-	// Disk is that of the node's metadata log. Its owner runs it until the broker has
-	// gone. Log directories on the same disk share it.
+	// Disk is the disk of the node's metadata log. The caller must keep it running until the broker has stopped. Log directories on the same disk share
+	// it.
 	Disk *diskspace.Disk
-	// Controller is the node's own, which takes the requests of clients while it is active;
-	// nil where there is none.
+	// Controller is the node's local controller, which handles forwarded client requests while it is active. It is nil if the node has no controller.
 	Controller controllers.Own
 	// ControllerProblems returns the problems of the node's own controller; nil if the node has none.
 	ControllerProblems func() []problem.Problem
-	// Finder knows the active controller. Nil asks those that Node names.
+	// Finder locates the active controller. If it is nil, the broker queries the controllers listed in Node.
 	Finder controllers.Finder
-	// Authorizer decides what clients may do; nil: everything.
+	// Authorizer authorizes client requests. If it is nil, all requests are allowed.
 	Authorizer handler.Authorizer
-	// Budget bounds the requests in memory; a combined node has one for all its
-	// listeners.
+	// Budget limits the memory used by requests. A combined node has one budget for all its listeners.
 	Budget *listener.Budget
 	// Dialer connects to controllers and to other brokers.
 	Dialer *link.Dialer
-	// Events are told what the listeners serve.
+	// Events receives the listeners' events.
 	Events listener.Events
-	// Intercept is that of the listeners: listener.Config.
+	// Intercept is passed to the listeners. See listener.Config.
 	Intercept listener.Interceptor
-	// Trail takes audit events besides the log; may be nil.
+	// Trail receives audit events in addition to the log. It may be nil.
 	Trail listener.AuditTrail
-	// Listen binds; nil is TCP.
+	// Listen binds a listener's address. If it is nil, the broker listens on TCP.
 	Listen func(ctx context.Context, network, address string) (net.Listener, error)
-	// ShutdownTimeout bounds the controlled shutdown; 0 is DefaultShutdownTimeout.
+	// ShutdownTimeout limits the controlled shutdown. Zero means DefaultShutdownTimeout.
 	ShutdownTimeout time.Duration
-	// Ready is called once, when the broker serves its clients; may be nil.
+	// Ready is called once, when the broker starts to serve clients. It may be nil.
 	Ready  func()
 	Logger *slog.Logger
 }
 
-// New takes the ports of a broker; nothing is served and nobody is told before
-// Run. The caller must Run it, or its sockets stay open.
+// New creates a broker and binds its ports. The broker serves no requests and contacts no other node before Run. The caller must call Run, or the
+// sockets stay open.
 func New(ctx context.Context, cfg Config) (*Broker, error) {
 	if cfg.Node.Broker == nil {
-		panic("broker: New for a node without the role of a broker")
+		panic("broker: New called for a node without the broker role")
 	}
 	if cfg.ShutdownTimeout == 0 {
 		cfg.ShutdownTimeout = DefaultShutdownTimeout
 	}
 	b := &Broker{
-		cfg: cfg, logger: cfg.Logger.With("component", "broker"), began: time.Now(), visible: metadata.NewVisible(), failed: make(chan error, 1),
+		cfg: cfg, logger: cfg.Logger.With("component", "broker"), startedAt: time.Now(), visible: metadata.NewVisible(), failed: make(chan error, 1),
 	}
 	if err := b.assemble(ctx); err != nil {
 		return nil, errors.Join(err, b.closeAll(ctx))
@@ -86,19 +82,18 @@ func New(ctx context.Context, cfg Config) (*Broker, error) {
 	return b, nil
 }
 
-// assemble makes the parts of a broker, each of those before it. logOwner says where that
-// cannot be.
+// assemble creates the components of a broker in dependency order. See logOwner for the one circular dependency.
 func (b *Broker) assemble(ctx context.Context) error {
 	quorum := metacore.QuorumOf(b.cfg.Node)
 	finder, fetching := b.cfg.Finder, metadata.Config{Quorum: quorum, Learned: func(controllers.Leader) {}}
 	var discovery *controllers.Discovery
 	if finder == nil {
 		discovery = controllers.NewDiscovery(b.cfg.ClusterID, b.toControllers(), quorum)
-		// What is heard with the metadata log helps other requests.
+		// Leader information from metadata fetches also directs other controller requests.
 		finder, fetching.Learned, fetching.Successor = discovery, discovery.Learned, discovery.Successor
 	}
-	b.reach(finder)
-	b.openDisks() // before anything is written: a full disk gives up its reserve for the start
+	b.initControllerClients(finder)
+	b.openDisks() // before any write, because a full disk releases its reserve for startup
 	if err := b.openMetadata(fetching); err != nil {
 		return err
 	}
@@ -109,7 +104,7 @@ func (b *Broker) assemble(ctx context.Context) error {
 	if err := b.openDirs(owner); err != nil {
 		return err
 	}
-	if err := b.remember(); err != nil {
+	if err := b.initIncarnation(); err != nil {
 		return err
 	}
 	b.openServices()
@@ -121,23 +116,22 @@ func (b *Broker) assemble(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.registration = lifecycle.NewRegistration(b.cfg.Node, b.cfg.ClusterID, b.begun, endpoints, sorted(b.dirs.Online()))
+	b.registration = lifecycle.NewRegistration(b.cfg.Node, b.cfg.ClusterID, b.identity, endpoints, sorted(b.dirs.Online()))
 	b.publisher = &publisher{broker: b}
 	return nil
 }
 
-// toControllers is how this broker speaks to controllers.
+// toControllers returns the options for connections to controllers.
 func (b *Broker) toControllers() link.Options {
-	return b.cfg.to("controller", fmt.Sprint(b.cfg.Node.ID))
+	return b.cfg.linkOptions("controller", fmt.Sprint(b.cfg.Node.ID))
 }
 
-// reach makes the ways to the active controller, and what knows where the broker stands
-// with it.
-func (b *Broker) reach(finder controllers.Finder) {
+// initControllerClients creates the clients for the active controller, and the registrar, which tracks the broker's lifecycle state.
+func (b *Broker) initControllerClients(finder controllers.Finder) {
 	own, options := b.cfg.Node.Broker, b.toControllers()
 	directory := own.DirectoryFailureTimeout.Milliseconds()
 	if own.ServeWithoutQuorum {
-		directory = 0 // its other partitions go on; a controller hears of it when there is one
+		directory = 0 // keep serving the other partitions, and report the failure when a controller is available
 	}
 	b.heartbeats = controllers.NewClient(finder, options, 1, own.RequestTimeout)
 	b.registrar = lifecycle.New(core.Config{
@@ -146,11 +140,11 @@ func (b *Broker) reach(finder controllers.Finder) {
 		DirectoryMs: directory, Patient: own.ServeWithoutQuorum,
 	}, b.heartbeats, own.SessionTimeout/2, b.logger)
 	b.requests = controllers.NewClient(finder, options, 8, own.RequestTimeout)
-	b.forwarding = controllers.NewForwarding(finder, options, own.RequestTimeout, b.silence, b.cfg.Controller)
+	b.forwarding = controllers.NewForwarding(finder, options, own.RequestTimeout, b.sinceControllerResponse, b.cfg.Controller)
 }
 
-// openMetadata finds where the images come from: the controller in this process, or a copy
-// of the metadata log that this broker keeps. c says how the controllers are found.
+// openMetadata sets the source of images: either the controller in this process or the broker's local copy of the metadata log. c specifies how to
+// find the controllers.
 func (b *Broker) openMetadata(c metadata.Config) error {
 	if b.cfg.Source != nil {
 		b.source = b.cfg.Source

@@ -3,25 +3,20 @@ package broker
 import "kvorum/internal/vfs"
 
 const (
-	// leastOpenFiles lets a broker work, slowly, where hardly any descriptors are
-	// allowed; mostOpenFiles is the segment and the two indexes of 10,000 busy
-	// partitions, above which an open file costs memory and saves hardly a system
-	// call.
-	leastOpenFiles, mostOpenFiles = 128, 32_768
-	// unknownLimit is taken where the system does not tell its limit: what most give
-	// a process.
+	// openFilesFloor lets a broker work, although slowly, under a very low file descriptor limit. openFilesCeiling covers one segment and two indexes
+	// for each of 10,000 busy partitions. Beyond that, an open file costs memory and rarely saves a system call.
+	openFilesFloor, openFilesCeiling = 128, 32_768
+	// unknownLimit is assumed if the system does not report its file descriptor limit. It is the most common default.
 	unknownLimit = 1024
 )
 
-// openFiles is how many files of logs may be open at a time: half of the
-// descriptors that the process may have. Files are opened when they are used and
-// closed when others need the place; the other half is for what cannot wait:
-// connections, the metadata log and its store.
+// openFiles returns how many log files may be open at the same time: half of the process's file descriptor limit. Log files are opened on demand and
+// closed to make way for others. The other half is reserved for uses that cannot wait: connections, the metadata log and its store.
 func openFiles(limit uint64) int {
 	if limit == 0 {
 		limit = unknownLimit
 	}
-	return int(min(max(limit/2, leastOpenFiles), mostOpenFiles))
+	return int(min(max(limit/2, openFilesFloor), openFilesCeiling))
 }
 
 func maxOpenFiles() int { return openFiles(vfs.DescriptorLimit()) }

@@ -10,19 +10,18 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// What kafka_exporter says of a cluster, and Kafka's beans of type Partition. Each
-// broker tells of the partitions that it leads, so that every one is there once; those
-// without a leader are missing.
+// This file exports kafka_exporter's cluster metrics and Apache Kafka's MBeans of type Partition. Each broker reports the partitions that it leads,
+// so every partition appears once. Partitions without a leader are not reported.
 
-// led is a partition that this broker leads.
-type led struct {
+// leaderPartition is a partition that this broker leads.
+type leaderPartition struct {
 	broker kafka.BrokerID
 	state  *image.Partition
 	end    kafka.Offset
 	start  kafka.Offset
 }
 
-func (l led) underReplicated() int { return flag(len(l.state.ISR) < len(l.state.Replicas)) }
+func (l leaderPartition) underReplicated() int { return flag(len(l.state.ISR) < len(l.state.Replicas)) }
 
 func flag(is bool) int {
 	if is {
@@ -31,31 +30,32 @@ func flag(is bool) int {
 	return 0
 }
 
-func partitionGauge[N number](name, help string, read func(led) N) metric[led] {
+func partitionGauge[N number](name, help string, read func(leaderPartition) N) metric[leaderPartition] {
 	return gauge(name, help, read, "topic", "partition")
 }
 
-var partitionMetrics = []metric[led]{
-	partitionGauge("kafka_topic_partition_current_offset", "High watermark of the partition.", func(l led) kafka.Offset { return l.end }),
-	partitionGauge("kafka_topic_partition_oldest_offset", "First offset of the partition.", func(l led) kafka.Offset { return l.start }),
-	partitionGauge("kafka_topic_partition_leader", "Broker that leads the partition.", func(l led) int { return int(l.broker) }),
-	partitionGauge("kafka_topic_partition_leader_is_preferred", "1 if that is the first replica.",
-		func(l led) int { return flag(l.state.Replicas[0] == l.broker) }),
-	partitionGauge("kafka_topic_partition_replicas", "Replicas of the partition.", func(l led) int { return len(l.state.Replicas) }),
-	partitionGauge("kafka_topic_partition_in_sync_replica", "In-sync replicas of the partition.", func(l led) int { return len(l.state.ISR) }),
-	partitionGauge("kafka_topic_partition_under_replicated_partition", "1 if replicas are not in sync.", led.underReplicated),
-	partitionGauge("kafka_cluster_partition_replicascount", "Replicas of the partition.", func(l led) int { return len(l.state.Replicas) }),
-	partitionGauge("kafka_cluster_partition_insyncreplicascount", "In-sync replicas of the partition.",
-		func(l led) int { return len(l.state.ISR) }),
+var partitionMetrics = []metric[leaderPartition]{
+	partitionGauge("kafka_topic_partition_current_offset", "High watermark of the partition.", func(l leaderPartition) kafka.Offset { return l.end }),
+	partitionGauge("kafka_topic_partition_oldest_offset", "Log start offset of the partition.", func(l leaderPartition) kafka.Offset { return l.start }),
+	partitionGauge("kafka_topic_partition_leader", "Broker ID of the partition's leader.", func(l leaderPartition) int { return int(l.broker) }),
+	partitionGauge("kafka_topic_partition_leader_is_preferred", "1 if the leader is the preferred replica, otherwise 0.",
+		func(l leaderPartition) int { return flag(l.state.Replicas[0] == l.broker) }),
+	partitionGauge("kafka_topic_partition_replicas", "Number of replicas of the partition.", func(l leaderPartition) int { return len(l.state.Replicas) }),
+	partitionGauge("kafka_topic_partition_in_sync_replica", "Number of in-sync replicas of the partition.",
+		func(l leaderPartition) int { return len(l.state.ISR) }),
+	partitionGauge("kafka_topic_partition_under_replicated_partition", "1 if the partition is under-replicated, otherwise 0.", leaderPartition.underReplicated),
+	partitionGauge("kafka_cluster_partition_replicascount", "Number of replicas of the partition.", func(l leaderPartition) int { return len(l.state.Replicas) }),
+	partitionGauge("kafka_cluster_partition_insyncreplicascount", "Number of in-sync replicas of the partition.",
+		func(l leaderPartition) int { return len(l.state.ISR) }),
 }
 
 var (
-	topicPartitions = prometheus.NewDesc("kafka_topic_partitions", "Partitions of the topic.", []string{"topic"}, nil)
-	brokerInfo      = prometheus.NewDesc("kafka_broker_info", "1 for each broker, from the broker itself.", []string{"id", "address"}, nil)
-	brokerCount     = prometheus.NewDesc("kafka_brokers", "Brokers that are not fenced, from the first of them.", nil, nil)
+	topicPartitions = prometheus.NewDesc("kafka_topic_partitions", "Number of partitions of the topic.", []string{"topic"}, nil)
+	brokerInfo      = prometheus.NewDesc("kafka_broker_info", "Always 1. Each broker reports its own ID and address.", []string{"id", "address"}, nil)
+	brokerCount     = prometheus.NewDesc("kafka_brokers", "Number of unfenced brokers, reported by the unfenced broker with the lowest ID.", nil, nil)
 )
 
-// cluster writes what one exporter would say of the whole cluster.
+// cluster exports this broker's part of the metrics that kafka_exporter would report for the whole cluster.
 func (b *Broker) cluster(out chan<- prometheus.Metric, im *image.Image) {
 	self := kafka.BrokerID(b.cfg.Node.ID)
 	if at, ok := b.peerEndpoint(im, self); ok {
@@ -83,9 +83,9 @@ func (b *Broker) cluster(out chan<- prometheus.Metric, im *image.Image) {
 			}
 			p, err := b.replicas.Lookup(kafka.TopicPartition{Topic: t.Name, Partition: id})
 			if err != nil {
-				continue // its directory has failed, or it is not here yet
+				continue // the log directory has failed, or the replica does not exist yet
 			}
-			collect(out, partitionMetrics, led{broker: self, state: state, end: p.HighWatermark(), start: p.Log().LogStart()}, t.Name,
+			collect(out, partitionMetrics, leaderPartition{broker: self, state: state, end: p.HighWatermark(), start: p.Log().LogStart()}, t.Name,
 				strconv.Itoa(int(id)))
 		}
 	}

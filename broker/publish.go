@@ -15,15 +15,14 @@ import (
 	"kvorum/metadatalog/replay"
 )
 
-// publisher makes the broker what each image says, in Kafka's order
-// (BrokerMetadataPublisher.onMetadataUpdate): replicas before the coordinators
-// that write to them, configs and quotas after both.
+// publisher applies each image to the broker's components in the same order as Apache Kafka (BrokerMetadataPublisher.onMetadataUpdate): first the
+// replicas, then the coordinators that write to them, then configs and quotas.
 //
-// Clients see an image when everything has acted on it: what Metadata answers,
-// this broker can already do.
+// An image becomes visible to clients only after every component has applied it. The broker can therefore already serve everything that its Metadata
+// responses describe.
 type publisher struct {
-	broker *Broker
-	acting sync.Mutex // held by who acts on an image
+	broker  *Broker
+	applyMu sync.Mutex // held while an image is applied
 }
 
 var _ loader.Publisher = (*publisher)(nil)
@@ -33,8 +32,8 @@ func (p *publisher) Name() string { return "broker" }
 
 // Publish implements loader.Publisher.
 func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest) {
-	p.acting.Lock()
-	defer p.acting.Unlock()
+	p.applyMu.Lock()
+	defer p.applyMu.Unlock()
 	b := p.broker
 	if m.Kind == replay.FromSnapshot {
 		b.replicas.PublishSnapshot(c, im)
@@ -54,16 +53,15 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	b.registrar.Tell(core.Published{Offset: im.At().Offset})
 }
 
-// confirm says that the controllers have confirmed the newest image: what was left
-// undone without that is done.
+// confirm is called when the controllers have confirmed the latest image. It completes the work that was deferred until then.
 func (p *publisher) confirm() {
-	p.acting.Lock()
-	defer p.acting.Unlock()
+	p.applyMu.Lock()
+	defer p.applyMu.Unlock()
 	p.broker.replicas.Confirm()
-	p.broker.electLeft(p.broker.visible.Load())
+	p.broker.electRemaining(p.broker.visible.Load())
 }
 
-// configs puts the broker's own configs into force where they changed.
+// configs applies this broker's dynamic configs if they changed.
 func (p *publisher) configs(c *image.Changes, im *image.Image) {
 	self := strconv.Itoa(int(p.broker.cfg.Node.ID))
 	for change := range c.Configs() {
@@ -71,14 +69,14 @@ func (p *publisher) configs(c *image.Changes, im *image.Image) {
 		if r.Resource.Type == image.ResourceBroker && (r.Resource.Name == "" || r.Resource.Name == self) {
 			layers := p.broker.layersOf(im)
 			before := p.broker.layers.Swap(layers)
-			p.broker.follow(layers)
-			p.broker.tellSet(before, layers)
+			p.broker.applyDynamicConfigs(layers)
+			p.broker.logConfigNotices(before, layers)
 			return
 		}
 	}
 }
 
-// quotas puts the image's client quotas into force where they changed.
+// quotas applies the image's client quotas if they changed.
 func (p *publisher) quotas(c *image.Changes, im *image.Image) {
 	for range c.ClientQuotas() {
 		p.broker.quotas.Publish(quota.FromImage(im))
@@ -86,8 +84,7 @@ func (p *publisher) quotas(c *image.Changes, im *image.Image) {
 	}
 }
 
-// waitUnfenced waits until the image has this run of the broker as one that may
-// lead, so that the first client finds it in the metadata.
+// waitUnfenced waits until the image shows the current broker epoch as unfenced, so that the first client finds this broker in the metadata.
 func (p *publisher) waitUnfenced(ctx context.Context) error {
 	self := kafka.BrokerID(p.broker.cfg.Node.ID)
 	return p.broker.visible.Wait(ctx, func(im *image.Image) bool {

@@ -36,48 +36,46 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// services is what a broker does for its clients, and what that needs.
+// services holds the components that serve client requests, and their dependencies.
 type services struct {
-	disks       map[string]*diskspace.Disk // by the paths of the log directories; they never change
-	ownDisks    []*diskspace.Disk          // those of them that nobody else runs
+	disks       map[string]*diskspace.Disk // by log directory path; immutable
+	ownDisks    []*diskspace.Disk          // the disks whose monitors this broker runs
 	dirs        *storage.Dirs
 	replicas    *replica.Partitions
 	groups      *coordinator.Groups
 	producerIDs *producerid.IDs
-	// transactions, groups and the state of share groups are coordinated in stateLogs, by their topics.
+	// transactions is the transaction coordinator. stateLogs holds the runtimes of the transaction, group and share coordinators, by state topic.
 	transactions *transactions.Coordinator
 	stateLogs    map[string]*statelog.Runtime
-	// shareStates keep how far share groups are, for the leaders of partitions and for persister,
-	// by which the group coordinator and admins ask them, on whatever broker they are.
+	// shareStates is this broker's share coordinator, which stores the progress of share groups. persister is the client through which partition
+	// leaders, the group coordinator and admin requests reach the share coordinator on any broker.
 	shareStates *persister.Coordinator
 	persister   *persister.Client
 	endOffsets  *endOffsets
-	// shares are deliveries to share groups, of the partitions that this broker leads.
+	// shares delivers records to share groups from the partitions that this broker leads.
 	shares        *share.Shares
 	shareSessions *share.Sessions
 	deadLetters   *share.DeadLetters
 	autoCreate    *autoCreate
 	handlers      *handler.Handlers
 	quotas        *listener.Quotas
-	// restoredTopics are those that the coordinators are told of, by age, and toldRestored when they were last. Only
-	// who acts on an image uses them.
-	restoredTopics []restoredTopic
-	toldRestored   time.Time
-	// layers are the node keys in effect.
+	// restoredTopics lists the restored topics that the coordinators are notified of, oldest first. restoredNotifiedAt is the time of the last
+	// notification. Both are accessed only while an image is applied.
+	restoredTopics     []restoredTopic
+	restoredNotifiedAt time.Time
+	// layers holds the node configs that are in effect.
 	layers atomic.Pointer[config.Layers]
 }
 
-// logOwner is whom the log directories ask what the logs of a topic are to be like, and
-// tell what fails. It ties the one knot in the making of a broker: the replicas keep their
-// logs in the directories, so that these come first, and both questions are for the
-// replicas. Nobody asks before Run: logs are opened when an image has them.
+// logOwner supplies topic log configs to the log directories and receives their failures. It breaks the one circular dependency in a broker: the
+// replicas store their logs in the directories, so the directories must be created first, but both callbacks need the replicas. The callbacks are not
+// used before Run, because logs are opened only when they appear in an image.
 type logOwner struct {
 	replicas *replica.Partitions
 	failed   func(kafka.DirectoryID, error)
 }
 
-// openServices makes what works above the log directories. Nothing runs and nothing is
-// hosted before the first image.
+// openServices creates the components that depend on the log directories. Nothing runs and no partition is hosted before the first image.
 func (b *Broker) openServices() {
 	node, own := b.cfg.Node, b.cfg.Node.Broker
 	self := kafka.BrokerID(node.ID)
@@ -95,15 +93,15 @@ func (b *Broker) openServices() {
 		Logger: b.logger.With("component", "groups"),
 	})
 	b.producerIDs = producerid.New(producerid.Config{
-		Ask: b.askProducerIDs, FS: vfs.Default, Dir: node.MetadataLogDir, Logger: b.logger,
+		Ask: b.allocateProducerIDs, FS: vfs.Default, Dir: node.MetadataLogDir, Logger: b.logger,
 	})
 	b.transactions = b.newTransactions()
 	b.stateLogs = map[string]*statelog.Runtime{
 		coordinator.Topic: b.groups.Runtime, transactions.Topic: b.transactions.Runtime, persister.Topic: b.shareStates.Runtime,
 	}
 	b.autoCreate = &autoCreate{
-		client: b.forwarding, node: node, wait: b.visible.Wait, logger: b.logger, making: map[string]chan struct{}{},
-		resting: map[string]time.Time{},
+		client: b.forwarding, node: node, wait: b.visible.Wait, logger: b.logger, creating: map[string]chan struct{}{},
+		cooldowns: map[string]time.Time{},
 	}
 	b.openShares()
 	b.handlers = handler.New(handler.Config{
@@ -112,18 +110,18 @@ func (b *Broker) openServices() {
 		Replicas: b.replicas, LogDirs: b.dirs, Groups: b.groups, Transactions: b.transactions, Streams: b.groups,
 		ShareGroups: b.groups, ShareStates: b.shareStates, ShareSummaries: b.persister, EndOffsets: b.endOffsets,
 		Shares: b.shares, ShareSessions: b.shareSessions,
-		ConsumersEverywhere: b.everywhere("groups of the new consumer protocol", kmsg.NewPtrConsumerGroupDescribeRequest()),
-		StreamsEverywhere:   b.everywhere("Streams groups", kmsg.NewPtrStreamsGroupDescribeRequest()),
-		SharesEverywhere:    b.everywhere("share groups", kmsg.NewPtrShareGroupDescribeRequest()), Controllers: b.forwarding,
+		ConsumersEverywhere: b.newSupportCheck("groups of the new consumer protocol", kmsg.NewPtrConsumerGroupDescribeRequest()),
+		StreamsEverywhere:   b.newSupportCheck("Streams groups", kmsg.NewPtrStreamsGroupDescribeRequest()),
+		SharesEverywhere:    b.newSupportCheck("share groups", kmsg.NewPtrShareGroupDescribeRequest()), Controllers: b.forwarding,
 		AutoCreate: b.autoCreate, ProducerIDs: b.producerIDs,
-		MetadataLog: b.metadataLog(), Recover: b.recover, Alone: b.hearsNoController, Authorizer: b.cfg.Authorizer,
-		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckEntrances: b.checkEntrances, Problems: b.Problems,
+		MetadataLog: b.metadataLog(), Recover: b.recover, Alone: b.controllersUnreachable, Authorizer: b.cfg.Authorizer,
+		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckEntrances: b.checkListenerSecurity, Problems: b.Problems,
 		Clock: clock.System, Log: b.logger.With("component", "handler"),
 	})
 }
 
-// askProducerIDs gets a block of producer ids from the active controller.
-func (b *Broker) askProducerIDs(ctx context.Context) (producerid.Block, error) {
+// allocateProducerIDs requests a block of producer IDs from the active controller.
+func (b *Broker) allocateProducerIDs(ctx context.Context) (producerid.Block, error) {
 	req := kmsg.NewPtrAllocateProducerIDsRequest()
 	req.BrokerID, req.BrokerEpoch = int32(b.cfg.Node.ID), int64(b.registrar.Epoch())
 	body, err := b.requests.Do(ctx, req)
@@ -135,31 +133,29 @@ func (b *Broker) askProducerIDs(ctx context.Context) (producerid.Block, error) {
 		return producerid.Block{}, err
 	}
 	if resp.ProducerIDStart < 0 || resp.ProducerIDLen <= 0 {
-		return producerid.Block{}, fmt.Errorf("the controllers gave a block of %d producer ids from %d on", resp.ProducerIDLen,
+		return producerid.Block{}, fmt.Errorf("the controller returned an invalid block of %d producer IDs starting at %d", resp.ProducerIDLen,
 			resp.ProducerIDStart)
 	}
 	first := kafka.ProducerID(resp.ProducerIDStart)
 	return producerid.Block{First: first, End: first + kafka.ProducerID(resp.ProducerIDLen)}, nil
 }
 
-// hearsNoController reports whether no controller answers: none has since this broker started, or for
-// two intervals of heartbeats.
-func (b *Broker) hearsNoController() bool {
-	heard := b.registrar.HeardAt()
-	return b.replicas.Unconfirmed() || !heard.IsZero() && time.Since(heard) > 2*b.cfg.Node.Broker.HeartbeatInterval
+// controllersUnreachable reports whether no controller has responded since this broker started, or for two heartbeat intervals.
+func (b *Broker) controllersUnreachable() bool {
+	lastResponse := b.registrar.HeardAt()
+	return b.replicas.Unconfirmed() || !lastResponse.IsZero() && time.Since(lastResponse) > 2*b.cfg.Node.Broker.HeartbeatInterval
 }
 
-// silence is how long no controller has answered: since the last heartbeat that one
-// took, or since this broker began.
-func (b *Broker) silence() time.Duration {
-	if heard := b.registrar.HeardAt(); !heard.IsZero() {
-		return time.Since(heard)
+// sinceControllerResponse returns the time since a controller last accepted a heartbeat, or since this broker started if none has.
+func (b *Broker) sinceControllerResponse() time.Duration {
+	if lastResponse := b.registrar.HeardAt(); !lastResponse.IsZero() {
+		return time.Since(lastResponse)
 	}
-	return time.Since(b.began)
+	return time.Since(b.startedAt)
 }
 
-// metadataLog is what other brokers may read while they reach no controller: a copy
-// of what is committed. A combined node has none of its own.
+// metadataLog returns the local copy of the committed metadata log, which other brokers can fetch while they cannot reach a controller. It returns
+// nil on a combined node, which has no separate copy, and if serving without a quorum is disabled.
 func (b *Broker) metadataLog() handler.MetadataLog {
 	if b.fetcher == nil || !b.cfg.Node.Broker.ServeWithoutQuorum {
 		return nil
@@ -167,16 +163,15 @@ func (b *Broker) metadataLog() handler.MetadataLog {
 	return b.fetcher.Log()
 }
 
-// recover answers whoever begins a new quorum. A node of both roles has no copy but its
-// controller's.
+// recover handles a quorum recovery request. It fails on a combined node, whose only copy of the metadata log belongs to its controller.
 func (b *Broker) recover(q recovery.Question) (recovery.Answer, []byte, error) {
 	if b.fetcher == nil {
-		return recovery.Answer{}, nil, stderrors.New("this node is a controller as well: what it knows is in its log directory, once it is stopped")
+		return recovery.Answer{}, nil, stderrors.New("this node is also a controller: stop it and use its metadata log directory instead")
 	}
-	return b.fetcher.Recover(q, b.silence())
+	return b.fetcher.Recover(q, b.sinceControllerResponse())
 }
 
-// openDirs opens the log directories, by the keys that hold until the first image comes.
+// openDirs opens the log directories with the static configs, which apply until the first image arrives.
 func (b *Broker) openDirs(owner *logOwner) error {
 	node, own := b.cfg.Node, b.cfg.Node.Broker
 	directories, err := storage.Identify(node.LogDirs, node.ID, b.cfg.ClusterID, rand.Reader)
@@ -204,16 +199,15 @@ func (b *Broker) openDirs(owner *logOwner) error {
 	return err
 }
 
-// errNoDirectory ends a broker that has nowhere to keep records.
+// errNoDirectory stops a broker that has no online log directory left.
 var errNoDirectory = stderrors.New("all log directories have failed")
 
-// directoryFailed takes the partitions of a directory offline and tells the
-// controllers, who find other leaders. Without any directory the broker stops, as
-// Apache's does.
+// directoryFailed takes the partitions of a failed directory offline and notifies the active controller, which elects new leaders. As in Apache
+// Kafka, the broker stops if no directory is left.
 func (b *Broker) directoryFailed(id kafka.DirectoryID, _ error) {
-	if !id.IsZero() { // else its id could not be read, and nobody here has it
+	if !id.IsZero() { // a zero ID could not be read, so no component refers to the directory
 		b.replicas.DirectoryFailed(id)
-		b.memories.Without(id)
+		b.incarnationFiles.Without(id)
 		b.registrar.Tell(core.DirectoryFailed{ID: id})
 	}
 	if len(b.dirs.Online()) == 0 {
@@ -221,8 +215,7 @@ func (b *Broker) directoryFailed(id kafka.DirectoryID, _ error) {
 	}
 }
 
-// runServices starts what works beside the requests; the function that it returns
-// ends it and waits.
+// runServices starts the background tasks. The returned function stops them and waits for them to exit.
 func (b *Broker) runServices(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -236,7 +229,7 @@ func (b *Broker) runServices(ctx context.Context) (stop func()) {
 		running.Go(func() { l.Watch(ctx) })
 	}
 	for _, disk := range b.ownDisks {
-		running.Go(func() { _ = disk.Run(ctx) }) // it ends with ctx only
+		running.Go(func() { _ = disk.Run(ctx) }) // returns only when ctx is canceled
 	}
 	return func() {
 		cancel()
@@ -244,23 +237,22 @@ func (b *Broker) runServices(ctx context.Context) (stop func()) {
 	}
 }
 
-// closeDirs closes the logs; those that are in order are marked so with the epoch
-// of the broker's last registration.
+// closeDirs closes the logs. It marks healthy directories as cleanly shut down, with the epoch of the broker's last registration.
 func (b *Broker) closeDirs() error {
 	if b.dirs == nil {
 		return nil
 	}
-	epoch := b.begun.Previous
+	epoch := b.identity.Previous
 	if b.registrar.Epoch() != kafka.NoBrokerEpoch {
 		epoch = b.registrar.Epoch()
 	}
-	if b.memories != nil && b.memories.LossPending() {
+	if b.incarnationFiles != nil && b.incarnationFiles.LossPending() {
 		epoch = kafka.NoBrokerEpoch
 	}
 	return b.dirs.Close(epoch)
 }
 
-// sorted are directory ids in the order of a registration.
+// sorted sorts directory IDs in place into the order used in a registration, and returns them.
 func sorted(ids []kafka.DirectoryID) []kafka.DirectoryID {
 	slices.SortFunc(ids, func(a, b kafka.DirectoryID) int { return bytes.Compare(a[:], b[:]) })
 	return ids

@@ -14,20 +14,20 @@ import (
 // kafka.server:type=ShareGroupMetrics.
 var (
 	shareLoadTimes = prometheus.NewDesc("kafka_share_group_partition_load_time_seconds",
-		"Time that it took to read the state of share-partitions from the share coordinator.", nil, nil)
+		"Time taken to load share-partition state from the share coordinator.", nil, nil)
 	shareFetchRatio = prometheus.NewDesc("kafka_share_group_request_topic_partitions_fetch_ratio",
-		"Of how many of the partitions that a member reads a ShareFetch has brought records, in percent.", []string{"group"}, nil)
+		"Percentage of a member's partitions for which a ShareFetch returned records.", []string{"group"}, nil)
 	shareAcquireTimes = prometheus.NewDesc("kafka_share_group_topic_partitions_acquire_time_seconds",
-		"Time until a ShareFetch had records, of those that have got some.", []string{"group"}, nil)
+		"Time until a ShareFetch acquired records, for requests that acquired any.", []string{"group"}, nil)
 
-	verdictMetrics = []metric[int64]{
-		counter("kafka_share_group_record_acknowledgements_total", "Records that members of share groups have acknowledged, by how.",
+	ackMetrics = []metric[int64]{
+		counter("kafka_share_group_record_acknowledgements_total", "Records acknowledged by share group members, by acknowledgement type.",
 			func(n int64) int64 { return n }, "ack_type"),
 	}
-	verdicts = map[core.Verdict]string{core.Accept: "accept", core.Release: "release", core.Reject: "reject", core.Renew: "renew"}
+	ackTypes = map[core.Verdict]string{core.Accept: "accept", core.Release: "release", core.Reject: "reject", core.Renew: "renew"}
 
 	deadLetterMetrics = []metric[int64]{
-		counter("kafka_share_group_dead_letter_queue_record_count_total", "Records that were written to dead-letter topics.",
+		counter("kafka_share_group_dead_letter_queue_record_count_total", "Records written to dead-letter topics.",
 			func(n int64) int64 { return n }, "group"),
 	}
 	deadLetterRequestMetrics = []metric[int64]{
@@ -35,53 +35,53 @@ var (
 			func(n int64) int64 { return n }, "group"),
 	}
 	deadLetterFailureMetrics = []metric[int64]{
-		counter("kafka_share_group_dead_letter_queue_failed_produce_requests_total", "Dead letters that were given up.",
+		counter("kafka_share_group_dead_letter_queue_failed_produce_requests_total", "Writes to dead-letter topics that were abandoned.",
 			func(n int64) int64 { return n }, "group"),
 	}
 )
 
 // kafka.server:type=SharePartitionMetrics.
 var sharePartitionMetrics = []metric[share.Load]{
-	gauge("kafka_share_partition_in_flight_message_count", "Records between the first that is not done and the last that was delivered.",
+	gauge("kafka_share_partition_in_flight_message_count", "Records between the first unfinished record and the last delivered record.",
 		func(l share.Load) int64 { return l.Records }, "group", "topic", "partition"),
-	gauge("kafka_share_partition_in_flight_batch_count", "Batches of these records.",
+	gauge("kafka_share_partition_in_flight_batch_count", "Batches of in-flight records.",
 		func(l share.Load) int { return l.Batches }, "group", "topic", "partition"),
-	counter("kafka_share_partition_acquisition_lock_timeout_total", "Records that a member has held for too long.",
+	counter("kafka_share_partition_acquisition_lock_timeout_total", "Records whose acquisition lock expired.",
 		func(l share.Load) int64 { return l.Expired }, "group", "topic", "partition"),
 }
 
 // kafka.server:type=ShareSessionCache.
 var shareSessionMetrics = []metric[share.SessionCounts]{
-	gauge("kafka_share_session_cache_share_sessions_count", "Members of share groups that read here.",
+	gauge("kafka_share_session_cache_share_sessions_count", "Share sessions on this broker.",
 		func(c share.SessionCounts) int { return c.Sessions }),
-	gauge("kafka_share_session_cache_share_partitions_count", "Partitions that they read.",
+	gauge("kafka_share_session_cache_share_partitions_count", "Partitions in the share sessions on this broker.",
 		func(c share.SessionCounts) int { return c.Partitions }),
-	counter("kafka_share_session_cache_share_session_evictions_total", "Members whose connection has ended before their session.",
+	counter("kafka_share_session_cache_share_session_evictions_total", "Share sessions that were evicted because the member's connection closed.",
 		func(c share.SessionCounts) int64 { return c.Lost }),
 }
 
-// kafka.server:type=share-coordinator-metrics, and kvorum's own.
+// kafka.server:type=share-coordinator-metrics, and metrics specific to kvorum.
 var (
 	shareWriteMetrics = []metric[int64]{
-		counter("kafka_share_coordinator_write_total", "Share-partitions of which leaders have written what was delivered.",
+		counter("kafka_share_coordinator_write_total", "Share-partition state writes from partition leaders.",
 			func(n int64) int64 { return n }),
 	}
 	shareWriteTimes = prometheus.NewDesc("kafka_share_coordinator_write_latency_seconds",
-		"Time that such requests took, with the write to __share_group_state.", nil, nil)
+		"Latency of share state write requests, including the write to __share_group_state.", nil, nil)
 )
 
 var shareCoordinatorMetrics = []metric[*statelog.Metrics]{
-	counter("kafka_share_coordinator_partition_load_total", "Partitions of __share_group_state that were loaded.",
+	counter("kafka_share_coordinator_partition_load_total", "Completed loads of __share_group_state partitions.",
 		func(m *statelog.Metrics) int64 { return m.Loads.Load() }),
-	counter("kafka_share_coordinator_partition_load_failed_total", "Loads that failed.",
+	counter("kafka_share_coordinator_partition_load_failed_total", "Failed loads of __share_group_state partitions.",
 		func(m *statelog.Metrics) int64 { return m.LoadFailures.Load() }),
-	counter("kvorum_share_coordinator_commit_timeouts_total", "Answers that did not wait for the high watermark any longer.",
+	counter("kvorum_share_coordinator_commit_timeouts_total", "Requests that timed out waiting for the high watermark of __share_group_state.",
 		func(m *statelog.Metrics) int64 { return m.CommitTimeouts.Load() }),
-	counter("kvorum_share_coordinator_failed_appends_total", "Batches of share groups' state that could not be written.",
+	counter("kvorum_share_coordinator_failed_appends_total", "Batches of share group state that could not be written.",
 		func(m *statelog.Metrics) int64 { return m.FailedAppends.Load() }),
 }
 
-// average has a sum and a count. Groups are many, and a histogram would have twenty lines for each.
+// average returns a summary with only a sum and a count. There can be many groups, and a histogram would add twenty lines for each.
 func average(d *prometheus.Desc, count int64, sum float64, labels ...string) prometheus.Metric {
 	return prometheus.MustNewConstSummary(d, uint64(count), sum, nil, labels...)
 }
@@ -97,8 +97,8 @@ func (c collector) shares(out chan<- prometheus.Metric) {
 	collect(out, shareWriteMetrics, writes)
 	out <- times.Metric(shareWriteTimes)
 	collect(out, shareCoordinatorMetrics, c.b.services.shareStates.Metrics())
-	for verdict, name := range verdicts {
-		collect(out, verdictMetrics, counts.Acknowledged[verdict].Load(), name)
+	for verdict, name := range ackTypes {
+		collect(out, ackMetrics, counts.Acknowledged[verdict].Load(), name)
 	}
 	for group, n := range c.b.deadLetters.Records.Each {
 		collect(out, deadLetterMetrics, n, group)

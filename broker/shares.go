@@ -18,10 +18,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// openShares makes what delivers records to share groups. The replicas and the way to the share coordinators are there.
+// openShares creates the components that deliver records to share groups. The replicas and the share coordinator client must already exist.
 func (b *Broker) openShares() {
 	b.deadLetters = share.NewDeadLetters(share.DeadLettersConfig{
-		Image: b.visible.Load, Replicas: b.replicas, Cemetery: b.cemetery, Takes: b.takesDeadLetters, Create: b.createDeadLetterTopic,
+		Image: b.visible.Load, Replicas: b.replicas, Cemetery: b.deadLetterTarget, Takes: b.acceptsDeadLetters, Create: b.createDeadLetterTopic,
 		Dial: b.toBrokers(), Clock: clock.System, Logger: b.logger.With("component", "shares"),
 	})
 	settings := shareSettings{broker: b}
@@ -32,13 +32,13 @@ func (b *Broker) openShares() {
 	b.shareSessions = share.NewSessions(b.cfg.Node.Broker.Group.Share.MaxSessions)
 }
 
-// events are those of the configuration, and members of share groups that hang up lose what they hold.
+// events returns the configured listener events, extended so that a share group member's acquired records are released when its connection closes.
 func (b *Broker) events() listener.Events {
 	events := b.cfg.Events
-	told := events.Closed
+	onClosed := events.Closed
 	events.Closed = func(p listener.Peer, why listener.Reason) {
-		if told != nil {
-			told(p, why)
+		if onClosed != nil {
+			onClosed(p, why)
 		}
 		for _, lost := range b.shareSessions.Disconnected(uint64(p.Conn)) {
 			b.shares.Leave(lost)
@@ -47,7 +47,7 @@ func (b *Broker) events() listener.Events {
 	return events
 }
 
-// groupSetting is a config of a group as it is now.
+// groupSetting returns the effective value of a group config.
 func (b *Broker) groupSetting(im *image.Image, group, key string) config.Value {
 	own := map[string]string{}
 	if text, ok := im.ConfigValue(image.Resource{Type: image.ResourceGroup, Name: group}, key); ok {
@@ -57,8 +57,7 @@ func (b *Broker) groupSetting(im *image.Image, group, key string) config.Value {
 	return v
 }
 
-// shareSettings are those of share groups. Each fetch asks for them, so that what was read is kept until a configuration
-// changes.
+// shareSettings caches the settings of share groups, because every fetch needs them. The cache is cleared when the image or the node configs change.
 type shareSettings struct {
 	broker *Broker
 
@@ -72,14 +71,14 @@ type settingsSource struct {
 	configs *image.Image
 }
 
-// mostKnownSettings bounds the groups whose settings are kept: clients choose their names.
-const mostKnownSettings = 10_000
+// maxCachedSettings limits the number of groups in the cache, because clients choose group names.
+const maxCachedSettings = 10_000
 
 func (s *shareSettings) of(group string) share.Settings {
 	im, layers := s.broker.visible.Load(), s.broker.layers.Load()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now := (settingsSource{layers, im}); s.from != now || len(s.known) >= mostKnownSettings {
+	if now := (settingsSource{layers, im}); s.from != now || len(s.known) >= maxCachedSettings {
 		s.from, s.known = now, map[string]share.Settings{}
 	}
 	known, ok := s.known[group]
@@ -90,8 +89,8 @@ func (s *shareSettings) of(group string) share.Settings {
 	return known
 }
 
-// shareSettingsIn are the settings of a group. Numbers that were set while the broker's bounds were others count as the
-// nearest ones that are allowed (GroupConfig.evaluateValues).
+// shareSettingsIn returns the settings of a group in im. A value that was set under different broker bounds is clamped to the current bounds
+// (GroupConfig.evaluateValues).
 func (b *Broker) shareSettingsIn(im *image.Image, group string) share.Settings {
 	ranges := b.layers.Load().GroupRanges()
 	number := func(key string) int64 {
@@ -101,7 +100,7 @@ func (b *Broker) shareSettingsIn(im *image.Image, group string) share.Settings {
 		Rules: core.Rules{
 			MaxLocks: number("share.partition.max.record.locks"), MaxDeliveries: int16(number("share.delivery.count.limit")),
 			LockMs: number("share.record.lock.duration.ms"), Renew: b.groupSetting(im, group, "share.renew.acknowledge.enable").Bool,
-			DeadLetters: im.FeatureLevel(image.FeatureShareVersion) >= 2 && b.cemetery(group).Topic != "",
+			DeadLetters: im.FeatureLevel(image.FeatureShareVersion) >= 2 && b.deadLetterTarget(group).Topic != "",
 		},
 		Reset: config.ParseOffsetReset(b.groupSetting(im, group, "share.auto.offset.reset").Text),
 	}
@@ -111,8 +110,8 @@ func (b *Broker) shareSettingsIn(im *image.Image, group string) share.Settings {
 	return s
 }
 
-// cemetery is where a group's dead letters go.
-func (b *Broker) cemetery(group string) share.Cemetery {
+// deadLetterTarget returns the dead-letter topic settings of a group.
+func (b *Broker) deadLetterTarget(group string) share.Cemetery {
 	im, running := b.visible.Load(), b.layers.Load().Running()
 	return share.Cemetery{
 		Topic:  b.groupSetting(im, group, "errors.deadletterqueue.topic.name").Text,
@@ -121,7 +120,7 @@ func (b *Broker) cemetery(group string) share.Cemetery {
 	}
 }
 
-func (b *Broker) takesDeadLetters(topic string) (bool, int) {
+func (b *Broker) acceptsDeadLetters(topic string) (bool, int) {
 	im := b.visible.Load()
 	own := map[string]string{}
 	for _, key := range []string{"errors.deadletterqueue.group.enable", "max.message.bytes"} {
@@ -129,13 +128,12 @@ func (b *Broker) takesDeadLetters(topic string) (bool, int) {
 			own[key] = text
 		}
 	}
-	takes, _ := b.layers.Load().Topic(own, "errors.deadletterqueue.group.enable")
-	most, _ := b.layers.Load().Topic(own, "max.message.bytes")
-	return takes.Bool, int(most.Int)
+	enabled, _ := b.layers.Load().Topic(own, "errors.deadletterqueue.group.enable")
+	maxBytes, _ := b.layers.Load().Topic(own, "max.message.bytes")
+	return enabled.Bool, int(maxBytes.Int)
 }
 
-// createDeadLetterTopic makes a topic for dead letters, with the defaults of the cluster
-// (ShareGroupDLQStateManager.createTopicBuilder).
+// createDeadLetterTopic creates a dead-letter topic with the cluster's defaults (ShareGroupDLQStateManager.createTopicBuilder).
 func (b *Broker) createDeadLetterTopic(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -154,7 +152,7 @@ func (b *Broker) createDeadLetterTopic(ctx context.Context, name string) error {
 	}
 	for _, t := range body.(*kmsg.CreateTopicsResponse).Topics {
 		if code := errors.Code(t.ErrorCode); code != errors.None && code != errors.TopicAlreadyExists {
-			return errors.New(code, "the dead-letter topic %s cannot be created", name)
+			return errors.New(code, "failed to create dead-letter topic %s", name)
 		}
 	}
 	return b.visible.Wait(ctx, func(im *image.Image) bool { return im.TopicByName(name) != nil })

@@ -10,8 +10,8 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// TestShareSettingsWithinBounds: a group may have its own from a cluster with other bounds, which are 2 to 10 deliveries, 15
-// to 60 s, and 100 to 4000 records here.
+// TestShareSettingsWithinBounds checks that group configs set in a cluster with different bounds are clamped. The bounds here are 2 to 10 deliveries,
+// 15 to 60 s, and 100 to 4000 records.
 func TestShareSettingsWithinBounds(t *testing.T) {
 	for _, c := range []struct{ deliveries, lockMs, locks, want string }{
 		{"3", "20000", "200", "3 20000 200"},

@@ -13,7 +13,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// openShareStates makes the share coordinator, and the way to those of all brokers.
+// openShareStates creates the share coordinator and the client for the share coordinators of all brokers.
 func (b *Broker) openShareStates() {
 	own := b.cfg.Node.Broker.ShareState
 	b.shareStates = persister.New(persister.Config{
@@ -28,14 +28,14 @@ func (b *Broker) openShareStates() {
 	b.endOffsets = newEndOffsets(b.toBrokers(), b.replicas.Leader, b.cfg.Node.Broker.MarkerTimeout)
 }
 
-// pruneShareState deletes records of __share_group_state that nobody needs.
+// pruneShareState deletes obsolete records from __share_group_state.
 func (b *Broker) pruneShareState(ctx context.Context, p kafka.PartitionID, before kafka.Offset) error {
 	tp := kafka.TopicPartition{Topic: persister.Topic, Partition: p}
 	return b.replicas.DeleteRecords(ctx, b.cfg.Node.Broker.MarkerTimeout, []replica.DeleteRecordsPartition{{TopicPartition: tp, Offset: before}}, nil)[0].Err
 }
 
-// shareCoordinator is the broker that keeps a part of a share group's state (sharestate.Part's ID).
-// The topic for that is made when it is first asked for.
+// shareCoordinator returns the broker that stores a part of a share group's state. id is the ID of a sharestate.Part. The state topic is created on
+// first use.
 func (b *Broker) shareCoordinator(ctx context.Context, id string) (kafka.BrokerID, bool) {
 	topic := b.visible.Load().TopicByName(persister.Topic)
 	if topic == nil {

@@ -16,13 +16,12 @@ import (
 	"kvorum/protocol/link"
 )
 
-// newTransactions makes the transaction coordinator. The replicas and the ids for producers
-// are there.
+// newTransactions creates the transaction coordinator. The replicas and the producer ID allocator must already exist.
 func (b *Broker) newTransactions() *transactions.Coordinator {
 	own := b.cfg.Node.Broker
 	return transactions.New(transactions.Config{
 		Self: kafka.BrokerID(b.cfg.Node.ID), World: transactionWorld(own.Transactions, image.Empty()),
-		NewID: b.producerIDs.Next, Leader: b.replicas.Leader, Alone: b.hearsNoController, Dial: b.toBrokers(), RequestTimeout: own.MarkerTimeout,
+		NewID: b.producerIDs.Next, Leader: b.replicas.Leader, Alone: b.controllersUnreachable, Dial: b.toBrokers(), RequestTimeout: own.MarkerTimeout,
 		Clock: clock.System, Logger: b.logger.With("component", "transactions"),
 	})
 }
@@ -33,28 +32,27 @@ func transactionWorld(r config.TransactionRules, im *image.Image) txn.World {
 	}
 }
 
-// everywhere knows whether all brokers serve groups of some kind; question is about none.
-func (b *Broker) everywhere(what string, question kmsg.Request) *courier.Everywhere {
+// newSupportCheck returns a check of whether all brokers support a group type. probe is a request of that type that names no group.
+func (b *Broker) newSupportCheck(what string, probe kmsg.Request) *courier.Everywhere {
 	return &courier.Everywhere{
-		Self: kafka.BrokerID(b.cfg.Node.ID), Dial: b.toBrokers(), What: what, Question: question, Alone: b.hearsNoController,
+		Self: kafka.BrokerID(b.cfg.Node.ID), Dial: b.toBrokers(), What: what, Question: probe, Alone: b.controllersUnreachable,
 		Logger: b.logger.With("component", "groups"),
 	}
 }
 
-// toBrokers connects to the brokers of the newest image, this one too, at the listener that
-// brokers use among themselves.
+// toBrokers returns a dial function that connects to the inter-broker listener of any broker in the latest image, including this broker.
 func (b *Broker) toBrokers() courier.Dial {
 	at := b.cfg.Node.Broker.InterBrokerListener()
-	options := b.cfg.to("broker", fmt.Sprintf("broker-%d-transactions", b.cfg.Node.ID))
+	options := b.cfg.linkOptions("broker", fmt.Sprintf("broker-%d-transactions", b.cfg.Node.ID))
 	return func(ctx context.Context, id kafka.BrokerID) (courier.Link, error) {
 		to, ok := b.visible.Load().Broker(id).Endpoint(at.Name)
 		if !ok {
 			return nil, fmt.Errorf("broker %d has no listener %s", id, at.Name)
 		}
-		to.Security = at.Security // as with Apache's brokers, this one's own file says what they speak
+		to.Security = at.Security // as in Apache Kafka, the local config determines the security protocol
 		c, err := link.Open(ctx, to, options)
 		if err != nil {
-			return nil, err // a nil connection would be a Link that is there
+			return nil, err // avoid returning a non-nil Link that holds a nil connection
 		}
 		return c, nil
 	}

@@ -1,0 +1,147 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"kvorum/broker/incarnation"
+	"kvorum/broker/lifecycle"
+	"kvorum/broker/lifecycle/core"
+	"kvorum/broker/replica"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/nodedir"
+	"kvorum/metadatalog/replay"
+)
+
+// initIncarnation decides whether the broker resumes its previous incarnation or starts a new one, and records the decision on disk. The log
+// directories must be open.
+func (b *Broker) initIncarnation() error {
+	fresh, err := kafka.RandomUUID(rand.Reader)
+	if err != nil {
+		return err
+	}
+	found := b.inspectDirs()
+	b.identity = incarnation.Begin(b.cfg.Node.Broker.ServeWithoutQuorum, found, fresh)
+	if b.identity.Resumes() {
+		b.logger.Info("resuming the previous broker incarnation", "incarnation", b.identity.ID, "epoch", b.identity.Epoch)
+	} else {
+		b.logger.Info("broker must register as a new incarnation", "incarnation", b.identity.ID, "previous_epoch", b.identity.Previous, "because", b.identity.Why)
+	}
+	b.incarnationFiles, err = lifecycle.Remember(vfs.Default, b.identity, found, b.logger)
+	return err
+}
+
+// inspectDirs returns the state of the log directories and of the metadata log directory. It must run before anything is written to them.
+func (b *Broker) inspectDirs() []incarnation.Found {
+	var all []incarnation.Found
+	for _, m := range b.dirs.Marks() {
+		f := incarnation.Found{Path: m.Path, ID: m.ID, Clean: m.Clean, CleanEpoch: m.Epoch}
+		if m.Err != nil {
+			f.Unusable = fmt.Sprintf("it is unusable: %v", m.Err)
+		} else if lifecycle.ReadMemory(&f); f.Unusable == "" {
+			if err := replica.CheckJournal(vfs.Default, m.Path); err != nil {
+				f.Memory, f.Damage = nil, err.Error()
+			}
+		}
+		all = append(all, f)
+	}
+	own := b.cfg.Node.MetadataLogDir
+	if slices.ContainsFunc(all, func(f incarnation.Found) bool { return filepath.Clean(f.Path) == filepath.Clean(own) }) {
+		return all
+	}
+	f := incarnation.Found{Path: own, Synced: true}
+	if meta, err := nodedir.ReadMeta(own); err != nil {
+		f.Unusable = err.Error()
+	} else {
+		f.ID = meta.DirectoryID
+		lifecycle.ReadMemory(&f)
+	}
+	return append(all, f)
+}
+
+// controllerGrace is how long a broker that may serve without a quorum waits for a controller that might still be reachable. Metadata confirmed by a
+// controller is preferable to the local copy.
+const controllerGrace = 500 * time.Millisecond
+
+// imageCapture is a publisher that only stores the image it receives. It is used to read the current image once.
+type imageCapture struct{ image *image.Image }
+
+// Name implements loader.Publisher.
+func (*imageCapture) Name() string { return "start" }
+
+// Publish implements loader.Publisher.
+func (g *imageCapture) Publish(_ *image.Changes, im *image.Image, _ replay.Manifest) { g.image = im }
+
+// startsWithoutQuorum reports whether the broker must serve from its latest local image because no controller is available to confirm it. In either
+// case, it starts the registrar before it returns.
+func (b *Broker) startsWithoutQuorum(ctx context.Context) bool {
+	if !b.identity.Resumes() {
+		b.waitReason.Store(&b.identity.Why) // already logged by initIncarnation
+		b.registrar.Tell(core.Started{})
+		return false
+	}
+	ok, reason := b.identity.Serves(b.ownRegistration(ctx))
+	if !ok {
+		b.requireController(reason)
+		b.registrar.Tell(core.Started{})
+		return false
+	}
+	b.registrar.Tell(core.Resumed{Epoch: b.identity.Epoch})
+	timer := time.NewTimer(controllerGrace)
+	defer timer.Stop()
+	var unreachable <-chan struct{} // nil on a combined node, whose local controller is always reachable
+	if b.fetcher != nil {
+		unreachable = b.fetcher.Unreachable()
+	}
+	select {
+	case <-b.confirmed():
+		return false
+	case <-unreachable:
+	case <-timer.C:
+	case <-ctx.Done():
+		return false
+	}
+	// Check again, because metadata fetched from other brokers may have changed this broker's registration.
+	if ok, reason := b.identity.Serves(b.ownRegistration(ctx)); !ok {
+		b.requireController(reason)
+		return false
+	}
+	return true
+}
+
+// requireController records and logs the reason why the broker must wait for a controller.
+func (b *Broker) requireController(reason string) {
+	b.waitReason.Store(&reason)
+	b.logger.Info("broker will not serve until a controller responds", "because", reason)
+}
+
+// ownRegistration returns this broker's registration from its local copy of the metadata log, or nil if the copy has none.
+func (b *Broker) ownRegistration(ctx context.Context) *incarnation.Registration {
+	if b.fetcher != nil {
+		if b.fetcher.Empty() {
+			return nil
+		}
+		b.fetcher.Follow()
+	}
+	var g imageCapture
+	if err := b.source.AddPublisher(ctx, &g); err != nil {
+		return nil
+	}
+	if err := b.source.RemovePublisher(ctx, &g); err != nil {
+		return nil
+	}
+	own := g.image.Broker(kafka.BrokerID(b.cfg.Node.ID))
+	if own == nil {
+		return nil
+	}
+	return &incarnation.Registration{
+		ID: own.IncarnationID, Epoch: own.Epoch, Fenced: own.Fenced, Leaving: own.InControlledShutdown,
+		Same: lifecycle.RegisteredAs(own, b.registration),
+	}
+}
