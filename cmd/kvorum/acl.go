@@ -15,12 +15,14 @@ import (
 func aclCommand() *cobra.Command {
 	var flags brokerFlags
 	cmd := &cobra.Command{
-		Use: "acl", Short: "Say who may do what, and see who may", Args: cobra.NoArgs, RunE: needSubcommand,
-		Long: "The brokers of a cluster with an authorizer let super users do everything, and others what an\n" +
-			"entry of the access control list allows and none denies.\n\n" +
-			"A principal is User:NAME, and User:* is everybody. A resource is topic:NAME, group:NAME,\n" +
-			"transactional-id:NAME, cluster, delegation-token:ID or user:User:NAME; 'topic:orders-*' is every\n" +
-			"topic whose name begins with orders-, and 'topic:*' every one. Quote the * for your shell.",
+		Use: "acl", Short: "Manage and test ACLs", Args: cobra.NoArgs, RunE: needSubcommand,
+		Long: "Manage and test access control lists (ACLs).\n\n" +
+			"In a cluster with an authorizer, super users can perform any operation. Other principals can perform\n" +
+			"an operation only if an ACL allows it and no ACL denies it.\n\n" +
+			"Specify a principal as User:NAME, or User:* for all users. Specify a resource as topic:NAME,\n" +
+			"group:NAME, transactional-id:NAME, cluster, delegation-token:ID or user:User:NAME. 'topic:orders-*'\n" +
+			"matches every topic with the prefix orders-, and 'topic:*' matches all topics. Quote the * so that\n" +
+			"the shell does not expand it.",
 	}
 	flags.add(cmd)
 	cmd.AddCommand(aclCreate(&flags), aclList(&flags), aclDelete(&flags), aclCheck(&flags))
@@ -28,18 +30,19 @@ func aclCommand() *cobra.Command {
 }
 
 func aclCreate(flags *brokerFlags) *cobra.Command {
-	var w aclWords
+	var w aclFlags
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "create RESOURCE...", Short: "Allow or deny principals something", Args: cobra.MinimumNArgs(1),
-		Long: "Create adds all entries at the same time. A resource that has none is closed to others by its first\n" +
-			"one, also where allow.everyone.if.no.acl.found is set.",
+		Use: "create RESOURCE...", Short: "Create ACLs that allow or deny operations", Args: cobra.MinimumNArgs(1),
+		Long: "Create ACLs that allow or deny operations. All ACLs are created at the same time.\n\n" +
+			"Once a resource has an ACL, only super users and principals that an ACL allows can access it, even if\n" +
+			"allow.everyone.if.no.acl.found is set.",
 		Example: "  kvorum acl create --allow User:orders --produce topic:orders\n" +
 			"  kvorum acl create --allow User:billing --consume topic:orders group:billing\n" +
 			"  kvorum acl create --allow User:ops --operation create,delete 'topic:test-*' --host 10.0.0.7\n" +
 			"  kvorum acl create --deny User:guest --operation all 'topic:*' --dry-run",
-		RunE: func(cmd *cobra.Command, words []string) error {
-			entries, err := w.entries(words)
+		RunE: func(cmd *cobra.Command, args []string) error {
+			entries, err := w.entries(args)
 			if err != nil {
 				return err
 			}
@@ -57,22 +60,22 @@ func createACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, entri
 		return err
 	}
 	var names []string
-	fresh := slices.DeleteFunc(slices.Clone(entries), func(a admin.ACL) bool { return slices.Contains(before, a) })
+	toCreate := slices.DeleteFunc(slices.Clone(entries), func(a admin.ACL) bool { return slices.Contains(before, a) })
 	for _, a := range entries {
-		if slices.Contains(fresh, a) {
+		if slices.Contains(toCreate, a) {
 			names = append(names, a.String())
 		} else {
-			fmt.Fprintf(cmd.OutOrStdout(), "%s: exists already\n", a)
+			fmt.Fprintf(cmd.OutOrStdout(), "%s: already exists\n", a)
 		}
 	}
-	if len(fresh) == 0 {
+	if len(toCreate) == 0 {
 		return nil
 	}
-	warnOfChange(ctx, cmd, c, before, append(slices.Clone(before), fresh...), resourcesOf(fresh))
+	warnOfAccessChange(ctx, cmd, c, before, append(slices.Clone(before), toCreate...), resourcesOf(toCreate))
 	if dryRun {
-		return say(cmd, true, "create", "", names)
+		return reportResult(cmd, true, "create", "", names)
 	}
-	return awaitBrokers(ctx, cmd, c, sayEach(cmd, false, "", "created", names, c.CreateACLs(ctx, fresh)))
+	return awaitBrokers(ctx, cmd, c, reportEach(cmd, false, "", "created", names, c.CreateACLs(ctx, toCreate)))
 }
 
 func resourcesOf(entries []admin.ACL) []admin.ACLResource {
@@ -85,16 +88,17 @@ func resourcesOf(entries []admin.ACL) []admin.ACLResource {
 	return found
 }
 
-// warnOfChange says which resources are closed to everybody else by their first entry, and which
-// are open again without their last one.
-func warnOfChange(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, before, after []admin.ACL, resources []admin.ACLResource) {
+// warnOfAccessChange warns about resources that get their first ACL, which denies access to all other principals, and about resources that lose their last
+// ACL, which opens them to all principals.
+func warnOfAccessChange(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, before, after []admin.ACL, resources []admin.ACLResource) {
 	authorizer := c.Authorizer(ctx)
 	for _, r := range resources {
 		switch was, will := authorizer.Open(before, r), authorizer.Open(after, r); {
 		case was && !will:
-			fmt.Fprintf(cmd.ErrOrStderr(), "note: everybody may use %s as long as it has no entry; with this one, only super users and whom entries allow\n", r)
+			fmt.Fprintf(cmd.ErrOrStderr(),
+				"note: %s has no ACLs, so all principals can access it; after this change, only super users and principals allowed by an ACL can\n", r)
 		case will && !was:
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: without an entry everybody may use %s (allow.everyone.if.no.acl.found)\n", r)
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: without an ACL, all principals can access %s (allow.everyone.if.no.acl.found)\n", r)
 		}
 	}
 }
@@ -104,11 +108,12 @@ func aclList(flags *brokerFlags) *cobra.Command {
 	var operation []string
 	var out output
 	cmd := &cobra.Command{
-		Use: "list [RESOURCE]...", Short: "List who may do what",
-		Long:    "List shows all entries, or those that hold for some resources, also by a pattern: 'topic:*' holds for topic:orders.",
+		Use: "list [RESOURCE]...", Short: "List ACLs",
+		Long: "List all ACLs, or the ACLs that apply to the given resources. Prefixed and wildcard ACLs are\n" +
+			"included: for example, an ACL on 'topic:*' applies to topic:orders.",
 		Example: "  kvorum acl list\n  kvorum acl list topic:orders\n  kvorum acl list --principal User:billing -o json",
-		RunE: func(cmd *cobra.Command, words []string) error {
-			like, err := likeACLs(words, principal, host, operation)
+		RunE: func(cmd *cobra.Command, args []string) error {
+			like, err := aclListFilters(args, principal, host, operation)
 			if err != nil {
 				return err
 			}
@@ -121,13 +126,13 @@ func aclList(flags *brokerFlags) *cobra.Command {
 					}
 					found = append(found, slices.DeleteFunc(entries, func(a admin.ACL) bool { return slices.Contains(found, a) })...)
 				}
-				return out.printOr(cmd, "there are no such entries", found, aclRows(found))
+				return out.printOr(cmd, "no matching ACLs found", found, aclRows(found))
 			})
 		},
 	}
-	cmd.Flags().StringVar(&principal, "principal", "", "only entries that name this principal")
-	cmd.Flags().StringVar(&host, "host", "", "only entries that name this address")
-	cmd.Flags().StringSliceVar(&operation, "operation", nil, "only entries about these operations")
+	cmd.Flags().StringVar(&principal, "principal", "", "list only ACLs for this principal")
+	cmd.Flags().StringVar(&host, "host", "", "list only ACLs for this client address")
+	cmd.Flags().StringSliceVar(&operation, "operation", nil, "list only ACLs for these operations")
 	out.add(cmd)
 	return cmd
 }
@@ -141,19 +146,18 @@ func aclRows(entries []admin.ACL) [][]string {
 }
 
 func aclDelete(flags *brokerFlags) *cobra.Command {
-	var w aclWords
+	var w aclFlags
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "delete [RESOURCE]...", Short: "Remove entries",
-		Long: "Delete takes the words of create, and removes the entries that create makes of them. Without an\n" +
-			"operation it removes all of these principals, without principals those of everybody, and without\n" +
-			"resources those of every resource. Patterns are meant as they are: 'topic:*' is the entry for all\n" +
-			"topics, not every entry for a topic.",
+		Use: "delete [RESOURCE]...", Short: "Delete ACLs",
+		Long: "Delete the ACLs that `kvorum acl create` would create from the same arguments.\n\n" +
+			"An omitted operation, principal or resource matches any value. Resource patterns are matched\n" +
+			"literally: 'topic:*' selects the wildcard ACL, not every topic ACL.",
 		Example: "  kvorum acl delete --allow User:orders --produce topic:orders\n" +
 			"  kvorum acl delete topic:orders --dry-run\n" +
 			"  kvorum acl delete --allow User:gone --deny User:gone",
-		RunE: func(cmd *cobra.Command, words []string) error {
-			like, err := w.filters(words)
+		RunE: func(cmd *cobra.Command, args []string) error {
+			like, err := w.filters(args)
 			if err != nil {
 				return err
 			}
@@ -170,27 +174,27 @@ func deleteACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, like 
 	if err != nil {
 		return err
 	}
-	var going []admin.ACL
+	var toDelete []admin.ACL
 	for _, one := range like {
 		found, err := c.ACLs(ctx, one)
 		if err != nil {
 			return err
 		}
-		going = append(going, found...)
+		toDelete = append(toDelete, found...)
 	}
-	if len(going) == 0 {
-		return errors.New("there are no such entries: `kvorum acl list` shows those there are")
+	if len(toDelete) == 0 {
+		return errors.New("no matching ACLs found: list the ACLs with `kvorum acl list`")
 	}
-	after := slices.DeleteFunc(slices.Clone(before), func(a admin.ACL) bool { return slices.Contains(going, a) })
-	warnOfChange(ctx, cmd, c, before, after, resourcesOf(going))
+	after := slices.DeleteFunc(slices.Clone(before), func(a admin.ACL) bool { return slices.Contains(toDelete, a) })
+	warnOfAccessChange(ctx, cmd, c, before, after, resourcesOf(toDelete))
 	if dryRun {
-		return say(cmd, true, "delete", "", aclNames(going))
+		return reportResult(cmd, true, "delete", "", aclNames(toDelete))
 	}
 	gone, failed := c.DeleteACLs(ctx, like)
-	return awaitBrokers(ctx, cmd, c, errors.Join(say(cmd, false, "", "deleted", aclNames(gone)), failed))
+	return awaitBrokers(ctx, cmd, c, errors.Join(reportResult(cmd, false, "", "deleted", aclNames(gone)), failed))
 }
 
-// aclNames are the entries in words, each once.
+// aclNames returns the string forms of the ACLs, without duplicates.
 func aclNames(entries []admin.ACL) []string {
 	var names []string
 	for _, a := range entries {
@@ -201,15 +205,15 @@ func aclNames(entries []admin.ACL) []string {
 	return names
 }
 
-// awaitBrokers waits until all brokers go by what was changed, and names those that do not. done
-// is what became of the change; where only some of it was refused, there is still the rest.
+// awaitBrokers waits until all brokers have applied a change, and reports the brokers that have not. done is the result of the change. If only part
+// of the change was rejected, awaitBrokers still waits for the rest.
 func awaitBrokers(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, done error) error {
 	if done != nil && !errors.As(done, new(admin.Failures)) {
 		return done
 	}
 	behind, err := c.AwaitApplied(ctx)
 	if err != nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: whether all brokers go by it already is not known: %s\n", explained(err))
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: cannot confirm that all brokers have applied the change: %s\n", withAdvice(err))
 	}
 	if len(behind) == 0 {
 		return done
@@ -218,5 +222,5 @@ func awaitBrokers(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, don
 	for i, b := range behind {
 		names[i] = fmt.Sprintf("broker %d (%s)", b.Broker, b.Why)
 	}
-	return errors.Join(done, unhealthyError("that is done, and may not hold yet at "+strings.Join(names, ", ")))
+	return errors.Join(done, unhealthyError("the change is committed, but may not be in effect yet on "+strings.Join(names, ", ")))
 }

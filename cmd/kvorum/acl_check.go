@@ -12,49 +12,51 @@ import (
 )
 
 func aclCheck(flags *brokerFlags) *cobra.Command {
-	var w aclThings
+	var w aclOperationFlags
 	var host string
 	var out output
 	cmd := &cobra.Command{
-		Use: "check PRINCIPAL RESOURCE...", Short: "Say whether a principal may do something, and by what", Args: cobra.MinimumNArgs(2),
-		Long: "Check decides as brokers do, by the entries that they have. It ends with 2 if one of the answers is no.\n" +
-			"It decides for an address that no entry names, unless --host says which.",
+		Use: "check PRINCIPAL RESOURCE...", Short: "Test whether a principal is authorized, and show the deciding ACL", Args: cobra.MinimumNArgs(2),
+		Long: "Test whether a principal is authorized for an operation, and show the deciding ACL. The command\n" +
+			"evaluates the cluster's ACLs the same way as the brokers.\n\n" +
+			"Without --host, it assumes a client address that no ACL specifies.\n\n" +
+			"Exits with status 2 if any operation is denied.",
 		Example: "  kvorum acl check User:orders --produce topic:orders\n" +
 			"  kvorum acl check User:billing --consume topic:orders group:billing --host 10.0.0.7\n" +
 			"  kvorum acl check User:ops --operation alter-configs cluster -o json",
-		RunE: func(cmd *cobra.Command, words []string) error {
-			if err := checkPrincipal(words[0]); err != nil {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := checkPrincipal(args[0]); err != nil {
 				return err
 			}
 			if !w.given() {
-				return usageError("say what is to be done: --produce, --consume or --operation")
+				return usageError("specify the operation to test: --produce, --consume or --operation")
 			}
-			things, err := w.on(words[1:])
+			targets, err := w.on(args[1:])
 			if err != nil {
 				return err
 			}
-			if i := slices.IndexFunc(things, func(a admin.ACL) bool { return a.Pattern != kmsg.ACLResourcePatternTypeLiteral || a.Name == "*" }); i >= 0 {
-				return usageError(fmt.Sprintf("%s are many, with an answer for each: name one", things[i].ACLResource))
+			if i := slices.IndexFunc(targets, func(a admin.ACL) bool { return a.Pattern != kmsg.ACLResourcePatternTypeLiteral || a.Name == "*" }); i >= 0 {
+				return usageError(fmt.Sprintf("%s is a pattern that matches many resources: specify a single resource", targets[i].ACLResource))
 			}
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				return checkACLs(ctx, cmd, c, &out, words[0], host, things)
+				return checkACLs(ctx, cmd, c, &out, args[0], host, targets)
 			})
 		},
 	}
 	w.add(cmd)
-	cmd.Flags().StringVar(&host, "host", "", "address that the client has")
+	cmd.Flags().StringVar(&host, "host", "", "IP address of the client")
 	out.add(cmd)
 	return cmd
 }
 
-func checkACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output, principal, host string, things []admin.ACL) error {
+func checkACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output, principal, host string, targets []admin.ACL) error {
 	entries, err := c.ACLs(ctx, admin.ACL{})
 	if err != nil {
 		return err
 	}
 	authorizer := c.Authorizer(ctx)
-	rulings := authorizer.Rule(entries, principal, host, things)
-	rows := [][]string{{"OPERATION", "RESOURCE", "ANSWER", "BECAUSE"}}
+	rulings := authorizer.Rule(entries, principal, host, targets)
+	rows := [][]string{{"OPERATION", "RESOURCE", "ALLOWED", "REASON"}}
 	denied := 0
 	for i, r := range rulings {
 		answer := "yes"
@@ -62,7 +64,7 @@ func checkACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *o
 			answer = "no"
 			denied++
 		}
-		rows = append(rows, []string{r.Operation.String(), things[i].ACLResource.String(), answer, because(r)})
+		rows = append(rows, []string{r.Operation.String(), targets[i].ACLResource.String(), answer, decisionReason(r)})
 	}
 	if err := out.print(cmd, rulings, rows); err != nil {
 		return err
@@ -71,20 +73,20 @@ func checkACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *o
 		return nil
 	}
 	if authorizer == nil {
-		fmt.Fprintln(cmd.ErrOrStderr(), "note: these brokers do not tell their super.users, who may do everything, and allow.everyone.if.no.acl.found")
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: the brokers do not report super.users or allow.everyone.if.no.acl.found, so the result ignores both configs")
 	}
-	return unhealthyError(fmt.Sprintf("%s may not do all of that", principal))
+	return unhealthyError(fmt.Sprintf("%s is not authorized for at least one operation", principal))
 }
 
-// because says what a ruling rests on.
-func because(r admin.Ruling) string {
+// decisionReason returns the reason for an authorization decision.
+func decisionReason(r admin.Ruling) string {
 	switch r.By {
 	case admin.ByACL:
 		return r.ACL.String()
 	case admin.BySuper:
-		return "it is one of super.users"
+		return "the principal is in super.users"
 	case admin.ByDefault:
-		return "no entry is about it (allow.everyone.if.no.acl.found)"
+		return "the resource has no ACLs (allow.everyone.if.no.acl.found)"
 	}
-	return "no entry allows it"
+	return "no ACL allows it"
 }

@@ -9,7 +9,7 @@ import (
 	"kvorum/config"
 )
 
-// TestACLCommands: what is allowed and denied by the commands is what clients then may do.
+// TestACLCommands checks that the ACLs which the commands create and delete determine what clients can do.
 func TestACLCommands(t *testing.T) {
 	broker := kvorumtest.Start(t,
 		kvorumtest.Property("listeners", "CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
@@ -20,47 +20,47 @@ func TestACLCommands(t *testing.T) {
 		kvorumtest.Property("super.users", "User:ANONYMOUS;User:ops"), kvorumtest.Property("allow.everyone.if.no.acl.found", "true"),
 	)
 	t.Setenv("PASSWORD", "secret")
-	const closes, opens = "everybody may use topic:orders as long as it has no entry", "without an entry everybody may use topic:orders"
+	const closes, opens = "topic:orders has no ACLs, so all principals can access it", "without an ACL, all principals can access topic:orders"
 	for _, c := range []struct {
 		user, words string
 		code        int
 		want        string
 	}{
 		{"ops", "topic create orders", exitOK, "created"},
-		{"ops", "acl list", exitOK, "there are no such entries"},
-		{"ops", "acl check User:orders --produce topic:orders", exitOK, "no entry is about it"},
-		{"ops", "acl check User:ops --operation alter cluster", exitOK, "it is one of super.users"},
+		{"ops", "acl list", exitOK, "no matching ACLs found"},
+		{"ops", "acl check User:orders --produce topic:orders", exitOK, "the resource has no ACLs"},
+		{"ops", "acl check User:ops --operation alter cluster", exitOK, "the principal is in super.users"},
 		{"orders", "topic produce orders", exitOK, ""},
 		{"ops", "acl create --allow User:other --produce topic:orders --dry-run", exitOK, closes},
-		{"ops", "acl create --allow User:other --produce topic:orders", exitOK, "User:other may write topic:orders: created"},
+		{"ops", "acl create --allow User:other --produce topic:orders", exitOK, "ALLOW User:other WRITE on topic:orders: created"},
 		{"orders", "topic produce orders", exitError, "uthorization"},
-		{"ops", "acl create --allow User:orders --allow User:other --produce topic:orders", exitOK, "User:other may write topic:orders: exists already"},
+		{"ops", "acl create --allow User:orders --allow User:other --produce topic:orders", exitOK, "ALLOW User:other WRITE on topic:orders: already exists"},
 		{"orders", "topic produce orders", exitOK, ""},
 		{"ops", "acl check User:orders --produce topic:orders -o json", exitOK, `"by": "acl"`},
-		{"ops", "acl check User:orders --produce --consume topic:orders", exitUnhealthy, "User:orders may write topic:orders"},
-		{"ops", "acl create --deny User:* --operation write topic:ord* --host 127.0.0.1", exitOK, "User:* may not write topic:ord* from 127.0.0.1: created"},
+		{"ops", "acl check User:orders --produce --consume topic:orders", exitUnhealthy, "ALLOW User:orders WRITE on topic:orders"},
+		{"ops", "acl create --deny User:* --operation write topic:ord* --host 127.0.0.1", exitOK, "DENY User:* WRITE on topic:ord* from 127.0.0.1: created"},
 		{"orders", "topic produce orders", exitError, "uthorization"},
 		{"ops", "acl list topic:orders", exitOK, "topic:ord*"},
-		{"ops", "acl list topic:payments", exitOK, "there are no such entries"},
+		{"ops", "acl list topic:payments", exitOK, "no matching ACLs found"},
 		{"ops", "acl delete topic:ord*", exitOK, "deleted"},
 		{"ops", "acl delete topic:orders --dry-run", exitOK, opens},
-		{"ops", "acl delete topic:orders", exitOK, "User:orders may write topic:orders: deleted"},
-		{"ops", "acl delete topic:orders", exitError, "there are no such entries"},
+		{"ops", "acl delete topic:orders", exitOK, "ALLOW User:orders WRITE on topic:orders: deleted"},
+		{"ops", "acl delete topic:orders", exitError, "no matching ACLs found"},
 		{"orders", "topic produce orders", exitOK, ""},
-		{"orders", "acl list", exitOK, "there are no such entries"}, // the cluster has no entry either
+		{"orders", "acl list", exitOK, "no matching ACLs found"}, // the cluster resource has no ACL either
 		{"ops", "acl create --allow User:ops --operation describe cluster", exitOK, "created"},
 		{"orders", "acl list", exitError, "uthorization"},
 	} {
 		args := append(strings.Fields(c.words), "-b", broker, "-X", "user="+c.user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism=plain")
 		r := kvorumReads(t, "a record\n", args...)
 		if r.code != c.code || !strings.Contains(r.stdout+r.stderr, c.want) {
-			t.Errorf("%s, as %s: %+v, want exit code %d and %q", c.words, c.user, r, c.code, c.want)
+			t.Errorf("%s, as %s: got %+v, want exit status %d and %q", c.words, c.user, r, c.code, c.want)
 		}
 	}
 }
 
-// TestCompletionOfWhoMayDoWhat completes users, principals, and what these may use.
-func TestCompletionOfWhoMayDoWhat(t *testing.T) {
+// TestCompletionOfACLsAndQuotas checks the completion of users, principals, resources and quota keys.
+func TestCompletionOfACLsAndQuotas(t *testing.T) {
 	broker := kvorumtest.Start(t,
 		kvorumtest.Property("authorizer.class.name", config.StandardAuthorizer), kvorumtest.Property("super.users", "User:ANONYMOUS"))
 	t.Setenv("PASSWORD", "secret")
@@ -69,7 +69,7 @@ func TestCompletionOfWhoMayDoWhat(t *testing.T) {
 			t.Fatalf("%s: %+v", words, r)
 		}
 	}
-	const plain, open = ":4\n", ":6\n" // no files; and no blank after it
+	const plain, open = ":4\n", ":6\n" // cobra's directives: no file completion, and additionally no trailing space
 	for _, c := range []struct{ words, want string }{
 		{"user delete _", "alice\n" + plain},
 		{"acl create --allow _", "User:alice\nUser:bob\n" + plain},
@@ -80,15 +80,15 @@ func TestCompletionOfWhoMayDoWhat(t *testing.T) {
 		{"quota set --user alice req_", "request_percentage=\n" + open},
 		{"quota delete con_", "consumer_byte_rate\ncontroller_mutation_rate\nconnection_creation_rate\n" + plain},
 	} {
-		var r said
+		var r cmdResult
 		words := completed(c.words)
 		words = append(append(words[:2:2], "-b", broker), words[2:]...)
-		// On a busy machine the names come too late for the first.
+		// Retry, because the completion can time out on a busy machine.
 		for deadline := time.Now().Add(time.Minute); r.stdout != c.want && time.Now().Before(deadline); {
 			r = kvorum(t, append([]string{"__complete"}, words...)...)
 		}
 		if r.code != exitOK || r.stdout != c.want {
-			t.Errorf("%s: %q, want %q; %s", c.words, r.stdout, c.want, r.stderr)
+			t.Errorf("%s: got %q, want %q; %s", c.words, r.stdout, c.want, r.stderr)
 		}
 	}
 }

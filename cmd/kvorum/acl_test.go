@@ -11,28 +11,28 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestACLWords: what people say becomes entries of the list, or an error that says what to write.
-func TestACLWords(t *testing.T) {
+// TestACLFlags checks that flags and arguments are parsed into ACLs, or rejected with an error that shows the correct syntax.
+func TestACLFlags(t *testing.T) {
 	for _, c := range []struct{ words, want string }{
-		{"--allow User:orders --produce topic:orders", "User:orders may write topic:orders"},
-		{"--allow User:orders --produce topic:orders transactional-id:tx", "User:orders may write topic:orders; User:orders may write transactional-id:tx"},
-		{"--allow User:b --consume topic:orders group:g:1", "User:b may read topic:orders; User:b may read group:g:1"},
-		{"--allow User:b --produce --consume topic:orders", "User:b may write topic:orders; User:b may read topic:orders"},
-		{"--allow User:CN=a,O=b --operation read,ALTER_CONFIGS topic:t-*", "User:CN=a,O=b may read topic:t-*; User:CN=a,O=b may alter-configs topic:t-*"},
-		{"--deny User:* --operation all topic:* --host ::1", "User:* may not do everything with topic:* from ::1"},
-		{"--allow User:a --deny User:b --operation alter cluster", "User:a may alter cluster; User:b may not alter cluster"},
-		{"--allow User:a --operation create-tokens user:User:b", "User:a may create-tokens user:User:b"},
-		{"--allow orders --produce topic:orders", `"orders" is no principal: write User:orders`},
-		{"--produce topic:orders", "say who"},
-		{"--allow User:a topic:orders", "say what may be done"},
-		{"--allow User:a --produce group:g", "group:g is nothing that they need"},
-		{"--allow User:a --operation read cluster", "--operation read is for no cluster, which knows create, "},
-		{"--allow User:a --operation any cluster", `"any" is no operation`},
-		{"--allow User:a --operation read orders", `"orders" is no resource`},
+		{"--allow User:orders --produce topic:orders", "ALLOW User:orders WRITE on topic:orders"},
+		{"--allow User:orders --produce topic:orders transactional-id:tx", "ALLOW User:orders WRITE on topic:orders; ALLOW User:orders WRITE on transactional-id:tx"},
+		{"--allow User:b --consume topic:orders group:g:1", "ALLOW User:b READ on topic:orders; ALLOW User:b READ on group:g:1"},
+		{"--allow User:b --produce --consume topic:orders", "ALLOW User:b WRITE on topic:orders; ALLOW User:b READ on topic:orders"},
+		{"--allow User:CN=a,O=b --operation read,ALTER_CONFIGS topic:t-*", "ALLOW User:CN=a,O=b READ on topic:t-*; ALLOW User:CN=a,O=b ALTER_CONFIGS on topic:t-*"},
+		{"--deny User:* --operation all topic:* --host ::1", "DENY User:* ALL on topic:* from ::1"},
+		{"--allow User:a --deny User:b --operation alter cluster", "ALLOW User:a ALTER on cluster; DENY User:b ALTER on cluster"},
+		{"--allow User:a --operation create-tokens user:User:b", "ALLOW User:a CREATE_TOKENS on user:User:b"},
+		{"--allow orders --produce topic:orders", `invalid principal "orders": use User:orders`},
+		{"--produce topic:orders", "specify a principal"},
+		{"--allow User:a topic:orders", "specify an operation"},
+		{"--allow User:a --produce group:g", "--produce or --consume does not apply to group:g"},
+		{"--allow User:a --operation read cluster", "--operation read is not valid for resource type cluster, which supports create, "},
+		{"--allow User:a --operation any cluster", `unknown operation "any"`},
+		{"--allow User:a --operation read orders", `invalid resource "orders"`},
 		{"--allow User:a --operation read topic:", "'topic:*' for all"},
-		{"--allow User:a --operation alter cluster:x", "the cluster has no name"},
+		{"--allow User:a --operation alter cluster:x", "the cluster resource takes no name"},
 	} {
-		var w aclWords
+		var w aclFlags
 		cmd := aclCommand()
 		w.add(cmd)
 		if err := cmd.ParseFlags(strings.Fields(c.words)); err != nil {
@@ -44,18 +44,18 @@ func TestACLWords(t *testing.T) {
 			got = err.Error()
 		}
 		if got != c.want && (err == nil || !strings.Contains(got, c.want)) {
-			t.Errorf("%s: %s, want %s", c.words, got, c.want)
+			t.Errorf("%s: got %s, want %s", c.words, got, c.want)
 		}
 	}
 }
 
-// TestACLFilters: delete removes what create makes of the same words, and more where they say less.
+// TestACLFilters checks that delete matches what create makes from the same arguments, and that an omitted argument matches any value.
 func TestACLFilters(t *testing.T) {
 	literal := kmsg.ACLResourcePatternTypeLiteral
 	orders := admin.ACLResource{Type: kmsg.ACLResourceTypeTopic, Name: "orders", Pattern: literal}
 	for _, c := range []struct {
 		words string
-		want  []admin.ACL // none is an error
+		want  []admin.ACL // nil means that an error is expected
 	}{
 		{"topic:orders", []admin.ACL{{ACLResource: orders}}},
 		{"--allow User:a", []admin.ACL{{Principal: "User:a", Permission: kmsg.ACLPermissionTypeAllow}}},
@@ -66,7 +66,7 @@ func TestACLFilters(t *testing.T) {
 		{"--produce", nil},
 		{"--allow User:a --operation read", nil},
 	} {
-		var w aclWords
+		var w aclFlags
 		cmd := aclCommand()
 		w.add(cmd)
 		if err := cmd.ParseFlags(strings.Fields(c.words)); err != nil {
@@ -74,25 +74,25 @@ func TestACLFilters(t *testing.T) {
 		}
 		got, err := w.filters(cmd.Flags().Args())
 		if fmt.Sprint(got) != fmt.Sprint(c.want) || (err != nil) != (c.want == nil) {
-			t.Errorf("%q: %v, %v; want %v", c.words, got, err, c.want)
+			t.Errorf("%q: got %v, %v; want %v", c.words, got, err, c.want)
 		}
 	}
 }
 
-// TestBrokersThatAreBehindAreNamed: who removes somebody is told where that may not hold yet.
-func TestBrokersThatAreBehindAreNamed(t *testing.T) {
+// TestUserChangeReportsLaggingBrokers checks that deleting a user reports the brokers on which the change may not be in effect yet.
+func TestUserChangeReportsLaggingBrokers(t *testing.T) {
 	brokers := kvorumtest.StartCluster(t, 2)
 	t.Setenv("PASSWORD", "secret")
 	if r := kvorum(t, "user", "create", "orders", "--password=env:PASSWORD", "-b", brokers.Bootstrap); !strings.Contains(r.stdout, "orders: created") {
-		t.Fatalf("create: %+v", r) // a busy machine may keep a broker from answering in time
+		t.Fatalf("create: %+v", r) // the exit status is not checked, because a broker on a busy machine may respond too late
 	}
 	brokers.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.DescribeConfigs}, Broker: 2, DropRequest: true})
 	r := kvorum(t, "user", "delete", "orders", "-b", brokers.Bootstrap)
-	if r.code != exitUnhealthy || !strings.Contains(r.stdout, "orders: deleted") || !strings.Contains(r.stderr, "may not hold yet at broker 2 (") {
-		t.Errorf("one of them says nothing: %+v", r)
+	if r.code != exitUnhealthy || !strings.Contains(r.stdout, "orders: deleted") || !strings.Contains(r.stderr, "may not be in effect yet on broker 2 (") {
+		t.Errorf("with an unresponsive broker: %+v", r)
 	}
 	brokers.Stop(2)
 	if r := kvorum(t, "user", "create", "orders", "--password=env:PASSWORD", "-b", brokers.Bootstrap); strings.Contains(r.stderr, "broker 2") {
-		t.Errorf("one of them does not run, and lets nobody in: %+v", r)
+		t.Errorf("a stopped broker accepts no clients and must not be reported: %+v", r)
 	}
 }

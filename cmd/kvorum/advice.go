@@ -8,42 +8,42 @@ import (
 	"kvorum/admin"
 )
 
-// commands say how the steps that package admin advises are taken here.
+// commands maps each step that package admin recommends to the command or flag that performs it.
 var commands = map[admin.Step]string{
 	admin.NameBrokers:          "use --brokers HOST:PORT",
 	admin.NameControllers:      "use --bootstrap-controller HOST:PORT",
 	admin.CorrectControllers:   "(--bootstrap-controller)",
 	admin.ConfigureControllers: "use --bootstrap-controller HOST:PORT, or create the profile with --controllers HOST:PORT",
-	admin.NameInitialVoters:    "--initial-controllers names them",
+	admin.NameInitialVoters:    "list them with --initial-controllers",
 	admin.NameTopics:           "(--topics)",
 	admin.NameZooKeeperExport:  "use --export, or correct --zookeeper",
 	admin.CorrectSources:       "correct --zookeeper or --metadata",
 	admin.AskControllers:       "use --bootstrap-controller HOST:PORT",
 	admin.UseNodeSettings: "run the command on a node with -c server.properties, or use --bootstrap-controller with credentials for the controllers, " +
 		"or create the profile with --controller-config",
-	admin.MakeClusterID: "make one with `kvorum storage random-uuid`",
-	admin.KeepFormatted: "use --ignore-formatted to leave it as it is",
+	admin.MakeClusterID: "generate one with `kvorum storage random-uuid`",
+	admin.KeepFormatted: "use --ignore-formatted to skip it",
 	admin.FormatEmpty:   "format without --import",
 	admin.TakePending:   "use --take-pending",
-	admin.SendLarger:    "--max-message-bytes raises the limit",
-	admin.WaitLonger:    "`kvorum cluster health` tells more, --timeout waits longer",
+	admin.SendLarger:    "raise the limit with --max-message-bytes",
+	admin.WaitLonger:    "check `kvorum cluster health`, or increase --timeout",
 	admin.NameCluster:   "use --cluster-id",
 	admin.NameLost:      "(--lost)",
 
-	admin.ListBrokers:      "`kvorum cluster brokers` shows those there are",
-	admin.ListGroups:       "`kvorum group list` shows those there are",
-	admin.ListTopics:       "`kvorum topic list` shows those there are",
-	admin.ListUsers:        "`kvorum user list` shows those there are",
-	admin.ListTokens:       "`kvorum token list` shows those there are",
-	admin.ListTransactions: "`kvorum transaction list` shows those there are",
-	admin.FindHanging:      "`kvorum transaction find-hanging` shows those there are",
-	admin.ListPartitions:   "`kvorum topic list` shows the topics, `kvorum topic describe TOPIC` their partitions",
-	admin.ListMetadata:     "`kvorum metadata tree PATH` lists the nodes of a log on disk",
-	admin.ShowHealth:       "`kvorum cluster health` tells more",
+	admin.ListBrokers:      "list the brokers with `kvorum cluster brokers`",
+	admin.ListGroups:       "list the groups with `kvorum group list`",
+	admin.ListTopics:       "list the topics with `kvorum topic list`",
+	admin.ListUsers:        "list the users with `kvorum user list`",
+	admin.ListTokens:       "list the tokens with `kvorum token list`",
+	admin.ListTransactions: "list the transactions with `kvorum transaction list`",
+	admin.FindHanging:      "list hanging transactions with `kvorum transaction find-hanging`",
+	admin.ListPartitions:   "list the topics with `kvorum topic list` and their partitions with `kvorum topic describe TOPIC`",
+	admin.ListMetadata:     "`kvorum metadata tree PATH` lists the paths in a metadata log on disk",
+	admin.ShowHealth:       "run `kvorum cluster health` for details",
 	admin.ShowQuorum:       "`kvorum quorum status` shows each controller",
 	admin.ShowControllers:  "`kvorum quorum status -c server.properties`, run on any node, shows the state of each controller",
-	admin.ShowMoves:        "`kvorum partitions status` shows it",
-	admin.ShowRebalances:   "`kvorum group describe GROUP` tells the reason of each rebalance",
+	admin.ShowMoves:        "check progress with `kvorum partitions status`",
+	admin.ShowRebalances:   "`kvorum group describe GROUP` shows the reason for each rebalance",
 	admin.VerifyStorage:    "`kvorum storage verify DIR` on its broker lists the corrupt records",
 
 	admin.CreateTopic:       "create it with `kvorum topic create TOPIC`, or use --allow-auto-topic-creation",
@@ -53,18 +53,18 @@ var commands = map[admin.Step]string{
 	admin.Rebalance:         "`kvorum partitions balance`",
 	admin.EndThrottle:       "`kvorum partitions throttle off`",
 	admin.RollMigrationBack: "`kvorum migrate rollback`",
-	admin.AddController:     "`kvorum storage format --no-initial-controllers` prepares it",
-	admin.ListDeleted:       "`kvorum topic deleted` lists those that can be given back",
+	admin.AddController:     "format it with `kvorum storage format --no-initial-controllers`",
+	admin.ListDeleted:       "list the restorable topics with `kvorum topic deleted`",
 	admin.AcceptLoss:        "use --accept-loss",
-	admin.EndTransactions:   "--transactions commit or abort ends them",
-	admin.TakeName:          "use --as for another one, or --replace to delete that topic",
+	admin.EndTransactions:   "use --transactions commit or --transactions abort",
+	admin.TakeName:          "use --as to choose another name, or --replace to delete the existing topic",
 	admin.MakeUser:          "`kvorum user create NAME` creates the user with a new password",
 	admin.GiveUpRecovery:    "`kvorum quorum recover abort DIR` aborts a recovery",
 
 	admin.ResolveTransactions: "`kvorum transaction list --states Unknown` lists them, and `kvorum transaction resolve ID --commit` or --abort ends one",
 }
 
-// command is how a step is taken here.
+// command returns the command or flag that performs the recommended step.
 func command(a admin.Advice) string {
 	switch a.Step {
 	case admin.ShowReplicas:
@@ -83,19 +83,18 @@ func command(a admin.Advice) string {
 	case admin.Unregister:
 		return fmt.Sprintf("`kvorum cluster unregister --broker %d`", a.Broker)
 	case admin.RenewCertificate:
-		return fmt.Sprintf("`kvorum tls renew node-%d`, where `kvorum tls issue` has made it", a.Broker)
+		return fmt.Sprintf("`kvorum tls renew node-%d`, if the certificate was created with `kvorum tls issue`", a.Broker)
 	case admin.LeadElsewhere:
-		return fmt.Sprintf("`kvorum cluster maintenance start --broker %d` has other brokers lead", a.Broker)
+		return fmt.Sprintf("`kvorum cluster maintenance start --broker %d` moves leadership to other brokers", a.Broker)
 	case admin.ReadAfterDamage:
-		return fmt.Sprintf("read on after them with `kvorum topic consume %s -p %d -o %d`; `kvorum storage verify DIR` on broker %d lists what is damaged",
+		return fmt.Sprintf("skip them with `kvorum topic consume %s -p %d -o %d`; `kvorum storage verify DIR` on broker %d lists the corrupt records",
 			a.Topic, a.Partition, a.Offset, a.Broker)
 	}
 	return commands[a.Step]
 }
 
-// explained is an error's text with the command or flag that helps behind each part that
-// has advice.
-func explained(err error) string {
+// withAdvice returns the message of err, with the recommended command or flag inserted after each wrapped error that carries advice.
+func withAdvice(err error) string {
 	text, from := err.Error(), 0
 	var parts []error
 	switch wrapping := err.(type) {
@@ -108,28 +107,28 @@ func explained(err error) string {
 		if part == nil {
 			continue
 		}
-		said := part.Error()
-		if at := strings.Index(text[from:], said); at >= 0 { // else err says it in words of its own
-			more := explained(part)
-			text = text[:from+at] + more + text[from+at+len(said):]
+		message := part.Error()
+		if at := strings.Index(text[from:], message); at >= 0 { // otherwise err does not include the wrapped message
+			more := withAdvice(part)
+			text = text[:from+at] + more + text[from+at+len(message):]
 			from += at + len(more)
 		}
 	}
 	if advising, ok := err.(admin.Advising); ok {
-		text = followed(text, command(advising.Advice()))
+		text = appendAdvice(text, command(advising.Advice()))
 	}
 	return text
 }
 
-// followed joins an error's text and a command.
-func followed(text, command string) string {
+// appendAdvice appends a recommended command to an error message.
+func appendAdvice(text, command string) string {
 	if strings.HasSuffix(text, "?") || strings.HasSuffix(text, ".") || strings.HasPrefix(command, "(") {
 		return text + " " + command
 	}
 	return text + ": " + command
 }
 
-// withCommands completes what is to be done about a finding.
+// withCommands appends the recommended commands to the remedy of each finding.
 func withCommands(findings []admin.Finding) {
 	for i := range findings {
 		f := &findings[i]
@@ -143,5 +142,5 @@ func withCommands(findings []admin.Finding) {
 	}
 }
 
-// unhealthy is an error that makes the process exit with exitUnhealthy.
-func unhealthy(err error) error { return unhealthyError(explained(err)) }
+// unhealthy converts err to an error that makes the process exit with exitUnhealthy.
+func unhealthy(err error) error { return unhealthyError(withAdvice(err)) }

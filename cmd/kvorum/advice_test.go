@@ -13,7 +13,7 @@ import (
 	"kvorum/admin"
 )
 
-// TestEachStepHasACommand: what package admin advises can be done at the command line.
+// TestEachStepHasACommand checks that every step that package admin recommends has a valid command or flag.
 func TestEachStepHasACommand(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "../../admin/advice.go", nil, 0)
 	if err != nil {
@@ -32,7 +32,7 @@ func TestEachStepHasACommand(t *testing.T) {
 		steps++
 		how := command(admin.Advice{Step: admin.Step(text), Topic: "orders"})
 		if how == "" {
-			t.Errorf("no command to %s", text)
+			t.Errorf("no command for step %q", text)
 		}
 		for _, line := range recommendedCommands(how) {
 			target, rest, err := rootCommand().Find(line)
@@ -40,13 +40,13 @@ func TestEachStepHasACommand(t *testing.T) {
 				err = errors.Join(target.ParseFlags(rest), target.ValidateArgs(target.Flags().Args()), target.ValidateRequiredFlags())
 			}
 			if err != nil {
-				t.Errorf("the command to %s, %q, is incomplete: %v", text, line, err)
+				t.Errorf("step %q recommends the invalid command %q: %v", text, line, err)
 			}
 		}
 		return true
 	})
 	if steps < 30 {
-		t.Errorf("%d steps found", steps)
+		t.Errorf("found only %d steps", steps)
 	}
 }
 
@@ -68,21 +68,21 @@ func (a *advice) Error() string        { return a.text }
 func (a *advice) Unwrap() error        { return a.inner }
 func (a *advice) Advice() admin.Advice { return admin.Advice{Step: a.step} }
 
-// TestCommandsStandBehindWhatTheyHelpAgainst, also in the middle of a text.
-func TestCommandsStandBehindWhatTheyHelpAgainst(t *testing.T) {
-	none := &advice{"there is no broker 7", nil, admin.ListBrokers}
-	const shown = "there is no broker 7: `kvorum cluster brokers` shows those there are"
+// TestAdviceFollowsItsError checks that advice follows the error that it belongs to, even in the middle of a message.
+func TestAdviceFollowsItsError(t *testing.T) {
+	none := &advice{"broker 7 not found", nil, admin.ListBrokers}
+	const shown = "broker 7 not found: list the brokers with `kvorum cluster brokers`"
 	for want, err := range map[string]error{
-		"plain":                                errors.New("plain"),
-		shown:                                  none,
-		"alter: " + shown + "; try again":      fmt.Errorf("alter: %w; try again", none),
-		shown + "\n" + shown:                   errors.Join(none, none),
-		"other words (--topics)":               &advice{"other words", none, admin.NameTopics},
-		"is it there? " + "use --take-pending": &advice{"is it there?", nil, admin.TakePending},
-		"a: " + shown + ": `kvorum cluster health` tells more": &advice{"a: there is no broker 7", none, admin.ShowHealth},
+		"plain":                                  errors.New("plain"),
+		shown:                                    none,
+		"alter: " + shown + "; try again":        fmt.Errorf("alter: %w; try again", none),
+		shown + "\n" + shown:                     errors.Join(none, none),
+		"other message (--topics)":               &advice{"other message", none, admin.NameTopics},
+		"is it running? " + "use --take-pending": &advice{"is it running?", nil, admin.TakePending},
+		"a: " + shown + ": run `kvorum cluster health` for details": &advice{"a: broker 7 not found", none, admin.ShowHealth},
 	} {
-		if got := explained(err); got != want {
-			t.Errorf("explained %q\n     want %q", got, want)
+		if got := withAdvice(err); got != want {
+			t.Errorf("got  %q\nwant %q", got, want)
 		}
 	}
 }

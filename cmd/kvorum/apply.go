@@ -15,19 +15,20 @@ import (
 	"kvorum/config"
 )
 
-// declaredCommands are those for topics as code.
+// declaredCommands returns the commands for declarative management (topics as code).
 func declaredCommands() []*cobra.Command {
 	return []*cobra.Command{applyCommand(), diffCommand(), exportCommand()}
 }
 
 func applyCommand() *cobra.Command {
 	var flags brokerFlags
-	var d declaring
+	var d applyOptions
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "apply -f FILE|DIR...", Short: "Give a cluster the topics, users, entries and quotas that files declare",
-		Long: "Apply shows what has to change so that the cluster has what the files say, and changes it. What they\n" +
-			"do not name stays as it is. The same files applied twice change nothing the second time.\n\n" +
+		Use: "apply -f FILE|DIR...", Short: "Apply topics, users, ACLs and quotas declared in files",
+		Long: "Apply topics, users, ACLs and quotas declared in YAML or JSON files. The command prints the changes\n" +
+			"needed to make the cluster match the files, and then makes them. Resources that the files do not\n" +
+			"declare are left unchanged. Applying the same files again changes nothing.\n\n" +
 			"    topics:\n" +
 			"      orders:\n" +
 			"        partitions: 12\n" +
@@ -41,7 +42,7 @@ func applyCommand() *cobra.Command {
 			"      consume: [topic:orders, group:billing]\n" +
 			"    quotas:\n" +
 			"    - {user: billing, consumer_byte_rate: 20MB}\n\n" +
-			"Strimzi's KafkaTopic and KafkaUser and topicctl's files are taken as they are.",
+			"Strimzi KafkaTopic and KafkaUser resources and topicctl files are also accepted, without conversion.",
 		Example: "  kvorum apply -f topics.yaml --dry-run\n  kvorum apply -f topics.yaml\n  kvorum apply -f topics/ --throttle 20MB",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			want, err := d.files.read(cmd, args, d.prune)
@@ -60,22 +61,23 @@ func applyCommand() *cobra.Command {
 	flags.add(cmd)
 	d.add(cmd)
 	cmd.Flags().Var(&d.throttle, "throttle",
-		"the most that a broker may send, and receive, in a second for replicas that move: 50MB, 50MiB or bytes (default: the files', or 50MB)")
-	cmd.Flags().IntVar(&d.atOnce, "at-once", 0, "how many partitions move at the same time (default: the files', or all)")
+		"replication throttle for reassignments, in bytes per second per broker, such as 50MB or 50MiB (default: from the files, or 50MB)")
+	cmd.Flags().IntVar(&d.maxConcurrent, "at-once", 0, "maximum number of concurrent partition reassignments (default: from the files, or unlimited)")
 	addDryRun(cmd, &dryRun)
 	return cmd
 }
 
-// diffName is a command whose exit codes are those of diff: run tells it by its name.
+// diffName is the name of the command that uses the exit statuses of diff(1). run recognizes the command by this name.
 const diffName = "diff"
 
 func diffCommand() *cobra.Command {
 	var flags brokerFlags
-	var d declaring
+	var d applyOptions
 	cmd := &cobra.Command{
 		Use: diffName + " -f FILE|DIR...", Short: "Show what `kvorum apply` would change",
-		Long: "Diff changes nothing. It ends with 0 if the cluster has what the files say, with 1 if something would\n" +
-			"change, and with 2 if that cannot be said or the cluster would refuse it.",
+		Long: "Show what `kvorum apply` would change, without changing anything.\n\n" +
+			"Exits with status 0 if the cluster matches the files, 1 if there are differences, and 2 if the\n" +
+			"comparison failed or the cluster would reject a change.",
 		Example: "  kvorum diff -f topics.yaml\n  kvorum diff -f topics/ -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			want, err := d.files.read(cmd, args, d.prune)
@@ -96,25 +98,24 @@ func diffCommand() *cobra.Command {
 	return cmd
 }
 
-// declaring is what apply and diff have in common, and what apply does after it.
-type declaring struct {
-	files    declaredFiles
-	prune    bool
-	throttle byteRate
-	atOnce   int
-	out      output
-	carrying admin.Declaring
+// applyOptions holds the flags and state that apply and diff share, and the flags that apply uses to execute the plan.
+type applyOptions struct {
+	files         declaredFiles
+	prune         bool
+	throttle      byteRate
+	maxConcurrent int
+	out           output
+	executor      admin.Declaring
 }
 
-func (d *declaring) add(cmd *cobra.Command) {
+func (d *applyOptions) add(cmd *cobra.Command) {
 	d.files.add(cmd)
-	cmd.Flags().BoolVar(&d.prune, "prune", false, "also delete what the files own (owns) and do not name")
+	cmd.Flags().BoolVar(&d.prune, "prune", false, "also delete resources that match the files' \"owns\" section but are not declared")
 	d.out.add(cmd)
 }
 
-// show prints what has to change, and whether the cluster would do it. passwords says that those
-// are needed which have to be set.
-func (d *declaring) show(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, want *declared.Desired, passwords bool) (*declared.Plan, error) {
+// show prints the plan and checks that the cluster would accept it. If passwords is true, the passwords that the plan sets must be available.
+func (d *applyOptions) show(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, want *declared.Desired, passwords bool) (*declared.Plan, error) {
 	plan, err := c.Declare(ctx, want, d.prune)
 	if err != nil {
 		return nil, err
@@ -131,15 +132,15 @@ func (d *declaring) show(ctx context.Context, cmd *cobra.Command, c *admin.Clust
 	if err != nil {
 		return nil, err
 	}
-	d.carrying = admin.Declaring{Cluster: c, Plan: plan}
+	d.executor = admin.Declaring{Cluster: c, Plan: plan}
 	if passwords {
-		d.carrying.Password = declaredPassword
+		d.executor.Password = declaredPassword
 	}
-	return plan, placed(plan, d.carrying.Check(ctx))
+	return plan, withFilePositions(plan, d.executor.Check(ctx))
 }
 
-// placed says where in the files the topics stand that a cluster refuses.
-func placed(plan *declared.Plan, err error) error {
+// withFilePositions prefixes the error of each rejected topic with the file and line that declare the topic.
+func withFilePositions(plan *declared.Plan, err error) error {
 	var failed admin.Failures
 	if !errors.As(err, &failed) {
 		return err
@@ -156,7 +157,7 @@ func placed(plan *declared.Plan, err error) error {
 	return failed
 }
 
-// declaredPassword reads the password of a user from where the file says that it is.
+// declaredPassword reads a user's password from the file or environment variable that the declaration specifies.
 func declaredPassword(u declared.UserChange) (string, error) {
 	if path, ok := strings.CutPrefix(u.Password, "file:"); ok {
 		if !filepath.IsAbs(path) {
@@ -168,26 +169,26 @@ func declaredPassword(u declared.UserChange) (string, error) {
 	if password := os.Getenv(name); password != "" {
 		return password, nil
 	}
-	return "", fmt.Errorf("%s:%d: user %s needs a password, and there is none in the variable %s", u.At.File, u.At.Line, u.Name, name)
+	return "", fmt.Errorf("%s:%d: user %s needs a password, but the environment variable %s is empty or not set", u.At.File, u.At.Line, u.Name, name)
 }
 
-// apply carries out the plan that was shown.
-func (d *declaring) apply(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, want *declared.Desired) error {
+// apply executes the plan that show printed.
+func (d *applyOptions) apply(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, want *declared.Desired) error {
 	failed := admin.Failures{}
 	if d.out.table() {
 		fmt.Fprintln(cmd.OutOrStdout())
 	}
-	d.carrying.Done = func(action declared.Action, name string, err error) {
+	d.executor.Done = func(action declared.Action, name string, err error) {
 		if err != nil {
 			failed[name] = err
 		} else if d.out.table() {
-			fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", name, became[action])
+			fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", name, pastTense[action])
 		}
 	}
-	err := d.carrying.Apply(ctx)
-	plan := d.carrying.Plan
+	err := d.executor.Apply(ctx)
+	plan := d.executor.Plan
 	if ctx.Err() != nil {
-		return errors.New("interrupted: the same command goes on with what is left")
+		return errors.New("interrupted: run the same command again to apply the remaining changes")
 	}
 	if len(plan.Users)+len(plan.ACLs) > 0 {
 		err = awaitBrokers(ctx, cmd, c, err)
@@ -198,32 +199,32 @@ func (d *declaring) apply(ctx context.Context, cmd *cobra.Command, c *admin.Clus
 	return errors.Join(err, d.move(ctx, cmd, c, want))
 }
 
-// defaultThrottle leaves most of a network of 1 Gbit/s to clients.
+// defaultThrottle leaves most of a 1 Gbit/s link to clients.
 const defaultThrottle = 50_000_000
 
-// move gives topics the replicas that they shall have.
-func (d *declaring) move(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, want *declared.Desired) error {
-	moves, err := c.DeclaredMoves(ctx, d.carrying.Plan)
+// move reassigns partitions so that topics have their declared replicas.
+func (d *applyOptions) move(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, want *declared.Desired) error {
+	moves, err := c.DeclaredMoves(ctx, d.executor.Plan)
 	if err != nil || len(moves) == 0 {
 		return err
 	}
-	throttle, atOnce := int64(d.throttle), d.atOnce
+	throttle, maxConcurrent := int64(d.throttle), d.maxConcurrent
 	if throttle == 0 {
 		throttle = want.Throttle
 	}
 	if throttle == 0 {
 		throttle = defaultThrottle
 	}
-	if atOnce == 0 {
-		atOnce = want.AtOnce
+	if maxConcurrent == 0 {
+		maxConcurrent = want.AtOnce
 	}
-	later, err := c.Move(ctx, moves, atOnce, throttle)
+	later, err := c.Move(ctx, moves, maxConcurrent, throttle)
 	if err != nil {
 		return err
 	}
-	w := waiting{cluster: c, moves: moves, later: later, atOnce: atOnce, topics: topicsOf(moves)}
+	w := reassignWaiter{cluster: c, moves: moves, later: later, maxConcurrent: maxConcurrent, topics: topicsOf(moves)}
 	return w.wait(ctx, cmd, d.out.table())
 }
 
-// became says what became of a thing.
-var became = map[declared.Action]string{declared.Create: "created", declared.Change: "changed", declared.Delete: "deleted"}
+// pastTense maps an action to its past tense.
+var pastTense = map[declared.Action]string{declared.Create: "created", declared.Change: "changed", declared.Delete: "deleted"}

@@ -17,20 +17,20 @@ import (
 	"kvorum/internal/textfile"
 )
 
-// declaredFiles are the files that say what a cluster shall have.
+// declaredFiles lists the files that declare the desired state of a cluster.
 type declaredFiles struct{ names []string }
 
 func (f *declaredFiles) add(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVarP(&f.names, "file", "f", nil,
-		"file in YAML or JSON, directory with such files, or - for the standard input; may be given more than once")
+		"YAML or JSON file, directory of such files, or - for standard input (repeatable)")
 	must(cmd.MarkFlagFilename("file", "yaml", "yml", "json"))
 }
 
-// read reads all files. args are more of them: a shell makes several words of -f topics/*.yaml. With
-// prune an empty file is refused: what has failed to write it shall not delete what was in it.
+// read reads all files. args are additional files, because the shell expands -f topics/*.yaml to several arguments. With prune, read rejects an empty
+// file, so that a failure to generate a file does not delete the resources that it declared.
 func (f *declaredFiles) read(cmd *cobra.Command, args []string, prune bool) (*declared.Desired, error) {
 	if len(f.names)+len(args) == 0 {
-		return nil, usageError("name a file or a directory: -f topics.yaml")
+		return nil, usageError("specify a file or directory: -f topics.yaml")
 	}
 	var sources []declared.Source
 	var skipped []string
@@ -43,7 +43,7 @@ func (f *declaredFiles) read(cmd *cobra.Command, args []string, prune bool) (*de
 	}
 	for _, s := range sources {
 		if prune && strings.TrimSpace(s.Text) == "" {
-			return nil, fmt.Errorf("%s is empty, and --prune would delete what it was to name: write it again, or remove it", s.Name)
+			return nil, fmt.Errorf("%s is empty, so --prune would delete the resources that it should declare: restore or remove the file", s.Name)
 		}
 	}
 	want, err := declared.Read(sources, os.LookupEnv)
@@ -85,14 +85,14 @@ func sourcesOf(stdin io.Reader, name string) (found []declared.Source, skipped [
 	return found, skipped, nil
 }
 
-// readDeclared does not begin with a file that is too large to be read on.
+// readDeclared reads a declaration file. It rejects an oversized file without reading it.
 func readDeclared(name string) (string, error) {
 	info, err := os.Stat(name)
 	if err != nil {
 		return "", err
 	}
 	if info.Size() > declared.MaxBytes {
-		return "", fmt.Errorf("%s has more than %s: make several files of it", name, bytesText(declared.MaxBytes))
+		return "", fmt.Errorf("%s exceeds the limit of %s: split it into several files", name, bytesText(declared.MaxBytes))
 	}
 	return textfile.Read(name)
 }
@@ -117,7 +117,7 @@ func declaredIn(dir string) (names, skipped []string, err error) {
 		return nil
 	})
 	if err == nil && len(names) == 0 {
-		err = fmt.Errorf("%s has no files that end with .yaml, .yml or .json", dir)
+		err = fmt.Errorf("%s contains no .yaml, .yml or .json files", dir)
 	}
 	return names, skipped, err
 }

@@ -11,10 +11,10 @@ import (
 	"kvorum/admin/declared"
 )
 
-// signs are those of a plan, as Terraform prints them.
+// signs maps each action to its symbol in a plan. The symbols are the same as Terraform's.
 var signs = map[declared.Action]string{declared.Create: "+", declared.Change: "~", declared.Delete: "-"}
 
-// writePlan prints what has to change, and how much that is.
+// writePlan prints the planned changes and a summary.
 func writePlan(to io.Writer, p *declared.Plan, moves []admin.Move) error {
 	var text bytes.Buffer
 	losingData := 0
@@ -31,7 +31,7 @@ func writePlan(to io.Writer, p *declared.Plan, moves []admin.Move) error {
 		fmt.Fprintf(&text, "%s %s\n", signs[a.Action], admin.DeclaredACL(a.ACL))
 	}
 	for _, q := range p.Quotas {
-		fmt.Fprintf(&text, "%s quota of %s\n", signs[q.Action], admin.QuotaEntity(q.QuotaEntity))
+		fmt.Fprintf(&text, "%s quota for %s\n", signs[q.Action], admin.QuotaEntity(q.QuotaEntity))
 		for _, l := range q.Limits {
 			writeValue(&text, q.Action, l.Key, limitText(l.From), limitText(l.To))
 		}
@@ -46,19 +46,19 @@ func writePlan(to io.Writer, p *declared.Plan, moves []admin.Move) error {
 		fmt.Fprintf(&text, "warning: this plan deletes data in %s\n", count(losingData, "topic"))
 	}
 	if len(moves) > 0 {
-		fmt.Fprintf(&text, "%s get other replicas%s\n", partitionCount(len(moves)), copiedSize(moves))
+		fmt.Fprintf(&text, "%s will be reassigned%s\n", partitionCount(len(moves)), copiedSize(moves))
 	}
 	if p.Kept > 0 {
-		fmt.Fprintf(&text, "%s that the files own and do not name: --prune deletes what is left over\n", count(p.Kept, "thing"))
+		fmt.Fprintf(&text, "%s owned by the files but not declared: use --prune to delete\n", count(p.Kept, "resource"))
 	}
 	if p.Spared != "" {
-		fmt.Fprintf(&text, "user %s stays, whom the files own and do not name: that is who runs this\n", p.Spared)
+		fmt.Fprintf(&text, "user %s is owned by the files but not declared: not deleted, because this command authenticates as that user\n", p.Spared)
 	}
 	_, err := text.WriteTo(to)
 	return err
 }
 
-// copiedSize is what brokers have to copy for moves, as far as it is known.
+// copiedSize describes how much data the brokers must copy for the reassignments, as far as the sizes are known.
 func copiedSize(moves []admin.Move) string {
 	all := int64(0)
 	for _, m := range moves {
@@ -67,7 +67,7 @@ func copiedSize(moves []admin.Move) string {
 	if all == 0 {
 		return ""
 	}
-	return ", for which brokers copy " + bytesText(all)
+	return ", copying " + bytesText(all)
 }
 
 func writeTopic(to io.Writer, t declared.TopicChange) {
@@ -77,7 +77,7 @@ func writeTopic(to io.Writer, t declared.TopicChange) {
 		writeNumber(to, "replicas", t.Replicas)
 	}
 	if t.Placement != nil {
-		fmt.Fprintf(to, "    brokers of the partitions: %v\n", t.Placement)
+		fmt.Fprintf(to, "    replica assignment: %v\n", t.Placement)
 	}
 	for _, c := range t.Configs {
 		writeValue(to, t.Action, c.Key, configText(c.From), configText(c.To))
@@ -90,7 +90,7 @@ func writeTopic(to io.Writer, t declared.TopicChange) {
 func writeUser(to io.Writer, u declared.UserChange) {
 	fmt.Fprintf(to, "%s user %s", signs[u.Action], u.Name)
 	if u.Action != declared.Delete {
-		fmt.Fprintf(to, ": a password for %s", strings.Join(u.Mechanisms, " and "))
+		fmt.Fprintf(to, ": set password for %s", strings.Join(u.Mechanisms, " and "))
 		if u.Iterations > 0 {
 			fmt.Fprintf(to, " with %d iterations", u.Iterations)
 		}
@@ -98,7 +98,7 @@ func writeUser(to io.Writer, u declared.UserChange) {
 	fmt.Fprintln(to)
 }
 
-// writeValue prints a value of something, with the one before if there was something.
+// writeValue prints a value and, unless the resource is being created, its previous value.
 func writeValue(to io.Writer, action declared.Action, key, before, after string) {
 	if action == declared.Create {
 		fmt.Fprintf(to, "    %s: %s\n", key, after)
@@ -107,22 +107,22 @@ func writeValue(to io.Writer, action declared.Action, key, before, after string)
 	}
 }
 
-// newTopicText says what was said of a new topic.
+// newTopicText describes the declared partition count and replication factor of a new topic.
 func newTopicText(t declared.TopicChange) string {
-	var said []string
+	var parts []string
 	if t.Action != declared.Create {
 		return ""
 	}
 	if n := t.Partitions.To; n > 0 {
-		said = append(said, partitionCount(n))
+		parts = append(parts, partitionCount(n))
 	}
 	if n := t.Replicas.To; n > 0 {
-		said = append(said, count(n, "replica"))
+		parts = append(parts, count(n, "replica"))
 	}
-	if len(said) == 0 {
+	if len(parts) == 0 {
 		return ""
 	}
-	return ": " + strings.Join(said, ", ")
+	return ": " + strings.Join(parts, ", ")
 }
 
 func writeNumber(to io.Writer, name string, c *declared.NumberChange) {
@@ -131,7 +131,7 @@ func writeNumber(to io.Writer, name string, c *declared.NumberChange) {
 	}
 }
 
-// configText is a value as people tell it from none.
+// configText formats a config value so that an unset value and an empty value are distinguishable.
 func configText(value *string) string {
 	switch {
 	case value == nil:

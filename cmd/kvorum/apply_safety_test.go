@@ -18,7 +18,7 @@ func TestPruneStopsAtSkippedFiles(t *testing.T) {
 	write(t, filepath.Join(dir, "owns.yaml"), "owns: {topics: 'shop-*'}\n")
 	write(t, filepath.Join(dir, "README.md"), "topics:\n  example:\n")
 	write(t, filepath.Join(dir, "password"), "secret\n")
-	apply := func(more ...string) said {
+	apply := func(more ...string) cmdResult {
 		return kvorum(t, append([]string{"apply", "--prune", "-b", broker, "-f", dir}, more...)...)
 	}
 	for name, target := range map[string]string{

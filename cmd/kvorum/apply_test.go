@@ -14,7 +14,7 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestApplyTwice: what files declare is there afterwards, and the second time nothing changes.
+// TestApplyTwice checks that apply creates what the files declare, and that a second apply changes nothing.
 func TestApplyTwice(t *testing.T) {
 	cluster := kvorumtest.StartCluster(t, 2, retainsDeleted)
 	dir := t.TempDir()
@@ -38,15 +38,15 @@ func TestApplyTwice(t *testing.T) {
 	run("diff", exitError, "- topic payments\n    ! deletes data: the topic is deleted with all its records; "+
 		"it can be restored for 24h0m0s after deletion, unless the brokers run low on disk space\n"+
 		"~ topic orders\n    partitions: 2 -> 3\n    replicas: 1 -> 2\n    retention.ms: 5000 -> (default)\n"+
-		"    segment.ms: (default) -> 7000\n\n0 to create, 1 to change, 1 to delete\nwarning: this plan deletes data in 1 topic\n2 partitions get other replicas\n")
+		"    segment.ms: (default) -> 7000\n\n0 to create, 1 to change, 1 to delete\nwarning: this plan deletes data in 1 topic\n2 partitions will be reassigned\n")
 	if r := kvorum(t, append([]string{"apply", "--throttle", "1GB"}, at...)...); r.code != exitOK {
 		t.Fatalf("apply: %+v", r)
 	}
 	run("diff", exitOK, "nothing to change\n")
 }
 
-// TestDiffEndsAsDiff: with 2 where it could not compare.
-func TestDiffEndsAsDiff(t *testing.T) {
+// TestDiffExitsWith2OnError checks that diff exits with status 2 if it cannot compare, like diff(1).
+func TestDiffExitsWith2OnError(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "t.yaml")
 	write(t, file, "topic: {a: {partitons: 1}}\n")
@@ -54,11 +54,12 @@ func TestDiffEndsAsDiff(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"diff"}, "name a file or a directory: -f topics.yaml"},
-		{[]string{"diff", "--nosuch"}, "unknown flag: --nosuch: `kvorum diff --help` lists the flags"},
+		{[]string{"diff"}, "specify a file or directory: -f topics.yaml"},
+		{[]string{"diff", "--nosuch"}, "unknown flag: --nosuch: run `kvorum diff --help` for a list of flags"},
 		{[]string{"diff", "-f", file}, file + ":1: topic a has no field partitons: did you mean partitions?"},
 		{[]string{"diff", "-f", t.TempDir()}, ""},
-		{[]string{"diff", "-f", "/dev/null", "--prune"}, "/dev/null is empty, and --prune would delete what it was to name: write it again, or remove it"},
+		{[]string{"diff", "-f", "/dev/null", "--prune"},
+			"/dev/null is empty, so --prune would delete the resources that it should declare: restore or remove the file"},
 	} {
 		r := kvorum(t, c.args...)
 		if r.code != exitUnhealthy || c.want != "" && r.stderr != "kvorum: "+c.want+"\n" || r.stdout != "" {
@@ -67,9 +68,9 @@ func TestDiffEndsAsDiff(t *testing.T) {
 	}
 }
 
-// TestApplyAsksForItsOwnTopics: who consumes from other teams' topics sees these, but not their
-// configs.
-func TestApplyAsksForItsOwnTopics(t *testing.T) {
+// TestApplyDescribesOnlyOwnedTopics checks that apply describes only the topics that the files own. A principal that consumes other teams' topics can list
+// those topics but cannot read their configs.
+func TestApplyDescribesOnlyOwnedTopics(t *testing.T) {
 	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "theirs"}, kvorumtest.Topic{Name: "ours-a"}))
 	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.DescribeConfigs}, Error: kerr.TopicAuthorizationFailed, Match: func(r kmsg.Request) bool {
 		return slices.ContainsFunc(r.(*kmsg.DescribeConfigsRequest).Resources, func(r kmsg.DescribeConfigsRequestResource) bool { return r.ResourceName == "theirs" })
@@ -83,15 +84,14 @@ func TestApplyAsksForItsOwnTopics(t *testing.T) {
 		t.Errorf("export: %+v", r)
 	}
 	if r := kvorum(t, "export", "-b", cluster.Bootstrap); r.code != exitError || r.stdout != "" {
-		t.Errorf("an export of all is not complete, and says nothing: %+v", r)
+		t.Errorf("an incomplete export must fail without output: %+v", r)
 	}
 }
 
-// TestDiffWhileReplicasMove: a partition that is being moved has more replicas than before and after
-// it. Nobody has declared these.
-func TestDiffWhileReplicasMove(t *testing.T) {
+// TestDiffDuringReassignment checks that diff ignores the extra replicas that a partition has during a reassignment.
+func TestDiffDuringReassignment(t *testing.T) {
 	cluster := kvorumtest.StartCluster(t, 2)
-	cluster.Stop(2) // the move to it does not end
+	cluster.Stop(2) // so that the reassignment to broker 2 cannot complete
 	file := filepath.Join(t.TempDir(), "orders.yaml")
 	write(t, file, "topics: {orders: {partitions: 1, replicas: 1}}\n")
 	if r := kvorum(t, "apply", "-f", file, "-b", cluster.Bootstrap); r.code != exitOK {
@@ -112,8 +112,9 @@ func TestDiffWhileReplicasMove(t *testing.T) {
 	}
 }
 
-// TestPruneKeepsWhoRunsIt, though the files own all users: the next run could not log in.
-func TestPruneKeepsWhoRunsIt(t *testing.T) {
+// TestPruneKeepsTheCurrentUser checks that --prune keeps the user that runs it, even if the files own all users. Otherwise the next run could not
+// authenticate.
+func TestPruneKeepsTheCurrentUser(t *testing.T) {
 	broker := kvorumtest.Start(t,
 		kvorumtest.Property("listeners", "CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
 		kvorumtest.Property("listener.security.protocol.map", "CLIENTS:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"),
@@ -121,7 +122,7 @@ func TestPruneKeepsWhoRunsIt(t *testing.T) {
 		kvorumtest.Property("listener.name.clients.plain.sasl.jaas.config", `PlainLoginModule required user_ops="secret" ;`),
 	)
 	t.Setenv("PASSWORD", "secret")
-	as := func(user, mechanism string, words ...string) said {
+	as := func(user, mechanism string, words ...string) cmdResult {
 		t.Helper()
 		return kvorum(t, append(words, "-b", broker, "-X", "user="+user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism="+mechanism)...)
 	}
@@ -132,7 +133,8 @@ func TestPruneKeepsWhoRunsIt(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	write(t, file, "owns: {users: '*'}\n")
-	const plan = "- user old\n\n0 to create, 0 to change, 1 to delete\nuser ci stays, whom the files own and do not name: that is who runs this\n"
+	const plan = "- user old\n\n0 to create, 0 to change, 1 to delete\nuser ci is owned by the files but not declared: not deleted, because this command " +
+		"authenticates as that user\n"
 	if r := as("ci", "scram-sha-512", "diff", "-f", file, "--prune"); r.code != exitError || r.stdout != plan {
 		t.Errorf("diff: %+v", r)
 	}

@@ -6,10 +6,10 @@ import (
 	"kvorum/admin/declared"
 )
 
-// byteRate is a flag or a word of bytes a second, above 0 if it is set.
+// byteRate is a flag or argument in bytes per second. It is positive if set.
 type byteRate int64
 
-// Set reads 52428800, 50MB or 50MiB, with /s or without.
+// Set parses a rate such as 52428800, 50MB or 50MiB, with an optional /s suffix.
 func (r *byteRate) Set(text string) error {
 	n, err := declared.ParseBytes(text)
 	*r = byteRate(n)
@@ -24,5 +24,5 @@ func (r *byteRate) String() string {
 	return strconv.FormatInt(int64(*r), 10)
 }
 
-// Type implements pflag.Value: what help shows for the value.
+// Type implements pflag.Value. It returns the placeholder that the help shows for the value.
 func (r *byteRate) Type() string { return "bytes" }

@@ -15,7 +15,7 @@ import (
 func clusterCommand() *cobra.Command {
 	var flags brokerFlags
 	cmd := &cobra.Command{
-		Use: "cluster", Short: "Look at a cluster: brokers, health, configs, disks, features, maintenance", Args: cobra.NoArgs, RunE: needSubcommand,
+		Use: "cluster", Short: "Inspect and manage brokers, health, configs, log directories and features", Args: cobra.NoArgs, RunE: needSubcommand,
 	}
 	flags.add(cmd)
 	cmd.AddCommand(clusterInfo(&flags), clusterBrokers(&flags), clusterHealth(&flags), clusterConfig(&flags), clusterLogDirs(&flags),
@@ -27,10 +27,11 @@ func clusterInfo(flags *brokerFlags) *cobra.Command {
 	var out output
 	var metrics []string
 	cmd := &cobra.Command{
-		Use: "info", Short: "Show the cluster at a glance: id, brokers, features, sizes, the state of its nodes", Args: cobra.NoArgs,
-		Long: "Info shows what the cluster holds, as its brokers say. With the nodes' kvorum.metrics.listener\n" +
-			"(--metrics, or those of the profile) it also shows each node, controllers too: whether it can be\n" +
-			"reached, is alive and ready, how far it is in the metadata log, and its memory.",
+		Use: "info", Short: "Show a cluster overview: ID, brokers, features, counts and node status", Args: cobra.NoArgs,
+		Long: "Show the cluster ID, brokers, feature levels, and topic and partition counts.\n\n" +
+			"If the nodes' kvorum.metrics.listener addresses are known (from --metrics or the profile), the\n" +
+			"command also shows each node, including controllers: whether it is reachable, live and ready, its\n" +
+			"metadata log offset and lag, and its memory use (RSS).",
 		Example: "  kvorum cluster info\n  kvorum cluster info -b broker1:9092 -o json\n  kvorum cluster info --metrics node1:9400,node2:9400,node3:9400",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -38,14 +39,14 @@ func clusterInfo(flags *brokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				asked, err := flags.metrics(cmd, metrics)
+				addresses, err := flags.metrics(cmd, metrics)
 				if err != nil {
 					return err
 				}
 				shown := struct {
 					*admin.ClusterInfo
 					Nodes []admin.NodeState `json:"nodes,omitempty"`
-				}{info, c.Nodes(ctx, asked, nodePatience)}
+				}{info, c.Nodes(ctx, addresses, nodeQueryTimeout)}
 				if out.table() {
 					fmt.Fprintf(cmd.OutOrStdout(), "cluster %s: %s, %s, %s, %s\n\n", info.ClusterID,
 						count(len(info.Brokers), "broker"), count(info.Topics, "topic"), count(info.Partitions, "partition"), count(info.Replicas, "replica"))
@@ -59,21 +60,20 @@ func clusterInfo(flags *brokerFlags) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringSliceVar(&metrics, "metrics", nil,
-		"the nodes' kvorum.metrics.listener, HOST:PORT or https://HOST:PORT, separated by commas (default: the profile's)")
+		"comma-separated kvorum.metrics.listener addresses of the nodes, as HOST:PORT or https://HOST:PORT (default: from the profile)")
 	out.add(cmd)
 	return cmd
 }
 
-// nodePatience bounds the answers of one node: what is at a glance does not wait
-// for one that is gone.
-const nodePatience = 5 * time.Second
+// nodeQueryTimeout is the timeout for querying one node. It is short so that an overview does not wait long for a node that is down.
+const nodeQueryTimeout = 5 * time.Second
 
-// nodeRows is nil where no node was asked.
+// nodeRows returns the table of nodes, or nil if no node was queried.
 func nodeRows(nodes []admin.NodeState) [][]string {
 	if len(nodes) == 0 {
 		return nil
 	}
-	rows := [][]string{{"NODE", "METRICS", "ROLES", "STATE", "METADATA", "BEHIND", "RESIDENT", "UP", "WHY"}}
+	rows := [][]string{{"NODE", "METRICS", "ROLES", "STATE", "METADATA", "LAG", "RSS", "UPTIME", "REASON"}}
 	for _, n := range nodes {
 		if !n.Reached {
 			rows = append(rows, []string{"-", n.Address, "-", "unreachable", "-", "-", "-", "-", n.Error})
@@ -106,12 +106,12 @@ func brokerRows(brokers []admin.BrokerInfo) [][]string {
 func clusterBrokers(flags *brokerFlags) *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
-		Use: "brokers", Short: "List the brokers with their state, leaders and replicas", Args: cobra.NoArgs,
-		Long: "Brokers lists all registered brokers and asks each whether it answers:\n\n" +
-			"  up         it answers\n" +
-			"  no answer  it does not answer, and the controllers have not replaced it as leader (yet)\n" +
-			"  fenced     it answers but may not lead: it is starting, or waits for a controller\n" +
-			"  down       it is fenced and does not answer",
+		Use: "brokers", Short: "List brokers with their state, leader count and replica count", Args: cobra.NoArgs,
+		Long: "List all registered brokers and check whether each one responds. The states are:\n\n" +
+			"  up         The broker responds.\n" +
+			"  no answer  The broker does not respond, but the controller has not fenced it yet.\n" +
+			"  fenced     The broker responds but cannot lead. It is starting or waiting for a controller.\n" +
+			"  down       The broker is fenced and does not respond.",
 		Example: "  kvorum cluster brokers\n  kvorum cluster brokers -o yaml",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -131,20 +131,20 @@ func clusterUnregister(flags *brokerFlags) *cobra.Command {
 	var broker int32
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "unregister", Short: "Take a broker that is gone for good off the cluster's list", Args: cobra.NoArgs,
-		Long: "Unregister takes a broker off the list. It must be stopped and have no replicas. A broker with its\n" +
-			"id may join again at any time.",
+		Use: "unregister", Short: "Unregister a decommissioned broker", Args: cobra.NoArgs,
+		Long: "Unregister a decommissioned broker. The broker must be stopped and must have no replicas. A broker\n" +
+			"with the same ID can register again at any time.",
 		Example: "  kvorum cluster unregister --broker 7 --dry-run\n  kvorum cluster unregister --broker 7",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				if err := c.Unregister(ctx, broker, dryRun); err != nil {
 					return err
 				}
-				return say(cmd, dryRun, "unregister", "unregistered", []string{fmt.Sprintf("broker %d", broker)})
+				return reportResult(cmd, dryRun, "unregister", "unregistered", []string{fmt.Sprintf("broker %d", broker)})
 			})
 		},
 	}
-	nameBroker(cmd, &broker)
+	addRequiredBrokerFlag(cmd, &broker)
 	addDryRun(cmd, &dryRun)
 	return cmd
 }
@@ -154,8 +154,10 @@ func clusterLogDirs(flags *brokerFlags) *cobra.Command {
 	var topics bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "log-dirs", Short: "Show the brokers' log directories and how full they are", Args: cobra.NoArgs,
-		Long:    "Log-dirs asks every broker. It exits with 2 if a broker does not answer or a directory has\nfailed, after it has shown the others.",
+		Use: "log-dirs", Short: "Show log directories and their disk usage", Args: cobra.NoArgs,
+		Long: "Show the log directories of each broker and their disk usage.\n\n" +
+			"Exits with status 2, after printing the results, if a broker does not respond or a log directory has\n" +
+			"failed.",
 		Example: "  kvorum cluster log-dirs\n  kvorum cluster log-dirs --of 1,2 --topics",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -164,8 +166,8 @@ func clusterLogDirs(flags *brokerFlags) *cobra.Command {
 					return err
 				}
 				missing := 0
-				rows := [][]string{{"BROKER", "DIRECTORY", "PARTITIONS", "BYTES", "DISK FREE", "DISK", "ERROR"}}
-				each := [][]string{{"BROKER", "DIRECTORY", "TOPIC", "PARTITIONS", "BYTES", "MOVING IN"}}
+				rows := [][]string{{"BROKER", "DIRECTORY", "PARTITIONS", "SIZE", "DISK FREE", "DISK TOTAL", "ERROR"}}
+				each := [][]string{{"BROKER", "DIRECTORY", "TOPIC", "PARTITIONS", "SIZE", "FUTURE REPLICAS"}}
 				for _, d := range dirs {
 					id := strconv.Itoa(int(d.Broker))
 					if d.Error != "" {
@@ -184,19 +186,19 @@ func clusterLogDirs(flags *brokerFlags) *cobra.Command {
 					return err
 				}
 				if missing > 0 {
-					return unhealthyError("not all log directories can be described: see the column ERROR")
+					return unhealthyError("failed to describe some log directories: see the ERROR column")
 				}
 				return nil
 			})
 		},
 	}
-	cmd.Flags().Int32SliceVar(&brokers, "of", nil, "ids of brokers, separated by commas (default: all)")
-	cmd.Flags().BoolVar(&topics, "topics", false, "show how much room each topic takes")
+	cmd.Flags().Int32SliceVar(&brokers, "of", nil, "comma-separated broker IDs (default: all brokers)")
+	cmd.Flags().BoolVar(&topics, "topics", false, "show disk usage per topic")
 	out.add(cmd)
 	return cmd
 }
 
-// bytesText is a size for people.
+// bytesText formats a size in human-readable binary units.
 func bytesText(n int64) string {
 	if n < 0 {
 		return "-"

@@ -11,17 +11,17 @@ import (
 	"kvorum/admin"
 )
 
-// anyBroker stands for all brokers, where one could be named.
+// anyBroker is the broker ID that selects the cluster-wide default instead of one broker.
 const anyBroker = -1
 
 func clusterConfig(flags *brokerFlags) *cobra.Command {
-	cmd := &cobra.Command{Use: "config", Short: "Show and change configs of brokers", Args: cobra.NoArgs, RunE: needSubcommand}
+	cmd := &cobra.Command{Use: "config", Short: "View and change dynamic broker configs", Args: cobra.NoArgs, RunE: needSubcommand}
 	cmd.AddCommand(configDescribe(flags), configSet(flags), configDelete(flags), configEdit(flags))
 	return cmd
 }
 
 func addBroker(cmd *cobra.Command, broker *int32) {
-	cmd.Flags().Int32Var(broker, "broker", anyBroker, "id of one broker (default: what is set for all of them)")
+	cmd.Flags().Int32Var(broker, "broker", anyBroker, "broker ID (default: the cluster-wide config for all brokers)")
 }
 
 func configDescribe(flags *brokerFlags) *cobra.Command {
@@ -29,7 +29,7 @@ func configDescribe(flags *brokerFlags) *cobra.Command {
 	var all bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "describe", Short: "Show the configs that were set, where, and Kafka's defaults", Args: cobra.NoArgs,
+		Use: "describe", Short: "Show broker configs with their source and default value", Args: cobra.NoArgs,
 		Example: "  kvorum cluster config describe\n  kvorum cluster config describe --broker 1\n  kvorum cluster config describe --broker 1 --all -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -55,7 +55,7 @@ func configDescribe(flags *brokerFlags) *cobra.Command {
 		},
 	}
 	addBroker(cmd, &broker)
-	cmd.Flags().BoolVar(&all, "all", false, "also those that have Kafka's default")
+	cmd.Flags().BoolVar(&all, "all", false, "include configs that have their default value")
 	out.add(cmd)
 	return cmd
 }
@@ -64,9 +64,10 @@ func configSet(flags *brokerFlags) *cobra.Command {
 	var broker int32
 	var dryRun, anyKey bool
 	cmd := &cobra.Command{
-		Use: "set KEY=VALUE...", Short: "Set configs while brokers run, for one of them or all", Args: cobra.MinimumNArgs(1),
-		Long: "Set stores values in the cluster's metadata, and brokers follow them at once. A key that no broker\n" +
-			"knows would have no effect and is refused; --any-key stores it all the same.",
+		Use: "set KEY=VALUE...", Short: "Set dynamic configs for one broker or the whole cluster", Args: cobra.MinimumNArgs(1),
+		Long: "Set dynamic configs for one broker or the whole cluster. The values are stored in the cluster\n" +
+			"metadata and take effect immediately, without a restart.\n\n" +
+			"A config that no broker recognizes would have no effect, so it is rejected unless you use --any-key.",
 		Example: "  kvorum cluster config set log.retention.ms=86400000 --dry-run\n  kvorum cluster config set log.cleaner.threads=2 --broker 1",
 		RunE: func(cmd *cobra.Command, items []string) error {
 			values, err := keyValues(items)
@@ -77,7 +78,7 @@ func configSet(flags *brokerFlags) *cobra.Command {
 		},
 	}
 	addBroker(cmd, &broker)
-	cmd.Flags().BoolVar(&anyKey, "any-key", false, "also keys that no broker knows, for plug-ins that read them")
+	cmd.Flags().BoolVar(&anyKey, "any-key", false, "allow configs that no broker recognizes, such as plugin configs")
 	addDryRun(cmd, &dryRun)
 	return cmd
 }
@@ -86,7 +87,7 @@ func configDelete(flags *brokerFlags) *cobra.Command {
 	var broker int32
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "delete KEY...", Short: "Remove what was set while brokers ran, back to server.properties", Args: cobra.MinimumNArgs(1),
+		Use: "delete KEY...", Short: "Delete dynamic configs, reverting to the values in server.properties", Args: cobra.MinimumNArgs(1),
 		Example: "  kvorum cluster config delete log.retention.ms\n  kvorum cluster config delete log.cleaner.threads --broker 1 --dry-run",
 		RunE: func(cmd *cobra.Command, keys []string) error {
 			return alterBrokers(cmd, flags, broker, nil, keys, dryRun, false)
@@ -104,13 +105,13 @@ func alterBrokers(cmd *cobra.Command, flags *brokerFlags, broker int32, set map[
 		var err error
 		if dryRun {
 			changes, err = a.check(ctx, c)
-		} else if err = a.known(ctx, c); err == nil {
+		} else if err = a.checkNames(ctx, c); err == nil {
 			err = a.do(ctx, c, false)
 		}
 		if err != nil {
 			return err
 		}
-		return sayChanges(cmd, dryRun, brokerName(broker), changes)
+		return reportConfigChanges(cmd, dryRun, brokerName(broker), changes)
 	})
 }
 
@@ -121,24 +122,24 @@ func brokerName(broker int32) string {
 	return fmt.Sprintf("broker %d", broker)
 }
 
-// alteration is a change of the configs of one broker, or of what all have in common.
+// alteration is a change to the configs of one broker, or to the cluster-wide defaults.
 type alteration struct {
 	broker int32
 	set    map[string]string
 	remove []string
-	anyKey bool // also those that no broker knows
+	anyKey bool // allow configs that no broker recognizes
 }
 
-func (a *alteration) known(ctx context.Context, c *admin.Cluster) error {
+func (a *alteration) checkNames(ctx context.Context, c *admin.Cluster) error {
 	if a.anyKey {
 		return nil
 	}
-	return knownToBrokers(ctx, c, a.broker, slices.Sorted(maps.Keys(a.set)), a.remove)
+	return checkBrokerConfigNames(ctx, c, a.broker, slices.Sorted(maps.Keys(a.set)), a.remove)
 }
 
-// check changes nothing, and says what do would change.
+// check validates the alteration and returns the changes that do would make.
 func (a *alteration) check(ctx context.Context, c *admin.Cluster) ([]admin.ConfigChange, error) {
-	if err := a.known(ctx, c); err != nil {
+	if err := a.checkNames(ctx, c); err != nil {
 		return nil, err
 	}
 	if err := a.do(ctx, c, true); err != nil {
@@ -148,5 +149,5 @@ func (a *alteration) check(ctx context.Context, c *admin.Cluster) ([]admin.Confi
 }
 
 func (a *alteration) do(ctx context.Context, c *admin.Cluster, dryRun bool) error {
-	return fixedKeys(c.AlterBrokerConfigs(ctx, a.broker, a.set, a.remove, dryRun), slices.Sorted(maps.Keys(a.set)))
+	return withStaticConfigHint(c.AlterBrokerConfigs(ctx, a.broker, a.set, a.remove, dryRun), slices.Sorted(maps.Keys(a.set)))
 }

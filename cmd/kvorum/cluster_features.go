@@ -15,10 +15,11 @@ import (
 func clusterFeatures(flags *brokerFlags) *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
-		Use: "features", Short: "Show at which feature levels the cluster is, and raise them", Args: cobra.NoArgs,
-		Long: "Features shows the levels that all nodes have agreed on, how far each can be raised, who stands in\n" +
-			"the way, and what the next levels bring. After an upgrade levels stay where they were, so that the\n" +
-			"release before can still be started, until somebody raises them.",
+		Use: "features", Short: "Show, upgrade and downgrade feature levels", Args: cobra.NoArgs,
+		Long: "Show the finalized level of each feature, the highest level available, what blocks a higher level,\n" +
+			"and what the next levels add.\n\n" +
+			"Feature levels do not change during a rolling upgrade, so you can roll back to the previous release\n" +
+			"until you raise them with `kvorum cluster features upgrade`.",
 		Example: "  kvorum cluster features\n  kvorum cluster features upgrade --dry-run\n  kvorum cluster features upgrade --execute",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -26,7 +27,7 @@ func clusterFeatures(flags *brokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return out.tables(cmd, report, featureRows(report.Features), nodeFeatureRows(report), newsRows(report.Features))
+				return out.tables(cmd, report, featureRows(report.Features), nodeFeatureRows(report), nextLevelRows(report.Features))
 			})
 		},
 	}
@@ -36,7 +37,7 @@ func clusterFeatures(flags *brokerFlags) *cobra.Command {
 }
 
 func featureRows(features []admin.FeatureState) [][]string {
-	rows := [][]string{{"FEATURE", "LEVEL", "CAN BE RAISED TO", "IN THE WAY OF MORE"}}
+	rows := [][]string{{"FEATURE", "LEVEL", "UPGRADABLE TO", "BLOCKED BY"}}
 	for _, f := range features {
 		highest := "-"
 		if f.Highest != f.Level {
@@ -47,8 +48,8 @@ func featureRows(features []admin.FeatureState) [][]string {
 	return rows
 }
 
-// nodeFeatureRows have a column for each feature. A level that clients find nothing of on a node
-// has a star.
+// nodeFeatureRows returns a table with one column per feature. An asterisk marks a feature whose level the node accepts without serving the feature
+// to clients.
 func nodeFeatureRows(report *admin.FeatureReport) [][]string {
 	heading := []string{"NODE", "ROLE"}
 	for _, f := range report.Features {
@@ -58,12 +59,12 @@ func nodeFeatureRows(report *admin.FeatureReport) [][]string {
 	for _, n := range report.Nodes {
 		row := []string{strconv.Itoa(int(n.ID)), n.Role}
 		for _, f := range report.Features {
-			r, there := n.Supported[f.Name]
+			r, supported := n.Supported[f.Name]
 			text := fmt.Sprintf("%s to %s", admin.LevelOf(f.Name, r.Min), admin.LevelOf(f.Name, r.Max))
 			switch {
 			case n.Error != "":
 				text = "?"
-			case !there:
+			case !supported:
 				text = "-"
 			case n.Unserved(f.Name):
 				text, starred = text+" *", true
@@ -76,13 +77,13 @@ func nodeFeatureRows(report *admin.FeatureReport) [][]string {
 		rows = append(rows, row)
 	}
 	if starred {
-		rows = append(rows, []string{"* it can be in a cluster of this level, and does not serve what it is for"})
+		rows = append(rows, []string{"* the node can run at this level, but does not serve the feature to clients"})
 	}
 	return rows
 }
 
-func newsRows(features []admin.FeatureState) [][]string {
-	rows := [][]string{{"NEXT LEVELS", "", "BRING", "WAY BACK"}}
+func nextLevelRows(features []admin.FeatureState) [][]string {
+	rows := [][]string{{"NEXT LEVELS", "", "ADDS", "REVERSIBLE"}}
 	for _, f := range features {
 		for _, n := range f.Next {
 			rows = append(rows, []string{f.Name, n.Level.String(), orDash(n.Brings), reversible(n.ForGood)})
@@ -91,8 +92,8 @@ func newsRows(features []admin.FeatureState) [][]string {
 	return rows
 }
 
-func reversible(forGood bool) string {
-	if forGood {
+func reversible(irreversible bool) string {
+	if irreversible {
 		return "no"
 	}
 	return "yes"
@@ -102,16 +103,18 @@ func featuresChange(flags *brokerFlags, d admin.Direction) *cobra.Command {
 	var dryRun, execute bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "upgrade [FEATURE=LEVEL...]", Short: "Raise levels, when all nodes run the new release for good",
-		Long: "Upgrade raises the levels that are named, or without names all that can be raised: to those that a\n" +
-			"new cluster would have. All of them change, or none. From most levels of metadata.version there is\n" +
-			"no way back, and nodes of earlier releases do not start in the cluster then.",
+		Use: "upgrade [FEATURE=LEVEL...]", Short: "Raise feature levels to finalize an upgrade",
+		Long: "Raise the given feature levels. Without arguments, raise every feature that can be raised to the\n" +
+			"level that a new cluster would use. The change is atomic: either all levels change or none does.\n\n" +
+			"Most metadata.version upgrades are irreversible, and nodes that run an earlier release cannot start\n" +
+			"in the cluster afterwards. Run this command only when all nodes run the new release and you no\n" +
+			"longer need to roll back.",
 		Example: "  kvorum cluster features upgrade --dry-run\n  kvorum cluster features upgrade metadata.version=4.4 --execute",
 	}
 	if d == admin.Lower {
-		cmd.Use, cmd.Short, cmd.Args = "downgrade FEATURE=LEVEL...", "Lower levels, where nothing is lost by it", cobra.MinimumNArgs(1)
-		cmd.Long = "Downgrade lowers the levels that are named; 0 turns a feature off. The controllers refuse to lower\n" +
-			"metadata.version below a level that changed what is written down."
+		cmd.Use, cmd.Short, cmd.Args = "downgrade FEATURE=LEVEL...", "Lower feature levels, if no metadata would be lost", cobra.MinimumNArgs(1)
+		cmd.Long = "Lower the given feature levels. Level 0 disables a feature. The controller rejects a\n" +
+			"metadata.version downgrade past a level that changed the metadata format."
 		cmd.Example = "  kvorum cluster features downgrade share.version=1 --dry-run\n" +
 			"  kvorum cluster features downgrade share.version=1 --execute"
 	}
@@ -130,18 +133,18 @@ func featuresChange(flags *brokerFlags, d admin.Direction) *cobra.Command {
 					return err
 				}
 			}
-			return out.printOr(cmd, "The levels are there already.", changes, changeRows(changes, dryRun))
+			return out.printOr(cmd, "The features are already at the requested levels.", changes, changeRows(changes, dryRun))
 		})
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only ask the controllers whether they would")
-	cmd.Flags().BoolVar(&execute, "execute", false, "do it")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "validate the change with the controller without applying it")
+	cmd.Flags().BoolVar(&execute, "execute", false, "apply the change")
 	cmd.MarkFlagsOneRequired("dry-run", "execute")
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "execute")
 	out.add(cmd)
 	return cmd
 }
 
-// parseLevels reads FEATURE=LEVEL, where a level of metadata.version may be a release.
+// parseLevels parses FEATURE=LEVEL arguments. The level of metadata.version may be a release version.
 func parseLevels(args []string) (map[string]int16, error) {
 	wanted := map[string]int16{}
 	for _, arg := range args {
@@ -153,10 +156,10 @@ func parseLevels(args []string) (map[string]int16, error) {
 			n = int64(v)
 		}
 		if !ok || err != nil {
-			return nil, usageError(fmt.Sprintf("%q is not FEATURE=LEVEL, as share.version=1 or metadata.version=4.4", arg))
+			return nil, usageError(fmt.Sprintf("invalid argument %q: expected FEATURE=LEVEL, such as share.version=1 or metadata.version=4.4", arg))
 		}
 		if _, twice := wanted[name]; twice {
-			return nil, usageError(name + " is named twice")
+			return nil, usageError(name + " is specified more than once")
 		}
 		wanted[name] = int16(n)
 	}
@@ -168,7 +171,7 @@ func changeRows(changes []admin.FeatureChange, dryRun bool) [][]string {
 	if dryRun {
 		result = "would change"
 	}
-	rows := [][]string{{"FEATURE", "FROM", "TO", "RESULT", "WAY BACK", "BRINGS"}}
+	rows := [][]string{{"FEATURE", "FROM", "TO", "RESULT", "REVERSIBLE", "ADDS"}}
 	for _, c := range changes {
 		var brings []string
 		for _, n := range c.Brings {

@@ -12,39 +12,40 @@ import (
 	"kvorum/admin"
 )
 
-// shownPartitions is how many partitions a table names for each problem; JSON has
-// all of them.
+// shownPartitions is the maximum number of partitions that text output lists per problem. JSON output lists all of them.
 const shownPartitions = 10
 
 func clusterHealth(flags *brokerFlags) *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
-		Use: "health", Short: "Say what is wrong with controllers, brokers and partitions, and what to do", Args: cobra.NoArgs,
-		Long: "Health asks whether a controller is active and how far the others are, asks each broker whether\n" +
-			"it answers and how full its disks are, and looks at every partition: offline, under or at its\n" +
-			"min.insync.replicas, or with replicas that are not in sync. It exits with 2 if something is\n" +
-			"wrong. Leaders that are not the preferred ones are counted, but they are no fault. It warns of\n" +
-			"transactions that should have ended, as readers of committed records stop there, and of groups that\n" +
-			"rebalance in circles.\n\n" +
-			"kvorum's nodes also report problems that only they can detect, such as a lost log. For offline\n" +
-			"partitions, health names the replicas that the election waits for.\n\n" +
-			"While all brokers run, it prints advisories that do not change the exit status: topics with one\n" +
-			"replica on a cluster of several brokers, min.insync.replicas=1 with three or more replicas, and\n" +
-			"brokers without partitions.\n\n" +
-			"It warns 30 days before a certificate ends, of those that it is shown; with the addresses of\n" +
-			"kvorum.metrics.listener in the profile, of those of all listeners and of the Raft port.",
-		Example: "  kvorum cluster health\n  kvorum cluster health -o json\n  kvorum cluster health || page-somebody",
+		Use: "health", Short: "Check the health of controllers, brokers and partitions, and suggest fixes", Args: cobra.NoArgs,
+		Long: "Check the health of the cluster and suggest a fix for each problem. The command checks:\n\n" +
+			"  - that a controller is active, and how far the other controllers lag\n" +
+			"  - that each broker responds, and its disk usage\n" +
+			"  - for offline, under-min-ISR, at-min-ISR and under-replicated partitions\n" +
+			"  - for problems that only a kvorum node itself can detect, such as a lost log\n\n" +
+			"For offline partitions, it lists the replicas that the leader election is waiting for. Partitions\n" +
+			"that are not led by their preferred replica are counted, but are not a problem.\n\n" +
+			"It warns about overdue transactions, which block read_committed consumers, and about consumer groups\n" +
+			"in a rebalance loop. It also warns 30 days before a TLS certificate expires. If the profile has the\n" +
+			"nodes' kvorum.metrics.listener addresses, this covers all listeners and the Raft port. Otherwise it\n" +
+			"covers only the certificates presented to this command.\n\n" +
+			"While all brokers are running, it prints advisories that do not affect the exit status: topics with\n" +
+			"replication factor 1 in a multi-broker cluster, min.insync.replicas=1 with three or more replicas,\n" +
+			"and brokers without partitions.\n\n" +
+			"Exits with status 2 if the cluster is not healthy.",
+		Example: "  kvorum cluster health\n  kvorum cluster health -o json\n  kvorum cluster health || send-alert",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				h, err := c.Health(ctx)
 				if err != nil {
 					return err
 				}
-				asked, err := flags.ownMetrics(cmd)
+				addresses, err := flags.profileMetrics(cmd)
 				if err != nil {
 					return err
 				}
-				h.AddNodes(c.Nodes(ctx, asked, nodePatience))
+				h.AddNodes(c.Nodes(ctx, addresses, nodeQueryTimeout))
 				for _, findings := range [][]admin.Finding{h.Findings, h.Warnings} {
 					withCommands(findings)
 					for i := range findings {
@@ -67,9 +68,9 @@ func clusterHealth(flags *brokerFlags) *cobra.Command {
 	return cmd
 }
 
-// ownMetrics are the profile's, where it is the profile's cluster that is asked.
-func (f *brokerFlags) ownMetrics(cmd *cobra.Command) ([]string, error) {
-	a, err := f.settle(cmd)
+// profileMetrics returns the profile's metrics addresses if the command connects to the profile's cluster.
+func (f *brokerFlags) profileMetrics(cmd *cobra.Command) ([]string, error) {
+	a, err := f.resolve(cmd)
 	if err != nil || f.brokers+a.brokers != "" && a.profile == "" {
 		return nil, err
 	}
@@ -85,25 +86,25 @@ func showHealth(cmd *cobra.Command, flags *brokerFlags, h *admin.Health) {
 	}
 	fmt.Fprintf(w, "%s: %s, brokers %s\n", state, count(h.Partitions, "partition"), ids(h.Brokers))
 	for _, f := range h.Findings {
-		fmt.Fprintf(w, "\n%s: %s\n  to do: %s\n", headline(&f), f.Meaning, f.Remedy)
+		fmt.Fprintf(w, "\n%s: %s\n  action: %s\n", headline(&f), f.Meaning, f.Remedy)
 		if len(f.Partitions) > 0 {
-			fmt.Fprintf(w, "  %s\n", some(f.Partitions))
+			fmt.Fprintf(w, "  %s\n", abbreviateList(f.Partitions))
 		}
 		showReport(w, &f)
 	}
 	for _, f := range h.Warnings {
-		fmt.Fprintf(w, "\nwarning: %s: %s\n  to do: %s\n", f.Problem, f.Meaning, f.Remedy)
+		fmt.Fprintf(w, "\nwarning: %s: %s\n  action: %s\n", f.Problem, f.Meaning, f.Remedy)
 		if f.Kind != "" && len(f.Partitions) > 0 {
-			fmt.Fprintf(w, "  %s\n", some(f.Partitions))
+			fmt.Fprintf(w, "  %s\n", abbreviateList(f.Partitions))
 		}
 		showReport(w, &f)
 	}
 	if h.NotPreferred > 0 {
 		remedy := "resolve the problems above first"
 		if h.Healthy {
-			remedy = flags.withConnection(cmd, "`kvorum partitions elect` changes that")
+			remedy = flags.withConnection(cmd, "run a preferred leader election with `kvorum partitions elect`")
 		}
-		fmt.Fprintf(w, "\n%s not led by the preferred replica: %s\n", are(h.NotPreferred, "partition"), remedy)
+		fmt.Fprintf(w, "\n%s not led by the preferred replica: %s\n", countWithVerb(h.NotPreferred, "partition"), remedy)
 	}
 }
 
@@ -119,12 +120,12 @@ func showReport(w io.Writer, f *admin.Finding) {
 
 func headline(f *admin.Finding) string {
 	if f.Of == admin.OfPartitions {
-		return are(len(f.Partitions), "partition") + " " + f.Problem
+		return countWithVerb(len(f.Partitions), "partition") + " " + f.Problem
 	}
 	return f.Problem
 }
 
-func some(names []string) string {
+func abbreviateList(names []string) string {
 	if len(names) <= shownPartitions {
 		return strings.Join(names, " ")
 	}

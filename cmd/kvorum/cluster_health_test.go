@@ -82,7 +82,7 @@ func TestOfflinePartitionNamesTheReplicaAndTheCommandThatGivesItUp(t *testing.T)
 
 func TestIsolatedBrokerIsNotALostQuorum(t *testing.T) {
 	c := kvorumtest.StartCluster(t, 2)
-	// A broker responds in this way to the requests that it cannot forward.
+	// This is how a broker responds to a request that it cannot forward.
 	c.Inject(kvorumtest.Fault{Broker: 1, Requests: []kmsg.Key{kmsg.DescribeQuorum}, Error: kerr.RequestTimedOut})
 	r := kvorum(t, "cluster", "health", "-b", c.Bootstrap)
 	want(t, r.stdout, "broker 1 cannot reach the active controller")

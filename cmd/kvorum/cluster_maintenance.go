@@ -17,21 +17,25 @@ import (
 
 func clusterMaintenance(flags *brokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "maintenance", Short: "Take leadership from a broker before work on it, and give it back", Args: cobra.NoArgs, RunE: needSubcommand,
-		Long: "Maintenance makes a broker the last replica of its partitions and lets others lead them. The\n" +
-			"broker goes on as a follower, may be stopped and started, and leads nothing as long as another\n" +
-			"replica is in sync. No data moves. Only the order of the replicas says that the broker is in\n" +
-			"maintenance: a topic that is created meanwhile may name it first (status says so; run start\n" +
-			"again), and `partitions balance` gives it leaders again.",
+		Use: "maintenance", Short: "Drain leadership from a broker for maintenance or a rolling restart", Args: cobra.NoArgs, RunE: needSubcommand,
+		Long: "Drain partition leadership from a broker for maintenance or a rolling restart, and restore it\n" +
+			"afterwards.\n\n" +
+			"Maintenance mode moves the broker to the end of the replica list of each of its partitions and\n" +
+			"elects other leaders. No data is copied. The broker keeps replicating as a follower and can be\n" +
+			"stopped and restarted. It does not lead a partition as long as another replica is in sync.\n\n" +
+			"The replica order is the only record of maintenance mode. A topic created during maintenance can\n" +
+			"have the broker as its preferred leader; the status command reports this, and running start again\n" +
+			"corrects it. `kvorum partitions balance` also assigns leadership to the broker again.",
 	}
 	cmd.AddCommand(maintenanceChange(flags, true), maintenanceChange(flags, false), maintenanceStatus(flags))
 	return cmd
 }
 
-// nameOwnBroker is nameBroker with a default: in the container of a broker, where nothing
-// may fill a number into a command, the broker's variable names it.
-func nameOwnBroker(cmd *cobra.Command, broker *int32) {
-	cmd.Flags().Int32Var(broker, "broker", -1, "id of the broker (default: $"+nodeVariable+", which a broker's container has)")
+// addLocalBrokerFlag is like addRequiredBrokerFlag, but the flag defaults to the node ID in the environment. This is for commands in a broker's
+// container, where the
+// ID cannot always be substituted into the command line.
+func addLocalBrokerFlag(cmd *cobra.Command, broker *int32) {
+	cmd.Flags().Int32Var(broker, "broker", -1, "broker ID (default: $"+nodeVariable+", which is set in a broker's container)")
 	id, err := strconv.ParseInt(os.Getenv(nodeVariable), 10, 32)
 	if err != nil {
 		must(cmd.MarkFlagRequired("broker"))
@@ -40,12 +44,12 @@ func nameOwnBroker(cmd *cobra.Command, broker *int32) {
 	*broker = int32(id)
 }
 
-// nodeVariable says which node a container is.
+// nodeVariable is the environment variable that holds a container's node ID.
 var nodeVariable = config.Variable("node.id")
 
-// nameBroker gives the command the flag that names a broker.
-func nameBroker(cmd *cobra.Command, broker *int32) {
-	cmd.Flags().Int32Var(broker, "broker", -1, "id of the broker")
+// addRequiredBrokerFlag adds the required --broker flag to cmd.
+func addRequiredBrokerFlag(cmd *cobra.Command, broker *int32) {
+	cmd.Flags().Int32Var(broker, "broker", -1, "broker ID")
 	must(cmd.MarkFlagRequired("broker"))
 }
 
@@ -54,18 +58,22 @@ func maintenanceChange(flags *brokerFlags, start bool) *cobra.Command {
 	var dryRun, whenHealthy bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "start", Short: "Let other replicas lead what a broker leads", Args: cobra.NoArgs,
-		Long: "Start puts the broker last among the replicas of each partition, elects the first ones, and\n" +
-			"waits until the broker leads nothing that another one could. It exits with 2 if it still leads\n" +
-			"something, or if partitions would be offline or refuse acks=all without it: they are named.",
+		Use: "start", Short: "Move partition leadership off a broker", Args: cobra.NoArgs,
+		Long: "Move partition leadership off a broker. The command moves the broker to the end of each replica\n" +
+			"list, runs a preferred leader election, and waits until the broker leads no partition that another\n" +
+			"replica could lead.\n\n" +
+			"Exits with status 2 if the broker still leads partitions, or if stopping it would make partitions go\n" +
+			"offline or reject acks=all writes. The output lists those partitions.",
 		Example: "  kvorum cluster maintenance start --broker 3 --dry-run\n  kvorum cluster maintenance start --broker 3 && systemctl restart kvorum",
 	}
 	if !start {
-		cmd.Use, cmd.Short = "stop", "Let a broker lead its share again"
-		cmd.Long = "Stop makes the broker the first replica of its share of partitions again, and elects it where it\n" +
-			"is in sync. Where it is not yet, auto.leader.rebalance.enable or `partitions elect` does so later.\n" +
-			"With --when-healthy it first looks at what `kvorum cluster health` does, and exits with 2 and\n" +
-			"changes nothing if something is wrong: run it until it succeeds, before the next restart."
+		cmd.Use, cmd.Short = "stop", "Restore a broker's share of partition leadership"
+		cmd.Long = "Make the broker the preferred leader for its share of partitions again, and elect it for those where\n" +
+			"it is in the ISR. For the other partitions, auto.leader.rebalance.enable or\n" +
+			"`kvorum partitions elect` moves leadership later.\n\n" +
+			"With --when-healthy, the command first runs the checks of `kvorum cluster health`. If they find a\n" +
+			"problem, it changes nothing and exits with status 2. In a rolling restart, repeat the command until\n" +
+			"it succeeds before you restart the next broker."
 		cmd.Example = "  kvorum cluster maintenance stop --broker 3 --dry-run\n  kvorum cluster maintenance stop --broker 3\n" +
 			"  kvorum cluster maintenance stop --broker 3 --when-healthy"
 		cmd.Flags().BoolVar(&whenHealthy, "when-healthy", false, "change nothing unless the cluster is healthy")
@@ -82,7 +90,7 @@ func maintenanceChange(flags *brokerFlags, start bool) *cobra.Command {
 				return err
 			}
 			if !dryRun {
-				if m, err = carryOut(ctx, cmd, c, m, start, flags.timeout); err != nil {
+				if m, err = executeMaintenance(ctx, cmd, c, m, start, flags.timeout); err != nil {
 					return err
 				}
 			}
@@ -92,13 +100,13 @@ func maintenanceChange(flags *brokerFlags, start bool) *cobra.Command {
 			return showMaintenance(cmd, &out, m, start && !dryRun, dryRun)
 		})
 	}
-	nameOwnBroker(cmd, &broker)
+	addLocalBrokerFlag(cmd, &broker)
 	addDryRun(cmd, &dryRun)
 	out.add(cmd)
 	return cmd
 }
 
-// healthy is an error that names what is wrong with the cluster.
+// healthy returns an error that lists the cluster's problems, or nil if the cluster is healthy.
 func healthy(ctx context.Context, c *admin.Cluster) error {
 	h, err := c.Health(ctx)
 	if err != nil || h.Healthy {
@@ -108,16 +116,17 @@ func healthy(ctx context.Context, c *admin.Cluster) error {
 	for i := range h.Findings {
 		wrong = append(wrong, headline(&h.Findings[i]))
 	}
-	return unhealthyError("nothing was changed, the cluster is not healthy: " + strings.Join(wrong, "; ") + " (`kvorum cluster health` says what to do)")
+	return unhealthyError("no changes made because the cluster is not healthy: " + strings.Join(wrong, "; ") + " (run `kvorum cluster health` for details)")
 }
 
 func maintenanceStatus(flags *brokerFlags) *cobra.Command {
 	var broker int32
 	var out output
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show whether a broker can be stopped", Args: cobra.NoArgs,
-		Long: "Status exits with 2 if the broker leads something, would lead something again, or if partitions\n" +
-			"would be offline or refuse acks=all without it.",
+		Use: "status", Short: "Check whether a broker can be stopped safely", Args: cobra.NoArgs,
+		Long: "Check whether a broker can be stopped safely.\n\n" +
+			"Exits with status 2 if the broker is the leader or preferred leader of a partition, or if stopping\n" +
+			"it would make partitions go offline or reject acks=all writes.",
 		Example: "  kvorum cluster maintenance status --broker 3\n  kvorum cluster maintenance status --broker 3 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -132,28 +141,27 @@ func maintenanceStatus(flags *brokerFlags) *cobra.Command {
 			})
 		},
 	}
-	nameOwnBroker(cmd, &broker)
+	addLocalBrokerFlag(cmd, &broker)
 	out.add(cmd)
 	return cmd
 }
 
-// lookEvery is the pause between two looks. More than one is needed, since a broker
-// that is asked may not have heard of the change yet.
-const lookEvery = 100 * time.Millisecond
+// pollInterval is the interval between polls. Polling is necessary because the broker that responds may not have applied the change yet.
+const pollInterval = 100 * time.Millisecond
 
-// carryOut reorders and elects until a look finds nothing to do, or for so long as
-// an answer may take; what is left then is in the result.
-func carryOut(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *admin.Maintenance, start bool, atMost time.Duration) (*admin.Maintenance, error) {
+// executeMaintenance reorders replicas and elects leaders until nothing is left to do or maxWait has elapsed. The result describes any remaining work.
+func executeMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *admin.Maintenance, start bool, maxWait time.Duration) (*admin.Maintenance,
+	error) {
 	p := newProgress(cmd)
 	defer p.end()
 	made := m.Reordered
 	err := c.Reorder(ctx, m, func(done int) {
-		p.say("%s %d of %d partitions reordered", bar(done, len(made)), done, len(made))
+		p.update("%s %d of %d partitions reordered", bar(done, len(made)), done, len(made))
 	})
 	if err != nil {
 		return nil, err
 	}
-	for deadline := time.Now().Add(atMost); ; {
+	for deadline := time.Now().Add(maxWait); ; {
 		held, failed := c.ElectFor(ctx, m.Broker, !start)
 		if m, err = c.Maintenance(ctx, m.Broker, start); err != nil {
 			return nil, err
@@ -163,23 +171,23 @@ func carryOut(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *admi
 			m.Reordered = made
 			return m, failed
 		}
-		p.say("%d leaders to move, broker %d leads %d partitions", held, m.Broker, m.Leads)
-		if !clock.Rest(ctx, lookEvery) {
-			return nil, fmt.Errorf("%d leaders were not moved yet: %w", held, ctx.Err())
+		p.update("%d leaders to move, broker %d leads %d partitions", held, m.Broker, m.Leads)
+		if !clock.Rest(ctx, pollInterval) {
+			return nil, fmt.Errorf("%d leaders have not been moved: %w", held, ctx.Err())
 		}
 	}
 }
 
-// showMaintenance prints m; with judge it ends with 2 where the broker cannot be
-// taken away. planned says that the reordering is a plan, and not done.
+// showMaintenance prints m. If judge is true, it returns an unhealthyError if the broker cannot be stopped safely. planned is true if the reordering
+// has not been executed.
 func showMaintenance(cmd *cobra.Command, out *output, m *admin.Maintenance, judge, planned bool) error {
 	heading := "REORDERED"
 	if planned {
 		heading = "TO REORDER"
 	}
-	rows := [][]string{{"BROKER", "LIVE", "REPLICAS", "LEADS", "FIRST REPLICA OF", "OFFLINE WITHOUT IT", "NO ACKS=ALL WITHOUT IT", heading}}
+	rows := [][]string{{"BROKER", "LIVE", "REPLICAS", "LEADER OF", "PREFERRED LEADER OF", "OFFLINE IF STOPPED", "UNDER MIN ISR IF STOPPED", heading}}
 	rows = append(rows, []string{strconv.Itoa(int(m.Broker)), strconv.FormatBool(m.Live), strconv.Itoa(m.Replicas),
-		strconv.Itoa(m.Leads), strconv.Itoa(m.Preferred), orDash(some(m.Alone)), orDash(some(m.Short)), strconv.Itoa(len(m.Reordered))})
+		strconv.Itoa(m.Leads), strconv.Itoa(m.Preferred), orDash(abbreviateList(m.Alone)), orDash(abbreviateList(m.Short)), strconv.Itoa(len(m.Reordered))})
 	if err := out.print(cmd, m, rows); err != nil {
 		return err
 	}
@@ -187,17 +195,17 @@ func showMaintenance(cmd *cobra.Command, out *output, m *admin.Maintenance, judg
 	case !judge:
 		return nil
 	case len(m.Alone) > 0 && !m.Live:
-		return unhealthyError(fmt.Sprintf("broker %d does not answer, and %s offline without it: start it (`kvorum cluster health` says more)",
-			m.Broker, are(len(m.Alone), "partition")))
+		return unhealthyError(fmt.Sprintf("broker %d is not responding, and %s offline without it: start the broker (run `kvorum cluster health` for details)",
+			m.Broker, countWithVerb(len(m.Alone), "partition")))
 	case len(m.Alone) > 0:
-		return unhealthyError(fmt.Sprintf("%s would be offline without broker %d: add replicas (`kvorum partitions balance --topics TOPIC --replicas 3`), "+
-			"or wait until one is in sync", count(len(m.Alone), "partition"), m.Broker))
+		return unhealthyError(fmt.Sprintf("%s would be offline without broker %d: add replicas (`kvorum partitions balance --topics TOPIC --replicas 3`), or "+
+			"wait until another replica is in sync", count(len(m.Alone), "partition"), m.Broker))
 	case !m.Off():
-		return unhealthyError(fmt.Sprintf("broker %d leads %s and is the first replica of %d: `kvorum cluster maintenance start` moves them",
+		return unhealthyError(fmt.Sprintf("broker %d leads %s and is the preferred leader of %d: move leadership with `kvorum cluster maintenance start`",
 			m.Broker, count(m.Leads, "partition"), m.Preferred))
 	case len(m.Short) > 0:
-		return unhealthyError(fmt.Sprintf("%s would refuse acks=all without broker %d: "+
-			"wait until their other replicas are in sync (`kvorum cluster health`)", count(len(m.Short), "partition"), m.Broker))
+		return unhealthyError(fmt.Sprintf("%s would reject acks=all writes without broker %d: wait until the other replicas are in sync (`kvorum cluster health`)",
+			count(len(m.Short), "partition"), m.Broker))
 	}
 	return nil
 }

@@ -14,8 +14,8 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestClusterInfoOfNodes: what each node says of itself stands beside what the
-// brokers tell of the cluster; one that is gone, or is something else, is said to be.
+// TestClusterInfoOfNodes checks that `cluster info` shows each node's own status along with the cluster overview, and that it reports an address that
+// is down or is not a kvorum node.
 func TestClusterInfoOfNodes(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	free := freeAddress(t)
@@ -34,7 +34,7 @@ func TestClusterInfoOfNodes(t *testing.T) {
 	}
 	for _, want := range []string{"controller,broker", "ready, active", "unreachable", gone, "404 Not Found"} {
 		if !strings.Contains(r.stdout, want) {
-			t.Errorf("no %q in\n%s", want, r.stdout)
+			t.Errorf("%q not found in\n%s", want, r.stdout)
 		}
 	}
 	var info struct {
@@ -56,24 +56,24 @@ func TestClusterInfoOfNodes(t *testing.T) {
 	}
 }
 
-// dealt are the addresses that tests have.
-var dealt = map[string]bool{}
+// usedAddresses holds the addresses that freeAddress has already returned.
+var usedAddresses = map[string]bool{}
 
-// freeAddress is one at which nobody listens, and another one each time. Its port lies below
-// those that the kernel deals out, so that nobody is given it meanwhile.
+// freeAddress returns an unused loopback address, a different one on each call. The port is below the ephemeral range, so the kernel does not assign
+// it to another socket before the test uses it.
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	for range 1000 {
 		address := fmt.Sprint("127.0.0.1:", 3000+rand.IntN(7000))
-		if dealt[address] {
+		if usedAddresses[address] {
 			continue
 		}
 		if l, err := net.Listen("tcp", address); err == nil {
-			dealt[address] = true
+			usedAddresses[address] = true
 			_ = l.Close()
 			return address
 		}
 	}
-	t.Fatal("no port is free")
+	t.Fatal("no free port found")
 	return ""
 }

@@ -18,7 +18,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestMain lets the test binary be kvorum, for tests of a whole process.
+// TestMain lets the test binary act as kvorum, for tests that need a separate process.
 func TestMain(m *testing.M) {
 	if os.Getenv("KVORUM_TEST_MAIN") != "" {
 		main()
@@ -27,8 +27,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestFlagUsages: what a flag's usage has between backquotes is shown as the name of its
-// value, and the rest without them, so that a command there spoils the help.
+// TestFlagUsages checks that no flag's usage quotes a command in backquotes. pflag shows the first backquoted text as the name of the flag's value,
+// which would garble the help.
 func TestFlagUsages(t *testing.T) {
 	quoted := regexp.MustCompile("`([^`]*)`?")
 	name := regexp.MustCompile("^[A-Za-z-]{1,16}$")
@@ -36,7 +36,7 @@ func TestFlagUsages(t *testing.T) {
 	walk = func(c *cobra.Command) {
 		check := func(f *pflag.Flag) {
 			if m := quoted.FindStringSubmatch(f.Usage); m != nil && !name.MatchString(m[1]) {
-				t.Errorf("%s --%s: help calls its value %q", c.CommandPath(), f.Name, m[1])
+				t.Errorf("%s --%s: the help shows %q as the name of the value", c.CommandPath(), f.Name, m[1])
 			}
 		}
 		c.Flags().VisitAll(check)
@@ -48,7 +48,7 @@ func TestFlagUsages(t *testing.T) {
 	walk(rootCommand())
 }
 
-// TestHelp wants an example in the help of every command that does something.
+// TestHelp checks that every leaf command has a summary and an example.
 func TestHelp(t *testing.T) {
 	var walk func(c *cobra.Command)
 	walk = func(c *cobra.Command) {
@@ -61,10 +61,10 @@ func TestHelp(t *testing.T) {
 		path := strings.Fields(c.CommandPath())[1:]
 		r := kvorum(t, append(path, "--help")...)
 		if r.code != exitOK || !strings.Contains(r.stdout, "Examples:\n  "+c.CommandPath()) {
-			t.Errorf("%s --help: exit code %d, no example: %s", c.CommandPath(), r.code, r.stdout)
+			t.Errorf("%s --help: exit status %d, or no example: %s", c.CommandPath(), r.code, r.stdout)
 		}
 		if c.Short == "" || strings.HasSuffix(c.Short, ".") {
-			t.Errorf("%s: its short help is %q", c.CommandPath(), c.Short)
+			t.Errorf("%s: summary %q is empty or ends with a period", c.CommandPath(), c.Short)
 		}
 	}
 	walk(rootCommand())
@@ -74,7 +74,7 @@ func TestCompletion(t *testing.T) {
 	for shell, want := range map[string]string{"bash": "__start_kvorum", "zsh": "#compdef kvorum", "fish": "complete -c kvorum",
 		"powershell": "Register-ArgumentCompleter"} {
 		if r := kvorum(t, "completion", shell); r.code != exitOK || !strings.Contains(r.stdout, want) {
-			t.Errorf("completion %s: exit code %d, %d bytes, %q", shell, r.code, len(r.stdout), r.stderr)
+			t.Errorf("completion %s: exit status %d, %d bytes, %q", shell, r.code, len(r.stdout), r.stderr)
 		}
 	}
 	if r := kvorum(t, "__complete", "quorum", "status", "-o", ""); !strings.HasPrefix(r.stdout, "table\njson\nyaml\n") {
@@ -89,13 +89,13 @@ func TestRandomUUID(t *testing.T) {
 		text := strings.TrimSuffix(r.stdout, "\n")
 		id, err := kafka.ParseUUID(text)
 		if r.code != exitOK || err != nil || id.Reserved() || len(text) != 22 || strings.HasPrefix(text, "-") || seen[text] {
-			t.Errorf("random-uuid said %+v: %v", r, err)
+			t.Errorf("random-uuid printed %+v: %v", r, err)
 		}
 		seen[text] = true
 	}
 }
 
-// TestFormat formats with --dry-run, which writes nothing, and in earnest.
+// TestFormat formats a directory, first with --dry-run, which must write nothing, and then without it.
 func TestFormat(t *testing.T) {
 	file, dir := properties(t)
 	args := []string{"storage", "format", "-t", someCluster, "-c", file, "--standalone", "--release-version", "3.9"}
@@ -103,7 +103,7 @@ func TestFormat(t *testing.T) {
 		t.Errorf("dry run: %+v", r)
 	}
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
-		t.Errorf("the dry run made %s: %v", dir, err)
+		t.Errorf("the dry run created %s: %v", dir, err)
 	}
 	var results []struct {
 		Directory   string `json:"directory"`
@@ -121,14 +121,14 @@ func TestFormat(t *testing.T) {
 		t.Fatalf("info: %+v: %v", r, err)
 	}
 	if i := infos[0]; i.ClusterID != someCluster || i.NodeID != 1 || !i.Controller || i.DirectoryID != results[0].DirectoryID || i.Problem != "" {
-		t.Errorf("info says %+v, format said %+v", i, results[0])
+		t.Errorf("info printed %+v, but format printed %+v", i, results[0])
 	}
 	if r := kvorum(t, append(args, "--ignore-formatted")...); r.code != exitOK || !strings.Contains(r.stdout, "already formatted") {
 		t.Errorf("again with --ignore-formatted: %+v", r)
 	}
 }
 
-// freePort is an address on loopback that is the test's own, and its port.
+// freePort returns a loopback address that is reserved for the test, and its port.
 func freePort(t *testing.T) (address, port string) {
 	t.Helper()
 	address = freeAddress(t)
@@ -136,7 +136,7 @@ func freePort(t *testing.T) (address, port string) {
 	return address, port
 }
 
-// Who has a broker on this machine already is told what to do.
+// TestDevOnAPortInUse checks that the error suggests other ports if a broker is already running on this machine.
 func TestDevOnAPortInUse(t *testing.T) {
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -152,8 +152,7 @@ func TestDevOnAPortInUse(t *testing.T) {
 	}
 }
 
-// TestDev runs `kvorum dev` as a process: it starts, its quorum is healthy, and
-// SIGTERM ends it with exit code 0.
+// TestDev runs `kvorum dev` as a process. It checks that the node starts, that its quorum is healthy, and that it exits with status 0 on SIGTERM.
 func TestDev(t *testing.T) {
 	address, port := freePort(t)
 	client, clientPort := freePort(t)
@@ -165,8 +164,8 @@ func TestDev(t *testing.T) {
 	if err := dev.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer dev.Process.Kill() // it has ended unless the test failed
-	var r said
+	defer dev.Process.Kill() // the process has already exited unless the test failed
+	var r cmdResult
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		if r = kvorum(t, "quorum", "status", "--bootstrap-controller", address, "-o", "json"); r.code == exitOK {
 			break
@@ -185,7 +184,7 @@ func TestDev(t *testing.T) {
 		t.Fatalf("quorum status: %+v: %v", r, err)
 	}
 	if status.Leader != 1 || len(status.Voters) != 1 || status.Voters[0].Address != address || status.Voters[0].LogEndOffset < 1 {
-		t.Errorf("quorum status says %+v", status)
+		t.Errorf("quorum status printed %+v", status)
 	}
 	if r := kvorum(t, "quorum", "status", "--bootstrap-controller", address); r.code != exitOK || !strings.Contains(r.stdout, "leader") {
 		t.Errorf("quorum status: %+v", r)
@@ -198,44 +197,44 @@ func TestDev(t *testing.T) {
 	}
 	for _, words := range [][]string{{"topic", "list", "-b"}, {"compat", "kafka-topics", "--list", "--bootstrap-server"}} {
 		if r := kvorum(t, append(words, address)...); r.code != exitError ||
-			!strings.HasSuffix(r.stderr, address+" (that is a controller: name the port of a broker)\n") {
-			t.Errorf("%v of a controller: %+v", words, r)
+			!strings.HasSuffix(r.stderr, address+" (this is a controller listener: use the port of a broker listener)\n") {
+			t.Errorf("%v against a controller: %+v", words, r)
 		}
 	}
-	if r := kvorum(t, "quorum", "status", "--bootstrap-controller", client); r.code != exitUnhealthy || !strings.Contains(r.stderr, "that is a broker") {
-		t.Errorf("quorum status of a broker: %+v", r)
+	if r := kvorum(t, "quorum", "status", "--bootstrap-controller", client); r.code != exitUnhealthy || !strings.Contains(r.stderr, "this is a broker listener") {
+		t.Errorf("quorum status against a broker: %+v", r)
 	}
 	data := filepath.Join(dir, "node-1")
-	if r := kvorum(t, "metadata", "dump", data); r.code != exitError || !strings.Contains(r.stderr, "a controller runs on this directory") {
+	if r := kvorum(t, "metadata", "dump", data); r.code != exitError || !strings.Contains(r.stderr, "a controller is running on this directory") {
 		t.Errorf("dump of a running controller: %+v", r)
 	}
 	if r := kvorumReads(t, "one\ntwo\n", "topic", "produce", "verified", "--allow-auto-topic-creation", "-b", client); r.code != exitOK {
 		t.Errorf("produce: %+v", r)
 	}
 	if r := kvorum(t, "storage", "verify", data); r.code != exitOK || !strings.Contains(r.stdout, "2 records") ||
-		!strings.Contains(r.stdout, "a broker runs on it") {
+		!strings.Contains(r.stdout, "a broker is running on this directory") {
 		t.Errorf("verify while the broker runs: %+v", r)
 	}
 	if err := dev.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	if err := dev.Wait(); err != nil {
-		t.Errorf("dev ended with %v: %s", err, out.String())
+		t.Errorf("dev exited with %v: %s", err, out.String())
 	}
 	for _, want := range []string{"connect to " + client, "cluster " + status.ClusterID} {
 		if !strings.Contains(out.String(), want) {
-			t.Errorf("dev did not say %q: %s", want, out.String())
+			t.Errorf("dev did not print %q: %s", want, out.String())
 		}
 	}
 	stoppedMetadata(t, data)
 	verifyStopped(t, data)
 }
 
-// verifyStopped verifies what a stopped broker left, and again with a bit flipped.
+// verifyStopped verifies the log directory of a stopped broker, first intact and then with a flipped bit.
 func verifyStopped(t *testing.T, data string) {
 	t.Helper()
 	if r := kvorum(t, "storage", "verify", data); r.code != exitOK || !strings.Contains(r.stdout, "2 records") ||
-		strings.Contains(r.stdout, "a broker runs on it") {
+		strings.Contains(r.stdout, "a broker is running on this directory") {
 		t.Errorf("verify after the stop: %+v", r)
 	}
 	segments, err := filepath.Glob(filepath.Join(data, "verified-*", "*.log"))
@@ -261,7 +260,7 @@ func verifyStopped(t *testing.T, data string) {
 	}
 }
 
-// stoppedMetadata reads what a stopped controller left, as JSON.
+// stoppedMetadata reads the metadata log of a stopped controller as JSON.
 func stoppedMetadata(t *testing.T, dir string) {
 	t.Helper()
 	for _, args := range [][]string{{"metadata", "dump", dir, "-o", "json"}, {"metadata", "cat", dir, "-o", "json"}} {
@@ -269,7 +268,7 @@ func stoppedMetadata(t *testing.T, dir string) {
 		lines := strings.Split(strings.TrimSpace(r.stdout), "\n")
 		for i, line := range lines {
 			if !json.Valid([]byte(line)) {
-				t.Errorf("%v: line %d is no JSON: %s", args, i+1, line)
+				t.Errorf("%v: line %d is not valid JSON: %s", args, i+1, line)
 			}
 		}
 		if r.code != exitOK || len(lines) < 3 {
@@ -277,6 +276,6 @@ func stoppedMetadata(t *testing.T, dir string) {
 		}
 	}
 	if r := kvorum(t, "metadata", "cat", dir, "/nothing"); r.code != exitError || !strings.Contains(r.stderr, "nothing") {
-		t.Errorf("a node that is not there: %+v", r)
+		t.Errorf("a path that does not exist: %+v", r)
 	}
 }

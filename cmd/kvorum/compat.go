@@ -18,15 +18,15 @@ import (
 	"kvorum/internal/textfile"
 )
 
-// compatCommand holds Apache's tools by their names, for scripts that call them:
-// the same words, and what the tool of Kafka 4.3 prints. They speak the protocol by
-// themselves, with franz-go, since what they print needs fields of the answers that
-// the commands of kvorum have no use for.
+// compatCommand groups reimplementations of the Apache Kafka command-line tools, for existing scripts. Each tool accepts the same options and prints
+// the same output as in Kafka 4.3. The tools send requests directly with franz-go, because their output needs response fields that kvorum's own
+// commands do not use.
 func compatCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "compat", Short: "Apache's command line tools: the same options, the same output", Args: cobra.NoArgs, RunE: needSubcommand,
-		Long: "Compat takes the options of Apache Kafka 4.3's tools and prints what they print, so that a\n" +
-			"script runs with `kvorum compat kafka-topics` instead of kafka-topics.sh.",
+		Use: "compat", Short: "Run drop-in replacements for the Apache Kafka command-line tools", Args: cobra.NoArgs, RunE: needSubcommand,
+		Long: "Run drop-in replacements for the Apache Kafka command-line tools. They accept the same options and\n" +
+			"print the same output as the tools in Apache Kafka 4.3, so a script can call\n" +
+			"`kvorum compat kafka-topics` instead of kafka-topics.sh.",
 	}
 	cmd.AddCommand(compatTopics(), compatGetOffsets(), compatDeleteRecords(), compatConfigs(), compatGroups(), compatAllGroups(), compatShareGroups(),
 		compatStreamsGroups(), compatQuorum(),
@@ -34,31 +34,31 @@ func compatCommand() *cobra.Command {
 	return cmd
 }
 
-// compatTool is what the tools share.
+// compatTool holds the flags and connection state that all tools share.
 type compatTool struct {
 	bootstrap     string
 	commandConfig string
-	endless       bool              // it goes on until it is told to end
-	properties    map[string]string // of --command-config
-	before        func() error      // what a tool does with its own words before it connects; may be nil
+	endless       bool              // the tool runs until interrupted, with no overall timeout
+	properties    map[string]string // from --command-config
+	before        func() error      // processes the tool's own options before connecting; may be nil
 	access        admin.Access
 	client        *kgo.Client
 	admin         *kadm.Client
-	out           io.Writer // what the tool prints
+	out           io.Writer // the tool's standard output
 }
 
-// compatTimeout is Apache's default.api.timeout.ms for its tools.
+// compatTimeout is the default.api.timeout.ms of the Apache Kafka tools.
 const compatTimeout = 60 * time.Second
 
-// compatVersion is the release whose words the tools take, and what --version says.
+// compatVersion is the Apache Kafka release that the tools emulate. --version prints it.
 const compatVersion = "4.3.1"
 
-// command makes a tool's command. instead is the command of kvorum that does more.
+// command creates the command for a tool. instead names the native kvorum command to suggest if an option is not supported.
 func (t *compatTool) command(name, short, instead, example string, run func(context.Context, *cobra.Command) error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: name, Short: short, Example: example, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if err = namesFile(cmd, t.commandConfig); err != nil {
+			if err = checkCommandConfig(cmd, t.commandConfig); err != nil {
 				return err
 			}
 			if t.properties, err = clientProperties(t.commandConfig); err != nil {
@@ -88,7 +88,7 @@ func (t *compatTool) command(name, short, instead, example string, run func(cont
 			return run(ctx, cmd)
 		},
 	}
-	cmd.Flags().StringVar(&t.bootstrap, "bootstrap-server", "", "brokers, HOST:PORT separated by commas")
+	cmd.Flags().StringVar(&t.bootstrap, "bootstrap-server", "", "comma-separated broker addresses (HOST:PORT)")
 	cmd.Flags().StringVar(&t.commandConfig, "command-config", "", commandConfigUsage)
 	must(cmd.MarkFlagRequired("bootstrap-server"))
 	addVersionFlag(cmd, compatVersion)
@@ -96,10 +96,10 @@ func (t *compatTool) command(name, short, instead, example string, run func(cont
 	return cmd
 }
 
-const commandConfigUsage = "file with the properties of a client"
+const commandConfigUsage = "client properties file"
 
-// clientProperties reads the file of --command-config, nil where none is named. The clients
-// here take how a connection is secured, and ignore how Java's are tuned.
+// clientProperties reads the --command-config file. It returns nil if no file is given. The tools use the security properties and ignore those that
+// tune the Java client.
 func clientProperties(file string) (map[string]string, error) {
 	if file == "" {
 		return nil, nil
@@ -123,26 +123,26 @@ func readProperties(file string) (config.Properties, error) {
 	return found, nil
 }
 
-// flagError names what to use in the place of a word that a tool does not take.
+// flagError returns a flag error handler that suggests an alternative to an unsupported option.
 func flagError(name, instead string) func(*cobra.Command, error) error {
 	return func(cmd *cobra.Command, err error) error {
-		if explained := explainFlag(cmd, err); !errors.As(err, new(*pflag.NotExistError)) || strings.Contains(explained.Error(), "did you mean") {
-			return explained
+		if withAdvice := explainFlag(cmd, err); !errors.As(err, new(*pflag.NotExistError)) || strings.Contains(withAdvice.Error(), "did you mean") {
+			return withAdvice
 		}
 		return fmt.Errorf("%w: this word of %s.sh is not taken; `%s` may do what you want, see its --help", err, name, instead)
 	}
 }
 
-// action is a word that says what a tool does.
+// action is a flag that selects what a tool does, such as --list.
 type action struct {
 	chosen     *bool
 	name, help string
 }
 
-// actions gives the command words of which a call has exactly one.
+// actions adds action flags to cmd and requires exactly one of them.
 func actions(cmd *cobra.Command, all ...action) { actionsOr(cmd, nil, all...) }
 
-// actionsOr is actions for a tool that has others, too, which need a value: their flags are there.
+// actionsOr is like actions for a tool that also has actions that take a value. names lists those flags, which must already be defined.
 func actionsOr(cmd *cobra.Command, names []string, all ...action) {
 	for _, a := range all {
 		cmd.Flags().BoolVar(a.chosen, a.name, false, a.help)
@@ -152,7 +152,7 @@ func actionsOr(cmd *cobra.Command, names []string, all ...action) {
 	cmd.MarkFlagsMutuallyExclusive(names...)
 }
 
-// exitCode ends the process with exitError after a tool printed its own error.
+// exitCode makes the process exit with exitError, without a message, after a tool has printed its own error.
 type exitCode struct{}
 
 func (exitCode) Error() string { return "the tool failed" }

@@ -16,23 +16,23 @@ import (
 	"kvorum/admin"
 )
 
-// aclsTool is kafka-acls.sh (AclCommand). Which entries its words mean is in compat_acls_options.go.
+// aclsTool implements kafka-acls.sh (AclCommand). compat_acls_options.go converts its options to ACLs.
 type aclsTool struct {
 	compatTool
 	add, remove, list, force bool
-	principals               []string // whose entries --list shows
+	principals               []string // principals whose ACLs --list shows
 	aclOptions
 }
 
 func compatACLs() *cobra.Command {
 	var t aclsTool
-	cmd := t.command("kafka-acls", "kafka-acls.sh: who may do what", "kvorum acl",
+	cmd := t.command("kafka-acls", "Manage ACLs (kafka-acls.sh)", "kvorum acl",
 		"  kvorum compat kafka-acls --bootstrap-server 127.0.0.1:9092 --add --allow-principal User:orders --producer --topic orders\n"+
 			"  kvorum compat kafka-acls --bootstrap-server 127.0.0.1:9092 --list --topic orders", t.run)
-	actions(cmd, action{&t.add, "add", "add entries"}, action{&t.remove, "remove", "remove entries"}, action{&t.list, "list", "list entries"})
+	actions(cmd, action{&t.add, "add", "add ACLs"}, action{&t.remove, "remove", "remove ACLs"}, action{&t.list, "list", "list ACLs"})
 	f := cmd.Flags()
-	f.BoolVar(&t.force, "force", false, "do not ask before removing")
-	f.StringArrayVar(&t.principals, "principal", nil, "with --list: only entries of this principal")
+	f.BoolVar(&t.force, "force", false, "remove without prompting for confirmation")
+	f.StringArrayVar(&t.principals, "principal", nil, "with --list, list only the ACLs of this principal")
 	t.aclOptions.flags(f)
 	return cmd
 }
@@ -50,12 +50,12 @@ func (t *aclsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	}
 	err := do(ctx)
 	var argument javaArgument
-	var answered *answeredError
+	var errorFromCode *responseError
 	switch {
 	case errors.As(err, &argument):
 		fmt.Fprintf(t.out, "Error while executing ACL command: %s\njava.lang.IllegalArgumentException: %s\n", argument, argument)
-	case errors.As(err, &answered):
-		text := javaError(answered.err, answered.message)
+	case errors.As(err, &errorFromCode):
+		text := javaError(errorFromCode.err, errorFromCode.message)
 		fmt.Fprintf(t.out, "Error while executing ACL command: %s\njava.util.concurrent.ExecutionException: %s\nCaused by: %s\n", text, text, text)
 	default:
 		return err
@@ -63,7 +63,7 @@ func (t *aclsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	return exitCode{}
 }
 
-// javaArgument is an error of the words that the tool finds while it works.
+// javaArgument is an invalid argument that the tool detects after option parsing. It is printed as an IllegalArgumentException.
 type javaArgument string
 
 func (e javaArgument) Error() string { return string(e) }
@@ -80,12 +80,12 @@ func (t *aclsTool) runAdd(ctx context.Context) error {
 		return usageError("You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.")
 	}
 	for _, r := range wanted {
-		there, err := t.describe(ctx, r.ACLResource)
+		existing, err := t.describe(ctx, r.ACLResource)
 		if err != nil {
 			return err
 		}
 		fresh := slices.DeleteFunc(r.entries, func(a admin.ACL) bool {
-			if !slices.Contains(there, a) {
+			if !slices.Contains(existing, a) {
 				return false
 			}
 			fmt.Fprintf(t.out, "Acl (pattern=%s, entry=%s) already exists.\n", javaPattern(r.ACLResource), javaACL(a))
@@ -155,7 +155,7 @@ func (t *aclsTool) runList(ctx context.Context) error {
 	return nil
 }
 
-// print groups entries by their resources.
+// print prints ACLs grouped by resource.
 func (t *aclsTool) print(entries []admin.ACL) {
 	for _, r := range resourcesOf(entries) {
 		of := slices.DeleteFunc(slices.Clone(entries), func(a admin.ACL) bool { return a.ACLResource != r })
@@ -163,7 +163,7 @@ func (t *aclsTool) print(entries []admin.ACL) {
 	}
 }
 
-// javaPattern, javaACL and javaACLs are resources and entries as Java prints them.
+// javaPattern, javaACL and javaACLs format resources and ACLs as the Java classes do.
 func javaPattern(r admin.ACLResource) string {
 	return fmt.Sprintf("ResourcePattern(resourceType=%s, name=%s, patternType=%s)", r.Type, r.Name, r.Pattern)
 }
@@ -180,13 +180,13 @@ func javaACLs(entries []admin.ACL) string {
 	return strings.Join(lines, "\n")
 }
 
-// describe lists the entries of a resource, of all for an empty one.
+// describe returns the ACLs of a resource, or all ACLs if r is the zero value.
 func (t *aclsTool) describe(ctx context.Context, r admin.ACLResource) ([]admin.ACL, error) {
 	resp, err := admin.DescribeACLsRequest(admin.ACL{ACLResource: r}).RequestWith(ctx, t.client)
 	if err != nil {
 		return nil, err
 	}
-	return admin.DescribedACLs(resp), answered(resp.ErrorCode, resp.ErrorMessage)
+	return admin.DescribedACLs(resp), errorFromCode(resp.ErrorCode, resp.ErrorMessage)
 }
 
 func (t *aclsTool) create(ctx context.Context, entries []admin.ACL) error {
@@ -195,15 +195,15 @@ func (t *aclsTool) create(ctx context.Context, entries []admin.ACL) error {
 		return err
 	}
 	for _, r := range resp.Results {
-		if err := answered(r.ErrorCode, r.ErrorMessage); err != nil {
+		if err := errorFromCode(r.ErrorCode, r.ErrorMessage); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// delete removes entries; one without a principal stands for all of its resource. Nothing is
-// called nothing, which the request would take for every name.
+// delete removes ACLs. An ACL without a principal matches all ACLs of its resource. ACLs with an empty resource name are skipped: no resource has
+// that name, and the request would treat it as matching every name.
 func (t *aclsTool) delete(ctx context.Context, entries []admin.ACL) error {
 	entries = slices.DeleteFunc(entries, func(a admin.ACL) bool { return a.Name == "" })
 	resp, err := admin.DeleteACLsRequest(entries).RequestWith(ctx, t.client)
@@ -211,17 +211,17 @@ func (t *aclsTool) delete(ctx context.Context, entries []admin.ACL) error {
 		return err
 	}
 	for _, r := range resp.Results {
-		if err := answered(r.ErrorCode, r.ErrorMessage); err != nil {
+		if err := errorFromCode(r.ErrorCode, r.ErrorMessage); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// answered is the error of an answer, nil for none.
-func answered(code int16, message *string) error {
+// errorFromCode converts the error code and message of a response to an error. It returns nil if the code is zero.
+func errorFromCode(code int16, message *string) error {
 	if err := kerr.ErrorForCode(code); err != nil {
-		return &answeredError{err, message}
+		return &responseError{err, message}
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// aclOptions are the options of kafka-acls.sh that say which entries are meant.
+// aclOptions holds the kafka-acls.sh options that select ACLs.
 type aclOptions struct {
 	topics, groups, transactions, tokens, users []string
 	cluster, idempotent, producer, consumer     bool
@@ -22,21 +22,21 @@ type aclOptions struct {
 }
 
 func (w *aclOptions) flags(f *pflag.FlagSet) {
-	f.StringArrayVar(&w.topics, "topic", nil, "a topic; '*' is every one")
-	f.StringArrayVar(&w.groups, "group", nil, "a consumer group; '*' is every one")
-	f.StringArrayVar(&w.transactions, "transactional-id", nil, "a transactional id; '*' is every one")
-	f.StringArrayVar(&w.tokens, "delegation-token", nil, "a delegation token; '*' is every one")
-	f.StringArrayVar(&w.users, "user-principal", nil, "a user, with --operation CreateTokens or DescribeTokens")
-	f.BoolVar(&w.cluster, "cluster", false, "the cluster")
-	f.BoolVar(&w.idempotent, "idempotent", false, "with --producer: idempotent producers, which brokers before Kafka 2.8 need")
-	f.BoolVar(&w.producer, "producer", false, "what producers need: write, describe and create the topics")
-	f.BoolVar(&w.consumer, "consumer", false, "what consumers need: read and describe the topics, read the groups")
+	f.StringArrayVar(&w.topics, "topic", nil, "topic name, or '*' for all topics")
+	f.StringArrayVar(&w.groups, "group", nil, "consumer group ID, or '*' for all groups")
+	f.StringArrayVar(&w.transactions, "transactional-id", nil, "transactional ID, or '*' for all transactional IDs")
+	f.StringArrayVar(&w.tokens, "delegation-token", nil, "delegation token ID, or '*' for all tokens")
+	f.StringArrayVar(&w.users, "user-principal", nil, "user resource, for --operation CreateTokens or DescribeTokens")
+	f.BoolVar(&w.cluster, "cluster", false, "select the cluster resource")
+	f.BoolVar(&w.idempotent, "idempotent", false, "with --producer, include IdempotentWrite, which brokers before Kafka 2.8 require")
+	f.BoolVar(&w.producer, "producer", false, "the operations that a producer needs: Write, Describe and Create on topics")
+	f.BoolVar(&w.consumer, "consumer", false, "the operations that a consumer needs: Read and Describe on topics, Read on groups")
 	f.StringArrayVar(&w.operations, "operation", []string{"All"}, "Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs, ClusterAction, "+
 		"IdempotentWrite, CreateTokens, DescribeTokens or All")
-	f.StringArrayVar(&w.allow, "allow-principal", nil, "who may, as User:orders")
-	f.StringArrayVar(&w.deny, "deny-principal", nil, "who may not, as User:orders")
-	f.StringArrayVar(&w.allowHosts, "allow-host", nil, "address from which --allow-principal may (default: all)")
-	f.StringArrayVar(&w.denyHosts, "deny-host", nil, "address from which --deny-principal may not (default: all)")
+	f.StringArrayVar(&w.allow, "allow-principal", nil, "principal to allow, such as User:orders")
+	f.StringArrayVar(&w.deny, "deny-principal", nil, "principal to deny, such as User:orders")
+	f.StringArrayVar(&w.allowHosts, "allow-host", nil, "client IP address that --allow-principal applies to (default: all)")
+	f.StringArrayVar(&w.denyHosts, "deny-host", nil, "client IP address that --deny-principal applies to (default: all)")
 	w.kind = kmsg.ACLResourcePatternTypeLiteral
 	f.Func("resource-pattern-type", "literal, prefixed, any or match (default literal)", func(text string) (err error) {
 		w.kind, err = kmsg.ParseACLResourcePatternType(text)
@@ -44,7 +44,7 @@ func (w *aclOptions) flags(f *pflag.FlagSet) {
 	})
 }
 
-// excluded are options that do not go with the one before them.
+// excluded lists, for each option, the options that cannot be combined with it.
 var excluded = []struct {
 	used string
 	with []string
@@ -54,7 +54,7 @@ var excluded = []struct {
 	{"consumer", []string{"operation", "deny-principal", "deny-host"}},
 }
 
-// checkACLOptions refuses what does not go together, in the tool's words.
+// checkACLOptions rejects invalid combinations of options, with the messages of kafka-acls.sh.
 func checkACLOptions(given func(string) bool) error {
 	for _, e := range excluded {
 		for _, other := range e.with {
@@ -76,7 +76,7 @@ func checkACLOptions(given func(string) bool) error {
 	return nil
 }
 
-// resources are those that the words name.
+// resources returns the resources that the options specify.
 func (w *aclOptions) resources() []admin.ACLResource {
 	var found []admin.ACLResource
 	add := func(kind kmsg.ACLResourceType, names []string) {
@@ -98,13 +98,13 @@ func (w *aclOptions) resources() []admin.ACLResource {
 	return found
 }
 
-// resourceACLs are a resource and the entries that it is to have, or to lose.
+// resourceACLs is a resource with the ACLs to add or remove.
 type resourceACLs struct {
 	admin.ACLResource
 	entries []admin.ACL
 }
 
-// wanted are the entries that the words mean, by resource. There are none where they name nobody.
+// wanted returns the ACLs that the options specify, grouped by resource. A resource has no ACLs if the options specify no principal.
 func (w *aclOptions) wanted() ([]resourceACLs, error) {
 	resources := w.resources()
 	if len(resources) == 0 {
@@ -114,7 +114,7 @@ func (w *aclOptions) wanted() ([]resourceACLs, error) {
 	for _, r := range resources {
 		operations := w.on(r.Type)
 		if len(operations) == 0 {
-			continue // a producer has no business with it, nor a consumer
+			continue // --producer and --consumer do not apply to this resource type
 		}
 		known := admin.ACLOperations(r.Type)
 		if slices.ContainsFunc(operations, func(o kmsg.ACLOperation) bool { return !slices.Contains(known, o) }) {
@@ -129,7 +129,7 @@ func (w *aclOptions) wanted() ([]resourceACLs, error) {
 	return all, nil
 }
 
-// on are the operations that the words mean for a type of resource.
+// on returns the operations that the options specify for a resource type.
 func (w *aclOptions) on(kind kmsg.ACLResourceType) []kmsg.ACLOperation {
 	var found []kmsg.ACLOperation
 	if !w.producer && !w.consumer {
@@ -159,7 +159,7 @@ func (w *aclOptions) on(kind kmsg.ACLResourceType) []kmsg.ACLOperation {
 	return slices.Compact(found)
 }
 
-// entries are one for each principal, operation and host.
+// entries returns one ACL for each combination of principal, operation and host.
 func (w *aclOptions) entries(r admin.ACLResource, operations []kmsg.ACLOperation) ([]admin.ACL, error) {
 	var all []admin.ACL
 	for _, side := range []struct {

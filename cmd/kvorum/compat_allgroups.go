@@ -13,7 +13,7 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// allGroupsTool is kafka-groups.sh (GroupsCommand).
+// allGroupsTool implements kafka-groups.sh (GroupsCommand).
 type allGroupsTool struct {
 	compatTool
 	list, consumer, share, streams bool
@@ -22,16 +22,16 @@ type allGroupsTool struct {
 
 func compatAllGroups() *cobra.Command {
 	var t allGroupsTool
-	cmd := t.command("kafka-groups", "kafka-groups.sh: list groups of all kinds", "kvorum group",
+	cmd := t.command("kafka-groups", "List groups of all types (kafka-groups.sh)", "kvorum group",
 		"  kvorum compat kafka-groups --bootstrap-server 127.0.0.1:9092 --list\n"+
 			"  kvorum compat kafka-groups --bootstrap-server 127.0.0.1:9092 --list --group-type streams", t.run)
-	actions(cmd, action{&t.list, "list", "list the groups"})
+	actions(cmd, action{&t.list, "list", "list groups"})
 	f := cmd.Flags()
-	f.StringVar(&t.kind, "group-type", "", "only groups of this type: classic, consumer, share or streams")
-	f.StringVar(&t.protocol, "protocol", "", "only groups of this protocol type")
-	f.BoolVar(&t.consumer, "consumer", false, "only groups of consumers: those of the type consumer, and classic ones whose protocol is consumer or empty")
-	f.BoolVar(&t.share, "share", false, "only share groups")
-	f.BoolVar(&t.streams, "streams", false, "only streams groups")
+	f.StringVar(&t.kind, "group-type", "", "list only groups of this type: classic, consumer, share or streams")
+	f.StringVar(&t.protocol, "protocol", "", "list only groups with this protocol type")
+	f.BoolVar(&t.consumer, "consumer", false, "list only consumer groups, including classic groups whose protocol type is consumer or empty")
+	f.BoolVar(&t.share, "share", false, "list only share groups")
+	f.BoolVar(&t.streams, "streams", false, "list only streams groups")
 	cmd.MarkFlagsMutuallyExclusive("consumer", "share", "streams")
 	for _, only := range []string{"consumer", "share", "streams"} {
 		cmd.MarkFlagsMutuallyExclusive(only, "group-type")
@@ -84,7 +84,7 @@ func (t *allGroupsTool) wants(g *kmsg.ListGroupsResponseGroup, ofProtocol bool) 
 	return true
 }
 
-// listedGroups are what all brokers answer, by name.
+// listedGroups sends req to all brokers and returns the groups sorted by name.
 func (t *compatTool) listedGroups(ctx context.Context, req *kmsg.ListGroupsRequest) ([]kmsg.ListGroupsResponseGroup, error) {
 	var groups []kmsg.ListGroupsResponseGroup
 	for _, shard := range t.client.RequestSharded(ctx, req) {

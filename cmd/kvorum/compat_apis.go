@@ -1,13 +1,13 @@
 package main
 
-// clientAPI is an API that clients of Kafka 4.3 speak, with its oldest and latest version.
+// clientAPI is an API that Kafka 4.3 clients support, with its oldest and latest version.
 type clientAPI struct {
 	key            int16
 	name           string
 	oldest, latest int16
 }
 
-// clientAPIs are all of them, in order of key: what the tool compares brokers with.
+// clientAPIs lists all client APIs, ordered by API key. kafka-broker-api-versions compares each broker against this list.
 var clientAPIs = []clientAPI{
 	{0, "Produce", 0, 13}, {1, "Fetch", 4, 18}, {2, "ListOffsets", 1, 11}, {3, "Metadata", 0, 13}, {8, "OffsetCommit", 2, 10},
 	{9, "OffsetFetch", 1, 10}, {10, "FindCoordinator", 0, 6}, {11, "JoinGroup", 0, 9}, {12, "Heartbeat", 0, 4},

@@ -14,12 +14,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// apiVersionsTool is kafka-broker-api-versions.sh (BrokerApiVersionsCommand).
+// apiVersionsTool implements kafka-broker-api-versions.sh (BrokerApiVersionsCommand).
 type apiVersionsTool struct{ compatTool }
 
 func compatAPIVersions() *cobra.Command {
 	var t apiVersionsTool
-	return t.command("kafka-broker-api-versions", "kafka-broker-api-versions.sh: which versions of each API brokers and clients have in common",
+	return t.command("kafka-broker-api-versions", "Show the API versions that each broker supports (kafka-broker-api-versions.sh)",
 		"kvorum cluster info",
 		"  kvorum compat kafka-broker-api-versions --bootstrap-server 127.0.0.1:9092", t.run)
 }
@@ -50,8 +50,7 @@ func (t *apiVersionsTool) run(ctx context.Context, _ *cobra.Command) error {
 	return nil
 }
 
-// usableVersions has a line for each API of clients, and for each other one that the
-// broker serves (NodeApiVersions.toString).
+// usableVersions returns one line for each client API and for each additional API that the broker supports (NodeApiVersions.toString).
 func usableVersions(served *kmsg.ApiVersionsResponse) string {
 	lines := map[int16]string{}
 	for _, c := range clientAPIs {

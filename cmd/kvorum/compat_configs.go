@@ -16,19 +16,18 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// configsTool is kafka-configs.sh (ConfigCommand); users, clients and addresses are in
-// compat_quotas.go.
+// configsTool implements kafka-configs.sh (ConfigCommand). compat_quotas.go handles users, clients and IP addresses.
 type configsTool struct {
 	compatTool
 	alter, describe, entityDefault, all bool
 	entityType, entityName              string
 	add, addFile                        string
 	remove                              []string
-	named                               []configEntity // as the words have them, in their order
+	named                               []configEntity // in command-line order
 }
 
-// configEntity is one of those that the words name. What is for all of a type has the
-// name "", and a nil name stands for each.
+// configEntity is an entity specified on the command line. The name "" selects the default entity of the type, and a nil name selects every entity of
+// the type.
 type configEntity struct {
 	kind string
 	name *string
@@ -36,31 +35,31 @@ type configEntity struct {
 
 func compatConfigs() *cobra.Command {
 	var t configsTool
-	cmd := t.command("kafka-configs", "kafka-configs.sh: configs of topics, brokers and groups, quotas, SCRAM credentials",
+	cmd := t.command("kafka-configs", "Manage topic, broker and group configs, quotas and SCRAM credentials (kafka-configs.sh)",
 		"kvorum topic alter-config` or `kvorum cluster config",
 		"  kvorum compat kafka-configs --bootstrap-server 127.0.0.1:9092 --describe --entity-type topics --entity-name orders\n"+
 			"  kvorum compat kafka-configs --bootstrap-server 127.0.0.1:9092 --alter --entity-type brokers --entity-default "+
 			"--add-config log.cleaner.threads=2", t.run)
 	actions(cmd,
 		action{&t.alter, "alter", "change configs"},
-		action{&t.describe, "describe", "show configs that were set"},
+		action{&t.describe, "describe", "show dynamic configs"},
 	)
 	f := cmd.Flags()
-	f.BoolVar(&t.all, "all", false, "show all configs")
+	f.BoolVar(&t.all, "all", false, "show all configs, including defaults")
 	t.addEntities(cmd)
-	f.StringVar(&t.add, "add-config", "", "KEY=VALUE,KEY=[VALUE,VALUE]")
-	f.StringVar(&t.addFile, "add-config-file", "", "file of properties to set")
-	f.StringSliceVar(&t.remove, "delete-config", nil, "KEY,KEY")
+	f.StringVar(&t.add, "add-config", "", "configs to set, as KEY=VALUE,KEY=[VALUE,VALUE]")
+	f.StringVar(&t.addFile, "add-config-file", "", "properties file with the configs to set")
+	f.StringSliceVar(&t.remove, "delete-config", nil, "comma-separated configs to delete")
 	cmd.MarkFlagsMutuallyExclusive("add-config", "add-config-file")
 	return cmd
 }
 
-// entityTypes are the types by the words that name one at once, without --entity-type.
+// entityTypes maps each shorthand option, such as --topic, to its entity type.
 var entityTypes = map[string]string{"topic": "topics", "broker": "brokers", "user": "users", "client": "clients", "ip": "ips",
 	"group": "groups", "client-metrics": "client-metrics"}
 
-// addEntities gives the command the words for entities. --entity-name and
-// --entity-default belong to the --entity-type before them, or to the first without one.
+// addEntities adds the entity options to cmd. The nth --entity-name or --entity-default pairs with the nth --entity-type, in whichever order they
+// appear.
 func (t *configsTool) addEntities(cmd *cobra.Command) {
 	f := cmd.Flags()
 	var names int
@@ -82,24 +81,24 @@ func (t *configsTool) addEntities(cmd *cobra.Command) {
 		t.named = append(t.named, configEntity{kind: kind})
 		return nil
 	})
-	f.Func("entity-name", "the topic, the broker's id, the user and so on", name)
-	f.BoolFunc("entity-default", "what is set for all of the type", func(string) error { return name("") })
-	for word, kind := range entityTypes {
-		f.Func(word, "name of one of the "+kind+", without --entity-type", func(text string) error {
+	f.Func("entity-name", "entity name, such as a topic name, broker ID or user name", name)
+	f.BoolFunc("entity-default", "select the default entity of the type", func(string) error { return name("") })
+	for option, kind := range entityTypes {
+		f.Func(option, "shorthand for --entity-type "+kind+" --entity-name NAME", func(text string) error {
 			t.named = append(t.named, configEntity{kind, &text})
 			return nil
 		})
 	}
-	for _, word := range []string{"broker", "user", "client", "ip"} {
-		f.BoolFunc(word+"-defaults", "what is set for all "+entityTypes[word]+", without --entity-type", func(string) error {
-			t.named = append(t.named, configEntity{entityTypes[word], new(string)})
+	for _, option := range []string{"broker", "user", "client", "ip"} {
+		f.BoolFunc(option+"-defaults", "shorthand for --entity-type "+entityTypes[option]+" --entity-default", func(string) error {
+			t.named = append(t.named, configEntity{entityTypes[option], new(string)})
 			return nil
 		})
 	}
 }
 
-// settle checks what is named, and takes the one that is if it is no matter of quotas.
-func (t *configsTool) settle() error {
+// resolve validates the entities and selects the first one. Only quotas can have two entities.
+func (t *configsTool) resolve() error {
 	if len(t.named) == 0 {
 		return usageError("At least one entity type must be specified")
 	}
@@ -124,7 +123,7 @@ func (t *configsTool) settle() error {
 }
 
 func (t *configsTool) run(ctx context.Context, cmd *cobra.Command) error {
-	if err := t.settle(); err != nil {
+	if err := t.resolve(); err != nil {
 		return err
 	}
 	switch t.entityType {
@@ -150,7 +149,7 @@ func (t *configsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	return nil
 }
 
-// entities are those to describe; "" is the default of brokers.
+// entities returns the names of the entities to describe. The name "" is the cluster-wide broker default.
 func (t *configsTool) entities(ctx context.Context) ([]string, error) {
 	if t.entityName != "" || t.entityDefault {
 		return []string{t.entityName}, nil
@@ -170,7 +169,7 @@ func (t *configsTool) entities(ctx context.Context) ([]string, error) {
 	return append(names, ""), err
 }
 
-// broker reads a broker's id; the default's name is empty.
+// broker parses a broker ID. It returns nil for the empty name of the default entity.
 func broker(name string) ([]int32, error) {
 	if name == "" {
 		return nil, nil
@@ -249,7 +248,7 @@ func (t *configsTool) print(name string, configs kadm.ResourceConfigs, own kmsg.
 	}
 }
 
-// sourceName is Java's name of where a config is set.
+// sourceName returns the Java name of a config source.
 func sourceName(source kmsg.ConfigSource) string {
 	if source == kmsg.ConfigSourceGroupConfig || source == kmsg.ConfigSourceClientMetricsConfig {
 		return "DYNAMIC_" + source.String()
@@ -300,7 +299,7 @@ func (t *configsTool) runAlter(ctx context.Context, stderr io.Writer) error {
 	return nil
 }
 
-// configsFailed prints what was refused as the tool does.
+// configsFailed prints a rejected change in the format of kafka-configs.sh.
 func configsFailed(stderr io.Writer, err error, message string) error {
 	text := javaError(err, &message)
 	fmt.Fprintf(stderr, "Error while executing config command\njava.util.concurrent.ExecutionException: %s\nCaused by: %s\n", text, text)
@@ -350,7 +349,7 @@ func (t *configsTool) changesOfFile() ([]kadm.AlterConfig, error) {
 	return append(changes, t.removals()...), nil
 }
 
-// outsideBrackets splits at the commas that are not within [ ].
+// outsideBrackets splits text at commas that are not inside square brackets.
 func outsideBrackets(text string) []string {
 	depth := 0
 	return strings.FieldsFunc(text, func(r rune) bool {

@@ -8,49 +8,49 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// consoleTool is what the console producer and consumer share: properties of the client
-// and of what reads or prints records, each also by the words of before Kafka 4.2.
+// consoleTool holds what the console producer and consumer share: the client properties and the reader or formatter properties. Each option also has
+// a deprecated name from before Kafka 4.2.
 type consoleTool struct {
 	compatTool
-	clientWords, oldClientWords []string
-	oldClientFile               string
-	lineWords, oldLineWords     []string
-	lineFile                    string
-	line                        map[string]string // what all of these say
+	clientArgs, oldClientArgs []string
+	oldClientFile             string
+	lineArgs, oldLineArgs     []string
+	lineFile                  string
+	line                      map[string]string // the merged reader or formatter properties
 }
 
-// addProperties gives the command the words for properties: of the client (of, its old
-// name), and of the lines (part: reader or formatter).
+// addProperties adds the property options to cmd. of is "producer" or "consumer", the prefix of the deprecated client options. part is "reader" or
+// "formatter".
 func (t *consoleTool) addProperties(cmd *cobra.Command, of, part, usage string) {
 	f := cmd.Flags()
-	f.StringArrayVar(&t.clientWords, "command-property", nil, "KEY=VALUE of the client")
-	f.StringArrayVar(&t.oldClientWords, of+"-property", nil, "old name of --command-property")
-	f.StringVar(&t.oldClientFile, of+".config", "", "old name of --command-config")
-	f.StringArrayVar(&t.lineWords, part+"-property", nil, usage)
-	f.StringArrayVar(&t.oldLineWords, "property", nil, "old name of --"+part+"-property")
-	f.StringVar(&t.lineFile, part+"-config", "", "file with properties as --"+part+"-property has them")
+	f.StringArrayVar(&t.clientArgs, "command-property", nil, "client property, as KEY=VALUE")
+	f.StringArrayVar(&t.oldClientArgs, of+"-property", nil, "deprecated alias of --command-property")
+	f.StringVar(&t.oldClientFile, of+".config", "", "deprecated alias of --command-config")
+	f.StringArrayVar(&t.lineArgs, part+"-property", nil, usage)
+	f.StringArrayVar(&t.oldLineArgs, "property", nil, "deprecated alias of --"+part+"-property")
+	f.StringVar(&t.lineFile, part+"-config", "", "properties file with the same properties as --"+part+"-property")
 	cmd.MarkFlagsMutuallyExclusive("command-property", of+"-property")
 	cmd.MarkFlagsMutuallyExclusive("command-config", of+".config")
 	cmd.MarkFlagsMutuallyExclusive(part+"-property", "property")
 }
 
-// ignore takes words that tune Java's clients and have no meaning here.
+// ignore accepts options that tune the Java client and have no effect here.
 func (t *consoleTool) ignore(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
-		cmd.Flags().String(name, "", "accepted: it tunes Java's client")
+		cmd.Flags().String(name, "", "ignored (Java client tuning option)")
 	}
 }
 
-// takeWords reads all properties, those of the client into properties; warn says what is printed
-// of a word that is old.
-func (t *consoleTool) takeWords(of, part, warn string) (err error) {
+// loadProperties loads the client properties into t.properties and the reader or formatter properties into t.line. warn is the prefix of the warning for a
+// deprecated option.
+func (t *consoleTool) loadProperties(of, part, warn string) (err error) {
 	for _, w := range []struct {
 		used     bool
 		old, now string
 	}{
-		{len(t.oldClientWords) > 0, "--" + of + "-property", "--command-property"},
+		{len(t.oldClientArgs) > 0, "--" + of + "-property", "--command-property"},
 		{t.oldClientFile != "", "--" + of + ".config", "--command-config"},
-		{len(t.oldLineWords) > 0, "--property", "--" + part + "-property"},
+		{len(t.oldLineArgs) > 0, "--property", "--" + part + "-property"},
 	} {
 		if w.used {
 			fmt.Fprintf(t.out, "%s %s is deprecated and will be removed in a future version. Use %s instead.\n", warn, w.old, w.now)
@@ -61,7 +61,7 @@ func (t *consoleTool) takeWords(of, part, warn string) (err error) {
 			return err
 		}
 	}
-	if t.properties, err = withWords(t.properties, append(t.clientWords, t.oldClientWords...)); err != nil {
+	if t.properties, err = withPropertyArgs(t.properties, append(t.clientArgs, t.oldClientArgs...)); err != nil {
 		return err
 	}
 	if t.lineFile != "" {
@@ -71,12 +71,12 @@ func (t *consoleTool) takeWords(of, part, warn string) (err error) {
 		}
 		t.line = found.Map()
 	}
-	t.line, err = withWords(t.line, append(t.lineWords, t.oldLineWords...))
+	t.line, err = withPropertyArgs(t.line, append(t.lineArgs, t.oldLineArgs...))
 	return err
 }
 
-// withWords adds KEY=VALUE words to properties.
-func withWords(properties map[string]string, words []string) (map[string]string, error) {
+// withPropertyArgs returns a copy of properties with the KEY=VALUE arguments added.
+func withPropertyArgs(properties map[string]string, words []string) (map[string]string, error) {
 	all := maps.Clone(properties)
 	if all == nil {
 		all = map[string]string{}
@@ -91,5 +91,5 @@ func withWords(properties map[string]string, words []string) (map[string]string,
 	return all, nil
 }
 
-// isTrue reads a property as Java's tools do: anything but true is false.
+// isTrue parses a boolean property as the Java tools do: any value other than "true" is false.
 func isTrue(text string) bool { return strings.EqualFold(strings.TrimSpace(text), "true") }

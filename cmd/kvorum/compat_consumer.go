@@ -19,13 +19,13 @@ import (
 	"kvorum/admin"
 )
 
-// consumerTool is kafka-console-consumer.sh (ConsoleConsumer).
+// consumerTool implements kafka-console-consumer.sh (ConsoleConsumer).
 type consumerTool struct {
 	consoleTool
 	topic, include, offset, group, isolation string
 	formatter, keyClass, valueClass          string
 	partition                                int32
-	most, patience                           int64
+	maxMessages, timeoutMs                   int64
 	beginning, skip                          bool
 	printed                                  int64
 	log                                      io.Writer
@@ -34,25 +34,25 @@ type consumerTool struct {
 
 func compatConsumer() *cobra.Command {
 	t := consumerTool{consoleTool: consoleTool{compatTool: compatTool{endless: true}}}
-	t.before = func() error { return t.takeWords("consumer", "formatter", "Option") }
-	cmd := t.command("kafka-console-consumer", "kafka-console-consumer.sh: print records", "kvorum topic consume",
+	t.before = func() error { return t.loadProperties("consumer", "formatter", "Option") }
+	cmd := t.command("kafka-console-consumer", "Consume records and print them (kafka-console-consumer.sh)", "kvorum topic consume",
 		"  kvorum compat kafka-console-consumer --bootstrap-server 127.0.0.1:9092 --topic orders --from-beginning --max-messages 10\n"+
 			"  kvorum compat kafka-console-consumer --bootstrap-server 127.0.0.1:9092 --topic orders --partition 0 --offset "+
 			"100 --timeout-ms 5000 --formatter-property print.key=true", t.run)
 	f := cmd.Flags()
-	f.StringVar(&t.topic, "topic", "", "the topic")
-	f.StringVar(&t.include, "include", "", "pattern of the names of topics")
-	f.Int32Var(&t.partition, "partition", -1, "read this partition alone, by default from its end")
-	f.StringVar(&t.offset, "offset", "latest", "where to begin in --partition: earliest, latest or a number")
-	f.BoolVar(&t.beginning, "from-beginning", false, "begin with the first record where the group has no offset")
-	f.Int64Var(&t.most, "max-messages", -1, "end after so many records")
-	f.Int64Var(&t.patience, "timeout-ms", -1, "end after so many milliseconds without a record")
-	f.StringVar(&t.group, "group", "", "group to read in and to commit for")
+	f.StringVar(&t.topic, "topic", "", "topic to consume")
+	f.StringVar(&t.include, "include", "", "regular expression for the topics to consume")
+	f.Int32Var(&t.partition, "partition", -1, "consume only this partition, starting at its end by default")
+	f.StringVar(&t.offset, "offset", "latest", "start offset in --partition: earliest, latest or a number")
+	f.BoolVar(&t.beginning, "from-beginning", false, "start at the earliest record if the group has no committed offset")
+	f.Int64Var(&t.maxMessages, "max-messages", -1, "exit after this many records")
+	f.Int64Var(&t.timeoutMs, "timeout-ms", -1, "exit if no record arrives for this many milliseconds")
+	f.StringVar(&t.group, "group", "", "consumer group to join and commit offsets for")
 	f.StringVar(&t.isolation, "isolation-level", "read_uncommitted", "read_uncommitted or read_committed")
-	f.BoolVar(&t.skip, "skip-message-on-error", false, "go on after a record that cannot be printed")
-	f.StringVar(&t.formatter, "formatter", "", "class that prints records: DefaultMessageFormatter, LoggingMessageFormatter or NoOpMessageFormatter")
-	f.StringVar(&t.keyClass, "key-deserializer", "", "class that reads keys: that of strings, bytes or numbers")
-	f.StringVar(&t.valueClass, "value-deserializer", "", "class that reads values")
+	f.BoolVar(&t.skip, "skip-message-on-error", false, "skip records that cannot be formatted instead of exiting")
+	f.StringVar(&t.formatter, "formatter", "", "formatter class: DefaultMessageFormatter, LoggingMessageFormatter or NoOpMessageFormatter")
+	f.StringVar(&t.keyClass, "key-deserializer", "", "deserializer class for keys (the built-in string, byte and number deserializers are supported)")
+	f.StringVar(&t.valueClass, "value-deserializer", "", "deserializer class for values")
 	t.addProperties(cmd, "consumer", "formatter", "KEY=VALUE: print.timestamp, print.key, print.offset, print.partition, print.headers, "+
 		"print.value, key.separator, line.separator, headers.separator, null.literal")
 	cmd.MarkFlagsOneRequired("topic", "include")
@@ -99,11 +99,11 @@ func (t *consumerTool) run(ctx context.Context, cmd *cobra.Command) error {
 	return err
 }
 
-// read prints records until there were enough, none came for the time of --timeout-ms,
-// ctx ends or the broker refuses it, none of which fails the tool.
+// read prints records until --max-messages is reached, --timeout-ms passes without a record, ctx is done, or the broker returns a fatal error. None
+// of these makes the tool fail.
 func (t *consumerTool) read(ctx context.Context, consumer *kgo.Client, show func(*kgo.Record) error, flush func() error) error {
 	last := time.Now()
-	for t.most < 0 || t.printed < t.most {
+	for t.maxMessages < 0 || t.printed < t.maxMessages {
 		fetches, over := t.poll(ctx, consumer, last)
 		if over {
 			return nil
@@ -121,7 +121,7 @@ func (t *consumerTool) read(ctx context.Context, consumer *kgo.Client, show func
 		if err := flush(); err != nil {
 			return err
 		}
-		if err := givesUp(fetches); err != nil {
+		if err := fatalFetchError(fetches); err != nil {
 			fmt.Fprintf(t.log, "ERROR Error processing message, terminating consumer process: %s\n", javaError(err, nil))
 			return nil
 		}
@@ -133,23 +133,22 @@ func (t *consumerTool) read(ctx context.Context, consumer *kgo.Client, show func
 	return nil
 }
 
-// poll waits for records. over says that none came since last for the time of --timeout-ms,
-// or that ctx has ended.
+// poll waits for records. over is true if no record arrived within --timeout-ms of last, or if ctx is done.
 func (t *consumerTool) poll(ctx context.Context, consumer *kgo.Client, last time.Time) (fetches kgo.Fetches, over bool) {
-	if t.patience >= 0 {
+	if t.timeoutMs >= 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, last.Add(time.Duration(t.patience)*time.Millisecond))
+		ctx, cancel = context.WithDeadline(ctx, last.Add(time.Duration(t.timeoutMs)*time.Millisecond))
 		defer cancel()
 	}
-	n := 500 // as Java's client takes at once
-	if t.most >= 0 {
-		n = int(min(int64(n), t.most-t.printed))
+	n := 500 // the Java consumer's default max.poll.records
+	if t.maxMessages >= 0 {
+		n = int(min(int64(n), t.maxMessages-t.printed))
 	}
 	fetches = consumer.PollRecords(ctx, n)
 	return fetches, ctx.Err() != nil && fetches.NumRecords() == 0
 }
 
-// damage is the error of records that cannot be read any more.
+// damage returns an error if the consumer has reached corrupt records that cannot be read.
 func (t *consumerTool) damage(ctx context.Context, consumer *kgo.Client, fetches kgo.Fetches) (err error) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		if err == nil {
@@ -159,9 +158,9 @@ func (t *consumerTool) damage(ctx context.Context, consumer *kgo.Client, fetches
 	return err
 }
 
-// givesUp is the error after which Java's consumer reads no more; nil: it goes on, as it
-// does after what may pass, and after it has lost its place in a group.
-func givesUp(fetches kgo.Fetches) error {
+// fatalFetchError returns the error that would stop the Java consumer, or nil if it would continue. The Java consumer continues after retriable errors and
+// after losing its group membership.
+func fatalFetchError(fetches kgo.Fetches) error {
 	for _, f := range fetches.Errors() {
 		var k *kerr.Error
 		if errors.As(f.Err, &k) && !k.Retriable && k != kerr.UnknownMemberID && k != kerr.IllegalGeneration {
@@ -207,7 +206,7 @@ func (t *consumerTool) options(client map[string]string) ([]kgo.Opt, error) {
 		return append(options, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.topic: {t.partition: at}})), nil
 	}
 	if t.group != "" {
-		// range is what Java's clients offer first, so that both can be in one group.
+		// Java consumers prefer the range assignor, so using it lets this tool share a group with them.
 		options = append(options, kgo.ConsumerGroup(t.group), kgo.AutoCommitMarks(), kgo.Balancers(kgo.RangeBalancer()))
 	}
 	if t.include != "" {
@@ -216,7 +215,7 @@ func (t *consumerTool) options(client map[string]string) ([]kgo.Opt, error) {
 	return append(options, kgo.ConsumeTopics(t.topic)), nil
 }
 
-// formatter makes the text of a record.
+// formatter converts a record to text.
 type formatter func(*kgo.Record) ([]byte, error)
 
 func newFormatter(class, keyClass, valueClass string, p map[string]string) (formatter, error) {
@@ -229,7 +228,7 @@ func newFormatter(class, keyClass, valueClass string, p map[string]string) (form
 		return nil, err
 	}
 	switch class[strings.LastIndexByte(class, '.')+1:] {
-	case "", "DefaultMessageFormatter", "LoggingMessageFormatter": // the latter logs besides
+	case "", "DefaultMessageFormatter", "LoggingMessageFormatter": // in Java, the latter also logs each record
 	case "NoOpMessageFormatter":
 		return func(*kgo.Record) ([]byte, error) { return nil, nil }, nil
 	default:
@@ -238,7 +237,7 @@ func newFormatter(class, keyClass, valueClass string, p map[string]string) (form
 	return defaultFormatter(p, key, value), nil
 }
 
-// defaultFormatter prints what the properties ask for (DefaultMessageFormatter).
+// defaultFormatter prints the fields that the properties select (DefaultMessageFormatter).
 func defaultFormatter(p map[string]string, key, value deserialize) formatter {
 	get := func(name, otherwise string) string {
 		if text, ok := p[name]; ok {
@@ -311,10 +310,10 @@ func headersText(r *kgo.Record, separator, null string) string {
 	return strings.Join(all, separator)
 }
 
-// deserialize makes text of a key or a value.
+// deserialize converts a key or value to text.
 type deserialize func([]byte) (string, error)
 
-// deserializer is the one of Apache's classes for simple types.
+// deserializer returns the equivalent of one of Apache Kafka's deserializer classes for simple types.
 func deserializer(class string) (deserialize, error) {
 	number := func(size int, text func(uint64) string) deserialize {
 		return func(b []byte) (string, error) {
@@ -346,7 +345,7 @@ func deserializer(class string) (deserialize, error) {
 	return nil, usageError(class + ": classes of Java do not run here; those of strings, bytes and numbers are known")
 }
 
-// javaFloat writes a number as Java's toString does: 1.0, 1.0E10.
+// javaFloat formats a number as Java's toString does, such as 1.0 or 1.0E10.
 func javaFloat(f float64, bits int) string {
 	if a := math.Abs(f); a == 0 || a >= 1e-3 && a < 1e7 {
 		text := strconv.FormatFloat(f, 'f', -1, bits)
@@ -358,7 +357,7 @@ func javaFloat(f float64, bits int) string {
 	text := strconv.FormatFloat(f, 'E', -1, bits)
 	mantissa, exponent, ok := strings.Cut(text, "E")
 	if !ok {
-		return strings.TrimPrefix(strings.Replace(text, "Inf", "Infinity", 1), "+") // NaN, too
+		return strings.TrimPrefix(strings.Replace(text, "Inf", "Infinity", 1), "+") // also handles NaN
 	}
 	if !strings.Contains(mantissa, ".") {
 		mantissa += ".0"

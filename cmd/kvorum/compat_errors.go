@@ -9,8 +9,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// javaClasses are the exceptions whose names are not those of the codes; scripts look
-// for them in what a tool prints (org.apache.kafka.common.protocol.Errors).
+// javaClasses lists the exceptions whose class name cannot be derived from the error code (org.apache.kafka.common.protocol.Errors). Scripts search a
+// tool's output for these names.
 var javaClasses = map[errors.Code]string{
 	errors.UnknownServerError:                 "UnknownServerException",
 	errors.CorruptMessage:                     "CorruptRecordException",
@@ -42,7 +42,7 @@ var javaClasses = map[errors.Code]string{
 	errors.InvalidRegularExpression:           "InvalidRegularExpression",
 }
 
-// javaClass is the name of the exception that Java's clients make of a code.
+// javaClass returns the exception class that Java clients throw for an error code.
 func javaClass(code errors.Code) string {
 	const in = "org.apache.kafka.common.errors."
 	if class, ok := javaClasses[code]; ok {
@@ -55,7 +55,7 @@ func javaClass(code errors.Code) string {
 	return in + class.String() + "Exception"
 }
 
-// javaError is an error as Java prints it, by the name of its class.
+// javaError formats an error as Java does, prefixed with its exception class.
 func javaError(err error, message *string) string {
 	var k *kerr.Error
 	if !stderrors.As(err, &k) {
@@ -64,7 +64,7 @@ func javaError(err error, message *string) string {
 	return javaClass(errors.Code(k.Code)) + ": " + serverText(err, message)
 }
 
-// serverText is what the broker said, or what the code means.
+// serverText returns the broker's error message, or the default message for the error code.
 func serverText(err error, message *string) string {
 	var k *kerr.Error
 	switch {
@@ -76,21 +76,20 @@ func serverText(err error, message *string) string {
 	return err.Error()
 }
 
-// answeredJavaError is javaError with what the broker has said, if it has.
-func answeredJavaError(err error) string {
-	var answered *answeredError
+// responseJavaError is like javaError, but takes the broker's message from err if it has one.
+func responseJavaError(err error) string {
+	var answered *responseError
 	if stderrors.As(err, &answered) {
 		return javaError(answered.err, answered.message)
 	}
 	return javaError(err, nil)
 }
 
-// answeredError is an error of a broker's answer. Tools print what it says, and log its
-// class.
-type answeredError struct {
+// responseError is an error from a broker's response. The tools print its message and log its exception class.
+type responseError struct {
 	err     error
 	message *string
 }
 
-func (e *answeredError) Error() string { return serverText(e.err, e.message) }
-func (e *answeredError) Unwrap() error { return e.err }
+func (e *responseError) Error() string { return serverText(e.err, e.message) }
+func (e *responseError) Unwrap() error { return e.err }

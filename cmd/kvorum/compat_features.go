@@ -16,9 +16,9 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// featuresTool is kafka-features.sh (FeatureCommand).
+// featuresTool implements kafka-features.sh (FeatureCommand).
 type featuresTool struct {
-	to                quorumTool // which nodes are asked, and how
+	to                quorumTool // connection options
 	node              int32
 	metadata, release string
 	features          []string
@@ -29,32 +29,32 @@ func compatFeatures() *cobra.Command {
 	var t featuresTool
 	const name = "kafka-features"
 	cmd := &cobra.Command{
-		Use: name, Short: name + ".sh: at which feature levels the cluster is", Args: cobra.NoArgs, RunE: needSubcommand,
+		Use: name, Short: "Manage feature levels (" + name + ".sh)", Args: cobra.NoArgs, RunE: needSubcommand,
 		Example: "  kvorum compat kafka-features --bootstrap-server 127.0.0.1:9092 describe",
 	}
 	flags := cmd.PersistentFlags()
-	flags.StringVar(&t.to.server, "bootstrap-server", "", "brokers, HOST:PORT separated by commas")
-	flags.StringVar(&t.to.controller, "bootstrap-controller", "", "controllers, HOST:PORT separated by commas")
+	flags.StringVar(&t.to.server, "bootstrap-server", "", "comma-separated broker addresses (HOST:PORT)")
+	flags.StringVar(&t.to.controller, "bootstrap-controller", "", "comma-separated controller addresses (HOST:PORT)")
 	flags.StringVar(&t.to.commandConfig, "command-config", "", commandConfigUsage)
 	addVersionFlag(cmd, compatVersion)
 	cmd.SetFlagErrorFunc(flagError(name, "kvorum cluster features"))
-	describe := t.command("describe", "Describe the levels", t.describe)
-	describe.Flags().Int32Var(&t.node, "node-id", admin.AnyNode, "the node to ask")
-	upgrade, downgrade := t.change("upgrade", "Raise levels"), t.change("downgrade", "Lower levels")
-	disable := t.change("disable", "Turn features off")
-	mapping := t.command("version-mapping", "Print the levels that a new cluster of a release has", t.versionMapping)
-	needs := t.command("feature-dependencies", "Print what a level needs", t.dependencies)
+	describe := t.command("describe", "Describe feature levels", t.describe)
+	describe.Flags().Int32Var(&t.node, "node-id", admin.AnyNode, "ID of the node to query")
+	upgrade, downgrade := t.change("upgrade", "Raise feature levels"), t.change("downgrade", "Lower feature levels")
+	disable := t.change("disable", "Disable features")
+	mapping := t.command("version-mapping", "Print the default feature levels of a release", t.versionMapping)
+	needs := t.command("feature-dependencies", "Print the dependencies of a feature level", t.dependencies)
 	for _, c := range []*cobra.Command{upgrade, downgrade, mapping} {
-		c.Flags().StringVar(&t.release, "release-version", "", "a release, as 4.4 or 4.4-IV2")
+		c.Flags().StringVar(&t.release, "release-version", "", "release version, such as 4.4 or 4.4-IV2")
 	}
 	for _, c := range []*cobra.Command{upgrade, downgrade} {
-		c.Flags().StringVar(&t.metadata, "metadata", "", "a release for metadata.version alone (deprecated)")
+		c.Flags().StringVar(&t.metadata, "metadata", "", "release version for metadata.version only (deprecated)")
 	}
 	for _, c := range []*cobra.Command{upgrade, downgrade, disable, needs} {
-		c.Flags().StringArrayVar(&t.features, "feature", nil, "FEATURE=LEVEL, or with disable FEATURE")
+		c.Flags().StringArrayVar(&t.features, "feature", nil, "feature and level as FEATURE=LEVEL; for disable, only FEATURE")
 	}
 	for _, c := range []*cobra.Command{downgrade, disable} {
-		c.Flags().BoolVar(&t.unsafe, "unsafe", false, "also if metadata is lost")
+		c.Flags().BoolVar(&t.unsafe, "unsafe", false, "downgrade even if metadata would be lost")
 	}
 	must(needs.MarkFlagRequired("feature"))
 	cmd.AddCommand(describe, upgrade, downgrade, disable, mapping, needs)
@@ -72,8 +72,8 @@ func (t *featuresTool) command(name, short string, run func(context.Context, *co
 	}
 }
 
-// inJava is an error in the words of Apache's tool.
-func inJava(format string, args ...any) error { return fmt.Errorf(format, args...) }
+// apacheError returns an error whose message copies the Apache Kafka tool.
+func apacheError(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
 func (t *featuresTool) describe(ctx context.Context, cmd *cobra.Command) error {
 	access, err := t.to.access()
@@ -81,7 +81,7 @@ func (t *featuresTool) describe(ctx context.Context, cmd *cobra.Command) error {
 		return err
 	}
 	if cmd.Flags().Changed("node-id") && t.node < 0 {
-		return inJava("Invalid node id %d: must be non-negative.", t.node)
+		return apacheError("Invalid node id %d: must be non-negative.", t.node)
 	}
 	address, err := access.NodeAddress(ctx, t.to.controller != "", t.node)
 	if err != nil {
@@ -108,7 +108,7 @@ func (t *featuresTool) describe(ctx context.Context, cmd *cobra.Command) error {
 	return nil
 }
 
-// javaLevel is a level as the tool prints it.
+// javaLevel formats a feature level as kafka-features.sh does.
 func javaLevel(feature string, level int16) string {
 	v := image.MetadataVersion(level)
 	switch {
@@ -120,7 +120,7 @@ func javaLevel(feature string, level int16) string {
 	return v.String()
 }
 
-// change is upgrade, downgrade or disable.
+// change creates the upgrade, downgrade or disable subcommand.
 func (t *featuresTool) change(name, short string) *cobra.Command {
 	cmd := t.command(name, short, func(ctx context.Context, cmd *cobra.Command) error {
 		levels, err := t.levels(cmd, name)
@@ -128,13 +128,13 @@ func (t *featuresTool) change(name, short string) *cobra.Command {
 			return err
 		}
 		if len(levels) == 0 {
-			return inJava("You must specify at least one feature to %s", name)
+			return apacheError("You must specify at least one feature to %s", name)
 		}
 		access, err := t.to.access()
 		if err != nil {
 			return err
 		}
-		who := admin.AnyNode // a broker hands it on
+		who := admin.AnyNode // any broker forwards the request to the controller
 		if t.to.controller != "" {
 			who = admin.ActiveController
 		}
@@ -155,7 +155,7 @@ func (t *featuresTool) change(name, short string) *cobra.Command {
 		}
 		return t.report(cmd, name, levels, resp)
 	})
-	cmd.Flags().BoolVar(&t.dryRun, "dry-run", false, "only ask whether it can be done")
+	cmd.Flags().BoolVar(&t.dryRun, "dry-run", false, "validate the change without applying it")
 	return cmd
 }
 
@@ -169,12 +169,12 @@ func (t *featuresTool) direction(name string) admin.Direction {
 	return admin.Lower
 }
 
-// levels are the levels that are asked for, by feature.
+// levels returns the requested level of each feature.
 func (t *featuresTool) levels(cmd *cobra.Command, name string) (map[string]int16, error) {
 	levels := map[string]int16{}
 	if t.release != "" {
 		if t.metadata != "" || len(t.features) > 0 {
-			return nil, inJava("Can not specify `release-version` with other feature flags.")
+			return nil, apacheError("Can not specify `release-version` with other feature flags.")
 		}
 		v, err := javaRelease(t.release)
 		if err != nil {
@@ -205,7 +205,7 @@ func (t *featuresTool) levels(cmd *cobra.Command, name string) (map[string]int16
 			}
 		}
 		if _, twice := levels[feature]; twice {
-			return nil, inJava("Feature %s was specified more than once.", feature)
+			return nil, apacheError("Feature %s was specified more than once.", feature)
 		}
 		levels[feature] = level
 	}
@@ -215,18 +215,17 @@ func (t *featuresTool) levels(cmd *cobra.Command, name string) (map[string]int16
 func nameAndLevel(text string) (string, int16, error) {
 	name, number, ok := strings.Cut(text, "=")
 	if !ok {
-		return "", 0, inJava("Can't parse feature=level string %s: equals sign not found.", text)
+		return "", 0, apacheError("Can't parse feature=level string %s: equals sign not found.", text)
 	}
 	number = strings.TrimSpace(number)
 	level, err := strconv.ParseInt(number, 10, 16)
 	if err != nil {
-		return "", 0, inJava("Can't parse feature=level string %s: unable to parse %s as a short.", text, number)
+		return "", 0, apacheError("Can't parse feature=level string %s: unable to parse %s as a short.", text, number)
 	}
 	return strings.TrimSpace(name), int16(level), nil
 }
 
-// javaRelease reads a release as MetadataVersion.fromVersionString does: what follows its first
-// two numbers does not count.
+// javaRelease parses a release version as MetadataVersion.fromVersionString does: it ignores everything after the first two numbers.
 func javaRelease(text string) (image.MetadataVersion, error) {
 	short := text
 	if parts := strings.Split(text, "."); len(parts) > 2 {
@@ -240,10 +239,10 @@ func javaRelease(text string) (image.MetadataVersion, error) {
 	for v := image.MinMetadataVersion; v <= image.MaxMetadataVersion; v++ {
 		known = append(known, v.String())
 	}
-	return 0, inJava("Unknown metadata.version '%s'. Supported metadata.version are: %s", text, strings.Join(known, ", "))
+	return 0, apacheError("Unknown metadata.version '%s'. Supported metadata.version are: %s", text, strings.Join(known, ", "))
 }
 
-// report has a line for each feature: all have changed, or none.
+// report prints one line per feature. The update is atomic, so all features have the same result.
 func (t *featuresTool) report(cmd *cobra.Command, name string, levels map[string]int16, resp *kmsg.UpdateFeaturesResponse) error {
 	refused := admin.FeaturesRefused(resp)
 	for _, feature := range slices.Sorted(maps.Keys(levels)) {
@@ -254,9 +253,9 @@ func (t *featuresTool) report(cmd *cobra.Command, name string, levels map[string
 		}
 		switch {
 		case refused != nil && t.dryRun:
-			fmt.Fprintf(cmd.OutOrStdout(), "Can not %s. %s\n", target, refusedInJava(refused, resp))
+			fmt.Fprintf(cmd.OutOrStdout(), "Can not %s. %s\n", target, controllerMessage(refused, resp))
 		case refused != nil:
-			fmt.Fprintf(cmd.OutOrStdout(), "Could not %s. %s\n", target, refusedInJava(refused, resp))
+			fmt.Fprintf(cmd.OutOrStdout(), "Could not %s. %s\n", target, controllerMessage(refused, resp))
 		case t.dryRun:
 			fmt.Fprintf(cmd.OutOrStdout(), "%s can be %s\n", feature, done)
 		default:
@@ -264,13 +263,13 @@ func (t *featuresTool) report(cmd *cobra.Command, name string, levels map[string
 		}
 	}
 	if refused != nil {
-		return inJava("%d out of %d operation(s) failed.", len(levels), len(levels))
+		return apacheError("%d out of %d operation(s) failed.", len(levels), len(levels))
 	}
 	return nil
 }
 
-// refusedInJava are the controller's words as they came.
-func refusedInJava(refused error, resp *kmsg.UpdateFeaturesResponse) string {
+// controllerMessage returns the controller's error message unchanged.
+func controllerMessage(refused error, resp *kmsg.UpdateFeaturesResponse) string {
 	if resp.ErrorMessage != nil {
 		return *resp.ErrorMessage
 	}
@@ -302,7 +301,7 @@ func (t *featuresTool) dependencies(_ context.Context, cmd *cobra.Command) error
 		if name == image.FeatureMetadataVersion {
 			v := image.MetadataVersion(level)
 			if v < image.MinMetadataVersion || v > image.MaxMetadataVersion {
-				return inJava("Unknown metadata.version %d", level)
+				return apacheError("Unknown metadata.version %d", level)
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "%s=%d (%s) has no dependencies.\n", name, level, v)
 			continue
@@ -311,9 +310,9 @@ func (t *featuresTool) dependencies(_ context.Context, cmd *cobra.Command) error
 		i := slices.IndexFunc(steps, func(s image.FeatureStep) bool { return s.Level == level })
 		switch {
 		case len(steps) == 0:
-			return inJava("Unknown feature: %s", name)
+			return apacheError("Unknown feature: %s", name)
 		case i < 0 && level != 0:
-			return inJava("No feature:%s with feature level %d", name, level)
+			return apacheError("No feature:%s with feature level %d", name, level)
 		case i < 0 || steps[i].Needs == 0:
 			fmt.Fprintf(cmd.OutOrStdout(), "%s=%d has no dependencies.\n", name, level)
 		default:

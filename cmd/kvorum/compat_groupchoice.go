@@ -10,11 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// lister lists the groups of a tool's types in one of the states, nil for all.
+// lister lists the groups of a tool's group types that are in one of the states. nil states match all groups.
 type lister func(ctx context.Context, states []string) ([]kmsg.ListGroupsResponseGroup, error)
 
-// takeState has the tool take the value of --state, which needs none, as a word behind the flag.
-func (t *groupsTool) takeState(cmd *cobra.Command) {
+// allowSeparateStateValue lets the optional value of --state follow the flag as a separate argument.
+func (t *groupsTool) allowSeparateStateValue(cmd *cobra.Command) {
 	run := cmd.RunE
 	cmd.Args = cobra.MaximumNArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -27,7 +27,7 @@ func (t *groupsTool) takeState(cmd *cobra.Command) {
 	}
 }
 
-// chooseGroups takes in all groups for --all-groups.
+// chooseGroups expands --all-groups to the list of all groups.
 func (t *groupsTool) chooseGroups(ctx context.Context, listed lister) error {
 	if !t.allGroups && len(t.groups) == 0 {
 		return usageError("--group or --all-groups is missing")
@@ -42,7 +42,8 @@ func (t *groupsTool) chooseGroups(ctx context.Context, listed lister) error {
 	return err
 }
 
-// chosenStates are those that --state names, nil for all; valid are the tool's, in its order.
+// chosenStates returns the states that --state specifies, or nil for all. valid lists the states that the tool accepts, in the order in which it
+// prints them.
 func (t *groupsTool) chosenStates(valid []string) (states []string, _ error) {
 	if t.state == "" || t.state == anyState {
 		return nil, nil
@@ -57,7 +58,7 @@ func (t *groupsTool) chosenStates(valid []string) (states []string, _ error) {
 	return states, nil
 }
 
-// listOneType is --list of the tools for groups of one type.
+// listOneType implements --list for the tools that handle a single group type.
 func (t *groupsTool) listOneType(ctx context.Context, valid []string, listed lister) error {
 	states, err := t.chosenStates(valid)
 	if err != nil {

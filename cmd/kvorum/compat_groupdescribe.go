@@ -18,11 +18,10 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// shownGroup is a group as --describe shows it, whichever of the two protocols of consumers
-// it has.
+// shownGroup is a group as --describe shows it, for both the classic and the consumer protocol.
 type shownGroup struct {
 	kadm.DescribedGroupLag
-	epoch, targetEpoch string // "-": the classic protocol has none
+	epoch, targetEpoch string // "-" for the classic protocol, which has no epochs
 	consumers          []shownConsumer
 }
 
@@ -31,15 +30,15 @@ type shownConsumer struct {
 	instance         *string
 	epoch            string
 	assigned, target kadm.TopicsSet
-	classic          bool // it speaks the classic protocol
+	classic          bool // the member uses the classic protocol
 }
 
-// described are groups with what they have read; those that are not there have an error.
+// described returns the groups with their committed offsets. A group that does not exist has an error.
 func (t *groupsTool) described(ctx context.Context, names []string) ([]shownGroup, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
-	lags, err := t.admin.Lag(ctx, slices.Clone(names)...) // it puts them into another order
+	lags, err := t.admin.Lag(ctx, slices.Clone(names)...) // Lag reorders its argument
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +75,7 @@ func classicGroup(l kadm.DescribedGroupLag) shownGroup {
 	return g
 }
 
-// consumerGroup is a group of the protocol of KIP-848, which DescribeGroups does not know.
+// consumerGroup describes a group that uses the KIP-848 consumer protocol, which DescribeGroups does not support.
 func (t *groupsTool) consumerGroup(ctx context.Context, name string) (shownGroup, error) {
 	found, err := t.admin.DescribeConsumerGroups(ctx, name)
 	if err = cmp.Or(err, found.Error()); err != nil {
@@ -117,7 +116,7 @@ func (t *groupsTool) consumerGroup(ctx context.Context, name string) (shownGroup
 	return g, nil
 }
 
-// take adds a member, and notes what it reads.
+// take adds a member and records it as the owner of its partitions.
 func (g *shownGroup) take(m *kadm.ConsumerGroupMember) {
 	g.consumers = append(g.consumers, shownConsumer{
 		id: m.MemberID, host: m.ClientHost, client: m.ClientID, instance: m.InstanceID, epoch: strconv.Itoa(int(m.MemberEpoch)),
@@ -157,24 +156,24 @@ func (t *groupsTool) runDescribe(cmd *cobra.Command, g *shownGroup) error {
 
 func (t *groupsTool) offsetRows(g *shownGroup) [][]string {
 	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "CURRENT-OFFSET", "LOG-END-OFFSET", "LAG", "CONSUMER-ID", "HOST", "CLIENT-ID"}}
-	for _, p := range g.byReader() {
+	for _, p := range g.sortedByConsumer() {
 		if p.Commit.At < 0 && p.Member == nil {
-			continue // another partition of the topic has an offset
+			continue // listed only because another partition of the topic has an offset
 		}
 		member, host, client := "-", "-", "-"
 		if p.Member != nil {
 			member, host, client = p.Member.MemberID, p.Member.ClientHost, p.Member.ClientID
 		}
-		lag := known(p.Lag)
+		lag := numberOrDash(p.Lag)
 		if p.Commit.At < 0 {
 			lag = "-"
 		}
 		if p.End.Err != nil {
 			p.End.Offset = -1
 		}
-		row := []string{g.Group, p.Topic, strconv.Itoa(int(p.Partition)), known(p.Commit.At), known(p.End.Offset), lag, member, host, client}
+		row := []string{g.Group, p.Topic, strconv.Itoa(int(p.Partition)), numberOrDash(p.Commit.At), numberOrDash(p.End.Offset), lag, member, host, client}
 		if t.verbose {
-			row = slices.Insert(row, 3, known(int64(p.Commit.LeaderEpoch)))
+			row = slices.Insert(row, 3, numberOrDash(int64(p.Commit.LeaderEpoch)))
 		}
 		rows = append(rows, row)
 	}
@@ -184,9 +183,8 @@ func (t *groupsTool) offsetRows(g *shownGroup) [][]string {
 	return rows
 }
 
-// byReader are the partitions, those first whose consumer has most of them, and at the end
-// those that nobody reads.
-func (g *shownGroup) byReader() []kadm.GroupMemberLag {
+// sortedByConsumer returns the partitions ordered by how many partitions their consumer owns, in descending order. Unassigned partitions come last.
+func (g *shownGroup) sortedByConsumer() []kadm.GroupMemberLag {
 	sorted, reads := g.Lag.Sorted(), map[string]int{}
 	reader := func(p kadm.GroupMemberLag) string {
 		if p.Member == nil {
@@ -205,8 +203,8 @@ func (g *shownGroup) byReader() []kadm.GroupMemberLag {
 	return sorted
 }
 
-// memberRows have the column of static members only where there are some, and that of who
-// speaks the newer protocol only where some do and others do not.
+// memberRows returns the table of members. It has a GROUP-INSTANCE-ID column only if the group has static members, and an UPGRADED column only if the
+// members use both protocols.
 func (t *groupsTool) memberRows(g *shownGroup) [][]string {
 	static := slices.ContainsFunc(g.consumers, func(c shownConsumer) bool { return c.instance != nil })
 	head := []string{"GROUP", "CONSUMER-ID", "HOST", "CLIENT-ID", "#PARTITIONS"}
@@ -239,7 +237,7 @@ func (t *groupsTool) memberRows(g *shownGroup) [][]string {
 	return rows
 }
 
-// assignmentText is TOPIC:PARTITION,PARTITION;TOPIC:PARTITION, or a dash for nothing.
+// assignmentText formats an assignment as TOPIC:PARTITION,PARTITION;TOPIC:PARTITION, or as a dash if it is empty.
 func assignmentText(set kadm.TopicsSet) string {
 	var topics []string
 	for topic, partitions := range set {

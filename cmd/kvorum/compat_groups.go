@@ -15,7 +15,7 @@ import (
 	"kvorum/broker/group/consumer"
 )
 
-// groupsTool is kafka-consumer-groups.sh (ConsumerGroupCommand).
+// groupsTool implements kafka-consumer-groups.sh (ConsumerGroupCommand).
 type groupsTool struct {
 	compatTool
 	list, describe, remove, members, offsets, allGroups bool
@@ -26,19 +26,19 @@ type groupsTool struct {
 	reset                                               offsetsReset
 }
 
-// anyState is --state or --type without a value.
+// anyState is the value of --state or --type if the flag is given without one.
 const anyState = "*"
 
 func compatGroups() *cobra.Command {
 	var t groupsTool
-	cmd := t.command("kafka-consumer-groups", "kafka-consumer-groups.sh: list, describe and delete groups, and set their offsets", "kvorum group",
+	cmd := t.command("kafka-consumer-groups", "List, describe and delete consumer groups, and reset offsets (kafka-consumer-groups.sh)", "kvorum group",
 		"  kvorum compat kafka-consumer-groups --bootstrap-server 127.0.0.1:9092 --list\n"+
 			"  kvorum compat kafka-consumer-groups --bootstrap-server 127.0.0.1:9092 --describe --group billing\n"+
 			"  kvorum compat kafka-consumer-groups --bootstrap-server 127.0.0.1:9092 --reset-offsets --group billing --topic orders --to-earliest --execute",
 		t.run)
 	run := cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if cmd.Flags().Changed("validate-regex") { // the only action that asks nobody
+		if cmd.Flags().Changed("validate-regex") { // the only action that does not connect to a broker
 			cmd.Flag("bootstrap-server").Annotations = nil
 		}
 		return cobra.MaximumNArgs(2)(cmd, args)
@@ -47,7 +47,7 @@ func compatGroups() *cobra.Command {
 		if cmd.Flags().Changed("validate-regex") {
 			return validateExpression(cmd, t.expression)
 		}
-		for _, value := range args { // of --state or --type, which need none
+		for _, value := range args { // optional values of --state or --type
 			types := strings.Contains("classic,consumer", strings.ToLower(value))
 			switch {
 			case t.kind == anyState && (types || t.state != anyState):
@@ -61,37 +61,37 @@ func compatGroups() *cobra.Command {
 		return run(cmd, nil)
 	}
 	f := cmd.Flags()
-	f.StringVar(&t.expression, "validate-regex", "", "say whether this is a regular expression that a consumer can subscribe by")
+	f.StringVar(&t.expression, "validate-regex", "", "check whether a regular expression is valid for a consumer subscription")
 	actionsOr(cmd, []string{"validate-regex"},
 		action{&t.list, "list", "list groups"},
 		action{&t.describe, "describe", "describe groups"},
 		action{&t.remove, "delete", "delete groups"},
-		action{&t.reset.reset, "reset-offsets", "set the offsets of groups without members"},
-		action{&t.reset.remove, "delete-offsets", "delete the offsets of topics"},
+		action{&t.reset.reset, "reset-offsets", "reset the offsets of inactive groups"},
+		action{&t.reset.remove, "delete-offsets", "delete a group's committed offsets for topics"},
 	)
 	t.reset.add(cmd)
-	f.BoolVar(&t.members, "members", false, "describe the members")
-	f.BoolVar(&t.offsets, "offsets", false, "describe the offsets (the default)")
-	f.BoolVar(&t.allGroups, "all-groups", false, "all groups")
-	f.StringArrayVar(&t.groups, "group", nil, "group; may be given more than once")
-	f.StringVar(&t.state, "state", "", "describe or list the states; with --list also states, separated by commas")
+	f.BoolVar(&t.members, "members", false, "with --describe, show members")
+	f.BoolVar(&t.offsets, "offsets", false, "with --describe, show offsets and lag (the default)")
+	f.BoolVar(&t.allGroups, "all-groups", false, "apply to all consumer groups")
+	f.StringArrayVar(&t.groups, "group", nil, "group ID (repeatable)")
+	f.StringVar(&t.state, "state", "", "show the group state; with --list, optionally filter by comma-separated states")
 	f.Lookup("state").NoOptDefVal = anyState
-	f.StringVar(&t.kind, "type", "", "list the types; also only groups of the type classic or consumer")
+	f.StringVar(&t.kind, "type", "", "with --list, show the group type; optionally filter by type: classic or consumer")
 	f.Lookup("type").NoOptDefVal = anyState
-	f.BoolVar(&t.verbose, "verbose", false, "describe with epochs and assignments, too")
-	f.Int64Var(&t.timeout, "timeout", 30000, "milliseconds to wait for answers")
+	f.BoolVar(&t.verbose, "verbose", false, "with --describe, also show epochs and assignments")
+	f.Int64Var(&t.timeout, "timeout", 30000, "timeout in milliseconds")
 	cmd.MarkFlagsMutuallyExclusive("members", "offsets", "state")
 	return cmd
 }
 
-// validateExpression says what brokers would make of a regular expression. kvorum's also refuse
-// what would cost them too much.
+// validateExpression prints whether brokers would accept a regular expression. kvorum brokers also reject expressions that are too expensive to
+// evaluate.
 func validateExpression(cmd *cobra.Command, e string) error {
-	said := "is valid."
+	verdict := "is valid."
 	if why := consumer.Wrong(e); why != "" {
-		said = "is invalid: " + why + "."
+		verdict = "is invalid: " + why + "."
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "The regular expression `%s` %s\n", e, said)
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "The regular expression `%s` %s\n", e, verdict)
 	return err
 }
 
@@ -125,7 +125,7 @@ func (t *groupsTool) run(ctx context.Context, cmd *cobra.Command) error {
 			}
 			fmt.Fprintf(t.out, "\nError: Executing consumer group command failed due to %s\n", text)
 			fmt.Fprintf(cmd.ErrOrStderr(), "java.util.concurrent.ExecutionException: %s\nCaused by: %s\n", text, text)
-			continue // the tool ends with 0
+			continue // the Apache Kafka tool exits with status 0
 		}
 		if err := t.runDescribe(cmd, g); err != nil {
 			return err
@@ -134,7 +134,7 @@ func (t *groupsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	return nil
 }
 
-// groupStates are what --state may name, in the tool's order.
+// groupStates lists the valid values of --state, in the order in which the Apache Kafka tool prints them.
 var groupStates = []string{"CompletingRebalance", "PreparingRebalance", "Reconciling", "Empty", "Assigning", "Stable", "Dead"}
 
 func (t *groupsTool) runList(ctx context.Context) error {
@@ -172,14 +172,14 @@ func (t *groupsTool) runList(ctx context.Context) error {
 	return nil
 }
 
-// typeOf is Classic or Consumer; brokers before Kafka 3.8 know only the former.
+// typeOf returns the capitalized group type, such as Classic or Consumer. Brokers before Kafka 3.8 have only classic groups.
 func typeOf(g *kmsg.ListGroupsResponseGroup) string {
 	kind := cmp.Or(g.GroupType, "classic")
 	return strings.ToUpper(kind[:1]) + strings.ToLower(kind[1:])
 }
 
-// listed are the groups of all brokers in one of the states, and of the types of --type. Those
-// of share consumers, Kafka Streams and Connect have tools of their own.
+// listed returns the groups on all brokers that match the states and --type. It omits share, Kafka Streams and Connect groups, which have their own
+// tools.
 func (t *groupsTool) listed(ctx context.Context, states []string) ([]kmsg.ListGroupsResponseGroup, error) {
 	types := []string{"classic", "consumer"}
 	if t.kind != "" && t.kind != anyState {

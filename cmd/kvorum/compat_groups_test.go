@@ -17,8 +17,8 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// All groups may be none: monitoring asks a new cluster, too.
-func TestCompatAllGroupsOfNone(t *testing.T) {
+// TestCompatAllGroupsWithoutGroups checks that --all-groups works without any groups, because monitoring scripts also run against new clusters.
+func TestCompatAllGroupsWithoutGroups(t *testing.T) {
 	broker := kvorumtest.Start(t)
 	for what, want := range map[string]string{
 		"--describe": "",
@@ -31,8 +31,8 @@ func TestCompatAllGroupsOfNone(t *testing.T) {
 	}
 }
 
-// TestCompatConsumerGroup: a group of the newer protocol is shown with what only it has, and
-// its offsets are not moved while somebody reads.
+// TestCompatConsumerGroup checks that a KIP-848 group is described with its protocol-specific fields, and that its offsets cannot be reset while it
+// has members.
 func TestCompatConsumerGroup(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -79,7 +79,7 @@ func TestCompatConsumerGroup(t *testing.T) {
 	}
 }
 
-// TestCompatValidateRegex asks no broker.
+// TestCompatValidateRegex checks --validate-regex, which does not connect to a broker.
 func TestCompatValidateRegex(t *testing.T) {
 	for e, want := range map[string]string{
 		"orders-.*":            "The regular expression `orders-.*` is valid.\n",
@@ -97,8 +97,8 @@ func TestCompatValidateRegex(t *testing.T) {
 	}
 }
 
-// TestCompatGroupsOfAllKinds: kafka-groups.sh has every kind, kafka-streams-groups.sh its own, which
-// it describes, moves and deletes.
+// TestCompatGroupsOfAllKinds checks that kafka-groups lists groups of every type, and that kafka-streams-groups lists, describes, resets and deletes
+// only streams groups.
 func TestCompatGroupsOfAllKinds(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -108,7 +108,7 @@ func TestCompatGroupsOfAllKinds(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	for topic, partitions := range map[string]int32{"orders": 2, "rates": 1} { // one task reads both, the other one orders alone
+	for topic, partitions := range map[string]int32{"orders": 2, "rates": 1} { // one task reads both topics, and the other reads only orders
 		if _, err := kadm.NewClient(client).CreateTopic(ctx, partitions, 1, nil, topic); err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +151,7 @@ func TestCompatGroupsOfAllKinds(t *testing.T) {
 			t.Errorf("%s: %d %q\n%s\nwant %s", line, r.code, said, r.stderr, want)
 		}
 	}
-	for beat(); ctx.Err() == nil; beat() { // until the broker has made the topic, and the first delay is over
+	for beat(); ctx.Err() == nil; beat() { // until the broker has created the changelog topic and the initial rebalance delay has passed
 		d, err := kadm.NewClient(client).ListTopics(ctx, "enricher-counts-changelog")
 		if r := kvorum(t, "compat", "kafka-streams-groups", "--bootstrap-server", broker, "--list", "--state"); err == nil &&
 			d["enricher-counts-changelog"].Err == nil && strings.Contains(r.stdout, "Stable") {
@@ -187,7 +187,7 @@ func TestCompatGroupsOfAllKinds(t *testing.T) {
 	check("kafka-streams-groups --group old --delete", `Error: Deletion of some streams groups failed: .* does not exist or is not a streams group.`)
 }
 
-// TestCompatGroupWithoutALeader: a partition without a leader has no end, and is there all the same (KAFKA-19435).
+// TestCompatGroupWithoutALeader checks that a partition without a leader is still listed, with an unknown log end offset (KAFKA-19435).
 func TestCompatGroupWithoutALeader(t *testing.T) {
 	g := &shownGroup{DescribedGroupLag: kadm.DescribedGroupLag{Group: "g", Lag: kadm.GroupLag{"orders": {0: {
 		Topic: "orders", Commit: kadm.Offset{At: 7}, End: kadm.ListedOffset{Err: kerr.LeaderNotAvailable}, Lag: -1,

@@ -17,27 +17,27 @@ import (
 	"kvorum/internal/textfile"
 )
 
-// offsetsTool is kafka-get-offsets.sh (GetOffsetShell).
+// offsetsTool implements kafka-get-offsets.sh (GetOffsetShell).
 type offsetsTool struct {
 	compatTool
 	topic, topicPartitions, partitions, time string
 	excludeInternal                          bool
 }
 
-// offsetTimes are the timestamps that stand for places (ListOffsetsRequest).
+// offsetTimes maps names to the special timestamps of ListOffsetsRequest.
 var offsetTimes = map[string]int64{"latest": -1, "earliest": -2, "max-timestamp": -3, "earliest-local": -4, "latest-tiered": -5, "earliest-pending-upload": -6}
 
 func compatGetOffsets() *cobra.Command {
 	var t offsetsTool
-	cmd := t.command("kafka-get-offsets", "kafka-get-offsets.sh: the offsets of partitions", "kvorum topic",
+	cmd := t.command("kafka-get-offsets", "Print partition offsets (kafka-get-offsets.sh)", "kvorum topic",
 		"  kvorum compat kafka-get-offsets --bootstrap-server 127.0.0.1:9092 --topic orders\n"+
 			"  kvorum compat kafka-get-offsets --bootstrap-server 127.0.0.1:9092 --topic-partitions 'orders:0-2,pay.*:1' --time earliest", t.run)
-	cmd.Flags().StringVar(&t.topic, "topic", "", "pattern of topics")
-	cmd.Flags().StringVar(&t.topicPartitions, "topic-partitions", "", "PATTERN:PARTITIONS, separated by commas")
-	cmd.Flags().StringVar(&t.partitions, "partitions", "", "partitions of --topic, separated by commas")
+	cmd.Flags().StringVar(&t.topic, "topic", "", "topic name or regular expression")
+	cmd.Flags().StringVar(&t.topicPartitions, "topic-partitions", "", "comma-separated PATTERN:PARTITIONS filters")
+	cmd.Flags().StringVar(&t.partitions, "partitions", "", "comma-separated partitions of --topic")
 	cmd.Flags().StringVar(&t.time, "time", "latest",
-		"milliseconds since 1970, -1 to -6, latest, earliest, max-timestamp, earliest-local, latest-tiered, earliest-pending-upload")
-	cmd.Flags().BoolVar(&t.excludeInternal, "exclude-internal-topics", false, "leave internal topics out")
+		"timestamp in Unix milliseconds, -1 to -6, latest, earliest, max-timestamp, earliest-local, latest-tiered or earliest-pending-upload")
+	cmd.Flags().BoolVar(&t.excludeInternal, "exclude-internal-topics", false, "exclude internal topics")
 	cmd.MarkFlagsMutuallyExclusive("topic", "topic-partitions")
 	cmd.MarkFlagsMutuallyExclusive("partitions", "topic-partitions")
 	return cmd
@@ -83,7 +83,7 @@ func (t *offsetsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	return nil
 }
 
-// wanted reads which partitions are asked for.
+// wanted parses the topic and partition options into a filter.
 func (t *offsetsTool) wanted() (func(string, int32) bool, error) {
 	list := t.topicPartitions
 	if list == "" {
@@ -137,8 +137,8 @@ func (t *offsetsTool) wanted() (func(string, int32) bool, error) {
 	}, nil
 }
 
-// listed asks the leaders. kadm gives the end where there is no record of a time,
-// which the tool does not print, so that the request is made here.
+// listed sends ListOffsets to the partition leaders. It does not use kadm, which returns the log end offset if no record matches a timestamp; the
+// Apache Kafka tool prints nothing in that case.
 func (t *offsetsTool) listed(ctx context.Context, chosen []kadm.PartitionDetail, at int64) (map[string]map[int32]int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
@@ -159,7 +159,7 @@ func (t *offsetsTool) listed(ctx context.Context, chosen []kadm.PartitionDetail,
 			return nil, shard.Err
 		}
 		for _, topic := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
-			if found[topic.Topic] == nil { // each leader answers for its partitions
+			if found[topic.Topic] == nil { // each leader responds only for its own partitions
 				found[topic.Topic] = map[int32]int64{}
 			}
 			for _, p := range topic.Partitions {
@@ -173,7 +173,7 @@ func (t *offsetsTool) listed(ctx context.Context, chosen []kadm.PartitionDetail,
 	return found, nil
 }
 
-// recordsTool is kafka-delete-records.sh (DeleteRecordsCommand).
+// recordsTool implements kafka-delete-records.sh (DeleteRecordsCommand).
 type recordsTool struct {
 	compatTool
 	file string
@@ -181,9 +181,9 @@ type recordsTool struct {
 
 func compatDeleteRecords() *cobra.Command {
 	var t recordsTool
-	cmd := t.command("kafka-delete-records", "kafka-delete-records.sh: delete records before offsets", "kvorum topic trim",
+	cmd := t.command("kafka-delete-records", "Delete records before given offsets (kafka-delete-records.sh)", "kvorum topic trim",
 		"  kvorum compat kafka-delete-records --bootstrap-server 127.0.0.1:9092 --offset-json-file offsets.json", t.run)
-	cmd.Flags().StringVar(&t.file, "offset-json-file", "", `{"version":1,"partitions":[{"topic":...,"partition":...,"offset":...}]}`)
+	cmd.Flags().StringVar(&t.file, "offset-json-file", "", `JSON file: {"version":1,"partitions":[{"topic":...,"partition":...,"offset":...}]}`)
 	must(cmd.MarkFlagRequired("offset-json-file"))
 	return cmd
 }

@@ -18,7 +18,7 @@ import (
 	"kvorum/internal/textfile"
 )
 
-// producerTool is kafka-console-producer.sh (ConsoleProducer).
+// producerTool implements kafka-console-producer.sh (ConsoleProducer).
 type producerTool struct {
 	consoleTool
 	topic, codec, acks string
@@ -27,29 +27,28 @@ type producerTool struct {
 
 func compatProducer() *cobra.Command {
 	t := producerTool{consoleTool: consoleTool{compatTool: compatTool{endless: true}}}
-	t.before = func() error { return t.takeWords("producer", "reader", "Warning:") }
-	cmd := t.command("kafka-console-producer", "kafka-console-producer.sh: write a record for each line", "kvorum topic produce",
+	t.before = func() error { return t.loadProperties("producer", "reader", "Warning:") }
+	cmd := t.command("kafka-console-producer", "Produce one record for each line of standard input (kafka-console-producer.sh)", "kvorum topic produce",
 		"  kvorum compat kafka-console-producer --bootstrap-server 127.0.0.1:9092 --topic orders < lines.txt\n"+
 			"  kvorum compat kafka-console-producer --bootstrap-server 127.0.0.1:9092 --topic orders --reader-property parse.key=true "+
 			"--reader-property key.separator=:", t.run)
 	f := cmd.Flags()
-	f.StringVar(&t.topic, "topic", "", "the topic")
-	f.StringVar(&t.codec, "compression-codec", "none", "none, gzip, snappy, lz4 or zstd; gzip without a value")
+	f.StringVar(&t.topic, "topic", "", "topic to produce to")
+	f.StringVar(&t.codec, "compression-codec", "none", "compression codec: none, gzip, snappy, lz4 or zstd (gzip if no value is given)")
 	f.Lookup("compression-codec").NoOptDefVal = "gzip"
-	f.StringVar(&t.acks, "request-required-acks", "-1", "-1 or all, 1 or 0")
-	f.BoolVar(&t.sync, "sync", false, "wait for each record, and end with 1 at the first that is refused")
+	f.StringVar(&t.acks, "request-required-acks", "-1", "required acks: all (or -1), 1 or 0")
+	f.BoolVar(&t.sync, "sync", false, "send records one at a time, and exit with status 1 on the first failure")
 	t.addProperties(cmd, "producer", "reader",
 		"KEY=VALUE: parse.key, key.separator, parse.headers, headers.delimiter, headers.separator, headers.key.separator, ignore.error, null.marker")
 	t.ignore(cmd, "batch-size", "max-partition-memory-bytes", "message-send-max-retries", "retry-backoff-ms", "timeout", "request-timeout-ms",
 		"metadata-expiry-ms", "max-block-ms", "max-memory-bytes", "socket-buffer-size")
 	must(cmd.MarkFlagRequired("topic"))
-	takeValue(cmd, &t.codec, "compression-codec")
+	allowSeparateValue(cmd, &t.codec, "compression-codec")
 	return cmd
 }
 
-// takeValue lets the value of a flag that needs none stand behind a blank, as Java's
-// tools take it.
-func takeValue(cmd *cobra.Command, value *string, flag string) {
+// allowSeparateValue lets the optional value of a flag follow it as a separate argument, as in the Java tools.
+func allowSeparateValue(cmd *cobra.Command, value *string, flag string) {
 	run, alone := cmd.RunE, cmd.Flags().Lookup(flag).NoOptDefVal
 	cmd.Args = cobra.MaximumNArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -80,7 +79,7 @@ func (t *producerTool) run(ctx context.Context, cmd *cobra.Command) error {
 	return t.write(ctx, cmd, producer, reader)
 }
 
-// write makes records of the lines of the input, and waits for their answers.
+// write produces one record per input line and waits for the acknowledgments.
 func (t *producerTool) write(ctx context.Context, cmd *cobra.Command, producer *kgo.Client, reader *lineReader) error {
 	in := lines(textfile.Lines(cmd.InOrStdin()))
 	prompt := isTerminal(cmd.InOrStdin()) && isTerminal(t.out)
@@ -101,7 +100,7 @@ func (t *producerTool) write(ctx context.Context, cmd *cobra.Command, producer *
 			}
 			continue
 		}
-		// As Apache's tool: what is refused is told, and the others are written.
+		// Like the Apache Kafka tool, report a rejected record and continue with the rest.
 		producer.Produce(ctx, r, func(r *kgo.Record, err error) {
 			if err != nil {
 				fmt.Fprintf(cmd.ErrOrStderr(), "ERROR Error when sending message to topic %s with key: %s, value: %s with error: %v\n",
@@ -124,8 +123,8 @@ var consoleCodecs = map[string]kgo.CompressionCodec{"none": kgo.NoCompression(),
 
 var consoleAcks = map[string]kgo.Acks{"-1": kgo.AllISRAcks(), "all": kgo.AllISRAcks(), "1": kgo.LeaderAck(), "0": kgo.NoAck()}
 
-// consoleDelivery is delivery.timeout.ms of Java's producer.
-const consoleDelivery = 2 * time.Minute
+// consoleDeliveryTimeout is the Java producer's default delivery.timeout.ms.
+const consoleDeliveryTimeout = 2 * time.Minute
 
 func (t *producerTool) options(cmd *cobra.Command, client map[string]string) ([]kgo.Opt, error) {
 	acks := t.acks
@@ -144,7 +143,7 @@ func (t *producerTool) options(cmd *cobra.Command, client map[string]string) ([]
 		return nil, usageError(fmt.Sprintf("max.request.size %s is no size of at least 1024 bytes", client["max.request.size"]))
 	}
 	options := []kgo.Opt{
-		kgo.RequiredAcks(required), kgo.ProducerBatchCompression(codec), kgo.AllowAutoTopicCreation(), kgo.RecordDeliveryTimeout(consoleDelivery),
+		kgo.RequiredAcks(required), kgo.ProducerBatchCompression(codec), kgo.AllowAutoTopicCreation(), kgo.RecordDeliveryTimeout(consoleDeliveryTimeout),
 		kgo.ProducerBatchMaxBytes(int32(largest)), kgo.BrokerMaxWriteBytes(int32(max(100<<20, largest))),
 		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), kgo.ClientID(cmp.Or(client["client.id"], "console-producer")),
 	}
@@ -154,13 +153,13 @@ func (t *producerTool) options(cmd *cobra.Command, client map[string]string) ([]
 	return options, nil
 }
 
-// largestLine bounds a line of the input: no broker takes a record as large.
-const largestLine = 1 << 30
+// maxLineBytes limits the length of an input line. No broker accepts a record this large.
+const maxLineBytes = 1 << 30
 
-// lines reads lines that end as Java takes them: with \n, \r\n or \r.
+// lines returns a scanner for lines that end with \n, \r\n or \r, as in Java.
 func lines(from io.Reader) *bufio.Scanner {
 	s := bufio.NewScanner(from)
-	s.Buffer(make([]byte, 64<<10), largestLine)
+	s.Buffer(make([]byte, 64<<10), maxLineBytes)
 	s.Split(func(data []byte, atEOF bool) (int, []byte, error) {
 		i := bytes.IndexAny(data, "\r\n")
 		switch {
@@ -181,12 +180,12 @@ func lines(from io.Reader) *bufio.Scanner {
 	return s
 }
 
-// lineReader makes records of lines (LineMessageReader).
+// lineReader converts lines to records (LineMessageReader).
 type lineReader struct {
 	topic                                                   string
 	parseKey, parseHeaders, ignoreError                     bool
 	keySeparator, delimiter, headersSeparator, keyOfHeaders string
-	null                                                    *string // what stands for null
+	null                                                    *string // null.marker, if set
 	line                                                    int
 }
 
@@ -225,7 +224,7 @@ func newLineReader(topic string, p map[string]string) (*lineReader, error) {
 
 func (l *lineReader) isNull(text string) bool { return l.null != nil && *l.null == text }
 
-// bytes are those of a text, or nil if it stands for null.
+// bytes returns text as bytes, or nil if text is the null marker.
 func (l *lineReader) bytes(text string) []byte {
 	if l.isNull(text) {
 		return nil
@@ -239,7 +238,7 @@ func (l *lineReader) record(text string) (*kgo.Record, error) {
 	if l.parseHeaders {
 		headers, rest, ok := strings.Cut(line, l.delimiter)
 		if !ok && !l.ignoreError {
-			//lint:ignore ST1005 Apache's words
+			//lint:ignore ST1005 the message matches Apache Kafka's
 			return nil, fmt.Errorf("No headers delimiter found on line number %d: '%s'", l.line, text)
 		}
 		if ok {
@@ -254,7 +253,7 @@ func (l *lineReader) record(text string) (*kgo.Record, error) {
 	if l.parseKey {
 		key, rest, ok := strings.Cut(line, l.keySeparator)
 		if !ok && !l.ignoreError {
-			//lint:ignore ST1005 Apache's words
+			//lint:ignore ST1005 the message matches Apache Kafka's
 			return nil, fmt.Errorf("No key separator found on line number %d: '%s'", l.line, text)
 		}
 		if ok {
@@ -272,10 +271,10 @@ func (l *lineReader) headers(r *kgo.Record, text string) error {
 		case !ok && l.ignoreError:
 			r.Headers = append(r.Headers, kgo.RecordHeader{Key: pair})
 		case !ok:
-			//lint:ignore ST1005 Apache's words
+			//lint:ignore ST1005 the message matches Apache Kafka's
 			return fmt.Errorf("No header key separator found in pair '%s' on line number %d", pair, l.line)
 		case l.isNull(key):
-			//lint:ignore ST1005 Apache's words
+			//lint:ignore ST1005 the message matches Apache Kafka's
 			return fmt.Errorf("Header keys should not be equal to the null marker '%s' as they can't be null", key)
 		default:
 			r.Headers = append(r.Headers, kgo.RecordHeader{Key: key, Value: l.bytes(value)})

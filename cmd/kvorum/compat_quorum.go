@@ -19,30 +19,30 @@ import (
 	"kvorum/node"
 )
 
-// quorumTool is kafka-metadata-quorum.sh (MetadataQuorumCommand). Its words come
-// before or after `describe`.
+// quorumTool implements kafka-metadata-quorum.sh (MetadataQuorumCommand). Its connection options can come before or after the subcommand.
 type quorumTool struct {
 	server, controller, commandConfig  string
 	status, replication, humanReadable bool
 }
 
-// quorumReplica is one copy of the log as the answer has it.
+// quorumReplica is one replica of the metadata log in a DescribeQuorum response.
 type quorumReplica = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
 
 func compatQuorum() *cobra.Command {
 	var t quorumTool
 	const name = "kafka-metadata-quorum"
-	cmd := &cobra.Command{Use: name, Short: name + ".sh: the controllers and their log", Args: cobra.NoArgs, RunE: needSubcommand}
+	cmd := &cobra.Command{Use: name, Short: "Describe and change the controller quorum (" + name + ".sh)", Args: cobra.NoArgs, RunE: needSubcommand}
 	describe := &cobra.Command{
 		Use: "describe", Short: "Describe the metadata quorum", Args: cobra.NoArgs,
 		Example: "  kvorum compat kafka-metadata-quorum describe --bootstrap-server 127.0.0.1:9092 --status\n" +
 			"  kvorum compat kafka-metadata-quorum --bootstrap-controller 127.0.0.1:9093 describe --replication --human-readable",
 		RunE: func(cmd *cobra.Command, _ []string) error { return t.describe(cmd.Context(), cmd) },
 	}
-	actions(describe, action{&t.status, "status", "a summary"}, action{&t.replication, "replication", "each copy of the log"})
-	describe.Flags().BoolVar(&t.humanReadable, "human-readable", false, "with --replication: how long ago, instead of timestamps")
-	cmd.PersistentFlags().StringVar(&t.server, "bootstrap-server", "", "brokers, HOST:PORT separated by commas")
-	cmd.PersistentFlags().StringVar(&t.controller, "bootstrap-controller", "", "controllers, HOST:PORT separated by commas")
+	actions(describe, action{&t.status, "status", "show a summary of the quorum"},
+		action{&t.replication, "replication", "show the replication state of each voter and observer"})
+	describe.Flags().BoolVar(&t.humanReadable, "human-readable", false, "with --replication, show relative times instead of timestamps")
+	cmd.PersistentFlags().StringVar(&t.server, "bootstrap-server", "", "comma-separated broker addresses (HOST:PORT)")
+	cmd.PersistentFlags().StringVar(&t.controller, "bootstrap-controller", "", "comma-separated controller addresses (HOST:PORT)")
 	cmd.PersistentFlags().StringVar(&t.commandConfig, "command-config", "", commandConfigUsage)
 	addVersionFlag(cmd, compatVersion)
 	cmd.SetFlagErrorFunc(flagError(name, "kvorum quorum status"))
@@ -50,12 +50,12 @@ func compatQuorum() *cobra.Command {
 	return cmd
 }
 
-// addController takes the file of the controller that is to be added for the client's properties,
-// as Apache's tool does.
+// addController creates the add-controller subcommand. As in the Apache Kafka tool, --command-config is the server.properties file of the new
+// controller.
 func (t *quorumTool) addController() *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "add-controller", Short: "Give a controller that runs a vote", Args: cobra.NoArgs,
+		Use: "add-controller", Short: "Add a running controller to the quorum as a voter", Args: cobra.NoArgs,
 		Example: "  kvorum compat kafka-metadata-quorum add-controller --bootstrap-controller 127.0.0.1:9093 --command-config server.properties",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if t.commandConfig == "" {
@@ -77,11 +77,11 @@ func (t *quorumTool) addController() *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only say what would be done")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be done without doing it")
 	return cmd
 }
 
-// controllerOf reads who the controller of a server.properties is, and where it listens.
+// controllerOf reads a controller's identity and endpoints from its server.properties file and metadata directory.
 func controllerOf(file string) (change *admin.VoterChange, endpoints []string, err error) {
 	cfg, err := readNode(file)
 	if err != nil {
@@ -111,17 +111,17 @@ func (t *quorumTool) removeController() *cobra.Command {
 	var directory string
 	var dryRun, unregister bool
 	cmd := &cobra.Command{
-		Use: "remove-controller", Short: "Take the vote of a controller", Args: cobra.NoArgs,
+		Use: "remove-controller", Short: "Remove a controller from the voters of the quorum", Args: cobra.NoArgs,
 		Example: "  kvorum compat kafka-metadata-quorum remove-controller --bootstrap-controller 127.0.0.1:9093 \\\n" +
 			"    --controller-id 3 --controller-directory-id DIRECTORY-ID",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if id < 0 {
-				//lint:ignore ST1005 Apache's words
+				//lint:ignore ST1005 the message matches Apache Kafka's
 				return fmt.Errorf("Invalid negative --controller-id: %d", id)
 			}
 			parsed, err := kafka.ParseUUID(directory)
 			if err != nil {
-				//lint:ignore ST1005 Apache's words
+				//lint:ignore ST1005 the message matches Apache Kafka's
 				return fmt.Errorf("Failed to parse --controller-directory-id: %w", err)
 			}
 			gone := &admin.VoterChange{NodeID: kafka.NodeID(id), DirectoryID: parsed}
@@ -140,24 +140,24 @@ func (t *quorumTool) removeController() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.Int32VarP(&id, "controller-id", "i", 0, "the controller's id")
-	flags.StringVarP(&directory, "controller-directory-id", "d", "", "the id of its directory")
-	flags.BoolVar(&dryRun, "dry-run", false, "only say what would be done")
-	flags.BoolVar(&unregister, "unregister", false, "take it off the cluster's list of controllers, too (Kafka 4.4)")
+	flags.Int32VarP(&id, "controller-id", "i", 0, "node ID of the controller")
+	flags.StringVarP(&directory, "controller-directory-id", "d", "", "directory ID of the controller")
+	flags.BoolVar(&dryRun, "dry-run", false, "show what would be done without doing it")
+	flags.BoolVar(&unregister, "unregister", false, "also unregister the controller from the cluster (Kafka 4.4)")
 	must(cmd.MarkFlagRequired("controller-id"))
 	must(cmd.MarkFlagRequired("controller-directory-id"))
 	return cmd
 }
 
-// unregister takes the vote of a controller and its registration, as Kafka 4.4's tool does, which
-// also writes one space less. What the first step has done stands if the second one fails.
+// unregister removes a voter and then unregisters the controller. The output matches the Kafka 4.4 tool, which prints one space fewer than 4.3. If
+// unregistering fails, the voter stays removed.
 func (t *quorumTool) unregister(cmd *cobra.Command, gone *admin.VoterChange, dryRun bool) error {
 	out, removed, unregistered := cmd.OutOrStdout(), "Removed", "Unregistered"
 	how := fmt.Sprintf("To unregister the controller from the cluster, run `kafka-cluster.sh unregister-controller --id %d`.", gone.NodeID)
 	if dryRun {
 		removed, unregistered = "DRY RUN of removing", "DRY RUN of unregistering"
 	} else if err := t.change(cmd.Context(), gone); errors.Is(err, kerr.VoterNotFound) || errors.Is(err, kerr.UnsupportedVersion) {
-		//lint:ignore ST1005 Apache's words
+		//lint:ignore ST1005 the message matches Apache Kafka's
 		return fmt.Errorf("Failed to remove KRaft voter %d: %w. %s", gone.NodeID, err, how)
 	} else if err != nil {
 		return err
@@ -173,7 +173,7 @@ func (t *quorumTool) unregister(cmd *cobra.Command, gone *admin.VoterChange, dry
 			err = access.UnregisterController(ctx, gone.NodeID, t.controller != "")
 		}
 		if err != nil {
-			//lint:ignore ST1005 Apache's words
+			//lint:ignore ST1005 the message matches Apache Kafka's
 			return fmt.Errorf("Failed to unregister controller %d: %w. %s", gone.NodeID, err, how)
 		}
 	}
@@ -181,7 +181,7 @@ func (t *quorumTool) unregister(cmd *cobra.Command, gone *admin.VoterChange, dry
 	return err
 }
 
-// change asks the quorum for a change.
+// change sends a voter change to the quorum.
 func (t *quorumTool) change(ctx context.Context, change *admin.VoterChange) error {
 	access, err := t.access()
 	if err != nil {
@@ -192,7 +192,7 @@ func (t *quorumTool) change(ctx context.Context, change *admin.VoterChange) erro
 	return access.ChangeVoters(ctx, change, t.controller != "")
 }
 
-// access is whom the tool asks, and how it gets in.
+// access returns the addresses and security settings that the tool connects with.
 func (t *quorumTool) access() (admin.Access, error) {
 	if (t.server == "") == (t.controller == "") {
 		return admin.Access{}, usageError("name brokers with --bootstrap-server or controllers with --bootstrap-controller, and not both")
@@ -203,7 +203,7 @@ func (t *quorumTool) access() (admin.Access, error) {
 	}
 	access := admin.Access{Brokers: strings.Split(t.server+t.controller, ","), Timeout: compatTimeout}
 	if t.controller != "" && properties["process.roles"] != "" && properties["security.protocol"] == "" {
-		// The file is a node's, as it is for add-controller, and has no client settings of its own.
+		// The file is a node's server.properties, as for add-controller, and has no client security settings.
 		if cfg, err := readNode(t.commandConfig); err == nil {
 			access.Security, err = nodeSecurity(cfg)
 			return access, err
@@ -236,16 +236,16 @@ func (t *quorumTool) describe(ctx context.Context, cmd *cobra.Command) error {
 	return writeTable(cmd.OutOrStdout(), rows)
 }
 
-// replicas has the leader first, then the other voters, then the observers.
+// replicas returns the table of replicas: the leader, then the other voters, then the observers.
 func (t *quorumTool) replicas(p *kmsg.DescribeQuorumResponseTopicPartition, now time.Time) ([][]string, error) {
 	rows := [][]string{{"NodeId", "DirectoryId", "LogEndOffset", "Lag", "LastFetchTimestamp", "LastCaughtUpTimestamp", "Status"}}
 	leader := leaderOf(p)
 	add := func(r *quorumReplica, status string) error {
-		fetched, err := t.moment(r.LastFetchTimestamp, now, "last fetch")
+		fetched, err := t.formatTimestamp(r.LastFetchTimestamp, now, "last fetch")
 		if err != nil {
 			return err
 		}
-		caughtUp, err := t.moment(r.LastCaughtUpTimestamp, now, "last caught up")
+		caughtUp, err := t.formatTimestamp(r.LastCaughtUpTimestamp, now, "last caught up")
 		rows = append(rows, []string{strconv.Itoa(int(r.ReplicaID)), kafka.UUID(r.ReplicaDirectoryID).String(), decimal(r.LogEndOffset),
 			decimal(leader.LogEndOffset - r.LogEndOffset), fetched, caughtUp, status})
 		return err
@@ -264,8 +264,8 @@ func (t *quorumTool) replicas(p *kmsg.DescribeQuorumResponseTopicPartition, now 
 	return rows, err
 }
 
-// moment is a timestamp in milliseconds, or how long ago it was; -1 is never.
-func (t *quorumTool) moment(ms int64, now time.Time, what string) (string, error) {
+// formatTimestamp formats a timestamp in milliseconds or, with --human-readable, as a relative time. -1 means never.
+func (t *quorumTool) formatTimestamp(ms int64, now time.Time, what string) (string, error) {
 	if !t.humanReadable || ms == -1 {
 		return decimal(ms), nil
 	}
@@ -286,9 +286,8 @@ func leaderOf(p *kmsg.DescribeQuorumResponseTopicPartition) *quorumReplica {
 	return &p.CurrentVoters[i]
 }
 
-// quorumSummary is the summary. The lags are those of the voter whose log is the
-// shortest; the time is -1 where it or the leader does not say when it was caught
-// up.
+// quorumSummary returns the output of --status. The lag values are for the voter with the shortest log. The time lag is -1 if that voter or the
+// leader does not report when it was last caught up.
 func quorumSummary(cluster string, resp *kmsg.DescribeQuorumResponse) string {
 	p := &resp.Topics[0].Partitions[0]
 	leader := leaderOf(p)
@@ -311,7 +310,7 @@ func quorumSummary(cluster string, resp *kmsg.DescribeQuorumResponse) string {
 		quorumNodes(p.CurrentVoters, resp.Nodes), quorumNodes(p.Observers, resp.Nodes))
 }
 
-// quorumNodes are replicas in the tool's own JSON: what is not known is left out.
+// quorumNodes formats replicas in the JSON layout of the Apache Kafka tool, which omits unknown fields.
 func quorumNodes(replicas []quorumReplica, nodes []kmsg.DescribeQuorumResponseNode) string {
 	var all []string
 	for i := range replicas {

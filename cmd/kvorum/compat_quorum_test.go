@@ -12,8 +12,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestQuorumTool checks what the tool prints of a quorum of three and an observer
-// as MetadataQuorumCommand does, which one node cannot show.
+// TestQuorumTool checks that the output for three voters and an observer matches MetadataQuorumCommand. A test with a single node cannot cover this.
 func TestQuorumTool(t *testing.T) {
 	replica := func(id int32, dir byte, end, fetched, caughtUp int64) quorumReplica {
 		return quorumReplica{ReplicaID: id, ReplicaDirectoryID: [16]byte{15: dir}, LogEndOffset: end, LastFetchTimestamp: fetched,
@@ -60,8 +59,8 @@ func TestQuorumTool(t *testing.T) {
 	}
 }
 
-// TestQuorumToolWords runs the words of the tool, and what it refuses.
-func TestQuorumToolWords(t *testing.T) {
+// TestQuorumToolOptions checks the tool's valid and invalid options.
+func TestQuorumToolOptions(t *testing.T) {
 	broker := kvorumtest.Start(t)
 	for _, c := range []struct {
 		code int
@@ -77,7 +76,7 @@ func TestQuorumToolWords(t *testing.T) {
 		{exitError, "Failed to parse --controller-directory-id", "remove-controller --controller-id 3 --controller-directory-id x"},
 		{exitOK, "DRY RUN of removing  KRaft controller 3 with directory id 3u7K0ZQ2S1qxk0m1v8aJWw",
 			"remove-controller -i 3 -d 3u7K0ZQ2S1qxk0m1v8aJWw --dry-run --bootstrap-server " + broker},
-		{exitError, "is not part of the voter set", "remove-controller -i 3 -d 3u7K0ZQ2S1qxk0m1v8aJWw --bootstrap-server " + broker},
+		{exitError, "is not in the voter set", "remove-controller -i 3 -d 3u7K0ZQ2S1qxk0m1v8aJWw --bootstrap-server " + broker},
 		{exitOK, "DRY RUN of removing KRaft controller 3 with directory id 3u7K0ZQ2S1qxk0m1v8aJWw\nDRY RUN of unregistering KRaft controller 3\n",
 			"remove-controller -i 3 -d 3u7K0ZQ2S1qxk0m1v8aJWw --unregister --dry-run --bootstrap-server " + broker},
 		{exitError, "run `kafka-cluster.sh unregister-controller --id 3`.",
@@ -86,12 +85,12 @@ func TestQuorumToolWords(t *testing.T) {
 	} {
 		r := kvorum(t, append([]string{"compat", "kafka-metadata-quorum"}, strings.Fields(c.args)...)...)
 		if said := r.stdout + r.stderr; r.code != c.code || !strings.Contains(said, c.want) {
-			t.Errorf("%s: exit code %d, want %d; it said %q, want %q in it", c.args, r.code, c.code, said, c.want)
+			t.Errorf("%s: got exit status %d, want %d; got output %q, want it to contain %q", c.args, r.code, c.code, said, c.want)
 		}
 	}
 }
 
-// TestUnregisterController asks through a broker: who is active stays on the list, and who is not on it cannot leave it.
+// TestUnregisterController checks, through a broker, that neither the active controller nor an unregistered controller can be unregistered.
 func TestUnregisterController(t *testing.T) {
 	access := admin.Access{Brokers: []string{kvorumtest.Start(t)}, Timeout: compatTimeout}
 	quorum, _, err := access.DescribeQuorum(t.Context(), false)
@@ -101,7 +100,7 @@ func TestUnregisterController(t *testing.T) {
 	active := quorum.Topics[0].Partitions[0].LeaderID
 	for id, want := range map[int32]string{active: "cannot unregister itself", 77: "is not currently registered"} {
 		if err := access.UnregisterController(t.Context(), kafka.NodeID(id), false); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("controller %d: %v, want %q", id, err, want)
+			t.Errorf("controller %d: got %v, want %q", id, err, want)
 		}
 	}
 }

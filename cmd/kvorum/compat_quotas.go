@@ -14,8 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// quotaEntities are what quotas call the types of kafka-configs.sh, in the order in which
-// the tool names them.
+// quotaEntities maps the entity types of kafka-configs.sh to quota entity types, in the order in which the tool prints them.
 var quotaEntities = []struct {
 	kind, entity, shown string
 	keys                []string
@@ -27,8 +26,7 @@ var quotaEntities = []struct {
 
 var clientQuotas = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}
 
-// runQuotas shows and changes the quotas of users, clients and addresses, and the SCRAM
-// credentials of users.
+// runQuotas describes or alters the quotas of users, clients and IP addresses, and the SCRAM credentials of users.
 func (t *configsTool) runQuotas(ctx context.Context, stderr io.Writer) error {
 	if t.describe {
 		return t.describeQuotas(ctx)
@@ -62,7 +60,7 @@ func (t *configsTool) runQuotas(ctx context.Context, stderr io.Writer) error {
 	return nil
 }
 
-// checkKeys refuses what is no config of whom the words name.
+// checkKeys rejects configs that are not valid for the selected entity type.
 func (t *configsTool) checkKeys(changes []kadm.AlterConfig) error {
 	kind, what, known := t.entityType, "quota", clientQuotas
 	switch {
@@ -108,7 +106,7 @@ func (t *configsTool) describeQuotas(ctx context.Context) error {
 	return t.describeCredentials(ctx)
 }
 
-// components ask for the quotas of those who are named.
+// components returns the DescribeClientQuotas filter for the selected entities.
 func (t *configsTool) components() []kadm.DescribeClientQuotaComponent {
 	var wanted []kadm.DescribeClientQuotaComponent
 	for _, q := range quotaEntities {
@@ -130,7 +128,7 @@ func (t *configsTool) components() []kadm.DescribeClientQuotaComponent {
 	return wanted
 }
 
-// quotaEntity names an entity as the tool does.
+// quotaEntity formats an entity as kafka-configs.sh does.
 func quotaEntity(entity kadm.ClientQuotaEntity) string {
 	var parts []string
 	for _, q := range quotaEntities {
@@ -185,7 +183,7 @@ func (t *configsTool) alterQuotas(ctx context.Context, stderr io.Writer, changes
 	return nil
 }
 
-// quotasAreSet refuses to remove what is not there.
+// quotasAreSet returns an error if a quota to delete is not set.
 func (t *configsTool) quotasAreSet(ctx context.Context, changes []kadm.AlterConfig) error {
 	if !slices.ContainsFunc(changes, func(c kadm.AlterConfig) bool { return c.Op == kadm.DeleteConfig }) {
 		return nil
@@ -209,10 +207,10 @@ func (t *configsTool) quotasAreSet(ctx context.Context, changes []kadm.AlterConf
 	return nil
 }
 
-// mechanisms are those of SCRAM, by the keys that the tool has for credentials.
+// mechanisms maps the config names of SCRAM credentials to their mechanisms.
 var mechanisms = map[string]kadm.ScramMechanism{"SCRAM-SHA-256": kadm.ScramSha256, "SCRAM-SHA-512": kadm.ScramSha512}
 
-// scramIterations is Kafka's default, and the fewest that it takes.
+// scramIterations is Kafka's default and minimum iteration count.
 const scramIterations = 4096
 
 func (t *configsTool) describeCredentials(ctx context.Context) error {
@@ -226,7 +224,7 @@ func (t *configsTool) describeCredentials(ctx context.Context) error {
 	}
 	for _, u := range found.Sorted() {
 		if u.Err == kerr.ResourceNotFound {
-			continue // nobody said that there are credentials
+			continue // the user has no credentials, which is not an error
 		}
 		if u.Err != nil {
 			fmt.Fprintf(t.out, "Error retrieving SCRAM credential configs for user-principal '%s': %s\n", u.User, javaError(u.Err, &u.ErrMessage))
@@ -277,7 +275,7 @@ func (t *configsTool) alterCredentials(ctx context.Context, stderr io.Writer, ch
 	return nil
 }
 
-// credential reads [iterations=N,]password=TEXT, where the text may be file:PATH or env:NAME.
+// credential parses [iterations=N,]password=TEXT, where TEXT may be file:PATH or env:NAME.
 func (t *configsTool) credential(stderr io.Writer, mechanism, text string) (kadm.UpsertSCRAM, error) {
 	one := kadm.UpsertSCRAM{User: t.entityName, Mechanism: mechanisms[mechanism], Iterations: scramIterations}
 	if count, rest, ok := strings.Cut(strings.TrimPrefix(text, "iterations="), ","); ok && strings.HasPrefix(text, "iterations=") {
@@ -302,7 +300,7 @@ func (t *configsTool) credential(stderr io.Writer, mechanism, text string) (kadm
 	return one, err
 }
 
-// otherResource is one whose configs kadm has no requests for.
+// otherResource is a config resource type that kadm does not support.
 type otherResource struct {
 	kind kmsg.ConfigResourceType
 	own  kmsg.ConfigSource

@@ -18,7 +18,7 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// reassignTool is kafka-reassign-partitions.sh (ReassignPartitionsCommand).
+// reassignTool implements kafka-reassign-partitions.sh (ReassignPartitionsCommand).
 type reassignTool struct {
 	compatTool
 	generate, execute, verify, cancel, list      bool
@@ -29,28 +29,28 @@ type reassignTool struct {
 
 func compatReassign() *cobra.Command {
 	var t reassignTool
-	cmd := t.command("kafka-reassign-partitions", "kafka-reassign-partitions.sh: move replicas between brokers and directories", "kvorum partitions",
+	cmd := t.command("kafka-reassign-partitions", "Reassign replicas between brokers and log directories (kafka-reassign-partitions.sh)", "kvorum partitions",
 		"  kvorum compat kafka-reassign-partitions --bootstrap-server 127.0.0.1:9092 --generate --broker-list 1,2 --topics-to-move-json-file topics.json\n"+
 			"  kvorum compat kafka-reassign-partitions --bootstrap-server 127.0.0.1:9092 --execute --reassignment-json-file plan.json --throttle 50000000\n"+
 			"  kvorum compat kafka-reassign-partitions --bootstrap-server 127.0.0.1:9092 --verify --reassignment-json-file plan.json", t.run)
 	actions(cmd,
-		action{&t.generate, "generate", "propose replicas, and move nothing"},
-		action{&t.execute, "execute", "begin a reassignment"},
-		action{&t.verify, "verify", "say how far it is, and remove its throttle when it has ended"},
-		action{&t.cancel, "cancel", "take it back"},
-		action{&t.list, "list", "list the reassignments under way"},
+		action{&t.generate, "generate", "generate a reassignment plan without executing it"},
+		action{&t.execute, "execute", "start a reassignment"},
+		action{&t.verify, "verify", "show the status of a reassignment, and remove its throttle if it has completed"},
+		action{&t.cancel, "cancel", "cancel a reassignment"},
+		action{&t.list, "list", "list the reassignments in progress"},
 	)
 	f := cmd.Flags()
-	f.StringVar(&t.file, "reassignment-json-file", "", `{"version":1,"partitions":[{"topic":...,"partition":...,"replicas":[...],"log_dirs":[...]}]}`)
-	f.StringVar(&t.topicsFile, "topics-to-move-json-file", "", `{"version":1,"topics":[{"topic":...}]}`)
-	f.StringVar(&t.brokerList, "broker-list", "", "ids of the brokers to move to, separated by commas")
-	f.BoolVar(&t.noRacks, "disable-rack-aware", false, "place replicas without regard to racks")
-	f.BoolVar(&t.additional, "additional", false, "even if others are under way; changes their throttle, too")
-	f.BoolVar(&t.keepThrottles, "preserve-throttles", false, "leave throttles as they are")
-	f.BoolVar(&t.sameSize, "disallow-replication-factor-change", false, "refuse to change how many replicas there are")
-	f.Int64Var(&t.throttle, "throttle", -1, "bytes a second between brokers")
-	f.Int64Var(&t.dirThrottle, "replica-alter-log-dirs-throttle", -1, "bytes a second between directories of a broker")
-	f.Int64Var(&t.timeout, "timeout", 10000, "milliseconds to wait until moves between directories have begun")
+	f.StringVar(&t.file, "reassignment-json-file", "", `JSON file: {"version":1,"partitions":[{"topic":...,"partition":...,"replicas":[...],"log_dirs":[...]}]}`)
+	f.StringVar(&t.topicsFile, "topics-to-move-json-file", "", `JSON file: {"version":1,"topics":[{"topic":...}]}`)
+	f.StringVar(&t.brokerList, "broker-list", "", "comma-separated IDs of the target brokers")
+	f.BoolVar(&t.noRacks, "disable-rack-aware", false, "disable rack-aware replica assignment")
+	f.BoolVar(&t.additional, "additional", false, "start even if other reassignments are in progress, and update their throttle")
+	f.BoolVar(&t.keepThrottles, "preserve-throttles", false, "do not remove throttles")
+	f.BoolVar(&t.sameSize, "disallow-replication-factor-change", false, "reject changes to the replication factor")
+	f.Int64Var(&t.throttle, "throttle", -1, "replication throttle between brokers, in bytes per second")
+	f.Int64Var(&t.dirThrottle, "replica-alter-log-dirs-throttle", -1, "throttle for moves between a broker's log directories, in bytes per second")
+	f.Int64Var(&t.timeout, "timeout", 10000, "time in milliseconds to wait for log directory moves to start")
 	return cmd
 }
 
@@ -84,7 +84,7 @@ func (t *reassignTool) run(ctx context.Context, _ *cobra.Command) error {
 	return t.outcome(err)
 }
 
-// outcome prints an error as the tool does, on the standard output.
+// outcome prints an error to standard output, as the Apache Kafka tool does.
 func (t *reassignTool) outcome(err error) error {
 	if err == nil {
 		return nil
@@ -93,8 +93,7 @@ func (t *reassignTool) outcome(err error) error {
 	return exitCode{}
 }
 
-// failure is an error with the names of Java's classes below it, as a script may look
-// for them: those of a tool are printed with what caused them.
+// failure returns an error followed by the Java exception class and its causes. The Apache Kafka tool prints them, and scripts may search for them.
 func failure(class, message string, causes ...string) error {
 	text := "Error: " + message + "\n" + class + ": " + message
 	for _, c := range causes {
@@ -103,12 +102,12 @@ func failure(class, message string, causes ...string) error {
 	return fmt.Errorf("%s", text)
 }
 
-// adminFailed is the failure of something that was asked for in a wrong way.
+// adminFailed returns the error for invalid input (AdminCommandFailedException).
 func adminFailed(format string, args ...any) error {
 	return failure("org.apache.kafka.tools.AdminCommandFailedException", fmt.Sprintf(format, args...))
 }
 
-// executionFailed is the failure of a request.
+// executionFailed returns the error for a failed request (ExecutionException).
 func executionFailed(cause string) error {
 	return failure("java.util.concurrent.ExecutionException", cause, cause)
 }
@@ -180,7 +179,7 @@ func brokerIDsOf(ids []kafka.BrokerID) []int32 {
 	return plain
 }
 
-// usable are the brokers of --broker-list that live.
+// usable returns the live brokers in --broker-list.
 func (t *reassignTool) usable(ctx context.Context) ([]*image.Broker, error) {
 	var wanted []int32
 	for item := range strings.SplitSeq(t.brokerList, ",") {
@@ -247,10 +246,9 @@ func (t *reassignTool) runExecute(ctx context.Context, plan *reassignment) error
 	return t.moveDirs(ctx, plan.dirs)
 }
 
-// begin throttles the moves of a plan and starts them. Where none begins, the throttles
-// are what they were.
+// begin sets the throttles for a plan and starts its reassignments. If no reassignment starts, it restores the previous throttles.
 func (t *reassignTool) begin(ctx context.Context, plan *reassignment, moving []admin.Moving, now []placedPartition) error {
-	before := t.standingThrottles(ctx, plan)
+	before := t.saveThrottles(ctx, plan)
 	err := t.setThrottles(ctx, plan, moving, now)
 	if err == nil {
 		if errs := t.reassign(ctx, plan.partitions, false); len(errs) > 0 {
@@ -261,7 +259,7 @@ func (t *reassignTool) begin(ctx context.Context, plan *reassignment, moving []a
 		return err
 	}
 	if moving, failed := admin.ListMoves(ctx, t.client); failed == nil && len(moving) == 0 {
-		t.putBack(ctx, before)
+		t.restoreThrottles(ctx, before)
 	}
 	return err
 }
@@ -273,7 +271,7 @@ func plural(n int) string {
 	return "s"
 }
 
-// allKnown is an error if a broker of the plan does not live.
+// allKnown returns an error if the plan includes a broker that is not live.
 func (t *reassignTool) allKnown(ctx context.Context, plan *reassignment) error {
 	live, err := t.admin.ListBrokers(ctx)
 	if err != nil {
@@ -337,8 +335,8 @@ func (t *reassignTool) runCancel(ctx context.Context, plan *reassignment) error 
 		}
 		fmt.Fprintf(t.out, "Successfully cancelled partition reassignment%s for: %s\n", plural(len(active)), strings.Join(names, ","))
 	}
-	if back := t.movingBack(ctx, plan.dirs); len(back) == 0 {
-		fmt.Fprint(t.out, "None of the specified partition moves are active.") // no new line: so does Apache's
+	if back := t.dirsToCancel(ctx, plan.dirs); len(back) == 0 {
+		fmt.Fprint(t.out, "None of the specified partition moves are active.") // the Apache Kafka tool prints no newline either
 	} else if err := t.moveDirs(ctx, back); err != nil {
 		return err
 	}
@@ -348,5 +346,5 @@ func (t *reassignTool) runCancel(ctx context.Context, plan *reassignment) error 
 	return t.clearThrottles(ctx, plan)
 }
 
-// dirMoveEvery is the pause between two tries to begin a move between directories.
-const dirMoveEvery = 100 * time.Millisecond
+// dirMoveRetryInterval is the retry interval for starting a move between log directories.
+const dirMoveRetryInterval = 100 * time.Millisecond

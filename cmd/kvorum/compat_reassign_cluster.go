@@ -17,10 +17,10 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// replicasOf are the partitions of topics as they are, all of which must exist.
+// replicasOf returns the current assignment of the topics. Every topic must exist.
 func (t *reassignTool) replicasOf(ctx context.Context, topics []string) ([]placedPartition, error) {
 	if len(topics) == 0 {
-		return nil, nil // no name would mean all
+		return nil, nil // an empty list would select all topics
 	}
 	found, err := t.admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {
@@ -40,7 +40,7 @@ func (t *reassignTool) replicasOf(ctx context.Context, topics []string) ([]place
 	return now, nil
 }
 
-// replicasNow are the partitions of a plan as they are.
+// replicasNow returns the current assignment of the partitions in a plan.
 func (t *reassignTool) replicasNow(ctx context.Context, plan *reassignment) ([]placedPartition, error) {
 	all, err := t.replicasOf(ctx, plan.topics())
 	if err != nil {
@@ -57,15 +57,14 @@ func (t *reassignTool) replicasNow(ctx context.Context, plan *reassignment) ([]p
 	return now, nil
 }
 
-// reassign gives partitions their replicas, or takes their reassignment back, and
-// returns what was refused.
-func (t *reassignTool) reassign(ctx context.Context, partitions []placedPartition, back bool) []string {
+// reassign starts the reassignment of partitions or, if back is true, cancels it. It returns the error messages of the rejected partitions.
+func (t *reassignTool) reassign(ctx context.Context, partitions []placedPartition, revert bool) []string {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = int32(compatTimeout.Milliseconds())
 	req.AllowReplicationFactorChange = !t.sameSize
 	for _, p := range partitions {
 		topic, one := kmsg.NewAlterPartitionAssignmentsRequestTopic(), kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-		if one.Partition = p.Partition; !back {
+		if one.Partition = p.Partition; !revert {
 			one.Replicas = p.Replicas
 		}
 		i := slices.IndexFunc(req.Topics, func(t kmsg.AlterPartitionAssignmentsRequestTopic) bool { return t.Topic == p.Topic })
@@ -94,8 +93,7 @@ func (t *reassignTool) reassign(ctx context.Context, partitions []placedPartitio
 	return refused
 }
 
-// dirsOf are the directories of replicas: where each is, and where it is being moved to.
-// A broker that does not answer has none.
+// dirsOf returns the current and future log directory of each replica. Replicas on a broker that does not respond are omitted.
 func (t *reassignTool) dirsOf(ctx context.Context, replicas []replicaOn) (current, future map[replicaOn]string) {
 	current, future = map[replicaOn]string{}, map[replicaOn]string{}
 	sets := map[int32]kadm.TopicsSet{}
@@ -122,7 +120,7 @@ func (t *reassignTool) dirsOf(ctx context.Context, replicas []replicaOn) (curren
 	return current, future
 }
 
-// replicaDirs are the directories that the replicas of partitions are in.
+// replicaDirs returns the current log directory of each replica of the partitions.
 func (t *reassignTool) replicaDirs(ctx context.Context, partitions []placedPartition) map[replicaOn]string {
 	var all []replicaOn
 	for _, p := range partitions {
@@ -134,17 +132,17 @@ func (t *reassignTool) replicaDirs(ctx context.Context, partitions []placedParti
 	return current
 }
 
-// dirStates says how far the moves between directories are, and if one is under way.
+// dirStates returns a status line for each log directory move, and reports whether any move is in progress.
 func (t *reassignTool) dirStates(ctx context.Context, wanted map[replicaOn]string) (lines []string, ongoing bool) {
 	replicas := sorting.Collect(maps.Keys(wanted), compareReplicas)
 	current, future := t.dirsOf(ctx, replicas)
 	for _, r := range replicas {
 		name, target := partitionName(r.topic, r.partition), wanted[r]
-		is, there := current[r]
+		is, exists := current[r]
 		next, moves := future[r]
 		ongoing = ongoing || moves
 		switch {
-		case !there:
+		case !exists:
 			lines = append(lines, fmt.Sprintf("Partition %s is not found in any live log dir on broker %d. "+
 				"There is likely an offline log directory on the broker.", name, r.broker))
 		case moves && next == target:
@@ -160,19 +158,19 @@ func (t *reassignTool) dirStates(ctx context.Context, wanted map[replicaOn]strin
 	return lines, ongoing
 }
 
-// movingBack are the replicas that are being moved to another directory, with the one
-// they are in: to move them there ends the move.
-func (t *reassignTool) movingBack(ctx context.Context, wanted map[replicaOn]string) map[replicaOn]string {
+// dirsToCancel returns the current log directory of each replica that is moving to another one. Moving a replica to its current directory cancels the
+// move.
+func (t *reassignTool) dirsToCancel(ctx context.Context, wanted map[replicaOn]string) map[replicaOn]string {
 	current, future := t.dirsOf(ctx, slices.Collect(maps.Keys(wanted)))
-	back := map[replicaOn]string{}
+	revert := map[replicaOn]string{}
 	for r := range future {
-		back[r] = current[r]
+		revert[r] = current[r]
 	}
-	return back
+	return revert
 }
 
-// moveDirs begins moves between the directories of brokers. A replica that its broker
-// does not have yet, since it is being moved there, is tried again for some time.
+// moveDirs starts moves between log directories. If a broker does not have a replica yet because its reassignment has only just started, moveDirs
+// retries until --timeout.
 func (t *reassignTool) moveDirs(ctx context.Context, wanted map[replicaOn]string) error {
 	left := maps.Clone(wanted)
 	for deadline := time.Now().Add(time.Duration(t.timeout) * time.Millisecond); len(left) > 0; {
@@ -195,10 +193,10 @@ func (t *reassignTool) moveDirs(ctx context.Context, wanted map[replicaOn]string
 			for _, r := range sorting.Collect(maps.Keys(left), compareReplicas) {
 				names = append(names, r.String())
 			}
-			//lint:ignore ST1005 Apache's words
+			//lint:ignore ST1005 the message matches Apache Kafka's
 			return fmt.Errorf("Timed out before log directory move%s could be started for: %s", plural(len(left)), strings.Join(names, ","))
 		}
-		if len(left) > 0 && !clock.Rest(ctx, dirMoveEvery) {
+		if len(left) > 0 && !clock.Rest(ctx, dirMoveRetryInterval) {
 			return ctx.Err()
 		}
 	}

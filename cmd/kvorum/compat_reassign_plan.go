@@ -9,7 +9,7 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// placedPartition is a partition with its replicas, in the form of a reassignment file.
+// placedPartition is a partition and its replicas, as they appear in a reassignment file.
 type placedPartition struct {
 	Topic     string   `json:"topic"`
 	Partition int32    `json:"partition"`
@@ -26,7 +26,7 @@ func comparePlaced(a, b placedPartition) int {
 	return int(a.Partition - b.Partition)
 }
 
-// replicaOn is one replica.
+// replicaOn identifies the replica of a partition on one broker.
 type replicaOn struct {
 	topic     string
 	partition int32
@@ -42,13 +42,13 @@ func compareReplicas(a, b replicaOn) int {
 	return comparePlaced(placedPartition{Topic: a.topic, Partition: a.partition}, placedPartition{Topic: b.topic, Partition: b.partition})
 }
 
-// anyDir in the place of a log directory leaves the choice to the broker.
+// anyDir is the log directory value that lets the broker choose.
 const anyDir = "any"
 
-// reassignment is a file of --reassignment-json-file.
+// reassignment is a parsed --reassignment-json-file.
 type reassignment struct {
 	partitions []placedPartition
-	dirs       map[replicaOn]string // of the replicas for which one is named
+	dirs       map[replicaOn]string // only for replicas with an explicit log directory
 }
 
 func parseReassignment(text []byte) (*reassignment, error) {
@@ -95,7 +95,7 @@ func parseTopicsToMove(text []byte) ([]string, error) {
 	return topics, nil
 }
 
-// parsePlanFile reads a file of the tool's, whose version may be missing and is 1.
+// parsePlanFile parses one of the tool's JSON files. The version must be 1 or absent.
 func parsePlanFile(text []byte, file any, version func() *int) error {
 	const class = "org.apache.kafka.server.common.AdminOperationException"
 	if err := json.Unmarshal(text, file); err != nil {
@@ -107,7 +107,7 @@ func parsePlanFile(text []byte, file any, version func() *int) error {
 	return nil
 }
 
-// check finds what cannot be carried out whatever the cluster is like.
+// check performs the validation that does not depend on the state of the cluster.
 func (r *reassignment) check() error {
 	if len(r.partitions) == 0 {
 		return adminFailed("Partition reassignment list cannot be empty")
@@ -152,7 +152,7 @@ func (r *reassignment) topics() []string {
 	return slices.Compact(topics)
 }
 
-// brokers are all that shall have a replica.
+// brokers returns all brokers that get a replica.
 func (r *reassignment) brokers() []int32 {
 	var ids []int32
 	for _, p := range r.partitions {
@@ -162,7 +162,7 @@ func (r *reassignment) brokers() []int32 {
 	return slices.Compact(ids)
 }
 
-// assignmentJSON writes partitions as a reassignment file, in one line.
+// assignmentJSON formats partitions as a single-line reassignment file.
 func assignmentJSON(partitions []placedPartition, dirs map[replicaOn]string) string {
 	file := struct {
 		Version    int               `json:"version"`
@@ -189,5 +189,5 @@ func commas(ids []int32) string {
 	return strings.ReplaceAll(strings.Trim(fmt.Sprint(ids), "[]"), " ", ",")
 }
 
-// javaList writes ids as Java prints a list.
+// javaList formats IDs as Java prints a list.
 func javaList(ids []int32) string { return "[" + strings.ReplaceAll(commas(ids), ",", ", ") + "]" }

@@ -15,7 +15,7 @@ import (
 	"kvorum/internal/clock"
 )
 
-// The configs of a throttle, of brokers and of topics.
+// The broker and topic configs that make up a replication throttle.
 var (
 	rateConfigs      = []string{"leader.replication.throttled.rate", "follower.replication.throttled.rate"}
 	dirRateConfig    = "replica.alter.log.dirs.io.max.bytes.per.second"
@@ -23,8 +23,8 @@ var (
 	throttledConfigs = []string{"leader.replication.throttled.replicas", "follower.replication.throttled.replicas"}
 )
 
-// setThrottles limits the moves between brokers, with those under way, and between
-// directories, where that is asked for.
+// setThrottles sets the requested throttles for reassignments between brokers, including those already in progress, and for moves between log
+// directories.
 func (t *reassignTool) setThrottles(ctx context.Context, plan *reassignment, moving []admin.Moving, now []placedPartition) error {
 	if t.throttle < 0 && t.dirThrottle < 0 {
 		return nil
@@ -59,8 +59,8 @@ func (t *reassignTool) setThrottles(ctx context.Context, plan *reassignment, mov
 	return nil
 }
 
-// throttled are the replicas, as PARTITION:BROKER by topic, from which and to which the
-// partitions move, those under way too, and all their brokers.
+// throttled returns the source and destination replicas of the planned and in-progress reassignments, as PARTITION:BROKER by topic, and all brokers
+// involved.
 func throttled(plan *reassignment, moving []admin.Moving, now []placedPartition) (leaders, followers map[string][]string, brokers []int32) {
 	from, to := map[string]placedPartition{}, map[string]placedPartition{}
 	for _, m := range moving {
@@ -93,10 +93,10 @@ func throttled(plan *reassignment, moving []admin.Moving, now []placedPartition)
 	return leaders, followers, brokers
 }
 
-// throttleList is the value that lists replicas as throttled. Where they are more than a
-// config can name, which Apache's tool fails on, it is all of the topic.
+// throttleList returns the config value that lists the throttled replicas. If the list is too long for a config value, it returns "*" for the whole
+// topic. The Apache Kafka tool fails in that case.
 func throttleList(replicas []string) string {
-	const longest = 32767 // bytes, by the controllers' rule
+	const longest = 32767 // the controller's limit, in bytes
 	if list := strings.Join(slices.Sorted(slices.Values(replicas)), ","); len(list) <= longest {
 		return list
 	}
@@ -111,30 +111,29 @@ func (t *reassignTool) setRates(ctx context.Context, brokers []int32, rate int64
 	return t.alterBrokers(ctx, brokers, changes)
 }
 
-// alterBrokers changes the configs of those of the brokers that live: a dead one cannot be
-// told, and is no reason not to move away from it. Apache's tool waits a minute for it and
-// fails. One that has just died is asked until the controllers take it for dead, too.
+// alterBrokers changes the configs of the given brokers that are live. A dead broker cannot be updated, and must not prevent moving replicas off it;
+// the Apache Kafka tool waits a minute for it and then fails. If a broker has only just died, alterBrokers retries until the controller fences it.
 func (t *reassignTool) alterBrokers(ctx context.Context, brokers []int32, changes []kadm.AlterConfig) error {
-	for deadline := time.Now().Add(deadWithin); ; {
+	for deadline := time.Now().Add(fencingTimeout); ; {
 		live, err := t.admin.ListBrokers(ctx)
 		if err != nil {
 			return executionFailed(javaError(err, nil))
 		}
 		ids := slices.DeleteFunc(live.NodeIDs(), func(b int32) bool { return !slices.Contains(brokers, b) })
 		if len(ids) == 0 {
-			return nil // no id would mean all brokers
+			return nil // an empty list would change the default for all brokers
 		}
 		answers, err := t.admin.AlterBrokerConfigs(ctx, changes, ids...)
-		if err == nil || time.Now().After(deadline) || !clock.Rest(ctx, dirMoveEvery) {
+		if err == nil || time.Now().After(deadline) || !clock.Rest(ctx, dirMoveRetryInterval) {
 			return t.alter(answers, err)
 		}
 	}
 }
 
-// deadWithin is longer than the session of a broker, after which it counts as dead.
-const deadWithin = 20 * time.Second
+// fencingTimeout is longer than the broker session timeout, after which the controller fences a dead broker.
+const fencingTimeout = 20 * time.Second
 
-// alter is the first error of a change of configs.
+// alter returns the first error of a config change.
 func (t *reassignTool) alter(answers kadm.AlterConfigsResponses, err error) error {
 	if err != nil {
 		return executionFailed(javaError(err, nil))
@@ -147,8 +146,7 @@ func (t *reassignTool) alter(answers kadm.AlterConfigsResponses, err error) erro
 	return nil
 }
 
-// clearThrottles takes the rates of all brokers away, and the lists of the plan's topics,
-// and says so.
+// clearThrottles removes the throttle rates from all brokers and the throttled replica lists from the plan's topics, and prints what it removes.
 func (t *reassignTool) clearThrottles(ctx context.Context, plan *reassignment) error {
 	live, err := t.admin.ListBrokers(ctx)
 	if err != nil {
@@ -177,17 +175,16 @@ func removals(names []string) []kadm.AlterConfig {
 	return changes
 }
 
-// standing are the throttles that there were before the tool set its own, as the changes
-// that put them back.
-type standing struct {
+// savedThrottles holds the throttles from before the tool set its own, as the config changes that restore them.
+type savedThrottles struct {
 	topics  map[string][]kadm.AlterConfig
 	brokers map[int32][]kadm.AlterConfig
 }
 
-// standingThrottles reads what setThrottles may overwrite. What cannot be read is not put
-// back either, as by Apache's tool.
-func (t *reassignTool) standingThrottles(ctx context.Context, plan *reassignment) standing {
-	s := standing{map[string][]kadm.AlterConfig{}, map[int32][]kadm.AlterConfig{}}
+// saveThrottles reads the configs that setThrottles may overwrite. A config that cannot be read is not restored, which is no worse than the
+// Apache Kafka tool.
+func (t *reassignTool) saveThrottles(ctx context.Context, plan *reassignment) savedThrottles {
+	s := savedThrottles{map[string][]kadm.AlterConfig{}, map[int32][]kadm.AlterConfig{}}
 	if t.throttle < 0 && t.dirThrottle < 0 {
 		return s
 	}
@@ -212,7 +209,7 @@ func (t *reassignTool) standingThrottles(ctx context.Context, plan *reassignment
 	return s
 }
 
-// restoring are the changes after which a resource has these configs as it has them now.
+// restoring returns the changes that restore the named configs of a resource to their current values.
 func restoring(r kadm.ResourceConfig, own kmsg.ConfigSource, names []string) []kadm.AlterConfig {
 	changes := removals(names)
 	for i := range changes {
@@ -225,8 +222,8 @@ func restoring(r kadm.ResourceConfig, own kmsg.ConfigSource, names []string) []k
 	return changes
 }
 
-// putBack puts back what it can; the error that there is already says more.
-func (t *reassignTool) putBack(ctx context.Context, s standing) {
+// restoreThrottles restores the throttles on a best-effort basis. It ignores errors because the caller already has a more useful one.
+func (t *reassignTool) restoreThrottles(ctx context.Context, s savedThrottles) {
 	for topic, changes := range s.topics {
 		_, _ = t.admin.AlterTopicConfigs(ctx, changes, topic)
 	}

@@ -17,8 +17,7 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// offsetsReset is what --reset-offsets and --delete-offsets of kafka-consumer-groups.sh
-// take (OffsetsUtils).
+// offsetsReset holds the options of --reset-offsets and --delete-offsets in kafka-consumer-groups.sh (OffsetsUtils).
 type offsetsReset struct {
 	reset, remove                      bool
 	topics                             []string
@@ -28,37 +27,37 @@ type offsetsReset struct {
 	toDatetime, byDuration, fromFile   string
 }
 
-// resetScenarios are the words that say where the offsets go.
+// resetScenarios lists the options that select the new offsets.
 var resetScenarios = []string{"to-earliest", "to-latest", "to-current", "to-offset", "shift-by", "to-datetime", "by-duration", "from-file"}
 
 func (r *offsetsReset) add(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringArrayVar(&r.topics, "topic", nil, "TOPIC or TOPIC:PARTITION,PARTITION; may be given more than once")
-	f.BoolVar(&r.allTopics, "all-topics", false, "all topics for which the group has offsets")
+	f.StringArrayVar(&r.topics, "topic", nil, "TOPIC or TOPIC:PARTITION,PARTITION (repeatable)")
+	f.BoolVar(&r.allTopics, "all-topics", false, "all topics for which the group has committed offsets")
 	r.addScenarios(cmd)
 	cmd.MarkFlagsMutuallyExclusive("topic", "all-topics")
 }
 
-// addScenarios adds the words that say where offsets go, and whether they do.
+// addScenarios adds the options that select the new offsets and whether to commit them.
 func (r *offsetsReset) addScenarios(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&r.dryRun, "dry-run", false, "show the new offsets only, as without --execute")
-	f.BoolVar(&r.execute, "execute", false, "set them")
-	f.BoolVar(&r.export, "export", false, "print them as lines for --from-file")
-	f.BoolVar(&r.toEarliest, "to-earliest", false, "to the first record")
-	f.BoolVar(&r.toLatest, "to-latest", false, "after the last record")
-	f.BoolVar(&r.toCurrent, "to-current", false, "to the offsets that they have")
-	f.Int64Var(&r.toOffset, "to-offset", 0, "to this offset")
-	f.Int64Var(&r.shiftBy, "shift-by", 0, "by so many records, back if negative")
-	f.StringVar(&r.toDatetime, "to-datetime", "", "to the first record since YYYY-MM-DDThh:mm:ss.sss")
-	f.StringVar(&r.byDuration, "by-duration", "", "to the first record of the last PnDTnHnMnS")
-	f.StringVar(&r.fromFile, "from-file", "", "to those of a file of lines TOPIC,PARTITION,OFFSET, with the group before them if there are several")
+	f.BoolVar(&r.dryRun, "dry-run", false, "show the new offsets without committing them")
+	f.BoolVar(&r.execute, "execute", false, "commit the new offsets")
+	f.BoolVar(&r.export, "export", false, "print the new offsets as CSV for --from-file")
+	f.BoolVar(&r.toEarliest, "to-earliest", false, "reset to the earliest offset")
+	f.BoolVar(&r.toLatest, "to-latest", false, "reset to the latest offset")
+	f.BoolVar(&r.toCurrent, "to-current", false, "reset to the current committed offset")
+	f.Int64Var(&r.toOffset, "to-offset", 0, "reset to this offset")
+	f.Int64Var(&r.shiftBy, "shift-by", 0, "shift offsets by this many records; negative values rewind")
+	f.StringVar(&r.toDatetime, "to-datetime", "", "reset to the first record at or after this time (YYYY-MM-DDThh:mm:ss.sss)")
+	f.StringVar(&r.byDuration, "by-duration", "", "reset to the first record within this duration before now (PnDTnHnMnS)")
+	f.StringVar(&r.fromFile, "from-file", "", "reset to the offsets in a CSV file of TOPIC,PARTITION,OFFSET, or GROUP,TOPIC,PARTITION,OFFSET for several groups")
 	cmd.MarkFlagsMutuallyExclusive(resetScenarios...)
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "execute")
 }
 
-// runReset shows where the offsets of the groups go, and sets them with --execute. What
-// fails for want of a topic is printed, and the tool ends with 0, as Apache's does.
+// runReset prints the new offsets of the groups, and commits them with --execute. Like the Apache Kafka tool, it prints an error such as a missing
+// topic and exits with status 0.
 func (t *groupsTool) runReset(ctx context.Context, cmd *cobra.Command) error {
 	if !slices.ContainsFunc(resetScenarios, cmd.Flags().Changed) {
 		return usageError("--reset-offsets wants one of --" + strings.Join(resetScenarios, ", --"))
@@ -84,7 +83,7 @@ func (t *groupsTool) runReset(ctx context.Context, cmd *cobra.Command) error {
 	return t.printNewOffsets(rows)
 }
 
-// printNewOffsets prints where offsets go: as a table, or with --export as lines for --from-file.
+// printNewOffsets prints the new offsets as a table or, with --export, as CSV for --from-file.
 func (t *groupsTool) printNewOffsets(rows [][]string) error {
 	if !t.reset.export {
 		fmt.Fprintln(t.out)
@@ -121,9 +120,9 @@ func (t *groupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, group s
 	return offsets, err
 }
 
-// newOffsets are where the group's offsets go, none of them outside of the log.
+// newOffsets returns the group's new offsets, clamped to the range of the log.
 func (t *groupsTool) newOffsets(ctx context.Context, cmd *cobra.Command, group string, committed kadm.OffsetResponses) (kadm.Offsets, error) {
-	places := resetPlaces{committed: committed}
+	places := resetTargets{committed: committed}
 	var err error
 	if t.reset.fromFile != "" {
 		if places.listed, err = readOffsets(t.reset.fromFile, group); err != nil {
@@ -155,17 +154,16 @@ func (t *groupsTool) newOffsets(ctx context.Context, cmd *cobra.Command, group s
 	return offsets, nil
 }
 
-// resetPlaces are the offsets of partitions that a reset may go to; listed and timed are
-// nil where they are not asked for.
-type resetPlaces struct {
+// resetTargets holds the offsets that a reset can choose from. listed (--from-file) and timed (--to-datetime, --by-duration) are nil unless requested.
+type resetTargets struct {
 	committed                 kadm.OffsetResponses
 	start, end, listed, timed map[string]map[int32]int64
 }
 
-func (t *groupsTool) newOffset(cmd *cobra.Command, places *resetPlaces, topic string, partition int32) (int64, error) {
+func (t *groupsTool) newOffset(cmd *cobra.Command, places *resetTargets, topic string, partition int32) (int64, error) {
 	first, last := places.start[topic][partition], places.end[topic][partition]
 	now, has := places.committed.Lookup(topic, partition)
-	at := last // --to-latest, and --to-current without an offset
+	at := last // for --to-latest, and for --to-current without a committed offset
 	switch {
 	case t.reset.toEarliest:
 		at = first
@@ -180,7 +178,7 @@ func (t *groupsTool) newOffset(cmd *cobra.Command, places *resetPlaces, topic st
 	case places.listed != nil:
 		at = places.listed[topic][partition]
 	case t.reset.toCurrent && has:
-		return now.At, nil // wherever that is
+		return now.At, nil // not clamped
 	case places.timed != nil:
 		if at = places.timed[topic][partition]; at < 0 {
 			fmt.Fprintf(t.out, "\nWarn: Partition %d from topic %s is empty. Falling back to latest known offset.\n", partition, topic)
@@ -190,7 +188,7 @@ func (t *groupsTool) newOffset(cmd *cobra.Command, places *resetPlaces, topic st
 	return max(first, min(at, last)), nil
 }
 
-// resetPartitions are those whose offsets change; all must exist.
+// resetPartitions returns the partitions to reset. All of them must exist.
 func (t *groupsTool) resetPartitions(ctx context.Context, committed kadm.OffsetResponses, listed map[string]map[int32]int64) ([]kadm.PartitionDetail, error) {
 	wanted := t.reset.topics
 	for topic, partitions := range listed {
@@ -220,7 +218,7 @@ func (t *groupsTool) resetPartitions(ctx context.Context, committed kadm.OffsetR
 		for _, id := range ids {
 			p, ok := topics[name].Partitions[id]
 			if !ok {
-				//lint:ignore ST1005 Apache's words
+				//lint:ignore ST1005 the message matches Apache Kafka's
 				return nil, fmt.Errorf("The partitions \"%s-%d\" do not exist", name, id)
 			}
 			found = append(found, p)
@@ -232,7 +230,7 @@ func (t *groupsTool) resetPartitions(ctx context.Context, committed kadm.OffsetR
 	return found, nil
 }
 
-// partitionsIn reads TOPIC:PARTITION,PARTITION, or TOPIC for all that it has.
+// partitionsIn parses TOPIC:PARTITION,PARTITION, or TOPIC for all partitions of the topic.
 func partitionsIn(word string, topics kadm.TopicDetails) (topic string, ids []int32, err error) {
 	topic, list, some := strings.Cut(word, ":")
 	if !some {
@@ -248,11 +246,10 @@ func partitionsIn(word string, topics kadm.TopicDetails) (topic string, ids []in
 	return topic, ids, nil
 }
 
-// isoDuration is what java.time.Duration reads, in the form that people use.
+// isoDuration matches the commonly used subset of the java.time.Duration syntax.
 var isoDuration = regexp.MustCompile(`^(?i)P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$`)
 
-// resetTimes are the offsets at the time that is asked for, -1 where there is no record
-// since; nil where none is asked for.
+// resetTimes returns the offsets at the requested time, with -1 for a partition that has no later record. It returns nil if no time is requested.
 func (t *groupsTool) resetTimes(ctx context.Context, o *offsetsTool, partitions []kadm.PartitionDetail) (map[string]map[int32]int64, error) {
 	var at time.Time
 	switch {
@@ -283,7 +280,7 @@ func (t *groupsTool) resetTimes(ctx context.Context, o *offsetsTool, partitions 
 	return o.listed(ctx, partitions, at.UnixMilli())
 }
 
-// runDeleteOffsets deletes the offsets of topics from one group.
+// runDeleteOffsets deletes one group's committed offsets for the given topics.
 func (t *groupsTool) runDeleteOffsets(ctx context.Context) error {
 	if len(t.groups) != 1 || len(t.reset.topics) == 0 {
 		return usageError("--delete-offsets wants one --group, and --topic")

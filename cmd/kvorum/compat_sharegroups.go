@@ -19,51 +19,50 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// shareGroupsTool is kafka-share-groups.sh (ShareGroupCommand). New offsets are found as
-// kafka-consumer-groups.sh finds them.
+// shareGroupsTool implements kafka-share-groups.sh (ShareGroupCommand). It computes new offsets the same way as kafka-consumer-groups.sh.
 type shareGroupsTool struct{ groupsTool }
 
 func compatShareGroups() *cobra.Command {
 	var t shareGroupsTool
-	cmd := t.command("kafka-share-groups", "kafka-share-groups.sh: list, describe and delete share groups, and set their offsets", "kvorum group",
+	cmd := t.command("kafka-share-groups", "List, describe and delete share groups, and reset offsets (kafka-share-groups.sh)", "kvorum group",
 		"  kvorum compat kafka-share-groups --bootstrap-server 127.0.0.1:9092 --list\n"+
 			"  kvorum compat kafka-share-groups --bootstrap-server 127.0.0.1:9092 --describe --group jobs\n"+
 			"  kvorum compat kafka-share-groups --bootstrap-server 127.0.0.1:9092 --reset-offsets --group jobs --topic orders --to-earliest --execute",
 		t.run)
-	t.takeState(cmd)
+	t.allowSeparateStateValue(cmd)
 	actions(cmd,
 		action{&t.list, "list", "list share groups"},
 		action{&t.describe, "describe", "describe share groups"},
 		action{&t.remove, "delete", "delete share groups"},
-		action{&t.reset.reset, "reset-offsets", "set the offsets of a group without members"},
-		action{&t.reset.remove, "delete-offsets", "delete the offsets of topics"},
+		action{&t.reset.reset, "reset-offsets", "reset the offsets of an inactive group"},
+		action{&t.reset.remove, "delete-offsets", "delete a group's offsets for topics"},
 	)
 	f := cmd.Flags()
-	f.StringArrayVar(&t.reset.topics, "topic", nil, "TOPIC or TOPIC:PARTITION,PARTITION; may be given more than once")
-	f.BoolVar(&t.reset.dryRun, "dry-run", false, "show the new offsets only, as without --execute")
-	f.BoolVar(&t.reset.execute, "execute", false, "set them")
-	f.BoolVar(&t.reset.export, "export", false, "print them as lines for --from-file")
-	f.BoolVar(&t.reset.toEarliest, "to-earliest", false, "to the first record")
-	f.BoolVar(&t.reset.toLatest, "to-latest", false, "after the last record")
-	f.BoolVar(&t.reset.toCurrent, "to-current", false, "to the offsets that they have")
-	f.Int64Var(&t.reset.toOffset, "to-offset", 0, "to this offset")
-	f.StringVar(&t.reset.toDatetime, "to-datetime", "", "to the first record since YYYY-MM-DDThh:mm:ss.sss")
-	f.StringVar(&t.reset.fromFile, "from-file", "", "to those of a file of lines TOPIC,PARTITION,OFFSET")
-	f.BoolVar(&t.members, "members", false, "describe the members")
-	f.BoolVar(&t.offsets, "offsets", false, "describe the offsets (the default)")
-	f.BoolVar(&t.allGroups, "all-groups", false, "all share groups")
-	f.StringArrayVar(&t.groups, "group", nil, "group; may be given more than once")
-	f.StringVar(&t.state, "state", "", "describe or list the states; with --list also states, separated by commas")
+	f.StringArrayVar(&t.reset.topics, "topic", nil, "TOPIC or TOPIC:PARTITION,PARTITION (repeatable)")
+	f.BoolVar(&t.reset.dryRun, "dry-run", false, "show the new offsets without applying them")
+	f.BoolVar(&t.reset.execute, "execute", false, "apply the new offsets")
+	f.BoolVar(&t.reset.export, "export", false, "print the new offsets as CSV for --from-file")
+	f.BoolVar(&t.reset.toEarliest, "to-earliest", false, "reset to the earliest offset")
+	f.BoolVar(&t.reset.toLatest, "to-latest", false, "reset to the latest offset")
+	f.BoolVar(&t.reset.toCurrent, "to-current", false, "reset to the current offset")
+	f.Int64Var(&t.reset.toOffset, "to-offset", 0, "reset to this offset")
+	f.StringVar(&t.reset.toDatetime, "to-datetime", "", "reset to the first record at or after this time (YYYY-MM-DDThh:mm:ss.sss)")
+	f.StringVar(&t.reset.fromFile, "from-file", "", "reset to the offsets in a CSV file of TOPIC,PARTITION,OFFSET")
+	f.BoolVar(&t.members, "members", false, "with --describe, show members")
+	f.BoolVar(&t.offsets, "offsets", false, "with --describe, show offsets and lag (the default)")
+	f.BoolVar(&t.allGroups, "all-groups", false, "apply to all share groups")
+	f.StringArrayVar(&t.groups, "group", nil, "group ID (repeatable)")
+	f.StringVar(&t.state, "state", "", "show the group state; with --list, optionally filter by comma-separated states")
 	f.Lookup("state").NoOptDefVal = anyState
-	f.BoolVar(&t.verbose, "verbose", false, "describe with epochs, too")
-	f.Int64Var(&t.timeout, "timeout", 30000, "milliseconds to wait for answers")
+	f.BoolVar(&t.verbose, "verbose", false, "with --describe, also show epochs")
+	f.Int64Var(&t.timeout, "timeout", 30000, "timeout in milliseconds")
 	cmd.MarkFlagsMutuallyExclusive("members", "offsets", "state")
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "execute")
 	cmd.MarkFlagsMutuallyExclusive(shareScenarios...)
 	return cmd
 }
 
-// shareScenarios are the words that say where the offsets go.
+// shareScenarios lists the options that select the new offsets.
 var shareScenarios = []string{"to-earliest", "to-latest", "to-current", "to-offset", "to-datetime", "from-file"}
 
 func (t *shareGroupsTool) run(ctx context.Context, cmd *cobra.Command) error {
@@ -86,21 +85,21 @@ func (t *shareGroupsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	default:
 		err = t.runDescribe(ctx, cmd)
 	}
-	if refused := new(kerr.Error); errors.As(err, &refused) { // the tool ends with 0
-		fmt.Fprintf(t.out, "\nError: Executing share group command failed due to %s\n", answeredJavaError(err))
+	if refused := new(kerr.Error); errors.As(err, &refused) { // the Apache Kafka tool exits with status 0
+		fmt.Fprintf(t.out, "\nError: Executing share group command failed due to %s\n", responseJavaError(err))
 		return nil
 	}
 	return err
 }
 
-// listed are the share groups of all brokers in one of the states.
+// listed returns the share groups on all brokers that are in one of the states.
 func (t *shareGroupsTool) listed(ctx context.Context, states []string) ([]kmsg.ListGroupsResponseGroup, error) {
 	req := kmsg.NewPtrListGroupsRequest()
 	req.StatesFilter, req.TypesFilter = states, []string{"share"}
 	return t.listedGroups(ctx, req)
 }
 
-// described are share groups, and who coordinates each.
+// described returns the selected share groups and the coordinator of each.
 func (t *shareGroupsTool) described(ctx context.Context) (groups []kmsg.ShareGroupDescribeResponseGroup, at map[string]kadm.BrokerDetail, _ error) {
 	at = map[string]kadm.BrokerDetail{}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(t.groups))) {
@@ -112,7 +111,7 @@ func (t *shareGroupsTool) described(ctx context.Context) (groups []kmsg.ShareGro
 		}
 		for _, g := range answer.Groups {
 			if err := kerr.ErrorForCode(g.ErrorCode); err != nil {
-				return nil, nil, &answeredError{err, g.ErrorMessage}
+				return nil, nil, &responseError{err, g.ErrorMessage}
 			}
 			groups = append(groups, g)
 		}
@@ -135,10 +134,10 @@ func (t *shareGroupsTool) runDescribe(ctx context.Context, cmd *cobra.Command) e
 		var rows [][]string
 		switch {
 		case t.members:
-			t.tellEmpty(cmd, g)
+			t.warnIfEmpty(cmd, g)
 			rows = t.memberRows(g)
 		case t.state != "":
-			t.tellEmpty(cmd, g)
+			t.warnIfEmpty(cmd, g)
 			rows = t.stateRows(g, at[g.GroupID])
 		default:
 			offsets, err := t.offsetsOf(ctx, g.GroupID)
@@ -160,7 +159,7 @@ func (t *shareGroupsTool) runDescribe(ctx context.Context, cmd *cobra.Command) e
 	return nil
 }
 
-func (t *shareGroupsTool) tellEmpty(cmd *cobra.Command, g *kmsg.ShareGroupDescribeResponseGroup) {
+func (t *shareGroupsTool) warnIfEmpty(cmd *cobra.Command, g *kmsg.ShareGroupDescribeResponseGroup) {
 	if g.GroupState == "Empty" {
 		fmt.Fprintf(cmd.ErrOrStderr(), "\nShare group '%s' has no active members.\n", g.GroupID)
 	}
@@ -203,7 +202,7 @@ func (t *shareGroupsTool) memberRows(g *kmsg.ShareGroupDescribeResponseGroup) []
 	return rows
 }
 
-// offsetsOf is how far a group is; a group that is not there has read nothing.
+// offsetsOf returns a group's offsets. A group that does not exist has none.
 func (t *shareGroupsTool) offsetsOf(ctx context.Context, group string) ([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, error) {
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	req.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}
@@ -230,7 +229,7 @@ func (t *shareGroupsTool) offsetRows(group string, topics []kmsg.DescribeShareGr
 			return cmp.Compare(a.Partition, b.Partition)
 		})
 		for _, p := range topic.Partitions {
-			row := []string{group, topic.Topic, strconv.Itoa(int(p.Partition)), known(p.StartOffset), known(p.Lag)}
+			row := []string{group, topic.Topic, strconv.Itoa(int(p.Partition)), numberOrDash(p.StartOffset), numberOrDash(p.Lag)}
 			if t.verbose {
 				epoch := strconv.Itoa(int(p.LeaderEpoch))
 				if p.StartOffset < 0 {
@@ -288,7 +287,7 @@ func (t *shareGroupsTool) runDelete(ctx context.Context) error {
 	return nil
 }
 
-// runReset shows where a group's offsets go, and sets them with --execute.
+// runReset prints a group's new offsets, and applies them with --execute.
 func (t *shareGroupsTool) runReset(ctx context.Context, cmd *cobra.Command) error {
 	switch {
 	case !slices.ContainsFunc(shareScenarios, cmd.Flags().Changed):
@@ -302,7 +301,7 @@ func (t *shareGroupsTool) runReset(ctx context.Context, cmd *cobra.Command) erro
 		return err
 	}
 	if len(described) > 0 && described[0].GroupState != "Empty" {
-		return fmt.Errorf("Share group '%s' is not empty.", group) //lint:ignore ST1005 Apache's words
+		return fmt.Errorf("Share group '%s' is not empty.", group) //lint:ignore ST1005 the message matches Apache Kafka's
 	}
 	topics, err := t.offsetsOf(ctx, group)
 	if err != nil {
@@ -352,7 +351,7 @@ func (t *shareGroupsTool) alter(ctx context.Context, group string, offsets kadm.
 	return err
 }
 
-// runDeleteOffsets deletes what a group has read of topics.
+// runDeleteOffsets deletes a group's offsets for the given topics.
 func (t *shareGroupsTool) runDeleteOffsets(ctx context.Context) error {
 	if len(t.groups) != 1 || len(t.reset.topics) == 0 {
 		return usageError("--delete-offsets wants one --group, and --topic")

@@ -42,7 +42,7 @@ func (t *streamsGroupsTool) runDescribe(ctx context.Context) error {
 			fmt.Fprintf(t.out, "\nError: Streams group '%s' has no active members.\n", name)
 		}
 		if t.state == "" && len(g.Members) == 0 {
-			continue // the tool says nothing of them
+			continue // the Apache Kafka tool prints nothing for a group without members
 		}
 		if err := writeTable(t.out, rows); err != nil {
 			return err
@@ -90,7 +90,7 @@ func (t *streamsGroupsTool) memberRows(g *streamsGroup) [][]string {
 	return rows
 }
 
-// tasksText is "ACTIVE: 0:[0,1]; " and so on for each kind of tasks that there are.
+// tasksText formats each non-empty kind of task, as in "ACTIVE: 0:[0,1]; ".
 func tasksText(a *kmsg.StreamsAssignment, prefix string) string {
 	text := ""
 	for _, of := range []struct {
@@ -116,7 +116,7 @@ func (t *streamsGroupsTool) offsetRows(ctx context.Context, g *streamsGroup) ([]
 	if len(reads) == 0 {
 		return rows, nil
 	}
-	committed, err := t.admin.FetchOffsets(ctx, g.Group) // before the ends: no group is ahead of them
+	committed, err := t.admin.FetchOffsets(ctx, g.Group) // fetch before the end offsets, so that no committed offset is past them
 	if err != nil {
 		return nil, err
 	}
@@ -134,14 +134,14 @@ func (t *streamsGroupsTool) offsetRows(ctx context.Context, g *streamsGroup) ([]
 	}
 	for _, topic := range reads.Sorted() {
 		for _, p := range topic.Partitions {
-			if _, there := topics[topic.Topic].Partitions[p]; !there {
-				continue // the task reads a partition of another topic, which has more
+			if _, exists := topics[topic.Topic].Partitions[p]; !exists {
+				continue // the task exists for another source topic with more partitions
 			}
 			start, _ := starts.Lookup(topic.Topic, p)
 			end, ok := ends.Lookup(topic.Topic, p)
 			at, has := committed.Lookup(topic.Topic, p)
 			if !ok || cmp.Or(start.Err, end.Err) != nil {
-				end = kadm.ListedOffset{Topic: topic.Topic, Partition: p, Offset: -1} // it has no leader
+				end = kadm.ListedOffset{Topic: topic.Topic, Partition: p, Offset: -1} // the partition has no leader
 			}
 			rows = append(rows, t.offsetRow(g.Group, at, has, start, end))
 		}
@@ -149,23 +149,23 @@ func (t *streamsGroupsTool) offsetRows(ctx context.Context, g *streamsGroup) ([]
 	return rows, nil
 }
 
-// offsetRow is that of a partition whose end may not be known: it is -1 then.
+// offsetRow returns the row for one partition. The end offset is -1 if it is unknown.
 func (t *streamsGroupsTool) offsetRow(group string, at kadm.OffsetResponse, has bool, start, end kadm.ListedOffset) []string {
 	lag, now, epoch := end.Offset-start.Offset, "-", "-"
 	if has {
-		lag, now, epoch = max(end.Offset-at.At, 0), decimal(at.At), known(int64(at.LeaderEpoch))
+		lag, now, epoch = max(end.Offset-at.At, 0), decimal(at.At), numberOrDash(int64(at.LeaderEpoch))
 	}
 	if end.Offset < 0 {
 		lag = -1
 	}
-	row := []string{group, end.Topic, strconv.Itoa(int(end.Partition)), known(lag)}
+	row := []string{group, end.Topic, strconv.Itoa(int(end.Partition)), numberOrDash(lag)}
 	if t.verbose {
-		row = slices.Insert(row, 3, now, epoch, known(end.Offset))
+		row = slices.Insert(row, 3, now, epoch, numberOrDash(end.Offset))
 	}
 	return row
 }
 
-// reads are the partitions of which members have active tasks.
+// reads returns the source partitions of the members' active tasks.
 func (g *streamsGroup) reads() kadm.TopicsSet {
 	reads, topics := kadm.TopicsSet{}, map[string][]string{}
 	if g.Topology != nil {

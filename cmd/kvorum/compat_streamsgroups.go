@@ -16,8 +16,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// streamsGroupsTool is kafka-streams-groups.sh (StreamsGroupCommand). New offsets are found as
-// kafka-consumer-groups.sh finds them.
+// streamsGroupsTool implements kafka-streams-groups.sh (StreamsGroupCommand). It computes new offsets the same way as kafka-consumer-groups.sh.
 type streamsGroupsTool struct {
 	groupsTool
 	topology, allInternal bool
@@ -26,35 +25,35 @@ type streamsGroupsTool struct {
 
 func compatStreamsGroups() *cobra.Command {
 	var t streamsGroupsTool
-	cmd := t.command("kafka-streams-groups", "kafka-streams-groups.sh: list, describe and delete streams groups, and set their offsets",
+	cmd := t.command("kafka-streams-groups", "List, describe and delete streams groups, and reset offsets (kafka-streams-groups.sh)",
 		"kvorum group",
 		"  kvorum compat kafka-streams-groups --bootstrap-server 127.0.0.1:9092 --list\n"+
 			"  kvorum compat kafka-streams-groups --bootstrap-server 127.0.0.1:9092 --describe --group enricher --members\n"+
 			"  kvorum compat kafka-streams-groups --bootstrap-server 127.0.0.1:9092 --reset-offsets --group enricher --all-input-topics --to-earliest --dry-run",
 		t.run)
-	t.takeState(cmd)
+	t.allowSeparateStateValue(cmd)
 	actions(cmd,
 		action{&t.list, "list", "list streams groups"},
 		action{&t.describe, "describe", "describe streams groups"},
 		action{&t.remove, "delete", "delete streams groups"},
-		action{&t.reset.reset, "reset-offsets", "set the offsets of groups without members"},
-		action{&t.reset.remove, "delete-offsets", "delete the offsets of input topics"},
+		action{&t.reset.reset, "reset-offsets", "reset the offsets of inactive groups"},
+		action{&t.reset.remove, "delete-offsets", "delete a group's committed offsets for input topics"},
 	)
 	f := cmd.Flags()
 	t.reset.addScenarios(cmd)
-	f.StringArrayVar(&t.reset.topics, "input-topic", nil, "TOPIC or TOPIC:PARTITION,PARTITION; may be given more than once")
+	f.StringArrayVar(&t.reset.topics, "input-topic", nil, "TOPIC or TOPIC:PARTITION,PARTITION (repeatable)")
 	f.BoolVar(&t.reset.allTopics, "all-input-topics", false, "all input topics of the group's topology")
-	f.StringArrayVar(&t.internal, "delete-internal-topic", nil, "with --reset-offsets --execute: delete this internal topic, too; may be given more than once")
-	f.BoolVar(&t.allInternal, "delete-all-internal-topics", false, "with --reset-offsets --execute, or --delete: delete the group's internal topics, too")
-	f.BoolVar(&t.members, "members", false, "describe the members")
-	f.BoolVar(&t.offsets, "offsets", false, "describe the offsets (the default)")
-	f.BoolVar(&t.topology, "topology", false, "describe the topology")
-	f.BoolVar(&t.allGroups, "all-groups", false, "all streams groups")
-	f.StringArrayVar(&t.groups, "group", nil, "group; may be given more than once")
-	f.StringVar(&t.state, "state", "", "describe or list the states; with --list also states, separated by commas")
+	f.StringArrayVar(&t.internal, "delete-internal-topic", nil, "with --reset-offsets --execute, also delete this internal topic (repeatable)")
+	f.BoolVar(&t.allInternal, "delete-all-internal-topics", false, "with --delete or --reset-offsets --execute, also delete the group's internal topics")
+	f.BoolVar(&t.members, "members", false, "with --describe, show members")
+	f.BoolVar(&t.offsets, "offsets", false, "with --describe, show offsets and lag (the default)")
+	f.BoolVar(&t.topology, "topology", false, "with --describe, show the topology")
+	f.BoolVar(&t.allGroups, "all-groups", false, "apply to all streams groups")
+	f.StringArrayVar(&t.groups, "group", nil, "group ID (repeatable)")
+	f.StringVar(&t.state, "state", "", "show the group state; with --list, optionally filter by comma-separated states")
 	f.Lookup("state").NoOptDefVal = anyState
-	f.BoolVar(&t.verbose, "verbose", false, "describe with epochs and targets, too")
-	f.Int64Var(&t.timeout, "timeout", 30000, "milliseconds to wait for answers")
+	f.BoolVar(&t.verbose, "verbose", false, "with --describe, also show epochs and target assignments")
+	f.Int64Var(&t.timeout, "timeout", 30000, "timeout in milliseconds")
 	cmd.MarkFlagsMutuallyExclusive("members", "offsets", "state", "topology")
 	cmd.MarkFlagsMutuallyExclusive("input-topic", "all-input-topics")
 	cmd.MarkFlagsMutuallyExclusive("group", "all-groups")
@@ -85,13 +84,13 @@ func (t *streamsGroupsTool) run(ctx context.Context, cmd *cobra.Command) error {
 		err = t.runDescribe(ctx)
 	}
 	if refused := new(kerr.Error); errors.As(err, &refused) {
-		fmt.Fprintf(t.out, "\nError: Executing streams group command failed due to %s\n", answeredJavaError(err))
+		fmt.Fprintf(t.out, "\nError: Executing streams group command failed due to %s\n", responseJavaError(err))
 		return exitCode{}
 	}
 	return err
 }
 
-// check is what the tool wants of its words together (StreamsGroupCommandOptions.checkArgs).
+// check rejects invalid combinations of options (StreamsGroupCommandOptions.checkArgs).
 func (t *streamsGroupsTool) check(cmd *cobra.Command) error {
 	changed := cmd.Flags().Changed
 	switch {
@@ -111,14 +110,14 @@ func (t *streamsGroupsTool) check(cmd *cobra.Command) error {
 	return nil
 }
 
-// listed are the streams groups of all brokers in one of the states.
+// listed returns the streams groups on all brokers that are in one of the states.
 func (t *streamsGroupsTool) listed(ctx context.Context, states []string) ([]kmsg.ListGroupsResponseGroup, error) {
 	req := kmsg.NewPtrListGroupsRequest()
 	req.StatesFilter, req.TypesFilter = states, []string{"streams"}
 	return t.listedGroups(ctx, req)
 }
 
-// streamsGroup is one group as it is described, and who coordinates it.
+// streamsGroup is a group's description and its coordinator.
 type streamsGroup struct {
 	kmsg.StreamsGroupDescribeResponseGroup
 	at kadm.BrokerDetail
@@ -140,12 +139,12 @@ func (t *streamsGroupsTool) describedGroup(ctx context.Context, name string) (*s
 		return nil, errors.New("the answer has no group")
 	}
 	if err := kerr.ErrorForCode(groups[0].ErrorCode); err != nil {
-		return nil, &answeredError{err, groups[0].ErrorMessage}
+		return nil, &responseError{err, groups[0].ErrorMessage}
 	}
 	return &streamsGroup{groups[0], kadm.BrokerDetail{NodeID: found.NodeID, Host: found.Host, Port: found.Port}}, nil
 }
 
-// sources are the topics that the application reads, from others and, with own, from itself.
+// sources returns the application's input topics and, if own is true, its repartition topics.
 func (g *streamsGroup) sources(own bool) (topics []string) {
 	if g.Topology == nil {
 		return nil
@@ -161,8 +160,8 @@ func (g *streamsGroup) sources(own bool) (topics []string) {
 	return topics
 }
 
-// internalTopics are those that the application keeps for itself, and whose names say so: others
-// are not deleted, whatever the topology says.
+// internalTopics returns the application's repartition and changelog topics. As a safeguard against deleting other topics, it omits any topic whose
+// name does not look internal, whatever the topology says.
 func (t *streamsGroupsTool) internalTopics(g *streamsGroup) (topics []string) {
 	if g.Topology == nil {
 		return nil

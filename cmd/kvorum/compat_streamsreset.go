@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// runReset shows where the offsets of the groups go, and sets them with --execute.
+// runReset prints the new offsets of the groups, and commits them with --execute.
 func (t *streamsGroupsTool) runReset(ctx context.Context, cmd *cobra.Command) error {
 	if !slices.ContainsFunc(resetScenarios, cmd.Flags().Changed) {
 		return usageError("--reset-offsets wants one of --" + strings.Join(resetScenarios, ", --"))
@@ -69,7 +69,7 @@ func (t *streamsGroupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, 
 	return offsets, nil
 }
 
-// inputOffsets are the committed offsets of the topics that others write for the group.
+// inputOffsets returns the group's committed offsets for its input topics.
 func (t *streamsGroupsTool) inputOffsets(ctx context.Context, g *streamsGroup) (kadm.OffsetResponses, error) {
 	committed, err := t.admin.FetchOffsets(ctx, g.Group)
 	inputs := g.sources(false)
@@ -148,15 +148,15 @@ func (t *streamsGroupsTool) runDelete(ctx context.Context) error {
 	return nil
 }
 
-// deleteGroup deletes a group without members, and returns the internal topics that are to go with it.
+// deleteGroup deletes an empty group and returns the internal topics to delete with it.
 func (t *streamsGroupsTool) deleteGroup(ctx context.Context, all []kmsg.ListGroupsResponseGroup, name string) (internal []string, err error) {
 	i := slices.IndexFunc(all, func(g kmsg.ListGroupsResponseGroup) bool { return g.Group == name })
 	switch {
 	case i < 0:
-		//lint:ignore ST1005 Apache's words
+		//lint:ignore ST1005 the message matches Apache Kafka's
 		return nil, fmt.Errorf("java.lang.IllegalArgumentException: Group '%s' does not exist or is not a streams group.", name)
 	case all[i].GroupState != "Empty":
-		//lint:ignore ST1005 Apache's words
+		//lint:ignore ST1005 the message matches Apache Kafka's
 		return nil, fmt.Errorf("org.apache.kafka.common.errors.GroupNotEmptyException: Streams group '%s' is not EMPTY.", name)
 	}
 	if t.allInternal {

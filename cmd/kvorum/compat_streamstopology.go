@@ -8,28 +8,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// What a broker says of a topology's description (StreamsGroupDescribeResponse.json).
+// Values of TopologyDescriptionStatus (StreamsGroupDescribeResponse.json).
 const (
-	descriptionFailed = 2
-	descriptionThere  = 3
+	descriptionFailed    = 2
+	descriptionAvailable = 3
 )
 
-// printTopology prints the description that the application has given of itself, where the
-// coordinator keeps those. It reports whether there is one.
+// printTopology prints the topology description that the application sent, if the coordinator stores one. It reports whether a description exists.
 func (t *streamsGroupsTool) printTopology(g *streamsGroup) bool {
 	switch g.TopologyDescriptionStatus {
-	case descriptionThere:
+	case descriptionAvailable:
 		fmt.Fprintln(t.out, topologyText(g.TopologyDescription))
 		return true
 	case descriptionFailed:
 		fmt.Fprintf(t.out, "\nError: The broker failed to fetch the topology description for streams group '%s'. See the broker logs for details.\n", g.Group)
-	default: // not stored, or the broker knows no descriptions
+	default: // not stored, or the broker does not support descriptions
 		fmt.Fprintf(t.out, "\nError: No topology description is stored for streams group '%s'.\n", g.Group)
 	}
 	return false
 }
 
-// topologyText is TopologyDescriptionFormatter.format.
+// topologyText implements TopologyDescriptionFormatter.format.
 func topologyText(d *kmsg.StreamsGroupDescribeResponseGroupTopologyDescription) string {
 	var b strings.Builder
 	b.WriteString("Topologies:\n")
@@ -59,21 +58,21 @@ func nodeText(n *kmsg.TopologyDescriptionNode, all []kmsg.TopologyDescriptionNod
 		if len(list) == 0 {
 			return "none"
 		}
-		return strings.Join(once(list), ", ")
+		return strings.Join(sortedUnique(list), ", ")
 	}
 	to, from := "\n      --> "+names(n.Successors), "\n      <-- "+names(before)
 	switch n.NodeType {
 	case 1:
-		return fmt.Sprintf("Source: %s (topics: [%s])%s", n.Name, strings.Join(once(n.SourceTopics), ", "), to)
+		return fmt.Sprintf("Source: %s (topics: [%s])%s", n.Name, strings.Join(sortedUnique(n.SourceTopics), ", "), to)
 	case 2:
-		return fmt.Sprintf("Processor: %s (stores: [%s])%s%s", n.Name, strings.Join(once(n.Stores), ", "), to, from)
+		return fmt.Sprintf("Processor: %s (stores: [%s])%s%s", n.Name, strings.Join(sortedUnique(n.Stores), ", "), to, from)
 	}
-	topic := "null" // it is chosen for each record
+	topic := "null" // the topic is chosen per record
 	if n.SinkTopic != nil {
 		topic = *n.SinkTopic
 	}
 	return fmt.Sprintf("Sink: %s (topic: %s)%s", n.Name, topic, from)
 }
 
-// once has each text once, in order.
-func once(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
+// sortedUnique returns the strings sorted and without duplicates.
+func sortedUnique(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }

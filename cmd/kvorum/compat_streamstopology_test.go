@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestTopologyText is TopologyDescriptionFormatter's form, which is that of Java's Topology.describe.
+// TestTopologyText checks the format of TopologyDescriptionFormatter, which is also the format of Topology.describe in Java.
 func TestTopologyText(t *testing.T) {
 	out := "counts"
 	got := topologyText(&kmsg.StreamsGroupDescribeResponseGroupTopologyDescription{

@@ -11,9 +11,8 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestCompat runs the words of Apache's tools through `kvorum compat`, and compares
-// with what Apache 4.3.1's own tools printed on an Apache node, which
-// integration/tools records: blanks, ids and the order of lines apart.
+// TestCompat runs command lines of the Apache Kafka tools through `kvorum compat`. It compares the output with what integration/tools recorded
+// from the Apache Kafka 4.3.1 tools against an Apache Kafka node, ignoring whitespace, IDs and line order.
 func TestCompat(t *testing.T) {
 	broker := kvorumtest.Start(t)
 	file := filepath.Join(t.TempDir(), "file.json")
@@ -34,7 +33,8 @@ func TestCompat(t *testing.T) {
 	check("topics 1", "topics 2", "topics 3", "topics 4", "topics 5", "topics 6", "topics 7", "topics 8", "topics 9", "topics 10",
 		"topics 11", "topics 12", "topics 13", "topics 15", "topics 16", "topics 17", "topics 18", "topics 19", "topics 20", "topics 21",
 		"topics 23", "topics 24")
-	if r := kvorum(t, "topic", "create", "b", "-p", "2", "-c", "retention.ms=-1", "-b", broker); r.code != exitOK { // Apache's made replicas 1 and 1
+	if r := kvorum(t, "topic", "create", "b", "-p", "2", "-c", "retention.ms=-1", "-b", broker); r.code != exitOK {
+		// the recording created this topic with the replica assignment 1,1
 		t.Fatalf("create: %+v", r)
 	}
 	check("topics 22", "topics 25", "topics 26", "topics 27")
@@ -76,17 +76,17 @@ func TestCompat(t *testing.T) {
 	check("node 8", "node 9")
 	r := kvorum(t, "compat", "kafka-topics", "--bootstrap-server", broker, "--list", "--zookeeper", "z:2181")
 	if r.code != exitError || !strings.Contains(r.stderr, "`kvorum topic`") {
-		t.Errorf("an unknown word: %+v", r)
+		t.Errorf("an unknown option: %+v", r)
 	}
 }
 
-// checkCompat runs what is recorded by a name on a broker, with FILE and an input, and
-// compares what it prints and whether it fails.
-func checkCompat(t *testing.T, broker, file, stdin, name string, recorded map[string]recordedAnswer) {
+// checkCompat runs the named recorded command against a broker, substituting file for FILE and passing stdin. It compares the output and whether the
+// command fails.
+func checkCompat(t *testing.T, broker, file, stdin, name string, recorded map[string]recordedCommand) {
 	t.Helper()
 	want, ok := recorded[name]
 	if !ok {
-		t.Fatalf("nothing is recorded as %q", name)
+		t.Fatalf("no recording named %q", name)
 	}
 	args := append([]string{"compat", "kafka-" + want.words[0], "--bootstrap-server", broker}, want.words[1:]...)
 	for i := range args {
@@ -94,37 +94,37 @@ func checkCompat(t *testing.T, broker, file, stdin, name string, recorded map[st
 	}
 	r := kvorumReads(t, stdin, args...)
 	if got := comparable(r.stdout); got != want.stdout {
-		t.Errorf("%s: kvorum %s\nprinted\n%s\nApache's tool\n%s\nstderr: %s", name, strings.Join(args, " "), got, want.stdout, r.stderr)
+		t.Errorf("%s: kvorum %s\nprinted\n%s\nthe Apache Kafka tool printed\n%s\nstderr: %s", name, strings.Join(args, " "), got, want.stdout, r.stderr)
 	}
 	if (r.code != 0) != want.failed {
-		t.Errorf("%s: exit code %d, Apache's tool failed: %v; stderr: %s", name, r.code, want.failed, r.stderr)
+		t.Errorf("%s: exit status %d, the Apache Kafka tool failed: %v; stderr: %s", name, r.code, want.failed, r.stderr)
 	}
 }
 
-// recordedAnswer is one command of Apache's tools and what it said.
-type recordedAnswer struct {
+// recordedCommand is one recorded command of an Apache Kafka tool and its output.
+type recordedCommand struct {
 	words  []string
 	stdout string
 	failed bool
 }
 
-func readRecorded(t *testing.T) map[string]recordedAnswer {
+func readRecorded(t *testing.T) map[string]recordedCommand {
 	t.Helper()
 	return readRecordedIn(t, "apache-4.3.1.txt")
 }
 
-func readRecordedIn(t *testing.T, file string) map[string]recordedAnswer {
+func readRecordedIn(t *testing.T, file string) map[string]recordedCommand {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "integration", "tools", "testdata", file))
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := map[string]recordedAnswer{}
+	found := map[string]recordedCommand{}
 	for section := range strings.SplitSeq("\n"+string(text), "\n=== ") {
 		name, rest, _ := strings.Cut(section, "\n")
 		command, output, _ := strings.Cut(strings.TrimPrefix(rest, "$ "), "\n")
 		stdout, after, hasExit := strings.Cut("\n"+output, "\nexit ")
-		found[name] = recordedAnswer{strings.Fields(command), comparable(stdout), hasExit && !strings.HasPrefix(after, "0")}
+		found[name] = recordedCommand{strings.Fields(command), comparable(stdout), hasExit && !strings.HasPrefix(after, "0")}
 	}
 	return found
 }
@@ -139,8 +139,7 @@ var (
 	configsOf = regexp.MustCompile(`Configs: (\S*)`)
 )
 
-// comparable leaves out what differs between two nodes: ids, addresses, the width
-// of columns, the order of lines, and of the configs of a topic.
+// comparable normalizes what differs between two nodes: IDs, addresses, column widths, the order of lines, and the order of a topic's configs.
 func comparable(text string) string {
 	text = someHost.ReplaceAllString(someID.ReplaceAllString(text, "TopicId: ID"), "ADDRESS")
 	text = somePath.ReplaceAllString(someTime.ReplaceAllString(text, "CreateTime"), `"log_dirs":["<path>"]`)

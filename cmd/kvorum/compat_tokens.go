@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// tokensTool is kafka-delegation-tokens.sh (DelegationTokenCommand).
+// tokensTool implements kafka-delegation-tokens.sh (DelegationTokenCommand).
 type tokensTool struct {
 	compatTool
 	create, renew, expire, describe bool
@@ -24,27 +24,27 @@ type tokensTool struct {
 
 func compatTokens() *cobra.Command {
 	var t tokensTool
-	cmd := t.command("kafka-delegation-tokens", "kafka-delegation-tokens.sh: create, renew, expire and describe tokens", "kvorum token",
+	cmd := t.command("kafka-delegation-tokens", "Create, renew, expire and describe delegation tokens (kafka-delegation-tokens.sh)", "kvorum token",
 		"  kvorum compat kafka-delegation-tokens --bootstrap-server broker1:9092 --command-config client.properties --create --max-life-time-period -1\n"+
 			"  kvorum compat kafka-delegation-tokens --bootstrap-server broker1:9092 --command-config client.properties --describe", t.run)
 	actions(cmd,
-		action{&t.create, "create", "make a token"},
-		action{&t.renew, "renew", "let a token go on"},
-		action{&t.expire, "expire", "end a token"},
-		action{&t.describe, "describe", "show tokens"},
+		action{&t.create, "create", "create a token"},
+		action{&t.renew, "renew", "renew a token"},
+		action{&t.expire, "expire", "expire a token"},
+		action{&t.describe, "describe", "describe tokens"},
 	)
 	f := cmd.Flags()
-	f.StringArrayVar(&t.owners, "owner-principal", nil, "whose token it is, as User:orders")
-	f.StringArrayVar(&t.renewers, "renewer-principal", nil, "who may renew it, too")
-	f.Int64Var(&t.life, "max-life-time-period", 0, "how long it can be renewed, in milliseconds; -1 for the cluster's limit")
-	f.Int64Var(&t.renewal, "renew-time-period", 0, "for how long it is renewed, in milliseconds; -1 for the cluster's own")
-	f.Int64Var(&t.expiry, "expiry-time-period", 0, "how long it still goes on, in milliseconds; -1 ends it now")
-	f.StringVar(&t.hmac, "hmac", "", "the token's HMAC, or file:PATH or env:NAME of it")
+	f.StringArrayVar(&t.owners, "owner-principal", nil, "owner of the token, such as User:orders")
+	f.StringArrayVar(&t.renewers, "renewer-principal", nil, "additional principal that can renew the token")
+	f.Int64Var(&t.life, "max-life-time-period", 0, "maximum lifetime in milliseconds, or -1 for the cluster's limit")
+	f.Int64Var(&t.renewal, "renew-time-period", 0, "renewal period in milliseconds, or -1 for the cluster's default")
+	f.Int64Var(&t.expiry, "expiry-time-period", 0, "milliseconds until the token expires, or -1 to expire it immediately")
+	f.StringVar(&t.hmac, "hmac", "", "HMAC of the token, as a literal, file:PATH or env:NAME")
 	must(cmd.MarkFlagRequired("command-config"))
 	return cmd
 }
 
-// tokenOptions are those that each action needs, and those that it does not take.
+// tokenOptions lists the required and the excluded options of each action.
 var tokenOptions = []struct {
 	action             string
 	required, excluded []string
@@ -55,7 +55,7 @@ var tokenOptions = []struct {
 	{"describe", nil, []string{"renew-time-period", "max-life-time-period", "hmac", "expiry-time-period"}},
 }
 
-func checkTokenWords(given func(string) bool) error {
+func checkTokenOptions(given func(string) bool) error {
 	for _, o := range tokenOptions {
 		if !given(o.action) {
 			continue
@@ -75,7 +75,7 @@ func checkTokenWords(given func(string) bool) error {
 }
 
 func (t *tokensTool) run(ctx context.Context, cmd *cobra.Command) error {
-	if err := checkTokenWords(cmd.Flags().Changed); err != nil {
+	if err := checkTokenOptions(cmd.Flags().Changed); err != nil {
 		return err
 	}
 	do := t.runDescribe
@@ -119,7 +119,7 @@ func (t *tokensTool) runCreate(ctx context.Context) error {
 	return nil
 }
 
-// runChange renews a token or ends it.
+// runChange renews or expires a token.
 func (t *tokensTool) runChange(ctx context.Context, cmd *cobra.Command) error {
 	hmac, err := secret(cmd.ErrOrStderr(), "--hmac", t.hmac)
 	if err != nil {
@@ -157,7 +157,7 @@ func (t *tokensTool) runDescribe(ctx context.Context) error {
 		return err
 	}
 	if len(owners) == 0 {
-		found = nil // the tool asks for the tokens of nobody, whatever it says
+		found = nil // despite its message, the Apache Kafka tool sends an empty owner list, which matches no tokens
 	}
 	fmt.Fprintf(t.out, "Total number of tokens : %d", len(found))
 	t.print(found...)
@@ -173,7 +173,7 @@ func (t *tokensTool) print(tokens ...kadm.DelegationToken) {
 	}
 }
 
-// javaMinute is a time as the tool prints it: that of this machine, to the minute.
+// javaMinute formats a time as the Apache Kafka tool does: in the local time zone, to the minute.
 func javaMinute(t time.Time) string { return t.Local().Format("2006-01-02T15:04") }
 
 func javaPrincipal(p kadm.Principal) string { return p.Type + ":" + p.Name }

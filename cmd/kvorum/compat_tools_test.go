@@ -13,8 +13,7 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestCompatConsole writes and reads records by the words of Apache's console tools, and
-// compares with what those printed.
+// TestCompatConsole produces and consumes records with the options of the Apache Kafka console tools, and compares the output with their recordings.
 func TestCompatConsole(t *testing.T) {
 	broker := kvorumtest.Start(t)
 	recorded := readRecorded(t)
@@ -35,7 +34,7 @@ func TestCompatConsole(t *testing.T) {
 	checkCompat(t, broker, "", "h1:v1,h2:NULL\tk\tv\nNULL\tgone\tNULL\n", "clients 11", recorded)
 	checkCompat(t, broker, "", "", "clients 12", recorded)
 	checkCompat(t, broker, "", "no key\n", "clients 13", recorded)
-	consume := func(words string) said {
+	consume := func(words string) cmdResult {
 		t.Helper()
 		return kvorum(t, append([]string{"compat", "kafka-console-consumer", "--bootstrap-server", broker}, strings.Fields(words)...)...)
 	}
@@ -44,37 +43,37 @@ func TestCompatConsole(t *testing.T) {
 		t.Errorf("a partition from its beginning: %+v", r)
 	}
 	if r := consume("--topic a --formatter com.example.Formatter"); r.code != exitError || !strings.Contains(r.stderr, "kvorum topic consume --format") {
-		t.Errorf("a class of somebody's: %+v", r)
+		t.Errorf("a custom formatter class: %+v", r)
 	}
 	if r := consume("--topic bad/name --timeout-ms 20000"); r.code != exitOK ||
 		!strings.Contains(r.stderr, "terminating consumer process: org.apache.kafka.common.errors.InvalidTopicException: ") {
-		t.Errorf("a topic that cannot be: %+v", r)
+		t.Errorf("an invalid topic name: %+v", r)
 	}
 	if r := consume("--topic a --offset 5"); r.code != exitError || !strings.Contains(r.stderr, "The partition is required when offset is specified.") {
 		t.Errorf("an offset without a partition: %+v", r)
 	}
 }
 
-// TestLineReader reads records from lines as Apache's reader does.
+// TestLineReader checks that lines are parsed into records as in Apache Kafka's LineMessageReader.
 func TestLineReader(t *testing.T) {
 	for _, c := range []struct {
 		name, properties, line string
-		want                   string // key, value and headers, or a part of the error
+		want                   string // the key, value and headers, or the error
 	}{
 		{"value", "", "a\tb", `nil "a\tb" []`},
 		{"key", "parse.key=true", "k\tv\tw", `"k" "v\tw" []`},
 		{"separator", "parse.key=true,key.separator=::", "k::v", `"k" "v" []`},
 		{"empty value", "parse.key=true", "k\t", `"k" "" []`},
 		{"no key", "parse.key=true", "v", "No key separator found on line number 1: 'v'"},
-		{"no key, taken", "parse.key=true,ignore.error=true", "v", `nil "v" []`},
+		{"no key, error ignored", "parse.key=true,ignore.error=true", "v", `nil "v" []`},
 		{"null", "parse.key=TRUE,null.marker=NULL", "NULL\tNULL", `nil nil []`},
 		{"headers", "parse.headers=true,parse.key=true", "a:1,b:\tk\tv", `"k" "v" [a="1" b=""]`},
 		{"null headers", "parse.headers=true,null.marker=-", "-\tv", `nil "v" []`},
 		{"null in a header", "parse.headers=true,null.marker=-", "a:-\tv", `nil "v" [a=nil]`},
 		{"header without value", "parse.headers=true", "a\tv", "No header key separator found in pair 'a' on line number 1"},
-		{"separators alike", "headers.separator=:", "", "headers.separator and headers.key.separator may not be equal"},
+		{"equal separators", "headers.separator=:", "", "headers.separator and headers.key.separator may not be equal"},
 	} {
-		properties, err := withWords(nil, strings.FieldsFunc(c.properties, func(r rune) bool { return r == ',' }))
+		properties, err := withPropertyArgs(nil, strings.FieldsFunc(c.properties, func(r rune) bool { return r == ',' }))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -94,7 +93,7 @@ func TestLineReader(t *testing.T) {
 			got = err.Error()
 		}
 		if got != c.want {
-			t.Errorf("%s: %s, want %s", c.name, got, c.want)
+			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
 	in := lines(strings.NewReader("a\r\nb\rc\n\nd"))
@@ -103,7 +102,7 @@ func TestLineReader(t *testing.T) {
 		found = append(found, in.Text())
 	}
 	if got := fmt.Sprintf("%q", found); got != `["a" "b" "c" "" "d"]` {
-		t.Errorf("lines are %s", got)
+		t.Errorf("got lines %s", got)
 	}
 }
 
@@ -114,8 +113,7 @@ func quoted(b []byte) string {
 	return fmt.Sprintf("%q", b)
 }
 
-// TestCompatReassign moves partitions by the words of Apache's tool, and compares with
-// what that printed.
+// TestCompatReassign reassigns partitions with the options of the Apache Kafka tool, and compares the output with its recording.
 func TestCompatReassign(t *testing.T) {
 	broker := kvorumtest.Start(t)
 	recorded := readRecorded(t)
@@ -131,18 +129,18 @@ func TestCompatReassign(t *testing.T) {
 		strings.ReplaceAll(here, `"partition":0`, `"partition":7`), strings.ReplaceAll(here, "[1]", "[1,1]"), `{"topics":[{"topic":"a"}]}`,
 	} {
 		if i == 9 {
-			continue // that one describes the topic, which has other configs here
+			continue // that recording describes the topic, which has different configs here
 		}
 		write(t, file, text)
 		checkCompat(t, broker, file, "", fmt.Sprintf("reassign %d", i+1), recorded)
 	}
 }
 
-// TestCompatReassignMoves moves a replica from one broker to another, with a throttle.
+// TestCompatReassignMoves reassigns a replica from one broker to another, with a throttle.
 func TestCompatReassignMoves(t *testing.T) {
 	brokers := kvorumtest.StartCluster(t, 2)
 	file := filepath.Join(t.TempDir(), "plan.json")
-	run := func(words string) said {
+	run := func(words string) cmdResult {
 		t.Helper()
 		return kvorum(t, append([]string{"compat", "kafka-reassign-partitions", "--bootstrap-server", brokers.Bootstrap}, strings.Fields(words)...)...)
 	}
@@ -155,10 +153,10 @@ func TestCompatReassignMoves(t *testing.T) {
 	for _, want := range []string{"Warning: You must run --verify periodically", "The inter-broker throttle limit was set to 1000000 B/s\n",
 		"Successfully started partition reassignment for a-0\n"} {
 		if r.code != exitOK || !strings.Contains(r.stdout, want) {
-			t.Fatalf("execute says no %q: %+v", want, r)
+			t.Fatalf("--execute did not print %q: %+v", want, r)
 		}
 	}
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) { // between two questions
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) { // polling interval
 		if r = run("--verify --reassignment-json-file " + file); strings.Contains(r.stdout, "Reassignment of partition a-0 is completed.") {
 			break
 		}
@@ -166,23 +164,23 @@ func TestCompatReassignMoves(t *testing.T) {
 	if !strings.Contains(r.stdout, "Clearing broker-level throttles on brokers 1,2\nClearing topic-level throttles on topic a\n") {
 		t.Errorf("verify: %+v", r)
 	}
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // a broker hears of configs a moment later
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // brokers apply config changes asynchronously
 		r := kvorum(t, "topic", "describe", "a", "-b", brokers.Bootstrap)
 		if r.code == exitOK && !strings.Contains(r.stdout, "throttled") {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the throttle is still there: %+v", r)
+			t.Fatalf("the throttle was not removed: %+v", r)
 		}
 	}
 }
 
-// TestCompatReassignFromDeadBroker moves away from a broker that is gone, with a throttle,
-// and leaves none behind where nothing begins.
+// TestCompatReassignFromDeadBroker reassigns a replica off a dead broker with a throttle. It also checks that a rejected plan leaves no throttle
+// behind.
 func TestCompatReassignFromDeadBroker(t *testing.T) {
 	brokers := kvorumtest.StartCluster(t, 3)
 	file := filepath.Join(t.TempDir(), "plan.json")
-	tool := func(words string) said {
+	tool := func(words string) cmdResult {
 		t.Helper()
 		return kvorum(t, strings.Fields("compat "+words+" --bootstrap-server "+brokers.Bootstrap)...)
 	}
@@ -195,7 +193,7 @@ func TestCompatReassignFromDeadBroker(t *testing.T) {
 	if r := tool(execute + " --disallow-replication-factor-change"); r.code != exitOK {
 		t.Fatalf("away from a dead broker: %+v", r)
 	}
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // between two questions
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // polling interval
 		r := tool("kafka-reassign-partitions --verify --reassignment-json-file " + file)
 		if strings.Contains(r.stdout, "Clearing topic-level throttles on topic a\n") {
 			break
@@ -206,30 +204,30 @@ func TestCompatReassignFromDeadBroker(t *testing.T) {
 	}
 	own := "--add-config leader.replication.throttled.rate=777777"
 	if r := tool("kafka-configs --alter --entity-type brokers --entity-name 2 " + own); r.code != exitOK {
-		t.Fatalf("a standing rate: %+v", r)
+		t.Fatalf("set an existing throttle: %+v", r)
 	}
 	write(t, file, `{"partitions":[{"topic":"a","partition":0,"replicas":[1]}]}`)
 	if r := tool(execute + " --disallow-replication-factor-change"); r.code != exitError || !strings.Contains(r.stdout, "Error reassigning partition(s)") {
 		t.Errorf("fewer replicas: %+v", r)
 	}
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // a broker hears of configs a moment later
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // brokers apply config changes asynchronously
 		said := tool("kafka-topics --describe --topic a").stdout + tool("kafka-configs --describe --entity-type brokers --entity-name 1").stdout
 		if !strings.Contains(said, "throttled") {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("a throttle for nothing: %s", said)
+			t.Fatalf("a throttle remains without a reassignment: %s", said)
 		}
 	}
 	for _, c := range []struct{ broker, rate string }{{"1", ""}, {"2", "777777"}} {
 		said := tool("kafka-configs --describe --entity-type brokers --entity-name " + c.broker).stdout
 		if strings.Contains(said, "1000000") || !strings.Contains(said, c.rate) {
-			t.Errorf("after a refused plan broker %s has %s", c.broker, said)
+			t.Errorf("after a rejected plan, broker %s has %s", c.broker, said)
 		}
 	}
 }
 
-// TestThrottleList: more replicas than a config can name are all of the topic.
+// TestThrottleList checks that a replica list that is too long for a config value becomes the wildcard.
 func TestThrottleList(t *testing.T) {
 	if got := throttleList([]string{"1:2", "0:1"}); got != "0:1,1:2" {
 		t.Error(got)
@@ -239,15 +237,15 @@ func TestThrottleList(t *testing.T) {
 	}
 }
 
-// TestCompatAPIVersions: what the tool prints of kvorum's broker is what it printed of
-// Apache's, but for what is not served here, and what is newer than the tool.
+// TestCompatAPIVersions checks that the output for a kvorum broker matches the recording for an Apache Kafka broker, except for APIs that kvorum does
+// not support and APIs that are newer than the tool.
 func TestCompatAPIVersions(t *testing.T) {
 	broker := kvorumtest.Start(t)
 	r := kvorum(t, "compat", "kafka-broker-api-versions", "--bootstrap-server", broker)
 	if r.code != exitOK {
 		t.Fatalf("%+v", r)
 	}
-	usable := func(line string) string { // brokers of newer releases have more versions
+	usable := func(line string) string { // brokers of later releases support more versions
 		_, usable, _ := strings.Cut(strings.TrimSuffix(line, ","), "[usable: ")
 		return usable
 	}
@@ -264,9 +262,9 @@ func TestCompatAPIVersions(t *testing.T) {
 		known, listed := want[name]
 		delete(want, name)
 		switch {
-		case strings.HasPrefix(strings.TrimSpace(name), "UNKNOWN("): // to this release of the tool
+		case strings.HasPrefix(strings.TrimSpace(name), "UNKNOWN("): // unknown to this release of the tool
 		case !listed, usable(line) != known && !strings.Contains(line, ": UNSUPPORTED"):
-			t.Errorf("%q is not what Apache's tool prints", line)
+			t.Errorf("%q differs from the output of the Apache Kafka tool", line)
 		case usable(line) != "":
 			served++
 		}
@@ -276,8 +274,7 @@ func TestCompatAPIVersions(t *testing.T) {
 	}
 }
 
-// TestCompatVersion: every tool tells the release whose words it takes, and needs no
-// broker for it.
+// TestCompatVersion checks that every tool prints the emulated Kafka release without connecting to a broker.
 func TestCompatVersion(t *testing.T) {
 	for _, cmd := range compatCommand().Commands() {
 		if r := kvorum(t, "compat", cmd.Name(), "--version"); r.code != exitOK || r.stdout != compatVersion+"\n" {
@@ -286,8 +283,8 @@ func TestCompatVersion(t *testing.T) {
 	}
 }
 
-// TestCompatWords are words of Apache's tools that scripts use.
-func TestCompatWords(t *testing.T) {
+// TestCompatCommonOptions checks options of the Apache Kafka tools that scripts commonly use.
+func TestCompatCommonOptions(t *testing.T) {
 	broker := kvorumtest.Start(t)
 	if r := kvorum(t, "topic", "create", "T", "-b", broker); r.code != exitOK {
 		t.Fatalf("create: %+v", r)
@@ -300,7 +297,7 @@ func TestCompatWords(t *testing.T) {
 	for _, c := range []struct {
 		words string
 		code  int
-		want  string // in what it prints, on either output
+		want  string // a substring of stdout or stderr
 	}{
 		{"kafka-configs --alter --topic T --add-config-file " + configs, exitOK, "Completed updating config for topic T."},
 		{"kafka-configs --describe --topic T", exitOK, "cleanup.policy=compact,delete "},
@@ -326,7 +323,7 @@ func TestCompatWords(t *testing.T) {
 	}
 }
 
-// TestJavaErrors: scripts know errors by the names of Java's classes.
+// TestJavaErrors checks the Java exception names by which scripts recognize errors.
 func TestJavaErrors(t *testing.T) {
 	message := "Topic 'a' already exists."
 	for _, c := range []struct {

@@ -17,7 +17,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// topicsTool is kafka-topics.sh (TopicCommand).
+// topicsTool implements kafka-topics.sh (TopicCommand).
 type topicsTool struct {
 	compatTool
 	create, list, describe, alter, remove                                  bool
@@ -26,36 +26,36 @@ type topicsTool struct {
 	configs, removed                                                       []string
 	ifExists, ifNotExists, excludeInternal                                 bool
 	underReplicated, unavailable, underMinISR, atMinISR, overrides, chosen bool
-	moving                                                                 map[string]admin.Moving // by the partition's name
+	moving                                                                 map[string]admin.Moving // keyed by partition name
 }
 
 func compatTopics() *cobra.Command {
 	var t topicsTool
-	cmd := t.command("kafka-topics", "kafka-topics.sh: create, list, describe, alter and delete topics", "kvorum topic",
+	cmd := t.command("kafka-topics", "Create, list, describe, alter and delete topics (kafka-topics.sh)", "kvorum topic",
 		"  kvorum compat kafka-topics --bootstrap-server 127.0.0.1:9092 --create --topic orders --partitions 3\n"+
 			"  kvorum compat kafka-topics --bootstrap-server 127.0.0.1:9092 --describe --under-replicated-partitions", t.run)
 	actions(cmd,
 		action{&t.create, "create", "create a topic"},
-		action{&t.list, "list", "list the topics"},
+		action{&t.list, "list", "list topics"},
 		action{&t.describe, "describe", "describe topics"},
-		action{&t.alter, "alter", "raise the number of partitions"},
+		action{&t.alter, "alter", "increase the number of partitions"},
 		action{&t.remove, "delete", "delete topics"},
 	)
 	f := cmd.Flags()
-	f.StringVar(&t.topic, "topic", "", "the topic, or a pattern")
+	f.StringVar(&t.topic, "topic", "", "topic name or regular expression")
 	f.Int32Var(&t.partitions, "partitions", -1, "number of partitions")
-	f.Int32Var(&t.replication, "replication-factor", -1, "replicas of each partition")
-	f.StringVar(&t.assignment, "replica-assignment", "", "brokers of each partition: 1:2,2:3")
-	f.StringArrayVar(&t.configs, "config", nil, "KEY=VALUE of the topic")
-	f.StringArrayVar(&t.removed, "delete-config", nil, "without effect since Kafka 4.0: kafka-configs removes configs")
+	f.Int32Var(&t.replication, "replication-factor", -1, "replication factor")
+	f.StringVar(&t.assignment, "replica-assignment", "", "broker IDs for each partition, such as 1:2,2:3")
+	f.StringArrayVar(&t.configs, "config", nil, "topic config, as KEY=VALUE")
+	f.StringArrayVar(&t.removed, "delete-config", nil, "has no effect since Kafka 4.0; use kafka-configs to delete configs")
 	f.BoolVar(&t.ifExists, "if-exists", false, "do not fail if the topic does not exist")
-	f.BoolVar(&t.ifNotExists, "if-not-exists", false, "do not fail if the topic exists")
-	f.BoolVar(&t.excludeInternal, "exclude-internal", false, "leave internal topics out")
-	f.BoolVar(&t.underReplicated, "under-replicated-partitions", false, "only such partitions")
-	f.BoolVar(&t.unavailable, "unavailable-partitions", false, "only partitions without a leader")
-	f.BoolVar(&t.underMinISR, "under-min-isr-partitions", false, "only such partitions")
-	f.BoolVar(&t.atMinISR, "at-min-isr-partitions", false, "only such partitions")
-	f.BoolVar(&t.overrides, "topics-with-overrides", false, "only topics with configs of their own")
+	f.BoolVar(&t.ifNotExists, "if-not-exists", false, "do not fail if the topic already exists")
+	f.BoolVar(&t.excludeInternal, "exclude-internal", false, "exclude internal topics")
+	f.BoolVar(&t.underReplicated, "under-replicated-partitions", false, "show only under-replicated partitions")
+	f.BoolVar(&t.unavailable, "unavailable-partitions", false, "show only partitions without a leader")
+	f.BoolVar(&t.underMinISR, "under-min-isr-partitions", false, "show only partitions whose ISR is smaller than min.insync.replicas")
+	f.BoolVar(&t.atMinISR, "at-min-isr-partitions", false, "show only partitions whose ISR size equals min.insync.replicas")
+	f.BoolVar(&t.overrides, "topics-with-overrides", false, "show only topics with config overrides")
 	return cmd
 }
 
@@ -84,7 +84,7 @@ func (t *topicsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	}
 	if err := do(ctx); err != nil {
 		fmt.Fprintf(t.out, "Error while executing topic command : %v\n", err)
-		if answered := (*answeredError)(nil); errors.As(err, &answered) {
+		if answered := (*responseError)(nil); errors.As(err, &answered) {
 			fmt.Fprintf(cmd.ErrOrStderr(), "ERROR %s (org.apache.kafka.tools.TopicCommand)\n", javaError(answered.err, answered.message))
 		}
 		return exitCode{}
@@ -98,7 +98,7 @@ func (t *topicsTool) runCreate(ctx context.Context) error {
 			"To avoid issues it is best to use either, but not both.")
 	}
 	if t.partitions == 0 || t.partitions < -1 {
-		//lint:ignore ST1005 Apache's words
+		//lint:ignore ST1005 the message matches Apache Kafka's
 		return fmt.Errorf("The partitions must be greater than 0")
 	}
 	topic := kmsg.NewCreateTopicsRequestTopic()
@@ -128,14 +128,14 @@ func (t *topicsTool) runCreate(ctx context.Context) error {
 			return nil
 		}
 		if err != nil {
-			return &answeredError{err, r.ErrorMessage}
+			return &responseError{err, r.ErrorMessage}
 		}
 	}
 	fmt.Fprintf(t.out, "Created topic %s.\n", t.topic)
 	return nil
 }
 
-// assignments reads 1:2,2:3: brokers by colons, partitions by commas.
+// assignments parses a replica assignment such as 1:2,2:3. Commas separate partitions and colons separate brokers.
 func assignments(text string) ([]kmsg.CreateTopicsRequestTopicReplicaAssignment, error) {
 	if text == "" {
 		return nil, nil
@@ -156,7 +156,7 @@ func assignments(text string) ([]kmsg.CreateTopicsRequestTopicReplicaAssignment,
 	return all, nil
 }
 
-// matching are the topics that --topic, a pattern of whole names, matches.
+// matching returns the topics whose whole name matches the --topic regular expression.
 func (t *topicsTool) matching(ctx context.Context) ([]string, error) {
 	found, err := t.admin.ListTopicsWithInternal(ctx)
 	if err != nil {
@@ -175,7 +175,7 @@ func (t *topicsTool) matching(ctx context.Context) ([]string, error) {
 		}
 	}
 	if len(names) == 0 && t.topic != "" && !t.list && !t.ifExists {
-		//lint:ignore ST1005 Apache's words
+		//lint:ignore ST1005 the message matches Apache Kafka's
 		return nil, fmt.Errorf("Topic '%s' does not exist as expected", t.topic)
 	}
 	return names, nil
@@ -207,7 +207,7 @@ func (t *topicsTool) runAlter(ctx context.Context) error {
 	}
 	for _, r := range resp.Topics {
 		if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
-			return &answeredError{err, r.ErrorMessage}
+			return &responseError{err, r.ErrorMessage}
 		}
 	}
 	return nil
@@ -224,7 +224,7 @@ func (t *topicsTool) runDelete(ctx context.Context) error {
 	}
 	for _, r := range answers.Sorted() {
 		if r.Err != nil {
-			return &answeredError{r.Err, &r.ErrMessage}
+			return &responseError{r.Err, &r.ErrMessage}
 		}
 	}
 	return nil
@@ -252,7 +252,7 @@ func (t *topicsTool) runDescribe(ctx context.Context) error {
 		slices.Sort(own[c.Name])
 	}
 	t.moving = map[string]admin.Moving{}
-	moving, _ := admin.ListMoves(ctx, t.client) // as Apache's tool, which goes on where it may not know
+	moving, _ := admin.ListMoves(ctx, t.client) // like the Apache Kafka tool, continue if reassignments cannot be listed
 	for _, m := range moving {
 		t.moving[partitionName(m.Topic, m.Partition)] = m
 	}
@@ -272,7 +272,7 @@ func (t *topicsTool) runDescribe(ctx context.Context) error {
 	})
 }
 
-// replicationFactor counts the replicas without those that a reassignment adds.
+// replicationFactor returns the number of replicas, excluding those that a reassignment is adding.
 func (t *topicsTool) replicationFactor(topic string, p kmsg.DescribeTopicPartitionsResponseTopicPartition) int {
 	if m, ok := t.moving[partitionName(topic, p.Partition)]; ok {
 		return len(m.Before())
@@ -280,7 +280,7 @@ func (t *topicsTool) replicationFactor(topic string, p kmsg.DescribeTopicPartiti
 	return len(p.Replicas)
 }
 
-// shown reports whether the partition is one of those that were asked for.
+// shown reports whether the partition matches the filter options.
 func (t *topicsTool) shown(topic string, p kmsg.DescribeTopicPartitionsResponseTopicPartition, needed int) bool {
 	switch isr := len(p.ISR); {
 	case !t.chosen:
@@ -311,20 +311,19 @@ func (t *topicsTool) partition(topic string, p kmsg.DescribeTopicPartitionsRespo
 		topic, p.Partition, leader, list(p.Replicas), list(p.ISR), changing, list(p.EligibleLeaderReplicas), list(p.LastKnownELR))
 }
 
-// describedAtOnce bounds the partitions of one answer; it is Kafka's own bound.
-const describedAtOnce = 2000
+// describePartitionLimit is the maximum number of partitions per response. It equals Kafka's default limit.
+const describePartitionLimit = 2000
 
-// partitionsOf calls each for every topic with all its partitions, however many
-// answers they take.
+// partitionsOf calls each once per topic with all of the topic's partitions, following the pagination cursor as needed.
 func (t *topicsTool) partitionsOf(ctx context.Context, names []string, each func(kmsg.DescribeTopicPartitionsResponseTopic)) error {
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
-	req.ResponsePartitionLimit = describedAtOnce
+	req.ResponsePartitionLimit = describePartitionLimit
 	for _, name := range names {
 		topic := kmsg.NewDescribeTopicPartitionsRequestTopic()
 		topic.Topic = name
 		req.Topics = append(req.Topics, topic)
 	}
-	var held *kmsg.DescribeTopicPartitionsResponseTopic // its partitions go on in the next answer
+	var held *kmsg.DescribeTopicPartitionsResponseTopic // its partitions may continue in the next response
 	for {
 		resp, err := req.RequestWith(ctx, t.client)
 		if err != nil {
@@ -332,7 +331,7 @@ func (t *topicsTool) partitionsOf(ctx context.Context, names []string, each func
 		}
 		for _, d := range resp.Topics {
 			if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
-				return &answeredError{err, nil}
+				return &responseError{err, nil}
 			}
 			if held != nil && *held.Topic == *d.Topic {
 				held.Partitions = append(held.Partitions, d.Partitions...)

@@ -17,62 +17,62 @@ import (
 	"kvorum/admin"
 )
 
-// transactionsTool is kafka-transactions.sh (TransactionsCommand).
+// transactionsTool implements kafka-transactions.sh (TransactionsCommand).
 type transactionsTool struct {
 	compatTool
-	id, pattern, topic           string
-	partition, broker            int32
-	duration, minutes            int64
-	start, producer              int64
-	producerEpoch, coordinatorAt int32
+	id, pattern, topic              string
+	partition, broker               int32
+	duration, minutes               int64
+	start, producer                 int64
+	producerEpoch, coordinatorEpoch int32
 }
 
 func compatTransactions() *cobra.Command {
 	const name = "kafka-transactions"
 	var t transactionsTool
-	tool := &cobra.Command{Use: name, Short: name + ".sh: list, describe and abort transactions", Args: cobra.NoArgs, RunE: needSubcommand}
+	tool := &cobra.Command{Use: name, Short: "List, describe and abort transactions (" + name + ".sh)", Args: cobra.NoArgs, RunE: needSubcommand}
 	addVersionFlag(tool, compatVersion)
-	add := func(verb, short, words string, run func(context.Context, *cobra.Command) error, required ...string) {
-		cmd := t.command(verb, short, "", "  kvorum compat "+name+" "+verb+" --bootstrap-server 127.0.0.1:9092"+words, run)
+	add := func(verb, short, exampleArgs string, run func(context.Context, *cobra.Command) error, required ...string) {
+		cmd := t.command(verb, short, "", "  kvorum compat "+name+" "+verb+" --bootstrap-server 127.0.0.1:9092"+exampleArgs, run)
 		cmd.SetFlagErrorFunc(flagError(name, "kvorum transaction"))
-		t.words(cmd, verb)
-		for _, word := range required {
-			must(cmd.MarkFlagRequired(word))
+		t.addFlags(cmd, verb)
+		for _, flag := range required {
+			must(cmd.MarkFlagRequired(flag))
 		}
 		tool.AddCommand(cmd)
 	}
-	add("list", "List transactional ids", "", t.list)
-	add("describe", "Describe a transactional id", " --transactional-id payments", t.describe, "transactional-id")
-	add("describe-producers", "Describe the producers of a partition", " --topic orders --partition 0", t.describeProducers, "topic", "partition")
-	add("abort", "Abort a transaction that hangs", " --topic orders --partition 0 --start-offset 1200", t.abort, "topic", "partition")
-	add("find-hanging", "Find transactions that hang", " --topic orders", t.findHanging)
+	add("list", "List transactions", "", t.list)
+	add("describe", "Describe the transaction of a transactional ID", " --transactional-id payments", t.describe, "transactional-id")
+	add("describe-producers", "Describe the active producers of a partition", " --topic orders --partition 0", t.describeProducers, "topic", "partition")
+	add("abort", "Abort a hanging transaction", " --topic orders --partition 0 --start-offset 1200", t.abort, "topic", "partition")
+	add("find-hanging", "Find hanging transactions", " --topic orders", t.findHanging)
 	return tool
 }
 
-// words are the options of one command of the tool.
-func (t *transactionsTool) words(cmd *cobra.Command, verb string) {
+// addFlags adds the options of one subcommand.
+func (t *transactionsTool) addFlags(cmd *cobra.Command, verb string) {
 	f := cmd.Flags()
 	switch verb {
 	case "list":
-		f.Int64Var(&t.duration, "duration-filter", -1, "only transactions that run for longer, in milliseconds")
-		f.StringVar(&t.pattern, "transactional-id-pattern", "", "only ids that match the pattern")
+		f.Int64Var(&t.duration, "duration-filter", -1, "list only transactions running longer than this many milliseconds")
+		f.StringVar(&t.pattern, "transactional-id-pattern", "", "list only transactional IDs that match this regular expression")
 		return
 	case "describe":
-		f.StringVar(&t.id, "transactional-id", "", "the id")
+		f.StringVar(&t.id, "transactional-id", "", "transactional ID")
 		return
 	case "abort":
-		f.Int64Var(&t.start, "start-offset", -1, "where the transaction begins")
-		f.Int64Var(&t.producer, "producer-id", -1, "whose it is, for brokers before Kafka 3.0")
-		f.Int32Var(&t.producerEpoch, "producer-epoch", -1, "the producer's epoch, with --producer-id")
-		f.Int32Var(&t.coordinatorAt, "coordinator-epoch", -1, "the epoch of its coordinator, with --producer-id")
+		f.Int64Var(&t.start, "start-offset", -1, "start offset of the transaction")
+		f.Int64Var(&t.producer, "producer-id", -1, "producer ID, for brokers before Kafka 3.0")
+		f.Int32Var(&t.producerEpoch, "producer-epoch", -1, "producer epoch, with --producer-id")
+		f.Int32Var(&t.coordinatorEpoch, "coordinator-epoch", -1, "coordinator epoch, with --producer-id")
 	case "find-hanging":
-		f.Int64Var(&t.minutes, "max-transaction-timeout", 15, "minutes that a transaction may take")
+		f.Int64Var(&t.minutes, "max-transaction-timeout", 15, "maximum transaction timeout, in minutes")
 		fallthrough
 	default:
-		f.Int32Var(&t.broker, "broker-id", -1, "the broker whose replicas are looked at")
+		f.Int32Var(&t.broker, "broker-id", -1, "ID of the broker whose replicas to inspect")
 	}
-	f.StringVar(&t.topic, "topic", "", "the topic")
-	f.Int32Var(&t.partition, "partition", -1, "the partition")
+	f.StringVar(&t.topic, "topic", "", "topic name")
+	f.Int32Var(&t.partition, "partition", -1, "partition number")
 }
 
 func (t *transactionsTool) list(ctx context.Context, cmd *cobra.Command) error {
@@ -124,16 +124,16 @@ func (t *transactionsTool) describe(ctx context.Context, cmd *cobra.Command) err
 	})
 }
 
-// producers asks the partition's leader, or the replica of --broker-id.
+// producers requests the active producers from the partition's leader, or from the replica on --broker-id.
 func (t *transactionsTool) producers(ctx context.Context) ([]kmsg.DescribeProducersResponseTopicPartitionActiveProducer, error) {
 	req, topic := kmsg.NewPtrDescribeProducersRequest(), kmsg.NewDescribeProducersRequestTopic()
 	topic.Topic, topic.Partitions = t.topic, []int32{t.partition}
 	req.Topics = append(req.Topics, topic)
-	ask := t.client.Request
+	send := t.client.Request
 	if t.broker >= 0 {
-		ask = t.client.Broker(int(t.broker)).Request
+		send = t.client.Broker(int(t.broker)).Request
 	}
-	resp, err := ask(ctx, req)
+	resp, err := send(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (t *transactionsTool) producers(ctx context.Context) ([]kmsg.DescribeProduc
 	}
 	p := topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-		return nil, &answeredError{err, p.ErrorMessage}
+		return nil, &responseError{err, p.ErrorMessage}
 	}
 	return p.ActiveProducers, nil
 }
@@ -181,23 +181,23 @@ func (t *transactionsTool) abort(ctx context.Context, cmd *cobra.Command) error 
 			return p.CurrentTxnStartOffset == t.start
 		})
 		if i < 0 || t.start < 0 {
-			return toolSays(cmd, fmt.Sprintf("Could not find any open transactions starting at offset %d on partition %s", t.start, partition))
+			return toolError(cmd, fmt.Sprintf("Could not find any open transactions starting at offset %d on partition %s", t.start, partition))
 		}
-		t.producer, t.producerEpoch, t.coordinatorAt = found[i].ProducerID, found[i].ProducerEpoch, found[i].CoordinatorEpoch
+		t.producer, t.producerEpoch, t.coordinatorEpoch = found[i].ProducerID, found[i].ProducerEpoch, found[i].CoordinatorEpoch
 	case !given("producer-id"):
-		return toolSays(cmd, "The transaction to abort must be identified either with --start-offset (for brokers on 3.0 or above) or with "+
+		return toolError(cmd, "The transaction to abort must be identified either with --start-offset (for brokers on 3.0 or above) or with "+
 			"--producer-id, --producer-epoch, and --coordinator-epoch (for older brokers)")
 	case !given("producer-epoch"):
-		return toolSays(cmd, "Missing required argument --producer-epoch")
+		return toolError(cmd, "Missing required argument --producer-epoch")
 	case !given("coordinator-epoch"):
-		return toolSays(cmd, "Missing required argument --coordinator-epoch")
+		return toolError(cmd, "Missing required argument --coordinator-epoch")
 	}
 	hangs := admin.HangingTransaction{
-		Topic: t.topic, Partition: t.partition, ProducerID: t.producer, ProducerEpoch: int16(t.producerEpoch), CoordinatorEpoch: t.coordinatorAt,
+		Topic: t.topic, Partition: t.partition, ProducerID: t.producer, ProducerEpoch: int16(t.producerEpoch), CoordinatorEpoch: t.coordinatorEpoch,
 	}
 	if err := admin.Mark(ctx, t.admin, hangs.Abort()); err != nil {
 		return toolFailed(cmd, fmt.Sprintf("Failed to abort transaction AbortTransactionSpec(topicPartition=%s, producerId=%d, producerEpoch=%d, "+
-			"coordinatorEpoch=%d)", partition, t.producer, t.producerEpoch, max(0, t.coordinatorAt)), err)
+			"coordinatorEpoch=%d)", partition, t.producer, t.producerEpoch, max(0, t.coordinatorEpoch)), err)
 	}
 	return nil
 }
@@ -208,9 +208,9 @@ func (t *transactionsTool) findHanging(ctx context.Context, cmd *cobra.Command) 
 	case t.topic != "":
 		topics = []string{t.topic}
 	case t.broker < 0:
-		return toolSays(cmd, "The `find-hanging` command requires either --topic or --broker-id to limit the scope of the search")
+		return toolError(cmd, "The `find-hanging` command requires either --topic or --broker-id to limit the scope of the search")
 	case t.partition >= 0:
-		return toolSays(cmd, "The --partition argument requires --topic to be provided")
+		return toolError(cmd, "The --partition argument requires --topic to be provided")
 	}
 	c, err := admin.Connect(ctx, t.access)
 	if err != nil {
@@ -238,18 +238,17 @@ func (t *transactionsTool) findHanging(ctx context.Context, cmd *cobra.Command) 
 	return javaTable(t.out, rows)
 }
 
-// toolSays prints an error as Apache's tool does, and ends it.
-func toolSays(cmd *cobra.Command, text string) error {
+// toolError prints an error as the Apache Kafka tool does and makes the command fail.
+func toolError(cmd *cobra.Command, text string) error {
 	fmt.Fprintln(cmd.ErrOrStderr(), text)
 	return exitCode{}
 }
 
 func toolFailed(cmd *cobra.Command, what string, err error) error {
-	return toolSays(cmd, what+": "+serverText(err, nil)+". Enable debug logging for additional detail.")
+	return toolError(cmd, what+": "+serverText(err, nil)+". Enable debug logging for additional detail.")
 }
 
-// javaTable prints rows as ToolsUtils.prettyPrintTable does: padded, with a tab behind each
-// column.
+// javaTable prints rows as ToolsUtils.prettyPrintTable does: each column is padded and followed by a tab.
 func javaTable(to io.Writer, rows [][]string) error {
 	widths := make([]int, len(rows[0]))
 	for _, row := range rows {

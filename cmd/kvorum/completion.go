@@ -16,27 +16,26 @@ import (
 	"kvorum/config"
 )
 
-// What a shell completes comes from the cluster that the command would talk to. The
-// words that stand for a thing in a command's usage, and the names of flags, say which
-// things are meant, so that a new command completes like the others.
+// Shell completion fetches its candidates from the cluster that the command would connect to. The placeholders in a command's usage line and the
+// names of its flags select the kind of candidate, so a new command gets completion without extra code.
 
-// completionPatience bounds what somebody waits who presses the tab key: a cluster that
-// is there answers in milliseconds, and one that is not gives no names.
-const completionPatience = 400 * time.Millisecond
+// completionTimeout limits how long the user waits after pressing Tab. A reachable cluster responds within milliseconds, and an unreachable cluster
+// would return no candidates anyway.
+const completionTimeout = 400 * time.Millisecond
 
-// names lists what may stand in a place of a command.
+// names returns the completion candidates for an argument or flag value.
 type names func(ctx context.Context, cmd *cobra.Command) ([]string, error)
 
-// wordNames are those of a command's words.
-var wordNames = map[string]names{
+// argCompletions maps an argument placeholder to its candidates.
+var argCompletions = map[string]names{
 	"TOPIC": topicNames, "GROUP": groupNames, "TRANSACTIONAL-ID": transactionalIDs, "NAME": profileNames, "KEY=VALUE": brokerKeys("="), "KEY": brokerKeys(""),
 	"TOPIC-PARTITION=BROKER,BROKER,...": partitionNames,
-	"RESOURCE":                          resourceNames, "PRINCIPAL": askedNames, "USER": userNames, "TOKEN": tokenIDs,
+	"RESOURCE":                          resourceNames, "PRINCIPAL": aclCheckArgs, "USER": userNames, "TOKEN": tokenIDs,
 	"LIMIT=VALUE": fixedNames(limitNames("=")...), "LIMIT": fixedNames(limitNames("")...),
 }
 
-// flagNames are those of the values of flags.
-var flagNames = map[string]names{
+// flagCompletions maps a flag name to the candidates for its value.
+var flagCompletions = map[string]names{
 	"partition": givenPartitions, "partitions": givenPartitions,
 	"topic": topicNames, "topics": topicNames, "group": groupNames, "to-group": groupNames, "profile": profileNames,
 	"broker": brokerIDs, "of": brokerIDs, "onto": brokerIDs, "without": brokerIDs,
@@ -46,7 +45,7 @@ var flagNames = map[string]names{
 	"states": fixedNames(groupStates...), "compression": fixedNames("none", "gzip", "snappy", "lz4", "zstd"), "acks": fixedNames("all", "leader", "none"),
 }
 
-// addCompletion gives all commands below cmd what their words and flags may be.
+// addCompletion registers argument and flag completion for cmd and all its subcommands.
 func addCompletion(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		addCompletion(sub)
@@ -54,32 +53,32 @@ func addCompletion(cmd *cobra.Command) {
 	_, wanted, _ := strings.Cut(cmd.Use, " ")
 	first, _, _ := strings.Cut(wanted, " ")
 	first = strings.TrimPrefix(strings.TrimSuffix(strings.TrimSuffix(first, "..."), "]"), "[")
-	switch list := wordNames[first]; {
+	switch list := argCompletions[first]; {
 	case list == nil:
-	case cmd.Name() == "create" && first != "RESOURCE": // what is new has no name yet
+	case cmd.Name() == "create" && first != "RESOURCE": // the name of a new object cannot be completed
 		cmd.ValidArgsFunction = cobra.NoFileCompletions
 	default:
 		many := strings.Contains(wanted, "...")
-		cmd.ValidArgsFunction = func(cmd *cobra.Command, given []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		cmd.ValidArgsFunction = func(cmd *cobra.Command, given []string, partial string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(given) > 0 && !many {
 				return nil, cobra.ShellCompDirectiveNoFileComp
 			}
-			return list.begin(cmd, "", begun, given)
+			return list.begin(cmd, "", partial, given)
 		}
 	}
 	add := func(f *pflag.Flag) {
-		list := flagNames[f.Name]
+		list := flagCompletions[f.Name]
 		if _, there := cmd.GetFlagCompletionFunc(f.Name); list == nil || there || f.Value.Type() == "bool" {
 			return
 		}
 		isList := strings.HasSuffix(f.Value.Type(), "Slice")
 		if f.Name == "partitions" && strings.HasPrefix(f.Value.Type(), "int") && !isList {
-			list = fixedNames() // how many, not which
+			list = fixedNames() // a partition count, not a list of partitions
 		}
-		must(cmd.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, _ []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
-			before, last, ok := cutLast(begun, ",")
+		must(cmd.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, _ []string, partial string) ([]cobra.Completion, cobra.ShellCompDirective) {
+			before, last, ok := cutLast(partial, ",")
 			if !isList || !ok {
-				return list.begin(cmd, "", begun, nil)
+				return list.begin(cmd, "", partial, nil)
 			}
 			return list.begin(cmd, before+",", last, strings.Split(before, ","))
 		}))
@@ -88,10 +87,10 @@ func addCompletion(cmd *cobra.Command) {
 	cmd.PersistentFlags().VisitAll(add)
 }
 
-// begin lists the names that begin so and are not given yet, each after what stands
-// before it. Whatever goes wrong, there are none: a shell has no place for an error.
-func (n names) begin(cmd *cobra.Command, before, begun string, given []string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), completionPatience)
+// begin returns the candidates that start with begun and are not in given, each prefixed with before. On any error it returns no candidates, because
+// a shell cannot display the error.
+func (n names) begin(cmd *cobra.Command, before, partial string, given []string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
 	all, err := n(ctx, cmd)
 	if err != nil {
@@ -100,7 +99,7 @@ func (n names) begin(cmd *cobra.Command, before, begun string, given []string) (
 	how := cobra.ShellCompDirectiveNoFileComp
 	var found []cobra.Completion
 	for _, name := range all {
-		if !strings.HasPrefix(name, begun) || slices.Contains(given, name) {
+		if !strings.HasPrefix(name, partial) || slices.Contains(given, name) {
 			continue
 		}
 		if strings.HasSuffix(name, "=") {
@@ -111,8 +110,8 @@ func (n names) begin(cmd *cobra.Command, before, begun string, given []string) (
 	return found, how
 }
 
-// askCluster opens the way to the cluster that the flags of cmd name, for as long as ctx.
-func askCluster(ctx context.Context, cmd *cobra.Command, list func(*admin.Cluster) ([]string, error)) ([]string, error) {
+// queryCluster connects to the cluster that the flags of cmd select, and calls list. ctx limits the total time.
+func queryCluster(ctx context.Context, cmd *cobra.Command, list func(*admin.Cluster) ([]string, error)) ([]string, error) {
 	a, err := completionAccess(cmd)
 	if err != nil {
 		return nil, err
@@ -125,32 +124,32 @@ func askCluster(ctx context.Context, cmd *cobra.Command, list func(*admin.Cluste
 	return list(c)
 }
 
-// completionAccess is how the command would reach its cluster, in the same safety. Where it
-// would ask for a password there is an error, as nobody sees a question in the middle of a line.
+// completionAccess returns the connection settings that the command would use, with the same security. It returns an error instead of prompting for a
+// password, because the user cannot see a prompt during completion.
 func completionAccess(cmd *cobra.Command) (admin.Access, error) {
 	var f brokerFlags
 	f.profile, _ = cmd.Flags().GetString("profile")
 	f.options, _ = cmd.Flags().GetStringArray("option")
 	f.commandConfig, _ = cmd.Flags().GetString("command-config")
-	for _, name := range []string{"brokers", "bootstrap-server"} { // the second one is that of Apache's tools
+	for _, name := range []string{"brokers", "bootstrap-server"} { // the compat tools use the second name
 		if given, err := cmd.Flags().GetString(name); err == nil && given != "" {
 			f.brokers = given
 		}
 	}
-	settled, err := f.settle(cmd)
+	settled, err := f.resolve(cmd)
 	if err == nil && settled.security["user"] != "" && settled.security["pass"] == "" {
-		err = errors.New("the password would have to be typed")
+		err = errors.New("cannot prompt for a password during completion")
 	}
 	if err != nil {
 		return admin.Access{}, err
 	}
 	a, err := f.access(cmd)
-	a.Timeout = completionPatience
+	a.Timeout = completionTimeout
 	return a, err
 }
 
 func topicNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
-	return askCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
+	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
 		topics, err := listTopics(ctx, c)
 		found := make([]string, len(topics))
 		for i, t := range topics {
@@ -167,7 +166,7 @@ func listTopics(ctx context.Context, c *admin.Cluster) ([]admin.Topic, error) {
 }
 
 func partitionNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
-	return askCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
+	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
 		topics, err := listTopics(ctx, c)
 		var found []string
 		for _, t := range topics {
@@ -179,21 +178,21 @@ func partitionNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	})
 }
 
-// givenPartitions are those of the topics that the command was given.
+// givenPartitions returns the partition numbers of the topics on the command line.
 func givenPartitions(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	given := slices.Clone(cmd.Flags().Args())
-	if topic, err := cmd.Flags().GetString("topic"); err == nil { // of Apache's tools
+	if topic, err := cmd.Flags().GetString("topic"); err == nil { // used by the compat tools
 		given = append(given, topic)
 	}
-	return askCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
+	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
 		topics, err := listTopics(ctx, c)
-		most := 0
+		maxPartitions := 0
 		for _, t := range topics {
 			if slices.Contains(given, t.Name) {
-				most = max(most, len(t.Partitions))
+				maxPartitions = max(maxPartitions, len(t.Partitions))
 			}
 		}
-		found := make([]string, most)
+		found := make([]string, maxPartitions)
 		for i := range found {
 			found[i] = strconv.Itoa(i)
 		}
@@ -202,7 +201,7 @@ func givenPartitions(ctx context.Context, cmd *cobra.Command) ([]string, error) 
 }
 
 func groupNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
-	return askCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
+	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
 		groups, err := c.ListGroups(ctx)
 		found := make([]string, len(groups))
 		for i, g := range groups {
@@ -213,7 +212,7 @@ func groupNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 }
 
 func transactionalIDs(ctx context.Context, cmd *cobra.Command) ([]string, error) {
-	return askCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
+	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
 		listed, err := c.ListTransactions(ctx)
 		found := make([]string, len(listed))
 		for i, t := range listed {
@@ -224,7 +223,7 @@ func transactionalIDs(ctx context.Context, cmd *cobra.Command) ([]string, error)
 }
 
 func brokerIDs(ctx context.Context, cmd *cobra.Command) ([]string, error) {
-	return askCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
+	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
 		brokers, err := c.Brokers(ctx)
 		found := make([]string, len(brokers))
 		for i, b := range brokers {

@@ -10,8 +10,7 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestCompletionKnowsTheCluster completes names of topics, groups, profiles, partitions,
-// brokers and keys, as a shell asks for them.
+// TestCompletionKnowsTheCluster checks the shell completion of topics, groups, profiles, partitions, brokers and config names.
 func TestCompletionKnowsTheCluster(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", filepath.Join(t.TempDir(), "config"))
 	broker := kvorumtest.Start(t)
@@ -21,7 +20,7 @@ func TestCompletionKnowsTheCluster(t *testing.T) {
 			t.Fatalf("%s: %+v", words, r)
 		}
 	}
-	const plain, open = ":4\n", ":6\n" // no files; and no blank after it
+	const plain, open = ":4\n", ":6\n" // cobra's directives: no file completion, and additionally no trailing space
 	for _, c := range []struct{ words, want string }{
 		{"topic describe _", "orders\npayments\n" + plain},
 		{"topic describe orders _", "payments\n" + plain},
@@ -48,28 +47,28 @@ func TestCompletionKnowsTheCluster(t *testing.T) {
 		{"topic list --profile _", "prod\n" + plain},
 		{"compat kafka-topics --bootstrap-server " + broker + " --topic o_", "orders\n" + plain},
 	} {
-		var r said
-		// On a busy machine the names come too late for the first.
+		var r cmdResult
+		// Retry, because the completion can time out on a busy machine.
 		for deadline := time.Now().Add(time.Minute); r.stdout != c.want && time.Now().Before(deadline); {
 			r = kvorum(t, append([]string{"__complete"}, completed(c.words)...)...)
 		}
 		if r.code != exitOK || r.stdout != c.want {
-			t.Errorf("%s: %q, want %q; %s", c.words, r.stdout, c.want, r.stderr)
+			t.Errorf("%s: got %q, want %q; %s", c.words, r.stdout, c.want, r.stderr)
 		}
 	}
 }
 
-// completed are the words of a line of which the last one is begun: what is before its _.
+// completed splits a command line into arguments. A trailing _ marks the cursor after the partial last argument.
 func completed(line string) []string {
 	words := strings.Fields(line)
 	words[len(words)-1] = strings.TrimSuffix(words[len(words)-1], "_")
 	return words
 }
 
-// TestCompletionIsSilentWithoutCluster: where nobody answers there are no names, no
-// error, and nobody waits as long as other commands do.
+// TestCompletionIsSilentWithoutCluster checks that an unreachable cluster yields no candidates and no error, without the long timeout of other
+// commands.
 func TestCompletionIsSilentWithoutCluster(t *testing.T) {
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // takes connections and says nothing
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never responds
 	if err != nil {
 		t.Fatal(err)
 	}

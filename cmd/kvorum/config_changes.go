@@ -6,7 +6,7 @@ import (
 	"kvorum/admin"
 )
 
-// changeTable shows configs before and after.
+// changeTable returns a table of old and new config values.
 func changeTable(changes []admin.ConfigChange) [][]string {
 	rows := [][]string{{"KEY", "OLD", "NEW"}}
 	value := func(v *string) string {
@@ -24,9 +24,9 @@ func changeTable(changes []admin.ConfigChange) [][]string {
 	return rows
 }
 
-// sayChanges is say for configs of one thing; a dry run shows their values.
-func sayChanges(cmd *cobra.Command, dryRun bool, name string, changes []admin.ConfigChange) error {
-	if err := say(cmd, dryRun, "alter", "altered", []string{name}); err != nil || !dryRun {
+// reportConfigChanges is like reportResult for the configs of one resource. A dry run also prints the old and new values.
+func reportConfigChanges(cmd *cobra.Command, dryRun bool, name string, changes []admin.ConfigChange) error {
+	if err := reportResult(cmd, dryRun, "alter", "altered", []string{name}); err != nil || !dryRun {
 		return err
 	}
 	return writeTable(cmd.OutOrStdout(), changeTable(changes))

@@ -22,10 +22,12 @@ func configEdit(flags *brokerFlags) *cobra.Command {
 	var broker int32
 	var dryRun, anyKey, yes bool
 	cmd := &cobra.Command{
-		Use: "edit", Short: "Change the configs that are set while brokers run in an editor", Args: cobra.NoArgs,
-		Long: "Edit writes what is set for all brokers, or with --broker for one of them, to a file and opens it in $VISUAL, or\n" +
-			"$EDITOR, or vi. Lines are KEY=VALUE. When the editor ends, it shows what is new, asks, and changes it; lines that\n" +
-			"are gone go back to server.properties. Secrets are not shown, and stay unless a line sets them anew.",
+		Use: "edit", Short: "Edit dynamic broker configs in a text editor", Args: cobra.NoArgs,
+		Long: "Edit the cluster-wide dynamic broker configs, or one broker's with --broker, in a text editor\n" +
+			"($VISUAL, $EDITOR or vi). Each line is KEY=VALUE.\n\n" +
+			"When the editor exits, the command shows the changes and asks for confirmation before applying them.\n" +
+			"Deleting a line reverts the config to its value in server.properties. Sensitive configs are not\n" +
+			"shown, and keep their value unless you add a line that sets them.",
 		Example: "  kvorum cluster config edit\n  EDITOR=nano kvorum cluster config edit --broker 1\n  kvorum cluster config edit --dry-run",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -39,20 +41,20 @@ func configEdit(flags *brokerFlags) *cobra.Command {
 				}
 				e := editing{cluster: c, broker: broker, dryRun: dryRun, anyKey: anyKey, yes: yes}
 				if err := e.run(ctx, cmd, path, before); err != nil {
-					return fmt.Errorf("%w (what you wrote is in %s)", err, path)
+					return fmt.Errorf("%w (your edits are saved in %s)", err, path)
 				}
 				return os.Remove(path)
 			})
 		},
 	}
 	addBroker(cmd, &broker)
-	cmd.Flags().BoolVar(&anyKey, "any-key", false, "also keys that no broker knows, for plug-ins that read them")
+	cmd.Flags().BoolVar(&anyKey, "any-key", false, "allow configs that no broker recognizes, such as plugin configs")
 	addYes(cmd, &yes)
 	addDryRun(cmd, &dryRun)
 	return cmd
 }
 
-// editing is one run of config edit after the file was written.
+// editing holds the state of one `config edit` run after the temporary file has been written.
 type editing struct {
 	cluster             *admin.Cluster
 	broker              int32
@@ -79,7 +81,7 @@ func (e *editing) run(ctx context.Context, cmd *cobra.Command, path string, befo
 		}
 	}
 	if len(set)+len(remove) == 0 {
-		_, err := fmt.Fprintln(cmd.OutOrStdout(), "nothing has changed")
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), "no changes")
 		return err
 	}
 	a := alteration{broker: e.broker, set: set, remove: remove, anyKey: e.anyKey}
@@ -91,17 +93,17 @@ func (e *editing) run(ctx context.Context, cmd *cobra.Command, path string, befo
 		return err
 	}
 	if !e.yes {
-		if err := confirm(cmd, "change this for "+brokerName(e.broker)+"?"); err != nil {
+		if err := confirm(cmd, "apply these changes to "+brokerName(e.broker)+"?"); err != nil {
 			return err
 		}
 	}
 	if err := a.do(ctx, e.cluster, false); err != nil {
 		return err
 	}
-	return say(cmd, false, "", "altered", []string{brokerName(e.broker)})
+	return reportResult(cmd, false, "", "altered", []string{brokerName(e.broker)})
 }
 
-// dynamicConfigs are those that were set while brokers ran, and the names of those that are secret.
+// dynamicConfigs returns the dynamic configs and, separately, the names of the sensitive ones.
 func dynamicConfigs(ctx context.Context, c *admin.Cluster, broker int32) (set map[string]string, hidden []string, err error) {
 	configs, err := c.BrokerConfigs(ctx, broker)
 	if err != nil {
@@ -124,7 +126,7 @@ func dynamicConfigs(ctx context.Context, c *admin.Cluster, broker int32) (set ma
 	return set, hidden, nil
 }
 
-// Values are one line each in the file.
+// Values are escaped so that each one occupies a single line of the file.
 var (
 	escaped   = strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`)
 	unescaped = strings.NewReplacer(`\\`, `\`, `\n`, "\n", `\r`, "\r")
@@ -135,9 +137,9 @@ func writeConfigs(set map[string]string, hidden []string, of string) (path strin
 	if err != nil {
 		return "", err
 	}
-	text := "# What is set for " + of + " while brokers run: KEY=VALUE. Lines that you delete go back to server.properties.\n"
+	text := "# Dynamic configs for " + of + ", as KEY=VALUE. Delete a line to revert to the value in server.properties.\n"
 	for _, key := range hidden {
-		text += "# " + key + " is set, and is secret: it stays unless a line sets it anew.\n"
+		text += "# " + key + " is set but hidden. It keeps its value unless you add a line that sets it.\n"
 	}
 	for _, key := range slices.Sorted(maps.Keys(set)) {
 		text += key + "=" + escaped.Replace(set[key]) + "\n"
@@ -162,17 +164,17 @@ func readConfigs(path string) (map[string]string, error) {
 		key, value, ok := strings.Cut(line, "=")
 		key, value = strings.TrimSpace(key), strings.TrimSpace(value)
 		if _, twice := set[key]; twice {
-			return nil, fmt.Errorf("line %d sets %s a second time", number, key)
+			return nil, fmt.Errorf("line %d: duplicate config %s", number, key)
 		}
 		if !ok || key == "" {
-			return nil, fmt.Errorf("line %d, %q, is not KEY=VALUE", number, line)
+			return nil, fmt.Errorf("line %d: expected KEY=VALUE, got %q", number, line)
 		}
 		set[key] = unescaped.Replace(value)
 	}
 	return set, nil
 }
 
-// openEditor waits until somebody has edited a file. The variables hold a command line, as for git.
+// openEditor opens a file in the user's editor and waits for the editor to exit. As in git, the environment variables hold a command line.
 func openEditor(ctx context.Context, path string) error {
 	editor := cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi")
 	command := exec.CommandContext(ctx, "sh", "-c", editor+` "$1"`, editor, path)
@@ -182,7 +184,7 @@ func openEditor(ctx context.Context, path string) error {
 	}
 	command.Stdin, command.Stdout, command.Stderr = os.Stdin, os.Stdout, os.Stderr
 	if err := command.Run(); err != nil {
-		return fmt.Errorf("nothing was changed: the editor %q failed: %w", editor, err)
+		return fmt.Errorf("no changes made: editor %q failed: %w", editor, err)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestConfigEdit: what an editor leaves is shown, asked for and changed, and nothing else.
+// TestConfigEdit checks that exactly the edits made in the editor are shown, confirmed and applied.
 func TestConfigEdit(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
@@ -21,28 +21,28 @@ func TestConfigEdit(t *testing.T) {
 	for _, c := range []struct {
 		name, editor, input, flags string
 		code                       int
-		want                       string // of the output, with single spaces
+		want                       string // a prefix of the output, with whitespace collapsed
 	}{
-		{"nothing", "true", "", "", exitOK, "nothing has changed"},
-		{"refused", "sed -i s/threads=2/threads=3/", "n\n", "", exitError,
-			"KEY OLD NEW log.cleaner.threads 2 3 change this for all brokers? [y/N] kvorum: nothing was changed (what you wrote is in "},
+		{"no edits", "true", "", "", exitOK, "no changes"},
+		{"declined", "sed -i s/threads=2/threads=3/", "n\n", "", exitError,
+			"KEY OLD NEW log.cleaner.threads 2 3 apply these changes to all brokers? [y/N] kvorum: canceled: no changes made (your edits are saved in "},
 		{"dry run", "sed -i s/threads=2/threads=3/", "", "--dry-run", exitOK, "KEY OLD NEW log.cleaner.threads 2 3"},
-		{"a mistake", "sed -i s/threads=2/threads=many/", "y\n", "", exitError, "kvorum: alter the configs of all brokers: "},
-		{"no line of a config", "sed -i s/threads=2/threads/", "", "", exitError, `kvorum: line 2, "log.cleaner.threads", is not KEY=VALUE (what you wrote`},
-		{"no editor", "false", "", "", exitError, `kvorum: nothing was changed: the editor "false" failed: exit status 1`},
-		{"done", "sed -i -e s/threads=2/threads=3/ -e /retention/d", "y\n", "", exitOK,
-			"KEY OLD NEW log.cleaner.threads 2 3 log.retention.ms 86400000 - all brokers: altered change this for all brokers? [y/N]"},
+		{"invalid value", "sed -i s/threads=2/threads=many/", "y\n", "", exitError, "kvorum: alter the configs of all brokers: "},
+		{"malformed line", "sed -i s/threads=2/threads/", "", "", exitError, `kvorum: line 2: expected KEY=VALUE, got "log.cleaner.threads" (your edits are saved`},
+		{"editor fails", "false", "", "", exitError, `kvorum: no changes made: editor "false" failed: exit status 1`},
+		{"confirmed", "sed -i -e s/threads=2/threads=3/ -e /retention/d", "y\n", "", exitOK,
+			"KEY OLD NEW log.cleaner.threads 2 3 log.retention.ms 86400000 - all brokers: altered apply these changes to all brokers? [y/N]"},
 		{"one broker", "sh -c 'echo log.cleaner.threads=4 >> $0'", "", "--broker 1 --yes", exitOK,
 			"KEY OLD NEW log.cleaner.threads 3 4 broker 1: altered"},
 	} {
 		t.Setenv("EDITOR", c.editor)
 		r := kvorumReads(t, c.input, append([]string{"cluster", "config", "edit", "-b", broker}, strings.Fields(c.flags)...)...)
 		if said := strings.Join(strings.Fields(r.stdout+r.stderr), " "); r.code != c.code || !strings.HasPrefix(said, c.want) {
-			t.Errorf("%s: exit code %d, %s\nwant %d, %s", c.name, r.code, said, c.code, c.want)
+			t.Errorf("%s: got exit status %d, %s\nwant %d, %s", c.name, r.code, said, c.code, c.want)
 		}
 		left, err := filepath.Glob(filepath.Join(dir, "kvorum-configs-*"))
 		if err != nil || (len(left) > 0) != (c.code != exitOK) {
-			t.Errorf("%s: the files %q are left: %v", c.name, left, err)
+			t.Errorf("%s: remaining temporary files %q: %v", c.name, left, err)
 		}
 		for _, path := range left {
 			if err := os.Remove(path); err != nil {

@@ -13,7 +13,7 @@ import (
 	"kvorum/config"
 )
 
-// suggestKey adds to the refusal of configs which key was likely meant by one of them.
+// suggestKey adds a "did you mean" hint to an INVALID_CONFIG error for each unknown config name that resembles a known one.
 func suggestKey(err error, scope config.Scope, keys []string) error {
 	if !errors.Is(err, kerr.InvalidConfig) {
 		return err
@@ -41,16 +41,16 @@ func suggestKey(err error, scope config.Scope, keys []string) error {
 	return fmt.Errorf("%w%s", err, hint)
 }
 
-// noKey is the error of a name that is no key of topics, or of brokers.
-func noKey(scope config.Scope, of, name, more string) error {
-	hint := "docs/reference/configuration.md lists all"
+// unknownConfigError returns the error for an unknown topic or broker config.
+func unknownConfigError(scope config.Scope, of, name, more string) error {
+	hint := "see docs/reference/configuration.md"
 	if meant, ok := config.Suggest(scope, name); ok {
 		hint = "did you mean " + meant + "?"
 	}
-	return fmt.Errorf("%s is no key of %s%s: %s", name, of, more, hint)
+	return fmt.Errorf("%s is not a known %s config%s: %s", name, of, more, hint)
 }
 
-// setOnTopic is an error if a key that is to be removed is neither set nor known.
+// setOnTopic returns an error if a config to delete is neither known nor set on the topic.
 func setOnTopic(ctx context.Context, t *admin.Topics, topic string, remove []string) error {
 	unknown := slices.DeleteFunc(slices.Clone(remove), func(key string) bool { _, ok := config.Lookup(config.ScopeTopic, key); return ok })
 	if len(unknown) == 0 {
@@ -62,16 +62,15 @@ func setOnTopic(ctx context.Context, t *admin.Topics, topic string, remove []str
 	}
 	for _, key := range unknown {
 		if _, ok := found[0].Configs[key]; !ok {
-			return noKey(config.ScopeTopic, "topics", key, ", and is not set on "+topic)
+			return unknownConfigError(config.ScopeTopic, "topic", key, " and is not set on "+topic)
 		}
 	}
 	return nil
 }
 
-// knownToBrokers is an error if a key that is to be set is known to nobody, or one that
-// is to be removed is not set either. Newer brokers than this command may know more keys,
-// so that one is asked.
-func knownToBrokers(ctx context.Context, c *admin.Cluster, broker int32, set, remove []string) error {
+// checkBrokerConfigNames returns an error if a config to set is unknown, or if a config to delete is neither known nor set. It checks with a broker, because
+// brokers of a later release may know more configs than this command.
+func checkBrokerConfigNames(ctx context.Context, c *admin.Cluster, broker int32, set, remove []string) error {
 	unknown := func(keys []string) []string {
 		return slices.DeleteFunc(slices.Clone(keys), func(key string) bool { k, _ := config.Lookup(config.ScopeBroker, key); return k != nil })
 	}
@@ -85,7 +84,7 @@ func knownToBrokers(ctx context.Context, c *admin.Cluster, broker int32, set, re
 	}
 	for _, key := range remove {
 		if !slices.ContainsFunc(here, func(f admin.BrokerConfig) bool { return f.Key == key }) {
-			return noKey(config.ScopeBroker, "brokers", key, ", and is not set")
+			return unknownConfigError(config.ScopeBroker, "broker", key, " and is not set")
 		}
 	}
 	if broker < 0 && len(set) > 0 {
@@ -96,24 +95,23 @@ func knownToBrokers(ctx context.Context, c *admin.Cluster, broker int32, set, re
 	for _, key := range set {
 		known := func(f admin.BrokerConfig) bool { return f.Key == key && !strings.HasPrefix(f.Source, "DYNAMIC_") }
 		if !slices.ContainsFunc(here, known) {
-			return fmt.Errorf("%w (--any-key sets it all the same)", noKey(config.ScopeBroker, "brokers", key, " and would have no effect"))
+			return fmt.Errorf("%w (use --any-key to set it anyway)", unknownConfigError(config.ScopeBroker, "broker", key, " and would have no effect"))
 		}
 	}
 	return nil
 }
 
-// fixedKeys adds to the refusal of configs of brokers where those are set that do not
-// change while a broker runs.
-func fixedKeys(err error, keys []string) error {
+// withStaticConfigHint adds a hint to the error if a rejected broker config cannot be changed dynamically.
+func withStaticConfigHint(err error, keys []string) error {
 	for _, key := range keys {
 		if k, changes := config.Lookup(config.ScopeBroker|config.ScopeCluster, key); k != nil && !changes && errors.Is(err, kerr.InvalidRequest) {
-			return fmt.Errorf("%w: %s is set in server.properties, and takes effect when the broker starts", err, key)
+			return fmt.Errorf("%w: %s is a static config: set it in server.properties and restart the broker", err, key)
 		}
 	}
 	return err
 }
 
-// anyConfigs are the configs of one broker that answers.
+// anyConfigs returns the configs of any one broker that responds.
 func anyConfigs(ctx context.Context, c *admin.Cluster) ([]admin.BrokerConfig, error) {
 	brokers, err := c.Brokers(ctx)
 	if err != nil {
@@ -124,5 +122,5 @@ func anyConfigs(ctx context.Context, c *admin.Cluster) ([]admin.BrokerConfig, er
 			return c.BrokerConfigs(ctx, brokers[i].ID)
 		}
 	}
-	return nil, errors.New("no broker answers that could say which keys it knows: `kvorum cluster brokers` shows them")
+	return nil, errors.New("cannot validate config names because no broker is responding: check `kvorum cluster brokers`")
 }

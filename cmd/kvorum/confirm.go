@@ -10,29 +10,29 @@ import (
 )
 
 func addYes(cmd *cobra.Command, yes *bool) {
-	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do it without asking")
+	cmd.Flags().BoolVarP(yes, "yes", "y", false, "skip the confirmation prompt")
 }
 
-// confirm asks somebody whether to go on, and is an error unless the answer is yes.
+// confirm prompts the user and returns an error unless the answer is yes.
 func confirm(cmd *cobra.Command, question string) error {
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", question)
 	answered := make(chan string, 1)
-	go func() { // which waits for the keyboard also when the command was interrupted
+	go func() { // keeps blocking on input if the command is interrupted
 		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
 		answered <- line
 	}()
 	select {
 	case <-cmd.Context().Done():
 		fmt.Fprintln(cmd.ErrOrStderr())
-		return errors.New("interrupted: nothing was changed")
+		return errors.New("interrupted: no changes made")
 	case line := <-answered:
 		switch answer := strings.ToLower(strings.TrimSpace(line)); {
 		case answer == "y" || answer == "yes":
 			return nil
 		case line == "":
 			fmt.Fprintln(cmd.ErrOrStderr())
-			return errors.New("nobody answers, and nothing was changed: --yes does it without asking")
+			return errors.New("no confirmation on standard input, no changes made: use --yes to skip the prompt")
 		}
 	}
-	return errors.New("nothing was changed")
+	return errors.New("canceled: no changes made")
 }

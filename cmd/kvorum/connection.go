@@ -17,29 +17,29 @@ import (
 	"kvorum/admin/schemas"
 )
 
-// defaultBrokers is where `kvorum dev` listens.
+// defaultBrokers is the address that `kvorum dev` listens on.
 const defaultBrokers = "127.0.0.1:9092"
 
-// brokerFlags are the flags of commands that talk to brokers. What is asked for
-// counts in this order: the flag, -X, the profile (profile.go), `kvorum dev`.
+// brokerFlags holds the flags of commands that connect to brokers. The order of precedence is: the flag, -X, the profile (profile.go), and the
+// address of `kvorum dev`.
 type brokerFlags struct {
 	brokers string
 	timeout time.Duration
 	profile string
 	options []string
-	// commandConfig is a file with a client's properties.
+	// commandConfig is the path of a client properties file.
 	commandConfig string
-	// registry is --registry of commands that decode records, nil for the others.
+	// registry points to --registry for commands that decode records, and is nil for other commands.
 	registry *string
 }
 
 func (f *brokerFlags) add(cmd *cobra.Command) { f.addFor(cmd, 30*time.Second) }
 
-// addFor is add for commands that wait so long for each answer.
+// addFor is like add, with the given default request timeout.
 func (f *brokerFlags) addFor(cmd *cobra.Command, timeout time.Duration) {
 	flags := cmd.PersistentFlags()
-	flags.StringVarP(&f.brokers, "brokers", "b", "", "brokers to ask first, HOST:PORT separated by commas (default: the profile's, or "+defaultBrokers+")")
-	f.addLogin(flags, timeout)
+	flags.StringVarP(&f.brokers, "brokers", "b", "", "comma-separated bootstrap brokers, as HOST:PORT (default: from the profile, or "+defaultBrokers+")")
+	f.addAuthFlags(flags, timeout)
 	cmd.SetGlobalNormalizationFunc(bootstrapServerAlias)
 }
 
@@ -51,29 +51,30 @@ func bootstrapServerAlias(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 	return pflag.NormalizedName(name)
 }
 
-// addLogin adds the flags that say as whom others are asked, and how long.
-func (f *brokerFlags) addLogin(flags *pflag.FlagSet, timeout time.Duration) {
-	flags.DurationVar(&f.timeout, "timeout", timeout, "how long to wait for each answer")
+// addAuthFlags adds the flags for authentication and the request timeout.
+func (f *brokerFlags) addAuthFlags(flags *pflag.FlagSet, timeout time.Duration) {
+	flags.DurationVar(&f.timeout, "timeout", timeout, "request timeout")
 	f.addProfile(flags)
-	flags.StringVar(&f.commandConfig, "command-config", "", "file with a client's properties (security.protocol, ssl.*, sasl.*), as for Apache Kafka's tools")
+	flags.StringVar(&f.commandConfig, "command-config", "", "client properties file (security.protocol, ssl.*, sasl.*), as for the Apache Kafka tools")
 }
 
 // addProfile adds --profile and -X.
 func (f *brokerFlags) addProfile(flags *pflag.FlagSet) {
-	flags.StringVar(&f.profile, "profile", "", "profile to use (default: $"+profileVariable+", or the one in use)")
-	flags.StringArrayVarP(&f.options, "option", "X", nil, "KEY=VALUE as rpk takes them: brokers, timeout, profile, "+strings.Join(securityNames, ", "))
+	flags.StringVar(&f.profile, "profile", "", "connection profile to use (default: $"+profileVariable+", or the current profile)")
+	flags.StringArrayVarP(&f.options, "option", "X", nil, "rpk-style connection option, as KEY=VALUE: brokers, timeout, profile, "+
+		strings.Join(securityNames, ", "))
 }
 
-// asked is what -X says, with the flags that go before it.
-type asked struct {
+// connOptions holds the -X options, after applying the flags that override them.
+type connOptions struct {
 	brokers, profile string
 	timeout          time.Duration
 	security         securityOptions
 }
 
-// settle reads -X, before which --profile and --timeout go.
-func (f *brokerFlags) settle(cmd *cobra.Command) (a asked, err error) {
-	a = asked{timeout: f.timeout, profile: f.profile, security: securityOptions{}}
+// resolve parses the -X options. --profile and --timeout take precedence over them.
+func (f *brokerFlags) resolve(cmd *cobra.Command) (a connOptions, err error) {
+	a = connOptions{timeout: f.timeout, profile: f.profile, security: securityOptions{}}
 	for _, o := range f.options {
 		key, value, ok := strings.Cut(o, "=")
 		switch {
@@ -83,15 +84,15 @@ func (f *brokerFlags) settle(cmd *cobra.Command) (a asked, err error) {
 			a.profile = value
 		case ok && key == "timeout" && !cmd.Flags().Changed("timeout"):
 			if a.timeout, err = time.ParseDuration(value); err != nil {
-				err = fmt.Errorf("has no length of time: %w", err)
+				err = fmt.Errorf("is not a valid duration: %w", err)
 			}
-		case ok && (key == "profile" || key == "timeout"): // the flag counts
+		case ok && (key == "profile" || key == "timeout"): // the flag takes precedence
 		case ok && value == "" && key != "pass" && slices.Contains(securityNames, key):
-			err = errors.New("has no value") // most likely a variable that is not set
+			err = errors.New("has no value") // probably an unset shell variable
 		case ok && slices.Contains(securityNames, key):
 			a.security[key] = value
 		default:
-			return a, usageError(fmt.Sprintf("-X %q is none of brokers=HOST:PORT,..., timeout=DURATION, profile=NAME and %s=...",
+			return a, usageError(fmt.Sprintf("invalid -X option %q: expected brokers=HOST:PORT,..., timeout=DURATION, profile=NAME, %s=...",
 				key, strings.Join(securityNames, "=..., ")))
 		}
 		if err != nil {
@@ -101,13 +102,12 @@ func (f *brokerFlags) settle(cmd *cobra.Command) (a asked, err error) {
 	return a, nil
 }
 
-// metrics settles which nodes are asked for their health: those that are given, or
-// the profile's.
+// metrics returns the metrics addresses to query for node health: the given ones, or else the profile's.
 func (f *brokerFlags) metrics(cmd *cobra.Command, given []string) ([]string, error) {
 	if len(given) > 0 {
 		return given, nil
 	}
-	a, err := f.settle(cmd)
+	a, err := f.resolve(cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -115,10 +115,10 @@ func (f *brokerFlags) metrics(cmd *cobra.Command, given []string) ([]string, err
 	return p.Metrics, err
 }
 
-// access settles which brokers are asked, how long, and as whom. A profile's way to log in is
-// for its own brokers: for others it has to be named.
+// access resolves the broker addresses, timeout and credentials. A profile's credentials are used only for the profile's own brokers, unless the
+// profile is named explicitly.
 func (f *brokerFlags) access(cmd *cobra.Command) (admin.Access, error) {
-	a, err := f.settle(cmd)
+	a, err := f.resolve(cmd)
 	if err != nil {
 		return admin.Access{}, err
 	}
@@ -126,7 +126,7 @@ func (f *brokerFlags) access(cmd *cobra.Command) (admin.Access, error) {
 		a.brokers = f.brokers
 	}
 	file := f.commandConfig
-	if err := namesFile(cmd, file); err != nil {
+	if err := checkCommandConfig(cmd, file); err != nil {
 		return admin.Access{}, err
 	}
 	if a.brokers == "" || a.profile != "" {
@@ -147,13 +147,13 @@ func (f *brokerFlags) access(cmd *cobra.Command) (admin.Access, error) {
 	return access, err
 }
 
-// addRegistry has the command decode records.
+// addRegistry adds the --registry flag to a command that decodes records.
 func (f *brokerFlags) addRegistry(cmd *cobra.Command, url *string) {
-	cmd.Flags().StringVar(url, "registry", "", "URL of the schema registry by which keys and values are decoded (default: "+schemas.URLKey+" of the file "+
-		"with a client's properties)")
+	cmd.Flags().StringVar(url, "registry", "", "schema registry URL for decoding keys and values (default: "+schemas.URLKey+" in the client properties file)")
 }
 
-// registry is the way to a schema registry: the given one, or that of a client's properties. Their logins are for their own.
+// registry returns a client for the given schema registry, or else for the registry in the client properties. The credentials in the properties are
+// not used if the properties name a different registry.
 func registry(given string, properties map[string]string) (*schemas.Registry, error) {
 	if given == "" {
 		return schemas.Open(properties)
@@ -166,16 +166,16 @@ func registry(given string, properties map[string]string) (*schemas.Registry, er
 	return schemas.Open(p)
 }
 
-// namesFile refuses a --command-config that is empty, as of a variable that is not set: what was
-// to be secured would go out in clear.
-func namesFile(cmd *cobra.Command, commandConfig string) error {
+// checkCommandConfig rejects an empty --command-config, which usually comes from an unset shell variable. Ignoring it would send traffic in plaintext that was
+// meant to be secured.
+func checkCommandConfig(cmd *cobra.Command, commandConfig string) error {
 	if commandConfig == "" && cmd.Flags().Changed("command-config") {
-		return usageError("--command-config names no file")
+		return usageError("--command-config must not be empty")
 	}
 	return nil
 }
 
-// topics gives the administrator of topics to what a command does.
+// topics connects to the cluster and calls do with the topic admin client.
 func (f *brokerFlags) topics(cmd *cobra.Command, do func(context.Context, *admin.Topics) error) error {
 	return f.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 		topics := c.Topics()
@@ -184,8 +184,8 @@ func (f *brokerFlags) topics(cmd *cobra.Command, do func(context.Context, *admin
 	})
 }
 
-// cluster gives the way to the cluster to what a command does. All commands that talk to
-// brokers pass here, so that each says alike what its error comes of.
+// cluster connects to the cluster and calls do. All commands that connect to brokers use it, so that they all explain the cause of an error in the
+// same way.
 func (f *brokerFlags) cluster(cmd *cobra.Command, do func(context.Context, *admin.Cluster) error) error {
 	a, err := f.access(cmd)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"kvorum/security/login"
 )
 
-// consoleShutdown is how long pages that are being made have when the console ends.
+// consoleShutdown is the grace period for in-flight requests when the console shuts down.
 const consoleShutdown = 2 * time.Second
 
 func consoleCommand() *cobra.Command {
@@ -27,15 +27,17 @@ func consoleCommand() *cobra.Command {
 	var schemaRegistry string
 	var port consolePort
 	cmd := &cobra.Command{
-		Use: "console", Short: "Show a cluster in the browser", Args: cobra.NoArgs,
-		Long: "Console serves web pages about any Kafka cluster on this machine's loopback, until it is\n" +
-			"interrupted: what is wrong and what to do, brokers, disks, topics and their records, groups and\n" +
-			"their lag, the quorum, who has changed what and when, and who may do what. It shows what the\n" +
-			"user may see as whom it logs in.\n\n" +
-			"With --read-only=false it also changes things, as far as that user may: topics and their configs,\n" +
-			"deleted topics that come back, offsets of groups, single records. It shows first what will change.\n\n" +
-			"The address that it prints holds a token, without which nobody else on this machine gets in.\n" +
-			"Programs send it as a bearer, and get the same as JSON at /api/v1.",
+		Use: "console", Short: "Start the web console", Args: cobra.NoArgs,
+		Long: "Start a web console for any Kafka cluster. By default it listens on the loopback interface, and it\n" +
+			"runs until interrupted.\n\n" +
+			"The console shows health problems and suggested fixes, brokers, disks, topics and records, consumer\n" +
+			"groups and lag, the controller quorum, the change history and ACLs. It shows only what the\n" +
+			"authenticated principal is authorized to see.\n\n" +
+			"With --read-only=false, the console can also make the changes that the principal is authorized for:\n" +
+			"manage topics and their configs, restore deleted topics, reset group offsets and produce single\n" +
+			"records. It previews each change first.\n\n" +
+			"The printed URL contains an access token, which keeps other users of this machine out. Scripts can\n" +
+			"send it as a bearer token to the JSON API at /api/v1.",
 		Example: "  kvorum console\n  kvorum console -b broker1:9092 --port 8090\n  kvorum console --read-only=false\n" +
 			"  kvorum console -b broker1:9092 --login\n" +
 			"  kvorum console -b broker1:9092 --oauth-issuer https://login.example.com --oauth-client kvorum\n" +
@@ -50,11 +52,11 @@ func consoleCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			provider, err := entry.settle(cmd)
+			provider, err := entry.resolve(cmd)
 			if err != nil {
 				return err
 			}
-			if err := port.settle(cmd); err != nil {
+			if err := port.resolve(cmd); err != nil {
 				return err
 			}
 			if len(entry.mechanisms) > 0 && !cmd.Flags().Changed("read-only") {
@@ -68,24 +70,23 @@ func consoleCommand() *cobra.Command {
 	}
 	flags.addFor(cmd, 10*time.Second)
 	port.add(cmd)
-	cmd.Flags().BoolVar(&readOnly, "read-only", true, "change nothing; with --login false unless it is given")
+	cmd.Flags().BoolVar(&readOnly, "read-only", true, "disable all changes; with --login, the default is false")
 	entry.add(cmd)
 	flags.addRegistry(cmd, &schemaRegistry)
-	cmd.Flags().StringSliceVar(&controllerAddresses, "bootstrap-controller", nil, "controllers, HOST:PORT separated by commas, for the migration from ZooKeeper "+
-		"(default: those that the brokers name)")
-	cmd.Flags().StringVar(&controllerConfig, "controller-config", "", "file with a client's properties for the controllers, whose log has the timeline "+
-		"(default: the profile's, or as with brokers)")
+	cmd.Flags().StringSliceVar(&controllerAddresses, "bootstrap-controller", nil,
+		"comma-separated controller addresses (HOST:PORT), for a migration from ZooKeeper (default: as reported by the brokers)")
+	cmd.Flags().StringVar(&controllerConfig, "controller-config", "",
+		"client properties file for the controllers, which serve the timeline (default: from the profile, or the same as for brokers)")
 	return cmd
 }
 
-// controllersOf is how the controllers of the brokers' cluster are reached: by a file of their own, that of the profile
-// where the brokers are its, too, or as the brokers. It also adds the profile's controllers to brokers, because brokers in
-// ZooKeeper mode do not report them.
+// controllersOf returns the security settings for the controllers. It uses the given file, or the profile's file if the brokers also come from the
+// profile, or else the brokers' settings. It also adds the profile's controllers to brokers, because brokers in ZooKeeper mode do not report them.
 func (f *brokerFlags) controllersOf(cmd *cobra.Command, brokers *admin.Access, file string) (*login.Settings, error) {
 	if file == "" && cmd.Flags().Changed("controller-config") {
-		return nil, usageError("--controller-config names no file")
+		return nil, usageError("--controller-config must not be empty")
 	}
-	a, err := f.settle(cmd)
+	a, err := f.resolve(cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +108,7 @@ func (f *brokerFlags) controllersOf(cmd *cobra.Command, brokers *admin.Access, f
 
 func serveConsole(cmd *cobra.Command, options console.Options, port *consolePort) error {
 	if len(options.Login) == 0 {
-		c, err := admin.Connect(cmd.Context(), options.Access) // now, and not with the first page
+		c, err := admin.Connect(cmd.Context(), options.Access) // fail at startup, not on the first page load
 		if err != nil {
 			return err
 		}

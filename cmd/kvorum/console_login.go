@@ -12,7 +12,7 @@ import (
 	"kvorum/security/oidc"
 )
 
-// consoleLogin is how people log in at `kvorum console`.
+// consoleLogin holds the user authentication flags of `kvorum console`.
 type consoleLogin struct {
 	mechanisms []string
 	provider   oidc.Settings
@@ -20,37 +20,37 @@ type consoleLogin struct {
 
 func (l *consoleLogin) add(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringSliceVar(&l.mechanisms, "login", nil, "have people log in as users of the cluster, and see and change what those may; `MECHANISMS` are "+
-		"some of "+strings.Join(login.Passwords, ", ")+", OAUTHBEARER")
+	f.StringSliceVar(&l.mechanisms, "login", nil, "require users to log in with their Kafka credentials, and apply their ACLs; `MECHANISMS` is a "+
+		"comma-separated list of "+strings.Join(login.Passwords, ", ")+", OAUTHBEARER")
 	f.Lookup("login").NoOptDefVal = strings.Join(login.Passwords, ",")
-	f.StringVar(&l.provider.Issuer, "oauth-issuer", "", "`URL` of the OpenID Connect provider by which people log in, for OAUTHBEARER")
-	f.StringVar(&l.provider.Client, "oauth-client", "", "`ID` that the console has at the provider")
-	f.StringVar(&l.provider.Secret, "oauth-secret", "", "the console's password there, as file:PATH or env:NAME (default: a public client has none)")
-	f.StringVar(&l.provider.Scope, "oauth-scope", "", "what the console asks the provider for, beside openid, separated by spaces")
-	f.StringVar(&l.provider.Trusted, "oauth-ca", "", "`FILE` with the authorities of the provider's certificate (default: the machine's)")
+	f.StringVar(&l.provider.Issuer, "oauth-issuer", "", "`URL` of the OpenID Connect provider, for OAUTHBEARER login")
+	f.StringVar(&l.provider.Client, "oauth-client", "", "OAuth client `ID` of the console")
+	f.StringVar(&l.provider.Secret, "oauth-secret", "", "OAuth client secret, as file:PATH or env:NAME (omit for a public client)")
+	f.StringVar(&l.provider.Scope, "oauth-scope", "", "space-separated OAuth scopes to request in addition to openid")
+	f.StringVar(&l.provider.Trusted, "oauth-ca", "", "`FILE` with the CA certificates that verify the provider (default: the system trust store)")
 }
 
-// settle checks the flags, and makes the way to the provider, nil where there is none.
-func (l *consoleLogin) settle(cmd *cobra.Command) (*oidc.Provider, error) {
+// resolve validates the flags and returns the OIDC provider, or nil if none is configured.
+func (l *consoleLogin) resolve(cmd *cobra.Command) (*oidc.Provider, error) {
 	known := append(slices.Clone(login.Passwords), config.OAuthBearer)
 	for _, m := range l.mechanisms {
 		if !slices.Contains(known, m) {
-			return nil, usageError(fmt.Sprintf("--login=%s is none of %s", m, strings.Join(known, ", ")))
+			return nil, usageError(fmt.Sprintf("invalid --login mechanism %s: must be one of %s", m, strings.Join(known, ", ")))
 		}
 	}
 	if l.provider.Issuer == "" {
 		for _, name := range []string{"oauth-client", "oauth-secret", "oauth-scope", "oauth-ca"} {
 			if cmd.Flags().Changed(name) {
-				return nil, usageError("--" + name + " needs --oauth-issuer")
+				return nil, usageError("--" + name + " requires --oauth-issuer")
 			}
 		}
 		if slices.Contains(l.mechanisms, config.OAuthBearer) {
-			return nil, usageError("--login=OAUTHBEARER needs --oauth-issuer and --oauth-client: the provider by which people log in")
+			return nil, usageError("--login=OAUTHBEARER requires --oauth-issuer and --oauth-client")
 		}
 		return nil, nil
 	}
 	if l.provider.Client == "" {
-		return nil, usageError("--oauth-issuer needs --oauth-client: the name that the console has there")
+		return nil, usageError("--oauth-issuer requires --oauth-client, the console's OAuth client ID")
 	}
 	if !slices.Contains(l.mechanisms, config.OAuthBearer) {
 		l.mechanisms = append(l.mechanisms, config.OAuthBearer)

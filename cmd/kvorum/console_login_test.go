@@ -5,20 +5,20 @@ import (
 	"testing"
 )
 
-// TestConsoleLoginThatCannotBe: who is to log in by what must be clear before the console is there.
-func TestConsoleLoginThatCannotBe(t *testing.T) {
+// TestConsoleRejectsInvalidLoginFlags checks that invalid login flags are rejected before the console starts.
+func TestConsoleRejectsInvalidLoginFlags(t *testing.T) {
 	for words, wrong := range map[string]string{
-		"--login=KERBEROS":                           "--login=KERBEROS is none of",
+		"--login=KERBEROS":                           "invalid --login mechanism KERBEROS: must be one of",
 		"--login=OAUTHBEARER":                        "--oauth-issuer",
-		"--oauth-client=kvorum":                      "--oauth-client needs --oauth-issuer",
+		"--oauth-client=kvorum":                      "--oauth-client requires --oauth-issuer",
 		"--oauth-issuer=https://login.example.com":   "--oauth-client",
-		"--oauth-issuer=login --oauth-client=k":      "--oauth-issuer: the provider has no https: address",
-		"--oauth-issuer=http://a.b --oauth-client=k": "in clear",
-		"--oauth-issuer=https://a.b --oauth-client=k --oauth-secret=env:KVORUM_NO_SUCH_VARIABLE": "there is no such variable",
+		"--oauth-issuer=login --oauth-client=k":      "--oauth-issuer: provider URL is not a valid https URL",
+		"--oauth-issuer=http://a.b --oauth-client=k": "unencrypted",
+		"--oauth-issuer=https://a.b --oauth-client=k --oauth-secret=env:KVORUM_NO_SUCH_VARIABLE": "environment variable is not set",
 	} {
 		r := kvorum(t, append([]string{"console", "-b", "127.0.0.1:1"}, strings.Fields(words)...)...)
 		if r.code == exitOK || !strings.Contains(r.stderr, wrong) {
-			t.Errorf("console %s: %+v, want %q", words, r, wrong)
+			t.Errorf("console %s: got %+v, want %q", words, r, wrong)
 		}
 	}
 }

@@ -16,26 +16,27 @@ import (
 	"kvorum/security/stores"
 )
 
-// consolePort is where `kvorum console` is reached: on loopback, over https if there is a certificate.
+// consolePort is the listener of `kvorum console`. It binds to loopback, and serves HTTPS if a certificate is configured.
 type consolePort struct {
 	port             uint16
-	certificate, key string // files
+	certificate, key string // file paths
 
 	mu   sync.Mutex
 	last *tls.Certificate
 }
 
 func (p *consolePort) add(cmd *cobra.Command) {
-	cmd.Flags().Uint16Var(&p.port, "port", 8080, "port on 127.0.0.1; 0 takes any that is free")
-	cmd.Flags().StringVar(&p.certificate, "tls-cert", "", "serve https: `FILE` with the certificate, and with its key unless --tls-key has that")
-	cmd.Flags().StringVar(&p.key, "tls-key", "", "`FILE` with the private key of --tls-cert")
+	cmd.Flags().Uint16Var(&p.port, "port", 8080, "port to listen on at 127.0.0.1; 0 picks a free port")
+	cmd.Flags().StringVar(&p.certificate, "tls-cert", "",
+		"serve HTTPS with the certificate in `FILE`, which must also contain the private key unless --tls-key is set")
+	cmd.Flags().StringVar(&p.key, "tls-key", "", "`FILE` with the private key for --tls-cert")
 }
 
-// settle checks the flags.
-func (p *consolePort) settle(cmd *cobra.Command) error {
+// resolve validates the flags and loads the certificate.
+func (p *consolePort) resolve(cmd *cobra.Command) error {
 	for _, name := range []string{"tls-cert", "tls-key"} {
 		if cmd.Flags().Changed(name) && p.certificate == "" {
-			return usageError("--" + name + " is for https, which needs the file of --tls-cert")
+			return usageError("--" + name + " requires a certificate file in --tls-cert")
 		}
 	}
 	if p.certificate == "" {
@@ -47,11 +48,11 @@ func (p *consolePort) settle(cmd *cobra.Command) error {
 	return nil
 }
 
-// listen takes the port, and returns the address for browsers.
+// listen binds the port and returns the URL to open in a browser.
 func (p *consolePort) listen(ctx context.Context) (net.Listener, string, error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(loopback, strconv.Itoa(int(p.port))))
 	if err != nil {
-		return nil, "", fmt.Errorf("%w; --port takes another one", err)
+		return nil, "", fmt.Errorf("%w; choose another port with --port", err)
 	}
 	if p.certificate == "" {
 		return l, "http://" + l.Addr().String() + "/", nil
@@ -84,7 +85,8 @@ func (p *consolePort) read() (*tls.Certificate, error) {
 	return p.last, nil
 }
 
-// shown is what the files hold now, as certificates are renewed, or what they held when they could be read last.
+// shown returns the certificate to present. It rereads the files to pick up a renewed certificate, and falls back to the last one that loaded
+// successfully.
 func (p *consolePort) shown() *tls.Certificate {
 	if now, err := p.read(); err == nil {
 		return now
@@ -94,7 +96,7 @@ func (p *consolePort) shown() *tls.Certificate {
 	return p.last
 }
 
-// host is the name for loopback that the certificate is for.
+// host returns the loopback host name that the certificate is valid for.
 func (p *consolePort) host() string {
 	leaf, err := x509.ParseCertificate(p.shown().Certificate[0])
 	if err == nil && leaf.VerifyHostname(loopback) != nil && leaf.VerifyHostname("localhost") == nil {

@@ -17,7 +17,7 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// TestConsoleOverHTTPS: some providers send people back to https: addresses only. A certificate that was renewed is shown without a
+// TestConsoleOverHTTPS checks HTTPS, which some OIDC providers require for redirect URLs. It also checks that a renewed certificate is used without a
 // restart.
 func TestConsoleOverHTTPS(t *testing.T) {
 	broker, dir, authority := kvorumtest.Start(t), t.TempDir(), testcert.New(t, "authority")
@@ -27,12 +27,12 @@ func TestConsoleOverHTTPS(t *testing.T) {
 	}
 	write(t, both, issue("first"))
 	for _, c := range []struct{ words, wrong string }{
-		{"--tls-key " + both, "needs the file of --tls-cert"},
+		{"--tls-key " + both, "requires a certificate file in --tls-cert"},
 		{"--tls-cert " + filepath.Join(dir, "none.pem"), "none.pem"},
 		{"--tls-cert " + both + " --tls-key " + filepath.Join(dir, "none.pem"), "none.pem"},
 	} {
 		if r := kvorum(t, append([]string{"console", "-b", broker}, strings.Fields(c.words)...)...); r.code == exitOK || !strings.Contains(r.stderr, c.wrong) {
-			t.Errorf("%s: %+v, want %q", c.words, r, c.wrong)
+			t.Errorf("%s: got %+v, want %q", c.words, r, c.wrong)
 		}
 	}
 
@@ -42,17 +42,17 @@ func TestConsoleOverHTTPS(t *testing.T) {
 	var stderr bytes.Buffer
 	go func() {
 		ended <- run(ctx, []string{"console", "-b", broker, "--port", "0", "--tls-cert", both}, strings.NewReader(""), to, &stderr)
-		_ = to.Close() // of a pipe
+		_ = to.Close() // closing a pipe cannot fail
 	}()
 	defer func() {
 		stop()
 		if code := <-ended; code != exitOK {
-			t.Errorf("it ends with %d: %s", code, &stderr)
+			t.Errorf("the console exited with status %d: %s", code, &stderr)
 		}
 	}()
 	address, err := bufio.NewReader(said).ReadString('\n')
 	if err != nil || !strings.HasPrefix(address, "https://") {
-		t.Fatalf("it prints %q, %v", address, err)
+		t.Fatalf("the console printed %q, %v", address, err)
 	}
 	host, token, _ := strings.Cut(strings.TrimSpace(address), "?token=")
 	for _, name := range []string{"first", "renewed"} {
@@ -71,7 +71,7 @@ func TestConsoleOverHTTPS(t *testing.T) {
 		}
 		resp.Body.Close()
 		if shown := resp.TLS.PeerCertificates[0].Subject.CommonName; resp.StatusCode != http.StatusOK || shown != name {
-			t.Errorf("%d by the certificate %q, want %q", resp.StatusCode, shown, name)
+			t.Errorf("got status %d with certificate %q, want certificate %q", resp.StatusCode, shown, name)
 		}
 	}
 }

@@ -16,15 +16,15 @@ import (
 	"kvorum/security/login"
 )
 
-// defaultController is where `kvorum dev` listens for controller requests.
+// defaultController is the address on which `kvorum dev` listens for controller requests.
 const defaultController = "127.0.0.1:9093"
 
 // fallbackControllers are tried if the profile has only brokers and they cannot reach the controllers. Tests replace them.
 var fallbackControllers = []string{defaultController}
 
-// controllerFlags are the flags of the commands that ask controllers.
+// controllerFlags holds the flags of commands that connect to controllers.
 type controllerFlags struct {
-	brokerFlags // how long, and as whom
+	brokerFlags // timeout and credentials
 	bootstrap   string
 	// nodeFile is a node's server.properties, which has the controllers' addresses and the node's credentials.
 	nodeFile string
@@ -35,35 +35,35 @@ func (f *controllerFlags) add(cmd *cobra.Command, timeout time.Duration) {
 	cmd.SetGlobalNormalizationFunc(bootstrapServerAlias)
 }
 
-// addAddresses is add for commands in which --bootstrap-server is not an alias of --brokers.
+// addAddresses is like add, for commands in which --bootstrap-server is not an alias of --brokers.
 func (f *controllerFlags) addAddresses(cmd *cobra.Command, timeout time.Duration) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.bootstrap, "bootstrap-controller", defaultController,
-		"controllers to connect to, HOST:PORT separated by commas, preferably all of them; a profile takes precedence over the default")
-	flags.StringVarP(&f.brokers, "brokers", "b", "", "reach the controllers through these brokers, HOST:PORT separated by commas (default: the profile's)")
+		"comma-separated controller addresses (HOST:PORT), preferably all of them; a profile takes precedence over the default")
+	flags.StringVarP(&f.brokers, "brokers", "b", "", "reach the controllers through these comma-separated brokers, as HOST:PORT (default: from the profile)")
 	flags.StringVarP(&f.nodeFile, "config", "c", "", "connect to the controllers with the addresses and the TLS and SASL settings of this server.properties")
 	cmd.MarkFlagsMutuallyExclusive("brokers", "bootstrap-controller")
 	cmd.MarkFlagsMutuallyExclusive("brokers", "config")
-	f.addLogin(flags, timeout)
+	f.addAuthFlags(flags, timeout)
 }
 
-// access settles which controllers are asked, how long, and as whom.
+// access resolves the controller addresses, timeout and credentials.
 func (f *controllerFlags) access(cmd *cobra.Command) (admin.Access, error) {
-	w, err := f.ways(cmd, "")
+	w, err := f.clusterRoutes(cmd, "")
 	return w.controllers, err
 }
 
-// waysFor is ways for a command that sends requests with key, and that may use fallbackControllers. Commands that
-// change the quorum must not use it.
-func (f *controllerFlags) waysFor(cmd *cobra.Command, key protocol.Key, controllerConfig string) (ways, error) {
-	w, err := f.ways(cmd, controllerConfig)
+// routesFor is like clusterRoutes, for a command that sends requests with the API key and may use fallbackControllers. Commands that change the quorum must not
+// use it.
+func (f *controllerFlags) routesFor(cmd *cobra.Command, key protocol.Key, controllerConfig string) (clusterRoutes, error) {
+	w, err := f.clusterRoutes(cmd, controllerConfig)
 	if err != nil || !w.brokersOnlyProfile {
 		return w, err
 	}
 	controllers, clusterID, declined := w.controllers.Fallback(cmd.Context(), key, fallbackControllers)
 	switch {
 	case declined != nil:
-		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum:", explained(declined))
+		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum:", withAdvice(declined))
 	case clusterID != "":
 		fmt.Fprintf(cmd.ErrOrStderr(), "kvorum: the controllers cannot be reached through the brokers; using the controller at %s (cluster %s)\n",
 			strings.Join(controllers.Brokers, ","), clusterID)
@@ -72,25 +72,25 @@ func (f *controllerFlags) waysFor(cmd *cobra.Command, key protocol.Key, controll
 	return w, nil
 }
 
-// ways are those to the nodes of one cluster.
-type ways struct {
+// clusterRoutes describes how to reach the controllers and brokers of one cluster.
+type clusterRoutes struct {
 	// controllers has ThroughBrokers if only the addresses of brokers are known.
 	controllers admin.Access
-	// brokers gives the way into the brokers; it may ask for a password.
+	// brokers returns the security settings for the brokers. It may prompt for a password.
 	brokers func() (*login.Settings, error)
-	// bootstrap are the brokers of the flags or the profile, separated by commas, or empty.
+	// bootstrap is the comma-separated broker list from the flags or the profile. It may be empty.
 	bootstrap string
 	// brokersOnlyProfile is true if no flag gave an address and the profile has no controllers.
 	brokersOnlyProfile bool
 }
 
-// ways settles how the nodes of a cluster are reached: by the addresses of --bootstrap-controller, --config or
-// --brokers, otherwise by the profile's controllers or, if it has none, its brokers. As with brokers, a profile's
-// credentials apply only to its own nodes. Flags apply to all nodes, unless the controllers have a file of their own.
-func (f *controllerFlags) ways(cmd *cobra.Command, controllerConfig string) (w ways, err error) {
-	a, err := f.settle(cmd)
+// clusterRoutes resolves how to reach the nodes of a cluster. It uses the addresses from --bootstrap-controller, --config or --brokers, or else the profile's
+// controllers, or else the profile's brokers. As with brokers, a profile's credentials apply only to its own nodes. Credentials from flags apply to
+// all nodes, unless the controllers have their own properties file.
+func (f *controllerFlags) clusterRoutes(cmd *cobra.Command, controllerConfig string) (w clusterRoutes, err error) {
+	a, err := f.resolve(cmd)
 	if err == nil {
-		err = namesFile(cmd, f.commandConfig)
+		err = checkCommandConfig(cmd, f.commandConfig)
 	}
 	if err != nil {
 		return w, err
@@ -142,7 +142,7 @@ func (f *controllerFlags) ways(cmd *cobra.Command, controllerConfig string) (w w
 
 // throughBrokers routes the requests for the controllers through brokers. The addresses in fallback are used if the
 // brokers know no controllers, as during a migration from ZooKeeper.
-func (w *ways) throughBrokers(brokers, fallback []string) error {
+func (w *clusterRoutes) throughBrokers(brokers, fallback []string) error {
 	security, err := w.brokers()
 	w.controllers = admin.Access{
 		Brokers: brokers, Timeout: w.controllers.Timeout, Security: security,
@@ -151,7 +151,7 @@ func (w *ways) throughBrokers(brokers, fallback []string) error {
 	return err
 }
 
-// asNode takes from the node's server.properties whatever other flags have not specified.
+// asNode reads the addresses and credentials that no other flag specifies from the node's server.properties.
 func (f *controllerFlags) asNode(access *admin.Access, hasAddresses, hasCredentials bool) error {
 	cfg, err := readNode(f.nodeFile)
 	if err != nil {
@@ -166,7 +166,7 @@ func (f *controllerFlags) asNode(access *admin.Access, hasAddresses, hasCredenti
 	return err
 }
 
-// configuredControllers are the addresses of the controllers in a node's settings.
+// configuredControllers returns the controller addresses in a node's configuration.
 func configuredControllers(cfg *config.Node) (addresses []string) {
 	for _, e := range cfg.BootstrapServers {
 		addresses = append(addresses, e.String())
@@ -181,5 +181,5 @@ func configuredControllers(cfg *config.Node) (addresses []string) {
 
 // nodeSecurity returns the TLS and SASL settings with which a node connects to the controllers.
 func nodeSecurity(cfg *config.Node) (*login.Settings, error) {
-	return secured(cfg.Peers[cfg.ControllerListener.Name], fmt.Sprintf("the settings of node %d for listener %s", cfg.ID, cfg.ControllerListener.Name))
+	return secured(cfg.Peers[cfg.ControllerListener.Name], fmt.Sprintf("the configuration of node %d for listener %s", cfg.ID, cfg.ControllerListener.Name))
 }

@@ -41,7 +41,7 @@ func TestRoutesToTheControllers(t *testing.T) {
 	defer func(was []string) { fallbackControllers = was }(fallbackControllers)
 	fallbackControllers = []string{local}
 
-	const usesLocal, noMigration = "using the controller at", "takes no part in a migration"
+	const usesLocal, noMigration = "using the controller at", "is not part of a migration"
 	for _, c := range []struct {
 		name, profile, command string
 		code                   int
@@ -52,10 +52,10 @@ func TestRoutesToTheControllers(t *testing.T) {
 		{"backup while local brokers are down", "-b " + down, "quorum backup " + t.TempDir(), exitOK, usesLocal},
 		{"migration while local brokers are down", "-b " + down, "migrate status", exitUnhealthy, noMigration},
 		{"a change needs a matching cluster ID", "-b " + down, "migrate finalize --execute", exitUnhealthy, "the brokers are unavailable"},
-		{"quorum status never falls back", "-b " + down, "quorum status", exitUnhealthy, "no broker answers"},
-		{"-b never falls back", "-b " + down, "metadata at now / -b " + down, exitError, "no broker answers"},
+		{"quorum status never falls back", "-b " + down, "quorum status", exitUnhealthy, "no broker is reachable"},
+		{"-b never falls back", "-b " + down, "metadata at now / -b " + down, exitError, "no broker is reachable"},
 		{"other brokers are down", "-b no-such-host:no-port", "metadata at now /", exitError, "--bootstrap-controller"},
-		{"the local controller is of another cluster", "-b " + secured.clients, "metadata at now /", exitError, "it belongs to cluster"},
+		{"the local controller belongs to another cluster", "-b " + secured.clients, "metadata at now /", exitError, "it belongs to cluster"},
 		{"missing controller credentials", "-b " + down, "metadata at now / -b " + secured.clients, exitError, "--controller-config"},
 		{"controllers secured like the brokers", "-b " + down + " --command-config " + secured.credentials + " --controllers " + secured.controller,
 			"metadata at now /", exitOK, ""},

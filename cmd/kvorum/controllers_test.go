@@ -12,9 +12,9 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// TestQuorumOfClosedControllers is shown to who knows a password, by each way to say it; nobody
-// asks in clear where TLS was wanted.
-func TestQuorumOfClosedControllers(t *testing.T) {
+// TestQuorumStatusWithSecuredControllers checks that `quorum status` works with secured controllers for each way of passing credentials, and fails without
+// credentials.
+func TestQuorumStatusWithSecuredControllers(t *testing.T) {
 	authority, dir, at := testcert.New(t, "authority"), t.TempDir(), freeAddress(t)
 	trusted, keys, config := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "node.pem"), filepath.Join(dir, "client.properties")
 	write(t, trusted, string(authority.PEM()))
@@ -36,16 +36,16 @@ func TestQuorumOfClosedControllers(t *testing.T) {
 		code  int
 		want  string
 	}{
-		{"quorum status --bootstrap-controller " + at, exitUnhealthy, "no controller answers"},
+		{"quorum status --bootstrap-controller " + at, exitUnhealthy, "no controller is reachable"},
 		{"quorum status --bootstrap-controller " + at + " --command-config " + config, exitOK, "leader"},
 		{"quorum status --bootstrap-controller " + at + " -X sasl.mechanism=plain -X user=node -X pass=env:PASSWORD -X tls.ca=" + trusted, exitOK, "leader"},
 		{"compat kafka-metadata-quorum --bootstrap-controller " + at + " --command-config " + config + " describe --status", exitOK, "LeaderId:"},
-		{"profile create closed -b " + broker + " --controllers " + at + " --controller-config " + config, exitOK, "is in use"},
+		{"profile create closed -b " + broker + " --controllers " + at + " --controller-config " + config, exitOK, "is now the current profile"},
 		{"quorum status", exitOK, "leader"},
-		{"quorum status --bootstrap-controller " + at, exitUnhealthy, "no controller answers"}, // the profile's is for its own controllers
+		{"quorum status --bootstrap-controller " + at, exitUnhealthy, "no controller is reachable"}, // a profile's credentials apply only to its own controllers
 	} {
 		if r := kvorum(t, strings.Fields(c.words)...); r.code != c.code || !strings.Contains(r.stdout+r.stderr, c.want) || strings.Contains(r.stderr, "=secret") {
-			t.Errorf("%s: %+v, want exit code %d and %q", c.words, r, c.code, c.want)
+			t.Errorf("%s: got %+v, want exit status %d and %q", c.words, r, c.code, c.want)
 		}
 	}
 }

@@ -15,13 +15,14 @@ import (
 	"kvorum/internal/problem"
 )
 
-// Health reports a partition of __consumer_offsets with an undecodable record, and the documented last resort makes it available again.
+// TestHealthReportsACoordinatorPartitionThatCannotLoad checks that health reports a partition of __consumer_offsets with an undecodable record, and
+// that the documented last resort makes the partition available again.
 func TestHealthReportsACoordinatorPartitionThatCannotLoad(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "orders"}),
 		kvorumtest.Property("offsets.topic.num.partitions", "1"))
-	await := func(words string, code int, want string) said {
+	await := func(words string, code int, want string) cmdResult {
 		t.Helper()
 		for {
 			r := kvorum(t, append(strings.Fields(words), "-b", cluster.Bootstrap)...)
@@ -36,7 +37,7 @@ func TestHealthReportsACoordinatorPartitionThatCannotLoad(t *testing.T) {
 	}
 	await("group seek readers --to start --topics orders", exitOK, "")
 
-	// Only this client ID may produce to an internal topic. The record is a group's, with a version that does not exist.
+	// Only this client ID may produce to an internal topic. The record is group metadata with an unknown version.
 	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.ClientID("__admin_client"), kgo.DisableIdempotentWrite())
 	if err != nil {
 		t.Fatal(err)

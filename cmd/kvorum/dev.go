@@ -18,7 +18,7 @@ import (
 	"kvorum/node"
 )
 
-// devFlags are the flags of dev.
+// devFlags holds the flags of `kvorum dev`.
 type devFlags struct {
 	dir            string
 	ephemeral      bool
@@ -30,34 +30,34 @@ type devFlags struct {
 	level          string
 }
 
-// devShutdownTimeout bounds dev's controlled shutdown: its only controller is in
-// the same process and answers at once or never.
+// devShutdownTimeout limits the controlled shutdown of `kvorum dev`. The only controller is in the same process, so it responds either immediately or
+// not at all.
 const devShutdownTimeout = 2 * time.Second
 
 func devCommand() *cobra.Command {
 	var f devFlags
 	cmd := &cobra.Command{
 		Use:   "dev",
-		Short: "Run a whole cluster of one node on this machine, for development",
-		Long: "Dev formats a directory if it is new, and runs controller and broker in it as one\n" +
-			"process. Any Kafka client can use it at once; topics are made when they are first\n" +
-			"asked for.\n\n" +
-			"It listens on loopback only, unless --listen names an address for containers and other\n" +
-			"machines. Then everyone who reaches it can read, change and delete everything. --advertise\n" +
-			"is the name by which they find this machine.",
+		Short: "Run a single-node cluster for local development",
+		Long: "Run a single-node cluster for local development. The command formats the data directory on first\n" +
+			"use, and runs a controller and a broker in one process. Any Kafka client can connect immediately.\n" +
+			"Topics are created automatically on first use.\n\n" +
+			"By default the broker listens only on the loopback interface. To accept connections from containers\n" +
+			"or other machines, set --listen, and set --advertise to the host name that those clients use. There\n" +
+			"is no authentication: any client that can reach the broker can read, change and delete all data.",
 		Example: "  kvorum dev\n  kvorum dev --ephemeral\n  kvorum dev --dir ./data --port 9192 --controller-port 9193\n" +
 			"  kvorum dev --listen 0.0.0.0 --advertise host.docker.internal",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
-	cmd.Flags().StringVar(&f.dir, "dir", "", "directory to keep everything in (default: kvorum/dev in the user's data directory)")
-	cmd.Flags().BoolVar(&f.ephemeral, "ephemeral", false, "keep everything in a temporary directory that is removed at the end")
-	cmd.Flags().Uint16Var(&f.port, "port", 9092, "port of the broker")
-	cmd.Flags().Uint16Var(&f.controllerPort, "controller-port", 9093, "port of the controller on 127.0.0.1")
-	cmd.Flags().StringVar(&f.listen, "listen", loopback, "address that the broker listens on; 0.0.0.0 is every one of this machine")
-	cmd.Flags().StringVar(&f.advertise, "advertise", "", "HOST or HOST:PORT that clients connect to (default: the address of --listen, or this machine's name)")
-	cmd.Flags().StringVarP(&f.release, "release-version", "r", "", "Kafka release or metadata.version of a new cluster (default: the newest)")
-	cmd.Flags().StringVar(&f.level, "log-level", "warn", "debug, info, warn or error")
+	cmd.Flags().StringVar(&f.dir, "dir", "", "data directory (default: kvorum/dev in the user's data directory)")
+	cmd.Flags().BoolVar(&f.ephemeral, "ephemeral", false, "use a temporary data directory that is deleted on exit")
+	cmd.Flags().Uint16Var(&f.port, "port", 9092, "broker port")
+	cmd.Flags().Uint16Var(&f.controllerPort, "controller-port", 9093, "controller port on 127.0.0.1")
+	cmd.Flags().StringVar(&f.listen, "listen", loopback, "address for the broker to listen on; 0.0.0.0 listens on all interfaces")
+	cmd.Flags().StringVar(&f.advertise, "advertise", "", "HOST or HOST:PORT to advertise to clients (default: the --listen address, or this machine's host name)")
+	cmd.Flags().StringVarP(&f.release, "release-version", "r", "", "Kafka release or metadata.version for a new cluster (default: the latest)")
+	cmd.Flags().StringVar(&f.level, "log-level", "warn", "log level: debug, info, warn or error")
 	cmd.MarkFlagsMutuallyExclusive("dir", "ephemeral")
 	return cmd
 }
@@ -70,7 +70,7 @@ func (f *devFlags) run(cmd *cobra.Command) (err error) {
 	switch {
 	case f.ephemeral:
 		if f.dir, err = os.MkdirTemp("", "kvorum-dev-"); err != nil {
-			return fmt.Errorf("make a temporary directory: %w", err)
+			return fmt.Errorf("create a temporary directory: %w", err)
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(f.dir)) }()
 	case f.dir == "":
@@ -85,12 +85,13 @@ func (f *devFlags) run(cmd *cobra.Command) (err error) {
 	if err := f.format(cfg); err != nil {
 		return err
 	}
-	collectRarely(startFor)
+	reduceStartupGC(startGCDuration)
 	err = node.Run(cmd.Context(), cfg, node.Options{
 		Logger: logger, ShutdownTimeout: devShutdownTimeout,
 		Ready: func(s node.Serving) {
 			f.warn(cmd.ErrOrStderr())
-			fmt.Fprintf(cmd.OutOrStdout(), "Kafka clients connect to %s (cluster %s, data in %s); Ctrl-C stops it.\n", clientsAt(cfg, s), s.ClusterID, f.dir)
+			fmt.Fprintf(cmd.OutOrStdout(), "Kafka clients can connect to %s (cluster %s, data in %s). Press Ctrl-C to stop.\n", advertisedAddress(cfg, s), s.ClusterID,
+				f.dir)
 		},
 	})
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -99,7 +100,7 @@ func (f *devFlags) run(cmd *cobra.Command) (err error) {
 	return err
 }
 
-// dataDirectory is where dev keeps its cluster unless it is told.
+// dataDirectory returns the default data directory of `kvorum dev`.
 func dataDirectory() (string, error) {
 	base := os.Getenv("XDG_DATA_HOME")
 	if base == "" {
@@ -112,7 +113,7 @@ func dataDirectory() (string, error) {
 	return filepath.Join(base, "kvorum", "dev"), nil
 }
 
-// node is what a server.properties of this node would say.
+// node returns the node's configuration, built from the flags instead of a server.properties file.
 func (f *devFlags) node() (*config.Node, error) {
 	listeners, err := f.listeners()
 	if err != nil {
@@ -130,7 +131,7 @@ func (f *devFlags) node() (*config.Node, error) {
 	return config.ParseNode(properties)
 }
 
-// format formats the directory unless it is formatted.
+// format formats the data directory unless it is already formatted.
 func (f *devFlags) format(cfg *config.Node) error {
 	if _, err := nodedir.ReadMeta(cfg.MetadataLogDir); err == nil || !errors.Is(err, nodedir.ErrNotFormatted) {
 		return err

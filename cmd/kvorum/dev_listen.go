@@ -12,36 +12,35 @@ import (
 
 const loopback = "127.0.0.1"
 
-// everyone reports whether other machines or containers reach the broker.
-func (f *devFlags) everyone() bool {
+// reachableRemotely reports whether other machines or containers can reach the broker.
+func (f *devFlags) reachableRemotely() bool {
 	ip := net.ParseIP(f.listen)
 	return f.listen != "localhost" && (ip == nil || !ip.IsLoopback())
 }
 
-// controller is where the controller listens, which nobody else needs.
+// controller returns the controller's address. It is always on loopback, because only this process needs it.
 func (f *devFlags) controller() string {
 	return net.JoinHostPort(loopback, strconv.Itoa(int(f.controllerPort)))
 }
 
-// listeners are the lines of server.properties about where the node is found. A broker that
-// others reach has a listener on loopback, too, so that its own process does not depend
-// on the name that others know it by.
+// listeners returns the listener configs as server.properties lines. A broker that is reachable from outside also gets a loopback listener, so that
+// the process does not depend on resolving its own advertised name.
 func (f *devFlags) listeners() (string, error) {
 	if _, _, err := net.SplitHostPort(f.listen); err == nil {
-		return "", usageError(fmt.Sprintf("--listen %s: it takes an address without a port; that is --port", f.listen))
+		return "", usageError(fmt.Sprintf("invalid --listen %s: specify an address without a port, and set the port with --port", f.listen))
 	}
 	port := strconv.Itoa(int(f.port))
 	lines := "listeners=PLAINTEXT://" + net.JoinHostPort(f.listen, port) + ",CONTROLLER://" + f.controller()
-	if f.everyone() {
+	if f.reachableRemotely() {
 		local := port
-		if f.everywhere() {
-			local = "0" // the port itself is taken on loopback, too
+		if f.listensOnAll() {
+			local = "0" // the wildcard listener already binds this port on loopback
 		}
 		lines += ",LOCAL://" + net.JoinHostPort(loopback, local) + "\ninter.broker.listener.name=LOCAL\n" +
 			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LOCAL:PLAINTEXT,CONTROLLER:PLAINTEXT"
 	}
 	host := f.advertise
-	if host == "" && f.everywhere() {
+	if host == "" && f.listensOnAll() {
 		var err error
 		if host, err = node.AdvertisedHost(config.Listener{}); err != nil {
 			return "", err
@@ -53,31 +52,31 @@ func (f *devFlags) listeners() (string, error) {
 		}
 		e, err := config.ParseEndpoint(host)
 		if ip := net.ParseIP(e.Host); err != nil || e.Port == 0 || ip != nil && ip.IsUnspecified() {
-			return "", usageError(fmt.Sprintf("--advertise %s: it is no HOST or HOST:PORT that clients can connect to", f.advertise))
+			return "", usageError(fmt.Sprintf("invalid --advertise %s: expected a HOST or HOST:PORT that clients can connect to", f.advertise))
 		}
 		lines += "\nadvertised.listeners=PLAINTEXT://" + host
 	}
 	return lines + "\n", nil
 }
 
-// everywhere reports whether the broker listens on each address of this machine.
-func (f *devFlags) everywhere() bool {
+// listensOnAll reports whether the broker listens on all interfaces.
+func (f *devFlags) listensOnAll() bool {
 	ip := net.ParseIP(f.listen)
 	return ip != nil && ip.IsUnspecified()
 }
 
-// clientsAt is the address that clients are given.
-func clientsAt(cfg *config.Node, s node.Serving) string {
+// advertisedAddress returns the address that is advertised to clients.
+func advertisedAddress(cfg *config.Node, s node.Serving) string {
 	if given := cfg.Broker.Listeners[0].Advertised; given.Port != 0 {
 		return given.String()
 	}
 	return s.Client.String()
 }
 
-// warn says what it means that others reach the broker.
+// warn prints a security warning if the broker is reachable from outside this machine.
 func (f *devFlags) warn(w io.Writer) {
-	if f.everyone() {
-		fmt.Fprintf(w, "Warning: everyone who reaches port %d on %s can read, change and delete all that is in this cluster: it asks for no password. "+
-			"Use it only in a network that you trust.\n", f.port, f.listen)
+	if f.reachableRemotely() {
+		fmt.Fprintf(w, "Warning: authentication is disabled. Any client that can reach port %d on %s can read, change and delete all data in this cluster. Use "+
+			"it only on a trusted network.\n", f.port, f.listen)
 	}
 }

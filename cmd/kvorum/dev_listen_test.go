@@ -5,24 +5,23 @@ import (
 	"testing"
 )
 
-// TestDevRefusesWhatIsNoAddress names the flag, not a line of a file that nobody wrote.
-func TestDevRefusesWhatIsNoAddress(t *testing.T) {
+// TestDevRejectsInvalidAddresses checks that the error for an invalid address names the flag, not a line of the generated configuration.
+func TestDevRejectsInvalidAddresses(t *testing.T) {
 	for _, c := range []struct{ listen, advertise, want string }{
-		{"127.0.0.1:9092", "", "--listen 127.0.0.1:9092: "},
-		{"0.0.0.0", "http://dev.example:9092", "--advertise http://dev.example:9092: "},
-		{"0.0.0.0", "0.0.0.0", "--advertise 0.0.0.0: "},
-		{"0.0.0.0", "dev.example:", "--advertise dev.example:: "},
-		{"0.0.0.0", "a,b", "--advertise a,b: "},
+		{"127.0.0.1:9092", "", "invalid --listen 127.0.0.1:9092: "},
+		{"0.0.0.0", "http://dev.example:9092", "invalid --advertise http://dev.example:9092: "},
+		{"0.0.0.0", "0.0.0.0", "invalid --advertise 0.0.0.0: "},
+		{"0.0.0.0", "dev.example:", "invalid --advertise dev.example:: "},
+		{"0.0.0.0", "a,b", "invalid --advertise a,b: "},
 	} {
 		f := devFlags{listen: c.listen, advertise: c.advertise, port: 9092, controllerPort: 9093, dir: t.TempDir()}
 		if _, err := f.node(); err == nil || !strings.HasPrefix(err.Error(), c.want) {
-			t.Errorf("--listen %s --advertise %s: %v, want an error that begins with %q", c.listen, c.advertise, err, c.want)
+			t.Errorf("--listen %s --advertise %s: got %v, want an error that starts with %q", c.listen, c.advertise, err, c.want)
 		}
 	}
 }
 
-// TestDevListens: who reaches the broker of `kvorum dev`, by which name, and whether it
-// warns.
+// TestDevListens checks the listeners and the advertised address of `kvorum dev`, and whether it prints the security warning.
 func TestDevListens(t *testing.T) {
 	for _, c := range []struct {
 		name              string
@@ -30,13 +29,13 @@ func TestDevListens(t *testing.T) {
 		clients, listener string
 		warns             bool
 	}{
-		{"alone", devFlags{listen: "127.0.0.1"}, "127.0.0.1:9092", "PLAINTEXT 127.0.0.1:9092", false},
-		{"by a name", devFlags{listen: "localhost", advertise: "dev.example"}, "dev.example:9092", "PLAINTEXT localhost:9092", false},
-		{"everywhere", devFlags{listen: "0.0.0.0", advertise: "host.docker.internal"}, "host.docker.internal:9092",
+		{"loopback", devFlags{listen: "127.0.0.1"}, "127.0.0.1:9092", "PLAINTEXT 127.0.0.1:9092", false},
+		{"host name", devFlags{listen: "localhost", advertise: "dev.example"}, "dev.example:9092", "PLAINTEXT localhost:9092", false},
+		{"all interfaces", devFlags{listen: "0.0.0.0", advertise: "host.docker.internal"}, "host.docker.internal:9092",
 			"PLAINTEXT 0.0.0.0:9092, LOCAL 127.0.0.1:0", true},
 		{"behind a forwarded port", devFlags{listen: "::", advertise: "localhost:29092"}, "localhost:29092", "PLAINTEXT [::]:9092, LOCAL 127.0.0.1:0", true},
-		{"on one address", devFlags{listen: "192.0.2.1"}, "192.0.2.1:9092", "PLAINTEXT 192.0.2.1:9092, LOCAL 127.0.0.1:9092", true},
-		{"on one address by a name", devFlags{listen: "192.0.2.1", advertise: "fd00::1"}, "[fd00::1]:9092",
+		{"one address", devFlags{listen: "192.0.2.1"}, "192.0.2.1:9092", "PLAINTEXT 192.0.2.1:9092, LOCAL 127.0.0.1:9092", true},
+		{"one address, advertised as another", devFlags{listen: "192.0.2.1", advertise: "fd00::1"}, "[fd00::1]:9092",
 			"PLAINTEXT 192.0.2.1:9092, LOCAL 127.0.0.1:9092", true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -53,14 +52,14 @@ func TestDevListens(t *testing.T) {
 				t.Errorf("the broker listens on %s, want %s", got, c.listener)
 			}
 			if got := cfg.Broker.Listeners[0].Advertised.String(); got != c.clients {
-				t.Errorf("clients are told %s, want %s", got, c.clients)
+				t.Errorf("the advertised address is %s, want %s", got, c.clients)
 			}
 			if cfg.Listeners[0].Bind.Host != loopback {
-				t.Errorf("others reach the controller at %s", cfg.Listeners[0].Bind)
+				t.Errorf("the controller listens on %s, want loopback", cfg.Listeners[0].Bind)
 			}
 			var warning strings.Builder
-			if c.flags.warn(&warning); strings.Contains(warning.String(), "everyone who reaches") != c.warns {
-				t.Errorf("it warns: %q, want one: %t", warning.String(), c.warns)
+			if c.flags.warn(&warning); strings.Contains(warning.String(), "Any client that can reach") != c.warns {
+				t.Errorf("got warning %q, want a warning: %t", warning.String(), c.warns)
 			}
 		})
 	}

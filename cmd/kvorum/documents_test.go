@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// TestCommandsInDocumentsExist: whoever types what a page shows is not told that there is no such command or flag.
+// TestCommandsInDocumentsExist checks that every command and flag shown in the documentation exists.
 func TestCommandsInDocumentsExist(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/*/*.md")
 	if err != nil {
@@ -25,18 +25,18 @@ func TestCommandsInDocumentsExist(t *testing.T) {
 		}
 		for _, command := range commandsIn(string(text)) {
 			found++
-			if wrong := notThere(root, command); wrong != "" {
-				t.Errorf("%s: kvorum %s: there is no %s", page, strings.Join(command, " "), wrong)
+			if wrong := firstUnknownWord(root, command); wrong != "" {
+				t.Errorf("%s: kvorum %s: unknown command or flag %s", page, strings.Join(command, " "), wrong)
 			}
 		}
 	}
 	if found < 200 {
-		t.Errorf("%d commands found", found)
+		t.Errorf("found only %d commands", found)
 	}
 	for text, want := range map[string]string{
 		"`kvorum topic craete orders`": "craete", "    ./kvorum topic list --inernal": "--inernal", "```\nx=$(kvorum topic list -Q)\n```": "-Q",
 	} {
-		if got := commandsIn(text); len(got) != 1 || notThere(root, got[0]) != want {
+		if got := commandsIn(text); len(got) != 1 || firstUnknownWord(root, got[0]) != want {
 			t.Errorf("%q: found %v", text, got)
 		}
 	}
@@ -47,7 +47,7 @@ var (
 	separator = regexp.MustCompile(`[|;&()<>#\n]`)
 )
 
-// commandsIn are the arguments of each kvorum in a page's code: spans, indented lines and blocks.
+// commandsIn returns the arguments of each kvorum command in a page's code spans, indented lines and fenced blocks.
 func commandsIn(page string) [][]string {
 	var code []string
 	block := false
@@ -77,8 +77,8 @@ var (
 	flagWord    = regexp.MustCompile(`^--?[a-zA-Z][a-zA-Z-]*`)
 )
 
-// notThere is the first word of a command line that is no command or flag, or "".
-func notThere(c *cobra.Command, words []string) string {
+// firstUnknownWord returns the first unknown command or flag in a command line, or "" if there is none.
+func firstUnknownWord(c *cobra.Command, words []string) string {
 	for len(words) > 0 {
 		i := slices.IndexFunc(c.Commands(), func(sub *cobra.Command) bool { return sub.Name() == words[0] })
 		if i < 0 {

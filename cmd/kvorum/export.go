@@ -12,7 +12,7 @@ import (
 	"kvorum/admin/declared"
 )
 
-// exportParts are what an export can be limited to.
+// exportParts lists the valid values of --only.
 var exportParts = []string{"topics", "users", "acls", "quotas"}
 
 func exportCommand() *cobra.Command {
@@ -20,10 +20,11 @@ func exportCommand() *cobra.Command {
 	var only []string
 	out := output{format: yamlForm}
 	cmd := &cobra.Command{
-		Use: "export [TOPIC]...", Short: "Write down what a cluster has, for `kvorum apply`",
-		Long: "Export prints topics with the configs that were set for them, users, access control entries and quotas.\n" +
-			"With names of topics, or beginnings of names as 'orders-*', it prints these alone.\n\n" +
-			"No password is in it: it names the variables in which `kvorum apply` will look for those of new users.",
+		Use: "export [TOPIC]...", Short: "Export topics, users, ACLs and quotas for `kvorum apply`",
+		Long: "Export topics with their config overrides, users, ACLs and quotas, in the format that `kvorum apply`\n" +
+			"reads. Give topic names, or prefixes such as 'orders-*', to export only those topics.\n\n" +
+			"The output contains no passwords. Instead, it names the environment variables from which\n" +
+			"`kvorum apply` reads the passwords of new users.",
 		Example: "  kvorum export > cluster.yaml\n  kvorum export 'orders-*' > orders.yaml\n  kvorum export --only acls,quotas -o json",
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			needs, err := exportNeeds(only, topics)
@@ -39,25 +40,25 @@ func exportCommand() *cobra.Command {
 					return err
 				}
 				if len(topics) > 0 && len(state.Topics) == 0 {
-					return fmt.Errorf("there is no topic %s: `kvorum topic list` shows those there are", strings.Join(topics, " or "))
+					return fmt.Errorf("topic %s not found: list the topics with `kvorum topic list`", strings.Join(topics, " or "))
 				}
 				return out.print(cmd, declared.Export(state), nil)
 			})
 		},
 	}
 	flags.add(cmd)
-	cmd.Flags().StringSliceVar(&only, "only", nil, "these alone, separated by commas: "+strings.Join(exportParts, ", "))
-	cmd.Flags().StringVarP(&out.format, "output", "o", yamlForm, "yaml or json")
+	cmd.Flags().StringSliceVar(&only, "only", nil, "export only these comma-separated resource types: "+strings.Join(exportParts, ", "))
+	cmd.Flags().StringVarP(&out.format, "output", "o", yamlForm, "output format: yaml or json")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if out.table() {
-			return usageError("--output table is nothing that could be applied: write yaml or json")
+			return usageError("--output table is not supported because it cannot be applied: use yaml or json")
 		}
 		return out.check()
 	}
 	return cmd
 }
 
-// exportNeeds are the parts that are wanted: topics alone where some are named.
+// exportNeeds returns the resource types to export. If topics are named, the default is topics only.
 func exportNeeds(only, topics []string) (declared.Needs, error) {
 	if len(only) == 0 {
 		only = exportParts
@@ -67,7 +68,7 @@ func exportNeeds(only, topics []string) (declared.Needs, error) {
 	}
 	for _, part := range only {
 		if !slices.Contains(exportParts, part) {
-			return declared.Needs{}, usageError(fmt.Sprintf("--only %q is none of %s", part, strings.Join(exportParts, ", ")))
+			return declared.Needs{}, usageError(fmt.Sprintf("invalid --only %q: must be one of %s", part, strings.Join(exportParts, ", ")))
 		}
 	}
 	has := func(part string) bool { return slices.Contains(only, part) }

@@ -14,7 +14,7 @@ import (
 	"kvorum/config"
 )
 
-// TestExportIsReadBack: whatever a cluster has, what is written of it changes nothing there.
+// TestExportIsReadBack checks that applying the export of any cluster state to the same cluster changes nothing.
 func TestExportIsReadBack(t *testing.T) {
 	name := rapid.OneOf(rapid.StringMatching(`[a-zA-Z0-9._-]{1,9}`), rapid.SampledFrom([]string{
 		"a", "010", "1.10", "yes", "~", "null", "<<", "*", "a*", "&x", "a: b", "#", "-", "1e3", "0x1F", "ö", " a ", "User:a", "x-a",
@@ -41,13 +41,13 @@ func TestExportIsReadBack(t *testing.T) {
 				t.Fatalf("%v %+v\n%s", err, plan, form)
 			}
 			if len(want.Topics) != len(have.Topics) || len(want.Users) != len(have.Users) || len(want.ACLs) != len(have.ACLs) {
-				t.Fatalf("something is missing in\n%s", form)
+				t.Fatalf("the export is incomplete:\n%s", form)
 			}
 		}
 	})
 }
 
-// stateOf makes a cluster up.
+// stateOf generates a random cluster state.
 func stateOf(t *rapid.T, name, value *rapid.Generator[string]) *declared.State {
 	s := &declared.State{
 		Topics: map[string]declared.TopicState{}, Users: map[string][]declared.Credential{}, Quotas: map[declared.QuotaEntity]map[string]float64{},
@@ -76,7 +76,7 @@ func stateOf(t *rapid.T, name, value *rapid.Generator[string]) *declared.State {
 	return s
 }
 
-// TestExportApplyDiff: what one cluster has, another one gets, and then there is no difference.
+// TestExportApplyDiff applies the export of one cluster to another and checks that diff then finds no differences.
 func TestExportApplyDiff(t *testing.T) {
 	closed := []kvorumtest.Option{
 		kvorumtest.Property("authorizer.class.name", config.StandardAuthorizer), kvorumtest.Property("super.users", "User:ANONYMOUS")}

@@ -7,7 +7,7 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestFeatures: levels are shown, lowered and raised, by kvorum's words and by those of Apache's tool.
+// TestFeatures shows, lowers and raises feature levels with both `kvorum cluster features` and kafka-features.
 func TestFeatures(t *testing.T) {
 	broker := kvorumtest.Start(t)
 	for _, c := range []struct {
@@ -16,7 +16,7 @@ func TestFeatures(t *testing.T) {
 		says  []string
 	}{
 		{"cluster features", exitOK, []string{"metadata.version 4.4-IV2 - -", "share.version 2 - -"}},
-		{"cluster features upgrade --execute", exitOK, []string{"The levels are there already."}},
+		{"cluster features upgrade --execute", exitOK, []string{"The features are already at the requested levels."}},
 		{"cluster features downgrade share.version=1 --dry-run", exitOK, []string{"share.version 2 1 would change"}},
 		{"cluster features downgrade metadata.version=4.3 --dry-run", exitError, []string{"Refusing to perform the requested downgrade"}},
 		{"cluster features downgrade transaction.version=1 --dry-run", exitOK, []string{"transaction.version 2 1 would change"}},
@@ -36,13 +36,13 @@ func TestFeatures(t *testing.T) {
 		said := strings.Join(strings.Fields(r.stdout+" "+r.stderr), " ")
 		for _, want := range c.says {
 			if r.code != c.code || !strings.Contains(said, want) {
-				t.Errorf("kvorum %s: exit code %d, want %d and %q:\n%s", c.words, r.code, c.code, want, r.stdout+r.stderr)
+				t.Errorf("kvorum %s: got exit status %d, want %d and %q:\n%s", c.words, r.code, c.code, want, r.stdout+r.stderr)
 			}
 		}
 	}
 }
 
-// TestFeatureTables: what Apache Kafka 4.4.0's kafka-features prints without a cluster, word by word.
+// TestFeatureTables checks that the subcommands that need no cluster print exactly what kafka-features prints in Apache Kafka 4.4.0.
 func TestFeatureTables(t *testing.T) {
 	for words, want := range map[string]string{
 		"version-mapping": "metadata.version=33 (4.4-IV2)\nkraft.version=1\ntransaction.version=2\ngroup.version=1\n" +
@@ -53,7 +53,7 @@ func TestFeatureTables(t *testing.T) {
 			"eligible.leader.replicas.version=1 requires:\n    metadata.version=23 (4.0-IV1)\n",
 	} {
 		if r := kvorum(t, append([]string{"compat", "kafka-features"}, strings.Fields(words)...)...); r.code != exitOK || r.stdout != want {
-			t.Errorf("%s: exit code %d\n%s%s", words, r.code, r.stdout, r.stderr)
+			t.Errorf("%s: exit status %d\n%s%s", words, r.code, r.stdout, r.stderr)
 		}
 	}
 }

@@ -15,11 +15,11 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// imageClusterID is CLUSTER_ID in Apache's image and in kvorum's, where nobody sets it.
+// imageClusterID is the default CLUSTER_ID of both the Apache Kafka and the kvorum container image.
 const imageClusterID = "5L6g3nShT-eMCtK--X86sw"
 
-// formatFirst formats the directories of a node that has none yet, where CLUSTER_ID says
-// for which cluster. It ends what a first start began that was interrupted.
+// formatFirst formats the directories of a new node for the cluster in CLUSTER_ID. It also completes the formatting if the first start was
+// interrupted.
 func formatFirst(s *settings, logger *slog.Logger) error {
 	fresh, err := s.unformatted(logger)
 	if err != nil || len(fresh) == 0 {
@@ -28,7 +28,7 @@ func formatFirst(s *settings, logger *slog.Logger) error {
 	return s.format(fresh, logger)
 }
 
-// explain says what to do about a directory of the node that the system refuses.
+// explain adds a hint to a permission or read-only error on one of the node's directories.
 func (s *settings) explain(err error) error {
 	var refused *fs.PathError
 	if !errors.As(err, &refused) {
@@ -37,24 +37,24 @@ func (s *settings) explain(err error) error {
 	below := func(dir string) bool { return strings.HasPrefix(refused.Path, dir) }
 	switch {
 	case errors.Is(err, fs.ErrPermission) && slices.ContainsFunc(s.node.Directories(), below):
-		return fmt.Errorf("%w: log directories have to belong to the user of this process, %d", err, os.Getuid())
+		return fmt.Errorf("%w: the log directories must be owned by the user that runs this process (UID %d)", err, os.Getuid())
 	case errors.Is(err, syscall.EROFS) && below(s.node.MetadataLogDir):
-		return fmt.Errorf("%w: no node runs without its metadata log; mend the disk, or see docs/operate/repair.md for a lost one", err)
+		return fmt.Errorf("%w: a node cannot run without a writable metadata log; repair the disk, or see docs/operate/repair.md if it is lost", err)
 	}
 	return err
 }
 
-// unformatted are the directories that are to be formatted now. Some that are new beside
-// others that are in use may be disks that are not mounted: those are an error.
+// unformatted returns the directories to format. An unformatted directory alongside directories that are in use is an error, because it may be a disk
+// that is not mounted.
 func (s *settings) unformatted(logger *slog.Logger) (fresh []string, err error) {
-	var used, cluster string // the first that is formatted, and for which cluster
+	var used, cluster string // the first formatted directory and its cluster ID
 	for _, dir := range s.node.Directories() {
 		meta, err := nodedir.ReadMeta(dir)
 		switch {
 		case errors.Is(err, nodedir.ErrNotFormatted):
 			fresh = append(fresh, dir)
 		case err != nil && (used == "" || nodedir.Unused(used)):
-			return nil, err // a broker does without a directory that fails, but not at its first start
+			return nil, err // a broker tolerates a failed directory, except on its first start
 		case err == nil && used == "":
 			used, cluster = dir, meta.ClusterID
 		}
@@ -62,8 +62,8 @@ func (s *settings) unformatted(logger *slog.Logger) (fresh []string, err error) 
 	clusterID := s.environment.ClusterID
 	switch {
 	case used == "" && clusterID == "":
-		return nil, fmt.Errorf("%s: %w: run `kvorum storage format` first, or set %s, the id of the cluster that this new node belongs to; "+
-			"for a controller that has lost its disk, run `kvorum storage replace-controller` instead (docs/operate/repair.md)",
+		return nil, fmt.Errorf("%s: %w: run `kvorum storage format` first, or set %s to the ID of the cluster that this new node joins; for a controller that "+
+			"has lost its disk, run `kvorum storage replace-controller` instead (docs/operate/repair.md)",
 			fresh[0], nodedir.ErrNotFormatted, config.ClusterVariable)
 	case used == "":
 		return fresh, nil
@@ -74,8 +74,8 @@ func (s *settings) unformatted(logger *slog.Logger) (fresh []string, err error) 
 	if used == s.node.MetadataLogDir && cluster == clusterID && nodedir.Unused(used) {
 		return fresh, nil // the first start was interrupted
 	}
-	return nil, fmt.Errorf("%s is not formatted, and %s is in use: is a disk not mounted? "+
-		"`kvorum storage format --ignore-formatted` takes an empty one into service", fresh[0], used)
+	return nil, fmt.Errorf("%s is not formatted, but %s is in use: check that the disk is mounted, or add an empty disk with `kvorum storage format "+
+		"--ignore-formatted`", fresh[0], used)
 }
 
 // format formats new directories.
@@ -83,8 +83,8 @@ func (s *settings) format(fresh []string, logger *slog.Logger) error {
 	cfg, clusterID := s.node, s.environment.ClusterID
 	for _, dir := range fresh {
 		if place := notMounted(dir); place != "" {
-			return fmt.Errorf("%s is not formatted, and nothing is mounted on %s, which /etc/fstab names: mount it, "+
-				"or run `kvorum storage format` if the directory is to be on the disk that is there", dir, place)
+			return fmt.Errorf("%s is not formatted, and the mount point %s in /etc/fstab is not mounted: mount it, or run `kvorum storage format` to use the "+
+				"underlying file system", dir, place)
 		}
 	}
 	format := &admin.Format{
@@ -109,25 +109,24 @@ func (s *settings) format(fresh []string, logger *slog.Logger) error {
 	return err
 }
 
-// checkCluster compares the cluster of a directory with CLUSTER_ID. Where variables say what
-// the node is, another id is a mistake, such as the wrong volume. Beside a file, it may be
-// another program's, or that of directories that were formatted by hand.
+// checkCluster compares a directory's cluster ID with CLUSTER_ID. If the node is configured only by environment variables, a mismatch is an error,
+// such as the wrong volume being mounted. If the node has a config file, a mismatch is only a warning: the variable may be meant for another program,
+// or the directories may have been formatted manually.
 func (s *settings) checkCluster(dir, found string, logger *slog.Logger) error {
 	wanted := s.environment.ClusterID
 	switch {
 	case wanted == "" || found == "" || wanted == found || wanted == imageClusterID:
 		return nil
 	case s.file != "":
-		logger.Warn("CLUSTER_ID has no effect: the directories belong to another cluster", "directory", dir,
+		logger.Warn("ignoring CLUSTER_ID because the directories belong to another cluster", "directory", dir,
 			"cluster", found, "variable", wanted)
 		return nil
 	}
-	return fmt.Errorf("%s belongs to cluster %s, but %s is %s: set it to the cluster's id or to nothing, or use an empty directory",
+	return fmt.Errorf("%s belongs to cluster %s, but %s is %s: correct or unset the variable, or use an empty directory",
 		dir, found, config.ClusterVariable, wanted)
 }
 
-// firstVoters is the quorum that the settings of a controller name. Each controller
-// finds the same one by itself.
+// firstVoters returns the initial voters from a controller's configuration. Every controller derives the same list independently.
 func firstVoters(cfg *config.Node, clusterID string) ([]nodedir.Voter, error) {
 	listener := cfg.Listeners[0]
 	if len(cfg.Raft.Voters) < 2 {
@@ -137,8 +136,8 @@ func firstVoters(cfg *config.Node, clusterID string) ([]nodedir.Voter, error) {
 	for _, v := range cfg.Raft.Voters {
 		address, ok := kafkaAddress(cfg, v)
 		if !ok {
-			return nil, fmt.Errorf("controller.quorum.bootstrap.servers does not say which address is controller %d's: "+
-				"name them with controller.quorum.voters as well, or format with `kvorum storage format --initial-controllers`", v.ID)
+			return nil, fmt.Errorf("cannot determine the address of controller %d from controller.quorum.bootstrap.servers: also set controller.quorum.voters, or "+
+				"format with `kvorum storage format --initial-controllers`", v.ID)
 		}
 		voters = append(voters, nodedir.Voter{
 			ID: v.ID, DirectoryID: nodedir.AgreedDirectoryID(clusterID, v.ID), Host: address.Host, Port: address.Port, Listener: listener.Name,
@@ -147,8 +146,8 @@ func firstVoters(cfg *config.Node, clusterID string) ([]nodedir.Voter, error) {
 	return voters, nil
 }
 
-// kafkaAddress is where brokers reach the controller that has a Raft address:
-// controller.quorum.voters says it, or the one bootstrap server on the same host.
+// kafkaAddress returns the address at which brokers reach the controller with the given Raft address. It comes from controller.quorum.voters, or from
+// the only bootstrap server on the same host.
 func kafkaAddress(cfg *config.Node, raft config.Voter) (found config.Endpoint, ok bool) {
 	for _, v := range cfg.Voters {
 		if v.ID == raft.ID {

@@ -5,30 +5,30 @@ import (
 	"strings"
 )
 
-// flagSets are what cobra says of flags that are missing or exclude each other, and what we say. Cobra has no type for
-// these errors.
+// flagSets maps cobra's messages for missing and mutually exclusive flags to shorter ones. It matches the text because cobra has no types for these
+// errors.
 var flagSets = []struct {
-	theirs   *regexp.Regexp
-	ours     string
-	together string // between the names
+	pattern  *regexp.Regexp
+	message  string
+	together string // separator between flag names
 }{
-	{regexp.MustCompile(`^required flag\(s\) (.*) not set$`), "%s is missing", " and "},
+	{regexp.MustCompile(`^required flag\(s\) (.*) not set$`), "missing required flag %s", " and "},
 	{regexp.MustCompile(`^if any flags in the group \[.*\] are set none of the others can be; \[(.*)\] were all set$`),
-		"%s exclude each other", " and "},
-	{regexp.MustCompile(`^at least one of the flags in the group \[(.*)\] is required$`), "%s is missing", " or "},
+		"%s cannot be used together", " and "},
+	{regexp.MustCompile(`^at least one of the flags in the group \[(.*)\] is required$`), "missing required flag %s", " or "},
 	{regexp.MustCompile(`^if any flags in the group \[.*\] are set they must all be set; missing \[(.*)\]$`),
-		"%s is missing, which the other flags need", " and "},
+		"missing flag %s, which the other flags require", " and "},
 }
 
-// explainFlagSets says in plain words which flags are missing or exclude each other; other errors stay as they are.
+// explainFlagSets rewords cobra's errors for missing and mutually exclusive flags. It returns other errors unchanged.
 func explainFlagSets(err error) error {
 	if err == nil {
 		return nil
 	}
 	for _, set := range flagSets {
-		if found := set.theirs.FindStringSubmatch(err.Error()); found != nil {
+		if found := set.pattern.FindStringSubmatch(err.Error()); found != nil {
 			names := strings.Fields(strings.NewReplacer(`"`, "", ",", "").Replace(found[1]))
-			return usageError(strings.Replace(set.ours, "%s", "--"+strings.Join(names, set.together+"--"), 1))
+			return usageError(strings.Replace(set.message, "%s", "--"+strings.Join(names, set.together+"--"), 1))
 		}
 	}
 	return err

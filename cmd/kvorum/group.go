@@ -16,7 +16,7 @@ import (
 
 func groupCommand() *cobra.Command {
 	var flags brokerFlags
-	cmd := &cobra.Command{Use: "group", Short: "List, describe, move and delete consumer groups", Args: cobra.NoArgs, RunE: needSubcommand}
+	cmd := &cobra.Command{Use: "group", Short: "Manage consumer groups and their offsets", Args: cobra.NoArgs, RunE: needSubcommand}
 	flags.add(cmd)
 	cmd.AddCommand(groupList(&flags), groupDescribe(&flags), groupDelete(&flags), groupSeek(&flags), groupClone(&flags), groupOffsetDelete(&flags),
 		groupWatch(&flags))
@@ -30,7 +30,7 @@ func groupList(flags *brokerFlags) *cobra.Command {
 		Use: "list", Short: "List groups", Args: cobra.NoArgs,
 		Example: "  kvorum group list\n  kvorum group list --states Empty,Stable -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := nameStates(states, slices.Concat(groupStates, []string{"NotReady"})); err != nil {
+			if err := normalizeStates(states, slices.Concat(groupStates, []string{"NotReady"})); err != nil {
 				return err
 			}
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -46,18 +46,18 @@ func groupList(flags *brokerFlags) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringSliceVarP(&states, "states", "s", nil, "only groups in these states: Empty, Stable, "+
-		"PreparingRebalance, CompletingRebalance, Assigning, Reconciling, NotReady")
+	cmd.Flags().StringSliceVarP(&states, "states", "s", nil,
+		"list only groups in these states: Empty, Stable, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, NotReady")
 	out.add(cmd)
 	return cmd
 }
 
-// nameStates makes what --states was given the names of states, which it has in any case.
-func nameStates(given, all []string) error {
+// normalizeStates replaces each case-insensitive --states value with the canonical state name.
+func normalizeStates(given, all []string) error {
 	for i, state := range given {
 		known := slices.IndexFunc(all, func(s string) bool { return strings.EqualFold(s, state) })
 		if known < 0 {
-			return usageError(fmt.Sprintf("--states: %q is none of %s", state, strings.Join(all, ", ")))
+			return usageError(fmt.Sprintf("invalid --states value %q: must be one of %s", state, strings.Join(all, ", ")))
 		}
 		given[i] = all[known]
 	}
@@ -68,9 +68,10 @@ func groupDescribe(flags *brokerFlags) *cobra.Command {
 	var summary bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "describe GROUP...", Short: "Describe groups: members, committed offsets and lag", Args: cobra.MinimumNArgs(1),
-		Long: "Describe shows a group's members, how far each is, and why the group has rebalanced lately. The reasons are\n" +
-			"what the broker remembers that coordinates the group; Apache's brokers do not tell any.",
+		Use: "describe GROUP...", Short: "Show a group's members, committed offsets and consumer lag", Args: cobra.MinimumNArgs(1),
+		Long: "Show a group's members, committed offsets, consumer lag and recent rebalances.\n\n" +
+			"The rebalance reasons come from the memory of the group coordinator. Apache Kafka brokers do not\n" +
+			"report them.",
 		Example: "  kvorum group describe billing\n  kvorum group describe billing audit --summary\n  kvorum group describe billing -o json",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -86,7 +87,7 @@ func groupDescribe(flags *brokerFlags) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&summary, "summary", false, "leave the partitions out of the table")
+	cmd.Flags().BoolVar(&summary, "summary", false, "omit the per-partition table")
 	out.add(cmd)
 	return cmd
 }
@@ -98,14 +99,14 @@ func groupTables(groups []admin.Group) (heads, offsets [][]string) {
 		heads = append(heads, []string{g.Name, strconv.Itoa(int(g.Coordinator)), g.State, orDash(g.Assignor), strconv.Itoa(len(g.Members)),
 			decimal(g.TotalLag)})
 		for _, o := range g.Offsets {
-			offsets = append(offsets, []string{g.Name, o.Topic, strconv.Itoa(int(o.Partition)), known(o.Committed), known(o.Start),
-				known(o.End), known(o.Lag), orDash(o.Member), orDash(o.ClientID), orDash(o.Host)})
+			offsets = append(offsets, []string{g.Name, o.Topic, strconv.Itoa(int(o.Partition)), numberOrDash(o.Committed), numberOrDash(o.Start),
+				numberOrDash(o.End), numberOrDash(o.Lag), orDash(o.Member), orDash(o.ClientID), orDash(o.Host)})
 		}
 	}
 	return heads, offsets
 }
 
-// memberTable has those that read nothing, too, which no partition shows.
+// memberTable returns the table of members. It includes members without partitions, which the per-partition table does not show.
 func memberTable(groups []admin.Group) [][]string {
 	rows := [][]string{{"GROUP", "MEMBER", "CLIENT", "HOST", "EPOCH", "PARTITIONS", "LAG"}}
 	for _, g := range groups {
@@ -120,22 +121,22 @@ func memberTable(groups []admin.Group) [][]string {
 	return rows
 }
 
-// shownRebalances is how many of a group a table has; JSON has all that are known.
+// shownRebalances is the maximum number of rebalances per group in table output. JSON output has all known rebalances.
 const shownRebalances = 5
 
 func rebalanceTable(groups []admin.Group) [][]string {
 	rows := [][]string{{"GROUP", "REBALANCED", "EPOCH", "MEMBERS", "REASON"}}
 	for _, g := range groups {
 		for _, r := range g.Rebalances[max(len(g.Rebalances)-shownRebalances, 0):] {
-			rows = append(rows, []string{g.Name, moment(time.UnixMilli(r.TimeMs)), strconv.Itoa(int(r.Epoch)),
+			rows = append(rows, []string{g.Name, formatTime(time.UnixMilli(r.TimeMs)), strconv.Itoa(int(r.Epoch)),
 				strconv.Itoa(r.Members), r.Reason})
 		}
 	}
 	return rows
 }
 
-// known is a number, or a dash where there is none.
-func known(n int64) string {
+// numberOrDash formats n, or returns a dash if n is negative.
+func numberOrDash(n int64) string {
 	if n < 0 {
 		return "-"
 	}
@@ -145,12 +146,12 @@ func known(n int64) string {
 func groupDelete(flags *brokerFlags) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "delete GROUP...", Short: "Delete groups without members, and their offsets", Args: cobra.MinimumNArgs(1),
+		Use: "delete GROUP...", Short: "Delete empty groups and their committed offsets", Args: cobra.MinimumNArgs(1),
 		Example: "  kvorum group delete billing --dry-run\n  kvorum group delete billing",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				if !dryRun {
-					return sayEach(cmd, false, "", "deleted", names, c.DeleteGroups(ctx, names...))
+					return reportEach(cmd, false, "", "deleted", names, c.DeleteGroups(ctx, names...))
 				}
 				groups, err := c.DescribeGroups(ctx, names...)
 				failed := admin.Failures{}
@@ -159,14 +160,14 @@ func groupDelete(flags *brokerFlags) *cobra.Command {
 				}
 				for _, g := range groups {
 					if len(g.Members) > 0 {
-						failed[g.Name] = fmt.Errorf("group %s has %s and is %s: it cannot be deleted before they leave",
+						failed[g.Name] = fmt.Errorf("group %s has %s and is %s: stop its consumers before deleting it",
 							g.Name, count(len(g.Members), "member"), g.State)
 					}
 				}
 				if len(failed) > 0 {
 					err = failed
 				}
-				return sayEach(cmd, true, "delete", "", names, err)
+				return reportEach(cmd, true, "delete", "", names, err)
 			})
 		},
 	}

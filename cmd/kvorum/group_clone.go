@@ -12,7 +12,7 @@ import (
 	"kvorum/admin"
 )
 
-// groupCloneFlags are those of group clone.
+// groupCloneFlags holds the flags of `kvorum group clone`.
 type groupCloneFlags struct {
 	to     targetFlags
 	topics []string
@@ -23,11 +23,13 @@ type groupCloneFlags struct {
 func groupClone(flags *brokerFlags) *cobra.Command {
 	var f groupCloneFlags
 	cmd := &cobra.Command{
-		Use: "clone GROUP [COPY]", Short: "Copy a group's committed offsets, also to another cluster", Args: cobra.RangeArgs(1, 2),
-		Long: "Clone commits for the group COPY, in another cluster by default with the same name, what GROUP has committed.\n" +
-			"COPY must have no members. Copies of topics have other offsets: there the place is looked for by the record at\n" +
-			"which GROUP goes on (FOUND BY record), and where the copy has not that one, by its time: some records may then be\n" +
-			"read again. --topics orders=orders-test is for a copy of another name.",
+		Use: "clone GROUP [COPY]", Short: "Copy a group's committed offsets to another group or cluster", Args: cobra.RangeArgs(1, 2),
+		Long: "Copy the committed offsets of GROUP to the group COPY, which must have no members. In another\n" +
+			"cluster, COPY defaults to the same name.\n\n" +
+			"Offsets differ between a topic and its copy, so the command translates them. It searches the copy\n" +
+			"for the next record that GROUP would consume (FOUND BY record). If the copy does not contain that\n" +
+			"record, it searches by timestamp, and some records may be consumed again.\n\n" +
+			"If the copy of a topic has a different name, map it with --topics orders=orders-test.",
 		Example: "  kvorum group clone billing billing-test --dry-run\n  kvorum group clone billing --to-profile staging\n" +
 			"  kvorum group clone billing billing-test --topics orders=orders-test",
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -41,13 +43,13 @@ func groupClone(flags *brokerFlags) *cobra.Command {
 		},
 	}
 	f.to.add(cmd)
-	cmd.Flags().StringSliceVar(&f.topics, "topics", nil, "TOPIC or TOPIC=COPY, separated by commas (default: those with committed offsets)")
+	cmd.Flags().StringSliceVar(&f.topics, "topics", nil, "comma-separated TOPIC or TOPIC=COPY (default: all topics with committed offsets)")
 	addDryRun(cmd, &f.dryRun)
 	f.out.add(cmd)
 	return cmd
 }
 
-// copies reads --topics; nil is all topics.
+// copies parses --topics. It returns nil for all topics.
 func (f *groupCloneFlags) copies() (map[string]string, error) {
 	if f.topics == nil {
 		return nil, nil
@@ -59,10 +61,10 @@ func (f *groupCloneFlags) copies() (map[string]string, error) {
 			copied = topic
 		}
 		if topic == "" || copied == "" {
-			return nil, usageError(fmt.Sprintf("--topics %q is neither TOPIC nor TOPIC=COPY", word))
+			return nil, usageError(fmt.Sprintf("invalid --topics value %q: expected TOPIC or TOPIC=COPY", word))
 		}
 		if taken[copied] {
-			return nil, usageError(fmt.Sprintf("--topics names %s for two topics", copied))
+			return nil, usageError(fmt.Sprintf("--topics maps two topics to %s", copied))
 		}
 		copies[topic], taken[copied] = copied, true
 	}
@@ -86,7 +88,7 @@ func (f *groupCloneFlags) run(ctx context.Context, cmd *cobra.Command, from, to 
 	}
 	rows := [][]string{{"TOPIC", "PARTITION", "COMMITTED", "OLD", "NEW", "FOUND BY"}}
 	for _, o := range plan {
-		rows = append(rows, []string{o.Topic, strconv.Itoa(int(o.Partition)), known(o.Committed), known(o.Old), known(o.New), string(o.FoundBy)})
+		rows = append(rows, []string{o.Topic, strconv.Itoa(int(o.Partition)), numberOrDash(o.Committed), numberOrDash(o.Old), numberOrDash(o.New), string(o.FoundBy)})
 	}
 	return errors.Join(f.out.print(cmd, plan, rows), missing)
 }

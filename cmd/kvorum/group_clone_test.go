@@ -11,14 +11,14 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestGroupClone clones a topic whose first records are gone, so that its copy has other offsets, and then groups.
+// TestGroupClone clones groups onto the copy of a trimmed topic, whose offsets differ from the original's.
 func TestGroupClone(t *testing.T) {
 	here, there := kvorumtest.Start(t), kvorumtest.Start(t)
 	do := func(code int, want, at, words string) {
 		t.Helper()
 		r := kvorum(t, append(strings.Fields(words), "-b", at)...)
 		if said := strings.Join(strings.Fields(r.stdout+r.stderr), " "); r.code != code || !strings.Contains(said, want) {
-			t.Fatalf("kvorum %s: %+v, want %q", words, r, want)
+			t.Fatalf("kvorum %s: got %+v, want %q", words, r, want)
 		}
 	}
 	do(exitOK, "", here, "topic create orders --partitions 2")
@@ -33,7 +33,7 @@ func TestGroupClone(t *testing.T) {
 	do(exitOK, "", here, "group seek first --to start --topics orders")
 
 	to := " --to-brokers " + there
-	do(exitError, "orders 0 4 - 2 record orders 1 0 - 0 start kvorum: other is left out: there is no topic other", here, "group clone behind --dry-run"+to)
+	do(exitError, "orders 0 4 - 2 record orders 1 0 - 0 start kvorum: skipped other: target topic other not found", here, "group clone behind --dry-run"+to)
 	do(exitError, "behind", there, "group seek behind --to-group behind --dry-run")
 	do(exitOK, "orders 0 4 - 2 record orders 1 0 - 0 start", here, "group clone behind --topics orders"+to)
 	do(exitOK, "orders 0 2 0 5 3", there, "group describe behind")
@@ -42,8 +42,8 @@ func TestGroupClone(t *testing.T) {
 	do(exitOK, "orders 0 4 - 4 offset orders 1 0 - 0 offset other 0 0 - 0 offset other 1 0 - 0 offset", here, "group clone behind copied")
 	do(exitOK, "other 0 7 - 0 time", here, "group clone done renamed --topics orders=other --dry-run")
 	do(exitError, "onto itself", here, "group clone behind behind")
-	do(exitError, "there is no group nobody", here, "group clone nobody some")
-	do(exitError, "name the copy", here, "group clone behind")
+	do(exitError, "group unknown not found", here, "group clone unknown some")
+	do(exitError, "specify a name for the copy", here, "group clone behind")
 
 	member, err := kgo.NewClient(kgo.SeedBrokers(there), kgo.ConsumerGroup("first"), kgo.ConsumeTopics("orders"))
 	if err != nil {
@@ -55,5 +55,5 @@ func TestGroupClone(t *testing.T) {
 	if fetches := member.PollFetches(ctx); fetches.Err() != nil {
 		t.Fatal(fetches.Err())
 	}
-	do(exitError, "has 1 members", here, "group clone first"+to)
+	do(exitError, "has 1 active members", here, "group clone first"+to)
 }

@@ -16,7 +16,7 @@ import (
 	"kvorum/internal/textfile"
 )
 
-// seekFlags are those of group seek; their names are rpk's.
+// seekFlags holds the flags of `kvorum group seek`, which have the same names as in rpk.
 type seekFlags struct {
 	to, toGroup, toFile string
 	topics              []string
@@ -27,10 +27,11 @@ type seekFlags struct {
 func groupSeek(flags *brokerFlags) *cobra.Command {
 	var f seekFlags
 	cmd := &cobra.Command{
-		Use: "seek GROUP", Short: "Move a group's committed offsets", Args: cobra.ExactArgs(1),
-		Long: "Seek commits other offsets for a group without members. --to is start, end, N, +N, -N,\n" +
-			"@TIMESTAMP, or a number of milliseconds since 1970 with @ before it; --to-group takes over\n" +
-			"another group's offsets; --to-file reads lines of TOPIC,PARTITION,OFFSET.",
+		Use: "seek GROUP", Short: "Reset a group's committed offsets", Args: cobra.ExactArgs(1),
+		Long: "Reset the committed offsets of a group. The group must have no members.\n\n" +
+			"Use --to for the start or end of the log, an absolute offset (N), a relative offset (+N, -N), or a\n" +
+			"time (@TIMESTAMP, or @ followed by Unix milliseconds). Use --to-group to copy the offsets of another\n" +
+			"group, or --to-file to read them from a CSV file of TOPIC,PARTITION,OFFSET.",
 		Example: "  kvorum group seek billing --to start --dry-run\n" +
 			"  kvorum group seek billing --to @2026-01-31T12:00 --topics orders\n" +
 			"  kvorum group seek billing --to-group audit\n" +
@@ -43,10 +44,10 @@ func groupSeek(flags *brokerFlags) *cobra.Command {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return f.run(ctx, cmd, c, args[0], to) })
 		},
 	}
-	cmd.Flags().StringVar(&f.to, "to", "", "start, end, N, +N, -N or @TIMESTAMP")
-	cmd.Flags().StringVar(&f.toGroup, "to-group", "", "group whose offsets are taken over")
-	cmd.Flags().StringVar(&f.toFile, "to-file", "", "file of lines TOPIC,PARTITION,OFFSET")
-	cmd.Flags().StringSliceVar(&f.topics, "topics", nil, "topics, separated by commas (default: those with committed offsets)")
+	cmd.Flags().StringVar(&f.to, "to", "", "new offset: start, end, N, +N, -N or @TIMESTAMP")
+	cmd.Flags().StringVar(&f.toGroup, "to-group", "", "copy the offsets of this group")
+	cmd.Flags().StringVar(&f.toFile, "to-file", "", "read the offsets from a CSV file of TOPIC,PARTITION,OFFSET")
+	cmd.Flags().StringSliceVar(&f.topics, "topics", nil, "comma-separated topics (default: all topics with committed offsets)")
 	cmd.MarkFlagsMutuallyExclusive("to", "to-group", "to-file")
 	cmd.MarkFlagsOneRequired("to", "to-group", "to-file")
 	addDryRun(cmd, &f.dryRun)
@@ -81,12 +82,12 @@ func (f *seekFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 	}
 	rows := [][]string{{"TOPIC", "PARTITION", "OLD", "NEW"}}
 	for _, s := range plan {
-		rows = append(rows, []string{s.Topic, strconv.Itoa(int(s.Partition)), known(s.Old), known(s.New)})
+		rows = append(rows, []string{s.Topic, strconv.Itoa(int(s.Partition)), numberOrDash(s.Old), numberOrDash(s.New)})
 	}
 	return f.out.print(cmd, plan, rows)
 }
 
-// offsetFields reads the fields of one line of offsets.
+// offsetFields parses the fields of one line of an offsets file.
 func offsetFields(fields []string) (partition int32, offset int64, ok bool) {
 	if len(fields) != 3 {
 		return 0, 0, false
@@ -96,9 +97,8 @@ func offsetFields(fields []string) (partition int32, offset int64, ok bool) {
 	return int32(p), offset, errP == nil && errO == nil && p >= 0 && offset >= 0
 }
 
-// readOffsets reads a file of TOPIC,PARTITION,OFFSET, which is also what Apache's
-// consumer-groups tool writes and reads. That one puts the group before them where there
-// are several: with a group, its lines are taken, and those that name none.
+// readOffsets reads a CSV file of TOPIC,PARTITION,OFFSET, the format that kafka-consumer-groups.sh also reads and writes. For several groups, that
+// tool adds the group as the first field. If group is not empty, readOffsets uses the lines of that group and the lines without a group.
 func readOffsets(path, group string) (map[string]map[int32]int64, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -130,7 +130,7 @@ func readOffsets(path, group string) (map[string]map[int32]int64, error) {
 		partition, offset, ok := offsetFields(fields)
 		if !ok {
 			line, _ := lines.FieldPos(0)
-			return nil, fmt.Errorf("%s: line %d, %q, is not TOPIC,PARTITION,OFFSET", path, line, strings.Join(fields, ","))
+			return nil, fmt.Errorf("%s: line %d: expected TOPIC,PARTITION,OFFSET, got %q", path, line, strings.Join(fields, ","))
 		}
 		if offsets[fields[0]] == nil {
 			offsets[fields[0]] = map[int32]int64{}

@@ -13,10 +13,9 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestReasonsReachTheCommandLine: a program that makes a new consumer again and again has its
-// group rebalance in circles, by either protocol. `group describe` tells why, and `cluster health`
-// whom to look at.
-func TestReasonsReachTheCommandLine(t *testing.T) {
+// TestRebalanceReasonsAreShown puts a group of each protocol into a rebalance loop by repeatedly creating a new consumer. `group describe` must
+// show the reasons, and `cluster health` must identify the client.
+func TestRebalanceReasonsAreShown(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	broker := kvorumtest.Start(t)
@@ -53,9 +52,10 @@ func TestReasonsReachTheCommandLine(t *testing.T) {
 		"group describe newer -o json": `"reason": "till at 127.0.0.1 joined", "causes": \[ { "kind": "member_joined", "member_id": "\S+", "client_id": "till"`,
 		"group watch newer --for 1ns -o json": `^{"time_ms":\d+,"group":"newer","kind":"reason","epoch":\d+,"members":0,"reason":"till at 127.0.0.1 left"} ` +
 			`{"time_ms":\d+,"group":"newer","kind":"group","state":"Empty",.*"members":0,"total_lag":0}$`,
-		"group watch classic --for 1ns": `^\S+ reason of epoch 8: till at \S+ left.* \S+ Empty, 0 members, lag 0$`,
-		"cluster health": `^healthy: .* warning: group classic rebalances in circles: 8 times since \S+, 8 of them for till at 127.0.0.1, which left; .*` +
-			` to do: it joins and leaves: .* warning: group newer rebalances in circles: 8 times`,
+		"group watch classic --for 1ns": `^\S+ rebalance reason for epoch 8: till at \S+ left.* \S+ Empty, 0 members, lag 0$`,
+		"cluster health": `^healthy: .* warning: group classic is rebalancing repeatedly: 8 rebalances since \S+, ` +
+			`8 of them caused by till at 127.0.0.1, which left; .*` +
+			` action: the consumer keeps joining and leaving: .* warning: group newer is rebalancing repeatedly: 8 rebalances`,
 	} {
 		r := kvorum(t, append(strings.Fields(line), "--brokers", broker)...)
 		if said := strings.Join(strings.Fields(r.stdout), " "); r.code != exitOK || !regexp.MustCompile(want).MatchString(said) {

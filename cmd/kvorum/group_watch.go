@@ -20,16 +20,18 @@ func groupWatch(flags *brokerFlags) *cobra.Command {
 	var out output
 	var limit time.Duration
 	cmd := &cobra.Command{
-		Use: "watch GROUP", Short: "Show rebalances of a group as they happen", Args: cobra.ExactArgs(1),
-		Long: "Watch shows who joins and leaves a group of any kind, which partitions members give up and take, the epochs\n" +
-			"that they reach, and the lag, until Ctrl-C. It looks twice a second: of a shorter rebalance it shows the result.\n" +
-			"kvorum's brokers also tell the reason of each. With -o json each change is one line.",
+		Use: "watch GROUP", Short: "Watch a group's rebalances in real time", Args: cobra.ExactArgs(1),
+		Long: "Watch a group of any type until Ctrl-C. The command shows members joining and leaving, partitions\n" +
+			"being revoked and assigned, epoch changes and lag. kvorum brokers also report the reason for each\n" +
+			"rebalance.\n\n" +
+			"It polls twice per second, so for a shorter rebalance it shows only the result. With -o json, it\n" +
+			"prints one event per line.",
 		Example: "  kvorum group watch billing\n  kvorum group watch billing --for 10m -o json | jq 'select(.kind == \"reason\")'",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
 				defer stop()
-				// The time begins with the first look's result: a slow cluster would show nothing else.
+				// Start the timer at the first event, so that the command shows something even if the cluster is slow.
 				begin := sync.OnceFunc(func() {
 					if limit > 0 {
 						time.AfterFunc(limit, stop)
@@ -42,7 +44,7 @@ func groupWatch(flags *brokerFlags) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&limit, "for", 0, "end after this time, such as 10m (default: never)")
+	cmd.Flags().DurationVar(&limit, "for", 0, "exit after this duration, such as 10m (default: run until interrupted)")
 	out.add(cmd)
 	return cmd
 }
@@ -64,7 +66,7 @@ func printEvent(cmd *cobra.Command, out *output, e *admin.GroupEvent) error {
 	return err
 }
 
-// eventText is an event in a line for people.
+// eventText formats an event as one human-readable line.
 func eventText(e *admin.GroupEvent) string {
 	who := cmp.Or(e.InstanceID, e.ClientID, e.Member) + " at " + strings.TrimPrefix(e.Host, "/")
 	text := ""
@@ -75,11 +77,11 @@ func eventText(e *admin.GroupEvent) string {
 			text += fmt.Sprintf(", epoch %d", e.Epoch)
 		}
 		if e.AssignmentEpoch != e.Epoch {
-			text += fmt.Sprintf(" (assigned: %d)", e.AssignmentEpoch)
+			text += fmt.Sprintf(" (assignment epoch %d)", e.AssignmentEpoch)
 		}
 		return text + ", " + count(*e.Members, "member") + ", lag " + decimal(*e.TotalLag)
 	case admin.GroupRebalanced:
-		return fmt.Sprintf("reason of epoch %d: %s", e.Epoch, e.Reason)
+		return fmt.Sprintf("rebalance reason for epoch %d: %s", e.Epoch, e.Reason)
 	case admin.GroupJoined:
 		return "+ " + who + " (" + e.Member + ")"
 	case admin.GroupLeft:
@@ -93,10 +95,10 @@ func eventText(e *admin.GroupEvent) string {
 		return e.Reason
 	}
 	if len(e.Revoked) > 0 {
-		text += ", gave up " + some(e.Revoked)
+		text += ", revoked " + abbreviateList(e.Revoked)
 	}
 	if len(e.Taken) > 0 {
-		text += ", took " + some(e.Taken)
+		text += ", assigned " + abbreviateList(e.Taken)
 	}
 	return text
 }

@@ -10,11 +10,11 @@ import (
 	"kvorum/config"
 )
 
-// secretsDir is where Apache's image looks for the key and trust stores that people mount into it.
+// secretsDir is the directory in which the Apache Kafka container image expects mounted keystores and truststores.
 const secretsDir = "/etc/kafka/secrets"
 
-// imageStores are the variables by which that image is told of them, and the keys that its scripts
-// set by a file's path, or by the password in it.
+// imageStores lists the environment variables with which that image names files in secretsDir, and the config that its scripts set to each file's
+// path or to the password in the file.
 var imageStores = []struct {
 	variable, key string
 	password      bool
@@ -26,9 +26,9 @@ var imageStores = []struct {
 	{"KAFKA_SSL_TRUSTSTORE_CREDENTIALS", "ssl.truststore.password", true},
 }
 
-// withStores adds the variables of such keys to those of a process, where it has none of its own for
-// them. As by those scripts, only who advertises TLS needs the files. The error lists all that dir does
-// not have (config.NodeErrors).
+// withStores adds a variable for each of those configs to the process environment in variables, unless the config is already set there. As in the
+// image's scripts, the files are needed only if the node advertises a TLS listener. The error lists every file that is missing from dir
+// (config.NodeErrors).
 func withStores(variables []string, dir string) ([]string, error) {
 	value := func(name string) string {
 		for _, v := range variables {
@@ -50,7 +50,7 @@ func withStores(variables []string, dir string) ([]string, error) {
 		text := filepath.Join(dir, file)
 		content, err := os.ReadFile(text)
 		if err != nil {
-			errs = append(errs, &config.NodeError{From: s.variable, Err: fmt.Errorf("%w: mount the directory that has it there, or set %s", err, sets)})
+			errs = append(errs, &config.NodeError{From: s.variable, Err: fmt.Errorf("%w: mount the directory that contains the file, or set %s", err, sets)})
 			continue
 		}
 		if s.password {

@@ -11,7 +11,7 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// runImport is storage format with --import.
+// runImport implements `kvorum storage format --import`.
 func (f *formatFlags) runImport(cmd *cobra.Command, out *output) error {
 	node, err := readNode(f.configFile)
 	if err != nil {
@@ -41,13 +41,13 @@ func (f *formatFlags) runImport(cmd *cobra.Command, out *output) error {
 	return out.print(cmd, plan, importRows(plan, i.MetadataLogDir, f.dryRun))
 }
 
-// importRows tells people what was taken and what comes of it.
+// importRows returns a table of the import's sources and its result.
 func importRows(p *admin.ImportPlan, target string, dryRun bool) [][]string {
 	rows := [][]string{{"SOURCE", "NODE", "LOG", "LAST EPOCH", "HIGHEST EPOCH", ""}}
 	for _, s := range p.Sources {
 		taken := ""
 		if s.Directory == p.TakenFrom {
-			taken = "taken"
+			taken = "selected"
 		}
 		rows = append(rows, []string{s.Directory, fmt.Sprint(s.NodeID), fmt.Sprintf("%d to %d", s.LogStart, s.EndOffset),
 			fmt.Sprint(s.LastEpoch), fmt.Sprint(s.HighestEpoch), taken})
@@ -67,7 +67,7 @@ func importRows(p *admin.ImportPlan, target string, dryRun bool) [][]string {
 		[]string{"brokers", fmt.Sprint(p.Brokers)},
 		[]string{"controllers", strings.Join(voters, ",")},
 		[]string{"checkpoints", strings.Join(p.Checkpoints, ",")},
-		[]string{"digest", p.Digest + " (the same on every controller)"},
+		[]string{"digest", p.Digest + " (must match on every controller)"},
 		[]string{"new epochs", fmt.Sprintf("above %d", p.EpochBase)})
 	for _, n := range p.Notes {
 		rows = append(rows, []string{"note", n})

@@ -1,7 +1,7 @@
-// Command kvorum is a Kafka cluster without ZooKeeper in one binary: it runs
-// controllers, formats their directories, and administers clusters.
+// Command kvorum is a Kafka-compatible cluster in one binary, without ZooKeeper. It runs brokers and controllers, formats their directories, and
+// administers clusters.
 //
-// Each file holds one group of commands; package node is what a server runs.
+// Each file holds one group of commands. Package node implements the server, and package admin implements most administrative operations.
 package main
 
 import (
@@ -19,7 +19,7 @@ import (
 	"kvorum/admin"
 )
 
-// The exit codes that scripts may rely on.
+// Exit statuses, which scripts may rely on.
 const (
 	exitOK        = 0
 	exitError     = 1
@@ -33,11 +33,11 @@ func main() {
 	os.Exit(code)
 }
 
-// run runs one command until it ends or ctx does, and returns the exit code.
+// run executes one command until it finishes or ctx is done, and returns the exit status.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	root := rootFor(args)
 	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
-		addCompletion(root) // nobody else has to wait for it
+		addCompletion(root) // only on demand, to keep other commands' startup fast
 	}
 	root.SetArgs(args)
 	root.SetIn(stdin)
@@ -52,11 +52,11 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		return exitOK
 	case errors.As(err, new(exitCode)):
 		return exitError
-	case cmd.Name() == diffName && cmd.Parent() == root: // its exitError says that there are differences
-		fmt.Fprintln(stderr, "kvorum:", explained(err))
+	case cmd.Name() == diffName && cmd.Parent() == root: // diff reserves exitError for differences
+		fmt.Fprintln(stderr, "kvorum:", withAdvice(err))
 		return exitUnhealthy
 	case errors.As(err, &failed):
-		for line := range strings.SplitSeq(explained(err), "\n") {
+		for line := range strings.SplitSeq(withAdvice(err), "\n") {
 			fmt.Fprintln(stderr, "kvorum:", line)
 		}
 		return exitError
@@ -64,12 +64,11 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		fmt.Fprintln(stderr, "kvorum:", err)
 		return exitUnhealthy
 	}
-	fmt.Fprintln(stderr, "kvorum:", explained(err))
+	fmt.Fprintln(stderr, "kvorum:", withAdvice(err))
 	return exitError
 }
 
-// rootFor is rootCommand with the called command alone where that runs a node: a node serves
-// before all the others would be made.
+// rootFor is like rootCommand, but if args start a node it builds only that command. This shortens the node's startup time.
 func rootFor(args []string) *cobra.Command {
 	if len(args) > 0 {
 		switch args[0] {
@@ -94,7 +93,7 @@ func rootCommand() *cobra.Command {
 func rootOf(commands ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "kvorum",
-		Short:         "A Kafka cluster without ZooKeeper, in one binary",
+		Short:         "Run and manage a Kafka-compatible cluster, in one binary and without ZooKeeper",
 		Args:          cobra.NoArgs,
 		RunE:          needSubcommand,
 		SilenceUsage:  true,
@@ -103,7 +102,7 @@ func rootOf(commands ...*cobra.Command) *cobra.Command {
 	root.AddCommand(commands...)
 	addVersionFlag(root, thisBuild().line())
 	root.SetFlagErrorFunc(explainFlag)
-	explainMistakes(root)
+	addUsageHints(root)
 	return root
 }
 
@@ -112,24 +111,24 @@ type unhealthyError string
 
 func (e unhealthyError) Error() string { return string(e) }
 
-// usageError is a mistake in the command's own words.
+// usageError is an error in the command's arguments or flags.
 type usageError string
 
 func (e usageError) Error() string { return string(e) }
 
-// needSubcommand answers a group of commands that was called alone.
+// needSubcommand prints the help of a command group that was run without a subcommand.
 func needSubcommand(cmd *cobra.Command, _ []string) error {
 	if err := cmd.Help(); err != nil {
 		return err
 	}
-	return usageError("a command is missing")
+	return usageError("missing subcommand")
 }
 
 func addDryRun(cmd *cobra.Command, dryRun *bool) {
-	cmd.Flags().BoolVar(dryRun, "dry-run", false, "only say what would be done")
+	cmd.Flags().BoolVar(dryRun, "dry-run", false, "show what would be done without changing anything")
 }
 
-// must is for errors that only a mistake in this package can cause.
+// must panics on an error that only a bug in this package can cause.
 func must(err error) {
 	if err != nil {
 		panic(err)

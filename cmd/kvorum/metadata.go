@@ -15,24 +15,26 @@ import (
 
 func metadataCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "metadata", Short: "Read a metadata log, segment or checkpoint, and its history",
-		Long: "Metadata reads what controllers keep on disk, kvorum's or Apache's, and changes nothing\n" +
-			"in it; at, diff and blame ask running controllers for it. PATH is a controller's log directory (of a controller that is stopped), a .log\n" +
-			"segment, or a .checkpoint, which can be read at any time. Secrets are not shown.",
+		Use: "metadata", Short: "Inspect the metadata log, its checkpoints and its history",
+		Long: "Inspect the metadata log of kvorum or Apache Kafka controllers. These commands never modify the log,\n" +
+			"and they redact secrets.\n\n" +
+			"The at, diff and blame commands fetch the log from running controllers. The others read PATH, which\n" +
+			"is the log directory of a stopped controller, a .log segment or a .checkpoint file. A checkpoint can\n" +
+			"be read while the controller is running.",
 		Args: cobra.NoArgs, RunE: needSubcommand,
 	}
 	cmd.AddCommand(metadataDump(), metadataCat(), metadataTree(), metadataExport(), metadataAt(), metadataDiff(), metadataBlame())
 	return cmd
 }
 
-// withMetadata opens path, and gives f a buffered writer to the command's output.
+// withMetadata opens path and calls f with a buffered writer for the command's output.
 func withMetadata(cmd *cobra.Command, path string, f func(m *admin.Metadata, w io.Writer) error) (err error) {
 	m, err := admin.OpenMetadata(path)
 	if err != nil {
 		return err
 	}
 	if err := m.Complete(); err != nil {
-		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum:", explained(err))
+		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum:", withAdvice(err))
 	}
 	out := bufio.NewWriterSize(cmd.OutOrStdout(), 64<<10)
 	defer func() { err = errors.Join(err, out.Flush(), m.Close()) }()
@@ -43,7 +45,7 @@ func metadataDump() *cobra.Command {
 	var format string
 	var from, to int64
 	cmd := &cobra.Command{
-		Use: "dump PATH", Short: "Print batches and records, one record a line", Args: cobra.ExactArgs(1),
+		Use: "dump PATH", Short: "Print the batches and records of a metadata log, one record per line", Args: cobra.ExactArgs(1),
 		Example: "  kvorum metadata dump /var/lib/kvorum/controller\n" +
 			"  kvorum metadata dump 00000000000000000000.log --from 120 --to 130\n" +
 			"  kvorum metadata dump /var/lib/kvorum/controller -o json | jq 'select(.type==\"TOPIC_RECORD\")'",
@@ -51,32 +53,32 @@ func metadataDump() *cobra.Command {
 			formats := map[string]admin.DumpFormat{"text": admin.DumpText, "json": admin.DumpJSON}
 			as, ok := formats[format]
 			if !ok {
-				return usageError(fmt.Sprintf("--output %q is neither text nor json", format))
+				return usageError(fmt.Sprintf("invalid --output %q: must be text or json", format))
 			}
 			if from < 0 || to < from {
-				return usageError("--from and --to are offsets from 0 on, and --to is not below --from")
+				return usageError("invalid offset range: --from must not be negative, and --to must not be less than --from")
 			}
 			return withMetadata(cmd, args[0], func(m *admin.Metadata, w io.Writer) error {
 				return m.Dump(w, as, kafka.Offset(from), kafka.Offset(to))
 			})
 		},
 	}
-	cmd.Flags().StringVarP(&format, "output", "o", "text", "text, or json for one object a line")
-	cmd.Flags().Int64Var(&from, "from", 0, "first offset")
-	cmd.Flags().Int64Var(&to, "to", int64(admin.EndOfLog), "offset to stop before (default: the end)")
+	cmd.Flags().StringVarP(&format, "output", "o", "text", "output format: text, or json for one object per line")
+	cmd.Flags().Int64Var(&from, "from", 0, "first offset to print")
+	cmd.Flags().Int64Var(&to, "to", int64(admin.EndOfLog), "stop before this offset (default: the end of the log)")
 	cmd.Flags().Lookup("to").DefValue = "0"
 	must(cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"text", "json"}, cobra.ShellCompDirectiveNoFileComp)))
 	return cmd
 }
 
-// stateFlags choose a state and a place in it.
+// stateFlags selects the offset at which to show the metadata.
 type stateFlags struct{ at int64 }
 
 func (f *stateFlags) add(cmd *cobra.Command) {
-	cmd.Flags().Int64Var(&f.at, "at", -1, "the state after the batch with this offset (default: the newest)")
+	cmd.Flags().Int64Var(&f.at, "at", -1, "show the state after the batch with this offset (default: the latest state)")
 }
 
-// node folds the metadata and finds a place in the tree.
+// node folds the metadata log up to the selected offset and looks up a path in the metadata tree.
 func (f *stateFlags) node(cmd *cobra.Command, m *admin.Metadata, args []string) (admin.Node, string, error) {
 	at := admin.EndOfLog
 	if f.at >= 0 {
@@ -87,11 +89,11 @@ func (f *stateFlags) node(cmd *cobra.Command, m *admin.Metadata, args []string) 
 		return admin.Node{}, "", err
 	}
 	for _, d := range state.Damaged {
-		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: passed over a damaged checkpoint:", d)
+		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: skipped a corrupt checkpoint:", d)
 	}
 	if state.OpenTransaction != kafka.NoOffset {
-		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: a metadata transaction began at offset "+
-			strconv.FormatInt(int64(state.OpenTransaction), 10)+" and has not ended: its records are not in this state")
+		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: the metadata transaction that started at offset "+
+			strconv.FormatInt(int64(state.OpenTransaction), 10)+" is still open: its records are not included in this state")
 	}
 	path := nodeOf(args, 1)
 	node, err := state.Tree().Find(path)
@@ -102,7 +104,7 @@ func metadataCat() *cobra.Command {
 	var flags stateFlags
 	var out output
 	cmd := &cobra.Command{
-		Use: "cat PATH [NODE]", Short: "Print the state at or below one node of the tree", Args: cobra.RangeArgs(1, 2),
+		Use: "cat PATH [NODE]", Short: "Print the metadata values at or below a node of the metadata tree", Args: cobra.RangeArgs(1, 2),
 		Example: "  kvorum metadata cat /var/lib/kvorum/controller /topics/orders\n" +
 			"  kvorum metadata cat 00000000000000000413-0000000001.checkpoint /configs --at 412",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -120,7 +122,7 @@ func metadataCat() *cobra.Command {
 	return cmd
 }
 
-// leaf writes one value: a line, an object on a line, or an item of a list.
+// leaf writes one value as a line of text, a JSON line or a YAML list item.
 func (o *output) leaf(w io.Writer, path, value string) error {
 	var err error
 	switch o.format {
@@ -140,7 +142,7 @@ func metadataTree() *cobra.Command {
 	var flags stateFlags
 	var depth int
 	cmd := &cobra.Command{
-		Use: "tree PATH [NODE]", Short: "Print the state as a tree", Args: cobra.RangeArgs(1, 2),
+		Use: "tree PATH [NODE]", Short: "Print the metadata as a tree", Args: cobra.RangeArgs(1, 2),
 		Example: "  kvorum metadata tree /var/lib/kvorum/controller --depth 2\n" +
 			"  kvorum metadata tree /var/lib/kvorum/controller /topics/orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -154,7 +156,7 @@ func metadataTree() *cobra.Command {
 		},
 	}
 	flags.add(cmd)
-	cmd.Flags().IntVar(&depth, "depth", 0, "how many levels to print (default: all)")
+	cmd.Flags().IntVar(&depth, "depth", 0, "number of levels to print (default: all)")
 	return cmd
 }
 
@@ -163,13 +165,15 @@ func metadataExport() *cobra.Command {
 	var node int32
 	var out output
 	cmd := &cobra.Command{
-		Use: "export DIR --to OUT --node-id N", Short: "Write a stopped controller's metadata as an Apache Kafka controller's directory",
+		Use: "export DIR --to OUT --node-id N", Short: "Export a stopped controller's metadata for an Apache Kafka controller",
 		Args: cobra.ExactArgs(1),
-		Long: "Export writes a log directory that an Apache Kafka controller starts on, under the id of\n" +
-			"one of the quorum's controllers and its directory id. Of a quorum of three, export for at\n" +
-			"least two from the same DIR: that of the controller with the longest log. A controller that\n" +
-			"was killed is exported with all that it knows to be committed; if its raft log ends with\n" +
-			"changes of which it does not know that, export says so and writes nothing.",
+		Long: "Export the metadata of a stopped controller as a log directory that an Apache Kafka controller can\n" +
+			"start from. The output uses the node ID and directory ID of one of the quorum's controllers.\n\n" +
+			"For a quorum of three, export for at least two controllers from the same DIR. Use the directory of\n" +
+			"the controller with the longest log.\n\n" +
+			"If the controller did not shut down cleanly, the export contains everything that it knows to be\n" +
+			"committed. If its Raft log ends with changes that may not be committed, the command reports this and\n" +
+			"writes nothing.",
 		Example: "  kvorum metadata export /var/lib/kvorum/controller --to /var/lib/kafka/controller --node-id 1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			e.Source, e.NodeID = args[0], kafka.NodeID(node)
@@ -187,10 +191,10 @@ func metadataExport() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&e.To, "to", "", "directory to write; it must be new or empty")
-	cmd.Flags().Int32Var(&node, "node-id", -1, "controller whose directory it becomes")
+	cmd.Flags().StringVar(&e.To, "to", "", "output directory, which must be empty or not exist")
+	cmd.Flags().Int32Var(&node, "node-id", -1, "node ID of the controller to export for")
 	cmd.Flags().BoolVar(&e.TakePending, "take-pending",
-		false, "take along changes that may not be committed: for the longest log, of controllers that cannot be started any more")
+		false, "include changes that may not be committed; use only for the longest log, and only if the controllers cannot be started")
 	out.add(cmd)
 	must(cmd.MarkFlagRequired("to"))
 	must(cmd.MarkFlagRequired("node-id"))

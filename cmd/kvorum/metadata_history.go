@@ -17,7 +17,7 @@ import (
 	"kvorum/protocol"
 )
 
-// historyFlags say whose metadata log is looked at: that of running controllers, or one on disk.
+// historyFlags selects the metadata log to read: from running controllers, or from disk.
 type historyFlags struct {
 	controllers controllerFlags
 	path        string
@@ -25,15 +25,15 @@ type historyFlags struct {
 
 func (f *historyFlags) add(cmd *cobra.Command) {
 	f.controllers.add(cmd, 30*time.Second)
-	cmd.Flags().StringVar(&f.path, "path", "", "read this log directory, .log or .checkpoint instead of asking the controllers")
+	cmd.Flags().StringVar(&f.path, "path", "", "read this log directory, .log or .checkpoint file instead of connecting to the controllers")
 }
 
-// read gives the metadata and a buffered writer to a function.
+// read calls do with the metadata and a buffered writer.
 func (f *historyFlags) read(cmd *cobra.Command, do func(m *admin.Metadata, w io.Writer) error) error {
 	if f.path != "" {
 		return withMetadata(cmd, f.path, do)
 	}
-	w, err := f.controllers.waysFor(cmd, protocol.KeyReadMetadataLog, "")
+	w, err := f.controllers.routesFor(cmd, protocol.KeyReadMetadataLog, "")
 	if err != nil {
 		return err
 	}
@@ -43,20 +43,19 @@ func (f *historyFlags) read(cmd *cobra.Command, do func(m *admin.Metadata, w io.
 	})
 }
 
-// stateWhen is the state at an offset or a time. If the log was there more than once, it says so and
-// takes the last one.
+// stateWhen returns the state at an offset or a time. If clock skew makes the time match several offsets, it prints a warning and uses the last one.
 func stateWhen(cmd *cobra.Command, m *admin.Metadata, when string) (*admin.State, error) {
 	places, err := m.When(when, time.Now())
 	if err != nil {
 		return nil, err
 	}
 	if len(places) > 1 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "kvorum: controllers' clocks differ, and %s was at offsets %v: this is the last one\n", when, places)
+		fmt.Fprintf(cmd.ErrOrStderr(), "kvorum: because the controllers' clocks differ, %s matches offsets %v: using the last one\n", when, places)
 	}
 	return m.StateAt(places[len(places)-1])
 }
 
-// nodeOf is the node of the tree that an argument names, the whole tree if it is left out.
+// nodeOf returns the tree path in args[i], or the root if the argument is omitted.
 func nodeOf(args []string, i int) string {
 	if len(args) > i {
 		return args[i]
@@ -64,15 +63,16 @@ func nodeOf(args []string, i int) string {
 	return "/"
 }
 
-const historyPlaces = "A place is an offset, now, or a time: @2006-01-02T15:04:05Z, @-1h, @ and milliseconds since 1970. How far\n" +
-	"back it may be depends on metadata.max.retention.ms and .bytes of the controllers (7 days, 100 MiB)."
+const historyHelp = "Specify a point in the history as an offset, now, or a time: @2006-01-02T15:04:05Z, @-1h, or @\n" +
+	"followed by Unix milliseconds. The available history is limited by metadata.max.retention.ms and\n" +
+	"metadata.max.retention.bytes on the controllers (7 days and 100 MiB by default)."
 
 func metadataAt() *cobra.Command {
 	var from historyFlags
 	var out output
 	cmd := &cobra.Command{
-		Use: "at PLACE [NODE]", Short: "Print the cluster's metadata as it was", Args: cobra.RangeArgs(1, 2),
-		Long:    "At prints the state at or below a node of the tree as it was at an offset or a time.\n" + historyPlaces,
+		Use: "at WHEN [NODE]", Short: "Print the cluster metadata at an earlier offset or time", Args: cobra.RangeArgs(1, 2),
+		Long:    "Print the metadata values at or below a node of the metadata tree, as of an offset or a time.\n\n" + historyHelp,
 		Example: "  kvorum metadata at @-1h /configs/topic/orders\n  kvorum metadata at 4711 / --path /var/lib/kvorum/controller",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return from.read(cmd, func(m *admin.Metadata, w io.Writer) error {
@@ -98,23 +98,23 @@ func metadataDiff() *cobra.Command {
 	var from historyFlags
 	var format string
 	cmd := &cobra.Command{
-		Use: "diff BEFORE [AFTER [NODE]]", Short: "Print what is different between two places in the metadata's history", Args: cobra.RangeArgs(1, 3),
-		Long: "Diff compares the states of two places; AFTER is now if it is left out. Either can also be\n" +
-			"a .checkpoint file or a directory written by `kvorum quorum backup`.\n" + historyPlaces,
+		Use: "diff BEFORE [AFTER [NODE]]", Short: "Compare the cluster metadata at two points in its history", Args: cobra.RangeArgs(1, 3),
+		Long: "Compare the cluster metadata at two points in its history. AFTER defaults to now. Either argument\n" +
+			"can also be a .checkpoint file or a directory written by `kvorum quorum backup`.\n\n" + historyHelp,
 		Example: "  kvorum metadata diff @-1h\n  kvorum metadata diff @2026-01-31T12:00:00Z now /topics\n  kvorum metadata diff /backup/2026-01-31\n" +
 			"  kvorum metadata diff before-recovery/00000000000000104233-0000000007.checkpoint 00000000000001153012-0001048590.checkpoint",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if format != "text" && format != "json" {
-				return usageError(fmt.Sprintf("--output %q is neither text nor json", format))
+				return usageError(fmt.Sprintf("invalid --output %q: must be text or json", format))
 			}
 			places := []string{args[0], "now"}
 			copy(places, args)
 			diff := func(m *admin.Metadata, w io.Writer) error {
-				before, err := stateOfPlace(cmd, m, places[0])
+				before, err := stateOfArg(cmd, m, places[0])
 				if err != nil {
 					return err
 				}
-				after, err := stateOfPlace(cmd, m, places[1])
+				after, err := stateOfArg(cmd, m, places[1])
 				if err != nil {
 					return err
 				}
@@ -127,12 +127,12 @@ func metadataDiff() *cobra.Command {
 		},
 	}
 	from.add(cmd)
-	cmd.Flags().StringVarP(&format, "output", "o", "text", "text, or json for one object a line")
+	cmd.Flags().StringVarP(&format, "output", "o", "text", "output format: text, or json for one object per line")
 	return cmd
 }
 
-// isSaved reports whether a place is a checkpoint file or a backup directory. An offset, a time or "now" keeps its
-// meaning even if a directory has that name.
+// isSaved reports whether an argument is a checkpoint file or a backup directory. An offset, a time or "now" keeps its meaning even if a directory
+// has that name.
 func isSaved(place string) bool {
 	if _, err := strconv.ParseInt(place, 10, 64); err == nil || place == "now" || strings.HasPrefix(place, "@") {
 		return false
@@ -141,8 +141,8 @@ func isSaved(place string) bool {
 	return err == nil && info.IsDir() || strings.HasSuffix(place, ".checkpoint")
 }
 
-// stateOfPlace is the state of a checkpoint file or a backup directory, or else the state of m at an offset or a time.
-func stateOfPlace(cmd *cobra.Command, m *admin.Metadata, place string) (*admin.State, error) {
+// stateOfArg returns the state in a checkpoint file or a backup directory, or else the state of m at an offset or a time.
+func stateOfArg(cmd *cobra.Command, m *admin.Metadata, place string) (*admin.State, error) {
 	switch {
 	case !isSaved(place):
 		return stateWhen(cmd, m, place)
@@ -187,11 +187,14 @@ func metadataBlame() *cobra.Command {
 	var all bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "blame NODE", Short: "Print who changed what at or below a node of the metadata, and when", Args: cobra.ExactArgs(1),
-		Long: "Blame prints the records of the metadata log that concern a node of the tree, the oldest first, and who has\n" +
-			"asked for them. kvorum's controllers write that into the log, unless kvorum.metadata.authors.enable is false.\n" +
-			"For what was changed under Apache's, and before, the audit files of kvorum's nodes can be given (kvorum.audit.file).\n" +
-			"How far back it goes depends on metadata.max.retention.ms and .bytes of the controllers.",
+		Use: "blame NODE", Short: "Show which principal changed the metadata, and when", Args: cobra.ExactArgs(1),
+		Long: "Show the metadata records that changed a node of the metadata tree or its children, oldest first,\n" +
+			"with the principal that requested each change.\n\n" +
+			"kvorum controllers record the principal in the metadata log, unless kvorum.metadata.authors.enable\n" +
+			"is false. For changes without a recorded principal, such as those made under Apache Kafka\n" +
+			"controllers, use --audit to read the audit files of kvorum nodes (kvorum.audit.file).\n\n" +
+			"The available history is limited by metadata.max.retention.ms and metadata.max.retention.bytes on\n" +
+			"the controllers.",
 		Example: "  kvorum metadata blame /topics/orders\n  kvorum metadata blame /acls --path /var/lib/kvorum/controller\n" +
 			"  kvorum metadata blame /configs/topic/orders --audit audit.jsonl,other/audit.jsonl",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -212,10 +215,10 @@ func metadataBlame() *cobra.Command {
 				return err
 			}
 			if len(changes) > 0 && !slices.ContainsFunc(changes, func(c admin.Change) bool { return c.Author != nil }) {
-				fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: nobody wrote down who has asked for these changes: kvorum's controllers do, "+
-					"with kvorum.metadata.authors.enable=true; before that, audit files may say it (--audit)")
+				fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: no principal is recorded for these changes: kvorum controllers record it if "+
+					"kvorum.metadata.authors.enable=true; for earlier changes, try the audit files (--audit)")
 			}
-			rows := [][]string{{"OFFSET", "TIME", "WHO", "FROM", "NODE", "RECORD"}}
+			rows := [][]string{{"OFFSET", "TIME", "PRINCIPAL", "CLIENT", "NODE", "RECORD"}}
 			for _, c := range changes {
 				who, address := "-", "-"
 				if c.Author != nil {
@@ -227,8 +230,8 @@ func metadataBlame() *cobra.Command {
 		},
 	}
 	from.add(cmd)
-	cmd.Flags().StringSliceVar(&audits, "audit", nil, "audit files of nodes, separated by commas: they say who asked, where the log does not")
-	cmd.Flags().BoolVar(&all, "all", false, "also who led partitions, and who was in sync, which controllers write by themselves")
+	cmd.Flags().StringSliceVar(&audits, "audit", nil, "comma-separated audit files to look up principals that the metadata log does not record")
+	cmd.Flags().BoolVar(&all, "all", false, "include the leader and ISR changes that controllers make automatically")
 	out.add(cmd)
 	return cmd
 }

@@ -14,9 +14,9 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// TestMetadataThroughTime: a controller that runs says what its image was wherever it has saved one, and who has asked
-// for what.
-func TestMetadataThroughTime(t *testing.T) {
+// TestMetadataHistory checks that the history from a running controller matches each of its checkpoints, and that it records the principal of
+// each change.
+func TestMetadataHistory(t *testing.T) {
 	dir, at := t.TempDir(), freeAddress(t)
 	broker := kvorumtest.Start(t, kvorumtest.Property("metadata.log.dir", dir), kvorumtest.Property("listeners",
 		"PLAINTEXT://127.0.0.1:0,CONTROLLER://"+at), kvorumtest.Property("metadata.log.max.record.bytes.between.snapshots", "2000"))
@@ -42,7 +42,7 @@ func TestMetadataThroughTime(t *testing.T) {
 			do("topic", "delete", name, "-b", broker)
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("after %d topics there are %v", i, saved())
+			t.Fatalf("after %d topics, the checkpoints are %v", i, saved())
 		}
 	}
 	// With snapshots present, a backup through the broker has to fetch one.
@@ -77,7 +77,7 @@ func TestMetadataThroughTime(t *testing.T) {
 		return nil
 	})
 	if err != nil || compared < 5 {
-		t.Fatalf("%d states were compared: %v", compared, err)
+		t.Fatalf("compared %d states: %v", compared, err)
 	}
 
 	var changes []admin.Change
@@ -85,15 +85,15 @@ func TestMetadataThroughTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(changes) != 4 {
-		t.Fatalf("%d changes of a topic with three partitions", len(changes))
+		t.Fatalf("got %d changes for a topic with three partitions, want 4", len(changes))
 	}
 	for _, c := range changes {
 		if c.Author == nil || c.Author.Principal != "User:ANONYMOUS" || c.Author.Client != "127.0.0.1" || c.Author.Forwarder != "127.0.0.1" ||
 			c.Author.Request != "CreateTopics" || c.Author.ClientID == "" {
-			t.Errorf("%s was written for %+v", c.Path, c.Author)
+			t.Errorf("%s has the author %+v", c.Path, c.Author)
 		}
 	}
 	if text := do("metadata", "blame", "/brokers", "--bootstrap-controller", at); strings.Contains(text, "User:") {
-		t.Errorf("a registration is somebody's:\n%s", text)
+		t.Errorf("a broker registration has an author:\n%s", text)
 	}
 }

@@ -20,82 +20,81 @@ import (
 	"kvorum/migration/zk"
 )
 
-const migrateLong = `Commands for a cluster of Apache Kafka 3.9 that still runs on ZooKeeper; for one with
-Apache's KRaft controllers see "kraft".
-
-Plan and preflight look at the cluster and change nothing. The controllers carry out
-the migration by themselves once they and the brokers have been started with the keys
-that the plan names; with kvorum.migration.start=command they wait for start. Status
-says where the migration stands, and finalize or rollback ends it.`
+const migrateLong = "Migrate an Apache Kafka 3.9 cluster from ZooKeeper to kvorum controllers. For a cluster that already\n" +
+	"uses Apache Kafka's KRaft controllers, see `kvorum migrate kraft`.\n\n" +
+	"The plan and preflight commands inspect the cluster without changing it. The controllers run the\n" +
+	"migration automatically once they and the brokers have been started with the configs that the plan\n" +
+	"lists. With kvorum.migration.start=command, they wait for the start command instead. The status\n" +
+	"command shows the progress, and finalize or rollback ends the migration."
 
 func migrateCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "migrate", Short: "Move a cluster off ZooKeeper, or off Apache's controllers",
+	cmd := &cobra.Command{Use: "migrate", Short: "Migrate a cluster from ZooKeeper or from Apache Kafka's KRaft controllers",
 		Long: migrateLong, Args: cobra.NoArgs, RunE: needSubcommand}
 	cmd.AddCommand(migratePlan(), migratePreflight(), migrateBrokerConfig(), migrateStart(), migrateStatus(), migrateVerify(),
 		migrateExport(), migrateResume(), migrateFinalize(), migrateRollback(), migrateRestore(), migrateKRaft())
 	return cmd
 }
 
-// migrateFlags are how the commands find the cluster.
+// migrateFlags holds the flags with which the migrate commands locate the cluster.
 type migrateFlags struct {
 	admin.Migration
 	tls           bool
 	caFile        string
 	digestFile    string
 	jaasFile      string
-	config        string // a file with the zookeeper.* keys
+	config        string // path of a file with the zookeeper.* configs
 	secretFile    string
 	commandConfig string
 	nodes         controllerFlags // -b, --profile and -X
 }
 
-// add gives a command the flags of ZooKeeper, and of the nodes that are asked.
+// add adds the flags for connecting to ZooKeeper, the brokers and the controllers.
 func (f *migrateFlags) add(cmd *cobra.Command) {
 	f.addZooKeeper(cmd)
 	f.addBrokers(cmd)
-	f.addLogin(cmd)
-	cmd.Flags().StringVar(&f.Controllers, "bootstrap-controller", "", "controllers that are to take over, HOST:PORT separated by commas, if they run already")
+	f.addAuthFlags(cmd)
+	cmd.Flags().StringVar(&f.Controllers, "bootstrap-controller", "", "comma-separated addresses (HOST:PORT) of the new controllers, if they are already running")
 }
 
-// addBrokers gives a command the flags of how the brokers are asked.
+// addBrokers adds the flag that selects the brokers to query.
 func (f *migrateFlags) addBrokers(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.Bootstrap, "bootstrap-server", "", "brokers to ask, HOST:PORT separated by commas (default: those that ZooKeeper names)")
+	cmd.Flags().StringVar(&f.Bootstrap, "bootstrap-server", "", "comma-separated brokers to query, as HOST:PORT (default: the brokers registered in ZooKeeper)")
 }
 
-// addLogin adds the flags that select the cluster and the credentials for its nodes.
-func (f *migrateFlags) addLogin(cmd *cobra.Command) {
+// addAuthFlags adds the flags that select the cluster and the credentials for its nodes.
+func (f *migrateFlags) addAuthFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.commandConfig, "command-config", "", commandConfigOfNodes)
 	cmd.Flags().StringVarP(&f.nodes.brokers, "brokers", "b", "",
-		"find ZooKeeper and reach the controllers through these brokers, HOST:PORT separated by commas (default: the profile's)")
+		"find ZooKeeper and reach the controllers through these comma-separated brokers, as HOST:PORT (default: from the profile)")
 	f.nodes.addProfile(cmd.Flags())
 }
 
-const commandConfigOfNodes = "file with a client's properties (security.protocol, ssl.*, sasl.*), for nodes that want TLS or a login"
+const commandConfigOfNodes = "client properties file (security.protocol, ssl.*, sasl.*), for nodes that require TLS or SASL"
 
 func (f *migrateFlags) addZooKeeper(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.ZooKeeper, "zookeeper", "",
-		"the brokers' zookeeper.connect, with the chroot: HOST:PORT,HOST:PORT/CHROOT (default: that of --zookeeper-config, or "+defaultZooKeeper+")")
+		"the brokers' zookeeper.connect, including the chroot: HOST:PORT,HOST:PORT/CHROOT (default: from --zookeeper-config, or "+defaultZooKeeper+")")
 	f.addConnection(cmd)
-	flags.StringVar(&f.secretFile, "password-encoder-secret-file", "", "file with the brokers' password.encoder.secret, if they have one")
-	flags.DurationVar(&f.Timeout, "timeout", 10*time.Second, "how long to wait for ZooKeeper, and for each answer of a broker")
+	flags.StringVar(&f.secretFile, "password-encoder-secret-file", "", "file containing the brokers' password.encoder.secret, if set")
+	flags.DurationVar(&f.Timeout, "timeout", 10*time.Second, "timeout for ZooKeeper and for each broker request")
 }
 
 const defaultZooKeeper = "127.0.0.1:2181"
 
-// addConnection gives a command the flags of how ZooKeeper is spoken to.
+// addConnection adds the flags for ZooKeeper's TLS and authentication settings.
 func (f *migrateFlags) addConnection(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.config, "zookeeper-config", "",
-		"a broker's server.properties: its zookeeper.* keys and its password.encoder.secret are used where no flag says otherwise")
-	flags.BoolVar(&f.tls, "zookeeper-tls", false, "use TLS for ZooKeeper")
-	flags.StringVar(&f.caFile, "zookeeper-ca", "", "file with the authorities that sign ZooKeeper's certificates (default: the system's)")
+		"a broker's server.properties, to read the zookeeper.* configs and password.encoder.secret from; other flags override it")
+	flags.BoolVar(&f.tls, "zookeeper-tls", false, "connect to ZooKeeper with TLS")
+	flags.StringVar(&f.caFile, "zookeeper-ca", "", "file with the CA certificates that verify ZooKeeper (default: the system trust store)")
 	flags.StringVar(&f.jaasFile, "zookeeper-jaas-file", "",
-		"the brokers' JAAS file, whose section Client has the login to ZooKeeper (default: that of $KAFKA_OPTS)")
-	flags.StringVar(&f.digestFile, "zookeeper-digest-file", "", "file with USER:PASSWORD of ZooKeeper's digest scheme")
+		"the brokers' JAAS file, whose Client section has the ZooKeeper credentials (default: from $KAFKA_OPTS)")
+	flags.StringVar(&f.digestFile, "zookeeper-digest-file", "", "file containing USER:PASSWORD for ZooKeeper digest authentication")
 }
 
-// load reads the files that the flags name.
+// load reads the files that the flags specify.
 func (f *migrateFlags) load(cmd *cobra.Command) error {
 	z, err := f.zooKeeper()
 	if err != nil {
@@ -111,20 +110,20 @@ func (f *migrateFlags) load(cmd *cobra.Command) error {
 			return err
 		}
 		if f.PasswordSecret = strings.TrimRight(text, "\r\n"); f.PasswordSecret == "" {
-			return fmt.Errorf("the file %s is empty", f.secretFile)
+			return fmt.Errorf("file %s is empty", f.secretFile)
 		}
 	}
 	if f.Security != nil {
 		return nil
 	}
-	if err := namesFile(cmd, f.commandConfig); err != nil {
+	if err := checkCommandConfig(cmd, f.commandConfig); err != nil {
 		return err
 	}
 	f.Security, err = securityOptions{}.settings(cmd, f.commandConfig)
 	return err
 }
 
-// zooKeeper is how ZooKeeper is reached: as a broker's file says, and the flags over it.
+// zooKeeper returns the ZooKeeper connection settings from the broker's config file, overridden by the flags.
 func (f *migrateFlags) zooKeeper() (z config.ZooKeeper, err error) {
 	if f.config != "" {
 		properties, err := readProperties(f.config)
@@ -140,7 +139,7 @@ func (f *migrateFlags) zooKeeper() (z config.ZooKeeper, err error) {
 	}
 	if f.caFile != "" {
 		if z.TLS == nil {
-			return z, usageError("--zookeeper-ca is of use with --zookeeper-tls only")
+			return z, usageError("--zookeeper-ca requires --zookeeper-tls")
 		}
 		delete(z.TLS, "ssl.truststore.password")
 		z.TLS["ssl.truststore.location"] = f.caFile
@@ -149,7 +148,7 @@ func (f *migrateFlags) zooKeeper() (z config.ZooKeeper, err error) {
 	return z, nil
 }
 
-// plan makes the plan for the cluster that the flags or the profile select.
+// plan creates the migration plan for the cluster that the flags or the profile select.
 func (f *migrateFlags) plan(cmd *cobra.Command) (*migration.Plan, error) {
 	if err := f.connect(cmd); err != nil {
 		return nil, err
@@ -160,18 +159,18 @@ func (f *migrateFlags) plan(cmd *cobra.Command) (*migration.Plan, error) {
 	}
 	p, err := f.read(cmd)
 	if skipped != nil {
-		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: the controllers were not checked:", explained(skipped))
+		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: the controllers were not checked:", withAdvice(skipped))
 	}
 	return p, err
 }
 
-// read makes the plan, and reports its progress on stderr if that takes longer than two seconds.
+// read creates the plan, and reports progress on stderr if that takes longer than two seconds.
 func (f *migrateFlags) read(cmd *cobra.Command) (*migration.Plan, error) {
 	defer f.watch(cmd)()
 	return f.Plan(cmd.Context())
 }
 
-// watch shows how far the reading is until stop is called.
+// watch reports the number of znodes read until stop is called.
 func (f *migrateFlags) watch(cmd *cobra.Command) (stop func()) {
 	var read atomic.Int64
 	f.Progress = func(nodes int) { read.Store(int64(nodes)) }
@@ -188,7 +187,7 @@ func (f *migrateFlags) watch(cmd *cobra.Command) (stop func()) {
 
 // showProgress writes a line every two seconds until stop is closed.
 func showProgress(w io.Writer, read *atomic.Int64, stop chan struct{}) {
-	everyTwoSeconds(stop, func() { fmt.Fprintf(w, "%d nodes of ZooKeeper read\n", read.Load()) })
+	everyTwoSeconds(stop, func() { fmt.Fprintf(w, "%d znodes read\n", read.Load()) })
 }
 
 // everyTwoSeconds calls f until stop is closed.
@@ -209,8 +208,12 @@ func migratePlan() *cobra.Command {
 	var f migrateFlags
 	var out output
 	cmd := &cobra.Command{
-		Use: "plan", Short: "Say what a migration will convert, what stands in its way, and every line to change", Args: cobra.NoArgs,
-		Long: migrateLong + "\n\nPlan reads ZooKeeper and asks the brokers. It exits with 0 whatever it finds; preflight is for scripts.",
+		Use: "plan", Short: "Show what a migration converts, what blocks it, and the config changes to make", Args: cobra.NoArgs,
+		Long: "Show the plan for migrating a cluster from ZooKeeper: the metadata to convert, the problems that\n" +
+			"block the migration, and the config changes for each node. The command reads ZooKeeper and queries\n" +
+			"the brokers, and changes nothing.\n\n" +
+			"It exits with status 0 even if it finds problems. In scripts, use `kvorum migrate preflight`. For an\n" +
+			"overview of the migration, see `kvorum migrate --help`.",
 		Example: "  kvorum migrate plan --zookeeper zk1:2181,zk2:2181/kafka\n  kvorum migrate plan -b broker1:9092\n" +
 			"  kvorum migrate plan --zookeeper-config server.properties --command-config client.properties -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -229,7 +232,7 @@ func migratePlan() *cobra.Command {
 	return cmd
 }
 
-// printPlan prints the plan for people.
+// printPlan prints the plan in human-readable form.
 func printPlan(cmd *cobra.Command, out *output, p *migration.Plan) error {
 	w := cmd.OutOrStdout()
 	fmt.Fprintf(w, "cluster %s at %s, phase %s, metadata.version %s\n\n", orDash(p.ClusterID), p.Connect, p.Phase, orDash(p.MetadataVersion))
@@ -245,10 +248,10 @@ func printPlan(cmd *cobra.Command, out *output, p *migration.Plan) error {
 	fmt.Fprintf(w, "\nto convert: %d topics, %d partitions, %d topic configs, %d broker configs (%d passwords), %d SCRAM credentials, "+
 		"%d quotas, %d ACLs, %d delegation tokens\n",
 		c.Topics, c.Partitions, c.TopicConfigs, c.BrokerConfigs, c.Passwords, c.Users, c.Quotas, c.ACLs, c.Tokens)
-	fmt.Fprintf(w, "that is %d records, from %d nodes\n%s\n\n", c.Records, c.ZNodes, p.Estimate)
+	fmt.Fprintf(w, "total: %d metadata records from %d znodes\n%s\n\n", c.Records, c.ZNodes, p.Estimate)
 	printFindings(w, p.Findings)
 	printSteps(w, p.Steps)
-	fmt.Fprintln(w, "\nThe controllers carry out what is theirs by themselves; kvorum migrate status says whose turn it is.")
+	fmt.Fprintln(w, "\nThe controllers perform their steps automatically. Run kvorum migrate status to see the next step.")
 	return nil
 }
 
@@ -273,11 +276,10 @@ func printSteps(w io.Writer, steps []migration.Step) {
 	}
 }
 
-// printFindings prints each finding in a paragraph: their texts are too long for a
-// table.
+// printFindings prints each finding as a paragraph, because the texts are too long for a table.
 func printFindings(w io.Writer, findings []migration.Finding) {
 	if len(findings) == 0 {
-		fmt.Fprintln(w, "nothing stands in the way")
+		fmt.Fprintln(w, "no problems found")
 		return
 	}
 	for _, f := range findings {
@@ -301,10 +303,11 @@ func migratePreflight() *cobra.Command {
 	var allow []string
 	var brokers bool
 	cmd := &cobra.Command{
-		Use: "preflight", Short: "Check now what would stop a migration later", Args: cobra.NoArgs,
-		Long: migrateLong + "\n\nPreflight makes the same plan and exits with 2 if something stands in the way that --allow does not name. " +
-			"With --to-kvorum-brokers what only\n" +
-			"stops the step from Apache's brokers to kvorum's counts too.",
+		Use: "preflight", Short: "Check for problems that would block a migration", Args: cobra.NoArgs,
+		Long: "Check for problems that would block a migration from ZooKeeper. The command runs the same checks as\n" +
+			"`kvorum migrate plan` and changes nothing. With --to-kvorum-brokers, it also fails on problems that\n" +
+			"block only the later switch from Apache Kafka brokers to kvorum brokers.\n\n" +
+			"Exits with status 2 if it finds a blocking problem whose check is not listed in --allow.",
 		Example: "  kvorum migrate preflight --zookeeper zk1:2181/kafka --bootstrap-controller c1:9093\n" +
 			"  kvorum migrate preflight --zookeeper zk1:2181 --to-kvorum-brokers --allow message-format",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -323,19 +326,19 @@ func migratePreflight() *cobra.Command {
 				printFindings(cmd.OutOrStdout(), p.Findings)
 			}
 			if err == nil && len(stops) > 0 {
-				err = unhealthyError(fmt.Sprintf("%d findings stop the migration: %s", len(stops), strings.Join(checkNames(stops), ", ")))
+				err = unhealthyError(fmt.Sprintf("%d findings block the migration: %s", len(stops), strings.Join(checkNames(stops), ", ")))
 			}
 			return err
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().StringSliceVar(&allow, "allow", nil, "names of checks to pass over, separated by commas")
-	cmd.Flags().BoolVar(&brokers, "to-kvorum-brokers", false, "also stop on what kvorum's brokers cannot do yet")
+	cmd.Flags().StringSliceVar(&allow, "allow", nil, "comma-separated names of checks to ignore")
+	cmd.Flags().BoolVar(&brokers, "to-kvorum-brokers", false, "also fail on features that kvorum brokers do not support")
 	out.add(cmd)
 	return cmd
 }
 
-// checkNames are the names of the findings' checks, each once.
+// checkNames returns the names of the findings' checks, without duplicates.
 func checkNames(findings []migration.Finding) []string {
 	var out []string
 	for _, f := range findings {

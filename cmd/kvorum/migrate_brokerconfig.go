@@ -19,20 +19,18 @@ import (
 	"kvorum/security/jaas"
 )
 
-const brokerConfigLong = `Converts the server.properties of a broker for the next step of a migration:
+const brokerConfigLong = "Convert a broker's server.properties for the next step of a migration. The values of --to are:\n\n" +
+	"  migration     ZooKeeper mode, also registered with the controllers\n" +
+	"  apache-kraft  Apache Kafka broker in KRaft mode, on the same log directories\n" +
+	"  kvorum        kvorum broker, on the same log directories\n\n" +
+	"Comments and line order are preserved. The command explains each config that it changes, adds, drops\n" +
+	"or refuses, and each unchanged config whose meaning changes.\n\n" +
+	"If a config is refused, the command writes nothing and exits with status 2. Some refusals can be\n" +
+	"overridden with --allow KEY, as the output indicates. The line is then kept for an Apache Kafka\n" +
+	"broker and dropped for a kvorum broker.\n\n" +
+	"Keep the original file. You need it to roll back."
 
-  migration     ZooKeeper mode that also registers with the controllers
-  apache-kraft  KRaft mode of Apache's broker, on the same log directories
-  kvorum        kvorum's broker, on the same log directories
-
-Comments and order stay. Each key that is changed, added, dropped or refused is
-explained, and each that stays and means something else. Where something is refused
-nothing is written, and the exit code is 2; --allow KEY passes over a refusal that
-says so: Apache's brokers then keep the line, kvorum's do without it.
-
-Keep the old file: it is the way back.`
-
-// brokerConfigFlags are those of migrate broker-config.
+// brokerConfigFlags holds the flags of `kvorum migrate broker-config`.
 type brokerConfigFlags struct {
 	brokerconfig.Options
 	to        string
@@ -47,7 +45,7 @@ func migrateBrokerConfig() *cobra.Command {
 	var f brokerConfigFlags
 	var out output
 	cmd := &cobra.Command{
-		Use: "broker-config FILE", Short: "Convert a broker's server.properties for the next step", Args: cobra.ExactArgs(1), Long: brokerConfigLong,
+		Use: "broker-config FILE", Short: "Convert a broker's server.properties for the next migration step", Args: cobra.ExactArgs(1), Long: brokerConfigLong,
 		Example: "  kvorum migrate broker-config server.properties --to migration --controllers 3001@c1:9093,3002@c2:9093,3003@c3:9093 " +
 			"--out migration.properties\n" +
 			"  kvorum migrate broker-config migration.properties --to apache-kraft --out kraft.properties\n" +
@@ -56,16 +54,17 @@ func migrateBrokerConfig() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, &out, args[0]) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.to, "to", "", "migration, apache-kraft or kvorum")
-	flags.StringVar(&f.Controllers, "controllers", "", "the controllers, ID@HOST:PORT or HOST:PORT separated by commas (default: as in the file)")
-	flags.StringVar(&f.ControllerProtocol, "controller-protocol", "", "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL: what the controllers' listener speaks "+
-		"(default: as in the file, else what brokers speak among themselves)")
-	flags.StringVar(&f.jaasFile, "jaas-file", "", "with --to kvorum: the broker's JAAS file, whose logins come into the new file (default: that of $KAFKA_OPTS)")
-	flags.Int32Var(&f.id, "id", -1, "the broker's id, if the file has none: broker.id of meta.properties in its log directory")
-	flags.StringSliceVar(&f.Allow, "allow", nil, "keys whose refusal is passed over, separated by commas; a name that ends in * stands for all that begin so")
-	flags.StringVar(&f.out, "out", "", "where to write the new file, - for stdout (default: nowhere)")
-	flags.BoolVar(&f.overwrite, "overwrite", false, "write over a file that exists")
-	flags.BoolVar(&f.all, "all", false, "also show keys that stay as they are")
+	flags.StringVar(&f.to, "to", "", "target mode: migration, apache-kraft or kvorum")
+	flags.StringVar(&f.Controllers, "controllers", "", "comma-separated controllers, as ID@HOST:PORT or HOST:PORT (default: from the file)")
+	flags.StringVar(&f.ControllerProtocol, "controller-protocol", "",
+		"security protocol of the controller listener: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL (default: from the file, or the inter-broker protocol)")
+	flags.StringVar(&f.jaasFile, "jaas-file", "",
+		"with --to kvorum, the broker's JAAS file, whose credentials are copied into the new file (default: from $KAFKA_OPTS)")
+	flags.Int32Var(&f.id, "id", -1, "broker ID, if the file does not set one; use broker.id from meta.properties in the log directory")
+	flags.StringSliceVar(&f.Allow, "allow", nil, "comma-separated refused configs to allow; a trailing * matches a prefix")
+	flags.StringVar(&f.out, "out", "", "output file, or - for standard output (default: write no file)")
+	flags.BoolVar(&f.overwrite, "overwrite", false, "overwrite the output file if it exists")
+	flags.BoolVar(&f.all, "all", false, "also list unchanged configs")
 	must(cmd.MarkFlagRequired("to"))
 	must(cmd.RegisterFlagCompletionFunc("to", cobra.FixedCompletions([]string{"migration", "apache-kraft", "kvorum"}, cobra.ShellCompDirectiveNoFileComp)))
 	out.add(cmd)
@@ -75,7 +74,7 @@ func migrateBrokerConfig() *cobra.Command {
 func (f *brokerConfigFlags) run(cmd *cobra.Command, out *output, name string) error {
 	f.Target, f.ID = brokerconfig.Target(f.to), kafka.BrokerID(f.id)
 	if !slices.Contains(brokerconfig.Targets, f.Target) {
-		return usageError(fmt.Sprintf("--to %q is neither migration, apache-kraft nor kvorum", f.to))
+		return usageError(fmt.Sprintf("invalid --to %q: must be migration, apache-kraft or kvorum", f.to))
 	}
 	text, err := textfile.ReadProperties(name)
 	if err != nil {
@@ -91,14 +90,14 @@ func (f *brokerConfigFlags) run(cmd *cobra.Command, out *output, name string) er
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	stdout := cmd.OutOrStdout()
-	if f.out == "-" { // the file is the result, and what is said of it is not
+	if f.out == "-" { // keep the notes out of the converted file
 		cmd.SetOut(cmd.ErrOrStderr())
 	}
 	if err := f.explain(cmd, out, result); err != nil {
 		return err
 	}
 	if n := len(result.Refused()); n > 0 {
-		return unhealthyError(fmt.Sprintf("%d keys of %s are refused, and nothing is written", n, name))
+		return unhealthyError(fmt.Sprintf("%d configs in %s were refused: no file was written", n, name))
 	}
 	return f.write(stdout, name, result.Text)
 }
@@ -114,12 +113,12 @@ func readJAAS(name string) (jaas.File, error) {
 	}
 	logins, err := jaas.ParseFile(text)
 	if err != nil {
-		return nil, fmt.Errorf("the JAAS file %s: %w", name, err)
+		return nil, fmt.Errorf("JAAS file %s: %w", name, err)
 	}
 	return logins, nil
 }
 
-// explain prints the notes.
+// explain prints the notes on the conversion.
 func (f *brokerConfigFlags) explain(cmd *cobra.Command, out *output, r *brokerconfig.Result) error {
 	if !out.table() {
 		return out.print(cmd, struct {
@@ -137,12 +136,12 @@ func (f *brokerConfigFlags) explain(cmd *cobra.Command, out *output, r *brokerco
 		printNote(cmd.OutOrStdout(), &n)
 	}
 	if same > 0 {
-		fmt.Fprintf(cmd.OutOrStdout(), "%d more keys stay as they are\n", same)
+		fmt.Fprintf(cmd.OutOrStdout(), "%d other configs are unchanged\n", same)
 	}
 	return nil
 }
 
-// printNote prints a note in a paragraph: the reasons are too long for a table.
+// printNote prints a note as a paragraph, because the reasons are too long for a table.
 func printNote(w io.Writer, n *brokerconfig.Note) {
 	line := ""
 	if n.Line > 0 {
@@ -154,7 +153,7 @@ func printNote(w io.Writer, n *brokerconfig.Note) {
 	}
 	fmt.Fprintf(w, "%-8s %s=%s%s\n", n.Action, n.Key, value, line)
 	if n.Action == brokerconfig.Changed {
-		fmt.Fprintf(w, "         it was %s\n", n.From)
+		fmt.Fprintf(w, "         previous value: %s\n", n.From)
 	}
 	if n.Why != "" {
 		fmt.Fprintf(w, "         %s\n", n.Why)
@@ -164,8 +163,7 @@ func printNote(w io.Writer, n *brokerconfig.Note) {
 	}
 }
 
-// write writes the new file with the permissions of the old one, which may hold
-// passwords. What is there is replaced whole.
+// write writes the new file with the permissions of the original, because it may contain passwords. An existing file is replaced atomically.
 func (f *brokerConfigFlags) write(stdout io.Writer, from, text string) error {
 	switch f.out {
 	case "":
@@ -178,14 +176,14 @@ func (f *brokerConfigFlags) write(stdout io.Writer, from, text string) error {
 	if err != nil {
 		return err
 	}
-	switch there, err := os.Stat(f.out); {
+	switch existing, err := os.Stat(f.out); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return err
-	case os.SameFile(old, there):
-		return usageError(fmt.Sprintf("--out is %s itself: keep the old file, it is the way back", from))
+	case os.SameFile(old, existing):
+		return usageError(fmt.Sprintf("--out must not be the input file %s: keep the original to be able to roll back", from))
 	case !f.overwrite:
-		return usageError(fmt.Sprintf("the file %s exists; --overwrite writes over it", f.out))
+		return usageError(fmt.Sprintf("file %s already exists: use --overwrite to replace it", f.out))
 	}
 	temporary, err := os.CreateTemp(filepath.Dir(f.out), filepath.Base(f.out)+".*")
 	if err != nil {

@@ -9,12 +9,11 @@ import (
 	"kvorum/admin"
 )
 
-// connect is load for the commands that also query the brokers and controllers of the flags or the profile. The
-// current profile may describe another cluster than ZooKeeper does, so unless a flag selects it, it applies only if
-// the cluster IDs match.
+// connect is like load, for the commands that also query the brokers and controllers from the flags or the profile. The current profile may describe
+// a different cluster than ZooKeeper, so unless a flag selects the profile, it applies only if the cluster IDs match.
 func (f *migrateFlags) connect(cmd *cobra.Command) error {
 	n := &f.nodes
-	options, err := n.settle(cmd)
+	options, err := n.resolve(cmd)
 	if err != nil {
 		return err
 	}
@@ -37,7 +36,7 @@ func (f *migrateFlags) connect(cmd *cobra.Command) error {
 	case err == nil:
 		f.Migration = m
 	case implicit:
-		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: not using the current profile:", explained(err))
+		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: not using the current profile:", withAdvice(err))
 	default:
 		return err
 	}
@@ -48,7 +47,7 @@ func (f *migrateFlags) connect(cmd *cobra.Command) error {
 // the address of ZooKeeper.
 func (f *migrateFlags) withNodes(cmd *cobra.Command, locate bool) (admin.Migration, error) {
 	m := f.Migration
-	w, err := f.nodes.ways(cmd, "")
+	w, err := f.nodes.clusterRoutes(cmd, "")
 	if err != nil {
 		return m, err
 	}
@@ -62,7 +61,7 @@ func (f *migrateFlags) withNodes(cmd *cobra.Command, locate bool) (admin.Migrati
 	m.ControllerAccess = &w.controllers
 	if locate {
 		if m.ZooKeeper, err = m.LocateZooKeeper(cmd.Context()); err != nil {
-			return m, fmt.Errorf("cannot find ZooKeeper; give its address with --zookeeper HOST:PORT: %w", err)
+			return m, fmt.Errorf("cannot find ZooKeeper; specify its address with --zookeeper HOST:PORT: %w", err)
 		}
 	}
 	return m, nil

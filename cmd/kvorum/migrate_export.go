@@ -13,10 +13,11 @@ func migrateExport() *cobra.Command {
 	var out output
 	var file string
 	cmd := &cobra.Command{
-		Use: "export --out FILE", Short: "Keep what ZooKeeper holds in a file", Args: cobra.NoArgs,
-		Long: "Export writes every node that Kafka keeps in ZooKeeper to a new file, one JSON object\n" +
-			"a line (docs/internals/formats/zookeeper-export.md). The file holds secrets, and only you may read\n" +
-			"it. Nothing in ZooKeeper is changed. finalize does the same before it ends a migration.",
+		Use: "export --out FILE", Short: "Back up Kafka's ZooKeeper data to a file", Args: cobra.NoArgs,
+		Long: "Back up all of Kafka's znodes to a new file, one JSON object per line\n" +
+			"(docs/internals/formats/zookeeper-export.md). ZooKeeper is not modified. The file contains secrets,\n" +
+			"so it is readable only by its owner.\n\n" +
+			"`kvorum migrate finalize` creates the same export before it ends a migration.",
 		Example: "  kvorum migrate export --zookeeper zk1:2181,zk2:2181/kafka --out zookeeper.jsonl",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			e, err := f.export(cmd, file)
@@ -31,7 +32,7 @@ func migrateExport() *cobra.Command {
 		},
 	}
 	f.addZooKeeper(cmd)
-	cmd.Flags().StringVar(&file, "out", "", "file to write; it must not exist")
+	cmd.Flags().StringVar(&file, "out", "", "output file, which must not exist")
 	must(cmd.MarkFlagRequired("out"))
 	out.add(cmd)
 	return cmd
@@ -46,9 +47,9 @@ func (f *migrateFlags) export(cmd *cobra.Command, file string) (*export.Export, 
 }
 
 func printExport(cmd *cobra.Command, e *export.Export) {
-	fmt.Fprintf(cmd.OutOrStdout(), "%d nodes of ZooKeeper are in %s.\n", e.Nodes, e.File)
+	fmt.Fprintf(cmd.OutOrStdout(), "Exported %d znodes to %s.\n", e.Nodes, e.File)
 	if e.Offset != e.OffsetAfter {
-		fmt.Fprintf(cmd.OutOrStdout(), "Controllers wrote meanwhile: what they changed between the offsets %d and %d may be in it or not.\n",
+		fmt.Fprintf(cmd.OutOrStdout(), "The controllers wrote to ZooKeeper during the export: changes between offsets %d and %d may be missing.\n",
 			e.Offset, e.OffsetAfter)
 	}
 }

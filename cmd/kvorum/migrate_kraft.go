@@ -13,19 +13,20 @@ import (
 	"kvorum/protocol"
 )
 
-const migrateKRaftLong = `Commands for a cluster on Apache Kafka's own controllers (KRaft). An import moves it to
-kvorum's controllers, and an export moves it back; all controllers are stopped meanwhile,
-and the brokers serve. Plan and verify change nothing.`
+const migrateKRaftLong = "Migrate a cluster between Apache Kafka's KRaft controllers and kvorum controllers.\n\n" +
+	"An import (`kvorum storage format --import`) moves the metadata to kvorum controllers, and an export\n" +
+	"(`kvorum metadata export`) moves it back. All controllers are stopped during either step, while the\n" +
+	"brokers keep serving clients. The plan and verify commands change nothing."
 
 func migrateKRaft() *cobra.Command {
-	cmd := &cobra.Command{Use: "kraft", Short: "Move between Apache's KRaft controllers and kvorum's",
+	cmd := &cobra.Command{Use: "kraft", Short: "Migrate between Apache Kafka's KRaft controllers and kvorum controllers",
 		Long: migrateKRaftLong, Args: cobra.NoArgs, RunE: needSubcommand}
 	cmd.AddCommand(migrateKRaftPlan(), migrateKRaftVerify())
 	return cmd
 }
 
-// reach names the controllers that the ways lead to.
-func reach(k *admin.KRaft, w ways) {
+// setKRaftControllers sets the controller addresses and security settings of k from w.
+func setKRaftControllers(k *admin.KRaft, w clusterRoutes) {
 	if k.Timeout = w.controllers.Timeout; w.controllers.ThroughBrokers {
 		k.ThroughBrokers, k.ControllerSecurity = &w.controllers, w.controllers.ControllerSecurity
 		return
@@ -41,28 +42,31 @@ func migrateKRaftPlan() *cobra.Command {
 	var check, toBrokers bool
 	var allow []string
 	cmd := &cobra.Command{
-		Use: "plan", Short: "Say what a move to kvorum's controllers will do, what stands in its way, and every line to change", Args: cobra.NoArgs,
-		Long: migrateKRaftLong + "\n\nPlan fetches the metadata of Apache's running controllers and asks the brokers. " +
-			"It exits with 0 whatever it finds; with --check\n" +
-			"it exits with 2 if something stands in the way that --allow does not name; --to-kvorum-brokers includes what matters for kvorum's brokers only.\n\n" +
-			"Where listeners are closed, log in as a super user. --command-config is for brokers and controllers, --controller-config for controllers\n" +
-			"that want another login; a profile has both.",
+		Use: "plan", Short: "Show what a migration to kvorum controllers imports, what blocks it, and the config changes to make", Args: cobra.NoArgs,
+		Long: "Show the plan for migrating from Apache Kafka's KRaft controllers to kvorum controllers. The command\n" +
+			"fetches the metadata from the running controllers and queries the brokers, and changes nothing.\n\n" +
+			"By default it exits with status 0 even if it finds problems. With --check, it exits with status 2 if\n" +
+			"it finds a blocking problem whose check is not listed in --allow. Add --to-kvorum-brokers to include\n" +
+			"problems that affect only kvorum brokers.\n\n" +
+			"In a secured cluster, authenticate as a super user. --command-config applies to brokers and\n" +
+			"controllers. Use --controller-config if the controllers need different credentials. A profile can\n" +
+			"store both files.",
 		Example: "  kvorum migrate kraft plan --bootstrap-controller c1:9093,c2:9093,c3:9093\n" +
 			"  kvorum migrate kraft plan --bootstrap-controller c1:9093 --check --to-kvorum-brokers -o json\n" +
 			"  kvorum migrate kraft plan --bootstrap-controller c1:9093 --command-config client.properties --controller-config controller.properties",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if controllerConfig == "" && cmd.Flags().Changed("controller-config") {
-				return usageError("--controller-config names no file")
+				return usageError("--controller-config must not be empty")
 			}
-			w, err := from.waysFor(cmd, protocol.KeyReadMetadataLog, controllerConfig)
+			w, err := from.routesFor(cmd, protocol.KeyReadMetadataLog, controllerConfig)
 			if err != nil {
 				return err
 			}
-			reach(&k, w)
+			setKRaftControllers(&k, w)
 			if k.Security, err = w.brokers(); err != nil {
 				return err
 			}
-			stop := showWork(cmd, "reading the metadata and asking the brokers")
+			stop := showWork(cmd, "reading the metadata and querying the brokers")
 			p, err := k.Plan(cmd.Context())
 			stop()
 			if err != nil {
@@ -72,17 +76,17 @@ func migrateKRaftPlan() *cobra.Command {
 				return err
 			}
 			if stops := p.Stops(toBrokers, allow); len(stops) > 0 {
-				return unhealthyError(fmt.Sprintf("%d findings stop the move: %s", len(stops), strings.Join(checkNames(stops), ", ")))
+				return unhealthyError(fmt.Sprintf("%d findings block the migration: %s", len(stops), strings.Join(checkNames(stops), ", ")))
 			}
 			return nil
 		},
 	}
 	from.addAddresses(cmd, 10*time.Second)
-	cmd.Flags().StringVar(&controllerConfig, "controller-config", "", "file with a client's properties for the controllers alone (default: --command-config)")
-	cmd.Flags().StringVar(&k.Bootstrap, "bootstrap-server", "", "brokers to ask, HOST:PORT separated by commas (default: those that the metadata names)")
-	cmd.Flags().BoolVar(&check, "check", false, "exit with 2 if something stands in the way")
-	cmd.Flags().BoolVar(&toBrokers, "to-kvorum-brokers", false, "with --check: also stop on what kvorum's brokers cannot do yet")
-	cmd.Flags().StringSliceVar(&allow, "allow", nil, "with --check: names of checks to pass over, separated by commas")
+	cmd.Flags().StringVar(&controllerConfig, "controller-config", "", "client properties file for the controllers only (default: --command-config)")
+	cmd.Flags().StringVar(&k.Bootstrap, "bootstrap-server", "", "comma-separated brokers to query, as HOST:PORT (default: the brokers registered in the metadata)")
+	cmd.Flags().BoolVar(&check, "check", false, "exit with status 2 if a problem blocks the migration")
+	cmd.Flags().BoolVar(&toBrokers, "to-kvorum-brokers", false, "with --check, also fail on features that kvorum brokers do not support")
+	cmd.Flags().StringSliceVar(&allow, "allow", nil, "with --check, comma-separated names of checks to ignore")
 	out.add(cmd)
 	return cmd
 }
@@ -107,7 +111,7 @@ func printKRaftPlan(cmd *cobra.Command, out *output, p *kraft.Plan) error {
 	}
 	c := p.Counts
 	fmt.Fprintf(w,
-		"\ntaken as it is: %d topics, %d partitions, %d configs (%d passwords), %d SCRAM credentials, %d quotas, %d ACLs, %d delegation tokens\n%s\n\n",
+		"\nto import: %d topics, %d partitions, %d configs (%d passwords), %d SCRAM credentials, %d quotas, %d ACLs, %d delegation tokens\n%s\n\n",
 		c.Topics, c.Partitions, c.Configs, c.Passwords, c.Users, c.Quotas, c.ACLs, c.Tokens, p.Estimate)
 	printFindings(w, p.Findings)
 	printSteps(w, p.Steps)
@@ -119,21 +123,21 @@ func migrateKRaftVerify() *cobra.Command {
 	var from controllerFlags
 	var out output
 	cmd := &cobra.Command{
-		Use: "verify PATH", Short: "Compare what stopped controllers had with what the running ones have, item by item", Args: cobra.ExactArgs(1),
-		Long: `Verify compares the metadata at the end of PATH, the log directory of a controller that
-is stopped or a .checkpoint, with that of the controllers that run. Both may be Apache's
-or kvorum's. It exits with 2 if anything is missing or different, or if an epoch or an id
-has gone back. What changes by itself is left out: leaders, in-sync replicas, registrations.
-What administrators have changed since counts as different, so compare before they do.
-Secrets are compared and not shown. Nothing is changed.`,
+		Use: "verify PATH", Short: "Compare the metadata of the old controllers with the running controllers", Args: cobra.ExactArgs(1),
+		Long: "Compare the latest metadata in PATH with the metadata of the running controllers, item by item. PATH\n" +
+			"is the log directory of a stopped controller, or a .checkpoint file. Either side can be Apache Kafka\n" +
+			"or kvorum. The command changes nothing. Secrets are compared but not shown.\n\n" +
+			"State that changes automatically is ignored: leaders, ISRs and registrations. Administrative changes\n" +
+			"since the migration count as differences, so run this command before you make any.\n\n" +
+			"Exits with status 2 if an item is missing or different, or if an epoch or ID has decreased.",
 		Example: "  kvorum migrate kraft verify /old/controller-1 --bootstrap-controller c1:9093,c2:9093,c3:9093\n" +
 			"  kvorum migrate kraft verify /old/controller-1 --bootstrap-controller c1:9093 --command-config controller.properties",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			w, err := from.waysFor(cmd, protocol.KeyReadMetadataLog, "")
+			w, err := from.routesFor(cmd, protocol.KeyReadMetadataLog, "")
 			if err != nil {
 				return err
 			}
-			reach(&k, w)
+			setKRaftControllers(&k, w)
 			stop := showWork(cmd, "reading both sides")
 			c, err := k.Verify(cmd.Context(), args[0])
 			stop()
@@ -144,7 +148,7 @@ Secrets are compared and not shown. Nothing is changed.`,
 				return err
 			}
 			if !c.Equal() {
-				return unhealthyError(fmt.Sprintf("%d of %d items are not as they were", len(c.Differences), c.Items))
+				return unhealthyError(fmt.Sprintf("%d of %d items differ", len(c.Differences), c.Items))
 			}
 			return nil
 		},
@@ -154,15 +158,15 @@ Secrets are compared and not shown. Nothing is changed.`,
 	return cmd
 }
 
-// mostNew bounds how many new paths are printed for people; JSON has all.
-const mostNew = 20
+// maxNewPaths is the maximum number of new paths in text output. JSON output lists all of them.
+const maxNewPaths = 20
 
 func printKRaftComparison(cmd *cobra.Command, out *output, c *kraft.Comparison) error {
 	if !out.table() {
 		return out.print(cmd, c, nil)
 	}
 	w := cmd.OutOrStdout()
-	fmt.Fprintf(w, "%d items compared: up to offset %d, epoch %d, before; offset %d, epoch %d, now\n",
+	fmt.Fprintf(w, "%d items compared (before: offset %d, epoch %d; now: offset %d, epoch %d)\n",
 		c.Items, c.BeforeEnd.Offset, c.BeforeEnd.Epoch, c.NowEnd.Offset, c.NowEnd.Epoch)
 	for _, d := range c.Differences {
 		fmt.Fprintf(w, "\n%-9s %s\n", d.Kind, d.Path)
@@ -173,25 +177,27 @@ func printKRaftComparison(cmd *cobra.Command, out *output, c *kraft.Comparison) 
 		}
 	}
 	for i, path := range c.New {
-		if i == mostNew {
+		if i == maxNewPaths {
 			fmt.Fprintf(w, "new       and %d more\n", len(c.New)-i)
 			break
 		}
 		fmt.Fprintf(w, "new       %s\n", path)
 	}
 	if c.Equal() {
-		fmt.Fprintln(w, "nothing is missing, nothing is different")
+		fmt.Fprintln(w, "no items are missing or different")
 	}
 	return nil
 }
 
-// showWork says on stderr what takes longer than two seconds, until stop is called.
+// showWork prints a progress line to stderr every two seconds until stop is called.
 func showWork(cmd *cobra.Command, what string) (stop func()) {
 	began := time.Now()
 	ended, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		everyTwoSeconds(ended, func() { fmt.Fprintf(cmd.ErrOrStderr(), "%s, for %v\n", what, time.Since(began).Round(time.Second)) })
+		everyTwoSeconds(ended, func() {
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s (%v elapsed)\n", what, time.Since(began).Round(time.Second))
+		})
 	}()
 	return func() {
 		close(ended)

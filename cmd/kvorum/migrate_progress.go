@@ -21,13 +21,14 @@ func migrateStatus() *cobra.Command {
 	var out output
 	var watch bool
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show where a migration stands, what is awaited, and whose turn it is", Args: cobra.NoArgs,
-		Long: "Status asks the controllers. It exits with 2 if the migration has stopped, or if no\n" +
-			"active controller can be reached. With --watch it shows each change until the\nmigration is over or it is interrupted.",
+		Use: "status", Short: "Show the state of a migration and its next step", Args: cobra.NoArgs,
+		Long: "Show the state of a migration from ZooKeeper, what it is waiting for, and its next step. With\n" +
+			"--watch, print each change until the migration ends or the command is interrupted.\n\n" +
+			"Exits with status 2 if the migration has stopped or the active controller is unreachable.",
 		Example: "  kvorum migrate status --bootstrap-controller c1:9093,c2:9093,c3:9093\n" +
 			"  kvorum migrate status --watch\n  kvorum migrate status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			w, err := from.waysFor(cmd, protocol.KeyDescribeMigration, "")
+			w, err := from.routesFor(cmd, protocol.KeyDescribeMigration, "")
 			if err != nil {
 				return err
 			}
@@ -45,27 +46,27 @@ func migrateStatus() *cobra.Command {
 		},
 	}
 	from.add(cmd, 5*time.Second)
-	cmd.Flags().BoolVar(&watch, "watch", false, "keep running and show each change")
+	cmd.Flags().BoolVar(&watch, "watch", false, "keep running and print each change")
 	out.add(cmd)
 	return cmd
 }
 
-// healthyProgress is the exit code of a status.
+// healthyProgress returns the error that sets the exit status of `kvorum migrate status`.
 func healthyProgress(p *migrating.Progress) error {
 	switch {
 	case p.Reason != "":
 		return unhealthyError("the migration has stopped: " + p.Reason)
 	case !p.Active:
-		return unhealthyError(fmt.Sprintf("controller %d is not the active one, and no other can be reached", p.Node))
+		return unhealthyError(fmt.Sprintf("controller %d is not the active controller, and no other controller is reachable", p.Node))
 	}
 	return nil
 }
 
-// watchPause is between two questions.
-const watchPause = time.Second
+// watchInterval is the polling interval of --watch.
+const watchInterval = time.Second
 
-// watch shows each status that differs from the last. An answer that fails is shown
-// and asked for again: controllers come and go in a migration.
+// watchMigration prints each status that differs from the previous one. It prints and retries failed requests, because controllers are expected to
+// restart during a migration.
 func watchMigration(cmd *cobra.Command, controllers admin.Access, out *output) error {
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
 	defer stop()
@@ -74,7 +75,7 @@ func watchMigration(cmd *cobra.Command, controllers admin.Access, out *output) e
 		p, _, err := controllers.MigrationProgress(ctx)
 		now := ""
 		if err != nil {
-			now = explained(err)
+			now = withAdvice(err)
 		} else {
 			now = fmt.Sprint(p.State, p.Reason, p.Error, p.AwaitedControllers, p.AwaitedBrokers, p.ZooKeeperMode, p.KRaftMode, p.Lag > 0, p.Node)
 		}
@@ -96,7 +97,7 @@ func watchMigration(cmd *cobra.Command, controllers admin.Access, out *output) e
 		if err == nil && p.Over() {
 			return nil
 		}
-		if !clock.Rest(ctx, watchPause) {
+		if !clock.Rest(ctx, watchInterval) {
 			return nil
 		}
 	}
@@ -109,44 +110,44 @@ func printProgress(cmd *cobra.Command, out *output, p *migrating.Progress) error
 	rows := [][]string{
 		{"CONTROLLER", strconv.Itoa(int(p.Node))},
 		{"STATE", p.State}, {"METADATA LOG", fmt.Sprintf("%s, offset %d", p.Log, p.Offset)},
-		{"IN ZOOKEEPER", offsetText(p.Written)}, {"LAG", strconv.FormatInt(p.Lag, 10)},
+		{"ZOOKEEPER OFFSET", offsetText(p.Written)}, {"LAG", strconv.FormatInt(p.Lag, 10)},
 		{"BROKERS IN ZOOKEEPER MODE", migrating.List(p.ZooKeeperMode)}, {"BROKERS IN KRAFT MODE", migrating.List(p.KRaftMode)},
 	}
 	if p.Action != "" {
 		doing := p.Action
 		if p.NodesRead > 0 {
-			doing = fmt.Sprintf("%s, %d nodes of ZooKeeper read", p.Action, p.NodesRead)
+			doing = fmt.Sprintf("%s, %d znodes read", p.Action, p.NodesRead)
 		}
-		rows = append(rows, []string{"DOING", doing})
+		rows = append(rows, []string{"CURRENT ACTION", doing})
 	}
 	for _, row := range [][]string{{"REASON", p.Reason}, {"LAST ERROR", p.Error}} {
 		if row[1] != "" {
 			rows = append(rows, row)
 		}
 	}
-	rows = append(rows, []string{"WHOSE TURN", p.Next()})
+	rows = append(rows, []string{"NEXT STEP", p.Next()})
 	if err := out.print(cmd, p, rows); err != nil || len(p.Told) == 0 {
 		return err
 	}
-	told := [][]string{{"BROKER", "ADDRESS", "TOLD UP TO", "LAG", "ERROR"}}
+	syncRows := [][]string{{"BROKER", "ADDRESS", "SYNCED OFFSET", "LAG", "ERROR"}}
 	for _, b := range p.Told {
-		told = append(told, []string{strconv.Itoa(int(b.Broker)), b.Address, offsetText(b.Offset), strconv.FormatInt(b.Lag, 10), orDash(b.Error)})
+		syncRows = append(syncRows, []string{strconv.Itoa(int(b.Broker)), b.Address, offsetText(b.Offset), strconv.FormatInt(b.Lag, 10), orDash(b.Error)})
 	}
 	fmt.Fprintln(cmd.OutOrStdout())
-	return out.print(cmd, p, told)
+	return out.print(cmd, p, syncRows)
 }
 
-// migrateAlter is a command that changes something; it says what before it does it.
-// first, if not nil, is done between the two; it changes nothing unless execute says so.
+// migrateAlter creates a command that changes the state of the migration. The command describes the action before performing it. If first is not nil,
+// it runs between the description and the action, and must change nothing unless execute is true.
 func migrateAlter(use, short, long string, action protocol.MigrationAction, does func(*migrating.Progress) string,
-	first func(cmd *cobra.Command, p *migrating.Progress, w ways, execute bool) error) *cobra.Command {
+	first func(cmd *cobra.Command, p *migrating.Progress, w clusterRoutes, execute bool) error) *cobra.Command {
 	var from controllerFlags
 	var execute bool
 	cmd := &cobra.Command{
-		Use: use, Short: short, Args: cobra.NoArgs, Long: long + "\n\nWithout --execute it says what it would do, and changes nothing.",
+		Use: use, Short: short, Args: cobra.NoArgs, Long: long + "\n\nWithout --execute, the command shows what it would do and changes nothing.",
 		Example: fmt.Sprintf("  kvorum migrate %s\n  kvorum migrate %s --execute", use, use),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			w, err := from.waysFor(cmd, protocol.KeyAlterMigration, "")
+			w, err := from.routesFor(cmd, protocol.KeyAlterMigration, "")
 			if err != nil {
 				return err
 			}
@@ -162,7 +163,7 @@ func migrateAlter(use, short, long string, action protocol.MigrationAction, does
 				}
 			}
 			if !execute {
-				fmt.Fprintln(cmd.OutOrStdout(), "Nothing was changed: --execute does it.")
+				fmt.Fprintln(cmd.OutOrStdout(), "No changes made. Use --execute to apply.")
 				return nil
 			}
 			began := time.Now()
@@ -171,13 +172,13 @@ func migrateAlter(use, short, long string, action protocol.MigrationAction, does
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "Done in %v.\n", time.Since(began).Round(time.Millisecond))
 			if p, _, err := w.controllers.MigrationProgress(cmd.Context()); err == nil {
-				fmt.Fprintf(cmd.OutOrStdout(), "The turn is %s.\n", p.Next())
+				fmt.Fprintf(cmd.OutOrStdout(), "Next step: %s.\n", p.Next())
 			}
 			return nil
 		},
 	}
 	from.addAddresses(cmd, time.Minute)
-	cmd.Flags().BoolVar(&execute, "execute", false, "do it")
+	cmd.Flags().BoolVar(&execute, "execute", false, "perform the action instead of a dry run")
 	return cmd
 }
 
@@ -185,24 +186,26 @@ func migrateFinalize() *cobra.Command {
 	f := migrateFlags{Migration: admin.Migration{Timeout: 10 * time.Second}}
 	var file string
 	var without bool
-	cmd := migrateAlter("finalize", "End a migration: ZooKeeper is no longer written",
-		"Finalize ends the migration when all brokers are in KRaft mode and ZooKeeper holds\n"+
-			"everything. After that the only way back is kvorum migrate restore, with everything stopped.\n"+
-			"It first keeps what ZooKeeper holds in a new file (--export), as kvorum migrate export does.",
+	cmd := migrateAlter("finalize", "Finalize a migration and stop writing to ZooKeeper",
+		"Finalize a migration and stop writing to ZooKeeper. All brokers must be in KRaft mode, and ZooKeeper\n"+
+			"must be up to date. The command first backs up ZooKeeper to a new file (--export), like\n"+
+			"`kvorum migrate export`.\n\n"+
+			"After this, you can return to ZooKeeper only with `kvorum migrate restore`, which requires stopping\n"+
+			"the whole cluster.",
 		protocol.FinalizeMigration, func(p *migrating.Progress) string {
-			return "Finalize commits POST_MIGRATION: " +
-				"from then on nothing is written to ZooKeeper, and the only way back is kvorum migrate restore, with everything stopped."
-		}, func(cmd *cobra.Command, p *migrating.Progress, w ways, execute bool) error {
+			return "Finalize commits POST_MIGRATION and stops all writes to ZooKeeper. After that, you can return to ZooKeeper only with kvorum migrate restore, " +
+				"which requires stopping the whole cluster."
+		}, func(cmd *cobra.Command, p *migrating.Progress, w clusterRoutes, execute bool) error {
 			if !execute || without || p.State == driver.KRaft.String() {
 				return nil
 			}
 			f.Security = w.controllers.Security
 			return f.keep(cmd, p, file)
 		})
-	cmd.Flags().StringVar(&f.ZooKeeper, "zookeeper", "", "the brokers' zookeeper.connect (default: what the controllers have)")
+	cmd.Flags().StringVar(&f.ZooKeeper, "zookeeper", "", "the brokers' zookeeper.connect (default: as configured on the controllers)")
 	f.addConnection(cmd)
-	cmd.Flags().StringVar(&file, "export", "", "file to keep what ZooKeeper holds in; it must not exist (default: zookeeper-CLUSTER-OFFSET.jsonl, here)")
-	cmd.Flags().BoolVar(&without, "without-export", false, "keep nothing")
+	cmd.Flags().StringVar(&file, "export", "", "file for the ZooKeeper backup, which must not exist (default: ./zookeeper-CLUSTER-OFFSET.jsonl)")
+	cmd.Flags().BoolVar(&without, "without-export", false, "do not back up ZooKeeper")
 	cmd.MarkFlagsMutuallyExclusive("export", "without-export")
 	return cmd
 }
@@ -210,7 +213,7 @@ func migrateFinalize() *cobra.Command {
 // keep exports ZooKeeper before the migration is finalized.
 func (f *migrateFlags) keep(cmd *cobra.Command, p *migrating.Progress, file string) error {
 	if len(p.ZooKeeperMode) > 0 || p.State != driver.DualWrite.String() {
-		return nil // the controllers refuse, and say why
+		return nil // the controllers reject the request and report why
 	}
 	if f.ZooKeeper == "" {
 		f.ZooKeeper = p.ZooKeeper
@@ -220,40 +223,40 @@ func (f *migrateFlags) keep(cmd *cobra.Command, p *migrating.Progress, file stri
 	}
 	e, err := f.export(cmd, file)
 	if err != nil {
-		return fmt.Errorf("nothing was finalized, since ZooKeeper could not be kept first: %w; "+
-			"--zookeeper names it otherwise, --without-export keeps nothing", err)
+		return fmt.Errorf("migration not finalized because the ZooKeeper backup failed: %w; specify another address with --zookeeper, or skip the backup with "+
+			"--without-export", err)
 	}
 	printExport(cmd, e)
 	return nil
 }
 
 func migrateRollback() *cobra.Command {
-	return migrateAlter("rollback", "Give ZooKeeper back to its brokers",
-		"Rollback ends a migration that is not finalized: the metadata stands still, ZooKeeper\n"+
-			"gets what it lacks, and /controller and /migration are removed, so that a broker in\n"+
-			"ZooKeeper mode becomes the controller. All brokers must be in ZooKeeper mode.",
+	return migrateAlter("rollback", "Roll back a migration and return control to ZooKeeper",
+		"Roll back a migration that has not been finalized. All brokers must be in ZooKeeper mode.\n\n"+
+			"The controllers freeze the metadata, write the remaining changes to ZooKeeper, and delete the\n"+
+			"/controller and /migration znodes. A broker in ZooKeeper mode then becomes the controller.",
 		protocol.RollBackMigration, func(p *migrating.Progress) string {
 			if len(p.KRaftMode) > 0 {
-				return fmt.Sprintf("Rollback is refused as long as the brokers %s are in KRaft mode: restart them in ZooKeeper mode first.",
+				return fmt.Sprintf("Rollback is rejected while brokers %s are in KRaft mode: restart them in ZooKeeper mode first.",
 					migrating.List(p.KRaftMode))
 			}
 			if p.Reason != "" {
-				return "It has stopped: " + p.Reason + ".\nRollback takes ZooKeeper from another KRaft controller that has claimed it: " +
-					"end that one first. If a broker is the controller already, what ZooKeeper holds is the brokers' and stays; " +
-					"what these controllers changed since is not written there."
+				return "The migration has stopped: " + p.Reason + ".\nRollback takes over ZooKeeper even if another KRaft controller has claimed it, so stop that " +
+					"controller first. If a broker is already the controller, the data in ZooKeeper is left as it is, and later changes made by these controllers are not " +
+					"written to it."
 			}
-			return "Rollback stops the metadata log, writes to ZooKeeper what it lacks, raises /controller_epoch above every epoch in use, " +
-				"and removes /migration and /controller. Topics cannot be changed until a broker is the controller again."
+			return "Rollback freezes the metadata log, writes the remaining changes to ZooKeeper, raises /controller_epoch above every epoch in use, and deletes " +
+				"/migration and /controller. Topics cannot be changed until a broker is the controller again."
 		}, nil)
 }
 
 func migrateResume() *cobra.Command {
-	return migrateAlter("resume", "Let a migration that has stopped try again",
-		"Resume continues a migration in state STOPPED, once you have mended what its reason names.",
+	return migrateAlter("resume", "Resume a stopped migration",
+		"Resume a migration that is in state STOPPED. First fix the problem that `kvorum migrate status`\nreports as the reason.",
 		protocol.ResumeMigration, func(p *migrating.Progress) string {
 			if p.Reason == "" {
-				return "It has not stopped: resume does nothing."
+				return "The migration has not stopped, so resume has no effect."
 			}
-			return "It has stopped: " + p.Reason
+			return "The migration has stopped: " + p.Reason
 		}, nil)
 }

@@ -8,15 +8,15 @@ import (
 	"kvorum/admin"
 )
 
-const migrateRestoreLong = `Restore is the way back after finalize: it brings ZooKeeper to the end of the metadata
-log, so that the brokers can start in ZooKeeper mode again. It begins with what ZooKeeper
-still holds or, if that is gone, with the file that finalize has kept (--export), and
-writes what was changed since. Without --execute it says what it would write, what would
-be lost, and changes nothing.
-
-Nothing may run meanwhile: stop the brokers in order, then the controllers, and name the
-log directory of the controller that was active last. Afterwards start the brokers with
-their files of ZooKeeper mode.`
+const migrateRestoreLong = "Return a cluster to ZooKeeper after the migration was finalized. The command updates ZooKeeper to\n" +
+	"the end of the metadata log, so that the brokers can start in ZooKeeper mode again. It starts from\n" +
+	"the data that is still in ZooKeeper or, if that is gone, from the backup that finalize created\n" +
+	"(--export), and writes all later changes.\n\n" +
+	"The whole cluster must be stopped. Shut down the brokers cleanly, then the controllers, and specify\n" +
+	"the log directory of the last active controller. After the restore, start the brokers with their\n" +
+	"ZooKeeper-mode config files.\n\n" +
+	"Without --execute, the command shows what it would write and what would be lost, and changes\n" +
+	"nothing."
 
 func migrateRestore() *cobra.Command {
 	var f migrateFlags
@@ -24,7 +24,7 @@ func migrateRestore() *cobra.Command {
 	var path, export string
 	var execute bool
 	cmd := &cobra.Command{
-		Use: "restore --metadata DIR", Short: "Bring ZooKeeper to the metadata log after finalize, to go back", Args: cobra.NoArgs, Long: migrateRestoreLong,
+		Use: "restore --metadata DIR", Short: "Restore ZooKeeper from the metadata log to undo a finalized migration", Args: cobra.NoArgs, Long: migrateRestoreLong,
 		Example: "  kvorum migrate restore --zookeeper zk1:2181/kafka --metadata /var/lib/kvorum/controller\n" +
 			"  kvorum migrate restore --zookeeper zk1:2181/kafka --metadata DIR --export zookeeper.jsonl --execute",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -43,10 +43,10 @@ func migrateRestore() *cobra.Command {
 		},
 	}
 	f.addZooKeeper(cmd)
-	cmd.Flags().StringVar(&path, "metadata", "", "log directory of a controller that is stopped, the one that was active last, or a .checkpoint")
+	cmd.Flags().StringVar(&path, "metadata", "", "log directory of the last active controller, which must be stopped, or a .checkpoint file")
 	must(cmd.MarkFlagRequired("metadata"))
-	cmd.Flags().StringVar(&export, "export", "", "what finalize has kept, for a ZooKeeper that has no cluster any more")
-	cmd.Flags().BoolVar(&execute, "execute", false, "do it")
+	cmd.Flags().StringVar(&export, "export", "", "backup created by finalize, if ZooKeeper no longer has the cluster's data")
+	cmd.Flags().BoolVar(&execute, "execute", false, "write to ZooKeeper instead of a dry run")
 	out.add(cmd)
 	return cmd
 }
@@ -58,22 +58,22 @@ func (f *migrateFlags) restore(cmd *cobra.Command, path, export string, execute 
 
 func printRestore(cmd *cobra.Command, r *admin.ZooKeeperRestore, executed bool) {
 	w := cmd.OutOrStdout()
-	from := "what ZooKeeper holds"
+	from := "ZooKeeper"
 	if r.FromExport {
 		from = "the export"
 	}
-	fmt.Fprintf(w, "From %s to the metadata log's end, offset %d: %d nodes differ.\n", from, r.Offset, len(r.Changed))
+	fmt.Fprintf(w, "Comparing %s with the end of the metadata log (offset %d): %d znodes differ.\n", from, r.Offset, len(r.Changed))
 	for _, d := range r.Changed {
 		fmt.Fprintf(w, "  %-9s %s\n", d.Kind, d.Path)
 	}
-	fmt.Fprintln(w, "Not kept:")
+	fmt.Fprintln(w, "Not restored:")
 	for _, text := range r.Lost {
 		fmt.Fprintf(w, "  %s\n", text)
 	}
 	if !executed {
-		fmt.Fprintln(w, "Nothing was changed: --execute does it.")
+		fmt.Fprintln(w, "No changes made. Use --execute to apply.")
 		return
 	}
-	fmt.Fprintf(w, "%d nodes were created from the export, %d writes made since. The turn is yours: start the brokers in ZooKeeper mode.\n",
+	fmt.Fprintf(w, "Created %d znodes from the export and applied %d later writes. Next step: start the brokers in ZooKeeper mode.\n",
 		r.Created, r.Written)
 }

@@ -16,13 +16,14 @@ import (
 func migrateStart() *cobra.Command {
 	f := migrateFlags{Migration: admin.Migration{Timeout: 10 * time.Second}}
 	var allow []string
-	cmd := migrateAlter("start", "Begin a migration that waits for this command",
-		"Start is for controllers with kvorum.migration.start=command: they claim ZooKeeper when\n"+
-			"it is called, and not with the last broker that registers. It makes preflight's checks\n"+
-			"first, and exits with 2 if one fails that --allow does not name. It returns when ZooKeeper is\n"+
-			"copied and both are written; kvorum migrate rollback goes back from there.",
-		protocol.StartMigration, startDoes, func(cmd *cobra.Command, p *migrating.Progress, w ways, _ bool) (err error) {
-			if !notBegun(p) {
+	cmd := migrateAlter("start", "Start a migration that is configured for a manual start",
+		"Start the migration on controllers that have kvorum.migration.start=command. These controllers claim\n"+
+			"ZooKeeper when you run this command, instead of when the last broker registers.\n\n"+
+			"The command first runs the preflight checks, and exits with status 2 if a check that is not listed\n"+
+			"in --allow fails. It returns when the metadata has been copied from ZooKeeper and dual write has\n"+
+			"started. To go back from there, use `kvorum migrate rollback`.",
+		protocol.StartMigration, describeStart, func(cmd *cobra.Command, p *migrating.Progress, w clusterRoutes, _ bool) (err error) {
+			if !notStarted(p) {
 				return nil
 			}
 			f.ControllerAccess = &w.controllers
@@ -32,18 +33,18 @@ func migrateStart() *cobra.Command {
 			if f.ZooKeeper == "" {
 				f.ZooKeeper = p.ZooKeeper
 			}
-			return f.passes(cmd, allow)
+			return f.runPreflight(cmd, allow)
 		})
-	cmd.Flags().StringVar(&f.ZooKeeper, "zookeeper", "", "the brokers' zookeeper.connect (default: what the controllers have)")
+	cmd.Flags().StringVar(&f.ZooKeeper, "zookeeper", "", "the brokers' zookeeper.connect (default: as configured on the controllers)")
 	f.addConnection(cmd)
-	cmd.Flags().StringVar(&f.secretFile, "password-encoder-secret-file", "", "file with the brokers' password.encoder.secret, if they have one")
+	cmd.Flags().StringVar(&f.secretFile, "password-encoder-secret-file", "", "file containing the brokers' password.encoder.secret, if set")
 	f.addBrokers(cmd)
-	cmd.Flags().StringSliceVar(&allow, "allow", nil, "names of checks to pass over, separated by commas")
+	cmd.Flags().StringSliceVar(&allow, "allow", nil, "comma-separated names of checks to ignore")
 	return cmd
 }
 
-// notBegun reports whether ZooKeeper is not claimed yet.
-func notBegun(p *migrating.Progress) bool {
+// notStarted reports whether the controllers have not claimed ZooKeeper yet.
+func notStarted(p *migrating.Progress) bool {
 	switch p.State {
 	case driver.WaitForQuorum.String(), driver.WaitForBrokers.String(), driver.WaitForStart.String():
 		return true
@@ -51,19 +52,20 @@ func notBegun(p *migrating.Progress) bool {
 	return false
 }
 
-func startDoes(p *migrating.Progress) string {
+func describeStart(p *migrating.Progress) string {
 	switch {
 	case p.State == driver.WaitForStart.String():
-		return "Start claims ZooKeeper and copies it into the metadata log: from then on these controllers lead the cluster, and write ZooKeeper, too."
-	case notBegun(p):
-		return fmt.Sprintf("Start is refused until all have registered; still missing: controllers %s, brokers %s.",
+		return "Start claims ZooKeeper and copies its metadata into the metadata log. After that, these controllers manage the cluster and also write every " +
+			"change to ZooKeeper."
+	case notStarted(p):
+		return fmt.Sprintf("Start is rejected until all nodes have registered; still missing: controllers %s, brokers %s.",
 			migrating.List(p.AwaitedControllers), migrating.List(p.AwaitedBrokers))
 	}
-	return "It has begun: start does nothing but wait until ZooKeeper is copied."
+	return "The migration has already started: start only waits until the metadata has been copied from ZooKeeper."
 }
 
-// passes makes preflight's checks, and prints what they found.
-func (f *migrateFlags) passes(cmd *cobra.Command, allow []string) error {
+// runPreflight runs the preflight checks and prints the findings.
+func (f *migrateFlags) runPreflight(cmd *cobra.Command, allow []string) error {
 	if err := f.load(cmd); err != nil {
 		return err
 	}
@@ -73,7 +75,7 @@ func (f *migrateFlags) passes(cmd *cobra.Command, allow []string) error {
 	}
 	printFindings(cmd.OutOrStdout(), plan.Findings)
 	if stops := plan.Stops(false, allow); len(stops) > 0 {
-		return unhealthyError(fmt.Sprintf("%d findings stop the migration: %s", len(stops), strings.Join(checkNames(stops), ", ")))
+		return unhealthyError(fmt.Sprintf("%d findings block the migration: %s", len(stops), strings.Join(checkNames(stops), ", ")))
 	}
 	return nil
 }

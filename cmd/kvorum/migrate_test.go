@@ -13,14 +13,14 @@ import (
 	"kvorum/migration"
 )
 
-// TestPlanForPeople: what plan prints.
-func TestPlanForPeople(t *testing.T) {
+// TestPlanTextOutput checks the text output of `migrate plan`.
+func TestPlanTextOutput(t *testing.T) {
 	p := &migration.Plan{
 		ClusterID: "7RyY3jD5SWiPIBiocbCRNw", Connect: "zk:2181/kafka", Phase: migration.PhaseZooKeeper, MetadataVersion: "3.9-IV0",
 		Brokers: []migration.PlanBroker{{ID: 1, Address: "h1:9092", Version: "v3.9", Protocol: "3.9", LogDirs: 2, Replicas: 24}},
 		Counts:  migration.Counts{Topics: 6, Partitions: 24, Records: 60, ZNodes: 155},
-		Findings: []migration.Finding{{Check: "orphan", Severity: migration.Blocker, Text: "/config/topics/gone: there is no topic",
-			Do: "remove the node"}, {Check: "passwords", Severity: migration.Note, Text: "one"}},
+		Findings: []migration.Finding{{Check: "orphan", Severity: migration.Blocker, Text: "/config/topics/gone: topic not found",
+			Do: "delete the znode"}, {Check: "passwords", Severity: migration.Note, Text: "one"}},
 		Steps: []migration.Step{{Title: "Restart", Why: "so that",
 			Nodes: []migration.Change{{Node: "broker 1", Add: []string{"a=b"}, Remove: []string{"broker.id"}}}}},
 		Estimate: "two minutes",
@@ -37,11 +37,11 @@ BROKER  ADDRESS  KAFKA  PROTOCOL  LOG DIRS  REPLICAS  MIGRATION MODE
 1       h1:9092  v3.9   3.9       2         24        no
 
 to convert: 6 topics, 24 partitions, 0 topic configs, 0 broker configs (0 passwords), 0 SCRAM credentials, 0 quotas, 0 ACLs, 0 delegation tokens
-that is 60 records, from 155 nodes
+total: 60 metadata records from 155 znodes
 two minutes
 
-blocker  orphan: /config/topics/gone: there is no topic
-         -> remove the node
+blocker  orphan: /config/topics/gone: topic not found
+         -> delete the znode
 note     passwords: one
 
 1. Restart
@@ -50,15 +50,14 @@ note     passwords: one
      - broker.id
      + a=b
 
-The controllers carry out what is theirs by themselves; kvorum migrate status says whose turn it is.
+The controllers perform their steps automatically. Run kvorum migrate status to see the next step.
 `
 	if b.String() != want {
 		t.Errorf("printed\n%s", &b)
 	}
 }
 
-// TestMigrateFiles: a file that a flag names and that cannot be used is an error
-// before anything is asked.
+// TestMigrateFiles checks that an unusable file in a flag is reported before any request is sent.
 func TestMigrateFiles(t *testing.T) {
 	dir := t.TempDir()
 	empty, text, closed := filepath.Join(dir, "empty"), filepath.Join(dir, "text"), filepath.Join(dir, "closed")
@@ -75,9 +74,9 @@ func TestMigrateFiles(t *testing.T) {
 	}{
 		{migrateFlags{secretFile: empty}, "is empty"},
 		{migrateFlags{digestFile: filepath.Join(dir, "gone")}, "no such file"},
-		{migrateFlags{caFile: text}, "--zookeeper-tls only"},
-		{migrateFlags{caFile: text, tls: true}, "this is neither PEM"},
-		{migrateFlags{jaasFile: text}, "after no stands no {"},
+		{migrateFlags{caFile: text}, "--zookeeper-ca requires --zookeeper-tls"},
+		{migrateFlags{caFile: text, tls: true}, "unrecognized store format"},
+		{migrateFlags{jaasFile: text}, "expected { after no"},
 		{migrateFlags{config: filepath.Join(dir, "gone")}, "no such file"},
 		{migrateFlags{config: closed}, "line 3: zookeeper.ssl.crl.enable=true"},
 		{migrateFlags{config: text, commandConfig: closed}, "security.protocol=NONE"},
@@ -90,7 +89,7 @@ func TestMigrateFiles(t *testing.T) {
 	if err := f.load(new(cobra.Command)); err != nil || f.PasswordSecret != "no certificate" || f.Entrance.TLS == nil || f.ZooKeeper != defaultZooKeeper {
 		t.Errorf("loaded %q, %s, %v", f.PasswordSecret, f.ZooKeeper, err)
 	}
-	// A broker's file has it all, and flags go before it.
+	// A broker's config file provides all settings, and flags override it.
 	if err := os.WriteFile(closed, []byte("zookeeper.connect=z:1/k\npassword.encoder.secret=s\nzookeeper.ssl.client.enable=true\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +104,7 @@ func TestMigrateFiles(t *testing.T) {
 	}
 }
 
-// TestPlanWithoutZooKeeper: nobody listens, and the error says where.
+// TestPlanWithoutZooKeeper checks that the error names the address if ZooKeeper is unreachable.
 func TestPlanWithoutZooKeeper(t *testing.T) {
 	f := migrateFlags{}
 	f.ZooKeeper, f.Timeout = "127.0.0.1:1", 1
@@ -114,7 +113,7 @@ func TestPlanWithoutZooKeeper(t *testing.T) {
 	}
 }
 
-// TestBrokerConfig: what the command prints, writes and refuses.
+// TestBrokerConfig checks what `migrate broker-config` prints, writes and refuses.
 func TestBrokerConfig(t *testing.T) {
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "server.properties"), filepath.Join(dir, "kraft.properties")
@@ -125,18 +124,18 @@ func TestBrokerConfig(t *testing.T) {
 	for _, c := range []struct {
 		args string
 		exit int
-		want string // somewhere in what it says
+		want string // a substring of the output
 	}{
 		{"--to kvorum --controllers c:9093", 2, "--allow metric.reporters"},
 		{"--to kvorum --controllers c:9093 -o json", 2, `"refused": true`},
-		{"--to apache-kraft --out -", 2, "name them with --controllers"},
+		{"--to apache-kraft --out -", 2, "specify them with --controllers"},
 		{"--to apache-kraft --controllers c:9093 --out OUT", 0, "dropped  broker.id=1 (line 2)"},
-		{"--to apache-kraft --controllers c:9093 --out OUT", 1, "exists; --overwrite"},
+		{"--to apache-kraft --controllers c:9093 --out OUT", 1, "already exists: use --overwrite"},
 		{"--to kvorum --controllers c:9093 --allow metric.reporters --out OUT --overwrite", 0, "dropped  metric.reporters"},
 		{"--to kvorum --controllers c:9093 --allow metric.* --out -", 0, "process.roles=broker"},
-		{"--to kvorum --controllers c:9093 --allow metric.* --out IN --overwrite", 1, "it is the way back"},
-		{"--to zookeeper", 1, "neither migration"},
-		{"--to migration --controllers 1@c", 1, "the controllers"},
+		{"--to kvorum --controllers c:9093 --allow metric.* --out IN --overwrite", 1, "keep the original to be able to roll back"},
+		{"--to zookeeper", 1, "must be migration"},
+		{"--to migration --controllers 1@c", 1, "invalid controllers"},
 	} {
 		args := strings.Fields(strings.NewReplacer("OUT", out, "IN", in).Replace(c.args))
 		r := kvorum(t, append([]string{"migrate", "broker-config", in}, args...)...)
@@ -153,13 +152,14 @@ func TestBrokerConfig(t *testing.T) {
 		t.Errorf("written: %q, %v", written, err)
 	}
 	if kept, err := os.ReadFile(in); err != nil || string(kept) != text {
-		t.Errorf("the old file: %q, %v", kept, err)
+		t.Errorf("the original file: %q, %v", kept, err)
 	}
 }
 
-// TestMigrateLogsIn: a profile names the controllers of a closed cluster and the way in, and the
-// options are those of other commands. Nobody listens there: the error says who was asked.
-func TestMigrateLogsIn(t *testing.T) {
+// TestMigrateUsesProfileAndCredentials checks that the migrate commands take the controllers and credentials of a secured cluster from a profile, and
+// accept the same
+// options as other commands. Nothing listens on the addresses, so the error shows which address was used.
+func TestMigrateUsesProfileAndCredentials(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv(profileVariable, "")
 	login := filepath.Join(t.TempDir(), "client.properties")
@@ -177,14 +177,14 @@ func TestMigrateLogsIn(t *testing.T) {
 		{"rollback --bootstrap-controller 127.0.0.1:3 --command-config " + login, "127.0.0.1:3"},
 		{"kraft plan", "127.0.0.1:2"},
 		{"kraft plan --bootstrap-controller 127.0.0.1:3 --controller-config " + login, "127.0.0.1:3"},
-		{"kraft plan --controller-config " + login + " -X user=a -X pass=env:KVORUM_NO_SUCH_VARIABLE", "there is no such variable"}, // for brokers
-		{"kraft plan --controller-config=", "--controller-config names no file"},
-		{"finalize --command-config=", "--command-config names no file"},
-		{"resume -X user=a -X pass=env:KVORUM_NO_SUCH_VARIABLE", "there is no such variable"},
+		{"kraft plan --controller-config " + login + " -X user=a -X pass=env:KVORUM_NO_SUCH_VARIABLE", "environment variable is not set"}, // for the brokers
+		{"kraft plan --controller-config=", "--controller-config must not be empty"},
+		{"finalize --command-config=", "--command-config must not be empty"},
+		{"resume -X user=a -X pass=env:KVORUM_NO_SUCH_VARIABLE", "environment variable is not set"},
 		{"kraft verify nowhere -X sasl.mechanism=GUESS -X user=a -X pass=file:" + login, "sasl.mechanism=GUESS"},
 	} {
 		if r := kvorum(t, append([]string{"migrate"}, strings.Fields(c.args)...)...); r.code == exitOK || !strings.Contains(r.stderr, c.want) {
-			t.Errorf("kvorum migrate %s: %+v, want %q", c.args, r, c.want)
+			t.Errorf("kvorum migrate %s: got %+v, want %q", c.args, r, c.want)
 		}
 	}
 }

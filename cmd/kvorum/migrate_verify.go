@@ -8,21 +8,20 @@ import (
 	"kvorum/migration/mirror"
 )
 
-const migrateVerifyLong = `Verify compares ZooKeeper with the metadata log while controllers write both (dual
-write), item by item, at the offset that ZooKeeper's /migration names. It exits with
-2 if anything differs. Secrets are compared and not shown. Nothing is changed.
-
-The log is fetched from the running controllers of --bootstrap-controller, -b or the
-profile. If the metadata changes during the comparison, verify tries up to five times.
---metadata is the log directory of a controller that is stopped, or a .checkpoint
-that ends at that offset.`
+const migrateVerifyLong = "Compare ZooKeeper with the metadata log during dual write, item by item, at the offset recorded in\n" +
+	"the /migration znode. The command changes nothing. Secrets are compared but not shown.\n\n" +
+	"It fetches the metadata log from the running controllers, found through --bootstrap-controller, -b\n" +
+	"or the profile. If the metadata changes during the comparison, it tries up to five times.\n" +
+	"Alternatively, --metadata specifies the log directory of a stopped controller, or a .checkpoint file\n" +
+	"that ends at that offset.\n\n" +
+	"Exits with status 2 if anything differs."
 
 func migrateVerify() *cobra.Command {
 	var f migrateFlags
 	var out output
 	var path string
 	cmd := &cobra.Command{
-		Use: "verify", Short: "Compare what ZooKeeper holds with the metadata log, item by item", Args: cobra.NoArgs, Long: migrateVerifyLong,
+		Use: "verify", Short: "Compare ZooKeeper with the metadata log during dual write", Args: cobra.NoArgs, Long: migrateVerifyLong,
 		Example: "  kvorum migrate verify --profile prod\n" +
 			"  kvorum migrate verify --zookeeper zk1:2181/kafka --bootstrap-controller c1:9093,c2:9093,c3:9093\n" +
 			"  kvorum migrate verify --zookeeper zk1:2181/kafka --metadata /var/lib/kvorum/controller\n" +
@@ -46,16 +45,16 @@ func migrateVerify() *cobra.Command {
 				return err
 			}
 			if !c.Equal() {
-				return unhealthyError(fmt.Sprintf("ZooKeeper and the metadata log differ in %d of %d nodes at offset %d",
+				return unhealthyError(fmt.Sprintf("ZooKeeper and the metadata log differ in %d of %d znodes at offset %d",
 					len(c.Differences), c.Items, c.Offset))
 			}
 			return nil
 		},
 	}
 	f.addZooKeeper(cmd)
-	f.addLogin(cmd)
-	cmd.Flags().StringVar(&f.Controllers, "bootstrap-controller", "", "controllers that run, HOST:PORT separated by commas")
-	cmd.Flags().StringVar(&path, "metadata", "", "log directory of a controller that is stopped, or a .checkpoint")
+	f.addAuthFlags(cmd)
+	cmd.Flags().StringVar(&f.Controllers, "bootstrap-controller", "", "comma-separated addresses (HOST:PORT) of the running controllers")
+	cmd.Flags().StringVar(&path, "metadata", "", "log directory of a stopped controller, or a .checkpoint file")
 	out.add(cmd)
 	return cmd
 }
@@ -65,14 +64,13 @@ func (f *migrateFlags) verify(cmd *cobra.Command, path string) (*mirror.Comparis
 	return f.Verify(cmd.Context(), path)
 }
 
-// printComparison prints the hashes, and each difference in a paragraph: the texts
-// are too long for a table.
+// printComparison prints the hashes, and then each difference as a paragraph, because the texts are too long for a table.
 func printComparison(cmd *cobra.Command, out *output, c *mirror.Comparison) error {
 	if !out.table() {
 		return out.print(cmd, c, nil)
 	}
 	w := cmd.OutOrStdout()
-	fmt.Fprintf(w, "offset %d, epoch %d: %d nodes compared\nZooKeeper     %s\nmetadata log  %s\n", c.Offset, c.Epoch, c.Items, c.ZooKeeperHash, c.ImageHash)
+	fmt.Fprintf(w, "offset %d, epoch %d: %d znodes compared\nZooKeeper     %s\nmetadata log  %s\n", c.Offset, c.Epoch, c.Items, c.ZooKeeperHash, c.ImageHash)
 	for _, d := range c.Differences {
 		fmt.Fprintf(w, "\n%-9s %s\n", d.Kind, d.Path)
 		for _, side := range [][2]string{{"ZooKeeper", d.ZooKeeper}, {"metadata log", d.Image}} {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// notMounted is the place that /etc/fstab names for a disk and that a directory lies in,
-// where nothing is mounted on it; empty if all is well or nobody can say.
+// notMounted returns the mount point in /etc/fstab that contains dir, if nothing is mounted there. It returns "" if the mount point is mounted or if
+// that cannot be determined.
 func notMounted(dir string) string {
 	wanted, err := os.ReadFile("/etc/fstab")
 	if err != nil {
@@ -21,24 +21,23 @@ func notMounted(dir string) string {
 	if err != nil {
 		return ""
 	}
-	place := mountPoint(withoutLinks(dir), string(wanted))
+	place := mountPoint(resolveSymlinks(dir), string(wanted))
 	if place == "" || place == "/" || mountPoint(place, string(mounted)) == place {
 		return ""
 	}
 	return place
 }
 
-// withoutLinks follows the links in that part of a path that exists.
-func withoutLinks(path string) string {
-	for there := path; ; there = filepath.Dir(there) {
-		if real, err := filepath.EvalSymlinks(there); err == nil || there == filepath.Dir(there) {
-			return filepath.Join(real, strings.TrimPrefix(path, there))
+// resolveSymlinks resolves symbolic links in the longest prefix of path that exists.
+func resolveSymlinks(path string) string {
+	for prefix := path; ; prefix = filepath.Dir(prefix) {
+		if real, err := filepath.EvalSymlinks(prefix); err == nil || prefix == filepath.Dir(prefix) {
+			return filepath.Join(real, strings.TrimPrefix(path, prefix))
 		}
 	}
 }
 
-// mountPoint is the innermost mount point around a directory in a table of mounts, which has
-// the form of /etc/fstab; empty if there is none.
+// mountPoint returns the innermost mount point that contains dir, or "" if there is none. table is in /etc/fstab format.
 func mountPoint(dir, table string) (inner string) {
 	for line := range strings.Lines(table) {
 		fields := strings.Fields(line)

@@ -10,28 +10,27 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// The forms of output that every command that shows something has.
+// The output formats that every command with a result supports.
 const (
 	tableForm = "table"
 	jsonForm  = "json"
 	yamlForm  = "yaml"
 )
 
-// output prints a result as a table for people, or as JSON or YAML for programs.
+// output prints a result as a human-readable table, or as JSON or YAML.
 type output struct{ format string }
 
-// add gives the command the flag; a wrong value is refused before anything is done.
+// add adds the --output flag to cmd. An invalid value is rejected before the command runs.
 func (o *output) add(cmd *cobra.Command) {
 	cmd.PreRunE = func(*cobra.Command, []string) error { return o.check() }
-	cmd.Flags().StringVarP(&o.format, "output", "o", tableForm, "table, json or yaml")
+	cmd.Flags().StringVarP(&o.format, "output", "o", tableForm, "output format: table, json or yaml")
 	must(cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{tableForm, jsonForm, yamlForm}, cobra.ShellCompDirectiveNoFileComp)))
 }
 
-// table reports whether people read the result.
+// table reports whether the output format is the human-readable table.
 func (o *output) table() bool { return o.format == tableForm }
 
-// print writes value as JSON or YAML, or rows (the first is the heading) as a
-// table.
+// print writes value as JSON or YAML, or writes rows as a table. The first row is the header.
 func (o *output) print(cmd *cobra.Command, value any, rows [][]string) error {
 	switch o.format {
 	case jsonForm:
@@ -47,8 +46,7 @@ func (o *output) print(cmd *cobra.Command, value any, rows [][]string) error {
 	return o.check()
 }
 
-// printOr is print, with a sentence in the place of a table that has a heading
-// alone.
+// printOr is like print, but prints the message nothing instead of an empty table.
 func (o *output) printOr(cmd *cobra.Command, nothing string, value any, rows [][]string) error {
 	if o.table() && len(rows) < 2 {
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), nothing)
@@ -57,8 +55,7 @@ func (o *output) printOr(cmd *cobra.Command, nothing string, value any, rows [][
 	return o.print(cmd, value, rows)
 }
 
-// tables writes several tables with an empty line between them, leaving out those
-// that have a heading alone; or value, where a program reads it.
+// tables writes the non-empty tables separated by blank lines, or writes value as JSON or YAML.
 func (o *output) tables(cmd *cobra.Command, value any, tables ...[][]string) error {
 	if !o.table() {
 		return o.print(cmd, value, nil)
@@ -93,8 +90,8 @@ func writeTable(to io.Writer, rows [][]string) error {
 	return w.Flush()
 }
 
-// writeYAML goes by way of JSON, so that both forms have the same names in the
-// same order. JSON is YAML; only its style is changed.
+// writeYAML converts value through JSON, so that both formats have the same field names in the same order. JSON is valid YAML, so only the style
+// needs to change.
 func writeYAML(to io.Writer, value any) error {
 	text, err := json.Marshal(value)
 	if err != nil {
@@ -113,10 +110,10 @@ func writeYAML(to io.Writer, value any) error {
 	return e.Close()
 }
 
-// plain takes JSON's brackets and quotes from a node and all below it. The
-// encoder quotes again what would not be a text otherwise.
+// plain removes JSON's flow style and quoting from a node and its descendants. The encoder adds quotes where a value would otherwise not parse as a
+// string.
 func plain(n *yaml.Node) {
-	if n.Value != "<<" { // the encoder takes it for a merge
+	if n.Value != "<<" { // unquoted, it would be a YAML merge key
 		n.Style = 0
 	}
 	for _, c := range n.Content {
@@ -129,10 +126,10 @@ func (o *output) check() error {
 	case tableForm, jsonForm, yamlForm:
 		return nil
 	}
-	return usageError(fmt.Sprintf("--output %q is neither table, json nor yaml", o.format))
+	return usageError(fmt.Sprintf("invalid --output %q: must be table, json or yaml", o.format))
 }
 
-// count is a number of things: 1 partition, 2 partitions.
+// count formats a number with its noun, such as "1 partition" or "2 partitions".
 func count(n int, thing string) string {
 	if n != 1 {
 		thing += "s"
@@ -140,8 +137,8 @@ func count(n int, thing string) string {
 	return decimal(int64(n)) + " " + thing
 }
 
-// are is count with its verb: 1 partition is, 2 partitions are.
-func are(n int, thing string) string {
+// countWithVerb is like count with a verb, such as "1 partition is" or "2 partitions are".
+func countWithVerb(n int, thing string) string {
 	if n == 1 {
 		return count(n, thing) + " is"
 	}

@@ -17,7 +17,7 @@ import (
 
 func partitionsCommand() *cobra.Command {
 	var flags brokerFlags
-	cmd := &cobra.Command{Use: "partitions", Short: "Move replicas between brokers and elect leaders", Args: cobra.NoArgs, RunE: needSubcommand}
+	cmd := &cobra.Command{Use: "partitions", Short: "Reassign partitions, balance brokers and elect leaders", Args: cobra.NoArgs, RunE: needSubcommand}
 	flags.add(cmd)
 	cmd.AddCommand(partitionsMove(&flags), partitionsBalance(&flags), partitionsStatus(&flags),
 		partitionsWait(&flags), partitionsThrottle(&flags), partitionsCancel(&flags), partitionsElect(&flags), partitionsSetAside(&flags))
@@ -28,11 +28,12 @@ func partitionsMove(flags *brokerFlags) *cobra.Command {
 	var f moveFlags
 	var file string
 	cmd := &cobra.Command{
-		Use: "move [TOPIC-PARTITION=BROKER,BROKER,...]...", Short: "Move partitions to other brokers",
-		Long: "Move gives each partition the replicas that are named, the first one being the preferred\n" +
-			"leader, and waits until they are in sync. Instead it takes a plan file of\n" +
-			"kafka-reassign-partitions (--file). The partitions are written and read meanwhile. If the\n" +
-			"command is interrupted the move goes on; the same command waits for it again.",
+		Use: "move [TOPIC-PARTITION=BROKER,BROKER,...]...", Short: "Reassign partitions to other brokers",
+		Long: "Reassign partitions to the given replicas and wait until the new replicas are in sync. The first\n" +
+			"broker in each list is the preferred leader. Instead of arguments, you can pass a\n" +
+			"kafka-reassign-partitions plan with --file.\n\n" +
+			"The partitions remain available to producers and consumers. If the command is interrupted, the\n" +
+			"reassignment continues. Run the same command again to resume waiting.",
 		Example: "  kvorum partitions move orders-0=2,3 --dry-run\n" +
 			"  kvorum partitions move orders-0=2,3 orders-1=3,1 --throttle 50MB\n" +
 			"  kvorum partitions move --file plan.json --no-wait",
@@ -44,7 +45,7 @@ func partitionsMove(flags *brokerFlags) *cobra.Command {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return f.move(ctx, cmd, c, wanted) })
 		},
 	}
-	cmd.Flags().StringVar(&file, "file", "", "plan file: {\"version\":1,\"partitions\":[{\"topic\":...,\"partition\":...,\"replicas\":[...]}]}")
+	cmd.Flags().StringVar(&file, "file", "", "reassignment plan file: {\"version\":1,\"partitions\":[{\"topic\":...,\"partition\":...,\"replicas\":[...]}]}")
 	f.add(cmd)
 	return cmd
 }
@@ -54,37 +55,37 @@ func partitionsBalance(flags *brokerFlags) *cobra.Command {
 	var o admin.Balance
 	var by string
 	cmd := &cobra.Command{
-		Use: "balance", Short: "Spread replicas and preferred leaders evenly over brokers", Args: cobra.NoArgs,
-		Long: "Balance moves replicas from the brokers that have most to those that have fewest, until none\n" +
-			"has two more than another, and likewise for preferred leaders. With --by bytes it evens out\n" +
-			"what they have on their disks, to about a twentieth. A partition is spread over more racks\n" +
-			"where it can be, never over fewer. --without empties brokers, --replicas gives the partitions\n" +
-			"of topics more replicas or fewer. Look at the plan first (--dry-run).",
+		Use: "balance", Short: "Balance replicas and leaders, drain a broker, or change the replication factor", Args: cobra.NoArgs,
+		Long: "Reassign partitions so that the brokers' replica counts differ by at most one, and likewise their\n" +
+			"preferred leader counts. With --by bytes, balance disk usage instead, to within about 5%. A\n" +
+			"partition is spread over more racks if possible, and never over fewer.\n\n" +
+			"Use --without to drain brokers before you decommission them, and --replicas to change the\n" +
+			"replication factor of topics. Review the plan with --dry-run first.",
 		Example: "  kvorum partitions balance --dry-run\n" +
 			"  kvorum partitions balance --by bytes --topics orders,payments --throttle 50MB\n" +
 			"  kvorum partitions balance --without 4 --write-plan plan.json\n" +
 			"  kvorum partitions balance --topics orders --replicas 3",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if by != byReplicas && by != byBytes {
-				return usageError(fmt.Sprintf("--by %q is neither %s nor %s", by, byReplicas, byBytes))
+				return usageError(fmt.Sprintf("invalid --by %q: must be %s or %s", by, byReplicas, byBytes))
 			}
 			if cmd.Flags().Changed("replicas") && (o.Replicas < 1 || len(o.Topics) == 0) {
-				return usageError("--replicas wants a number above 0, and the topics that it is for (--topics)")
+				return usageError("--replicas must be at least 1, and requires --topics")
 			}
 			o.Bytes = by == byBytes
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return f.balance(ctx, cmd, c, o) })
 		},
 	}
-	cmd.Flags().StringVar(&by, "by", byReplicas, "what to even out: replicas or bytes")
-	cmd.Flags().StringSliceVar(&o.Topics, "topics", nil, "topics, separated by commas (default: all)")
-	cmd.Flags().Int32SliceVar(&o.Onto, "onto", nil, "ids of the brokers that are to have all replicas, separated by commas (default: all brokers)")
-	cmd.Flags().Int32SliceVar(&o.Without, "without", nil, "ids of the brokers to empty, separated by commas")
-	cmd.Flags().IntVar(&o.Replicas, "replicas", 0, "number of replicas for each partition of --topics (default: as many as it has)")
+	cmd.Flags().StringVar(&by, "by", byReplicas, "what to balance: replicas or bytes")
+	cmd.Flags().StringSliceVar(&o.Topics, "topics", nil, "comma-separated topics (default: all)")
+	cmd.Flags().Int32SliceVar(&o.Onto, "onto", nil, "comma-separated IDs of the brokers to place the replicas on (default: all brokers)")
+	cmd.Flags().Int32SliceVar(&o.Without, "without", nil, "comma-separated IDs of the brokers to drain")
+	cmd.Flags().IntVar(&o.Replicas, "replicas", 0, "new replication factor for --topics (default: unchanged)")
 	f.add(cmd)
 	return cmd
 }
 
-// balance plans, shows what brokers have before and after, and moves.
+// balance creates a plan, prints each broker's load before and after, and executes the plan.
 func (f *moveFlags) balance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, o admin.Balance) error {
 	plan, err := c.PlanBalance(ctx, o)
 	if err != nil {
@@ -98,7 +99,7 @@ func (f *moveFlags) balance(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	return f.move(ctx, cmd, c, plan.Wanted)
 }
 
-// balanceHint adds to an error the flags that help.
+// balanceHint adds the flags that would resolve an error to its message.
 func balanceHint(err error) error {
 	var missing *admin.MissingBrokersError
 	var few *admin.TooFewBrokersError
@@ -111,15 +112,15 @@ func balanceHint(err error) error {
 	return err
 }
 
-// The words of --by.
+// Values of --by.
 const (
 	byReplicas = "replicas"
 	byBytes    = "bytes"
 )
 
-// showLoads prints what brokers have before and after balancing, and an empty line.
+// showLoads prints each broker's load before and after balancing, followed by a blank line.
 func showLoads(cmd *cobra.Command, plan *admin.BalancePlan) error {
-	rows := [][]string{{"BROKER", "REPLICAS", "FIRST REPLICA OF", "BYTES"}}
+	rows := [][]string{{"BROKER", "REPLICAS", "PREFERRED LEADERS", "SIZE"}}
 	change := func(before, after string) string {
 		if before == after {
 			return after
@@ -138,10 +139,10 @@ func showLoads(cmd *cobra.Command, plan *admin.BalancePlan) error {
 	return err
 }
 
-// wantedReplicas reads TOPIC-PARTITION=BROKERS words or a plan file.
+// wantedReplicas parses TOPIC-PARTITION=BROKERS arguments or a plan file.
 func wantedReplicas(args []string, file string) (map[string]map[int32][]int32, error) {
 	if (file == "") == (len(args) == 0) {
-		return nil, usageError("name the partitions as TOPIC-PARTITION=BROKER,BROKER,..., or a plan with --file, and not both")
+		return nil, usageError("specify either TOPIC-PARTITION=BROKER,BROKER,... arguments or a plan with --file, but not both")
 	}
 	if file != "" {
 		text, err := textfile.Read(file)
@@ -157,13 +158,13 @@ func wantedReplicas(args []string, file string) (map[string]map[int32][]int32, e
 		topic, partition, okName := cutLast(name, "-")
 		id, err := strconv.ParseInt(partition, 10, 32)
 		if !ok || !okName || err != nil {
-			return nil, usageError(fmt.Sprintf("%q is not TOPIC-PARTITION=BROKER,BROKER,...", arg))
+			return nil, usageError(fmt.Sprintf("invalid argument %q: expected TOPIC-PARTITION=BROKER,BROKER,...", arg))
 		}
 		p := admin.PlanPartition{Topic: topic, Partition: int32(id)}
 		for text := range strings.SplitSeq(list, ",") {
 			b, err := strconv.ParseInt(text, 10, 32)
 			if err != nil {
-				return nil, usageError(fmt.Sprintf("%q: %q is no broker's id", arg, text))
+				return nil, usageError(fmt.Sprintf("invalid argument %q: %q is not a broker ID", arg, text))
 			}
 			p.Replicas = append(p.Replicas, int32(b))
 		}

@@ -12,29 +12,28 @@ import (
 	"kvorum/admin"
 )
 
-const electHelp = `Elect moves leadership to the first replica of each partition, where that is in sync.
-
-With --unclean it elects leaders for offline partitions instead of waiting for replicas that may hold
-more records. Acknowledged records that only unreachable replicas hold are lost, so first start every
-broker that "kvorum cluster health" names, and use --unclean only for brokers that cannot return.
---dry-run lists the candidates and the replicas that would be given up.
-
-kvorum's controllers compare the logs of the reachable replicas and elect the best one; they elect an
-empty replica only if no reachable replica has data. Logs are not compared if the controllers or one of
-the partition's brokers run Apache Kafka or an earlier release, or with
-unclean.recovery.manager.enabled=false. The new leader may then be behind or empty.`
+const electHelp = "Run a preferred leader election, which moves leadership to the first replica of each partition if\n" +
+	"that replica is in the ISR.\n\n" +
+	"With --unclean, run an unclean leader election for offline partitions instead of waiting for\n" +
+	"replicas that may hold more records. Acknowledged records that only unreachable replicas hold are\n" +
+	"lost. First start every broker that `kvorum cluster health` lists, and use --unclean only for\n" +
+	"brokers that cannot return. --dry-run lists the candidates and the replicas that would be given up.\n\n" +
+	"kvorum controllers compare the logs of the reachable replicas and elect the best one. They elect an\n" +
+	"empty replica only if no reachable replica has data. Logs are not compared if the controllers or one\n" +
+	"of the partition's brokers run Apache Kafka or an earlier release, or if\n" +
+	"unclean.recovery.manager.enabled=false. The new leader may then be behind or empty."
 
 func partitionsElect(flags *brokerFlags) *cobra.Command {
 	var topics []string
 	var unclean, dryRun bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "elect", Short: "Give leadership to the preferred replicas", Args: cobra.NoArgs, Long: electHelp,
+		Use: "elect", Short: "Run a preferred or unclean leader election", Args: cobra.NoArgs, Long: electHelp,
 		Example: "  kvorum partitions elect --dry-run\n  kvorum partitions elect --topics orders\n" +
 			"  kvorum partitions elect --unclean --topics orders --dry-run",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if unclean && len(topics) == 0 && !dryRun {
-				return usageError("--unclean loses records: name the topics with --topics")
+				return usageError("--unclean can lose records, so it requires --topics")
 			}
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				plan, err := c.PlanElect(ctx, topics, unclean)
@@ -65,19 +64,20 @@ func partitionsElect(flags *brokerFlags) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringSliceVar(&topics, "topics", nil, "topics, separated by commas (default: all)")
-	cmd.Flags().BoolVar(&unclean, "unclean", false, "give up the unreachable replicas of offline partitions and elect a reachable one; may lose records")
+	cmd.Flags().StringSliceVar(&topics, "topics", nil, "comma-separated topics (default: all)")
+	cmd.Flags().BoolVar(&unclean, "unclean", false,
+		"run an unclean leader election for offline partitions, giving up their unreachable replicas; may lose records")
 	addDryRun(cmd, &dryRun)
 	out.add(cmd)
 	return cmd
 }
 
 func electionRow(e admin.Election) []string {
-	return []string{partitionName(e.Topic, e.Partition), known(int64(e.Leader)), strconv.Itoa(int(e.Preferred))}
+	return []string{partitionName(e.Topic, e.Partition), numberOrDash(int64(e.Leader)), strconv.Itoa(int(e.Preferred))}
 }
 
-func sayElected(cmd *cobra.Command, dryRun bool, partitions int) error {
-	return say(cmd, dryRun, "get another leader", "another leader elected", []string{"\n" + partitionCount(partitions)})
+func reportElected(cmd *cobra.Command, dryRun bool, partitions int) error {
+	return reportResult(cmd, dryRun, "elect a new leader", "new leader elected", []string{"\n" + partitionCount(partitions)})
 }
 
 func showElections(cmd *cobra.Command, out *output, plan []admin.Election, dryRun bool) error {
@@ -88,7 +88,7 @@ func showElections(cmd *cobra.Command, out *output, plan []admin.Election, dryRu
 	if err := out.printOr(cmd, "no leader would change", plan, rows); err != nil || len(plan) == 0 || !out.table() {
 		return err
 	}
-	return sayElected(cmd, dryRun, len(plan))
+	return reportElected(cmd, dryRun, len(plan))
 }
 
 func showUncleanElections(cmd *cobra.Command, out *output, plan []admin.UncleanElection, dryRun bool) error {
@@ -109,7 +109,7 @@ func showUncleanElections(cmd *cobra.Command, out *output, plan []admin.UncleanE
 	if impossible == len(plan) {
 		return nil
 	}
-	if err := sayElected(cmd, dryRun, len(plan)-impossible); err != nil {
+	if err := reportElected(cmd, dryRun, len(plan)-impossible); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), "The controller elects one of the candidates (the best log, if it can compare them). "+

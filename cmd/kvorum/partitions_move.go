@@ -14,29 +14,29 @@ import (
 	"kvorum/admin"
 )
 
-// moveFlags are those of the commands that move replicas.
+// moveFlags holds the flags of the commands that reassign partitions.
 type moveFlags struct {
-	throttle byteRate
-	atOnce   int
-	plan     string
-	noWait   bool
-	dryRun   bool
-	out      output
+	throttle      byteRate
+	maxConcurrent int
+	plan          string
+	noWait        bool
+	dryRun        bool
+	out           output
 }
 
 func (f *moveFlags) add(cmd *cobra.Command) {
 	cmd.Flags().Var(&f.throttle, "throttle",
-		"the most that a broker may send, and receive, for the moves in a second: 50MB, 50MiB or bytes (default: no limit)")
-	cmd.Flags().IntVar(&f.atOnce, "at-once", 0, "how many partitions move at the same time (default: all)")
+		"replication throttle for the reassignments, in bytes per second per broker, such as 50MB or 50MiB (default: no limit)")
+	cmd.Flags().IntVar(&f.maxConcurrent, "at-once", 0, "maximum number of concurrent partition reassignments (default: unlimited)")
 	cmd.Flags().StringVar(&f.plan, "write-plan", "",
-		"write the plan to a new file, and the way back to the same name with .back; in the format of kafka-reassign-partitions")
-	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "return when the moves have begun; \"partitions wait\" waits for them, and removes their throttle")
+		"write the plan to this new file and the rollback plan to the same name plus .back, in kafka-reassign-partitions format")
+	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "return when the reassignments have started; \"partitions wait\" waits for them and removes the throttle")
 	cmd.MarkFlagsMutuallyExclusive("at-once", "no-wait")
 	addDryRun(cmd, &f.dryRun)
 	f.out.add(cmd)
 }
 
-// move shows the plan, carries it out and waits for the end.
+// move prints the plan, executes it and waits for it to complete.
 func (f *moveFlags) move(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, wanted map[string]map[int32][]int32) error {
 	moves, err := c.PlanMoves(ctx, wanted)
 	if err != nil {
@@ -50,27 +50,27 @@ func (f *moveFlags) move(ctx context.Context, cmd *cobra.Command, c *admin.Clust
 	if err := f.show(cmd, moves); err != nil || len(moves) == 0 || f.dryRun {
 		return err
 	}
-	later, err := c.Move(ctx, moves, f.atOnce, int64(f.throttle))
+	later, err := c.Move(ctx, moves, f.maxConcurrent, int64(f.throttle))
 	if err != nil {
 		if ctx.Err() != nil {
-			err = errors.New("interrupted while the moves began: `kvorum partitions status` shows those that have, `cancel` takes them back")
+			err = errors.New("interrupted while starting the reassignments: `kvorum partitions status` shows those that started, and `cancel` reverts them")
 		}
 		return err
 	}
 	if !f.noWait {
-		w := waiting{cluster: c, moves: moves, later: later, atOnce: f.atOnce, topics: topicsOf(moves)}
+		w := reassignWaiter{cluster: c, moves: moves, later: later, maxConcurrent: f.maxConcurrent, topics: topicsOf(moves)}
 		return w.wait(ctx, cmd, f.out.table())
 	}
 	if f.out.table() {
 		fmt.Fprintln(cmd.OutOrStdout(),
-			"\nthe moves have begun: `kvorum partitions wait` waits for their end and takes their throttle away, `status` shows them")
+			"\nreassignments started: `kvorum partitions wait` waits for them and removes the throttle, and `status` shows their progress")
 	}
 	return nil
 }
 
-// show prints the plan, and what in it may surprise.
+// show prints the plan, and points out reduced replication factors and replaced reassignments.
 func (f *moveFlags) show(cmd *cobra.Command, moves []admin.Move) error {
-	rows := [][]string{{"PARTITION", "FROM", "TO", "BYTES FOR EACH NEW REPLICA"}}
+	rows := [][]string{{"PARTITION", "FROM", "TO", "SIZE PER NEW REPLICA"}}
 	var fewer, replaced []string
 	for _, m := range moves {
 		name, size := partitionName(m.Topic, m.Partition), "-"
@@ -85,27 +85,28 @@ func (f *moveFlags) show(cmd *cobra.Command, moves []admin.Move) error {
 			replaced = append(replaced, name)
 		}
 	}
-	if err := f.out.printOr(cmd, "nothing to move", moves, rows); err != nil || !f.out.table() {
+	if err := f.out.printOr(cmd, "nothing to reassign", moves, rows); err != nil || !f.out.table() {
 		return err
 	}
 	if len(fewer) > 0 {
-		fmt.Fprintf(cmd.OutOrStdout(), "\n%s with fewer replicas than now: %s\n", partitionCount(len(fewer)), some(fewer))
+		fmt.Fprintf(cmd.OutOrStdout(), "\n%s with a lower replication factor than now: %s\n", partitionCount(len(fewer)), abbreviateList(fewer))
 	}
 	if len(replaced) > 0 {
-		fmt.Fprintf(cmd.OutOrStdout(), "\n%s on the way to other replicas, which this takes the place of: %s\n", partitionCount(len(replaced)), some(replaced))
+		fmt.Fprintf(cmd.OutOrStdout(), "\n%s with a reassignment in progress, which this plan replaces: %s\n", partitionCount(len(replaced)),
+			abbreviateList(replaced))
 	}
 	return nil
 }
 
-// writePlans writes the plan and the way back. What is there stays: after the moves
-// the way back would lead nowhere.
+// writePlans writes the plan and the rollback plan. It never overwrites a file, because a rollback plan generated after the reassignment would no
+// longer lead back to the original assignment.
 func writePlans(path string, moves []admin.Move) error {
 	for _, name := range []string{path + ".back", path} {
 		if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("the plan is not written, and nothing moves: %s is there already: name another file with --write-plan", name)
+			return fmt.Errorf("no plan written and no reassignment started: %s already exists: choose another file with --write-plan", name)
 		}
 	}
-	for _, name := range []string{path + ".back", path} { // a plan is never without its way back
+	for _, name := range []string{path + ".back", path} { // rollback plan first, so that no plan exists without one
 		back := name != path
 		text, err := json.MarshalIndent(admin.ReassignmentOf(moves, back), "", "  ")
 		if err != nil {

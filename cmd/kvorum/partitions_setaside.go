@@ -17,7 +17,8 @@ import (
 func partitionsSetAside(flags *brokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set-aside", Short: "List, export and delete records that replicas set aside before truncation", Args: cobra.NoArgs, RunE: needSubcommand,
-		Long: "A replica that must truncate records which may have been committed first copies them to a file.\n" +
+		Long: "List, export and delete set-aside records. Before a replica truncates records that may have been\n" +
+			"committed, it copies them to a file.\n\n" +
 			"Copies of records that are known to have been committed remain until you delete them, and\n" +
 			"`kvorum cluster health` reports them. Other copies expire. See docs/operate/set-aside-records.md.",
 	}
@@ -48,7 +49,7 @@ func setAsideRows(copies []admin.SetAside) [][]string {
 			offsets = "unreadable"
 		}
 		rows = append(rows, []string{
-			a.ID, fmt.Sprint(a.Broker), a.TopicPartition().String(), offsets, committed, bytesText(a.Bytes), moment(time.UnixMilli(a.CreatedMs)),
+			a.ID, fmt.Sprint(a.Broker), a.TopicPartition().String(), offsets, committed, bytesText(a.Bytes), formatTime(time.UnixMilli(a.CreatedMs)),
 		})
 	}
 	return rows
@@ -58,9 +59,9 @@ func setAsideList(flags *brokerFlags) *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use: "list [TOPIC...]", Short: "List the set-aside records of all brokers",
-		Long: "List prints one row per copy. Brokers that set aside the same records show the same ID.\n" +
-			"COMMITTED is yes if some of the records were below the replica's high watermark.\n" +
-			"The exit status is 1 if a broker does not respond, because the list may be incomplete.",
+		Long: "List the set-aside records of all brokers, one row per copy. Brokers that set aside the same records\n" +
+			"show the same ID. COMMITTED is yes if some of the records were below the replica's high watermark.\n\n" +
+			"Exits with status 1 if a broker does not respond, because the list may be incomplete.",
 		Example: "  kvorum partitions set-aside list\n  kvorum partitions set-aside list orders -o json",
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			return flags.withSetAside(cmd, func(_ context.Context, _ *admin.Cluster, list admin.SetAsideList) error {
@@ -78,8 +79,8 @@ func setAsideExport(flags *brokerFlags) *cobra.Command {
 	var segment bool
 	cmd := &cobra.Command{
 		Use: "export ID", Short: "Print set-aside records", Args: cobra.ExactArgs(1),
-		Long: "Export prints the records of a copy in the formats of `kvorum topic consume`. It includes records of\n" +
-			"aborted and open transactions. It requires READ on the topic.\n\n" + formatHelp + ".",
+		Long: "Print the records of a set-aside copy in the formats of `kvorum topic consume`, including records of\n" +
+			"aborted and open transactions. Requires READ on the topic.\n\n" + formatHelp,
 		Example: "  kvorum partitions set-aside export 5f0c2a9e71b3d846 > records.jsonl\n" +
 			"  kvorum partitions set-aside export 5f0c2a9e71b3d846 -f '%o %k %v\\n'\n" +
 			"  kvorum partitions set-aside export 5f0c2a9e71b3d846 --segment > 00000000000000000000.log",
@@ -123,8 +124,9 @@ func setAsideDelete(flags *brokerFlags) *cobra.Command {
 	var f setAsideDeleteFlags
 	cmd := &cobra.Command{
 		Use: "delete ID...", Short: "Permanently delete set-aside records", Args: cobra.MinimumNArgs(1),
-		Long: "Delete removes the copies with these IDs from every broker and prints them. They may be the only\n" +
-			"remaining copies of acknowledged records, so export them first. It requires DELETE on the topic.",
+		Long: "Permanently delete the set-aside copies with these IDs from every broker, and list them. They may be\n" +
+			"the only remaining copies of acknowledged records, so export them first. Requires DELETE on the\n" +
+			"topic.",
 		Example: "  kvorum partitions set-aside delete 5f0c2a9e71b3d846 --dry-run\n  kvorum partitions set-aside delete 5f0c2a9e71b3d846 --yes",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			return flags.withSetAside(cmd, func(ctx context.Context, c *admin.Cluster, list admin.SetAsideList) error {

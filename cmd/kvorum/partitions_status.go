@@ -10,18 +10,18 @@ import (
 	"kvorum/admin"
 )
 
-// addTopics gives the command the flag that names the topics whose moves it means.
+// addTopics adds the --topics flag, which filters reassignments by topic.
 func addTopics(cmd *cobra.Command, topics *[]string) {
-	cmd.Flags().StringSliceVar(topics, "topics", nil, "only those of topics, separated by commas")
+	cmd.Flags().StringSliceVar(topics, "topics", nil, "only the reassignments of these comma-separated topics")
 }
 
 func partitionsStatus(flags *brokerFlags) *cobra.Command {
 	var topics []string
 	var out output
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show the moves under way", Args: cobra.NoArgs,
-		Long: "Status lists the partitions whose replicas are being moved, whoever began it, and how much of\n" +
-			"their data is copied. It also names topics whose replicas are throttled.",
+		Use: "status", Short: "Show the reassignments in progress", Args: cobra.NoArgs,
+		Long: "Show the partition reassignments in progress, including those started by other tools, and how much\n" +
+			"data has been copied. The output also lists the topics with a replication throttle.",
 		Example: "  kvorum partitions status\n  kvorum partitions status --topics orders -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -34,8 +34,8 @@ func partitionsStatus(flags *brokerFlags) *cobra.Command {
 				}
 				throttled, err := c.Throttled(ctx)
 				if err == nil && len(throttled) > 0 {
-					fmt.Fprintf(cmd.OutOrStdout(), "\nreplicas of %s are throttled: `kvorum partitions throttle` changes the rate, or takes it away (off)\n",
-						some(throttled))
+					fmt.Fprintf(cmd.OutOrStdout(), "\nreplicas of %s are throttled: change the rate with `kvorum partitions throttle`, or remove it with off\n",
+						abbreviateList(throttled))
 				}
 				return err
 			})
@@ -47,13 +47,13 @@ func partitionsStatus(flags *brokerFlags) *cobra.Command {
 }
 
 func showMoving(cmd *cobra.Command, out *output, moving []admin.Moving) error {
-	rows := [][]string{{"PARTITION", "FROM", "TO", "CAUGHT UP", "COPIED", "OF"}}
+	rows := [][]string{{"PARTITION", "FROM", "TO", "CAUGHT UP", "COPIED", "TOTAL"}}
 	for _, m := range moving {
 		move := m.Move()
 		rows = append(rows, []string{partitionName(m.Topic, m.Partition), ids(move.From), ids(move.To), ids(m.CaughtUp),
 			bytesText(m.Copied), bytesText(m.Bytes)})
 	}
-	return out.printOr(cmd, "nothing is moving", moving, rows)
+	return out.printOr(cmd, "no reassignments in progress", moving, rows)
 }
 
 func partitionName(topic string, partition int32) string {
@@ -70,9 +70,10 @@ func partitionCount(n int) string {
 func partitionsWait(flags *brokerFlags) *cobra.Command {
 	var topics []string
 	cmd := &cobra.Command{
-		Use: "wait", Short: "Wait for the moves under way, and remove their throttle", Args: cobra.NoArgs,
-		Long: "Wait shows how far the moves are, whoever began them, until all have ended. Then it removes\n" +
-			"their throttle. It exits with 1 if one was cancelled.",
+		Use: "wait", Short: "Wait for reassignments to complete and remove their throttle", Args: cobra.NoArgs,
+		Long: "Wait for all reassignments in progress to complete, including those started by other tools, and then\n" +
+			"remove their throttle. The command shows the progress while it waits.\n\n" +
+			"Exits with status 1 if a reassignment was canceled.",
 		Example: "  kvorum partitions wait\n  kvorum partitions wait --topics orders && echo done",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -81,10 +82,10 @@ func partitionsWait(flags *brokerFlags) *cobra.Command {
 					return err
 				}
 				if len(moving) == 0 {
-					fmt.Fprintln(cmd.OutOrStdout(), "nothing is moving")
+					fmt.Fprintln(cmd.OutOrStdout(), "no reassignments in progress")
 					return c.Unthrottle(ctx, topics)
 				}
-				w := waiting{cluster: c, moves: movesOf(moving), topics: topics}
+				w := reassignWaiter{cluster: c, moves: movesOf(moving), topics: topics}
 				return w.wait(ctx, cmd, true)
 			})
 		},
@@ -103,9 +104,11 @@ func movesOf(moving []admin.Moving) []admin.Move {
 
 func partitionsThrottle(flags *brokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "throttle RATE|off", Short: "Change how fast moves may copy", Args: cobra.ExactArgs(1),
-		Long: "Throttle limits what each broker sends and receives in a second for the moves under way. Off\n" +
-			"removes every throttle of replication, also those that earlier moves have left.",
+		Use: "throttle RATE|off", Short: "Change or remove the replication throttle", Args: cobra.ExactArgs(1),
+		Long: "Set the replication throttle for the reassignments in progress. RATE is the maximum number of bytes\n" +
+			"per second that each broker sends and receives.\n\n" +
+			"Specify off to remove all replication throttles, including those left over from earlier\n" +
+			"reassignments.",
 		Example: "  kvorum partitions throttle 50MB\n  kvorum partitions throttle off",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			off := args[0] == "off"
@@ -128,7 +131,7 @@ func throttleOff(ctx context.Context, cmd *cobra.Command, c *admin.Cluster) erro
 	if err := c.UnthrottleAll(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintln(cmd.OutOrStdout(), "nothing is throttled")
+	fmt.Fprintln(cmd.OutOrStdout(), "all replication throttles removed")
 	return nil
 }
 
@@ -138,12 +141,12 @@ func throttleMoves(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, ra
 		return err
 	}
 	if len(moving) == 0 {
-		return errors.New("nothing is moving that could be throttled: `kvorum partitions move --throttle` begins with a throttle")
+		return errors.New("no reassignments in progress to throttle: start a throttled one with `kvorum partitions move --throttle`")
 	}
 	if err := c.Throttle(ctx, movesOf(moving), int64(rate)); err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "at most %[2]s/s to and from each broker for the moves of %[1]s\n", partitionCount(len(moving)), bytesText(int64(rate)))
+	fmt.Fprintf(cmd.OutOrStdout(), "throttled to %[2]s/s per broker for the reassignment of %[1]s\n", partitionCount(len(moving)), bytesText(int64(rate)))
 	return nil
 }
 
@@ -152,9 +155,9 @@ func partitionsCancel(flags *brokerFlags) *cobra.Command {
 	var dryRun bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "cancel", Short: "Cancel the moves under way", Args: cobra.NoArgs,
-		Long: "Cancel gives partitions that are being moved their old replicas back, and removes the throttle\n" +
-			"of these moves. What was copied is deleted.",
+		Use: "cancel", Short: "Cancel the reassignments in progress", Args: cobra.NoArgs,
+		Long: "Cancel the reassignments in progress and remove their throttle. The partitions revert to their\n" +
+			"original replicas, and the data copied so far is deleted.",
 		Example: "  kvorum partitions cancel --dry-run\n  kvorum partitions cancel --topics orders",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -167,13 +170,13 @@ func partitionsCancel(flags *brokerFlags) *cobra.Command {
 						return err
 					}
 					if err := c.Unthrottle(ctx, topics); err != nil {
-						return fmt.Errorf("the moves are taken back, but their throttle is still there: %w; `kvorum partitions throttle off` removes it", err)
+						return fmt.Errorf("the reassignments were canceled, but their throttle was not removed: %w; remove it with `kvorum partitions throttle off`", err)
 					}
 				}
 				if err := showMoving(cmd, &out, moving); err != nil || len(moving) == 0 || !out.table() {
 					return err
 				}
-				return say(cmd, dryRun, "be taken back", "taken back", []string{"\n" + partitionCount(len(moving))})
+				return reportResult(cmd, dryRun, "cancel the reassignment", "reassignment canceled", []string{"\n" + partitionCount(len(moving))})
 			})
 		},
 	}

@@ -14,10 +14,11 @@ import (
 	"kvorum/quorum/raft"
 )
 
-// The program of the tests that take the power away and set clocks
-// (integration/robustness): its disk keeps the journal KVORUM_POWERLOSS, and with
-// KVORUM_FREEZE it syncs nothing now and then for up to so long; its wall clock is off by what the file KVORUM_CLOCK says;
-// KVORUM_PLANTED names a bug that it has.
+// This build of the binary is for the power loss and clock jump tests (integration/robustness). Environment variables control it:
+//   - KVORUM_POWERLOSS is the directory of the journal that the simulated disk keeps.
+//   - KVORUM_FREEZE makes that disk stall fsyncs occasionally, for up to the given duration.
+//   - KVORUM_CLOCK is a file that holds an offset for the wall clock.
+//   - KVORUM_PLANTED is the name of a planted bug to enable.
 func init() {
 	if path := os.Getenv("KVORUM_CLOCK"); path != "" {
 		if err := jump.Follow(path); err != nil {
@@ -27,12 +28,12 @@ func init() {
 	if dir := os.Getenv("KVORUM_POWERLOSS"); dir != "" {
 		fs, err := powerloss.New(dir)
 		if err != nil {
-			log.Fatalf("the journal of KVORUM_POWERLOSS: %v", err)
+			log.Fatalf("KVORUM_POWERLOSS: open the journal: %v", err)
 		}
 		if text := os.Getenv("KVORUM_FREEZE"); text != "" {
 			longest, err := time.ParseDuration(text)
 			if err != nil || longest <= 0 {
-				log.Fatalf("KVORUM_FREEZE: %q is no length of time above 0", text)
+				log.Fatalf("KVORUM_FREEZE: %q is not a positive duration", text)
 			}
 			fs.Freeze(longest)
 		}
@@ -45,6 +46,6 @@ func init() {
 				return
 			}
 		}
-		log.Fatalf("KVORUM_PLANTED: no bug is called %q", name)
+		log.Fatalf("KVORUM_PLANTED: unknown planted bug %q", name)
 	}
 }

@@ -14,21 +14,21 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// profileVariable names the profile of a shell.
+// profileVariable is the environment variable that selects a profile.
 const profileVariable = "KVORUM_PROFILE"
 
-// profile says how a cluster is reached.
+// profile holds the connection settings of one cluster.
 type profile struct {
 	Brokers     []string `json:"brokers,omitempty" yaml:"brokers,omitempty"`
 	Controllers []string `json:"controllers,omitempty" yaml:"controllers,omitempty"`
 	Metrics     []string `json:"metrics,omitempty" yaml:"metrics,omitempty"`
-	// CommandConfig is a file with a client's properties, by its whole path.
+	// CommandConfig is the absolute path of the client properties file for the brokers.
 	CommandConfig string `json:"command_config,omitempty" yaml:"command_config,omitempty"`
-	// ControllerConfig is the same for the controllers.
+	// ControllerConfig is the absolute path of the client properties file for the controllers.
 	ControllerConfig string `json:"controller_config,omitempty" yaml:"controller_config,omitempty"`
 }
 
-// profiles is the file profiles.yaml in the user's configuration directory.
+// profiles is the content of profiles.yaml in the user's configuration directory.
 type profiles struct {
 	Current  string             `json:"current,omitempty" yaml:"current,omitempty"`
 	Profiles map[string]profile `json:"profiles" yaml:"profiles"`
@@ -42,8 +42,8 @@ func profilesFile() (string, error) {
 	return filepath.Join(dir, "kvorum", "profiles.yaml"), nil
 }
 
-// readProfiles reads the file; without one there are no profiles, and without a place for
-// it neither: services and containers often have no $HOME.
+// readProfiles reads profiles.yaml. It returns no profiles if the file does not exist, or if there is no configuration directory, because services
+// and containers often have no $HOME.
 func readProfiles() (*profiles, error) {
 	p := &profiles{Profiles: map[string]profile{}}
 	path, err := profilesFile()
@@ -66,8 +66,8 @@ func readProfiles() (*profiles, error) {
 	return p, nil
 }
 
-// write replaces the file in one step, so that no other command reads half of it.
-// It is not fsynced: after a power loss the old one may be back.
+// write replaces the file atomically, so that a concurrent command never reads a partial file. It does not fsync, so the old file may reappear after
+// a power loss.
 func (p *profiles) write() error {
 	path, err := profilesFile()
 	if err != nil {
@@ -90,17 +90,17 @@ func (p *profiles) write() error {
 	return nil
 }
 
-// named is the profile of a name, which must exist.
+// named returns the profile with the given name, which must exist.
 func (p *profiles) named(name string) (profile, error) {
 	found, ok := p.Profiles[name]
 	if !ok {
-		return profile{}, fmt.Errorf("there is no profile %q: `kvorum profile list` shows those there are", name)
+		return profile{}, fmt.Errorf("profile %q not found: list the profiles with `kvorum profile list`", name)
 	}
 	return found, nil
 }
 
-// chosen is the profile that a command uses: the named one, that of the
-// environment, or the one in use; an empty one if there is none.
+// chosen returns the profile that a command uses: the named profile, or the one in the environment variable, or the current profile. It returns an
+// empty profile if none is selected.
 func (p *profiles) chosen(name string) (string, profile, error) {
 	for _, n := range []string{name, os.Getenv(profileVariable), p.Current} {
 		if n != "" {
@@ -122,18 +122,17 @@ func chosenProfile(name string) (profile, error) {
 
 func profileCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "profile", Short: "Name the clusters that commands talk to",
-		Long: "A profile names the brokers and controllers of a cluster. Commands use the one of --profile,\n" +
-			"of $" + profileVariable + ", or the one in use; --brokers goes before all of them. They are kept in\n" +
-			"kvorum/profiles.yaml in the user's configuration directory.",
+		Use: "profile", Short: "Manage connection profiles",
+		Long: "Manage connection profiles. A profile stores the broker and controller addresses of a cluster.\n\n" +
+			"Commands use the profile from --profile, then $" + profileVariable + ", then the current profile. --brokers\n" +
+			"overrides all of them. Profiles are stored in kvorum/profiles.yaml in the user's configuration\ndirectory.",
 		Args: cobra.NoArgs, RunE: needSubcommand,
 	}
 	cmd.AddCommand(profileCreate(), profileList(), profileUse(), profileDelete(), profilePrint())
 	return cmd
 }
 
-// changeProfile is what a command does that changes the profile of its argument:
-// the file is written only if change succeeds.
+// changeProfile returns the RunE function of a command that changes the profile named by its argument. The file is written only if change succeeds.
 func changeProfile(done string, change func(all *profiles, name string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		all, err := readProfiles()
@@ -154,9 +153,9 @@ func changeProfile(done string, change func(all *profiles, name string) error) f
 func profileCreate() *cobra.Command {
 	var p profile
 	cmd := &cobra.Command{
-		Use: "create NAME", Short: "Make or change a profile, and use it", Args: cobra.ExactArgs(1),
+		Use: "create NAME", Short: "Create or replace a profile and make it the current profile", Args: cobra.ExactArgs(1),
 		Example: "  kvorum profile create prod --brokers broker1:9092,broker2:9092 --controllers controller1:9093",
-		RunE: changeProfile("is in use", func(all *profiles, name string) (err error) {
+		RunE: changeProfile("is now the current profile", func(all *profiles, name string) (err error) {
 			for _, file := range []*string{&p.CommandConfig, &p.ControllerConfig} {
 				if *file == "" {
 					continue
@@ -172,12 +171,13 @@ func profileCreate() *cobra.Command {
 			return nil
 		}),
 	}
-	cmd.Flags().StringSliceVarP(&p.Brokers, "brokers", "b", nil, "brokers, HOST:PORT separated by commas")
-	cmd.Flags().StringSliceVar(&p.Controllers, "controllers", nil, "controllers, HOST:PORT separated by commas (default: reach them through the brokers)")
+	cmd.Flags().StringSliceVarP(&p.Brokers, "brokers", "b", nil, "comma-separated broker addresses (HOST:PORT)")
+	cmd.Flags().StringSliceVar(&p.Controllers, "controllers", nil,
+		"comma-separated controller addresses, as HOST:PORT (default: reach the controllers through the brokers)")
 	cmd.Flags().StringSliceVar(&p.Metrics, "metrics", nil,
-		"the nodes' kvorum.metrics.listener, HOST:PORT or https://HOST:PORT, separated by commas, for \"cluster info\" and \"health\"")
-	cmd.Flags().StringVar(&p.CommandConfig, "command-config", "", "file with a client's properties (security.protocol, ssl.*, sasl.*), for these brokers")
-	cmd.Flags().StringVar(&p.ControllerConfig, "controller-config", "", "the same for these controllers, where they want TLS or a login")
+		"comma-separated kvorum.metrics.listener addresses of the nodes, as HOST:PORT or https://HOST:PORT, for \"cluster info\" and \"cluster health\"")
+	cmd.Flags().StringVar(&p.CommandConfig, "command-config", "", "client properties file for the brokers (security.protocol, ssl.*, sasl.*)")
+	cmd.Flags().StringVar(&p.ControllerConfig, "controller-config", "", "client properties file for the controllers, if they require TLS or SASL")
 	must(cmd.MarkFlagRequired("brokers"))
 	return cmd
 }
@@ -185,14 +185,14 @@ func profileCreate() *cobra.Command {
 func profileList() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the profiles", Args: cobra.NoArgs,
+		Use: "list", Short: "List profiles", Args: cobra.NoArgs,
 		Example: "  kvorum profile list\n  kvorum profile list -o yaml",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := readProfiles()
 			if err != nil {
 				return err
 			}
-			rows := [][]string{{"NAME", "IN USE", "BROKERS", "CONTROLLERS", "METRICS"}}
+			rows := [][]string{{"NAME", "CURRENT", "BROKERS", "CONTROLLERS", "METRICS"}}
 			for _, name := range slices.Sorted(maps.Keys(all.Profiles)) {
 				inUse, p := "", all.Profiles[name]
 				if name == all.Current {
@@ -210,9 +210,9 @@ func profileList() *cobra.Command {
 
 func profileUse() *cobra.Command {
 	return &cobra.Command{
-		Use: "use NAME", Short: "Use a profile from now on", Args: cobra.ExactArgs(1),
+		Use: "use NAME", Short: "Set the current profile", Args: cobra.ExactArgs(1),
 		Example: "  kvorum profile use prod",
-		RunE:    changeProfile("is in use", (*profiles).use),
+		RunE:    changeProfile("is now the current profile", (*profiles).use),
 	}
 }
 
@@ -224,9 +224,9 @@ func (p *profiles) use(name string) error {
 
 func profileDelete() *cobra.Command {
 	return &cobra.Command{
-		Use: "delete NAME", Short: "Delete a profile; the cluster is not touched", Args: cobra.ExactArgs(1),
+		Use: "delete NAME", Short: "Delete a profile without affecting its cluster", Args: cobra.ExactArgs(1),
 		Example: "  kvorum profile delete staging",
-		RunE:    changeProfile("is deleted", (*profiles).delete),
+		RunE:    changeProfile("deleted", (*profiles).delete),
 	}
 }
 
@@ -242,7 +242,7 @@ func (p *profiles) delete(name string) error {
 func profilePrint() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
-		Use: "print [NAME]", Short: "Show a profile, by default the one that commands use", Args: cobra.MaximumNArgs(1),
+		Use: "print [NAME]", Short: "Show a profile, by default the current one", Args: cobra.MaximumNArgs(1),
 		Example: "  kvorum profile print\n  kvorum profile print prod -o yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			all, err := readProfiles()
@@ -254,7 +254,7 @@ func profilePrint() *cobra.Command {
 				return err
 			}
 			if name == "" {
-				return errors.New("no profile is in use: commands ask " + defaultBrokers + "; make one with `kvorum profile create NAME --brokers HOST:PORT`")
+				return errors.New("no current profile, so commands connect to " + defaultBrokers + "; create one with `kvorum profile create NAME --brokers HOST:PORT`")
 			}
 			return out.print(cmd, p, [][]string{{"NAME", "BROKERS", "CONTROLLERS", "METRICS"},
 				{name, strings.Join(p.Brokers, ","), orDash(strings.Join(p.Controllers, ",")), orDash(strings.Join(p.Metrics, ","))}})

@@ -10,16 +10,15 @@ import (
 	"golang.org/x/term"
 )
 
-// progress tells people how far long work is, on the error output: nothing for
-// the first two seconds, then a line that is written over on a terminal and
-// repeated every ten seconds elsewhere, the last time when the work ends.
+// progress reports the progress of a long operation on stderr. It prints nothing for the first two seconds. After that, it overwrites one line on a
+// terminal. If stderr is not a terminal, it prints a line every ten seconds and a final line when the operation ends.
 type progress struct {
 	to       io.Writer
 	terminal bool
-	width    func() int // of the terminal, in columns; 0 is not known
+	width    func() int // terminal width in columns, or 0 if unknown
 	next     time.Time
 	shown    bool
-	// format and args are what was said last and is not shown.
+	// format and args are the latest update that has not been printed.
 	format string
 	args   []any
 }
@@ -29,8 +28,8 @@ func newProgress(cmd *cobra.Command) *progress {
 	return &progress{to: to, terminal: isTerminal(to), width: func() int { return columnsOf(to) }, next: time.Now().Add(2 * time.Second)}
 }
 
-// say shows a line if it is time.
-func (p *progress) say(format string, args ...any) {
+// update prints a progress line, unless it is too soon after the previous one.
+func (p *progress) update(format string, args ...any) {
 	now := time.Now()
 	if now.Before(p.next) {
 		p.format, p.args = format, args
@@ -39,7 +38,7 @@ func (p *progress) say(format string, args ...any) {
 	p.format = ""
 	if p.terminal {
 		p.next = now.Add(200 * time.Millisecond)
-		fmt.Fprint(p.to, "\r\x1b[K"+fitting(fmt.Sprintf(format, args...), p.width()))
+		fmt.Fprint(p.to, "\r\x1b[K"+truncateToWidth(fmt.Sprintf(format, args...), p.width()))
 	} else {
 		p.next = now.Add(10 * time.Second)
 		fmt.Fprintf(p.to, format+"\n", args...)
@@ -47,20 +46,20 @@ func (p *progress) say(format string, args ...any) {
 	p.shown = true
 }
 
-// hiding takes the line away from a terminal before something is printed in its place.
-type hiding struct {
+// progressClearingWriter is a writer that clears the progress line from the terminal before each write.
+type progressClearingWriter struct {
 	progress *progress
 	io.Writer
 }
 
-func (h *hiding) Write(b []byte) (int, error) {
+func (h *progressClearingWriter) Write(b []byte) (int, error) {
 	if h.progress.shown && h.progress.terminal {
 		fmt.Fprint(h.progress.to, "\r\x1b[K")
 	}
 	return h.Writer.Write(b)
 }
 
-// end takes the line away, or where lines stay shows the last state.
+// end clears the progress line on a terminal, or otherwise prints the final state.
 func (p *progress) end() {
 	switch {
 	case !p.shown:
@@ -71,8 +70,8 @@ func (p *progress) end() {
 	}
 }
 
-// fitting cuts a line to a terminal's width: what is wrapped cannot be written over.
-func fitting(line string, width int) string {
+// truncateToWidth truncates a line to the terminal's width, because a wrapped line cannot be overwritten.
+func truncateToWidth(line string, width int) string {
 	runes := []rune(line)
 	if width <= 1 || len(runes) < width {
 		return line
@@ -80,7 +79,7 @@ func fitting(line string, width int) string {
 	return string(runes[:width-2]) + "…"
 }
 
-// isTerminal reports whether a person looks at w.
+// isTerminal reports whether w is a terminal.
 func isTerminal(w any) bool {
 	f, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))

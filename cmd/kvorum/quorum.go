@@ -15,34 +15,36 @@ import (
 
 func quorumCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "quorum", Short: "Look at the controllers, add, remove and recover them, and back up what they know",
+		Use: "quorum", Short: "Inspect, resize, back up and recover the controller quorum",
 		Args: cobra.NoArgs, RunE: needSubcommand,
 	}
 	cmd.AddCommand(quorumStatus(), quorumChange(true), quorumChange(false), quorumRecover(), quorumBackup(), quorumRestore())
 	return cmd
 }
 
-// quorumChange is `quorum add`, or `quorum remove`.
+// quorumChange creates `kvorum quorum add` or `kvorum quorum remove`.
 func quorumChange(add bool) *cobra.Command {
 	var from controllerFlags
 	var dryRun bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "add ID...", Short: "Give controllers that follow the quorum a vote", Args: cobra.MinimumNArgs(1),
-		Long: "Add makes running controllers part of the quorum, one after the other, and waits until each has\n" +
-			"caught up. They have been formatted with `kvorum storage format --no-initial-controllers` and\n" +
-			"started: `kvorum quorum status` shows them as observers. Brokers need no restart.\n\n" +
-			"A quorum goes on while a majority of its controllers runs: 2 of 3, 3 of 5. After the first change\n" +
-			"controllers of releases before this one do not start in it.",
+		Use: "add ID...", Short: "Add controllers to the quorum as voters", Args: cobra.MinimumNArgs(1),
+		Long: "Add running controllers to the quorum as voters, one at a time, and wait for each to catch up. First\n" +
+			"format them with `kvorum storage format --no-initial-controllers` and start them, so that `kvorum\n" +
+			"quorum status` shows them as observers. The brokers do not need a restart.\n\n" +
+			"The quorum is available while a majority of its voters is running: 2 of 3, or 3 of 5. After the\n" +
+			"first membership change, releases without dynamic quorum support can no longer run these\n" +
+			"controllers.",
 		Example: "  kvorum quorum add 4 5 --dry-run\n  kvorum quorum add 4 5 --bootstrap-controller host1:9093,host2:9093",
 	}
 	if !add {
-		cmd.Use, cmd.Short = "remove ID...", "Take the votes of controllers, that run or are lost"
-		cmd.Long = "Remove takes controllers out of the quorum, one after the other. It refuses to when too few of the\n" +
-			"others run. A removed controller may be stopped then, and so may its machine; while it runs, it\n" +
-			"follows the others without a vote. One that does not run is also unregistered, from metadata.version\n" +
-			"4.4-IV2 on: run the command again after you have stopped a controller for good.\n\n" +
-			"One whose disk is lost and that is to come back is replaced instead: `kvorum storage replace-controller`."
+		cmd.Use, cmd.Short = "remove ID...", "Remove running or lost controllers from the quorum"
+		cmd.Long = "Remove controllers from the quorum, one at a time. The command fails if too few of the remaining\n" +
+			"controllers are running. A removed controller can be shut down, along with its machine. Until then,\n" +
+			"it continues as an observer.\n\n" +
+			"With metadata.version 4.4-IV2 or later, a controller that is not running is also unregistered. To\n" +
+			"unregister a removed controller, run the command again after you have stopped it permanently.\n\n" +
+			"To keep a controller whose disk is lost, use `kvorum storage replace-controller` instead."
 		cmd.Example = "  kvorum quorum remove 3 --dry-run\n  kvorum quorum remove 3"
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -54,7 +56,7 @@ func quorumChange(add bool) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		rows := [][]string{{"CONTROLLER", "DIRECTORY ID", "QUORUM AFTER IT", "RESULT"}}
+		rows := [][]string{{"CONTROLLER", "DIRECTORY ID", "RESULTING VOTERS", "RESULT"}}
 		for _, c := range changes {
 			rows = append(rows, changeRow(c))
 		}
@@ -66,18 +68,18 @@ func quorumChange(add bool) *cobra.Command {
 	return cmd
 }
 
-// changeQuorum adds or removes the controllers with these ids, each when the one before is done.
+// changeQuorum adds or removes the controllers with the given IDs, one at a time.
 func changeQuorum(ctx context.Context, access admin.Access, add bool, texts []string, dryRun bool) ([]*admin.VoterChange, error) {
 	var ids []kafka.NodeID
 	for _, text := range texts {
 		id, err := strconv.ParseInt(text, 10, 32)
 		if err != nil || id < 0 {
-			return nil, usageError(fmt.Sprintf("%q is not the id of a controller", text))
+			return nil, usageError(fmt.Sprintf("invalid controller ID %q", text))
 		}
 		ids = append(ids, kafka.NodeID(id))
 	}
-	patience := access.Timeout
-	access.Timeout = min(askTimeout, patience)
+	totalTimeout := access.Timeout
+	access.Timeout = min(controllerRequestTimeout, totalTimeout)
 	if dryRun {
 		return access.PlanVoterChanges(ctx, add, ids)
 	}
@@ -85,7 +87,7 @@ func changeQuorum(ctx context.Context, access admin.Access, add bool, texts []st
 	for _, id := range ids {
 		plan, err := access.PlanVoterChange(ctx, add, id)
 		if err == nil {
-			within, cancel := context.WithTimeout(ctx, patience)
+			within, cancel := context.WithTimeout(ctx, totalTimeout)
 			err = access.ChangeVoters(within, plan, !access.ThroughBrokers)
 			cancel()
 		}
@@ -103,7 +105,7 @@ func changeRow(c *admin.VoterChange) []string {
 	case c.Done && c.Unregisters:
 		result = "removed and unregistered"
 	case c.Done:
-		result = map[bool]string{true: "added", false: "removed: it may be stopped"}[c.Add]
+		result = map[bool]string{true: "added", false: "removed: safe to stop"}[c.Add]
 	case c.Unregisters:
 		result = "would be removed and unregistered"
 	}
@@ -118,10 +120,11 @@ func quorumStatus() *cobra.Command {
 	var from controllerFlags
 	var out output
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show the active controller and how far each copy of the metadata log is", Args: cobra.NoArgs,
-		Long: "Status exits with 2 if no controller is active or one of them is behind or gone.\n\n" +
-			"Through brokers it needs an active controller. If there is none, run it on a node with\n" +
-			"-c server.properties: it then connects to every controller and reports the state of each.",
+		Use: "status", Short: "Show the active controller and the lag of each metadata log replica", Args: cobra.NoArgs,
+		Long: "Show the active controller and the replication lag of each voter and observer.\n\n" +
+			"Through brokers, the command needs an active controller. If there is none, run it on a node with -c\n" +
+			"server.properties. It then connects to every controller and reports the state of each.\n\n" +
+			"Exits with status 2 if no controller is active, or if a controller is lagging or down.",
 		Example: "  kvorum quorum status\n  kvorum quorum status -b host1:9092\n  kvorum quorum status -c server.properties\n" +
 			"  kvorum quorum status --bootstrap-controller host1:9093,host2:9093 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -136,7 +139,7 @@ func quorumStatus() *cobra.Command {
 			now := time.Now()
 			if out.table() {
 				fmt.Fprintf(cmd.OutOrStdout(), "cluster %s, active controller %d, epoch %d, high watermark %d\n%s%s\n",
-					status.ClusterID, status.Leader, status.Epoch, status.HighWatermark, wayBack(status), leftBehind(status, now))
+					status.ClusterID, status.Leader, status.Epoch, status.HighWatermark, downgradeStatus(status), staleRegistrations(status, now))
 			}
 			rows := [][]string{{"NODE", "ROLE", "LOG END", "LAG", "LAST CAUGHT UP", "ADDRESS", "DIRECTORY ID"}}
 			for _, r := range status.Voters {
@@ -163,8 +166,8 @@ func quorumStatus() *cobra.Command {
 	return cmd
 }
 
-// wayBack says until when controllers can run by an earlier release again.
-func wayBack(s *admin.QuorumStatus) string {
+// downgradeStatus returns a line that states whether the controllers can still be downgraded to a release without dynamic quorum support.
+func downgradeStatus(s *admin.QuorumStatus) string {
 	switch {
 	case s.Changed == nil:
 		return ""
@@ -175,11 +178,11 @@ func wayBack(s *admin.QuorumStatus) string {
 	}
 }
 
-// leftBehind names the controllers that nobody has unregistered.
-func leftBehind(s *admin.QuorumStatus, now time.Time) string {
+// staleRegistrations returns a line for each controller that has left the quorum but is still registered.
+func staleRegistrations(s *admin.QuorumStatus, now time.Time) string {
 	var text strings.Builder
 	for _, id := range s.Left(now) {
-		fmt.Fprintf(&text, "controller %d has left and is still registered: `kvorum quorum remove %d` unregisters it\n", id, id)
+		fmt.Fprintf(&text, "controller %d has left the quorum but is still registered: unregister it with `kvorum quorum remove %d`\n", id, id)
 	}
 	return text.String()
 }

@@ -18,16 +18,18 @@ func quorumBackup() *cobra.Command {
 	var withoutSecrets bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "backup DIR", Short: "Copy the cluster's metadata to a directory", Args: cobra.ExactArgs(1),
-		Long: "Backup writes everything that the controllers have committed: topics, configs, access control entries,\n" +
-			"users and quotas, but no records. DIR must be new or empty. It has a snapshot, which Kafka's tools and\n" +
-			"`kvorum metadata` read, and backup.json, which says what is in it. Unless --without-secrets is given, it has\n" +
-			"hashed passwords and configs such as those of key stores. Its files are for their owner only: keep copies\n" +
-			"as you keep passwords.\n\nThe principal must be a super user or have CLUSTER_ACTION on the cluster.",
+		Use: "backup DIR", Short: "Back up the cluster metadata to a directory", Args: cobra.ExactArgs(1),
+		Long: "Back up all committed cluster metadata: topics, configs, ACLs, users and quotas. The backup does not\n" +
+			"include records. DIR must be empty or not exist.\n\n" +
+			"The backup consists of a metadata snapshot, which Kafka's tools and `kvorum metadata` can read, and\n" +
+			"a manifest, backup.json. Unless you use --without-secrets, it contains password hashes and sensitive\n" +
+			"configs such as keystore passwords. The files are readable only by their owner. Protect copies as\n" +
+			"you would protect passwords.\n\n" +
+			"The principal must be a super user or have CLUSTER_ACTION on the cluster.",
 		Example: "  kvorum quorum backup /backup/$(date +%F)\n  kvorum quorum backup /backup/$(date +%F) -b host1:9092\n" +
 			"  kvorum quorum backup /backup/$(date +%F) --bootstrap-controller host1:9093",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			w, err := from.waysFor(cmd, protocol.KeyReadMetadataLog, "")
+			w, err := from.routesFor(cmd, protocol.KeyReadMetadataLog, "")
 			if err != nil {
 				return err
 			}
@@ -42,7 +44,7 @@ func quorumBackup() *cobra.Command {
 		},
 	}
 	from.add(cmd, 30*time.Second)
-	cmd.Flags().BoolVar(&withoutSecrets, "without-secrets", false, "leave out users, delegation tokens and sensitive configs")
+	cmd.Flags().BoolVar(&withoutSecrets, "without-secrets", false, "exclude users, delegation tokens and sensitive configs")
 	out.add(cmd)
 	return cmd
 }
@@ -57,13 +59,15 @@ func quorumRestore() *cobra.Command {
 		kinds[i] = string(kind)
 	}
 	cmd := &cobra.Command{
-		Use: "restore DIR", Short: "Give a running cluster what it lacks of a backup's metadata", Args: cobra.ExactArgs(1),
-		Long: "Restore makes the users, access control entries, quotas, configs, and topics of a backup that the cluster\n" +
-			"does not have, which may be a new one. What is different there stays as it is, and nothing is deleted. Users\n" +
-			"keep their passwords, and topics begin empty. Configs of single brokers do not come back, nor do delegation\n" +
-			"tokens: whoever logs in can make new ones, and an old one would open a copy of the cluster, too.\n\n" +
-			"An item that already exists is reported as \"same\", \"different\" or \"not compared\". A user is different if the password\n" +
-			"was set after the backup. Sensitive configs are not compared, nor are passwords on Apache Kafka clusters.",
+		Use: "restore DIR", Short: "Restore missing metadata from a backup into a running cluster", Args: cobra.ExactArgs(1),
+		Long: "Create the users, ACLs, quotas, configs and topics in a backup that are missing from a running\n" +
+			"cluster, which can be a new cluster. Existing items are never changed or deleted. Users keep their\n" +
+			"passwords, and topics are created empty.\n\n" +
+			"Per-broker configs and delegation tokens are not restored. Users can create new tokens, and an old\n" +
+			"token would also grant access to a copy of the cluster.\n\n" +
+			"An item that already exists is reported as \"same\", \"different\" or \"not compared\". A user is\n" +
+			"different if the password was set after the backup. Sensitive configs are not compared, nor are\n" +
+			"passwords on Apache Kafka clusters.",
 		Example: "  kvorum quorum restore /backup/2026-01-31 --brokers host1:9092 --dry-run\n" +
 			"  kvorum quorum restore /backup/2026-01-31 --brokers host1:9092 --only topics",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -73,7 +77,7 @@ func quorumRestore() *cobra.Command {
 			}
 			for _, kind := range only {
 				if !slices.Contains(kinds, kind) {
-					return usageError(fmt.Sprintf("--only %q is none of %s", kind, strings.Join(kinds, ", ")))
+					return usageError(fmt.Sprintf("invalid --only %q: must be one of %s", kind, strings.Join(kinds, ", ")))
 				}
 				chosen = append(chosen, admin.RestoredKind(kind))
 			}
@@ -95,14 +99,14 @@ func quorumRestore() *cobra.Command {
 					err = printed
 				}
 				if err == nil && failed > 0 {
-					err = fmt.Errorf("%d of %d were not restored", failed, len(items))
+					err = fmt.Errorf("%d of %d items were not restored", failed, len(items))
 				}
 				return err
 			})
 		},
 	}
 	to.add(cmd)
-	cmd.Flags().StringSliceVar(&only, "only", nil, "restore these alone, separated by commas: "+strings.Join(kinds, ", "))
+	cmd.Flags().StringSliceVar(&only, "only", nil, "restore only these comma-separated kinds: "+strings.Join(kinds, ", "))
 	addDryRun(cmd, &dryRun)
 	out.add(cmd)
 	return cmd

@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestRestore gives a cluster what it lacks of a backup, and nothing twice. The backup is of Apache's
+// TestRestore checks that restore creates the missing items of a backup, and that a second run creates nothing. The backup contains Apache Kafka
 // metadata.
 func TestRestore(t *testing.T) {
 	const checkpoint = "00000000000000000267-0000000001.checkpoint"
@@ -19,7 +19,7 @@ func TestRestore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer m.Close() // only read
+	defer m.Close() // opened read-only
 	state, err := m.StateAt(admin.EndOfLog)
 	if err != nil {
 		t.Fatal(err)
@@ -45,27 +45,28 @@ func TestRestore(t *testing.T) {
 	}
 	planned, text := states("--dry-run")
 	if planned["missing"] == 0 || planned["restored"] > 0 {
-		t.Fatalf("the plan is %v:\n%s", planned, text)
+		t.Fatalf("dry run: got %v:\n%s", planned, text)
 	}
 	done, text := states()
 	if done["restored"] == 0 || done["missing"] > 0 || !strings.Contains(strings.Join(strings.Fields(text), " "), "users carol restored") {
-		t.Errorf("%v is done:\n%s", done, text)
+		t.Errorf("restore: got %v:\n%s", done, text)
 	}
 	for _, want := range []string{"configs group ", "configs client-metrics "} {
 		if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
-			t.Errorf("no %q in\n%s", want, text)
+			t.Errorf("%q not found in\n%s", want, text)
 		}
 	}
 	again, text := states()
 	if again["same"]+again["different"] != done["restored"]+done["same"]+done["different"] || again["restored"] > 0 {
-		t.Errorf("again: %v after %v:\n%s", again, done, text)
+		t.Errorf("second restore: got %v after %v:\n%s", again, done, text)
 	}
 
 	if err := os.Truncate(filepath.Join(dir, checkpoint), 3000); err != nil {
 		t.Fatal(err)
 	}
-	if r := kvorum(t, "quorum", "restore", dir, "-b", broker); r.code != exitError || !strings.Contains(r.stderr, "is not what the backup has written") {
-		t.Errorf("a damaged backup: %+v", r)
+	if r := kvorum(t, "quorum", "restore", dir, "-b", broker); r.code != exitError ||
+		!strings.Contains(r.stderr, "is unreadable or does not match the backup's checksum") {
+		t.Errorf("a corrupt backup: %+v", r)
 	}
 }
 

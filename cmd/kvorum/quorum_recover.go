@@ -15,7 +15,7 @@ import (
 func quorumRecover() *cobra.Command {
 	var from brokerFlags
 	cmd := &cobra.Command{
-		Use: "recover", Short: "Begin a new quorum with what brokers know, when most controllers are lost for good",
+		Use: "recover", Short: "Recover the quorum after a majority of controllers is permanently lost",
 		Args: cobra.NoArgs, RunE: needSubcommand,
 	}
 	from.addFor(cmd, 5*time.Second)
@@ -23,32 +23,36 @@ func quorumRecover() *cobra.Command {
 	return cmd
 }
 
-// quorumRecovery is `quorum recover plan`, or `quorum recover execute`.
+// quorumRecovery creates `kvorum quorum recover plan` or `kvorum quorum recover execute`.
 func quorumRecovery(from *brokerFlags, execute bool) *cobra.Command {
 	var r admin.Recovery
 	var lost []int32
 	var out output
 	cmd := &cobra.Command{
-		Use: "plan [COPY...]", Short: "Show what a new quorum would begin with, and who may know more",
-		Long: "Plan has the broker that knows most give its copy of the cluster's metadata, and asks all brokers\n" +
-			"whether they know more. It changes nothing. Copies can be named, too, and have to be where no broker of\n" +
-			"kvorum's answers. Then --brokers is left out. A copy is\n\n" +
-			"  - the log directory of a controller that is left, and stopped; it can go on with its directory\n" +
-			"  - the log directory of a broker that is stopped, or of one of Apache's, which may run\n" +
-			"  - a file __cluster_metadata-0/*.checkpoint, under its own name\n" +
+		Use: "plan [COPY...]", Short: "Show the metadata that a recovered quorum would start from, and what may be lost",
+		Long: "Plan a quorum recovery without changing anything. The command fetches the cluster metadata from the\n" +
+			"most up-to-date broker, and checks whether any broker has later metadata.\n\n" +
+			"You can also specify copies of the metadata on disk. If no kvorum broker responds, you must specify\n" +
+			"copies and omit --brokers. A copy is one of:\n\n" +
+			"  - the log directory of a surviving, stopped controller, which can keep using the directory\n" +
+			"  - the log directory of a stopped kvorum broker, or of an Apache Kafka broker, which may be running\n" +
+			"  - a __cluster_metadata-0/*.checkpoint file, under its original name\n" +
 			"  - a directory written by `kvorum quorum backup`\n\n" +
-			"Also name the log directory of every stopped node that has lost its metadata log but still has its\n" +
-			"partitions. The node keeps them, and the new quorum elects the replicas with the most complete logs.",
+			"Also specify the log directory of every stopped node that has lost its metadata log but still has\n" +
+			"its partitions. The node keeps them, and the new quorum elects the replicas with the most complete\n" +
+			"logs.",
 		Example: "  kvorum quorum recover plan --brokers host1:9092,host2:9092\n" +
 			"  kvorum quorum recover plan --cluster-id ID /var/lib/kafka/logs\n" +
 			"  kvorum quorum recover plan backup node-1/data node-2/data node-3/data",
 	}
 	if execute {
-		cmd.Use, cmd.Short = "execute [COPY...] --to DIR", "Write what the controllers of a new quorum begin with"
-		cmd.Long = "Execute does what plan says. First the brokers promise to follow neither the old controllers nor\n" +
-			"another recovery. Then it writes a directory for each controller, DIR/1, DIR/2 and so on. Copy DIR to\n" +
-			"the controllers' machines, and format each of them with `kvorum storage format --import`, which takes all\n" +
-			"of these directories. Brokers go on without a restart. After a failure run it again with the same DIR."
+		cmd.Use, cmd.Short = "execute [COPY...] --to DIR", "Execute a quorum recovery and write the metadata for the new controllers"
+		cmd.Long = "Execute the recovery that `kvorum quorum recover plan` shows. First, each broker makes a recovery\n" +
+			"promise to follow neither the old controllers nor another recovery. Then the command writes one\n" +
+			"directory per controller: DIR/1, DIR/2 and so on.\n\n" +
+			"Copy DIR to each controller's machine, and format the controller with\n" +
+			"`kvorum storage format --import`, passing all of these directories. The brokers do not need a\n" +
+			"restart. If the command fails, run it again with the same DIR."
 		cmd.Example = "  kvorum quorum recover execute --brokers host1:9092 --to /tmp/new\n" +
 			"  kvorum storage format -c server.properties --import /tmp/new/1 --import /tmp/new/2 --import /tmp/new/3"
 	}
@@ -75,14 +79,14 @@ func quorumRecovery(from *brokerFlags, execute bool) *cobra.Command {
 		return plan.Refusal()
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&r.ClusterID, "cluster-id", "t", "", "id of the cluster, where no broker and no copy says it")
+	flags.StringVarP(&r.ClusterID, "cluster-id", "t", "", "cluster ID, if no broker or copy provides it")
 	flags.StringVarP(&r.Controllers, "initial-controllers", "I", "",
-		"controllers of the new quorum, as ID@HOST:PORT:DIRECTORY-ID,... (default: the old ids and addresses)")
-	flags.StringVar(&r.Take, "take", "", "take this copy though others know more; the plan says what is lost")
-	flags.Int32SliceVar(&lost, "lost", nil, "ids of brokers that do not answer and are not waited for, separated by commas")
+		"controllers of the new quorum, as ID@HOST:PORT:DIRECTORY-ID,... (default: the old IDs and addresses)")
+	flags.StringVar(&r.Take, "take", "", "recover from this copy even if later metadata exists; the plan shows what is lost")
+	flags.Int32SliceVar(&lost, "lost", nil, "comma-separated IDs of unresponsive brokers to treat as lost instead of waiting for them")
 	out.add(cmd)
 	if execute {
-		flags.StringVar(&r.To, "to", "", "directory to write; it must be new or empty, or that of a recovery that was interrupted")
+		flags.StringVar(&r.To, "to", "", "output directory, which must be empty, not exist, or belong to an interrupted recovery")
 		must(cmd.MarkFlagRequired("to"))
 	}
 	return cmd
@@ -90,7 +94,7 @@ func quorumRecovery(from *brokerFlags, execute bool) *cobra.Command {
 
 func quorumRecoverShow(from *brokerFlags) *cobra.Command {
 	return recoveryStates(from, &cobra.Command{
-		Use: "show", Short: "Show what each broker knows, and in which recovery it takes part", Args: cobra.NoArgs,
+		Use: "show", Short: "Show each broker's metadata offset and the recovery it takes part in", Args: cobra.NoArgs,
 		Example: "  kvorum quorum recover show --brokers host1:9092",
 	}, func(ctx context.Context, access admin.Access, _ []string) ([]admin.RecoveryState, error) {
 		return access.RecoveryStates(ctx)
@@ -99,10 +103,11 @@ func quorumRecoverShow(from *brokerFlags) *cobra.Command {
 
 func quorumRecoverAbort(from *brokerFlags) *cobra.Command {
 	return recoveryStates(from, &cobra.Command{
-		Use: "abort DIR|ID", Short: "Give up a recovery", Args: cobra.ExactArgs(1),
-		Long: "Abort lets the brokers take part in another recovery, or follow the old controllers again, if those are\n" +
-			"back. Controllers that the recovery has made are never followed. It takes the directory that execute was\n" +
-			"given, or the recovery's id, which show tells.",
+		Use: "abort DIR|ID", Short: "Abort a quorum recovery", Args: cobra.ExactArgs(1),
+		Long: "Abort a quorum recovery. The brokers can then take part in another recovery, or follow the old\n" +
+			"controllers if those return. They never follow controllers created by the aborted recovery.\n\n" +
+			"Specify the directory that was passed to execute, or the recovery ID from\n" +
+			"`kvorum quorum recover show`.",
 		Example: "  kvorum quorum recover abort /tmp/new --brokers host1:9092",
 	}, func(ctx context.Context, access admin.Access, args []string) ([]admin.RecoveryState, error) {
 		id, err := kafka.ParseUUID(args[0])
@@ -115,20 +120,20 @@ func quorumRecoverAbort(from *brokerFlags) *cobra.Command {
 	})
 }
 
-// recoveryStates completes a command that asks every broker.
+// recoveryStates sets up cmd to query every broker and print its recovery state.
 func recoveryStates(from *brokerFlags, cmd *cobra.Command,
-	ask func(context.Context, admin.Access, []string) ([]admin.RecoveryState, error)) *cobra.Command {
+	query func(context.Context, admin.Access, []string) ([]admin.RecoveryState, error)) *cobra.Command {
 	var out output
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		access, err := from.access(cmd)
 		if err != nil {
 			return err
 		}
-		states, err := ask(cmd.Context(), access, args)
+		states, err := query(cmd.Context(), access, args)
 		if err != nil {
 			return err
 		}
-		rows := [][]string{{"BROKER", "ADDRESS", "LOG END", "EPOCH", "LAST CONTROLLER", "RECOVERY"}}
+		rows := [][]string{{"BROKER", "ADDRESS", "LOG END", "EPOCH", "LAST CONTROLLER CONTACT", "RECOVERY"}}
 		for _, s := range states {
 			row := []string{fmt.Sprint(s.ID), s.Address, offsetText(s.EndOffset), fmt.Sprint(s.LastEpoch),
 				(time.Duration(s.SilentMs) * time.Millisecond).String() + " ago", "-"}
@@ -151,7 +156,7 @@ func recoveryCopies(p *admin.RecoveryPlan) [][]string {
 	for _, c := range p.Copies {
 		taken := ""
 		if c.Path == p.TakenFrom {
-			taken = "taken"
+			taken = "selected"
 		}
 		rows = append(rows, []string{c.Path, offsetText(c.EndOffset), fmt.Sprint(c.LastEpoch),
 			time.UnixMilli(c.LastChangeMs).Format(time.RFC3339), taken})
@@ -160,16 +165,16 @@ func recoveryCopies(p *admin.RecoveryPlan) [][]string {
 }
 
 func recoveryBrokers(p *admin.RecoveryPlan) [][]string {
-	rows := [][]string{{"BROKER", "KNOWS UP TO", "STATE"}}
+	rows := [][]string{{"BROKER", "METADATA OFFSET", "STATE"}}
 	for _, b := range p.Brokers {
-		state := "answers"
+		state := "responding"
 		switch {
 		case b.Stopped():
 			state = b.Why
 		case b.Why != "" && b.Fenced:
-			state = "was gone before the controllers: " + b.Why
+			state = "fenced before the controllers were lost: " + b.Why
 		case b.Why != "":
-			state = "does not answer: " + b.Why
+			state = "not responding: " + b.Why
 		}
 		rows = append(rows, []string{fmt.Sprint(b.ID), offsetText(b.Offset), state})
 	}
@@ -189,19 +194,19 @@ func recoveryRows(p *admin.RecoveryPlan) [][]string {
 		{"new log", fmt.Sprintf("from offset %d, epochs above %d", p.NewOffset, p.NewEpoch)},
 	}
 	if p.LastAnswerMs > 0 {
-		rows = append(rows, []string{"not known", "what the controllers have decided after " + time.UnixMilli(p.LastAnswerMs).Format(time.RFC3339Nano) +
-			", when they answered a broker last"})
+		rows = append(rows, []string{"unknown", "any changes that the controllers committed after " + time.UnixMilli(p.LastAnswerMs).Format(time.RFC3339Nano) +
+			", when they last responded to a broker"})
 	}
 	if p.Moved > 0 {
-		rows = append(rows, []string{"new leaders", fmt.Sprintf("%d partitions, whose leaders are lost, are led by the longest log", p.Moved)})
+		rows = append(rows, []string{"new leaders", fmt.Sprintf("%d partitions whose leader is lost get the replica with the longest log as leader", p.Moved)})
 	}
 	if p.Deferred > 0 {
 		rows = append(rows, []string{"elections",
-			fmt.Sprintf("%d partitions get the leader with the most complete log once their remaining replicas run", p.Deferred)})
+			fmt.Sprintf("%d partitions get the replica with the most complete log as leader once their remaining replicas are running", p.Deferred)})
 	}
 	for _, id := range p.Unverified {
-		rows = append(rows, []string{"not verified", fmt.Sprintf("this plan assumes that broker %d still has its partitions, although the named "+
-			"directories hold none; if they are lost, add %d to --lost to see which partitions are affected", id, id)})
+		rows = append(rows, []string{"not verified", fmt.Sprintf("this plan assumes that broker %d still has its partitions, although the specified directories "+
+			"hold none; if they are lost, add %d to --lost to see which partitions are affected", id, id)})
 	}
 	if len(p.Stray) > 0 {
 		rows = append(rows, []string{"stray", someOf(p.Stray) + ": the copy does not assign them to the broker, which renames their directories to *-stray"})
@@ -210,11 +215,11 @@ func recoveryRows(p *admin.RecoveryPlan) [][]string {
 		rows = append(rows, []string{"no secrets", "the backup has no users, delegation tokens or sensitive configs; they must be created again"})
 	}
 	if len(p.Doubtful) > 0 {
-		rows = append(rows, []string{"in doubt", someOf(p.Doubtful) + ": a broker that does not answer may have taken records alone"})
+		rows = append(rows, []string{"in doubt", someOf(p.Doubtful) + ": an unresponsive broker may have accepted records that no other replica has"})
 	}
 	if len(p.Offline) > 0 {
 		rows = append(rows, []string{"no leader", someOf(p.Offline) +
-			": they wait for the lost replicas, or for `kvorum partitions elect --unclean --topics TOPIC`"})
+			": offline until the lost replicas return or you run `kvorum partitions elect --unclean --topics TOPIC`"})
 	}
 	for _, dir := range p.Written {
 		rows = append(rows, []string{"written", dir})
@@ -222,7 +227,7 @@ func recoveryRows(p *admin.RecoveryPlan) [][]string {
 	return rows
 }
 
-// someOf names partitions, and counts them where they are many.
+// someOf lists partitions, or gives their number and a sample if there are many.
 func someOf(names []string) string {
 	const shown = 5
 	if len(names) <= shown {
@@ -231,12 +236,12 @@ func someOf(names []string) string {
 	return fmt.Sprintf("%d partitions, such as %s", len(names), strings.Join(names[:shown], ", "))
 }
 
-// recoveryLost has a row for each thing that is lost with what is not taken.
+// recoveryLost returns one row for each metadata item that is lost because a later copy is not used.
 func recoveryLost(p *admin.RecoveryPlan) [][]string {
 	if len(p.Lost) == 0 {
 		return nil
 	}
-	rows := [][]string{{"LOST", "IT WAS", "IT WILL BE"}}
+	rows := [][]string{{"LOST", "BEFORE", "AFTER RECOVERY"}}
 	text := func(value *string) string {
 		if value == nil {
 			return "-"

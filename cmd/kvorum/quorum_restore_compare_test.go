@@ -17,7 +17,7 @@ func TestRestoreReportsChangedResources(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer m.Close() // only read
+	defer m.Close() // opened read-only
 	backup, err := m.StateAt(admin.EndOfLog)
 	if err != nil {
 		t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestQuorumThroughBrokers: a profile that names brokers alone is enough to look at the quorum.
+// TestQuorumThroughBrokers checks that a profile with only brokers is enough for the quorum commands.
 func TestQuorumThroughBrokers(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv(profileVariable, "")
@@ -18,7 +18,7 @@ func TestQuorumThroughBrokers(t *testing.T) {
 	if r := kvorum(t, "migrate", "status"); r.code != exitUnhealthy || !strings.Contains(r.stderr, "no migration is configured") {
 		t.Errorf("%+v", r)
 	}
-	if r := kvorum(t, "quorum", "remove", "1"); r.code != exitError || !strings.Contains(r.stderr, "the only one") {
+	if r := kvorum(t, "quorum", "remove", "1"); r.code != exitError || !strings.Contains(r.stderr, "the only voter") {
 		t.Errorf("%+v", r)
 	}
 }

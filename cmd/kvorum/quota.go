@@ -16,72 +16,74 @@ import (
 func quotaCommand() *cobra.Command {
 	var flags brokerFlags
 	cmd := &cobra.Command{
-		Use: "quota", Short: "Limit what users, clients and addresses may use", Args: cobra.NoArgs, RunE: needSubcommand,
-		Long: "Brokers slow down who uses more than a quota. Each broker counts for itself. Of several quotas the\n" +
-			"one for a user and a client together counts first, then that of the user, then that of the client.",
+		Use: "quota", Short: "Manage quotas for users, client IDs and IP addresses", Args: cobra.NoArgs, RunE: needSubcommand,
+		Long: "Manage quotas for users, client IDs and IP addresses. Brokers throttle clients that exceed a quota,\n" +
+			"and each broker enforces quotas independently.\n\n" +
+			"If several quotas match, a quota for both the user and the client ID takes precedence, then the\n" +
+			"user's quota, then the client ID's quota.",
 	}
 	flags.add(cmd)
 	cmd.AddCommand(quotaSet(&flags), quotaList(&flags), quotaDelete(&flags))
 	return cmd
 }
 
-// quotaOf are the flags that say whom a quota is for.
-type quotaOf struct {
+// quotaEntityFlags holds the flags that select a quota entity.
+type quotaEntityFlags struct {
 	admin.QuotaEntity
 	defaults []string
 }
 
-func (q *quotaOf) add(cmd *cobra.Command) {
+func (q *quotaEntityFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&q.User, "user", "", "name of a user, without User:")
-	flags.StringVar(&q.ClientID, "client", "", "client.id that clients give themselves")
-	flags.StringVar(&q.IP, "ip", "", "address that clients connect from")
-	flags.StringSliceVar(&q.defaults, "default", nil, "each user, client or ip that has no quota of its own")
+	flags.StringVar(&q.User, "user", "", "user name, without the User: prefix")
+	flags.StringVar(&q.ClientID, "client", "", "client ID (client.id)")
+	flags.StringVar(&q.IP, "ip", "", "client IP address")
+	flags.StringSliceVar(&q.defaults, "default", nil, "select the default quota for user, client or ip, which applies to entities without their own quota")
 }
 
-// settle reads the defaults.
-func (q *quotaOf) settle() error {
+// resolve applies --default and validates the entity.
+func (q *quotaEntityFlags) resolve() error {
 	fields := map[string]*string{"user": &q.User, "client": &q.ClientID, "ip": &q.IP}
 	for _, name := range q.defaults {
 		field := fields[name]
 		switch {
 		case field == nil:
-			return usageError(fmt.Sprintf("--default %q is none of user, client and ip", name))
+			return usageError(fmt.Sprintf("invalid --default %q: must be user, client or ip", name))
 		case *field != "":
-			return usageError(fmt.Sprintf("--default %s and --%s %s exclude each other", name, name, *field))
+			return usageError(fmt.Sprintf("--default %s and --%s %s cannot be used together", name, name, *field))
 		}
 		*field = admin.DefaultQuota
 	}
 	if q.IP != "" && q.User+q.ClientID != "" {
-		return usageError("a quota is for an address, or for users and clients")
+		return usageError("an IP address quota cannot be combined with a user or client ID")
 	}
 	return nil
 }
 
-// some is settle where a quota changes.
-func (q *quotaOf) some() error {
-	if err := q.settle(); err != nil {
+// requireEntity is like resolve, but requires an entity. Commands that change a quota use it.
+func (q *quotaEntityFlags) requireEntity() error {
+	if err := q.resolve(); err != nil {
 		return err
 	}
 	if q.QuotaEntity == (admin.QuotaEntity{}) {
-		return usageError("say whom it is for: --user, --client, --ip or --default")
+		return usageError("specify a quota entity: --user, --client, --ip or --default")
 	}
 	return nil
 }
 
-// limits are the keys of quotas, and what their values are.
+// limits lists the quota keys and their descriptions.
 var limits = []struct {
 	key, of string
-	rate    bool // in bytes
+	rate    bool // the value is in bytes per second
 }{
-	{"producer_byte_rate", "bytes a second that are written", true},
-	{"consumer_byte_rate", "bytes a second that are read", true},
-	{"request_percentage", "time of request threads, 100 for all of one", false},
-	{"controller_mutation_rate", "partitions a second that are created or deleted", false},
-	{"connection_creation_rate", "connections a second, of addresses", false},
+	{"producer_byte_rate", "produce throughput, in bytes per second", true},
+	{"consumer_byte_rate", "fetch throughput, in bytes per second", true},
+	{"request_percentage", "request handler time, where 100 is one full thread", false},
+	{"controller_mutation_rate", "partitions created or deleted per second", false},
+	{"connection_creation_rate", "new connections per second (IP addresses only)", false},
 }
 
-// limitNames are the keys, with what stands after them.
+// limitNames returns the quota keys, each followed by the suffix after.
 func limitNames(after string) []string {
 	names := make([]string, len(limits))
 	for i, l := range limits {
@@ -98,9 +100,9 @@ func limitsHelp() string {
 	return strings.TrimSuffix(text.String(), "\n")
 }
 
-// readLimits reads LIMIT=VALUE, of which rates may have a unit.
-func readLimits(words []string) (map[string]float64, error) {
-	values, err := keyValues(words)
+// readLimits parses LIMIT=VALUE arguments. Byte rates may have a unit.
+func readLimits(args []string) (map[string]float64, error) {
+	values, err := keyValues(args)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +110,7 @@ func readLimits(words []string) (map[string]float64, error) {
 	for key, text := range values {
 		i := slices.Index(limitNames(""), key)
 		if i < 0 {
-			return nil, usageError(fmt.Sprintf("%s is none of %s", key, strings.Join(limitNames(""), ", ")))
+			return nil, usageError(fmt.Sprintf("unknown limit %s: must be one of %s", key, strings.Join(limitNames(""), ", ")))
 		}
 		if limits[i].rate {
 			var rate byteRate
@@ -117,26 +119,26 @@ func readLimits(words []string) (map[string]float64, error) {
 			}
 			found[key] = float64(rate)
 		} else if found[key], err = strconv.ParseFloat(text, 64); err != nil || !(found[key] > 0) {
-			return nil, usageError(fmt.Sprintf("%s=%s: want a number above 0", key, text))
+			return nil, usageError(fmt.Sprintf("%s=%s: expected a positive number", key, text))
 		}
 	}
 	return found, nil
 }
 
 func quotaSet(flags *brokerFlags) *cobra.Command {
-	var of quotaOf
+	var of quotaEntityFlags
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "set LIMIT=VALUE...", Short: "Set limits of a quota; others stay as they are", Args: cobra.MinimumNArgs(1),
-		Long: "The limits are\n\n" + limitsHelp(),
+		Use: "set LIMIT=VALUE...", Short: "Set limits of a quota", Args: cobra.MinimumNArgs(1),
+		Long: "Set limits of a quota. Its other limits are unchanged. The available limits are:\n\n" + limitsHelp(),
 		Example: "  kvorum quota set --user orders producer_byte_rate=10MB consumer_byte_rate=20MB\n" +
 			"  kvorum quota set --default user --client batch request_percentage=50\n" +
 			"  kvorum quota set --ip 10.0.0.7 connection_creation_rate=5 --dry-run",
-		RunE: func(cmd *cobra.Command, words []string) error {
-			if err := of.some(); err != nil {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := of.requireEntity(); err != nil {
 				return err
 			}
-			values, err := readLimits(words)
+			values, err := readLimits(args)
 			if err != nil {
 				return err
 			}
@@ -144,7 +146,7 @@ func quotaSet(flags *brokerFlags) *cobra.Command {
 				if err := c.AlterQuota(ctx, of.QuotaEntity, values, nil, dryRun); err != nil {
 					return err
 				}
-				if err := say(cmd, dryRun, "set "+strings.Join(words, " "), strings.Join(words, " ")+" is set", []string{of.String()}); err != nil || !dryRun {
+				if err := reportResult(cmd, dryRun, "set "+strings.Join(args, " "), strings.Join(args, " ")+" is set", []string{of.String()}); err != nil || !dryRun {
 					return err
 				}
 				old, err := limitsOf(ctx, c, of.QuotaEntity)
@@ -161,13 +163,13 @@ func quotaSet(flags *brokerFlags) *cobra.Command {
 }
 
 func quotaList(flags *brokerFlags) *cobra.Command {
-	var of quotaOf
+	var of quotaEntityFlags
 	var out output
 	cmd := &cobra.Command{
 		Use: "list", Short: "List quotas", Args: cobra.NoArgs,
 		Example: "  kvorum quota list\n  kvorum quota list --user orders\n  kvorum quota list --default client -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := of.settle(); err != nil {
+			if err := of.resolve(); err != nil {
 				return err
 			}
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -181,7 +183,7 @@ func quotaList(flags *brokerFlags) *cobra.Command {
 						rows = append(rows, []string{orDash(q.User), orDash(q.ClientID), orDash(q.IP), key, limitText(new(q.Limits[key]))})
 					}
 				}
-				return out.printOr(cmd, "there are no such quotas", quotas, rows)
+				return out.printOr(cmd, "no matching quotas found", quotas, rows)
 			})
 		},
 	}
@@ -191,13 +193,13 @@ func quotaList(flags *brokerFlags) *cobra.Command {
 }
 
 func quotaDelete(flags *brokerFlags) *cobra.Command {
-	var of quotaOf
+	var of quotaEntityFlags
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "delete [LIMIT]...", Short: "Remove limits of a quota, or all of them",
+		Use: "delete [LIMIT]...", Short: "Delete some or all limits of a quota",
 		Example: "  kvorum quota delete --user orders\n  kvorum quota delete --default user producer_byte_rate --dry-run",
 		RunE: func(cmd *cobra.Command, keys []string) error {
-			if err := of.some(); err != nil {
+			if err := of.requireEntity(); err != nil {
 				return err
 			}
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -212,7 +214,7 @@ func quotaDelete(flags *brokerFlags) *cobra.Command {
 				if err := c.AlterQuota(ctx, of.QuotaEntity, nil, gone, dryRun); err != nil {
 					return err
 				}
-				if err := say(cmd, dryRun, "remove "+strings.Join(gone, " "), strings.Join(gone, " ")+" removed", []string{of.String()}); err != nil || !dryRun {
+				if err := reportResult(cmd, dryRun, "remove "+strings.Join(gone, " "), strings.Join(gone, " ")+" removed", []string{of.String()}); err != nil || !dryRun {
 					return err
 				}
 				return writeTable(cmd.OutOrStdout(), limitTable(gone, old, nil))
@@ -224,7 +226,7 @@ func quotaDelete(flags *brokerFlags) *cobra.Command {
 	return cmd
 }
 
-// limitTable shows limits before and after a change.
+// limitTable returns a table of old and new limits.
 func limitTable(keys []string, before, after map[string]float64) [][]string {
 	changes := make([]admin.ConfigChange, len(keys))
 	text := func(limits map[string]float64, key string) *string {
@@ -240,7 +242,7 @@ func limitTable(keys []string, before, after map[string]float64) [][]string {
 	return changeTable(changes)
 }
 
-// limitsOf are the limits that a quota has; none: there is no such quota.
+// limitsOf returns the limits of an entity's quota, or nil if it has no quota.
 func limitsOf(ctx context.Context, c *admin.Cluster, of admin.QuotaEntity) (map[string]float64, error) {
 	quotas, err := c.Quotas(ctx, of)
 	if err != nil {
@@ -254,18 +256,18 @@ func limitsOf(ctx context.Context, c *admin.Cluster, of admin.QuotaEntity) (map[
 	return nil, nil
 }
 
-// chosenLimits are those of some keys, each of which must be there, or all.
-func chosenLimits(of admin.QuotaEntity, there map[string]float64, keys []string) ([]string, error) {
+// chosenLimits returns keys after checking that each one is set. If keys is empty, it returns all keys that are set.
+func chosenLimits(of admin.QuotaEntity, existing map[string]float64, keys []string) ([]string, error) {
 	for _, key := range keys {
-		if _, ok := there[key]; !ok {
-			return nil, fmt.Errorf("the quota of %s has no %s: `kvorum quota list` shows what there is", of, key)
+		if _, ok := existing[key]; !ok {
+			return nil, fmt.Errorf("the quota for %s has no %s limit: list the quotas with `kvorum quota list`", of, key)
 		}
 	}
 	switch {
-	case len(there) == 0:
-		return nil, fmt.Errorf("there is no quota of %s: `kvorum quota list` shows those there are", of)
+	case len(existing) == 0:
+		return nil, fmt.Errorf("quota for %s not found: list the quotas with `kvorum quota list`", of)
 	case len(keys) == 0:
-		return slices.Sorted(maps.Keys(there)), nil
+		return slices.Sorted(maps.Keys(existing)), nil
 	}
 	return keys, nil
 }

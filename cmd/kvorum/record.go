@@ -9,17 +9,20 @@ import (
 	"kvorum/admin"
 )
 
-// formatHelp is the part of the record format that produce and consume share.
-const formatHelp = "%t topic, %p partition, %o offset, %k key, %v value, %h{...} headers (%k and %v inside),\n" +
-	"%d timestamp, %T %K %V %H their lengths or number, \\n \\t \\xNN, %% for a percent sign;\n" +
-	"%v{hex}, %v{base64} and %K{big32} change how a text or a number is written"
+// formatHelp describes the record format placeholders that produce and consume share.
+const formatHelp = "Format placeholders:\n\n" +
+	"  %t topic    %p partition    %o offset    %d timestamp    %k key    %v value\n" +
+	"  %h{...}       headers; use %k and %v inside the braces\n" +
+	"  %T %K %V %H   length of the topic, key and value, and the number of headers\n" +
+	"  \\n \\t \\xNN    escape sequences; %% is a literal percent sign\n\n" +
+	"Modifiers such as %v{hex}, %v{base64} and %K{big32} change how a string or a number is encoded."
 
 func appendJSON(b []byte, r *kgo.Record) ([]byte, error) {
 	text, err := json.Marshal(admin.RecordOf(r))
 	return append(append(b, text...), '\n'), err
 }
 
-// recordFormat writes records as a layout says, or as JSON.
+// recordFormat returns a function that formats records according to layout, or as JSON.
 func recordFormat(flag, layout string) (func([]byte, *kgo.FetchPartition, *kgo.Record) ([]byte, error), error) {
 	if layout == jsonForm {
 		return func(b []byte, _ *kgo.FetchPartition, r *kgo.Record) ([]byte, error) { return appendJSON(b, r) }, nil

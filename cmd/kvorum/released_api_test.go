@@ -12,15 +12,14 @@ import (
 	"testing"
 )
 
-// TestReleasedPackagesCompileWithWhatUsesThem: the packages that other programs import have every exported name, with
-// the types that it had.
-func TestReleasedPackagesCompileWithWhatUsesThem(t *testing.T) {
+// TestReleasedGoAPIIsUnchanged checks that the public packages still have every exported name of earlier releases, with the same type.
+func TestReleasedGoAPIIsUnchanged(t *testing.T) {
 	for _, dir := range []string{"admin", "broker/kvorumtest"} {
 		released(t, path.Base(dir)+".txt", 0, func() []string { return exported(t, filepath.Join("..", "..", dir)) })
 	}
 }
 
-// api collects the exported declarations of a package, one a line.
+// api collects the exported declarations of a package, one per line.
 type api struct {
 	set   *token.FileSet
 	lines []string
@@ -49,11 +48,11 @@ func exported(t *testing.T, dir string) []string {
 	return a.lines
 }
 
-// nameByPath puts the import path in the place of a package's name, which is a file's own affair.
+// nameByPath replaces package names with import paths, because each file can choose its own name for an import.
 func nameByPath(file *ast.File) {
 	paths := map[string]string{}
 	for _, i := range file.Imports {
-		is, _ := strconv.Unquote(i.Path.Value) // the parser has seen to it
+		is, _ := strconv.Unquote(i.Path.Value) // the parser has validated it
 		name := path.Base(is)
 		if i.Name != nil {
 			name = i.Name.Name
@@ -111,7 +110,7 @@ func (a *api) typeSpec(spec *ast.TypeSpec) {
 	for _, f := range fields.Fields.List {
 		is := a.text(f.Type)
 		if f.Tag != nil {
-			is += " " + f.Tag.Value // the name in what commands print as JSON
+			is += " " + f.Tag.Value // the field's name in JSON output
 		}
 		for _, name := range f.Names {
 			a.add(name, spec.Name.Name+"."+name.Name+" "+is)
@@ -128,7 +127,7 @@ func (a *api) add(name *ast.Ident, line string) {
 	}
 }
 
-// types are those of parameters or results, without their names.
+// types formats the types of parameters or results, without their names.
 func (a *api) types(list *ast.FieldList) string {
 	if list == nil {
 		return ""
@@ -144,6 +143,6 @@ func (a *api) types(list *ast.FieldList) string {
 
 func (a *api) text(n ast.Node) string {
 	var b strings.Builder
-	_ = printer.Fprint(&b, a.set, n) // a strings.Builder takes everything
+	_ = printer.Fprint(&b, a.set, n) // writing to a strings.Builder cannot fail
 	return strings.Join(strings.Fields(b.String()), " ")
 }

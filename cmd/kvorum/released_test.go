@@ -19,12 +19,12 @@ import (
 	"kvorum/config"
 )
 
-var recordRelease = flag.Bool("record", false, "add what there is to testdata/released, for a release")
+var recordRelease = flag.Bool("record", false, "add the current state to testdata/released, for a release")
 
-// released compares with what a release had, which scripts, programs and dashboards go by: there may be more, and
-// nothing may be missing. Whoever takes a line out of testdata/released breaks what somebody runs. What comes into
-// being as time goes by is looked for again.
-func released(t *testing.T, name string, patience time.Duration, list func() []string) {
+// released checks that everything recorded for earlier releases still exists, because scripts, applications and dashboards depend on it. Additions
+// are allowed. Removing a line from testdata/released is a breaking change. Some items appear only after a while, so released retries until the
+// timeout.
+func released(t *testing.T, name string, timeout time.Duration, list func() []string) {
 	t.Helper()
 	file := filepath.Join("testdata", "released", name)
 	text, err := os.ReadFile(file)
@@ -33,7 +33,7 @@ func released(t *testing.T, name string, patience time.Duration, list func() []s
 	}
 	want := strings.Split(strings.TrimSpace(string(text)), "\n")
 	var missing []string
-	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(100 * time.Millisecond) {
 		has := list()
 		if *recordRelease {
 			all := slices.DeleteFunc(append(want, has...), func(line string) bool { return line == "" })
@@ -49,16 +49,16 @@ func released(t *testing.T, name string, patience time.Duration, list func() []s
 		}
 	}
 	for _, line := range missing {
-		t.Errorf("a release had %q", line)
+		t.Errorf("missing %q, which an earlier release had", line)
 	}
 }
 
-// TestReleasedCommandsAreThere, with their flags.
-func TestReleasedCommandsAreThere(t *testing.T) {
+// TestReleasedCommandsExist checks that all released commands and flags still exist.
+func TestReleasedCommandsExist(t *testing.T) {
 	released(t, "commands.txt", 0, func() []string { return commandLines(wholeCommand()) })
 }
 
-// wholeCommand is the root with what cobra adds to it when it runs.
+// wholeCommand returns the root command, including the completion command that cobra adds at run time.
 func wholeCommand() *cobra.Command {
 	root := rootCommand()
 	root.InitDefaultCompletionCmd()
@@ -85,8 +85,8 @@ func commandLines(c *cobra.Command) []string {
 	return lines
 }
 
-// TestReleasedKeysAreThere: each key where it could be set.
-func TestReleasedKeysAreThere(t *testing.T) {
+// TestReleasedConfigsExist checks that every released config can still be set in the same scopes.
+func TestReleasedConfigsExist(t *testing.T) {
 	released(t, "keys.txt", 0, func() []string {
 		var lines []string
 		for where, scope := range map[string]config.Scope{
@@ -101,8 +101,8 @@ func TestReleasedKeysAreThere(t *testing.T) {
 	})
 }
 
-// TestReleasedMetricsAreThere, with their labels, at the addresses that they had.
-func TestReleasedMetricsAreThere(t *testing.T) {
+// TestReleasedMetricsExist checks that all released metrics, labels and HTTP paths still exist.
+func TestReleasedMetricsExist(t *testing.T) {
 	at := freeAddress(t)
 	broker := kvorumtest.Start(t,
 		kvorumtest.Property("kvorum.metrics.listener", at), kvorumtest.Property("kvorum.metrics.partitions.enable", "true"))
@@ -150,7 +150,7 @@ var (
 	label  = regexp.MustCompile(`(\w+)="(?:[^"\\]|\\.)*"`)
 )
 
-// seriesOf are the names of series with those of their labels.
+// seriesOf returns the name of each series followed by its label names.
 func seriesOf(text string) []string {
 	var lines []string
 	for _, m := range series.FindAllStringSubmatch(text, -1) {

@@ -29,139 +29,139 @@ import (
 	"kvorum/node"
 )
 
-// planted has secrets, and all that anybody may read of a cluster that has them.
-type planted struct {
+// leakCheck holds the secrets that the test gives to a cluster, and all output that could leak them.
+type leakCheck struct {
 	t       *testing.T
 	mu      sync.Mutex
-	secrets map[string]string // what is searched for, and what it is
+	secrets map[string]string // maps each secret to its description
 	read    strings.Builder
 }
 
-// secret makes one.
-func (p *planted) secret(what string) string {
+// secret generates a unique secret.
+func (p *leakCheck) secret(what string) string {
 	text := fmt.Sprintf("Planted%dSecret", len(p.secrets))
 	p.secrets[text] = what
 	return text
 }
 
-// Write takes what is logged.
-func (p *planted) Write(text []byte) (int, error) {
+// Write collects log output.
+func (p *leakCheck) Write(text []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.read.Write(text)
 }
 
-// runs a command, and keeps what it prints.
-func (p *planted) runs(code int, words ...string) {
+// runCommand runs a command and collects its output.
+func (p *leakCheck) runCommand(code int, words ...string) {
 	p.t.Helper()
 	r := kvorum(p.t, words...)
 	fmt.Fprintln(p, r.stdout, r.stderr)
 	if r.code != code {
-		p.t.Errorf("%s: exit code %d, want %d: %s%s", strings.Join(words[:min(2, len(words))], " "), r.code, code, r.stdout, r.stderr)
+		p.t.Errorf("%s: got exit status %d, want %d: %s%s", strings.Join(words[:min(2, len(words))], " "), r.code, code, r.stdout, r.stderr)
 	}
 }
 
-// check looks for every secret in all that was read.
-func (p *planted) check() {
+// check searches all collected output for every secret.
+func (p *leakCheck) check() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, sign := range []string{
 		"level=DEBUG", "msg=audit", "kafka_socket_server_connection_count", "ssl.keystore.password=null", "USER_SCRAM_CREDENTIAL_RECORD", `"auth_protocol":"PLAIN"`,
 	} {
 		if !strings.Contains(p.read.String(), sign) {
-			p.t.Errorf("nothing was read that has %q", sign)
+			p.t.Errorf("the collected output does not contain %q", sign)
 		}
 	}
 	for secret, what := range p.secrets {
 		for line := range strings.Lines(p.read.String()) {
 			if strings.Contains(line, secret) {
-				p.t.Errorf("%s can be read: %.500s", what, line)
+				p.t.Errorf("%s is leaked: %.500s", what, line)
 				break
 			}
 		}
 	}
 }
 
-// TestNoSecretCanBeRead: passwords, keys and what is stored of them are in no log, no audit, no metric, no
-// answer, no dump and no error of a closed node and of the commands that ask it.
-func TestNoSecretCanBeRead(t *testing.T) {
-	p := &planted{t: t, secrets: map[string]string{}}
+// TestSecretsAreNotLeaked checks that passwords, keys and stored credentials appear in no log, audit file, metric, response, dump or error of a secured
+// node or of the commands that connect to it.
+func TestSecretsAreNotLeaked(t *testing.T) {
+	p := &leakCheck{t: t, secrets: map[string]string{}}
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.ToSlash(filepath.Join(dir, name)) }
 	authority := testcert.New(t, "authority")
 	pair := authority.Issue(t, pkix.Name{CommonName: "broker"}, time.Hour)
-	store := p.secret("the password of the key store")
+	store := p.secret("the keystore password")
 	keys, err := pkcs12.Modern2023.Encode(pair.PrivateKey, pair.Leaf, nil, store)
 	if err != nil {
 		t.Fatal(err)
 	}
 	write(t, at("broker.p12"), string(keys))
 	write(t, at("ca.pem"), string(authority.PEM()))
-	ops := p.secret("PLAIN's password")
+	ops := p.secret("the PLAIN password")
 	write(t, at("server.properties"), strings.Join([]string{
 		"process.roles=broker,controller", "node.id=1", "controller.quorum.bootstrap.servers=127.0.0.1:0",
 		"listeners=CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0", "controller.listener.names=CONTROLLER",
 		"listener.security.protocol.map=CLIENTS:SASL_SSL,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
 		"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", "connection.failed.authentication.delay.ms=1",
-		"ssl.keystore.location=" + at("broker.p12"), "ssl.keystore.password=" + store, "ssl.truststore.password=" + p.secret("the password of the trust store"),
+		"ssl.keystore.location=" + at("broker.p12"), "ssl.keystore.password=" + store, "ssl.truststore.password=" + p.secret("the truststore password"),
 		`listener.name.clients.plain.sasl.jaas.config=PlainLoginModule required username="inside" password="` +
 			p.secret("the broker's own password") + `" user_ops="` + ops + `";`,
-		"delegation.token.secret.key=" + p.secret("the key of delegation tokens"), "kvorum.metrics.listener=127.0.0.1:0",
+		"delegation.token.secret.key=" + p.secret("the delegation token secret key"), "kvorum.metrics.listener=127.0.0.1:0",
 		"kvorum.audit.file=" + at("audit.jsonl"), "kvorum.audit.events=management,authentication,produce,consume", "log.dirs=" + at("data"),
 		"offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1",
 	}, "\n"))
 	write(t, at("client.properties"), "security.protocol=SASL_SSL\nssl.truststore.location="+at("ca.pem")+
 		"\nsasl.mechanism=PLAIN\nsasl.jaas.config=PlainLoginModule required username=ops password="+ops+";\n")
-	p.runs(exitOK, "storage", "format", "-t", someCluster, "-c", at("server.properties"), "--standalone",
-		"--add-scram", "SCRAM-SHA-256=[name=first,password="+p.secret("a password of the first start")+"]")
+	p.runCommand(exitOK, "storage", "format", "-t", someCluster, "-c", at("server.properties"), "--standalone",
+		"--add-scram", "SCRAM-SHA-256=[name=first,password="+p.secret("the initial user's password")+"]")
 
-	p.whileItRuns(at("server.properties"), func(broker string) {
+	p.withRunningNode(at("server.properties"), func(broker string) {
 		as := func(words ...string) []string {
 			return append(words, "--bootstrap-server", broker, "--command-config", at("client.properties"))
 		}
 		alter := func(code int, kind, name, config string) {
-			p.runs(code, as("compat", "kafka-configs", "--alter", "--entity-type", kind, "--entity-name", name, "--add-config", config)...)
+			p.runCommand(code, as("compat", "kafka-configs", "--alter", "--entity-type", kind, "--entity-name", name, "--add-config", config)...)
 		}
 		alter(exitOK, "users", "orders", "SCRAM-SHA-512=[iterations=4096,password="+p.secret("a user's password")+"]")
-		alter(exitError, "users", "orders", "SCRAM-SHA-512=[iterations=1,password="+p.secret("a password that is refused")+"]")
+		alter(exitError, "users", "orders", "SCRAM-SHA-512=[iterations=1,password="+p.secret("a rejected password")+"]")
 		const users = "listener.name.clients.plain.sasl.jaas.config="
-		alter(exitError, "brokers", "1", users+"[PlainLoginModule required user_x="+p.secret("a login that is refused")+"]")
-		alter(exitOK, "brokers", "1", users+"[PlainLoginModule required user_ops="+ops+" user_x="+p.secret("a login that is set")+";]")
+		alter(exitError, "brokers", "1", users+"[PlainLoginModule required user_x="+p.secret("a rejected JAAS credential")+"]")
+		alter(exitOK, "brokers", "1", users+"[PlainLoginModule required user_ops="+ops+" user_x="+p.secret("an accepted JAAS credential")+";]")
 		alter(exitOK, "brokers", "1", "listener.name.clients.ssl.keystore.password="+store)
-		alter(exitError, "brokers", "1", "ssl.keystore.password="+p.secret("a store's password that is refused"))
-		p.runs(exitOK, as("compat", "kafka-configs", "--describe", "--all", "--entity-type", "brokers", "--entity-name", "1")...)
-		p.runs(exitOK, as("compat", "kafka-configs", "--describe", "--entity-type", "users")...)
-		p.runs(exitOK, as("compat", "kafka-topics", "--create", "--topic", "orders")...)
+		alter(exitError, "brokers", "1", "ssl.keystore.password="+p.secret("a rejected keystore password"))
+		p.runCommand(exitOK, as("compat", "kafka-configs", "--describe", "--all", "--entity-type", "brokers", "--entity-name", "1")...)
+		p.runCommand(exitOK, as("compat", "kafka-configs", "--describe", "--entity-type", "users")...)
+		p.runCommand(exitOK, as("compat", "kafka-topics", "--create", "--topic", "orders")...)
 		p.token(broker, kgo.DialTLSConfig(&tls.Config{RootCAs: authority.Pool()}), kgo.SASL(saslplain.Auth{User: "ops", Pass: ops}.AsMechanism()))
 		t.Setenv("KVORUM_TEST_PASSWORD", p.secret("a wrong password"))
-		p.runs(exitError, "topic", "list", "-b", broker, "-X", "tls.ca="+at("ca.pem"), "-X", "sasl.mechanism=PLAIN",
+		p.runCommand(exitError, "topic", "list", "-b", broker, "-X", "tls.ca="+at("ca.pem"), "-X", "sasl.mechanism=PLAIN",
 			"-X", "user=ops", "-X", "pass=env:KVORUM_TEST_PASSWORD")
 	})
 
-	p.derived(at("data"))
-	p.runs(exitOK, "metadata", "dump", at("data"))
-	p.runs(exitOK, "metadata", "dump", at("data"), "-o", "json")
-	p.runs(exitOK, "metadata", "cat", at("data"))
-	p.runs(exitOK, "metadata", "tree", at("data"))
-	p.runs(exitOK, "metadata", "export", at("data"), "--to", at("exported"), "--node-id", "1")
+	p.addStoredCredentials(at("data"))
+	p.runCommand(exitOK, "metadata", "dump", at("data"))
+	p.runCommand(exitOK, "metadata", "dump", at("data"), "-o", "json")
+	p.runCommand(exitOK, "metadata", "cat", at("data"))
+	p.runCommand(exitOK, "metadata", "tree", at("data"))
+	p.runCommand(exitOK, "metadata", "export", at("data"), "--to", at("exported"), "--node-id", "1")
 	p.dumpAll(at("exported"))
 	for _, line := range []string{
 		"ssl.keystore.pasword=%s", "sasl.jaas.config=PlainLoginModule required user_a=%s;", "delegation.token.secret.key %s\nnode.id=x",
 		"listener.name.clients.plain.sasl.jaas.config=PlainLoginModule required user_a=a%s b;",
 	} {
-		write(t, at("wrong.properties"), "process.roles=broker\nnode.id=2\n"+fmt.Sprintf(line, p.secret("a secret in a wrong line")))
-		p.runs(exitError, "server", "--config", at("wrong.properties"))
+		write(t, at("wrong.properties"), "process.roles=broker\nnode.id=2\n"+fmt.Sprintf(line, p.secret("a secret in an invalid line")))
+		p.runCommand(exitError, "server", "--config", at("wrong.properties"))
 	}
 	audit, err := os.ReadFile(at("audit.jsonl"))
 	if err != nil || !strings.Contains(string(audit), `"status_code":"failed"`) {
-		t.Errorf("the audit has no failed login: %s, %v", audit, err)
+		t.Errorf("the audit file has no failed authentication: %s, %v", audit, err)
 	}
 	fmt.Fprintln(p, string(audit))
 	p.check()
 }
 
-// whileItRuns runs a node with all that it logs, and reads its HTTP port at the end.
-func (p *planted) whileItRuns(config string, do func(broker string)) {
+// withRunningNode runs a node with debug logging, calls do, and then collects the responses of the node's HTTP endpoints.
+func (p *leakCheck) withRunningNode(config string, do func(broker string)) {
 	p.t.Helper()
 	cfg, err := readNode(config)
 	if err != nil {
@@ -194,12 +194,12 @@ func (p *planted) whileItRuns(config string, do func(broker string)) {
 			p.t.Error(err)
 		}
 	case err := <-ended:
-		p.t.Fatalf("the node ended: %v", err)
+		p.t.Fatalf("the node exited: %v", err)
 	}
 }
 
-// token has a delegation token made, and renewed.
-func (p *planted) token(broker string, o ...kgo.Opt) {
+// token creates and renews a delegation token.
+func (p *leakCheck) token(broker string, o ...kgo.Opt) {
 	p.t.Helper()
 	c, err := kgo.NewClient(append(o, kgo.SeedBrokers(broker))...)
 	if err != nil {
@@ -213,13 +213,13 @@ func (p *planted) token(broker string, o ...kgo.Opt) {
 	if _, err := kadm.NewClient(c).RenewDelegationToken(p.t.Context(), made.HMAC, time.Minute); err != nil {
 		p.t.Error(err)
 	}
-	p.secrets[made.TokenID] = "the id of a token"
-	p.secrets[base64.StdEncoding.EncodeToString(made.HMAC)] = "a token"
-	p.secrets[hex.EncodeToString(made.HMAC)] = "a token"
+	p.secrets[made.TokenID] = "a token ID"
+	p.secrets[base64.StdEncoding.EncodeToString(made.HMAC)] = "a token HMAC"
+	p.secrets[hex.EncodeToString(made.HMAC)] = "a token HMAC"
 }
 
-// derived adds what is stored of passwords, from which others can be made.
-func (p *planted) derived(data string) {
+// addStoredCredentials adds the stored SCRAM credentials to the secrets, because further credentials can be derived from them.
+func (p *leakCheck) addStoredCredentials(data string) {
 	p.t.Helper()
 	m, err := admin.OpenMetadata(data)
 	if err != nil {
@@ -232,28 +232,28 @@ func (p *planted) derived(data string) {
 	}
 	credentials := slices.Collect(state.Image.ScramCredentials())
 	if len(credentials) != 2 {
-		p.t.Errorf("there are %d users", len(credentials))
+		p.t.Errorf("got %d credentials, want 2", len(credentials))
 	}
 	for _, c := range credentials {
 		for _, stored := range [][]byte{c.StoredKey, c.ServerKey, c.Salt} {
-			p.secrets[base64.StdEncoding.EncodeToString(stored)] = "what is stored of a password"
-			p.secrets[hex.EncodeToString(stored)] = "what is stored of a password"
+			p.secrets[base64.StdEncoding.EncodeToString(stored)] = "a stored SCRAM credential"
+			p.secrets[hex.EncodeToString(stored)] = "a stored SCRAM credential"
 		}
 	}
 }
 
-// dumpAll dumps every log and checkpoint below a directory.
-func (p *planted) dumpAll(dir string) {
+// dumpAll dumps every log and checkpoint under a directory.
+func (p *leakCheck) dumpAll(dir string) {
 	p.t.Helper()
 	dumped := 0
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if ext := filepath.Ext(path); err == nil && (ext == ".log" || ext == ".checkpoint") {
-			p.runs(exitOK, "metadata", "dump", path)
+			p.runCommand(exitOK, "metadata", "dump", path)
 			dumped++
 		}
 		return err
 	})
 	if err != nil || dumped == 0 {
-		p.t.Errorf("%d files were dumped: %v", dumped, err)
+		p.t.Errorf("dumped %d files: %v", dumped, err)
 	}
 }

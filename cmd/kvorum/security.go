@@ -15,15 +15,13 @@ import (
 	"kvorum/security/login"
 )
 
-// securityNames are the keys of -X that say how a client gets into a closed cluster, by the
-// names that rpk has for them.
+// securityNames lists the -X keys for connecting to a secured cluster. The names are the same as in rpk.
 var securityNames = []string{"tls.enabled", "tls.ca", "tls.cert", "tls.key", "sasl.mechanism", "user", "pass"}
 
-// securityOptions are values of securityNames.
+// securityOptions maps keys from securityNames to their values.
 type securityOptions map[string]string
 
-// settings are how brokers are reached: by a file of client's properties, and by what -X
-// says over it.
+// settings returns the security settings from a client properties file, overridden by the -X options.
 func (o securityOptions) settings(cmd *cobra.Command, file string) (*login.Settings, error) {
 	properties, err := clientProperties(file)
 	if err != nil {
@@ -32,7 +30,7 @@ func (o securityOptions) settings(cmd *cobra.Command, file string) (*login.Setti
 	return o.over(cmd, properties, file)
 }
 
-// over is settings for properties that were read from a file.
+// over is like settings, for properties that have already been read from file.
 func (o securityOptions) over(cmd *cobra.Command, properties map[string]string, file string) (*login.Settings, error) {
 	if len(o) == 0 {
 		return secured(properties, file)
@@ -47,7 +45,7 @@ func (o securityOptions) over(cmd *cobra.Command, properties map[string]string, 
 	return secured(merged, "-X")
 }
 
-// secured reads a client's properties; from is where they stand.
+// secured converts client properties to security settings. from names their source in errors.
 func secured(properties map[string]string, from string) (*login.Settings, error) {
 	settings, err := login.FromProperties(properties)
 	if err != nil {
@@ -56,17 +54,17 @@ func secured(properties map[string]string, from string) (*login.Settings, error)
 	return settings, nil
 }
 
-// into writes the options as the properties of Apache's clients.
+// into writes the options to p as Apache Kafka client properties.
 func (o securityOptions) into(cmd *cobra.Command, p map[string]string) error {
 	protocol, err := login.Protocol(p)
 	if err != nil {
-		return err // to go on with another one could be less safe
+		return err // falling back to another protocol could be less secure
 	}
 	withTLS := protocol == kafka.SSL || protocol == kafka.SASLSSL
 	withLogin := protocol == kafka.SASLPlaintext || protocol == kafka.SASLSSL
 	if enabled, set := o["tls.enabled"]; set {
 		if withTLS = strings.EqualFold(enabled, "true"); !withTLS && !strings.EqualFold(enabled, "false") {
-			return usageError("-X tls.enabled is true or false")
+			return usageError("-X tls.enabled must be true or false")
 		}
 	} else if o["tls.ca"]+o["tls.cert"]+o["tls.key"] != "" {
 		withTLS = true
@@ -76,7 +74,7 @@ func (o securityOptions) into(cmd *cobra.Command, p map[string]string) error {
 		p["ssl.truststore.location"] = ca
 	}
 	if (o["tls.cert"] == "") != (o["tls.key"] == "") {
-		return usageError("-X tls.cert and -X tls.key go together")
+		return usageError("-X tls.cert and -X tls.key must be used together")
 	}
 	if o["tls.cert"] != "" {
 		certificate, err := os.ReadFile(o["tls.cert"])
@@ -99,7 +97,7 @@ func (o securityOptions) into(cmd *cobra.Command, p map[string]string) error {
 	return nil
 }
 
-// login writes the name and the password as Apache's clients have them.
+// login writes the SASL mechanism, user name and password to p as Apache Kafka client properties.
 func (o securityOptions) login(cmd *cobra.Command, p map[string]string) error {
 	if o["sasl.mechanism"] != "" {
 		p["sasl.mechanism"] = strings.ToUpper(o["sasl.mechanism"])
@@ -108,9 +106,9 @@ func (o securityOptions) login(cmd *cobra.Command, p map[string]string) error {
 	}
 	if o["user"] == "" {
 		if o["pass"] != "" {
-			return usageError("-X pass needs -X user")
+			return usageError("-X pass requires -X user")
 		}
-		return nil // both are in the file
+		return nil // the user name and password come from the file
 	}
 	password, err := secret(cmd.ErrOrStderr(), "-X pass", o["pass"])
 	if err != nil {
@@ -121,9 +119,8 @@ func (o securityOptions) login(cmd *cobra.Command, p map[string]string) error {
 	return nil
 }
 
-// secret reads what an option has to hide: from file:PATH, env:NAME, or the keyboard where
-// it is empty. A literal one is taken, with a warning: every user of the machine can read it
-// in the list of processes.
+// secret resolves the value of a sensitive option from file:PATH or env:NAME, or prompts for it if the value is empty. It accepts a literal value
+// with a warning, because every user of the machine can see it in the process list.
 func secret(stderr io.Writer, option, value string) (string, error) {
 	if path, ok := strings.CutPrefix(value, "file:"); ok {
 		content, err := os.ReadFile(path)
@@ -132,22 +129,22 @@ func secret(stderr io.Writer, option, value string) (string, error) {
 	if variable, ok := strings.CutPrefix(value, "env:"); ok {
 		content, set := os.LookupEnv(variable)
 		if !set {
-			return "", fmt.Errorf("%s=env:%s: there is no such variable", option, variable)
+			return "", fmt.Errorf("%s=env:%s: environment variable is not set", option, variable)
 		}
 		return content, nil
 	}
 	if value != "" {
-		fmt.Fprintf(stderr, "warning: others on this machine can read it in the list of processes; write %s=file:PATH or %s=env:NAME\n", option, option)
+		fmt.Fprintf(stderr, "warning: other users of this machine can see the secret in the process list; use %s=file:PATH or %s=env:NAME\n", option, option)
 		return value, nil
 	}
-	return typed(stderr, option, "password")
+	return promptSecret(stderr, option, "password")
 }
 
-// typed asks at the keyboard for what an option did not say, and does not show it.
-func typed(stderr io.Writer, option, what string) (string, error) {
+// promptSecret prompts on the terminal for the value of an omitted option, without echoing it.
+func promptSecret(stderr io.Writer, option, what string) (string, error) {
 	input := int(os.Stdin.Fd())
 	if !term.IsTerminal(input) {
-		return "", usageError(fmt.Sprintf("%s is missing: write %s=file:PATH or %s=env:NAME", option, option, option))
+		return "", usageError(fmt.Sprintf("%s is required: use %s=file:PATH or %s=env:NAME", option, option, option))
 	}
 	fmt.Fprintf(stderr, "%s: ", what)
 	text, err := term.ReadPassword(input)

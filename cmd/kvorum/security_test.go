@@ -12,8 +12,7 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// TestCommandsOverTLS: a cluster that only talks to those with a certificate is administered
-// by each way to name one.
+// TestCommandsOverTLS administers a cluster that requires client certificates, with each way of specifying a certificate.
 func TestCommandsOverTLS(t *testing.T) {
 	authority, dir := testcert.New(t, "authority"), t.TempDir()
 	file := func(name string, content []byte) string {
@@ -38,35 +37,36 @@ func TestCommandsOverTLS(t *testing.T) {
 	options := []string{"-X", "tls.ca=" + trusted, "-X", "tls.cert=" + keys, "-X", "tls.key=" + keys}
 	for _, c := range []struct {
 		words []string
-		want  string // in what it prints, and then it succeeds
+		want  string // a substring of the output of a successful command
 		fails string
 	}{
 		{append([]string{"topic", "create", "orders", "-b", broker}, options...), "orders: created", ""},
 		{[]string{"topic", "list", "-b", broker, "--command-config", config}, "orders", ""},
 		{[]string{"compat", "kafka-topics", "--list", "--bootstrap-server", broker, "--command-config", config}, "orders", ""},
 		{[]string{"compat", "kafka-metadata-quorum", "describe", "--status", "--bootstrap-server", broker, "--command-config", config}, "LeaderId:", ""},
-		{[]string{"cluster", "health", "-b", broker, "--command-config", config}, "warning: the certificate of node 1 ends on ", ""},
+		{[]string{"cluster", "health", "-b", broker, "--command-config", config}, "warning: the certificate of node 1 expires on ", ""},
 		{[]string{"cluster", "info", "-b", broker, "--command-config", config, "--metrics", "https://" + metrics}, "ready, active", ""},
-		{[]string{"profile", "create", "closed", "-b", broker, "--command-config", config}, "is in use", ""},
+		{[]string{"profile", "create", "closed", "-b", broker, "--command-config", config}, "is now the current profile", ""},
 		{[]string{"topic", "list"}, "orders", ""},
-		{[]string{"topic", "list", "-b", broker}, "", "no broker answers"}, // the profile's is for its own brokers
-		{[]string{"topic", "list", "-b", broker, "-X", "tls.ca=" + trusted}, "", "no broker answers"},
+		{[]string{"topic", "list", "-b", broker}, "", "no broker is reachable"}, // a profile's credentials apply only to its own brokers
+		{[]string{"topic", "list", "-b", broker, "-X", "tls.ca=" + trusted}, "", "no broker is reachable"},
 		{[]string{"topic", "list", "-b", broker, "-X", "tls.enabled=true"}, "", "the certificate of 127.0.0.1 is not trusted"},
 	} {
 		r := kvorum(t, c.words...)
 		if c.fails != "" {
 			if r.code == exitOK || !strings.Contains(r.stderr, c.fails) {
-				t.Errorf("%s: %+v, want an error with %q", strings.Join(c.words, " "), r, c.fails)
+				t.Errorf("%s: got %+v, want an error with %q", strings.Join(c.words, " "), r, c.fails)
 			}
 		} else if r.code != exitOK || !strings.Contains(r.stdout, c.want) {
-			t.Errorf("%s: %+v, want %q", strings.Join(c.words, " "), r, c.want)
+			t.Errorf("%s: got %+v, want %q", strings.Join(c.words, " "), r, c.want)
 		}
 	}
 }
 
-// TestCommandsLogIn by each mechanism, with users of the settings and of the metadata log; who
-// is not known, or was removed, does not get in.
-func TestCommandsLogIn(t *testing.T) {
+// TestCommandsAuthenticateWithSASL authenticates with each SASL mechanism, as users from the configuration and from the metadata log. An unknown user
+// or the wrong
+// mechanism must be rejected.
+func TestCommandsAuthenticateWithSASL(t *testing.T) {
 	broker := kvorumtest.Start(t,
 		kvorumtest.Property("listeners", "CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
 		kvorumtest.Property("listener.security.protocol.map", "CLIENTS:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"),
@@ -98,33 +98,33 @@ func TestCommandsLogIn(t *testing.T) {
 			t.Errorf("%s: %+v", strings.Join(c.words, " "), r)
 		}
 	}
-	want := "no broker lets this client in at " + broker + " (Authentication failed: Invalid username or password): are the name"
-	if r := kvorum(t, append([]string{"topic", "list"}, as("nobody", "plain")...)...); !strings.Contains(r.stderr, want) {
-		t.Errorf("who is not known is told %+v, want %q", r, want)
+	want := "authentication failed at " + broker + " (Authentication failed: Invalid username or password): check the username"
+	if r := kvorum(t, append([]string{"topic", "list"}, as("unknown", "plain")...)...); !strings.Contains(r.stderr, want) {
+		t.Errorf("an unknown user: got %+v, want %q", r, want)
 	}
 }
 
-// TestSecurityOptions are read as the properties of Apache's clients.
+// TestSecurityOptions checks the conversion of -X options to Apache Kafka client properties.
 func TestSecurityOptions(t *testing.T) {
 	password := filepath.Join(t.TempDir(), "password")
 	write(t, password, "from a \"file\"\n")
 	t.Setenv("KVORUM_TEST_PASSWORD", "from a variable")
 	for _, c := range []struct {
-		options string // separated by blanks
-		before  string // security.protocol of the file
-		want    string // security.protocol sasl.mechanism password, or an error
+		options string // separated by spaces
+		before  string // security.protocol in the file
+		want    string // security.protocol, sasl.mechanism and the password, or an error
 	}{
 		{"tls.enabled=true", "", "SSL"},
 		{"tls.enabled=false", "SSL", "PLAINTEXT"},
-		{"tls.enabled=yes", "", "tls.enabled is true or false"},
+		{"tls.enabled=yes", "", "tls.enabled must be true or false"},
 		{"tls.ca=ca.pem", "SASL_PLAINTEXT", "SASL_SSL"},
-		{"tls.cert=c.pem", "", "go together"},
-		{"user=a pass=literal", "SASL_SSL ", "SASL_SSL SCRAM-SHA-256 password=\"literal\""}, // a blank at the end of a line
-		{"user=a pass=env:KVORUM_TEST_PASSWORD", "TLS", "security.protocol=TLS is none of"},
+		{"tls.cert=c.pem", "", "must be used together"},
+		{"user=a pass=literal", "SASL_SSL ", "SASL_SSL SCRAM-SHA-256 password=\"literal\""}, // trailing space in the file
+		{"user=a pass=env:KVORUM_TEST_PASSWORD", "TLS", "invalid security.protocol=TLS: must be"},
 		{"user=a pass=file:" + password, "", `SASL_PLAINTEXT SCRAM-SHA-256 password="from a \"file\""`},
 		{"user=a pass=env:KVORUM_TEST_PASSWORD sasl.mechanism=plain", "SSL", `SASL_SSL PLAIN password="from a variable"`},
-		{"user=a pass=env:KVORUM_TEST_GONE", "", "there is no such variable"},
-		{"pass=literal", "", "needs -X user"},
+		{"user=a pass=env:KVORUM_TEST_GONE", "", "environment variable is not set"},
+		{"pass=literal", "", "requires -X user"},
 		{"user=a pass=literal", "", `SASL_PLAINTEXT SCRAM-SHA-256 password="literal"`},
 	} {
 		o, p := securityOptions{}, map[string]string{"security.protocol": c.before}
@@ -145,37 +145,36 @@ func TestSecurityOptions(t *testing.T) {
 			got = err.Error()
 		}
 		if !strings.Contains(got, c.want) {
-			t.Errorf("%s over %q gives %s, want %s", c.options, c.before, got, c.want)
+			t.Errorf("%s over %q: got %s, want %s", c.options, c.before, got, c.want)
 		}
-		warned := strings.Contains(said.String(), "list of processes")
+		warned := strings.Contains(said.String(), "process list")
 		if warned != strings.Contains(c.want, "literal") || strings.Contains(said.String(), "literal") {
-			t.Errorf("%s: it says %q", c.options, said.String())
+			t.Errorf("%s: unexpected warning output %q", c.options, said.String())
 		}
 	}
 }
 
-// TestEmptyOptions are refused before anything is sent, as they come of variables that are
-// not set.
+// TestEmptyOptions checks that empty options, which usually come from unset shell variables, are rejected before any request is sent.
 func TestEmptyOptions(t *testing.T) {
 	for _, c := range []struct{ words, want string }{
 		{"topic list -X tls.ca=", `-X "tls.ca=" has no value`},
-		{"topic list --command-config=", "--command-config names no file"},
-		{"compat kafka-topics --bootstrap-server 127.0.0.1:0 --list --command-config=", "--command-config names no file"},
+		{"topic list --command-config=", "--command-config must not be empty"},
+		{"compat kafka-topics --bootstrap-server 127.0.0.1:0 --list --command-config=", "--command-config must not be empty"},
 	} {
 		if r := kvorum(t, strings.Fields(c.words)...); r.code == exitOK || !strings.Contains(r.stderr, c.want) {
-			t.Errorf("%s: %+v, want %q", c.words, r, c.want)
+			t.Errorf("%s: got %+v, want %q", c.words, r, c.want)
 		}
 	}
 }
 
-// TestCompletionIsAsSafe as the command that is being written: the tab key must send nothing
-// in clear, and ask for no password.
-func TestCompletionIsAsSafe(t *testing.T) {
+// TestCompletionUsesTheCommandsSecurity checks that completion uses the same security as the command being typed. It must not send plaintext or prompt for a
+// password.
+func TestCompletionUsesTheCommandsSecurity(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "client.properties")
 	write(t, file, "security.protocol=SSL\n")
 	words := []string{"-b", "127.0.0.1:0", "--command-config", file}
-	for _, asks := range []bool{false, true} {
-		if asks {
+	for _, needsPassword := range []bool{false, true} {
+		if needsPassword {
 			words = append(words, "-X", "user=ops")
 		}
 		cmd := topicCommand()
@@ -183,8 +182,8 @@ func TestCompletionIsAsSafe(t *testing.T) {
 			t.Fatal(err)
 		}
 		a, err := completionAccess(cmd)
-		if asks != (err != nil) || !asks && a.Security.TLS("broker") == nil {
-			t.Errorf("%v: the way to the cluster is %+v, %v", words, a, err)
+		if needsPassword != (err != nil) || !needsPassword && a.Security.TLS("broker") == nil {
+			t.Errorf("%v: got access %+v, %v", words, a, err)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"kvorum/node"
 )
 
-// serverFlags are the flags of server.
+// serverFlags holds the flags of `kvorum server`.
 type serverFlags struct {
 	config, level string
 	overrides     []string
@@ -20,13 +20,13 @@ func serverCommand() *cobra.Command {
 	var f serverFlags
 	cmd := &cobra.Command{
 		Use:   "server [--config server.properties] [--override KEY=VALUE]...",
-		Short: "Run a node of a cluster",
-		Long: "Server runs the node that its settings describe, with Kafka's keys. --override goes before\n" +
-			"a variable of the environment, that before a line of server.properties, and that before the\n" +
-			"default. Variables are named as for Apache's container image: KAFKA_ and the key in\n" +
-			"capitals, with _ for a dot, __ for an underscore and ___ for a dash.\n\n" +
-			"The node's directories must have been formatted (`kvorum storage format`), or CLUSTER_ID\n" +
-			"names the cluster: then new ones are formatted at the first start.",
+		Short: "Run a broker, a controller or a combined node",
+		Long: "Run a broker, a controller or a combined node, configured with Kafka's config names.\n\n" +
+			"The order of precedence is --override, environment variables, server.properties, and the defaults.\n" +
+			"Environment variables are named as for the Apache Kafka container image: KAFKA_ followed by the\n" +
+			"config name in upper case, with _ for a dot, __ for an underscore and ___ for a dash.\n\n" +
+			"The node's directories must be formatted with `kvorum storage format`. Alternatively, set CLUSTER_ID\n" +
+			"to format new directories automatically on the first start.",
 		Example: "  kvorum server --config server.properties\n" +
 			"  kvorum server --config server.properties --override log.retention.hours=24\n" +
 			"  CLUSTER_ID=$(kvorum storage random-uuid) KAFKA_NODE_ID=1 KAFKA_PROCESS_ROLES=broker,controller \\\n" +
@@ -35,9 +35,9 @@ func serverCommand() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
-	cmd.Flags().StringVarP(&f.config, "config", "c", "", "the node's server.properties; not needed where variables say it all")
-	cmd.Flags().StringArrayVar(&f.overrides, "override", nil, "KEY=VALUE that goes before the variables and the file; may be given more than once")
-	cmd.Flags().StringVar(&f.level, "log-level", "info", "debug, info, warn or error")
+	cmd.Flags().StringVarP(&f.config, "config", "c", "", "the node's server.properties; optional if the node is configured by environment variables")
+	cmd.Flags().StringArrayVar(&f.overrides, "override", nil, "config as KEY=VALUE, overriding environment variables and the file (repeatable)")
+	cmd.Flags().StringVar(&f.level, "log-level", "info", "log level: debug, info, warn or error")
 	return cmd
 }
 
@@ -50,7 +50,7 @@ func (f *serverFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	collectRarely(startFor)
+	reduceStartupGC(startGCDuration)
 	logger = logger.With("node", int32(s.node.ID))
 	s.log(logger)
 	if err := formatFirst(&s, logger); err != nil {
@@ -61,37 +61,36 @@ func (f *serverFlags) run(cmd *cobra.Command) error {
 	}))
 }
 
-// warnOfLines says which lines of server.properties do nothing, or not what they look like,
-// so that none is passed over in silence.
-func warnOfLines(logger *slog.Logger, cfg *config.Node) {
+// warnOfIgnoredConfigs logs the lines of server.properties that have no effect or an unexpected effect, so that no config is ignored silently.
+func warnOfIgnoredConfigs(logger *slog.Logger, cfg *config.Node) {
 	for _, p := range cfg.Repeated {
 		if p.From != "" {
-			logger.Info("a line has no effect: something else sets its key", "key", p.Name, "by", p.From, "line", p.Earlier[len(p.Earlier)-1][0])
+			logger.Info("config in the file is overridden", "key", p.Name, "by", p.From, "line", p.Earlier[len(p.Earlier)-1][0])
 			continue
 		}
-		logger.Warn("a key is set more than once; the last line holds", "key", p.Name, "line", p.Line, "earlier_line", p.Earlier[len(p.Earlier)-1][0])
+		logger.Warn("config is set more than once, using the last line", "key", p.Name, "line", p.Line, "earlier_line", p.Earlier[len(p.Earlier)-1][0])
 	}
 	for _, key := range cfg.WithoutEffect {
 		if why, ok := config.Removed(key); ok {
-			logger.Warn("a key has no effect: Kafka has it no more", "key", key, "why", why)
+			logger.Warn("ignoring config that was removed from Kafka", "key", key, "why", why)
 			continue
 		}
-		logger.Warn("a key has no effect on this node", "key", key)
+		logger.Warn("ignoring config that has no effect on this node", "key", key)
 	}
 	for _, user := range cfg.MeantAsSeveral() {
-		logger.Warn("users with commas between them are one user of that name; put semicolons between them", "user", user)
+		logger.Warn("comma-separated users are treated as one user name; separate users with semicolons", "user", user)
 	}
 }
 
 func newLogger(level string) (*slog.Logger, error) {
 	var l slog.Level
 	if err := l.UnmarshalText([]byte(level)); err != nil {
-		return nil, usageError("--log-level is neither debug, info, warn nor error")
+		return nil, usageError("invalid --log-level: must be debug, info, warn or error")
 	}
 	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: l, ReplaceAttr: plainErrors})), nil
 }
 
-// plainErrors has errors logged by their text: some print where they come from, too.
+// plainErrors logs only the message of an error. Some error types would otherwise also print a stack trace.
 func plainErrors(_ []string, a slog.Attr) slog.Attr {
 	if err, ok := a.Value.Any().(error); ok {
 		a.Value = slog.StringValue(err.Error())

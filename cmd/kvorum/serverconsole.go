@@ -12,15 +12,16 @@ import (
 	"kvorum/security/oidc"
 )
 
-// consoleAnswer bounds an answer of the cluster to a node's console.
-const consoleAnswer = 10 * time.Second
+// consoleRequestTimeout is the timeout for requests from a node's console to the cluster.
+const consoleRequestTimeout = 10 * time.Second
 
-// nodeConsole makes the console that a node serves.
+// nodeConsole creates the web console that a node serves.
 func nodeConsole(d *node.Door) (node.Console, error) {
 	o := console.Options{
 		Login: d.Mechanisms, Everybody: len(d.Mechanisms) == 0, AsNode: len(d.Mechanisms) > 0, Brokers: d.Brokers, Names: d.Names,
 		Certified: d.Certified, WatcherName: d.WatcherName,
-		Changes: d.Changes, Remedies: withCommands, Served: func() console.Served { return console.Served(d.Served()) }, Access: admin.Access{Timeout: consoleAnswer},
+		Changes: d.Changes, Remedies: withCommands, Served: func() console.Served { return console.Served(d.Served()) },
+		Access: admin.Access{Timeout: consoleRequestTimeout},
 	}
 	var err error
 	if o.Access.Security, err = login.Lasting(d.Trusted); err != nil {
@@ -42,7 +43,7 @@ func nodeConsole(d *node.Door) (node.Console, error) {
 		return nil, err
 	}
 	if d.WatcherBroker != "" {
-		o.Watcher = &admin.Access{Brokers: []string{d.WatcherBroker}, Timeout: consoleAnswer}
+		o.Watcher = &admin.Access{Brokers: []string{d.WatcherBroker}, Timeout: consoleRequestTimeout}
 		o.Watcher.Security, err = login.Lasting(d.Watcher)
 	}
 	return console.New(o), err

@@ -42,7 +42,7 @@ func runConsole(t *testing.T, lines ...string) node.Serving {
 	select {
 	case at = <-serving:
 	case err := <-ended:
-		t.Fatalf("the node ended: %v", err)
+		t.Fatalf("the node exited: %v", err)
 	}
 	t.Cleanup(func() {
 		cancel()
@@ -53,7 +53,7 @@ func runConsole(t *testing.T, lines ...string) node.Serving {
 	return at
 }
 
-// consoleNode is runConsole, and returns a function that asks that port.
+// consoleNode is like runConsole, but returns a function that sends requests to the console.
 func consoleNode(t *testing.T, lines ...string) func(method, path, user string) (int, string) {
 	t.Helper()
 	at := runConsole(t, lines...)
@@ -82,26 +82,26 @@ func consoleNode(t *testing.T, lines ...string) func(method, path, user string) 
 	}
 }
 
-// TestConsoleOfANode: on an open cluster everybody sees everything and changes nothing; on a closed one each sees what he may,
-// though the node itself may do everything, and so may who comes to the listener of the nodes.
+// TestConsoleOfANode checks authorization in a node's console. In an unsecured cluster, any visitor can see everything and change nothing. In a
+// secured cluster, each user is limited by their own ACLs, although the node itself and any client of the inter-broker listener are super users.
 func TestConsoleOfANode(t *testing.T) {
 	type try struct {
 		method, path, user string
 		status             int
-		holds              string
+		contains           string
 	}
 	for name, c := range map[string]struct {
 		lines []string
 		tries []try
 	}{
-		"open": {[]string{"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"}, []try{
+		"unsecured": {[]string{"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"}, []try{
 			{"GET", "/api/v1/cluster", "", http.StatusOK, `"health"`},
 			{"GET", "/api/v1/quorum/changes", "", http.StatusOK, `"events"`},
 			{"POST", "/api/v1/topics", "", http.StatusForbidden, "kvorum.console.changes.enable"},
 			{"GET", "/ready", "", http.StatusOK, `"ready":true`},
 			{"GET", "/metrics", "", http.StatusOK, "kafka_server_broker_state 3"},
 		}},
-		"closed": {[]string{
+		"secured": {[]string{
 			"listeners=INSIDE://127.0.0.1:0,CLIENTS://127.0.0.1:0,CONTROLLER://127.0.0.1:0", "inter.broker.listener.name=INSIDE",
 			"listener.security.protocol.map=INSIDE:PLAINTEXT,CLIENTS:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT", "sasl.enabled.mechanisms=SCRAM-SHA-512",
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS;User:boss",
@@ -109,9 +109,9 @@ func TestConsoleOfANode(t *testing.T) {
 		}, []try{
 			{"GET", "/", "", http.StatusForbidden, `type="password"`},
 			{"GET", "/topics", "", http.StatusForbidden, `type="password"`},
-			{"GET", "/api/v1/quorum/changes", "", http.StatusForbidden, "log in"},
-			{"POST", "/api/v1/topics", "", http.StatusForbidden, "log in"},
-			{"GET", "/api/v1/topics", "nobody", http.StatusForbidden, "error"},
+			{"GET", "/api/v1/quorum/changes", "", http.StatusForbidden, "authenticate with"},
+			{"POST", "/api/v1/topics", "", http.StatusForbidden, "authenticate with"},
+			{"GET", "/api/v1/topics", "unknown", http.StatusForbidden, "error"},
 			{"GET", "/api/v1/quorum/changes", "anna", http.StatusForbidden, "CLUSTER_ACTION"},
 			{"POST", "/api/v1/topics", "anna", http.StatusForbidden, "error"},
 			{"POST", "/api/v1/topics", "boss", http.StatusOK, `"plan"`},
@@ -120,10 +120,10 @@ func TestConsoleOfANode(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ask := consoleNode(t, c.lines...)
+			request := consoleNode(t, c.lines...)
 			for _, try := range c.tries {
-				if status, text := ask(try.method, try.path, try.user); status != try.status || !strings.Contains(text, try.holds) {
-					t.Errorf("%s %s as %q: %d, not %d with %q: %s", try.method, try.path, try.user, status, try.status, try.holds, text)
+				if status, text := request(try.method, try.path, try.user); status != try.status || !strings.Contains(text, try.contains) {
+					t.Errorf("%s %s as %q: got %d, want %d with %q: %s", try.method, try.path, try.user, status, try.status, try.contains, text)
 				}
 			}
 		})

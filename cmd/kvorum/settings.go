@@ -13,24 +13,22 @@ import (
 	"kvorum/internal/textfile"
 )
 
-// settings are what this process was told about its node. A flag goes before a variable,
-// that before a line of the file, and that before the default.
+// settings holds the node's configuration and its sources. The order of precedence is flags, environment variables, the file, and the defaults.
 type settings struct {
-	// file is server.properties, empty where there is none.
+	// file is the path of server.properties, or empty if there is none.
 	file        string
 	node        *config.Node
 	environment config.Environment
 	overrides   config.Properties
 }
 
-// readNode reads a node's settings without flags; path may be empty.
+// readNode reads a node's configuration without overrides. path may be empty.
 func readNode(path string) (*config.Node, error) {
 	s, err := readSettings(path, nil)
 	return s.node, err
 }
 
-// readSettings reads a node's file, if path names one, the variables of this process, and
-// overrides, each as KEY=VALUE.
+// readSettings reads a node's configuration from the file at path, if any, the process environment, and the KEY=VALUE overrides.
 func readSettings(path string, overrides []string) (s settings, err error) {
 	for _, text := range overrides {
 		property, err := config.ParseOverride(text)
@@ -52,21 +50,21 @@ func readSettings(path string, overrides []string) (s settings, err error) {
 	s.environment.IgnoreMistakes(mistakes)
 	s.environment.IgnoreMistakes(unread)
 	if s.file == "" && len(s.environment.Properties) == 0 && len(s.overrides) == 0 {
-		return s, usageError("nothing says what this node is: name its server.properties with --config, or set variables such as KAFKA_NODE_ID; " +
-			"`kvorum dev` needs neither")
+		return s, usageError("no node configuration found: specify server.properties with --config, or set environment variables such as KAFKA_NODE_ID; `kvorum " +
+			"dev` needs neither")
 	}
 	file, err := readFile(s.file)
 	if err != nil {
 		return s, err
 	}
-	all, err := file.With(s.environment.Properties).With(s.overrides).WithListeners().Fill(lookups)
+	all, err := file.With(s.environment.Properties).With(s.overrides).WithListeners().Fill(configProviders)
 	if err == nil {
 		s.node, err = config.ParseNode(all)
 	}
-	return s, inPlace(s.file, err)
+	return s, withConfigSource(s.file, err)
 }
 
-// readFile reads a server.properties, or nothing where path is empty.
+// readFile reads a server.properties file. It returns nil if path is empty.
 func readFile(path string) (config.Properties, error) {
 	if path == "" {
 		return nil, nil
@@ -82,15 +80,15 @@ func readFile(path string) (config.Properties, error) {
 	return properties, nil
 }
 
-// Where Apache's image has its files. kvorum's image has the second, too, and no other
-// machine has: elsewhere a node without --config reads no file.
+// Config file locations in the Apache Kafka container image. The kvorum image also contains defaultFile, which identifies it as a container. Outside
+// these images, a node without --config reads no file.
 const (
-	mountedFile = "mnt/shared/config/server.properties" // people's own
-	defaultFile = "etc/kafka/docker/server.properties"  // of a cluster of one node
+	mountedFile = "mnt/shared/config/server.properties" // mounted by the user
+	defaultFile = "etc/kafka/docker/server.properties"  // configures a single-node cluster
 )
 
-// imageFile is the file that a node in the image takes without being told, below root; empty
-// where there is none. Alone says that nothing makes the node one of a certain cluster.
+// imageFile returns the config file under root that a containerized node reads by default, or "" if there is none. alone is true if no other setting
+// assigns the node to a particular cluster.
 func imageFile(root string, alone bool) string {
 	exists := func(file string) bool {
 		_, err := os.Stat(filepath.Join(root, file))
@@ -107,8 +105,7 @@ func imageFile(root string, alone bool) string {
 	return ""
 }
 
-// identified reports whether properties say which node of which cluster this is, rather than
-// how it behaves.
+// identified reports whether properties set the node's identity or cluster, as opposed to only tuning its behavior.
 func identified(properties config.Properties) bool {
 	return slices.ContainsFunc(properties, func(p config.Property) bool {
 		switch p.Name {
@@ -119,12 +116,12 @@ func identified(properties config.Properties) bool {
 	})
 }
 
-// inPlace says of each error whether the file has it or what else.
-func inPlace(path string, err error) error {
+// withConfigSource attributes each config error to its source: the file, an environment variable or a flag.
+func withConfigSource(path string, err error) error {
 	var file, others []error
 	for _, e := range config.NodeErrors(err) {
 		switch {
-		case path == "" && e.From == "" && e.Key != "": // nothing sets it, and a variable would
+		case path == "" && e.From == "" && e.Key != "": // a missing config: name the variable that would set it
 			e.From = config.Variable(e.Key)
 			others = append(others, e)
 		case path == "" || e.From != "":
@@ -139,11 +136,11 @@ func inPlace(path string, err error) error {
 	return errors.Join(others...)
 }
 
-// log says what does not come from the file, without its values: some are secrets. It
-// warns of what has no effect, so that nothing is passed over in silence.
+// log logs the sources of the configuration, without values because some are secret. It also warns about settings that have no effect, so that none
+// is ignored silently.
 func (s *settings) log(logger *slog.Logger) {
 	if s.file != "" {
-		logger.Info("a file sets keys of this node", "file", s.file)
+		logger.Info("loaded config file", "file", s.file)
 	}
 	var variables, overrides []string
 	for _, p := range s.environment.Properties {
@@ -152,24 +149,24 @@ func (s *settings) log(logger *slog.Logger) {
 	for _, p := range s.overrides {
 		overrides = append(overrides, p.Name)
 		if config.IsSecret(p.Name) {
-			logger.Warn("everybody on this machine can read a secret in its list of processes; set it in the file, or by a variable", "key", p.Name)
+			logger.Warn("secret is visible in the process list; set it in the file or in an environment variable", "key", p.Name)
 		}
 	}
 	if len(variables) > 0 {
-		logger.Info("variables set keys of this node", "variables", strings.Join(variables, " "))
+		logger.Info("loaded configs from environment variables", "variables", strings.Join(variables, " "))
 	}
 	if len(overrides) > 0 {
-		logger.Info("--override sets keys of this node", "keys", strings.Join(overrides, " "))
+		logger.Info("loaded configs from --override", "keys", strings.Join(overrides, " "))
 	}
 	for _, v := range s.environment.Ignored {
 		switch {
 		case v.Why != "":
-			logger.Warn("a variable has no effect", "variable", v.Name, "because", v.Why)
+			logger.Warn("ignoring environment variable", "variable", v.Name, "because", v.Why)
 		case v.Meant != "":
-			logger.Warn("a variable has no effect", "variable", v.Name, "did_you_mean", v.Meant)
+			logger.Warn("ignoring environment variable", "variable", v.Name, "did_you_mean", v.Meant)
 		default:
-			logger.Info("a variable has no effect", "variable", v.Name)
+			logger.Info("ignoring environment variable", "variable", v.Name)
 		}
 	}
-	warnOfLines(logger, s.node)
+	warnOfIgnoredConfigs(logger, s.node)
 }

@@ -10,7 +10,7 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-func TestSettingsComeFromTheirPlaces(t *testing.T) {
+func TestConfigPrecedence(t *testing.T) {
 	file, dir := properties(t, "num.partitions=2", "default.replication.factor=1", "min.insync.replicas=1")
 	t.Setenv("KAFKA_NUM_PARTITIONS", "3")
 	t.Setenv("KAFKA_DEFAULT_REPLICATION_FACTOR", "2")
@@ -19,21 +19,21 @@ func TestSettingsComeFromTheirPlaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c := s.node.Cluster; c.NumPartitions != 4 || c.DefaultReplicationFactor != 2 || s.node.LogDirs[0] != filepath.ToSlash(dir) {
-		t.Errorf("num.partitions is %d (want 4, the flag's), default.replication.factor %d (want 2, the variable's), log.dirs %s (want the file's)",
+		t.Errorf("got num.partitions %d (want 4, from the flag), default.replication.factor %d (want 2, from the variable), log.dirs %s (want the file's value)",
 			c.NumPartitions, c.DefaultReplicationFactor, s.node.LogDirs)
 	}
 }
 
-func TestErrorsNameThePlaceOfASetting(t *testing.T) {
+func TestConfigErrorsNameTheirSource(t *testing.T) {
 	file, _ := properties(t, "num.partitions=some")
 	t.Setenv("KAFKA_BACKGROUND_THREADS", "many")
 	_, err := readSettings(file, []string{"log.retention.hours=long"})
 	if err == nil {
-		t.Fatal("three wrong values are taken")
+		t.Fatal("three invalid values were accepted")
 	}
 	for _, want := range []string{file + ": line 7: Invalid value some", "\nKAFKA_BACKGROUND_THREADS: Invalid value many", "\n--override: Invalid value long"} {
 		if !strings.Contains("\n"+err.Error(), want) {
-			t.Errorf("the error has no %q:\n%v", want, err)
+			t.Errorf("%q not found in the error:\n%v", want, err)
 		}
 	}
 	if _, err = readSettings("", nil); err == nil || strings.Contains(err.Error(), "process.roles") ||
@@ -43,12 +43,11 @@ func TestErrorsNameThePlaceOfASetting(t *testing.T) {
 	t.Setenv("KAFKA_BACKGROUND_THREADS", "10")
 	if _, err = readSettings("", nil); err == nil || strings.Contains(err.Error(), "process.roles") ||
 		!strings.Contains(err.Error(), "KAFKA_PROCESS_ROLES is not set") {
-		t.Errorf("without a file what is missing is not named by its variable: %v", err)
+		t.Errorf("without a file, the missing config is not named by its variable: %v", err)
 	}
 }
 
-// TestFirstStart: a new directory is formatted for CLUSTER_ID, and one that is in use is
-// never taken for new.
+// TestFirstStart checks that a new directory is formatted for CLUSTER_ID, and that a node whose directories are in use is never treated as new.
 func TestFirstStart(t *testing.T) {
 	first := func(t *testing.T, file, cluster string) error {
 		t.Helper()
@@ -57,12 +56,12 @@ func TestFirstStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.file = "" // as if variables said it all
+		s.file = "" // as if the node were configured only by variables
 		return formatFirst(&s, discard())
 	}
 	file, dir := properties(t)
 	if err := first(t, file, ""); err == nil || !strings.Contains(err.Error(), "or set CLUSTER_ID") {
-		t.Errorf("without a cluster id: %v", err)
+		t.Errorf("without a cluster ID: %v", err)
 	}
 	for range 2 { // the second start finds it formatted
 		if err := first(t, file, someCluster); err != nil {
@@ -73,23 +72,23 @@ func TestFirstStart(t *testing.T) {
 		t.Errorf("the directory is formatted as %+v, %v", meta, err)
 	}
 	if err := first(t, file, ""); err != nil {
-		t.Errorf("a formatted directory wants a cluster id: %v", err)
+		t.Errorf("a formatted directory requires a cluster ID: %v", err)
 	}
 	if err := first(t, file, otherCluster); err == nil ||
 		!strings.Contains(err.Error(), "belongs to cluster "+someCluster+", but CLUSTER_ID is "+otherCluster) {
-		t.Errorf("with another cluster's id: %v", err)
+		t.Errorf("with another cluster's ID: %v", err)
 	}
 	if err := first(t, file, imageClusterID); err != nil {
-		t.Errorf("with the id that a container has where nobody sets one: %v", err)
+		t.Errorf("with the container image's default ID: %v", err)
 	}
 	lost, _ := properties(t, "metadata.log.dir="+filepath.ToSlash(t.TempDir()), "log.dirs="+filepath.ToSlash(dir))
-	if err := first(t, lost, someCluster); err == nil || !strings.Contains(err.Error(), "is a disk not mounted?") {
+	if err := first(t, lost, someCluster); err == nil || !strings.Contains(err.Error(), "check that the disk is mounted") {
 		t.Errorf("with the metadata log's disk missing: %v", err)
 	}
 }
 
-// TestInterruptedFirstStart: the next start ends what the first one began, and formats no
-// directory beside one that a node has used.
+// TestInterruptedFirstStart checks that the next start completes an interrupted format, but never formats a directory alongside one that a node has
+// used.
 func TestInterruptedFirstStart(t *testing.T) {
 	base := filepath.ToSlash(t.TempDir())
 	file, _ := properties(t, "log.dirs="+base+"/a,"+base+"/b")
@@ -104,7 +103,7 @@ func TestInterruptedFirstStart(t *testing.T) {
 	}
 	write(t, base+"/b", "a file in the way")
 	if err := start(); err == nil || !strings.Contains(err.Error(), base+"/b") {
-		t.Fatalf("with a file in the place of a directory: %v", err)
+		t.Fatalf("with a file in place of a directory: %v", err)
 	}
 	if err := os.Remove(base + "/b"); err != nil {
 		t.Fatal(err)
@@ -112,7 +111,7 @@ func TestInterruptedFirstStart(t *testing.T) {
 	if err := start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(base + "/b/meta.properties"); err != nil { // as if the first start had been killed before
+	if err := os.Remove(base + "/b/meta.properties"); err != nil { // as if the first start had been killed before writing it
 		t.Fatal(err)
 	}
 	before, err := nodedir.ReadMeta(base + "/a")
@@ -123,26 +122,26 @@ func TestInterruptedFirstStart(t *testing.T) {
 		t.Errorf("after an interrupted first start: %v", err)
 	}
 	if after, err := nodedir.ReadMeta(base + "/a"); err != nil || *after != *before {
-		t.Errorf("the directory that was formatted before is %+v, %v; it was %+v", after, err, before)
+		t.Errorf("the previously formatted directory changed to %+v, %v; it was %+v", after, err, before)
 	}
 	if err := os.Remove(base + "/b/meta.properties"); err != nil {
 		t.Fatal(err)
 	}
-	write(t, base+"/a/__cluster_metadata-0/kvorum-reserve", "") // a node has run
-	if err := start(); err == nil || !strings.Contains(err.Error(), base+"/b is not formatted, and "+base+"/a is in use") {
-		t.Errorf("a new directory beside one in use: %v", err)
+	write(t, base+"/a/__cluster_metadata-0/kvorum-reserve", "") // marks the directory as used by a node
+	if err := start(); err == nil || !strings.Contains(err.Error(), base+"/b is not formatted, but "+base+"/a is in use") {
+		t.Errorf("a new directory alongside one in use: %v", err)
 	}
 	if r := kvorum(t, "storage", "format", "-t", someCluster, "-c", file, "--ignore-formatted"); r.code != 0 {
-		t.Errorf("the command that the error names: %+v", r)
+		t.Errorf("the command that the error recommends: %+v", r)
 	}
 	if err := start(); err != nil {
 		t.Errorf("after that command: %v", err)
 	}
 }
 
-// TestVariablesOfOtherProgramsBesideAFile: a node whose file says what it is starts where
-// variables that look like Kafka's are for other programs.
-func TestVariablesOfOtherProgramsBesideAFile(t *testing.T) {
+// TestUnrelatedVariablesWithAConfigFile checks that a node with a config file starts even if variables that look like Kafka's are meant for other
+// programs.
+func TestUnrelatedVariablesWithAConfigFile(t *testing.T) {
 	file, dir := properties(t)
 	s, err := readSettings(file, nil)
 	if err != nil {
@@ -166,7 +165,7 @@ func TestVariablesOfOtherProgramsBesideAFile(t *testing.T) {
 	}
 	for _, want := range []string{"did you mean KAFKA_NODE_ID?", "KAFKA_LOG_RETENTION_MS", "variable=production-7"} {
 		if !strings.Contains(log.String(), want) {
-			t.Errorf("the log does not say %q:\n%s", want, &log)
+			t.Errorf("%q not found in the log:\n%s", want, &log)
 		}
 	}
 	if _, err := readSettings("", nil); err == nil || !strings.Contains(err.Error(), "did you mean KAFKA_NODE_ID?") {
@@ -174,8 +173,8 @@ func TestVariablesOfOtherProgramsBesideAFile(t *testing.T) {
 	}
 }
 
-// TestFilesOfTheImage: which file a container reads that is told of none.
-func TestFilesOfTheImage(t *testing.T) {
+// TestContainerDefaultConfigFile checks which config file a container reads by default.
+func TestContainerDefaultConfigFile(t *testing.T) {
 	root := t.TempDir()
 	write := func(name string) {
 		path := filepath.Join(root, name)
@@ -190,12 +189,12 @@ func TestFilesOfTheImage(t *testing.T) {
 		t.Helper()
 		for alone, want := range map[bool]string{true: alone, false: identified} {
 			if got := strings.TrimPrefix(imageFile(root, alone), root+"/"); got != want {
-				t.Errorf("alone: %t: it reads %q, want %q", alone, got, want)
+				t.Errorf("alone: %t: got %q, want %q", alone, got, want)
 			}
 		}
 	}
 	write("mnt/shared/config/server.properties")
-	check("", "") // it is no container of the image
+	check("", "") // not running in the container image
 	write("etc/kafka/docker/server.properties")
 	check("mnt/shared/config/server.properties", "mnt/shared/config/server.properties")
 	if err := os.RemoveAll(filepath.Join(root, "mnt")); err != nil {
@@ -204,25 +203,25 @@ func TestFilesOfTheImage(t *testing.T) {
 	check("etc/kafka/docker/server.properties", "")
 }
 
-// TestStoresOfTheImage: what Apache's image is told of key and trust stores sets the same keys here.
-func TestStoresOfTheImage(t *testing.T) {
+// TestContainerKeystoreVariables checks that the keystore and truststore variables of the Apache Kafka image set the same configs in kvorum.
+func TestContainerKeystoreVariables(t *testing.T) {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "keys.jks"), "")
 	write(t, filepath.Join(dir, "password"), "secret\n")
-	told := []string{"KAFKA_SSL_KEYSTORE_FILENAME=keys.jks", "KAFKA_SSL_KEYSTORE_CREDENTIALS=password", "KAFKA_SSL_KEY_CREDENTIALS=gone",
+	env := []string{"KAFKA_SSL_KEYSTORE_FILENAME=keys.jks", "KAFKA_SSL_KEYSTORE_CREDENTIALS=password", "KAFKA_SSL_KEY_CREDENTIALS=gone",
 		"KAFKA_SSL_KEY_PASSWORD=own", "KAFKA_SSL_TRUSTSTORE_FILENAME=gone.jks", "KAFKA_SSL_TRUSTSTORE_CREDENTIALS="}
-	if all, err := withStores(told, dir); err != nil || len(all) != len(told) {
-		t.Errorf("for a node without TLS there are %q, %v", all, err)
+	if all, err := withStores(env, dir); err != nil || len(all) != len(env) {
+		t.Errorf("for a node without TLS, got %q, %v", all, err)
 	}
-	told = append(told, "KAFKA_ADVERTISED_LISTENERS=SASL_SSL://localhost:9092")
-	all, err := withStores(told, dir)
+	env = append(env, "KAFKA_ADVERTISED_LISTENERS=SASL_SSL://localhost:9092")
+	all, err := withStores(env, dir)
 	want := "KAFKA_SSL_KEYSTORE_LOCATION=" + filepath.Join(dir, "keys.jks") + " KAFKA_SSL_KEYSTORE_PASSWORD=secret"
-	if added := strings.Join(all[len(told):], " "); added != want {
-		t.Errorf("added are %s, want %s", added, want)
+	if added := strings.Join(all[len(env):], " "); added != want {
+		t.Errorf("added %s, want %s", added, want)
 	}
 	if err == nil || !strings.HasPrefix(err.Error(), "KAFKA_SSL_TRUSTSTORE_FILENAME: open "+dir) || strings.Contains(err.Error(), "\n") ||
 		!strings.HasSuffix(err.Error(), "or set KAFKA_SSL_TRUSTSTORE_LOCATION") {
-		t.Errorf("a file that is not there: %v", err)
+		t.Errorf("a missing file: %v", err)
 	}
 }
 
@@ -237,11 +236,11 @@ func TestMountPoints(t *testing.T) {
 		}
 	}
 	if got := mountPoint("/data", ""); got != "" {
-		t.Errorf("without a table /data is on %s", got)
+		t.Errorf("with an empty table, /data is on %s", got)
 	}
 }
 
-// TestFirstVoters: each controller finds the same quorum by its own settings.
+// TestFirstVoters checks that each controller derives the same initial voters from its own configuration.
 func TestFirstVoters(t *testing.T) {
 	const raft = "kvorum.raft.voters=1@127.0.1.1:1,2@127.0.1.2:1,3@127.0.1.3:1\nkvorum.raft.listener=127.0.1.1:1\n"
 	voters := func(lines string) (string, error) {
@@ -265,10 +264,10 @@ func TestFirstVoters(t *testing.T) {
 		t.Errorf("the quorum is %s, want %s...", static, want)
 	}
 	if dynamic, err := voters("controller.quorum.bootstrap.servers=127.0.1.3:2,127.0.1.2:2,127.0.1.1:2"); err != nil || dynamic != static {
-		t.Errorf("by controller.quorum.bootstrap.servers the quorum is %s, %v, by controller.quorum.voters %s", dynamic, err, static)
+		t.Errorf("controller.quorum.bootstrap.servers gives the quorum %s, %v, but controller.quorum.voters gives %s", dynamic, err, static)
 	}
 	if _, err := voters("controller.quorum.bootstrap.servers=controllers.example:2"); err == nil ||
-		!strings.Contains(err.Error(), "controller.quorum.voters as well") {
+		!strings.Contains(err.Error(), "also set controller.quorum.voters") {
 		t.Errorf("one name for all controllers: %v", err)
 	}
 }

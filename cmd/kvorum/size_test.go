@@ -9,14 +9,14 @@ import (
 	"testing"
 )
 
-// shippedSize is the most that the binary may have as it is shipped, in bytes: whoever goes beyond knows for what.
+// shippedSize is the size limit of the released binary, in bytes. Raise it only for a known reason.
 const shippedSize = 46_000_000
 
-// TestSize links the binary as it is shipped. What finds methods by names that the linker cannot see (reflect's
-// MethodByName, templates) makes it keep every exported method of every type.
-func TestSize(t *testing.T) {
+// TestBinarySize links the binary as for a release and checks its size. Code that looks up methods by name (reflect's MethodByName, templates) makes the
+// linker keep every exported method of every type.
+func TestBinarySize(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "kvorum")
-	// The linker says what depends on what, and marks what may call any method.
+	// With -dumpdep, the linker prints its dependency graph and marks the functions that may call any method.
 	link := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w -dumpdep", "-o", binary, ".")
 	said, err := link.CombinedOutput()
 	if err != nil {
@@ -32,6 +32,7 @@ func TestSize(t *testing.T) {
 		t.Fatal(err)
 	}
 	if runtime.GOOS+"/"+runtime.GOARCH == "linux/amd64" && stat.Size() > shippedSize {
-		t.Errorf("the binary has %d bytes, more than %d: `go tool nm -size -sort size` of one without -s says whose they are", stat.Size(), shippedSize)
+		t.Errorf("the binary has %d bytes, which exceeds the limit of %d: run `go tool nm -size -sort size` on a build without -s to find the cause", stat.Size(),
+			shippedSize)
 	}
 }

@@ -23,14 +23,14 @@ import (
 )
 
 func storageCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "storage", Short: "Format, inspect and verify a node's directories", Args: cobra.NoArgs, RunE: needSubcommand}
+	cmd := &cobra.Command{Use: "storage", Short: "Format, inspect and verify a node's log directories", Args: cobra.NoArgs, RunE: needSubcommand}
 	cmd.AddCommand(storageFormat(), storageInfo(), storageRandomUUID(), storageReplace(), storageLocate(), storageVerify())
 	return cmd
 }
 
 func storageRandomUUID() *cobra.Command {
 	return &cobra.Command{
-		Use: "random-uuid", Short: "Print a random id, for a cluster or a directory", Args: cobra.NoArgs,
+		Use: "random-uuid", Short: "Generate a random UUID for a cluster ID or a directory ID", Args: cobra.NoArgs,
 		Example: "  kvorum storage random-uuid",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			id, err := kafka.RandomUUID(rand.Reader)
@@ -43,7 +43,7 @@ func storageRandomUUID() *cobra.Command {
 	}
 }
 
-// formatFlags are the flags of storage format; they are Kafka's.
+// formatFlags holds the flags of `kvorum storage format`, which are the same as in kafka-storage.sh.
 type formatFlags struct {
 	clusterID, configFile string
 	standalone            bool
@@ -64,20 +64,20 @@ func storageFormat() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "format {-t CLUSTER_ID -c server.properties [--standalone | --initial-controllers LIST | --no-initial-controllers] | " +
 			"--import DIR... | --secure DIR,...}",
-		Short: "Prepare a node's directories for its first start",
-		Long: "Format prepares the directories that server.properties names. All controllers of a\n" +
-			"cluster are formatted with the same cluster id and the same list of controllers; a broker\n" +
-			"alone needs the cluster id only.\n\n" +
-			"With --no-initial-controllers the controller joins a cluster that runs: it follows the controllers\n" +
-			"that kvorum.raft.voters names, and `kvorum quorum add` gives it a vote.\n\n" +
-			"With --import the controller continues an Apache Kafka KRaft quorum that was stopped: name\n" +
-			"the metadata directories of a majority of its controllers, or copies of them, and the same\n" +
-			"ones on every controller. They are only read.\n\n" +
-			"With --secure it prepares a new, closed cluster, in the directories that `kvorum tls issue` has\n" +
-			"made for its nodes: it writes their server.properties, formats their log directories, and makes\n" +
-			"the first user. With --dry-run it prints the files.\n\n" +
-			"Controllers that take a cluster over from ZooKeeper (zookeeper.metadata.migration.enable)\n" +
-			"are formatted with the id in its /cluster/id, at the release that its brokers have as\n" +
+		Short: "Format a node's log directories before its first start",
+		Long: "Format the log directories that server.properties specifies. Format all controllers of a cluster\n" +
+			"with the same cluster ID and the same list of controllers. A broker-only node needs only the cluster\n" +
+			"ID.\n\n" +
+			"With --no-initial-controllers, the controller joins a running cluster. It replicates from the\n" +
+			"controllers in kvorum.raft.voters as an observer until `kvorum quorum add` makes it a voter.\n\n" +
+			"With --import, the controller takes over the metadata of a stopped Apache Kafka KRaft quorum.\n" +
+			"Specify the metadata directories of a majority of its controllers, or copies of them, and use the\n" +
+			"same directories on every controller. The directories are not modified.\n\n" +
+			"With --secure, the command sets up a new cluster with TLS, authentication and ACLs in the node\n" +
+			"directories that `kvorum tls issue` created. It writes each node's server.properties, formats its\n" +
+			"log directory, and creates the first user. With --dry-run, it prints the files instead.\n\n" +
+			"For a migration from ZooKeeper (zookeeper.metadata.migration.enable), format the controllers with\n" +
+			"the cluster ID from the /cluster/id znode, and with the release version in the brokers'\n" +
 			"inter.broker.protocol.version.",
 		Example: "  kvorum storage format -t $(kvorum storage random-uuid) -c server.properties --standalone\n" +
 			"  kvorum storage format -t ID -c server.properties \\\n" +
@@ -90,21 +90,21 @@ func storageFormat() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd, &out) },
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&f.clusterID, "cluster-id", "t", "", "the cluster's id")
-	flags.StringVarP(&f.configFile, "config", "c", "", "the node's server.properties; not needed where variables say it all")
-	flags.BoolVarP(&f.standalone, "standalone", "s", false, "this node is the only controller")
-	flags.StringVarP(&f.initialControllers, "initial-controllers", "I", "", "all controllers, as ID@HOST:PORT:DIRECTORY-ID,...")
-	flags.BoolVarP(&f.noInitialControllers, "no-initial-controllers", "N", false, "this controller joins the cluster while that runs")
+	flags.StringVarP(&f.clusterID, "cluster-id", "t", "", "cluster ID")
+	flags.StringVarP(&f.configFile, "config", "c", "", "the node's server.properties; optional if the node is configured by environment variables")
+	flags.BoolVarP(&f.standalone, "standalone", "s", false, "make this node the only controller")
+	flags.StringVarP(&f.initialControllers, "initial-controllers", "I", "", "all initial controllers, as ID@HOST:PORT:DIRECTORY-ID,...")
+	flags.BoolVarP(&f.noInitialControllers, "no-initial-controllers", "N", false, "format this controller to join a running cluster")
 	flags.StringVarP(&f.releaseVersion, "release-version", "r", "",
-		"Kafka release or metadata.version to begin at, such as 3.9 or 4.3-IV0 (default: the newest, 3.9 with zookeeper.metadata.migration.enable)")
-	flags.StringArrayVarP(&f.features, "feature", "f", nil, "NAME=LEVEL of another feature; may be given more than once")
+		"initial Kafka release or metadata.version, such as 3.9 or 4.3-IV0 (default: the latest, or 3.9 with zookeeper.metadata.migration.enable)")
+	flags.StringArrayVarP(&f.features, "feature", "f", nil, "initial level of another feature, as NAME=LEVEL (repeatable)")
 	flags.StringArrayVarP(&f.scram, "add-scram", "S", nil,
-		"SCRAM-SHA-256=[name=USER,password=PASSWORD] or the like, where the password may be file:PATH or env:NAME; may be given more than once")
-	flags.BoolVarP(&f.ignoreFormatted, "ignore-formatted", "g", false, "leave directories alone that are formatted already")
+		"initial SCRAM credential, such as SCRAM-SHA-256=[name=USER,password=PASSWORD]; the password can be file:PATH or env:NAME (repeatable)")
+	flags.BoolVarP(&f.ignoreFormatted, "ignore-formatted", "g", false, "skip directories that are already formatted")
 	flags.StringArrayVar(&f.imports, "import", nil,
-		"log directory of a stopped Apache Kafka controller to continue from, or one that quorum recover has written; given once for each controller")
-	flags.StringSliceVar(&f.secure, "secure", nil, "directories of a new cluster's nodes, as kvorum tls issue has made them")
-	flags.Uint16Var(&f.firstPort, "first-port", 9091, "with --secure, the first of each node's four ports: brokers, clients, controllers, Raft")
+		"import the log directory of a stopped Apache Kafka controller, or a directory written by quorum recover (repeat for each controller)")
+	flags.StringSliceVar(&f.secure, "secure", nil, "set up a secured cluster in these comma-separated node directories, created by kvorum tls issue")
+	flags.Uint16Var(&f.firstPort, "first-port", 9091, "with --secure, the first of each node's four consecutive ports: inter-broker, client, controller and Raft")
 	addDryRun(cmd, &f.dryRun)
 	out.add(cmd)
 	cmd.MarkFlagsOneRequired("cluster-id", "import", "secure")
@@ -157,10 +157,10 @@ func (f *formatFlags) run(cmd *cobra.Command, out *output) error {
 	return out.print(cmd, results, rows)
 }
 
-// scramPassword is where an --add-scram has its password.
+// scramPassword matches the password in an --add-scram value.
 var scramPassword = regexp.MustCompile(`([\[,]password=)([^,\]]+)`)
 
-// withPassword puts the password into an --add-scram that says where it is.
+// withPassword resolves a file: or env: reference in the password of an --add-scram value.
 func withPassword(cmd *cobra.Command, text string) (string, error) {
 	at := scramPassword.FindStringSubmatchIndex(text)
 	if at == nil {
@@ -168,12 +168,12 @@ func withPassword(cmd *cobra.Command, text string) (string, error) {
 	}
 	password, err := secret(cmd.ErrOrStderr(), "password", text[at[4]:at[5]])
 	if err == nil && strings.ContainsAny(password, ",]") {
-		err = errors.New("--add-scram takes no password with a comma or a ]: choose another one, and change it when the cluster runs")
+		err = errors.New("an --add-scram password cannot contain a comma or a ]: choose another password, and change it after the cluster has started")
 	}
 	return text[:at[4]] + password + text[at[5]:], err
 }
 
-// format reads server.properties and the flags.
+// format builds the format operation from server.properties and the flags.
 func (f *formatFlags) format() (*admin.Format, error) {
 	cfg, err := readNode(f.configFile)
 	if err != nil {
@@ -200,8 +200,8 @@ func (f *formatFlags) format() (*admin.Format, error) {
 	return format, err
 }
 
-// voters is the quorum that the flags name, or for a controller that only gets another
-// directory its own.
+// voters returns the initial voters from the flags. For a formatted controller that only gets an additional directory, it returns the controller's
+// existing voters.
 func (f *formatFlags) voters(cfg *config.Node) ([]nodedir.Voter, error) {
 	listener := cfg.Listeners[0]
 	if f.standalone {
@@ -216,30 +216,31 @@ func (f *formatFlags) voters(cfg *config.Node) ([]nodedir.Voter, error) {
 			return own.Voters, nil
 		}
 	}
-	return nil, usageError("a controller needs --standalone, --initial-controllers, --no-initial-controllers or --import")
+	return nil, usageError("a controller requires --standalone, --initial-controllers, --no-initial-controllers or --import")
 }
 
-// checkJoiner refuses what a controller gets from the cluster that it joins, and a
-// configuration by which it would find nobody there.
+// checkJoiner validates the options of a controller that joins a running cluster. It rejects settings that come from the cluster, and a configuration
+// that lists no other controller to contact.
 func (f *formatFlags) checkJoiner(cfg *config.Node) error {
 	if f.releaseVersion != "" || len(f.features) > 0 || len(f.scram) > 0 {
-		return usageError("with --no-initial-controllers the controller gets versions, features and users from the cluster that it joins")
+		return usageError("--no-initial-controllers cannot be used with --release-version, --feature or --add-scram: the controller gets these from the cluster " +
+			"that it joins")
 	}
 	if len(cfg.Raft.Voters) < 2 {
-		return fmt.Errorf("%s: kvorum.raft.voters has to name this controller and those that it joins, as a list of id@host:port", f.configFile)
+		return fmt.Errorf("%s: kvorum.raft.voters must list this controller and the controllers that it joins, as id@host:port", f.configFile)
 	}
 	return nil
 }
 
-// checkBroker refuses the flags that say what only controllers keep.
+// checkBroker rejects the flags that apply only to controllers.
 func (f *formatFlags) checkBroker() error {
 	if f.standalone || f.initialControllers != "" || f.releaseVersion != "" || len(f.features) > 0 || len(f.scram) > 0 {
-		return usageError("the node is a broker alone: it takes the cluster id (-t) and nothing about controllers, versions, features or users")
+		return usageError("this is a broker-only node: specify the cluster ID (-t), but no controller, version, feature or SCRAM options")
 	}
 	return nil
 }
 
-// bootstrap is what the flags say an empty log begins with.
+// bootstrap returns the records that initialize an empty metadata log, according to the flags.
 func (f *formatFlags) bootstrap(migrates bool) ([]record.Message, error) {
 	level, features, err := f.levels(migrates)
 	if err != nil {
@@ -263,8 +264,7 @@ func (f *formatFlags) bootstrap(migrates bool) ([]record.Message, error) {
 	return controller.NewBootstrap(level, features, credentials)
 }
 
-// levels reads --release-version and --feature. Controllers that take brokers over
-// from ZooKeeper begin at the newest level that those can have.
+// levels parses --release-version and --feature. For a migration from ZooKeeper, the default is the latest level that ZooKeeper-mode brokers support.
 func (f *formatFlags) levels(migrates bool) (image.MetadataVersion, map[string]int16, error) {
 	level, features := image.MaxMetadataVersion, map[string]int16{}
 	if migrates {
@@ -281,11 +281,11 @@ func (f *formatFlags) levels(migrates bool) (image.MetadataVersion, map[string]i
 		n, err := strconv.ParseInt(text, 10, 16)
 		switch {
 		case !ok || err != nil:
-			return 0, nil, usageError(fmt.Sprintf("--feature %q is not NAME=LEVEL", item))
+			return 0, nil, usageError(fmt.Sprintf("invalid --feature %q: expected NAME=LEVEL", item))
 		case name != image.FeatureMetadataVersion:
 			features[name] = int16(n)
 		case f.releaseVersion != "":
-			return 0, nil, usageError("--release-version and --feature metadata.version=... say the same thing: use one")
+			return 0, nil, usageError("--release-version and --feature metadata.version=... cannot be used together")
 		default:
 			level = image.MetadataVersion(n)
 		}
@@ -293,14 +293,14 @@ func (f *formatFlags) levels(migrates bool) (image.MetadataVersion, map[string]i
 	return level, features, nil
 }
 
-// dirInfo is what storage info tells of a directory.
+// dirInfo describes one directory in the output of `kvorum storage info`.
 type dirInfo struct {
 	Directory   string `json:"directory"`
 	Formatted   bool   `json:"formatted"`
 	ClusterID   string `json:"cluster_id,omitempty"`
 	NodeID      int32  `json:"node_id"`
 	DirectoryID string `json:"directory_id,omitempty"`
-	Controller  bool   `json:"controller"` // it holds a kvorum controller's metadata log
+	Controller  bool   `json:"controller"` // the directory holds a kvorum controller's metadata log
 	Problem     string `json:"problem,omitempty"`
 }
 
@@ -308,7 +308,7 @@ func storageInfo() *cobra.Command {
 	var configFile string
 	var out output
 	cmd := &cobra.Command{
-		Use: "info -c server.properties", Short: "Say how a node's directories are formatted", Args: cobra.NoArgs,
+		Use: "info -c server.properties", Short: "Show the format status and IDs of a node's log directories", Args: cobra.NoArgs,
 		Example: "  kvorum storage info -c server.properties\n  kvorum storage info -c server.properties -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := readNode(configFile)
@@ -329,12 +329,12 @@ func storageInfo() *cobra.Command {
 				return err
 			}
 			if !healthy {
-				return unhealthyError("a directory is not usable")
+				return unhealthyError("at least one directory is not usable")
 			}
 			return nil
 		},
 	}
-	cmd.Flags().StringVarP(&configFile, "config", "c", "", "the node's server.properties; not needed where variables say it all")
+	cmd.Flags().StringVarP(&configFile, "config", "c", "", "the node's server.properties; optional if the node is configured by environment variables")
 	out.add(cmd)
 	return cmd
 }

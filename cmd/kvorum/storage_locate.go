@@ -11,15 +11,15 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// dirFlags name log directories.
+// dirFlags holds the flags that select log directories.
 type dirFlags struct {
 	config string
 	dirs   []string
 }
 
 func (f *dirFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVarP(&f.config, "config", "c", "", "the broker's server.properties, for its log.dirs")
-	cmd.Flags().StringArrayVar(&f.dirs, "dir", nil, "log directory; may be given more than once")
+	cmd.Flags().StringVarP(&f.config, "config", "c", "", "the broker's server.properties, to read log.dirs from")
+	cmd.Flags().StringArrayVar(&f.dirs, "dir", nil, "log directory (repeatable)")
 	cmd.MarkFlagsMutuallyExclusive("config", "dir")
 	cmd.MarkFlagsOneRequired("config", "dir")
 }
@@ -42,12 +42,15 @@ func storageLocate() *cobra.Command {
 	var partition int32
 	var offset int64
 	cmd := &cobra.Command{
-		Use: "locate", Short: "Say which file, index entry and byte hold a record", Args: cobra.NoArgs,
-		Long: "Locate takes the steps of a read: the topic and partition name a directory, the offset a segment\n" +
-			"(the last whose base offset is not after it), the segment's index the last entry that is not\n" +
-			"after it, that entry a position, from where batches are read up to the one with the offset.\n" +
-			"It only reads files, so the broker may run. With --topic-id the directory is found by the id\n" +
-			"in partition.metadata.",
+		Use: "locate", Short: "Find the segment file, index entry and byte position of a record", Args: cobra.NoArgs,
+		Long: "Find the segment file, index entry and byte position of a record, by following the same steps as a\n" +
+			"fetch:\n\n" +
+			"  1. The topic and partition select the directory.\n" +
+			"  2. The offset selects the last segment whose base offset is not greater.\n" +
+			"  3. The segment's index gives the position of the last entry that is not after the offset.\n" +
+			"  4. Batches are scanned from that position until one contains the offset.\n\n" +
+			"With --topic-id, the directory is found by the ID in partition.metadata. The command only reads\n" +
+			"files, so it is safe to run while the broker is running.",
 		Example: "  kvorum storage locate --topic orders --partition 0 --offset 1234 -c server.properties\n" +
 			"  kvorum storage locate --topic orders --partition 0 --offset 1234 --dir /var/lib/kvorum/data -o json\n" +
 			"  kvorum storage locate --topic-id 4L6g3nShT-eMCtK--X86sw --partition 0 --offset 0 --dir /var/lib/kvorum/data",
@@ -69,9 +72,9 @@ func storageLocate() *cobra.Command {
 			return out.print(cmd, where, locationRows(where))
 		},
 	}
-	cmd.Flags().StringVar(&topic, "topic", "", "name of the topic")
-	cmd.Flags().StringVar(&id, "topic-id", "", "id of the topic, instead of its name")
-	cmd.Flags().Int32Var(&partition, "partition", 0, "number of the partition")
+	cmd.Flags().StringVar(&topic, "topic", "", "topic name")
+	cmd.Flags().StringVar(&id, "topic-id", "", "topic ID, instead of the name")
+	cmd.Flags().Int32Var(&partition, "partition", 0, "partition number")
 	cmd.Flags().Int64Var(&offset, "offset", 0, "offset of the record")
 	cmd.MarkFlagsOneRequired("topic", "topic-id")
 	cmd.MarkFlagsMutuallyExclusive("topic", "topic-id")
@@ -82,22 +85,22 @@ func storageLocate() *cobra.Command {
 	return cmd
 }
 
-// locationRows tell the way, one step a line.
+// locationRows returns one row for each step of the lookup.
 func locationRows(w *admin.Location) [][]string {
-	entry := "none before it: from the beginning of the file"
+	entry := "no earlier entry: scanning from the start of the segment"
 	if w.IndexOffset >= 0 {
 		entry = fmt.Sprintf("offset %d is at position %d", w.IndexOffset, w.IndexPosition)
 	}
 	record := fmt.Sprintf("number %d in the batch, timestamp %s, key %s, value %s",
 		w.Record, time.UnixMilli(w.Timestamp).UTC().Format("2006-01-02T15:04:05.000Z"), lengthText(w.KeyBytes), lengthText(w.ValueBytes))
 	if !w.Found {
-		record = fmt.Sprintf("offset %d was compacted away; this is what follows it", w.Offset)
+		record = fmt.Sprintf("offset %d was removed by compaction; showing the next record", w.Offset)
 	}
 	return [][]string{
-		{"STEP", "WHERE"},
+		{"STEP", "RESULT"},
 		{"topic", fmt.Sprintf("%s (id %s)", w.Topic, orDash(w.TopicID))},
 		{"directory", w.Directory},
-		{"segment", fmt.Sprintf("%s, which begins with offset %d", filepath.Base(w.File), w.Segment)},
+		{"segment", fmt.Sprintf("%s, base offset %d", filepath.Base(w.File), w.Segment)},
 		{"index", fmt.Sprintf("%s: %s", filepath.Base(w.Index), entry)},
 		{"batch", fmt.Sprintf("position %d, %d bytes, offsets %d to %d, leader epoch %d, compression %s",
 			w.Position, w.Size, w.First, w.Last, w.Epoch, w.Codec)},

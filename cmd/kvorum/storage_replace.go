@@ -20,10 +20,10 @@ import (
 	"kvorum/quorum/raft"
 )
 
-// askTimeout is how long a controller may take to answer a question.
-const askTimeout = 5 * time.Second
+// controllerRequestTimeout is the timeout for one request to a controller.
+const controllerRequestTimeout = 5 * time.Second
 
-// replaceFlags are the flags of storage replace-controller.
+// replaceFlags holds the flags of `kvorum storage replace-controller`.
 type replaceFlags struct {
 	configFile, bootstrap string
 	timeout               time.Duration
@@ -35,17 +35,17 @@ func storageReplace() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use:   "replace-controller -c server.properties",
-		Short: "Replace a controller's lost disk with a new one",
-		Long: "Replace-controller makes an empty directory the controller that server.properties names,\n" +
-			"in the place of the one whose disk is lost. Run it on the lost controller's machine, with\n" +
-			"its server.properties and log.dirs empty, while the other controllers run; then start\n" +
-			"`kvorum server`. It asks the others for the ids, formats the directory unless it is\n" +
-			"formatted already, and has the quorum remove the old directory and add the new one.\n\n" +
-			"If only __cluster_metadata-0 is lost, leave the rest of log.dirs in place: the broker of a\n" +
+		Short: "Rejoin a controller to the quorum after its disk is lost",
+		Long: "Replace a controller's lost metadata directory with an empty one. Run the command on the affected\n" +
+			"controller's machine, with its server.properties and empty log.dirs, while the other controllers are\n" +
+			"running. Then start `kvorum server`.\n\n" +
+			"The command gets the IDs from the other controllers, formats the directory if necessary, and\n" +
+			"replaces the old directory with the new one in the quorum. It connects with this node's own TLS and\n" +
+			"SASL settings.\n\n" +
+			"If only __cluster_metadata-0 is lost, leave the rest of log.dirs in place, so that the broker of a\n" +
 			"combined node keeps its partitions.\n\n" +
-			"It connects to the other controllers with this node's own TLS and SASL settings.\n\n" +
-			"It refuses while the lost controller still answers. After a failure run it again. It needs\n" +
-			"a majority of the controllers: a quorum that has lost more cannot do this.",
+			"The command fails if the old controller still responds. It requires a majority of the controllers;\n" +
+			"if the majority is lost, see `kvorum quorum recover`. After a failure, it is safe to run it again.",
 		Example: "  kvorum storage replace-controller -c server.properties --dry-run\n" +
 			"  kvorum storage replace-controller -c server.properties\n" +
 			"  kvorum storage replace-controller -c server.properties --bootstrap-controller host1:9093,host2:9093",
@@ -53,9 +53,9 @@ func storageReplace() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd, &out) },
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&f.configFile, "config", "c", "", "the node's server.properties; not needed where variables say it all")
-	flags.StringVar(&f.bootstrap, "bootstrap-controller", "", "controllers to ask, HOST:PORT separated by commas (default: those of server.properties)")
-	flags.DurationVar(&f.timeout, "timeout", time.Minute, "how long to try")
+	flags.StringVarP(&f.configFile, "config", "c", "", "the node's server.properties; optional if the node is configured by environment variables")
+	flags.StringVar(&f.bootstrap, "bootstrap-controller", "", "comma-separated controller addresses, as HOST:PORT (default: from server.properties)")
+	flags.DurationVar(&f.timeout, "timeout", time.Minute, "timeout for the whole operation")
 	addDryRun(cmd, &f.dryRun)
 	out.add(cmd)
 	return cmd
@@ -73,7 +73,7 @@ func (f *replaceFlags) run(cmd *cobra.Command, out *output) error {
 	defer cancel()
 	replace := &admin.Replace{
 		NodeID: cfg.ID, LogDirs: cfg.LogDirs, MetadataLogDir: cfg.MetadataLogDir, ListenerName: cfg.Listeners[0].Name,
-		Bootstrap: f.bootstrap, Timeout: min(askTimeout, f.timeout),
+		Bootstrap: f.bootstrap, Timeout: min(controllerRequestTimeout, f.timeout),
 	}
 	if replace.Bootstrap == "" {
 		replace.Bootstrap = otherControllers(cfg)
@@ -81,7 +81,7 @@ func (f *replaceFlags) run(cmd *cobra.Command, out *output) error {
 	if replace.Security, err = nodeSecurity(cfg); err != nil {
 		return err
 	}
-	if err := refuseMember(cfg); err != nil {
+	if err := checkNotMember(cfg); err != nil {
 		return err
 	}
 	plan, err := replace.Plan(ctx)
@@ -114,7 +114,7 @@ func replaceRows(plan *admin.ReplacePlan) [][]string {
 	}
 }
 
-// otherControllers are the controllers that server.properties names.
+// otherControllers returns the addresses of the other controllers in server.properties, separated by commas.
 func otherControllers(cfg *config.Node) string {
 	var own []string
 	for _, l := range cfg.Listeners {
@@ -128,21 +128,21 @@ func otherControllers(cfg *config.Node) string {
 	return strings.Join(slices.DeleteFunc(configuredControllers(cfg), func(a string) bool { return slices.Contains(own, a) }), ",")
 }
 
-// refuseMember refuses a directory that has a place in a quorum already.
-func refuseMember(cfg *config.Node) error {
+// checkNotMember returns an error if the directory is already a member of a quorum.
+func checkNotMember(cfg *config.Node) error {
 	dir := filepath.Join(cfg.MetadataLogDir, nodedir.MetadataDir)
 	member, err := raft.HasPlace(dir)
 	if err != nil {
 		return err
 	}
 	if member {
-		return fmt.Errorf("%[1]s has its place in the quorum already: start it with `kvorum server`; "+
-			"if `kvorum server` says that it has lost data, move %[1]s out of the log directory and run this command again", dir)
+		return fmt.Errorf("%[1]s is already a member of the quorum: start the controller with `kvorum server`; if `kvorum server` reports lost data, move %[1]s "+
+			"out of the log directory and run this command again", dir)
 	}
 	return nil
 }
 
-// joinQuorum has the running controllers take the formatted directory in.
+// joinQuorum asks the running controllers to add the formatted directory to the quorum.
 func joinQuorum(ctx context.Context, cfg *config.Node) (err error) {
 	logger, err := newLogger("warn")
 	if err != nil {

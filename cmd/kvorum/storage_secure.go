@@ -21,40 +21,39 @@ import (
 	"kvorum/security/authority"
 )
 
-// secureCluster is a new cluster whose nodes let in nobody whom they do not know.
+// secureCluster describes a new cluster whose nodes accept only authenticated connections.
 type secureCluster struct {
 	id    string
 	nodes []secureNode
-	ca    string // PEM
+	ca    string // the CA certificate, in PEM
 }
 
-// secureNode is a node for which `kvorum tls issue` has made a directory.
+// secureNode is a node whose directory was created by `kvorum tls issue`.
 type secureNode struct {
 	dir        string
 	id         kafka.NodeID
-	host       string // by which others connect
+	host       string // the advertised host
 	controller bool
 	firstPort  uint16
 }
 
-// The ports of a node, from its first one on. Those of the next node on the same host are ten
-// higher.
+// A node's ports, as offsets from its first port. The ports of the next node on the same host are ten higher.
 const (
-	insidePort uint16 = iota
+	interBrokerPort uint16 = iota
 	clientsPort
 	controllerPort
 	raftPort
 )
 
-// firstUser may do everything, and makes the others.
+// firstUser is the initial super user, which creates the other users.
 const firstUser = "admin"
 
 func (n *secureNode) at(port uint16) config.Endpoint {
 	return config.Endpoint{Host: n.host, Port: n.firstPort + port}
 }
 
-// listen is where it listens: on its address, or for a name, which may stand for another one
-// inside of the machine, on all.
+// listen returns the address to bind. A node with an IP address binds that address. A node with a host name binds all interfaces, because the name
+// may resolve differently on the machine itself.
 func (n *secureNode) listen(port uint16) config.Endpoint {
 	e := n.at(port)
 	if !isAddress(n.host) {
@@ -63,8 +62,7 @@ func (n *secureNode) listen(port uint16) config.Endpoint {
 	return e
 }
 
-// runSecure prepares the nodes of --secure: their server.properties, their log directories, and
-// the first user.
+// runSecure implements --secure. It writes each node's server.properties, formats its log directory, and creates the first user.
 func (f *formatFlags) runSecure(cmd *cobra.Command, out *output) error {
 	c, err := f.readSecure()
 	if err != nil {
@@ -78,11 +76,11 @@ func (f *formatFlags) runSecure(cmd *cobra.Command, out *output) error {
 	if err != nil {
 		return err
 	}
-	files := []tlsFile{{File: filepath.Join(filepath.Dir(c.nodes[0].dir), firstUser+".properties"), GoesTo: "who administers the cluster",
+	files := []tlsFile{{File: filepath.Join(filepath.Dir(c.nodes[0].dir), firstUser+".properties"), GoesTo: "the cluster administrator",
 		content: []byte(c.login(password)), mode: secretFile}}
 	var formats []*admin.Format
 	for _, n := range c.nodes {
-		files = append(files, tlsFile{File: filepath.Join(n.dir, "server.properties"), GoesTo: n.goesTo(), content: []byte(c.properties(&n)), mode: openFile})
+		files = append(files, tlsFile{File: filepath.Join(n.dir, "server.properties"), GoesTo: n.destination(), content: []byte(c.properties(&n)), mode: publicFile})
 		format := c.format(&n, bootstrap)
 		if _, err := format.Plan(); err != nil {
 			return err
@@ -106,23 +104,23 @@ func (f *formatFlags) runSecure(cmd *cobra.Command, out *output) error {
 	return c.show(cmd, out, files)
 }
 
-// show says what was made, and what is to be done with it.
+// show prints the generated files and the next steps.
 func (c *secureCluster) show(cmd *cobra.Command, out *output, files []tlsFile) error {
-	rows := [][]string{{"FILE", "GOES TO"}}
+	rows := [][]string{{"FILE", "COPY TO"}}
 	for _, file := range files {
 		rows = append(rows, []string{file.File, file.GoesTo})
 	}
 	if err := out.print(cmd, files, rows); err != nil || !out.table() {
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "\nCopy each directory to its machine, and run there, in it:\n  kvorum server --config server.properties\n"+
-		"Then, from here:\n  kvorum cluster health -b %s --command-config %s\n", c.list(clientsPort, false, false), files[0].File)
+	fmt.Fprintf(cmd.OutOrStdout(), "\nCopy each directory to its machine, and run this command in it:\n  kvorum server --config server.properties\n"+
+		"Then check the cluster from here:\n  kvorum cluster health -b %s --command-config %s\n", c.list(clientsPort, false, false), files[0].File)
 	return nil
 }
 
-func (n *secureNode) goesTo() string { return fmt.Sprintf("node %d, %s", n.id, n.host) }
+func (n *secureNode) destination() string { return fmt.Sprintf("node %d, %s", n.id, n.host) }
 
-// readSecure reads who the nodes are from their certificates.
+// readSecure reads the nodes' IDs and hosts from their certificates.
 func (f *formatFlags) readSecure() (*secureCluster, error) {
 	c := &secureCluster{id: f.clusterID}
 	if c.id == "" {
@@ -149,7 +147,7 @@ func (f *formatFlags) readSecure() (*secureCluster, error) {
 		c.nodes = append(c.nodes, n)
 	}
 	if !slices.ContainsFunc(c.nodes, func(n secureNode) bool { return n.controller }) {
-		return nil, usageError("--secure: none of these nodes is a controller; `kvorum tls issue --node` makes the certificates of one")
+		return nil, usageError("--secure: none of these nodes is a controller; create a controller's certificates with `kvorum tls issue --node`")
 	}
 	ca, err := os.ReadFile(filepath.Join(c.nodes[0].dir, listenersAuthority+".pem"))
 	c.ca = string(ca)
@@ -160,7 +158,7 @@ func readSecureNode(dir string) (n secureNode, err error) {
 	file := filepath.Join(dir, listenerPair.file)
 	content, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return n, fmt.Errorf("--secure: %w: `kvorum tls issue` makes the directories of nodes", err)
+		return n, fmt.Errorf("--secure: %w: create the node directories with `kvorum tls issue`", err)
 	}
 	if err != nil {
 		return n, err
@@ -177,7 +175,7 @@ func readSecureNode(dir string) (n secureNode, err error) {
 		hosts = append(hosts, address.String())
 	}
 	if err != nil || len(hosts) == 0 {
-		return n, fmt.Errorf("%s is no certificate of a node that `kvorum tls issue` has made", file)
+		return n, fmt.Errorf("%s is not a node certificate created by `kvorum tls issue`", file)
 	}
 	_, err = os.Stat(filepath.Join(dir, raftPair.file))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -186,7 +184,7 @@ func readSecureNode(dir string) (n secureNode, err error) {
 	return secureNode{dir: dir, id: kafka.NodeID(id), host: hosts[0], controller: err == nil}, nil
 }
 
-// format is the formatting of a node's log directory, which goes to its machine with the rest.
+// format returns the format operation for a node's log directory, which is copied to the node's machine with the other files.
 func (c *secureCluster) format(n *secureNode, bootstrap []record.Message) *admin.Format {
 	data := filepath.Join(n.dir, "data")
 	format := &admin.Format{ClusterID: c.id, NodeID: n.id, LogDirs: []string{data}, MetadataLogDir: data, Controller: n.controller}
@@ -204,7 +202,7 @@ func (c *secureCluster) format(n *secureNode, bootstrap []record.Message) *admin
 	return format
 }
 
-// list names a port of all nodes, or of all controllers, with their ids or without.
+// list returns the comma-separated addresses of one port on all nodes, or only on the controllers, optionally prefixed with node IDs.
 func (c *secureCluster) list(port uint16, controllers, ids bool) string {
 	var all []string
 	for _, n := range c.nodes {
@@ -219,10 +217,10 @@ func (c *secureCluster) list(port uint16, controllers, ids bool) string {
 	return strings.Join(all, ",")
 }
 
-// properties is a node's server.properties.
+// properties returns the content of a node's server.properties.
 func (c *secureCluster) properties(n *secureNode) string {
 	roles, listeners := "broker", []string{"CLIENTS", "INSIDE"}
-	ports := map[string]uint16{"CLIENTS": clientsPort, "INSIDE": insidePort, "CONTROLLER": controllerPort}
+	ports := map[string]uint16{"CLIENTS": clientsPort, "INSIDE": interBrokerPort, "CONTROLLER": controllerPort}
 	if n.controller {
 		roles, listeners = "broker,controller", append(listeners, "CONTROLLER")
 	}
@@ -237,14 +235,14 @@ func (c *secureCluster) properties(n *secureNode) string {
 		fmt.Fprintf(&text, secureRaft, n.listen(raftPort), c.list(raftPort, true, true))
 	}
 	if len(c.nodes) < 3 {
-		text.WriteString(fewNodes)
+		text.WriteString(singleReplicaDefaults)
 	} else {
 		text.WriteString(replicationDefaults)
 	}
 	return text.String()
 }
 
-const secureProperties = `# Node %d of a closed cluster, as kvorum storage format --secure has made it. Paths are seen from where it is started.
+const secureProperties = `# Node %d of a secured cluster, generated by kvorum storage format --secure. Paths are relative to the working directory.
 process.roles=%s
 node.id=%d
 listeners=%s
@@ -254,7 +252,7 @@ controller.quorum.bootstrap.servers=%s
 inter.broker.listener.name=INSIDE
 log.dirs=./data
 
-# Clients log in with a password. Nodes know each other by their certificates, which are read again when they have changed.
+# Clients authenticate with SASL/SCRAM, and nodes with mutual TLS. Certificates are reloaded when their files change.
 listener.security.protocol.map=CLIENTS:SASL_SSL,INSIDE:SSL,CONTROLLER:SSL
 sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512
 ssl.keystore.location=listener.pem
@@ -262,16 +260,16 @@ ssl.truststore.location=ca.pem
 listener.name.inside.ssl.client.auth=required
 listener.name.controller.ssl.client.auth=required
 
-# Certificates of nodes are one user, and each other one is the user whose name it has.
+# All node certificates map to one principal. Any other certificate maps to its common name (CN).
 ssl.principal.mapping.rules=RULE:^CN=node-[0-9]+$/%s/,RULE:^CN=([^,]+)$/$1/,DEFAULT
 
-# These two may do everything, and others what ACLs allow.
+# The two super users can perform any operation. All other principals need ACLs.
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:%s;User:%s
 `
 
 const secureRaft = `
-# Controllers among themselves, by certificates of an authority that signs nothing else.
+# Raft replication between controllers, with mutual TLS and a dedicated CA. Only controllers connect to this port.
 kvorum.raft.listener=%s
 kvorum.raft.voters=%s
 kvorum.raft.tls.certificate.file=raft.pem
@@ -282,14 +280,14 @@ kvorum.raft.tls.ca.file=raft-ca.pem
 // replicationDefaults goes into the file of every node. Brokers use the replication factor for auto-created topics. The active
 // controller uses it for CreateTopics, and stores min.insync.replicas as a cluster-level config when the cluster first starts.
 const replicationDefaults = `
-# New topics have three replicas, and a write with acks=all needs two of them in sync. After the first start,
+# New topics have replication factor 3, and acks=all writes need two in-sync replicas. After the first start,
 # change the minimum with: kvorum cluster config set min.insync.replicas=N
 default.replication.factor=3
 min.insync.replicas=2
 `
 
-const fewNodes = `
-# With less than three brokers Kafka's own topics have one replica.
+const singleReplicaDefaults = `
+# With fewer than three brokers, the internal topics have replication factor 1.
 offsets.topic.replication.factor=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
@@ -297,9 +295,9 @@ share.coordinator.state.topic.replication.factor=1
 share.coordinator.state.topic.min.isr=1
 `
 
-// login is how the first user gets in, as a client's properties.
+// login returns the client properties with which the first user authenticates.
 func (c *secureCluster) login(password string) string {
-	return fmt.Sprintf(`# How the first user logs in, for --command-config of kvorum's commands and of Apache's. Nobody else should read it.
+	return fmt.Sprintf(`# Credentials of the first user, for --command-config in kvorum and the Apache Kafka tools. Keep this file secret.
 security.protocol=SASL_SSL
 sasl.mechanism=%s
 sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="%s" password="%s";

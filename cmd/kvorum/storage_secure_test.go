@@ -12,12 +12,12 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// TestSecureNodes: the files of a new cluster's nodes are settings that a node starts with, all
-// controllers know each other and the first user, and nothing is written twice.
+// TestSecureNodes checks that --secure generates a valid configuration for each node, that all controllers get the same voters and first user, and
+// that a second run overwrites nothing.
 func TestSecureNodes(t *testing.T) {
 	dir := t.TempDir()
-	tlsMakes(t, "init", "--dir", dir)
-	tlsMakes(t, "issue", "--dir", dir, "--node", "1@127.0.0.1,2@127.0.0.1,3@node3.example", "--broker", "4@10.0.0.4")
+	runTLS(t, "init", "--dir", dir)
+	runTLS(t, "issue", "--dir", dir, "--node", "1@127.0.0.1,2@127.0.0.1,3@node3.example", "--broker", "4@10.0.0.4")
 	var places []string
 	for _, name := range []string{"node-1", "node-2", "node-3", "node-4"} {
 		places = append(places, filepath.Join(dir, name))
@@ -27,7 +27,7 @@ func TestSecureNodes(t *testing.T) {
 		t.Errorf("dry run: %+v", r)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "admin.properties")); !os.IsNotExist(err) {
-		t.Errorf("the dry run has written: %v", err)
+		t.Errorf("the dry run wrote a file: %v", err)
 	}
 	t.Setenv("ORDERS", "from a variable")
 	if r := kvorum(t, append(words, "--add-scram", "SCRAM-SHA-256=[name=orders,password=env:ORDERS]")...); r.code != exitOK ||
@@ -35,7 +35,7 @@ func TestSecureNodes(t *testing.T) {
 		t.Fatalf("format: %+v", r)
 	}
 	for i, place := range places {
-		t.Chdir(place) // paths are seen from there
+		t.Chdir(place) // the paths in the file are relative
 		node, err := readNode("server.properties")
 		if err != nil {
 			t.Errorf("node %d: %v", i+1, err)
@@ -43,7 +43,7 @@ func TestSecureNodes(t *testing.T) {
 		}
 		meta, err := nodedir.ReadMeta(node.MetadataLogDir)
 		if err != nil || meta.ClusterID != someCluster || meta.NodeID != node.ID || node.ID != kafka.NodeID(i+1) || len(node.WithoutEffect) > 0 {
-			t.Errorf("node %d: %+v, %v; without effect are %q", i+1, meta, err, node.WithoutEffect)
+			t.Errorf("node %d: %+v, %v; configs without effect: %q", i+1, meta, err, node.WithoutEffect)
 		}
 		if node.Controller {
 			checkQuorum(t, node.MetadataLogDir)
@@ -57,8 +57,8 @@ func TestSecureNodes(t *testing.T) {
 // TestSecureReplicationDefaults checks that every node gets the replication defaults if there are enough brokers for them.
 func TestSecureReplicationDefaults(t *testing.T) {
 	dir := t.TempDir()
-	tlsMakes(t, "init", "--dir", dir)
-	tlsMakes(t, "issue", "--dir", dir, "--node", "1@127.0.0.1", "--broker", "2@127.0.0.1,3@127.0.0.1")
+	runTLS(t, "init", "--dir", dir)
+	runTLS(t, "issue", "--dir", dir, "--node", "1@127.0.0.1", "--broker", "2@127.0.0.1,3@127.0.0.1")
 	var nodes []string
 	for i, want := range []int{0, 0, 3} {
 		nodes = append(nodes, filepath.Join(dir, fmt.Sprint("node-", i+1)))
@@ -69,7 +69,7 @@ func TestSecureReplicationDefaults(t *testing.T) {
 	}
 }
 
-// checkQuorum looks at what a controller of TestSecureNodes begins with.
+// checkQuorum checks the initial voters and users of a controller in TestSecureNodes.
 func checkQuorum(t *testing.T, dir string) {
 	t.Helper()
 	identity, err := nodedir.ReadIdentity(filepath.Join(dir, nodedir.MetadataDir))

@@ -12,11 +12,10 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestCommandsPrintAsRecorded runs the commands of each file in testdata/stories on a real node of
-// its own and compares what they print. The first line of an entry is the command's
-// words, ” around those with spaces, and what follows is its input. BROKER, DATA
-// and FILES stand for the node's address, its log directory and a directory of the
-// test's; TIME for what is a time of the day. Rewrite with -rewrite.
+// TestCommandsPrintAsRecorded runs the commands of each file in testdata/stories against a separate node and compares their output. The first line of
+// an entry holds the arguments, with single quotes around those that contain spaces. The remaining lines are the standard input. BROKER, DATA and
+// FILES stand for the node's address, its log directory and a temporary directory, and TIME stands for a current timestamp. Use -rewrite to update
+// the expected output.
 func TestCommandsPrintAsRecorded(t *testing.T) {
 	datadriven.Walk(t, filepath.Join("testdata", "stories"), func(t *testing.T, path string) {
 		t.Setenv("XDG_CONFIG_HOME", t.TempDir())
@@ -46,24 +45,24 @@ func TestCommandsPrintAsRecorded(t *testing.T) {
 				text += fmt.Sprintf("exit %d\n", r.code)
 			}
 			if strings.Contains(text, data) || strings.Contains(text, files) {
-				text = columns.ReplaceAllString(text, "$1  ") // as wide as the path
+				text = columns.ReplaceAllString(text, "$1  ") // the column width depends on the path
 			}
-			text = drawnID.ReplaceAllString(text, "UUID")
-			return topicID.ReplaceAllString(varying.ReplaceAllString(out.Replace(text), "TIME"), "(id ID)")
+			text = randomUUID.ReplaceAllString(text, "UUID")
+			return topicID.ReplaceAllString(timestamps.ReplaceAllString(out.Replace(text), "TIME"), "(id ID)")
 		})
 	})
 }
 
-// varying are timestamps of the day.
-var varying = regexp.MustCompile(`\b1[789][0-9]{11}\b|\b20[0-9]{2}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z?`)
+// timestamps matches current timestamps.
+var timestamps = regexp.MustCompile(`\b1[789][0-9]{11}\b|\b20[0-9]{2}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z?`)
 
 var (
-	topicID = regexp.MustCompile(`\(id [A-Za-z0-9_-]{22}\)`)
-	drawnID = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`) // of a group's member
-	columns = regexp.MustCompile(`(\S)  +`)
+	topicID    = regexp.MustCompile(`\(id [A-Za-z0-9_-]{22}\)`)
+	randomUUID = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`) // in a group member ID
+	columns    = regexp.MustCompile(`(\S)  +`)
 )
 
-// words splits a line as a shell does, but for single quotes only.
+// words splits a line into arguments as a shell does, but supports only single quotes.
 func words(line string) []string {
 	var out []string
 	for i, part := range strings.Split(line, "'") {

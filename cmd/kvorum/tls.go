@@ -11,12 +11,12 @@ import (
 )
 
 func tlsCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "tls", Short: "Make authorities and certificates for nodes and clients", Args: cobra.NoArgs, RunE: needSubcommand}
+	cmd := &cobra.Command{Use: "tls", Short: "Create CAs and TLS certificates for nodes and clients", Args: cobra.NoArgs, RunE: needSubcommand}
 	cmd.AddCommand(tlsInit(), tlsIssue(), tlsRenew())
 	return cmd
 }
 
-// tlsFlags are those of all commands that sign.
+// tlsFlags holds the flags that all commands that sign certificates share.
 type tlsFlags struct {
 	dir  string
 	days int
@@ -24,23 +24,22 @@ type tlsFlags struct {
 }
 
 func (f *tlsFlags) add(cmd *cobra.Command, days int) {
-	cmd.Flags().StringVar(&f.dir, "dir", ".", "directory in which "+authoritiesDir+" is, and each node's directory")
-	cmd.Flags().IntVar(&f.days, "days", days, "how long they are valid from now on")
+	cmd.Flags().StringVar(&f.dir, "dir", ".", "base directory that contains "+authoritiesDir+"/ and the node directories")
+	cmd.Flags().IntVar(&f.days, "days", days, "validity period in days")
 	f.out.add(cmd)
 }
 
-// maxDays is a century: who wants more has mistaken days for something else.
+// maxDays is 100 years. A larger value is almost certainly in the wrong unit.
 const maxDays = 36500
 
 func (f *tlsFlags) life() (time.Duration, error) {
 	if f.days < 1 || f.days > maxDays {
-		return 0, usageError(fmt.Sprintf("--days %d is not from 1 to %d", f.days, maxDays))
+		return 0, usageError(fmt.Sprintf("invalid --days %d: must be between 1 and %d", f.days, maxDays))
 	}
 	return time.Duration(f.days) * 24 * time.Hour, nil
 }
 
-// The authorities, as their files are called: NAME.pem and NAME.key in authoritiesDir. Nodes and
-// clients have NAME.pem.
+// The names of the CAs. Each CA is stored as NAME.pem and NAME.key in authoritiesDir. Nodes and clients get a copy of NAME.pem.
 const (
 	authoritiesDir     = "authorities"
 	listenersAuthority = "ca"
@@ -50,11 +49,11 @@ const (
 func tlsInit() *cobra.Command {
 	var f tlsFlags
 	cmd := &cobra.Command{
-		Use: "init", Short: "Make an authority for listeners and clients, and one for the Raft port", Args: cobra.NoArgs,
-		Long: "Init makes two authorities. One signs the certificates of listeners and clients, the other those\n" +
-			"by which controllers know each other on the Raft port, and nothing else: whoever has one of\n" +
-			"those can write the cluster's metadata.\n\n" +
-			"Whoever has a .key can make such certificates. Keep them where no node runs.",
+		Use: "init", Short: "Create a CA for listeners and clients, and a CA for the Raft port", Args: cobra.NoArgs,
+		Long: "Create two certificate authorities (CAs). One signs the certificates of listeners and clients. The\n" +
+			"other signs only the certificates that controllers use to authenticate each other on the Raft port,\n" +
+			"because a Raft certificate grants write access to the cluster metadata.\n\n" +
+			"A CA's .key file is enough to issue such certificates. Do not store the keys on a cluster node.",
 		Example: "  kvorum tls init\n  kvorum tls init --dir my-cluster --days 1825",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			files, err := f.authorities(time.Now())
@@ -68,7 +67,7 @@ func tlsInit() *cobra.Command {
 	return cmd
 }
 
-// authorities makes both.
+// authorities creates both CAs.
 func (f *tlsFlags) authorities(now time.Time) ([]tlsFile, error) {
 	life, err := f.life()
 	if err != nil {
@@ -88,8 +87,8 @@ func (f *tlsFlags) authorities(now time.Time) ([]tlsFile, error) {
 		}
 		path, ends := filepath.Join(f.dir, authoritiesDir, a.name), made.Certificate.NotAfter
 		files = append(files,
-			tlsFile{File: path + ".key", GoesTo: "nobody: keep it here", Ends: ends, content: key, mode: secretFile},
-			tlsFile{File: path + ".pem", GoesTo: a.trustedBy, Ends: ends, content: made.CertificatePEM(), mode: openFile})
+			tlsFile{File: path + ".key", GoesTo: "none: keep it private", Ends: ends, content: key, mode: secretFile},
+			tlsFile{File: path + ".pem", GoesTo: a.trustedBy, Ends: ends, content: made.CertificatePEM(), mode: publicFile})
 	}
 	return files, nil
 }

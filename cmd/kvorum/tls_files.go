@@ -13,10 +13,10 @@ import (
 	"kvorum/security/authority"
 )
 
-// tlsFile is a file that these commands make.
+// tlsFile is a file that the tls commands create.
 type tlsFile struct {
 	File string `json:"file"`
-	// GoesTo is who needs it, and Setting the key that takes it there.
+	// GoesTo describes the node or client that needs the file, and Setting is the config that refers to it.
 	GoesTo  string    `json:"goes_to"`
 	Setting string    `json:"setting,omitempty"`
 	Ends    time.Time `json:"ends,omitzero"`
@@ -26,14 +26,14 @@ type tlsFile struct {
 
 const (
 	secretFile fs.FileMode = 0o600
-	openFile   fs.FileMode = 0o644
+	publicFile fs.FileMode = 0o644
 )
 
-// pairKind is a kind of private key and certificate that nodes and clients have, in one file.
+// pairKind describes a kind of file that holds the private key and certificate of a node or client.
 type pairKind struct {
-	file, takenBy string // and the settings that take it
-	authority     string // who signs it
-	trustedBy     string // the setting that takes the authority
+	file, keyConfig string // the file name, and the configs that refer to it
+	authority       string // the signing CA
+	trustedBy       string // the config that refers to the CA certificate
 }
 
 var (
@@ -42,20 +42,20 @@ var (
 	raftPair     = pairKind{"raft.pem", "kvorum.raft.tls.certificate.file, .key.file", raftAuthority, "kvorum.raft.tls.ca.file"}
 )
 
-// fileOf is a pair as Kafka's key stores have it: the key, and after it the certificate.
-func (k pairKind) fileOf(pair *authority.Pair, dir, goesTo string) (tlsFile, error) {
+// fileOf returns a pair in the layout of a Kafka PEM keystore: the key, followed by the certificate.
+func (k pairKind) fileOf(pair *authority.Pair, dir, destination string) (tlsFile, error) {
 	key, err := pair.KeyPEM()
 	return tlsFile{
-		File: filepath.Join(dir, k.file), GoesTo: goesTo, Setting: k.takenBy,
+		File: filepath.Join(dir, k.file), GoesTo: destination, Setting: k.keyConfig,
 		Ends: pair.Certificate.NotAfter, content: append(key, pair.CertificatePEM()...), mode: secretFile,
 	}, err
 }
 
-// write writes files, and says what they are for.
+// write writes the files and prints what each one is for.
 func (f *tlsFlags) write(cmd *cobra.Command, files []tlsFile) error {
 	err := writeAll(files)
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%w: `kvorum tls renew` renews a certificate, --dir names another directory", err)
+		return fmt.Errorf("%w: renew the certificate with `kvorum tls renew`, or choose another directory with --dir", err)
 	}
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func (f *tlsFlags) write(cmd *cobra.Command, files []tlsFile) error {
 	return f.show(cmd, files)
 }
 
-// writeAll writes files that are not there yet, all or none.
+// writeAll creates all the files or none of them. It never overwrites an existing file.
 func writeAll(files []tlsFile) error {
 	for i, file := range files {
 		err := os.MkdirAll(filepath.Dir(file.File), 0o700)
@@ -74,38 +74,38 @@ func writeAll(files []tlsFile) error {
 			continue
 		}
 		for _, made := range files[:i] {
-			_ = os.Remove(made.File) // it is this command's own, and new
+			_ = os.Remove(made.File) // this call has just created it
 		}
 		return err
 	}
 	return nil
 }
 
-// writeNew writes a file that is not there yet.
+// writeNew creates a file that must not exist yet.
 func writeNew(file tlsFile) error {
 	to, err := os.OpenFile(file.File, os.O_CREATE|os.O_EXCL|os.O_WRONLY, file.mode)
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%w, and is not overwritten", err)
+		return fmt.Errorf("%w and was not overwritten", err)
 	}
 	if err != nil {
 		return err
 	}
 	_, err = to.Write(file.content)
 	if err = errors.Join(err, to.Close()); err != nil {
-		_ = os.Remove(file.File) // half of it would be in the way
+		_ = os.Remove(file.File) // a partial file would block the next attempt
 	}
 	return err
 }
 
 func (f *tlsFlags) show(cmd *cobra.Command, files []tlsFile) error {
-	rows := [][]string{{"FILE", "GOES TO", "AS", "VALID UNTIL"}}
+	rows := [][]string{{"FILE", "COPY TO", "CONFIG", "VALID UNTIL"}}
 	for _, file := range files {
 		rows = append(rows, []string{file.File, file.GoesTo, orDash(file.Setting), file.Ends.Format(time.DateOnly)})
 	}
 	return f.out.print(cmd, files, rows)
 }
 
-// readAuthority reads one that tls init has made, or that somebody has put in its place.
+// readAuthority reads a CA that `kvorum tls init` created, or that the operator put in its place.
 func readAuthority(dir, name string) (*authority.Pair, error) {
 	path := filepath.Join(dir, authoritiesDir, name)
 	certificate, err := os.ReadFile(path + ".pem")
@@ -114,7 +114,7 @@ func readAuthority(dir, name string) (*authority.Pair, error) {
 		key, err = os.ReadFile(path + ".key")
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: `kvorum tls init` makes authorities, --dir names the directory of those there are", err)
+		return nil, fmt.Errorf("%w: create the CAs with `kvorum tls init`, or specify their directory with --dir", err)
 	}
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// issueFlags are the flags of tls issue.
+// issueFlags holds the flags of `kvorum tls issue`.
 type issueFlags struct {
 	tlsFlags
 	nodes, brokers, clients []string
@@ -23,12 +23,14 @@ type issueFlags struct {
 func tlsIssue() *cobra.Command {
 	var f issueFlags
 	cmd := &cobra.Command{
-		Use: "issue [--node ID@HOST,...] [--broker ID@HOST,...] [--client NAME,...]", Short: "Make the certificates of nodes and clients", Args: cobra.NoArgs,
-		Long: "Issue makes a directory for each node and each client, with its key, its certificates and those of\n" +
-			"the authorities that it trusts: copy it there. HOST is the name or the address by which others\n" +
-			"connect to the node; one that has several is named with each of them (1@10.0.0.1,1@node1.example).\n\n" +
-			"Nodes of --node are controllers, or both controllers and brokers. Those of --broker are brokers\n" +
-			"alone, and get nothing for the Raft port. What is there already is not overwritten.",
+		Use: "issue [--node ID@HOST,...] [--broker ID@HOST,...] [--client NAME,...]", Short: "Issue certificates for nodes and clients", Args: cobra.NoArgs,
+		Long: "Issue certificates for nodes and clients. The command creates one directory for each, with its\n" +
+			"private key, its certificates and the CA certificates that it trusts. Copy each directory to its\n" +
+			"machine. Existing files are never overwritten.\n\n" +
+			"HOST is the host name or IP address that clients and other nodes connect to. If a node has several,\n" +
+			"list it once for each: 1@10.0.0.1,1@node1.example.\n\n" +
+			"Use --node for controllers and combined nodes. Use --broker for broker-only nodes, which get no\n" +
+			"certificate for the Raft port.",
 		Example: "  kvorum tls issue --node 1@10.0.0.1,2@10.0.0.2,3@10.0.0.3\n" +
 			"  kvorum tls issue --broker 4@broker4.example.com --client orders --days 90",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -39,24 +41,25 @@ func tlsIssue() *cobra.Command {
 			return f.write(cmd, files)
 		},
 	}
-	cmd.Flags().StringSliceVar(&f.nodes, "node", nil, "controllers, which may be brokers as well, as ID@HOST,...")
-	cmd.Flags().StringSliceVar(&f.brokers, "broker", nil, "nodes that are only brokers, as ID@HOST,...")
-	cmd.Flags().StringSliceVar(&f.clients, "client", nil, "names of clients: User:NAME for ACLs after storage format --secure, elsewhere User:CN=NAME")
+	cmd.Flags().StringSliceVar(&f.nodes, "node", nil, "controllers or combined nodes, as ID@HOST,...")
+	cmd.Flags().StringSliceVar(&f.brokers, "broker", nil, "broker-only nodes, as ID@HOST,...")
+	cmd.Flags().StringSliceVar(&f.clients, "client", nil,
+		"client names; the principal is User:NAME in a cluster set up with storage format --secure, and otherwise User:CN=NAME")
 	f.add(cmd, 365)
 	return cmd
 }
 
-// holder is a node or a client that gets certificates.
-type holder struct {
-	name, dir string // in its certificates, and for its files
-	goesTo    string
-	hosts     []string // of a node
-	pairs     []pairKind
+// certSubject is a node or a client that gets certificates.
+type certSubject struct {
+	name, dir   string // the certificate's common name, and the output directory
+	destination string
+	hosts       []string // only for nodes
+	pairs       []pairKind
 }
 
-// files are all that nodes and clients get.
+// files returns all files to create for the nodes and clients.
 func (f *issueFlags) files(now time.Time) ([]tlsFile, error) {
-	holders, err := f.holders()
+	certSubjects, err := f.certSubjects()
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +68,7 @@ func (f *issueFlags) files(now time.Time) ([]tlsFile, error) {
 		return nil, err
 	}
 	var files []tlsFile
-	for _, h := range holders {
+	for _, h := range certSubjects {
 		for _, kind := range h.pairs {
 			by, err := readAuthority(f.dir, kind.authority)
 			if err != nil {
@@ -76,21 +79,21 @@ func (f *issueFlags) files(now time.Time) ([]tlsFile, error) {
 				return nil, err
 			}
 			dir := filepath.Join(f.dir, h.dir)
-			made, err := kind.fileOf(pair, dir, h.goesTo)
+			made, err := kind.fileOf(pair, dir, h.destination)
 			if err != nil {
 				return nil, err
 			}
 			files = append(files, made, tlsFile{
-				File: filepath.Join(dir, kind.authority+".pem"), GoesTo: h.goesTo, Setting: kind.trustedBy,
-				Ends: by.Certificate.NotAfter, content: by.CertificatePEM(), mode: openFile,
+				File: filepath.Join(dir, kind.authority+".pem"), GoesTo: h.destination, Setting: kind.trustedBy,
+				Ends: by.Certificate.NotAfter, content: by.CertificatePEM(), mode: publicFile,
 			})
 		}
 	}
 	return files, nil
 }
 
-// holders reads who is to get certificates.
-func (f *issueFlags) holders() (all []holder, err error) {
+// certSubjects parses the nodes and clients from the flags.
+func (f *issueFlags) certSubjects() (all []certSubject, err error) {
 	if all, err = addNodes(all, "node", f.nodes, listenerPair, raftPair); err != nil {
 		return nil, err
 	}
@@ -99,47 +102,47 @@ func (f *issueFlags) holders() (all []holder, err error) {
 	}
 	for _, name := range f.clients {
 		if !clientName.MatchString(name) || utf8.RuneCountInString(name) > maxClientName || nodeName.MatchString(name) {
-			return nil, usageError(fmt.Sprintf("--client %q: a name has up to 64 letters, digits and characters of ._@-, "+
-				"begins with a letter or a digit, and is no node's, as node-1 is", name))
+			return nil, usageError(fmt.Sprintf("invalid --client %q: a name has up to 64 letters, digits and ._@- characters, starts with a letter or a digit, and "+
+				"must not be a node name such as node-1", name))
 		}
-		all = append(all, holder{name: name, dir: "client-" + name, goesTo: "client " + name, pairs: []pairKind{clientPair}})
+		all = append(all, certSubject{name: name, dir: "client-" + name, destination: "client " + name, pairs: []pairKind{clientPair}})
 	}
 	if len(all) == 0 {
-		return nil, usageError("nothing to issue: name nodes with --node or --broker, or clients with --client")
+		return nil, usageError("nothing to issue: specify nodes with --node or --broker, or clients with --client")
 	}
 	return all, nil
 }
 
-// nodesUser is the user that nodes are where their certificates are mapped to one.
+// nodesUser is the principal name that the generated configuration maps all node certificates to.
 const nodesUser = "kvorum-node"
 
-// maxClientName is how many characters the common name of a certificate may have. The expression
-// below does not count them: that would take megabytes, and milliseconds of each start of the program.
+// maxClientName is the maximum length of a certificate's common name. clientName does not enforce it, because a counted repetition would cost
+// megabytes of memory and milliseconds at every start of the program.
 const maxClientName = 64
 
-// clientName is what stands in a certificate, and names a directory, too. No client is to be taken
-// for a node.
+// clientName matches names that are valid both in a certificate and as a directory name. nodeName matches the names that are reserved, so that a
+// client cannot be mistaken for a node.
 var (
 	clientName = regexp.MustCompile(`^[\pL\d][\pL\d._@-]*$`)
 	nodeName   = regexp.MustCompile(`^(node-\d+|` + nodesUser + `)$`)
 )
 
-// addNodes reads ID@HOST,... of a flag. Who comes twice has several hosts.
-func addNodes(all []holder, flag string, entries []string, pairs ...pairKind) ([]holder, error) {
+// addNodes parses the ID@HOST entries of a flag. A node that is listed more than once has several hosts.
+func addNodes(all []certSubject, flag string, entries []string, pairs ...pairKind) ([]certSubject, error) {
 	first := len(all)
 	for _, entry := range entries {
 		id, host, _ := strings.Cut(entry, "@")
 		n, err := strconv.ParseInt(id, 10, 32)
 		if err != nil || n < 0 || !isHost(host) {
-			return nil, usageError(fmt.Sprintf("--%s %q is not ID@HOST: a node.id, and a name or an address without a port", flag, entry))
+			return nil, usageError(fmt.Sprintf("invalid --%s %q: expected ID@HOST, with a node.id and a host name or IP address without a port", flag, entry))
 		}
 		name := fmt.Sprintf("node-%d", n)
-		i := slices.IndexFunc(all, func(h holder) bool { return h.name == name })
+		i := slices.IndexFunc(all, func(h certSubject) bool { return h.name == name })
 		switch {
 		case i < 0:
-			all = append(all, holder{name: name, dir: name, goesTo: fmt.Sprintf("node %d, %s", n, host), hosts: []string{host}, pairs: pairs})
+			all = append(all, certSubject{name: name, dir: name, destination: fmt.Sprintf("node %d, %s", n, host), hosts: []string{host}, pairs: pairs})
 		case i < first:
-			return nil, usageError(fmt.Sprintf("node %d is named by --node and by --broker, which is for those that are no controllers", n))
+			return nil, usageError(fmt.Sprintf("node %d is listed in both --node and --broker: use --broker only for nodes that are not controllers", n))
 		default:
 			all[i].hosts = append(all[i].hosts, host)
 		}
@@ -147,8 +150,7 @@ func addNodes(all []holder, flag string, entries []string, pairs ...pairKind) ([
 	return all, nil
 }
 
-// hostName is the name of a host, or of all in a domain. One that ends with a number is an
-// address that was mistyped.
+// hostName matches a host name or a wildcard domain. It rejects a name whose last label is numeric, which is probably a mistyped IP address.
 var hostName = regexp.MustCompile(`^(\*\.)?([A-Za-z0-9_-]+\.)*[A-Za-z0-9_-]*[A-Za-z_-][A-Za-z0-9_-]*$`)
 
 func isHost(host string) bool { return isAddress(host) || hostName.MatchString(host) }

@@ -16,10 +16,11 @@ import (
 func tlsRenew() *cobra.Command {
 	var f tlsFlags
 	cmd := &cobra.Command{
-		Use: "renew DIRECTORY...", Short: "Renew the certificates of nodes and clients, with the names that they have", Args: cobra.MinimumNArgs(1),
-		Long: "Renew gives each certificate that `kvorum tls issue` has made in a directory a new key and a new\n" +
-			"end, in the same file. Copy that to where the old one is: listeners, and the controllers' Raft\n" +
-			"port, take it by themselves. The old one is good until its own end, so that there is no hurry.",
+		Use: "renew DIRECTORY...", Short: "Renew the certificates of nodes and clients", Args: cobra.MinimumNArgs(1),
+		Long: "Renew the certificates in directories that `kvorum tls issue` created. Each certificate keeps its\n" +
+			"names and gets a new key and expiry date, in the same file.\n\n" +
+			"Copy the renewed file over the old one on its machine. Listeners and the controllers' Raft port\n" +
+			"reload it automatically, without a restart. The old certificate remains valid until it expires.",
 		Example: "  kvorum tls renew node-1\n  kvorum tls renew node-1 node-2 node-3 client-orders --days 90",
 		RunE: func(cmd *cobra.Command, directories []string) error {
 			files, err := f.renew(directories, time.Now())
@@ -38,7 +39,7 @@ func tlsRenew() *cobra.Command {
 	return cmd
 }
 
-// renew makes all pairs of the directories anew.
+// renew reissues all key pairs in the directories.
 func (f *tlsFlags) renew(directories []string, now time.Time) ([]tlsFile, error) {
 	life, err := f.life()
 	if err != nil {
@@ -62,13 +63,13 @@ func (f *tlsFlags) renew(directories []string, now time.Time) ([]tlsFile, error)
 			files = append(files, made)
 		}
 		if len(files) == found {
-			return nil, fmt.Errorf("%s has no certificate that `kvorum tls issue` has made", dir)
+			return nil, fmt.Errorf("%s contains no certificate created by `kvorum tls issue`", dir)
 		}
 	}
 	return files, nil
 }
 
-// next is what follows a pair.
+// next returns the renewed version of a key pair.
 func (f *tlsFlags) next(kind pairKind, content []byte, dir string, now time.Time, life time.Duration) (none tlsFile, _ error) {
 	earlier, err := authority.Read(content, content)
 	if err != nil {
@@ -82,14 +83,14 @@ func (f *tlsFlags) next(kind pairKind, content []byte, dir string, now time.Time
 	if err != nil {
 		return none, err
 	}
-	return kind.fileOf(pair, dir, "where it was")
+	return kind.fileOf(pair, dir, "the old file's location")
 }
 
-// replace exchanges a file in one step, so that nobody reads half of it.
+// replace replaces a file atomically, so that a reader never sees a partial file.
 func replace(file tlsFile) error {
 	next := file.File + ".new"
 	if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err // of an earlier try, and perhaps open to others
+		return err // left by an earlier attempt, and possibly readable by other users
 	}
 	if err := os.WriteFile(next, file.content, file.mode); err != nil {
 		return err

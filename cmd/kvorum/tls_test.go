@@ -14,15 +14,15 @@ import (
 	"kvorum/security/stores"
 )
 
-// TestCertificatesOfACluster makes authorities and certificates: each file is what the setting
-// reads that is named for it, private keys are their owner's, and what is there stays.
+// TestCertificatesOfACluster creates CAs and certificates. It checks that each file has the format that its config expects, that only the owner can
+// read private keys, and that existing files are not overwritten.
 func TestCertificatesOfACluster(t *testing.T) {
 	dir := t.TempDir()
-	made := tlsMakes(t, "init", "--dir", dir)
+	made := runTLS(t, "init", "--dir", dir)
 	if len(made) != 4 {
-		t.Errorf("init makes %+v", made)
+		t.Errorf("init created %+v", made)
 	}
-	made = append(made, tlsMakes(t, "issue", "--dir", dir, "--node", "1@10.0.0.1,2@10.0.0.2,1@node1.example", "--broker", "4@b.example",
+	made = append(made, runTLS(t, "issue", "--dir", dir, "--node", "1@10.0.0.1,2@10.0.0.2,1@node1.example", "--broker", "4@b.example",
 		"--client", "orders")...)
 	for _, f := range made {
 		content := readAll(t, f.File)
@@ -39,26 +39,26 @@ func TestCertificatesOfACluster(t *testing.T) {
 		}
 	}
 	file := func(name string) string { return filepath.Join(dir, filepath.FromSlash(name)) }
-	pair, err := tls.LoadX509KeyPair(file("node-1/raft.pem"), file("node-1/raft.pem")) // as a controller does
+	pair, err := tls.LoadX509KeyPair(file("node-1/raft.pem"), file("node-1/raft.pem")) // as a controller loads it
 	if err != nil || !signedBy(t, pair.Leaf, file("node-1/raft-ca.pem")) || signedBy(t, pair.Leaf, file("node-1/ca.pem")) ||
 		pair.Leaf.VerifyHostname("10.0.0.1") != nil || pair.Leaf.VerifyHostname("node1.example") != nil {
-		t.Errorf("the raft port has %+v, %v", pair.Leaf, err)
+		t.Errorf("Raft certificate: %+v, %v", pair.Leaf, err)
 	}
 	if entries, err := os.ReadDir(file("node-4")); err != nil || len(entries) != 2 {
-		t.Errorf("a broker has %v, %v", entries, err)
+		t.Errorf("files of a broker-only node: %v, %v", entries, err)
 	}
 	before := readAll(t, file("node-1/listener.pem"))
 	for _, words := range [][]string{{"init"}, {"issue", "--node", "5@h,1@10.0.0.1"}} {
-		if r := kvorum(t, append(append([]string{"tls"}, words...), "--dir", dir)...); r.code != exitError || !strings.Contains(r.stderr, "is not overwritten") {
+		if r := kvorum(t, append(append([]string{"tls"}, words...), "--dir", dir)...); r.code != exitError || !strings.Contains(r.stderr, "was not overwritten") {
 			t.Errorf("%v again: %+v", words, r)
 		}
 	}
 	if _, err := os.Stat(file("node-5/listener.pem")); !os.IsNotExist(err) || string(readAll(t, file("node-1/listener.pem"))) != string(before) {
-		t.Errorf("a refused command has left something, or changed it: %v", err)
+		t.Errorf("a failed command created or changed a file: %v", err)
 	}
-	if renewed := tlsMakes(t, "renew", "--dir", dir, file("node-1"), file("client-orders"), "--days", "30"); len(renewed) != 3 ||
+	if renewed := runTLS(t, "renew", "--dir", dir, file("node-1"), file("client-orders"), "--days", "30"); len(renewed) != 3 ||
 		time.Until(renewed[0].Ends) > 31*24*time.Hour {
-		t.Errorf("renew makes %+v", renewed)
+		t.Errorf("renew created %+v", renewed)
 	}
 	next, err := tls.LoadX509KeyPair(file("node-1/raft.pem"), file("node-1/raft.pem"))
 	if err != nil || next.Leaf.Equal(pair.Leaf) || next.Leaf.VerifyHostname("node1.example") != nil ||
@@ -67,8 +67,8 @@ func TestCertificatesOfACluster(t *testing.T) {
 	}
 }
 
-// tlsMakes runs a command of kvorum tls, and returns the files that it tells of.
-func tlsMakes(t *testing.T, words ...string) (made []tlsFile) {
+// runTLS runs a `kvorum tls` command and returns the files that it reports.
+func runTLS(t *testing.T, words ...string) (made []tlsFile) {
 	t.Helper()
 	r := kvorum(t, append(append([]string{"tls"}, words...), "-o", "json")...)
 	if err := json.Unmarshal([]byte(r.stdout), &made); err != nil || r.code != exitOK {
@@ -96,29 +96,29 @@ func signedBy(t *testing.T, c *x509.Certificate, file string) bool {
 	return err == nil
 }
 
-// TestCertificatesThatAreNot: what cannot be made is refused with a reason, and nothing is left.
-func TestCertificatesThatAreNot(t *testing.T) {
+// TestTLSRejectsInvalidRequests checks that invalid requests are rejected with a reason and leave no files behind.
+func TestTLSRejectsInvalidRequests(t *testing.T) {
 	dir := t.TempDir()
-	tlsMakes(t, "init", "--dir", dir)
+	runTLS(t, "init", "--dir", dir)
 	for words, want := range map[string]string{
 		"issue":                         "nothing to issue",
-		"issue --node 10.0.0.1":         `--node "10.0.0.1" is not ID@HOST`,
+		"issue --node 10.0.0.1":         `invalid --node "10.0.0.1": expected ID@HOST`,
 		"issue --node 1@10.0.0.1:9092":  "without a port",
-		"issue --node 1@10.0.0.300":     "is not ID@HOST",
-		"issue --node 1@a --broker 1@b": "by --node and by --broker",
+		"issue --node 1@10.0.0.300":     "expected ID@HOST",
+		"issue --node 1@a --broker 1@b": "both --node and --broker",
 		"issue --client ../orders":      `--client "../orders"`,
-		"issue --client node-1":         "is no node's",
-		"issue --client a --days 0":     "--days 0 is not from 1 to 36500",
-		"renew":                         "DIRECTORY is missing",
-		"renew " + dir:                  "has no certificate that",
-		"issue --client a --dir /none":  "`kvorum tls init` makes authorities",
+		"issue --client node-1":         "must not be a node name",
+		"issue --client a --days 0":     "invalid --days 0: must be between 1 and 36500",
+		"renew":                         "missing argument DIRECTORY",
+		"renew " + dir:                  "contains no certificate created by",
+		"issue --client a --dir /none":  "create the CAs with `kvorum tls init`",
 	} {
 		args := append([]string{"tls"}, strings.Fields(words)...)
 		if !strings.Contains(words, "--dir") {
 			args = append(args, "--dir", dir)
 		}
 		if r := kvorum(t, args...); r.code != exitError || !strings.Contains(r.stderr, want) {
-			t.Errorf("%s: %+v, want %q", words, r, want)
+			t.Errorf("%s: got %+v, want %q", words, r, want)
 		}
 	}
 	files := 0
@@ -129,6 +129,6 @@ func TestCertificatesThatAreNot(t *testing.T) {
 		return err
 	})
 	if err != nil || files != 4 {
-		t.Errorf("there are %d files, %v", files, err)
+		t.Errorf("got %d files, want 4: %v", files, err)
 	}
 }

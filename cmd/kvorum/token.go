@@ -14,17 +14,19 @@ import (
 func tokenCommand() *cobra.Command {
 	var flags brokerFlags
 	cmd := &cobra.Command{
-		Use: "token", Short: "Delegation tokens: let programs log in as somebody for some days", Args: cobra.NoArgs, RunE: needSubcommand,
-		Long: "Who has a token logs in as its owner, by SCRAM with the token's id as name. The cluster needs\n" +
-			"delegation.token.secret.key, and these commands a login by a password or a certificate.",
+		Use: "token", Short: "Manage delegation tokens", Args: cobra.NoArgs, RunE: needSubcommand,
+		Long: "Manage delegation tokens. A client that authenticates with a token acts as the token's owner, for a\n" +
+			"limited time. It uses SASL/SCRAM with the token ID as the user name.\n\n" +
+			"The cluster must have delegation.token.secret.key set, and these commands must authenticate with a\n" +
+			"password or a certificate.",
 	}
 	flags.add(cmd)
 	cmd.AddCommand(tokenCreate(&flags), tokenList(&flags), tokenRenew(&flags), tokenExpire(&flags))
 	return cmd
 }
 
-// madeToken is a new token with what only its maker is told.
-type madeToken struct {
+// createdToken is a new token and its password, which only the create command prints.
+type createdToken struct {
 	admin.Token
 	Password string `json:"password"`
 }
@@ -33,8 +35,9 @@ func tokenCreate(flags *brokerFlags) *cobra.Command {
 	var n admin.NewToken
 	var out output
 	cmd := &cobra.Command{
-		Use: "create", Short: "Make a token, and print its password this once", Args: cobra.NoArgs,
-		Long: "A client logs in with it by sasl.mechanism=SCRAM-SHA-256 or -512 and\n\n" +
+		Use: "create", Short: "Create a delegation token and print its password", Args: cobra.NoArgs,
+		Long: "Create a delegation token and print its password. The password is shown only once.\n\n" +
+			"To authenticate with the token, set sasl.mechanism to SCRAM-SHA-256 or SCRAM-SHA-512, and:\n\n" +
 			"  sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \\\n" +
 			"    username=\"ID\" password=\"PASSWORD\" tokenauth=true;",
 		Example: "  kvorum token create\n  kvorum token create --owner User:orders --renewer User:scheduler --life 48h -o json",
@@ -49,28 +52,28 @@ func tokenCreate(flags *brokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				made := madeToken{t, base64.StdEncoding.EncodeToString(t.HMAC)}
+				made := createdToken{t, base64.StdEncoding.EncodeToString(t.HMAC)}
 				err = out.print(cmd, made, [][]string{
-					{"token", t.ID}, {"password", made.Password}, {"owner", t.Owner}, {"expires", moment(t.Expires)}, {"can be renewed until", moment(t.Ends)},
+					{"token", t.ID}, {"password", made.Password}, {"owner", t.Owner}, {"expires", formatTime(t.Expires)}, {"renewable until", formatTime(t.Ends)},
 				})
 				return awaitBrokers(ctx, cmd, c, err)
 			})
 		},
 	}
-	cmd.Flags().StringVar(&n.Owner, "owner", "", "principal as whom it logs in (default: who makes it)")
-	cmd.Flags().StringArrayVar(&n.Renewers, "renewer", nil, "principal who may renew and end it, besides the owner; may be given more than once")
-	cmd.Flags().DurationVar(&n.Life, "life", 0, "how long it can be renewed (default: delegation.token.max.lifetime.ms)")
+	cmd.Flags().StringVar(&n.Owner, "owner", "", "principal that the token acts as (default: the caller)")
+	cmd.Flags().StringArrayVar(&n.Renewers, "renewer", nil, "principal other than the owner that can renew and expire the token (repeatable)")
+	cmd.Flags().DurationVar(&n.Life, "life", 0, "maximum lifetime, including renewals (default: delegation.token.max.lifetime.ms)")
 	out.add(cmd)
 	return cmd
 }
 
-func moment(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 func tokenList(flags *brokerFlags) *cobra.Command {
 	var owners []string
 	var out output
 	cmd := &cobra.Command{
-		Use: "list", Short: "List tokens, without their passwords", Args: cobra.NoArgs,
+		Use: "list", Short: "List delegation tokens, without their passwords", Args: cobra.NoArgs,
 		Example: "  kvorum token list\n  kvorum token list --owner User:orders -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -78,15 +81,15 @@ func tokenList(flags *brokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				rows := [][]string{{"TOKEN", "OWNER", "RENEWERS", "EXPIRES", "CAN BE RENEWED UNTIL"}}
+				rows := [][]string{{"TOKEN", "OWNER", "RENEWERS", "EXPIRES", "RENEWABLE UNTIL"}}
 				for _, t := range tokens {
-					rows = append(rows, []string{t.ID, t.Owner, orDash(strings.Join(t.Renewers, " ")), moment(t.Expires), moment(t.Ends)})
+					rows = append(rows, []string{t.ID, t.Owner, orDash(strings.Join(t.Renewers, " ")), formatTime(t.Expires), formatTime(t.Ends)})
 				}
-				return out.printOr(cmd, "there are no tokens that you may see", tokens, rows)
+				return out.printOr(cmd, "no tokens found that this principal can describe", tokens, rows)
 			})
 		},
 	}
-	cmd.Flags().StringArrayVar(&owners, "owner", nil, "only those of this principal; may be given more than once")
+	cmd.Flags().StringArrayVar(&owners, "owner", nil, "list only tokens owned by this principal (repeatable)")
 	out.add(cmd)
 	return cmd
 }
@@ -94,7 +97,7 @@ func tokenList(flags *brokerFlags) *cobra.Command {
 func tokenRenew(flags *brokerFlags) *cobra.Command {
 	var by time.Duration
 	cmd := &cobra.Command{
-		Use: "renew TOKEN", Short: "Let a token go on", Args: cobra.ExactArgs(1),
+		Use: "renew TOKEN", Short: "Renew a delegation token", Args: cobra.ExactArgs(1),
 		Example: "  kvorum token renew xVhSAnuJTFmOaWmhcTWeDw\n  kvorum token renew xVhSAnuJTFmOaWmhcTWeDw --by 12h",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -102,18 +105,18 @@ func tokenRenew(flags *brokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return say(cmd, false, "", "expires "+moment(until), ids)
+				return reportResult(cmd, false, "", "expires "+formatTime(until), ids)
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&by, "by", 0, "for how long, from now on (default: delegation.token.expiry.time.ms)")
+	cmd.Flags().DurationVar(&by, "by", 0, "renewal period, from now (default: delegation.token.expiry.time.ms)")
 	return cmd
 }
 
 func tokenExpire(flags *brokerFlags) *cobra.Command {
 	var after time.Duration
 	cmd := &cobra.Command{
-		Use: "expire TOKEN", Short: "End a token, now or after a while", Args: cobra.ExactArgs(1),
+		Use: "expire TOKEN", Short: "Expire a delegation token, immediately or after a delay", Args: cobra.ExactArgs(1),
 		Example: "  kvorum token expire xVhSAnuJTFmOaWmhcTWeDw\n  kvorum token expire xVhSAnuJTFmOaWmhcTWeDw --after 10m",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -121,10 +124,10 @@ func tokenExpire(flags *brokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return awaitBrokers(ctx, cmd, c, say(cmd, false, "", "ends "+moment(until), ids))
+				return awaitBrokers(ctx, cmd, c, reportResult(cmd, false, "", "expires "+formatTime(until), ids))
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&after, "after", 0, "how long it still goes on (default: not at all)")
+	cmd.Flags().DurationVar(&after, "after", 0, "delay before the token expires (default: immediately)")
 	return cmd
 }

@@ -10,8 +10,7 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestTokenCommands: who has a token logs in as its owner until it is ended, and only its maker
-// is told the password.
+// TestTokenCommands checks that a token authenticates as its owner until it expires, and that only the create command prints its password.
 func TestTokenCommands(t *testing.T) {
 	broker := kvorumtest.Start(t,
 		kvorumtest.Property("listeners", "CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
@@ -22,13 +21,13 @@ func TestTokenCommands(t *testing.T) {
 		kvorumtest.Property("delegation.token.secret.key", "a secret of all nodes"),
 	)
 	t.Setenv("PASSWORD", "secret")
-	as := func(user, words string) said {
+	as := func(user, words string) cmdResult {
 		t.Helper()
 		return kvorum(t, append(strings.Fields(words), "-b", broker, "-X", "user="+user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism=plain")...)
 	}
-	asOps := func(words string) said { return as("ops", words) }
+	asOps := func(words string) cmdResult { return as("ops", words) }
 	r := asOps("token create --renewer User:other -o json")
-	var made madeToken
+	var made createdToken
 	if err := json.Unmarshal([]byte(r.stdout), &made); err != nil || made.Owner != "User:ops" || len(made.Password) != 88 {
 		t.Fatalf("create: %+v, %v", r, err)
 	}
@@ -39,13 +38,13 @@ func TestTokenCommands(t *testing.T) {
 	write(t, file, fmt.Sprintf("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n"+
 		"sasl.jaas.config=M required username=\"%s\" password=\"%s\" tokenauth=true;\n", made.ID, made.Password))
 	if r := kvorum(t, "topic", "list", "-b", broker, "--command-config", file); r.code != exitOK {
-		t.Errorf("log in by the token: %+v", r)
+		t.Errorf("authenticate with the token: %+v", r)
 	}
-	if r := kvorum(t, "token", "list", "-b", broker, "--command-config", file); r.code != exitError || !strings.Contains(r.stderr, "and not by a token") {
-		t.Errorf("who has a token asks for others: %+v", r)
+	if r := kvorum(t, "token", "list", "-b", broker, "--command-config", file); r.code != exitError || !strings.Contains(r.stderr, "not with a token") {
+		t.Errorf("list tokens while authenticated with a token: %+v", r)
 	}
-	if r := as("guest", "token expire "+made.ID); r.code != exitError || !strings.Contains(r.stderr, "only its owner and its renewers may do that") {
-		t.Errorf("another user ends it: %+v", r)
+	if r := as("guest", "token expire "+made.ID); r.code != exitError || !strings.Contains(r.stderr, "only the token's owner and renewers may do this") {
+		t.Errorf("expire another user's token: %+v", r)
 	}
 	for _, c := range []struct {
 		words string
@@ -53,15 +52,15 @@ func TestTokenCommands(t *testing.T) {
 		want  string
 	}{
 		{"token renew " + made.ID + " --by 1h", exitOK, made.ID + ": expires 20"},
-		{"token expire " + made.ID, exitOK, made.ID + ": ends 20"},
-		{"token expire " + made.ID, exitError, "there is no such token that you may see: `kvorum token list`"},
-		{"token create --owner orders", exitError, "write User:orders"},
+		{"token expire " + made.ID, exitOK, made.ID + ": expires 20"},
+		{"token expire " + made.ID, exitError, "token not found, or you are not authorized to describe it: list the tokens with `kvorum token list`"},
+		{"token create --owner orders", exitError, "use User:orders"},
 	} {
 		if r := asOps(c.words); r.code != c.code || !strings.Contains(r.stdout+r.stderr, c.want) {
-			t.Errorf("%s: %+v, want exit code %d and %q", c.words, r, c.code, c.want)
+			t.Errorf("%s: got %+v, want exit status %d and %q", c.words, r, c.code, c.want)
 		}
 	}
 	if r := kvorum(t, "topic", "list", "-b", broker, "--command-config", file); r.code == exitOK {
-		t.Errorf("log in by a token that has ended: %+v", r)
+		t.Errorf("authenticate with an expired token: %+v", r)
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 func topicCommand() *cobra.Command {
 	var flags brokerFlags
-	cmd := &cobra.Command{Use: "topic", Short: "Create, list, describe, change and delete topics; write and read their records",
+	cmd := &cobra.Command{Use: "topic", Short: "Manage topics, and produce and consume records",
 		Args: cobra.NoArgs, RunE: needSubcommand}
 	flags.add(cmd)
 	cmd.AddCommand(topicCreate(&flags), topicList(&flags), topicDescribe(&flags), topicDelete(&flags), topicAddPartitions(&flags), topicAlterConfig(&flags),
@@ -48,13 +48,13 @@ func topicCreate(flags *brokerFlags) *cobra.Command {
 			}
 			return flags.topics(cmd, func(ctx context.Context, t *admin.Topics) error {
 				err := t.Create(ctx, topics, dryRun)
-				return sayEach(cmd, dryRun, "create", "created", names, suggestKey(err, config.ScopeTopic, slices.Sorted(maps.Keys(values))))
+				return reportEach(cmd, dryRun, "create", "created", names, suggestKey(err, config.ScopeTopic, slices.Sorted(maps.Keys(values))))
 			})
 		},
 	}
-	cmd.Flags().IntVarP(&partitions, "partitions", "p", -1, "number of partitions; -1 is the cluster's default")
-	cmd.Flags().IntVarP(&replicas, "replicas", "r", -1, "replicas of each partition; -1 is the cluster's default")
-	cmd.Flags().StringArrayVarP(&configs, "topic-config", "c", nil, "KEY=VALUE of the topic; may be given more than once")
+	cmd.Flags().IntVarP(&partitions, "partitions", "p", -1, "number of partitions; -1 uses the cluster's default")
+	cmd.Flags().IntVarP(&replicas, "replicas", "r", -1, "replication factor; -1 uses the cluster's default")
+	cmd.Flags().StringArrayVarP(&configs, "topic-config", "c", nil, "topic config, as KEY=VALUE (repeatable)")
 	addDryRun(cmd, &dryRun)
 	return cmd
 }
@@ -63,10 +63,10 @@ func topicList(flags *brokerFlags) *cobra.Command {
 	var internal, regex bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "list [TOPIC]...", Short: "List topics", Long: "List shows all topics, or those that are named. " + patternHelp + ",\nunless --internal is given.",
+		Use: "list [TOPIC]...", Short: "List topics", Long: "List all topics, or the given topics.\n\n" + patternHelp + "\nUse --internal to include them.",
 		Example: "  kvorum topic list\n  kvorum topic list 'orders-*'\n  kvorum topic list --regex 'orders-[0-9]+'\n  kvorum topic list --internal -o json",
-		RunE: func(cmd *cobra.Command, words []string) error {
-			names, err := admin.ParseTopicNames(words, regex)
+		RunE: func(cmd *cobra.Command, args []string) error {
+			names, err := admin.ParseTopicNames(args, regex)
 			if err != nil {
 				return usageError(err.Error())
 			}
@@ -76,7 +76,7 @@ func topicList(flags *brokerFlags) *cobra.Command {
 					return err
 				}
 				if len(names) > 0 {
-					topics, _ = names.Select(topics, internal) // a list may be empty
+					topics, _ = names.Select(topics, internal) // no match is not an error for a list
 				}
 				rows := [][]string{{"NAME", "PARTITIONS", "REPLICAS"}}
 				for _, topic := range topics {
@@ -87,13 +87,13 @@ func topicList(flags *brokerFlags) *cobra.Command {
 					rows = append(rows, []string{topic.Name, strconv.Itoa(len(topic.Partitions)), replicas})
 				}
 				if len(names) > 0 {
-					return out.printOr(cmd, "no topic has such a name", topics, rows)
+					return out.printOr(cmd, "no matching topics found", topics, rows)
 				}
 				return out.print(cmd, topics, rows)
 			})
 		},
 	}
-	cmd.Flags().BoolVarP(&internal, "internal", "i", false, "list internal topics too")
+	cmd.Flags().BoolVarP(&internal, "internal", "i", false, "include internal topics")
 	addRegex(cmd, &regex)
 	out.add(cmd)
 	return cmd
@@ -103,13 +103,13 @@ func topicDescribe(flags *brokerFlags) *cobra.Command {
 	var regex bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "describe TOPIC...", Short: "Describe topics: their partitions, offsets, and the configs that were set", Args: cobra.MinimumNArgs(1),
-		Long: "Describe shows where the replicas of each partition are, its first offset (START) and the one after its last\n" +
-			"record (END), and the configs that were set for the topic. " + patternHelp + ".",
+		Use: "describe TOPIC...", Short: "Show a topic's partitions, replicas, offsets and config overrides", Args: cobra.MinimumNArgs(1),
+		Long: "Show the leader, replicas and ISR of each partition, its log start offset (START) and end offset\n" +
+			"(END), and the topic's config overrides.\n\n" + patternHelp,
 		Example: "  kvorum topic describe orders\n  kvorum topic describe orders payments -o json\n  kvorum topic describe 'orders-*'",
-		RunE: func(cmd *cobra.Command, words []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.topics(cmd, func(ctx context.Context, t *admin.Topics) error {
-				names, _, missing := meant(ctx, t, words, regex)
+				names, _, missing := expandTopics(ctx, t, args, regex)
 				if len(names) == 0 {
 					return missing
 				}
@@ -131,7 +131,7 @@ func partitionTable(topics []admin.Topic) [][]string {
 	rows := [][]string{{"TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", "OFFLINE", "START", "END"}}
 	for _, topic := range topics {
 		for _, p := range topic.Partitions {
-			rows = append(rows, []string{topic.Name, strconv.Itoa(int(p.ID)), known(int64(p.Leader)), ids(p.Replicas), ids(p.ISR), ids(p.Offline),
+			rows = append(rows, []string{topic.Name, strconv.Itoa(int(p.ID)), numberOrDash(int64(p.Leader)), ids(p.Replicas), ids(p.ISR), ids(p.Offline),
 				offset(p.Start), offset(p.End)})
 		}
 	}
@@ -152,16 +152,17 @@ func topicDelete(flags *brokerFlags) *cobra.Command {
 	var dryRun, purge, regex, yes bool
 	cmd := &cobra.Command{
 		Use: "delete TOPIC...", Short: "Delete topics and all their records", Args: cobra.MinimumNArgs(1),
-		Long: "Delete removes topics from the cluster. kvorum brokers retain the records for kvorum.topic.restore.window.ms, as\n" +
-			"long as kvorum.topic.restore.min.free.percent of their disk is free. Apache Kafka brokers retain nothing. Before it\n" +
-			"deletes, and with --dry-run, the command reports whether `kvorum topic restore` will be able to restore each topic.\n" +
-			"--purge removes the records immediately, and cannot be undone. Set-aside records are not removed.\n\n" +
-			patternHelp + ". What patterns\nhave found is shown first, and deleted when you say so, or at once with --yes.",
+		Long: "Delete topics. kvorum brokers retain the records for kvorum.topic.restore.window.ms, as long as\n" +
+			"kvorum.topic.restore.min.free.percent of their disk is free. Apache Kafka brokers retain nothing.\n" +
+			"Before deleting, and with --dry-run, the command reports whether `kvorum topic restore` will be able\n" +
+			"to restore each topic.\n\n" +
+			"--purge removes the records immediately and cannot be undone. Set-aside records are not removed.\n\n" +
+			patternHelp + "\nWith a pattern, the command lists the matching topics and asks for confirmation, unless you use --yes.",
 		Example: "  kvorum topic delete orders --dry-run\n  kvorum topic delete orders\n  kvorum topic delete customers --purge\n" +
 			"  kvorum topic delete 'test-*' --yes",
-		RunE: func(cmd *cobra.Command, words []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.topics(cmd, func(ctx context.Context, t *admin.Topics) error {
-				names, several, missing := meant(ctx, t, words, regex)
+				names, several, missing := expandTopics(ctx, t, args, regex)
 				if len(names) == 0 {
 					return missing
 				}
@@ -171,20 +172,20 @@ func topicDelete(flags *brokerFlags) *cobra.Command {
 					reportRestorable(ctx, cmd, t, names)
 				}
 				if dryRun {
-					// There is no validate-only deletion: what can be said is whether they exist.
+					// DeleteTopics has no validate-only mode, so a dry run can only check that the topics exist.
 					_, err := t.Describe(ctx, names)
-					return errors.Join(sayEach(cmd, dryRun, "delete", "deleted", names, err), missing)
+					return errors.Join(reportEach(cmd, dryRun, "delete", "deleted", names, err), missing)
 				}
 				if several && !yes {
 					if err := confirmDelete(ctx, cmd, t, names); err != nil {
 						return err
 					}
 				}
-				return errors.Join(sayEach(cmd, false, "delete", "deleted", names, remove(ctx, names)), missing)
+				return errors.Join(reportEach(cmd, false, "delete", "deleted", names, remove(ctx, names)), missing)
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&purge, "purge", false, "remove the records at once, for good")
+	cmd.Flags().BoolVar(&purge, "purge", false, "permanently remove the records immediately")
 	addRegex(cmd, &regex)
 	addYes(cmd, &yes)
 	addDryRun(cmd, &dryRun)
@@ -195,26 +196,26 @@ func topicAddPartitions(flags *brokerFlags) *cobra.Command {
 	var total int32
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "add-partitions TOPIC", Short: "Raise a topic's number of partitions", Args: cobra.ExactArgs(1),
+		Use: "add-partitions TOPIC", Short: "Increase a topic's partition count", Args: cobra.ExactArgs(1),
 		Example: "  kvorum topic add-partitions orders --total 24 --dry-run\n  kvorum topic add-partitions orders --total 24",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.topics(cmd, func(ctx context.Context, t *admin.Topics) error {
 				if err := t.AddPartitions(ctx, names[0], total, dryRun); err != nil {
 					return err
 				}
-				would := fmt.Sprintf("raise to %d partitions", total)
+				would := fmt.Sprintf("increase to %d partitions", total)
 				if dryRun {
 					topics, err := t.Describe(ctx, names)
 					if err != nil {
 						return err
 					}
-					would = fmt.Sprintf("raise from %d to %d partitions", len(topics[0].Partitions), total)
+					would = fmt.Sprintf("increase from %d to %d partitions", len(topics[0].Partitions), total)
 				}
-				return say(cmd, dryRun, would, fmt.Sprintf("raised to %d partitions", total), names)
+				return reportResult(cmd, dryRun, would, fmt.Sprintf("increased to %d partitions", total), names)
 			})
 		},
 	}
-	cmd.Flags().Int32Var(&total, "total", 0, "the number of partitions afterwards")
+	cmd.Flags().Int32Var(&total, "total", 0, "new total number of partitions")
 	must(cmd.MarkFlagRequired("total"))
 	addDryRun(cmd, &dryRun)
 	return cmd
@@ -224,7 +225,7 @@ func topicAlterConfig(flags *brokerFlags) *cobra.Command {
 	var set, remove []string
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "alter-config TOPIC", Short: "Set or remove configs of a topic", Args: cobra.ExactArgs(1),
+		Use: "alter-config TOPIC", Short: "Set or delete topic configs", Args: cobra.ExactArgs(1),
 		Example: "  kvorum topic alter-config orders --set retention.ms=86400000 --delete segment.bytes --dry-run\n" +
 			"  kvorum topic alter-config orders --set retention.ms=86400000 --delete segment.bytes",
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -249,18 +250,18 @@ func topicAlterConfig(flags *brokerFlags) *cobra.Command {
 						return err
 					}
 				}
-				return sayChanges(cmd, dryRun, names[0], changes)
+				return reportConfigChanges(cmd, dryRun, names[0], changes)
 			})
 		},
 	}
-	cmd.Flags().StringArrayVarP(&set, "set", "s", nil, "KEY=VALUE to set; may be given more than once")
-	cmd.Flags().StringArrayVarP(&remove, "delete", "d", nil, "KEY to remove, back to its default; may be given more than once")
+	cmd.Flags().StringArrayVarP(&set, "set", "s", nil, "config to set, as KEY=VALUE (repeatable)")
+	cmd.Flags().StringArrayVarP(&remove, "delete", "d", nil, "config to delete, which reverts it to its default (repeatable)")
 	addDryRun(cmd, &dryRun)
 	return cmd
 }
 
-// say tells what was done to each topic, or would be.
-func say(cmd *cobra.Command, dryRun bool, would, did string, names []string) error {
+// reportResult prints, for each name, what was done or, in a dry run, what would be done.
+func reportResult(cmd *cobra.Command, dryRun bool, would, did string, names []string) error {
 	for _, name := range names {
 		if dryRun {
 			fmt.Fprintf(cmd.OutOrStdout(), "%s: would %s\n", name, would)
@@ -271,24 +272,24 @@ func say(cmd *cobra.Command, dryRun bool, would, did string, names []string) err
 	return nil
 }
 
-// sayEach is say for those that did not fail, where err is what became of all of them. It
-// returns err, which names the others.
-func sayEach(cmd *cobra.Command, dryRun bool, would, did string, names []string, err error) error {
+// reportEach is like reportResult, but skips the names that failed according to err, the result of the whole operation. It returns err, which reports those
+// names.
+func reportEach(cmd *cobra.Command, dryRun bool, would, did string, names []string, err error) error {
 	var failed admin.Failures
 	if err != nil && !errors.As(err, &failed) {
 		return err
 	}
 	done := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return failed[name] != nil })
-	return errors.Join(say(cmd, dryRun, would, did, done), err)
+	return errors.Join(reportResult(cmd, dryRun, would, did, done), err)
 }
 
-// keyValues reads KEY=VALUE flags.
+// keyValues parses KEY=VALUE arguments.
 func keyValues(items []string) (map[string]string, error) {
 	values := map[string]string{}
 	for _, item := range items {
 		key, value, ok := strings.Cut(item, "=")
 		if !ok || key == "" {
-			return nil, usageError(fmt.Sprintf("%q is not KEY=VALUE", item))
+			return nil, usageError(fmt.Sprintf("invalid argument %q: expected KEY=VALUE", item))
 		}
 		values[key] = value
 	}

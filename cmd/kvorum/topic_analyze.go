@@ -17,10 +17,13 @@ func topicAnalyze(flags *brokerFlags) *cobra.Command {
 	var offset string
 	var out output
 	cmd := &cobra.Command{
-		Use: "analyze TOPIC", Short: "Say what is in a topic: sizes, keys, compression, producers, and how even its partitions are", Args: cobra.ExactArgs(1),
-		Long: "Analyze reads the topic, or the part of it that --offset and --partitions name, and counts. It needs some MiB of memory\n" +
-			"whatever the topic has: beyond 65,536 different keys their number is within 2 %, and a key is among the heaviest\n" +
-			"if it has more than one record in a thousand. With --for, or after Ctrl-C, it tells what it has seen of every partition until then.",
+		Use: "analyze TOPIC", Short: "Analyze a topic's record sizes, keys, compression, producers and partition skew", Args: cobra.ExactArgs(1),
+		Long: "Read a topic, or the part that --offset and --partitions select, and report its record sizes, keys,\n" +
+			"compression, producers and partition skew.\n\n" +
+			"The command uses a few MiB of memory regardless of the topic's size. Above 65,536 distinct keys, the\n" +
+			"key count is an estimate within 2%. A key is detected as a top key if it has more than 0.1% of the\n" +
+			"records.\n\n" +
+			"With --for, or after Ctrl-C, it reports what it has read from each partition so far.",
 		Example: "  kvorum topic analyze orders\n  kvorum topic analyze orders --offset @-1h --for 30s\n  kvorum topic analyze orders -p 0 -o json",
 		RunE: func(cmd *cobra.Command, names []string) (err error) {
 			analyze.Topic = names[0]
@@ -28,10 +31,10 @@ func topicAnalyze(flags *brokerFlags) *cobra.Command {
 				return usageError("--offset: " + err.Error())
 			}
 			if analyze.For < 0 {
-				return usageError("--for cannot be less than 0")
+				return usageError("--for must not be negative")
 			}
 			p := newProgress(cmd)
-			analyze.Progress = func(offsets, total int64) { p.say("%d %% of %d offsets are read", 100*offsets/max(total, 1), total) }
+			analyze.Progress = func(offsets, total int64) { p.update("%d%% of %d offsets read", 100*offsets/max(total, 1), total) }
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				found, err := c.Analyze(ctx, &analyze)
 				p.end()
@@ -42,15 +45,15 @@ func topicAnalyze(flags *brokerFlags) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&offset, "offset", "start", "where to begin, or what range to read, as for topic consume")
-	cmd.Flags().Int32SliceVarP(&analyze.Partitions, "partitions", "p", nil, "partitions, separated by commas (default: all)")
-	cmd.Flags().DurationVar(&analyze.For, "for", 0, "read for so long: 30s, 5m (default: all that there is)")
+	cmd.Flags().StringVar(&offset, "offset", "start", "start offset or offset range, as for topic consume")
+	cmd.Flags().Int32SliceVarP(&analyze.Partitions, "partitions", "p", nil, "comma-separated partitions (default: all)")
+	cmd.Flags().DurationVar(&analyze.For, "for", 0, "stop after this duration, such as 30s or 5m (default: read to the end)")
 	out.add(cmd)
 	return cmd
 }
 
 func analysisTables(a *admin.TopicAnalysis) [][][]string {
-	sizes := [][]string{{"SIZE OF", "AVERAGE", "MEDIAN", "P99", "LARGEST"}}
+	sizes := [][]string{{"SIZE OF", "AVERAGE", "MEDIAN", "P99", "MAX"}}
 	for _, s := range a.Sizes {
 		text := bytesText
 		if s.Of == "records_in_batch" {
@@ -58,14 +61,14 @@ func analysisTables(a *admin.TopicAnalysis) [][][]string {
 		}
 		sizes = append(sizes, []string{strings.ReplaceAll(s.Of, "_", " "), text(s.Average), text(s.Median), text(s.P99), text(s.Largest)})
 	}
-	codecs := [][]string{{"COMPRESSION", "BATCHES", "STORED", "INFLATED"}}
+	codecs := [][]string{{"COMPRESSION", "BATCHES", "STORED", "UNCOMPRESSED"}}
 	for _, c := range a.Compression {
 		codecs = append(codecs, []string{c.Codec, decimal(c.Batches), bytesText(c.Bytes), bytesText(c.Inflated)})
 	}
 	if a.Records == 0 {
 		sizes, codecs = nil, nil
 	}
-	return [][][]string{analysisHead(a), analysisWriters(a), sizes, codecs, keyTable(a), skewTable(a)}
+	return [][][]string{analysisHead(a), producerTable(a), sizes, codecs, keyTable(a), skewTable(a)}
 }
 
 func analysisHead(a *admin.TopicAnalysis) [][]string {
@@ -80,7 +83,7 @@ func analysisHead(a *admin.TopicAnalysis) [][]string {
 	}
 }
 
-func analysisWriters(a *admin.TopicAnalysis) [][]string {
+func producerTable(a *admin.TopicAnalysis) [][]string {
 	keys := decimal(a.Keys.Distinct)
 	if !a.Keys.Exact {
 		keys = "about " + keys
@@ -92,7 +95,7 @@ func analysisWriters(a *admin.TopicAnalysis) [][]string {
 }
 
 func keyTable(a *admin.TopicAnalysis) [][]string {
-	rows := [][]string{{"HEAVIEST KEYS", "RECORDS", "SHARE"}}
+	rows := [][]string{{"TOP KEYS", "RECORDS", "SHARE"}}
 	for _, k := range a.Keys.Heaviest {
 		records := decimal(k.AtLeast)
 		if k.AtLeast < k.Records {
@@ -122,5 +125,5 @@ func recordTime(records, ms int64) string {
 	if records == 0 {
 		return "-"
 	}
-	return momentOf(ms)
+	return formatMillis(ms)
 }

@@ -15,7 +15,7 @@ import (
 	"kvorum/admin"
 )
 
-// cloneFlags are those of topic clone.
+// cloneFlags holds the flags of `kvorum topic clone`.
 type cloneFlags struct {
 	to          targetFlags
 	replicas    int
@@ -28,12 +28,15 @@ type cloneFlags struct {
 func topicClone(flags *brokerFlags) *cobra.Command {
 	var f cloneFlags
 	cmd := &cobra.Command{
-		Use: "clone TOPIC [COPY]", Short: "Copy a topic: configs, partitions and records, also to another cluster", Args: cobra.RangeArgs(1, 2),
-		Long: "Clone makes the topic COPY, in another cluster by default with the same name, and writes the records of TOPIC that\n" +
-			"are there when it begins, with their keys, values, headers and timestamps, to the same partitions in the same\n" +
-			"order. Records of transactions that are open or aborted are left out. After an interruption the same command goes\n" +
-			"on where it was: it looks first whether what is there is the beginning of a copy. Offsets of the copy begin with 0.\n" +
-			"Nobody else may write to it meanwhile, and with retention or compaction old records may go before all are copied.",
+		Use: "clone TOPIC [COPY]", Short: "Copy a topic's configs and records to a new topic or another cluster", Args: cobra.RangeArgs(1, 2),
+		Long: "Create the topic COPY and copy the configs and records of TOPIC to it. In another cluster, COPY\n" +
+			"defaults to the same name.\n\n" +
+			"The command copies the records that exist when it starts. It preserves their keys, values, headers,\n" +
+			"timestamps, partitions and order, and skips records of open or aborted transactions. Offsets in the\n" +
+			"copy start at 0.\n\n" +
+			"If the command is interrupted, run it again to resume. It first checks that the existing records in\n" +
+			"COPY match the start of TOPIC. No other producer may write to COPY until the command completes.\n" +
+			"Retention or compaction can remove old records before they are copied.",
 		Example: "  kvorum topic clone orders orders-test --dry-run\n  kvorum topic clone orders orders-test\n" +
 			"  kvorum topic clone orders --to-profile staging --replicas 1",
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -43,9 +46,9 @@ func topicClone(flags *brokerFlags) *cobra.Command {
 		},
 	}
 	f.to.add(cmd)
-	cmd.Flags().IntVarP(&f.replicas, "replicas", "r", -1, "replicas of each partition of a new copy; -1 is as many as the topic has")
-	cmd.Flags().StringVarP(&f.compression, "compression", "z", "zstd", "none, gzip, snappy, lz4 or zstd")
-	cmd.Flags().Int64Var(&f.maxBytes, "max-message-bytes", 0, "largest record before it is compressed (default: the copy's max.message.bytes)")
+	cmd.Flags().IntVarP(&f.replicas, "replicas", "r", -1, "replication factor of a new copy; -1 uses the source topic's")
+	cmd.Flags().StringVarP(&f.compression, "compression", "z", "zstd", "compression codec: none, gzip, snappy, lz4 or zstd")
+	cmd.Flags().Int64Var(&f.maxBytes, "max-message-bytes", 0, "maximum uncompressed record size (default: max.message.bytes of the copy)")
 	addDryRun(cmd, &f.dryRun)
 	f.out.add(cmd)
 	return cmd
@@ -58,19 +61,19 @@ func (f *cloneFlags) run(ctx context.Context, cmd *cobra.Command, from, to *admi
 	}
 	if !f.dryRun {
 		p := newProgress(cmd)
-		err = plan.Run(ctx, f.compression, f.maxBytes, func(now admin.ConsumeProgress) { p.say("%s", progressOf(&now)) })
+		err = plan.Run(ctx, f.compression, f.maxBytes, func(now admin.ConsumeProgress) { p.update("%s", progressOf(&now)) })
 		p.end()
 	}
 	return errors.Join(f.out.tables(cmd, plan, cloneHead(plan, f.dryRun), cloneParts(plan, f.dryRun)), err)
 }
 
 func cloneHead(t *admin.TopicClone, dryRun bool) [][]string {
-	state := "made"
+	state := "created"
 	switch {
 	case t.Exists:
-		state = "it was there"
+		state = "already exists"
 	case dryRun:
-		state = "would be made"
+		state = "would be created"
 	}
 	configs := []string{}
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
@@ -80,7 +83,7 @@ func cloneHead(t *admin.TopicClone, dryRun bool) [][]string {
 }
 
 func cloneParts(t *admin.TopicClone, dryRun bool) [][]string {
-	rows := [][]string{{"PARTITION", "START", "END", "THERE", "COPIED"}}
+	rows := [][]string{{"PARTITION", "START", "END", "ALREADY COPIED", "COPIED"}}
 	if dryRun {
 		rows[0] = rows[0][:4]
 	}
@@ -91,21 +94,21 @@ func cloneParts(t *admin.TopicClone, dryRun bool) [][]string {
 	return rows
 }
 
-// targetFlags name another cluster than the one that is read.
+// targetFlags selects a destination cluster that differs from the source cluster.
 type targetFlags struct{ brokers, profile, commandConfig string }
 
 func (t *targetFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&t.brokers, "to-brokers", "", "brokers of the other cluster, HOST:PORT separated by commas")
-	cmd.Flags().StringVar(&t.profile, "to-profile", "", "profile of the other cluster")
-	cmd.Flags().StringVar(&t.commandConfig, "to-command-config", "", "file with a client's properties for the other cluster")
+	cmd.Flags().StringVar(&t.brokers, "to-brokers", "", "comma-separated brokers of the destination cluster, as HOST:PORT")
+	cmd.Flags().StringVar(&t.profile, "to-profile", "", "profile of the destination cluster")
+	cmd.Flags().StringVar(&t.commandConfig, "to-command-config", "", "client properties file for the destination cluster")
 }
 
-// clusters gives the cluster that is read and the one that is written to, which are the same unless the flags name another,
-// to what a command does. names are the original and its copy, which may stay unnamed in another cluster.
+// clusters connects to the source and destination clusters and calls do. They are the same unless the flags select another destination. names holds
+// the names of the original and the copy; the second is optional for another cluster.
 func (t *targetFlags) clusters(cmd *cobra.Command, flags *brokerFlags, names []string, do func(ctx context.Context, from, to *admin.Cluster) error) error {
 	elsewhere := *t != (targetFlags{})
 	if len(names) == 1 && !elsewhere {
-		return usageError("name the copy, or another cluster with --to-brokers or --to-profile")
+		return usageError("specify a name for the copy, or a destination cluster with --to-brokers or --to-profile")
 	}
 	return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 		if !elsewhere {
@@ -124,9 +127,9 @@ func (t *targetFlags) clusters(cmd *cobra.Command, flags *brokerFlags, names []s
 	})
 }
 
-// access is how the other cluster is reached. A login for the first one is not tried there.
+// access returns the connection settings for the destination cluster. It never uses the source cluster's credentials.
 func (t *targetFlags) access(cmd *cobra.Command, flags *brokerFlags) (admin.Access, error) {
-	asked, err := flags.settle(cmd)
+	resolved, err := flags.resolve(cmd)
 	if err != nil {
 		return admin.Access{}, err
 	}
@@ -139,11 +142,11 @@ func (t *targetFlags) access(cmd *cobra.Command, flags *brokerFlags) (admin.Acce
 		brokers, file = cmp.Or(brokers, strings.Join(p.Brokers, ",")), cmp.Or(file, p.CommandConfig)
 	}
 	if brokers == "" {
-		return admin.Access{}, usageError("name the brokers of the other cluster with --to-brokers, or its profile with --to-profile")
+		return admin.Access{}, usageError("specify the destination cluster with --to-brokers or --to-profile")
 	}
 	security, err := securityOptions{}.settings(cmd, file)
 	if err != nil {
 		return admin.Access{}, fmt.Errorf("--to-command-config: %w", err)
 	}
-	return admin.Access{Brokers: strings.Split(brokers, ","), Timeout: asked.timeout, Security: security}, nil
+	return admin.Access{Brokers: strings.Split(brokers, ","), Timeout: resolved.timeout, Security: security}, nil
 }

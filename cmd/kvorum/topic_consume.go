@@ -14,7 +14,7 @@ import (
 	"kvorum/admin/schemas"
 )
 
-// consumeFlags are those of topic consume; their names are rpk's.
+// consumeFlags holds the flags of `kvorum topic consume`, which have the same names as in rpk.
 type consumeFlags struct {
 	consume admin.Consume
 	offset  string
@@ -22,30 +22,33 @@ type consumeFlags struct {
 	filter  []string
 
 	registry string
-	warned   map[string]bool // problems with schemas that were told
+	warned   map[string]bool // schema problems that have been reported
 }
 
-// filterHelp is the language of --filter.
-const filterHelp = "--filter takes PART=TEXT (equal), 'PART*=TEXT' (contains), 'PART~REGEXP' (matches somewhere), and PART!=TEXT and\n" +
-	"PART!~REGEXP for the opposite. PART is key, value, header.NAME, or a path into JSON: value.customer.id,\n" +
-	"value.items.0.sku. A key or value that is null has the text null: value=null finds tombstones."
+// filterHelp describes the syntax of --filter.
+const filterHelp = "--filter accepts PART=TEXT (equals), 'PART*=TEXT' (contains) and 'PART~REGEXP' (matches anywhere),\n" +
+	"and the negations PART!=TEXT and PART!~REGEXP. PART is key, value, header.NAME, or a JSON path such\n" +
+	"as value.customer.id or value.items.0.sku. A null key or value has the text null, so value=null\n" +
+	"finds tombstones."
 
-// registryHelp says what --registry does.
-const registryHelp = "With --registry, or a schema.registry.url in the file of --command-config, keys and values that carry the id of an\n" +
-	"Avro, Protobuf or JSON schema are decoded to JSON, which --filter looks into. What cannot be decoded is shown as it is."
+// registryHelp describes --registry.
+const registryHelp = "With --registry, or with schema.registry.url in the --command-config file, keys and values that\n" +
+	"carry an Avro, Protobuf or JSON Schema ID are decoded to JSON, and --filter applies to the decoded\n" +
+	"form. Data that cannot be decoded is printed unchanged."
 
 func topicConsume(flags *brokerFlags) *cobra.Command {
 	var f consumeFlags
 	cmd := &cobra.Command{
-		Use: "consume TOPIC...", Short: "Read records of topics", Args: cobra.MinimumNArgs(1),
-		Long: "Consume prints records until Ctrl-C, or until what was asked for was read (-n, --for, or an\n" +
-			"offset range). OFFSET is start, end, N, +N after the start, -N before the end, @TIMESTAMP\n" +
-			"(milliseconds, 2006-01-02, 2006-01-02T15:04:05Z, -1h), or a range A:B of two of them, B\n" +
-			"exclusive; :end reads what is there. Formats are those of rpk:\n" + formatHelp + ";\n" +
-			"%e leader epoch, %x producer, %y its epoch, %a{compression} attributes.\n\n" +
-			"With --share the group is a share group: each record goes to one of its members, and is accepted once it is\n" +
-			"printed. A new group begins with the records that come after it, unless its config share.auto.offset.reset says\n" +
-			"otherwise.\n\n" + registryHelp + "\n\n" + filterHelp + "\n\n" + patternHelp + ".",
+		Use: "consume TOPIC...", Short: "Consume records from topics", Args: cobra.MinimumNArgs(1),
+		Long: "Consume records and print them until Ctrl-C, or until the limit set by -n, --for or an offset range.\n\n" +
+			"--offset is start, end, an absolute offset N, +N from the start, -N from the end, or @TIMESTAMP\n" +
+			"(Unix milliseconds, 2006-01-02, 2006-01-02T15:04:05Z or -1h). It can also be a range A:B, where B is\n" +
+			"exclusive. For example, :end reads the existing records and exits.\n\n" +
+			"--format uses the same syntax as rpk.\n\n" + formatHelp +
+			"\nAlso available: %e leader epoch, %x producer ID, %y producer epoch, %a{compression} attributes.\n\n" +
+			"With --share, the group is a share group. Each record is delivered to one member, and is\n" +
+			"acknowledged after it is printed. A new share group starts at the end of the log, unless its\n" +
+			"share.auto.offset.reset config specifies otherwise.\n\n" + registryHelp + "\n\n" + filterHelp + "\n\n" + patternHelp,
 		Example: "  kvorum topic consume orders\n" +
 			"  kvorum topic consume orders -o :end -f '%p %o %k %v\\n'\n" +
 			"  kvorum topic consume orders -p 0 -o 100:110 -f json\n" +
@@ -60,18 +63,18 @@ func topicConsume(flags *brokerFlags) *cobra.Command {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return f.run(ctx, cmd, c) })
 		},
 	}
-	cmd.Flags().StringVarP(&f.offset, "offset", "o", "start", "where to begin, or what range to read")
-	cmd.Flags().StringVarP(&f.format, "format", "f", jsonForm, "how records are printed; json is one object a line")
-	cmd.Flags().Int32SliceVarP(&f.consume.Partitions, "partitions", "p", nil, "partitions, separated by commas (default: all)")
-	cmd.Flags().IntVarP(&f.consume.Count, "num", "n", 0, "stop after so many records, with --filter of those that it lets pass; 0 is no limit")
-	cmd.Flags().StringArrayVar(&f.filter, "filter", nil, "only records for which this holds; may be given more than once, and all have to hold")
-	cmd.Flags().DurationVar(&f.consume.For, "for", 0, "stop after so long: 30s, 5m (default: no limit)")
-	cmd.Flags().StringVarP(&f.consume.Group, "group", "g", "", "group to read in and to commit for")
-	cmd.Flags().BoolVar(&f.consume.Share, "share", false, "read as a member of the share group that --group names")
+	cmd.Flags().StringVarP(&f.offset, "offset", "o", "start", "start offset or offset range")
+	cmd.Flags().StringVarP(&f.format, "format", "f", jsonForm, "output format for records; json prints one object per line")
+	cmd.Flags().Int32SliceVarP(&f.consume.Partitions, "partitions", "p", nil, "comma-separated partitions (default: all)")
+	cmd.Flags().IntVarP(&f.consume.Count, "num", "n", 0, "stop after N records (with --filter, N matching records); 0 means no limit")
+	cmd.Flags().StringArrayVar(&f.filter, "filter", nil, "print only records that match this condition (repeatable; all conditions must match)")
+	cmd.Flags().DurationVar(&f.consume.For, "for", 0, "stop after this duration, such as 30s or 5m (default: no limit)")
+	cmd.Flags().StringVarP(&f.consume.Group, "group", "g", "", "consumer group to join and commit offsets for")
+	cmd.Flags().BoolVar(&f.consume.Share, "share", false, "treat --group as a share group")
 	flags.addRegistry(cmd, &f.registry)
 	addRegex(cmd, &f.consume.Regex)
-	cmd.Flags().BoolVar(&f.consume.ReadCommitted, "read-committed", false, "leave out records of transactions that are open or aborted")
-	cmd.Flags().BoolVar(&f.consume.Control, "print-control-records", false, "print the markers of transactions too")
+	cmd.Flags().BoolVar(&f.consume.ReadCommitted, "read-committed", false, "skip records of open or aborted transactions (isolation.level=read_committed)")
+	cmd.Flags().BoolVar(&f.consume.Control, "print-control-records", false, "also print transaction markers")
 	cmd.MarkFlagsMutuallyExclusive("group", "partitions")
 	for _, other := range []string{"offset", "filter", "read-committed", "print-control-records"} {
 		cmd.MarkFlagsMutuallyExclusive("share", other)
@@ -90,10 +93,10 @@ func (f *consumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	p := newProgress(cmd)
 	defer p.end()
 	if f.showsProgress(cmd, p) {
-		f.consume.Progress = func(now admin.ConsumeProgress) { p.say("%s", progressOf(&now)) }
+		f.consume.Progress = func(now admin.ConsumeProgress) { p.update("%s", progressOf(&now)) }
 	}
 	f.consume.Decode, f.warned = true, map[string]bool{}
-	out := bufio.NewWriterSize(&hiding{p, cmd.OutOrStdout()}, 64<<10)
+	out := bufio.NewWriterSize(&progressClearingWriter{p, cmd.OutOrStdout()}, 64<<10)
 	var line []byte
 	err = c.Consume(ctx, &f.consume, func(p *kgo.FetchPartition, r *kgo.Record) error {
 		f.warn(cmd, r)
@@ -106,42 +109,42 @@ func (f *consumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	return errors.Join(err, out.Flush())
 }
 
-// mostWarnings is how many problems with schemas are told; JSON has that of each record.
-const mostWarnings = 10
+// maxSchemaWarnings is the maximum number of schema problems to print. JSON output includes the problem of every record.
+const maxSchemaWarnings = 10
 
-// warn tells once of each reason why keys and values are not decoded.
+// warn prints each distinct reason why a key or value could not be decoded.
 func (f *consumeFlags) warn(cmd *cobra.Command, r *kgo.Record) {
 	key, value := admin.SchemaNotes(r)
 	for _, note := range []schemas.Note{key, value} {
-		if note.Problem == "" || f.warned[note.Problem] || len(f.warned) >= mostWarnings {
+		if note.Problem == "" || f.warned[note.Problem] || len(f.warned) >= maxSchemaWarnings {
 			continue
 		}
 		f.warned[note.Problem] = true
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s, offset %d, is shown as it is: %s\n", partitionName(r.Topic, r.Partition), r.Offset, note.Problem)
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s, offset %d: printed without decoding: %s\n", partitionName(r.Topic, r.Partition), r.Offset, note.Problem)
 	}
 }
 
-// parse reads the values of flags that have a language of their own.
+// parse parses and validates the flags that have their own syntax.
 func (f *consumeFlags) parse() (err error) {
 	if f.consume.Share && f.consume.Group == "" {
-		return usageError("--share needs --group, the name of the share group")
+		return usageError("--share requires --group, the name of the share group")
 	}
 	if f.consume.Span, err = admin.ParseSpan(f.offset, time.Now()); err != nil {
 		return usageError("--offset: " + err.Error())
 	}
 	if f.consume.Span.To != nil && f.consume.Group != "" {
-		return usageError("--offset: a range cannot be read in a group, whose committed offsets say where it is")
+		return usageError("--offset: a range cannot be used with --group, because the group's committed offsets determine its position")
 	}
 	if f.consume.Filter, err = admin.ParseRecordFilter(f.filter); err != nil {
 		return usageError("--filter " + err.Error())
 	}
 	if f.consume.For < 0 {
-		return usageError("--for cannot be less than 0")
+		return usageError("--for must not be negative")
 	}
 	return nil
 }
 
-// showsProgress reports whether somebody waits for an end, and sees nothing else.
+// showsProgress reports whether to show progress, which is useful if the user is waiting for the command to end and sees no other output.
 func (f *consumeFlags) showsProgress(cmd *cobra.Command, p *progress) bool {
 	if !p.terminal {
 		return f.consume.Span.To != nil
@@ -150,12 +153,12 @@ func (f *consumeFlags) showsProgress(cmd *cobra.Command, p *progress) bool {
 }
 
 func progressOf(p *admin.ConsumeProgress) string {
-	text := count(int(p.Records), "record") + " read up to " + moment(p.Time)
+	text := count(int(p.Records), "record") + " read up to " + formatTime(p.Time)
 	if p.Total > 0 {
-		text = fmt.Sprintf("%d %% of the offsets, %s", 100*p.Offsets/p.Total, text)
+		text = fmt.Sprintf("%d%% of offsets, %s", 100*p.Offsets/p.Total, text)
 	}
 	if p.Matched < p.Records {
-		text += fmt.Sprintf(", %d of them wanted", p.Matched)
+		text += fmt.Sprintf(", %d matched", p.Matched)
 	}
 	return text
 }

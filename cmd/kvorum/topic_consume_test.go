@@ -7,7 +7,8 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestRecordsOfAShareGroup: what one member has printed no other one gets, and what it did not want comes to the next.
+// TestRecordsOfAShareGroup checks that a record printed by one member is not delivered again, and that the records it did not print go to the next
+// member.
 func TestRecordsOfAShareGroup(t *testing.T) {
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "jobs", Partitions: 1}))
 	do := func(words string) string {
@@ -20,14 +21,14 @@ func TestRecordsOfAShareGroup(t *testing.T) {
 	}
 	if r := kvorum(t, "compat", "kafka-configs", "--bootstrap-server", broker, "--alter", "--entity-type", "groups", "--entity-name", "workers",
 		"--add-config", "share.auto.offset.reset=earliest"); r.code != exitOK {
-		t.Fatalf("the group's config: %+v", r)
+		t.Fatalf("configure the group: %+v", r)
 	}
 	if r := kvorumReads(t, "one\ntwo\nthree\n", "topic", "produce", "jobs", "-b", broker); r.code != exitOK {
 		t.Fatalf("produce: %+v", r)
 	}
 	for _, want := range []string{"one\n", "two\n", "three\n"} {
 		if got := do(`topic consume jobs -g workers --share -n 1 -f %v\n`); got != want {
-			t.Errorf("the group got %q, not %q", got, want)
+			t.Errorf("the group received %q, want %q", got, want)
 		}
 	}
 	if r := kvorum(t, "topic", "consume", "jobs", "--share", "-b", broker); r.code != exitError || !strings.Contains(r.stderr, "--group") {

@@ -10,23 +10,24 @@ import (
 	"kvorum/admin"
 )
 
-// patternHelp says how several topics are named at once; the names are rpk's.
-const patternHelp = "In a TOPIC * stands for any characters and ? for one: 'orders-*', in quotes for the sake of your shell. With\n" +
-	"--regex they are regular expressions that match a whole name. Both pass over internal topics"
+// patternHelp describes topic name patterns. The flag name is the same as in rpk.
+const patternHelp = "In TOPIC, * matches any characters and ? matches one character. Quote patterns such as 'orders-*' so\n" +
+	"that the shell does not expand them. With --regex, each TOPIC is a regular expression that must\n" +
+	"match the whole name. Patterns do not match internal topics."
 
 func addRegex(cmd *cobra.Command, regex *bool) {
-	cmd.Flags().BoolVarP(regex, "regex", "r", false, "the names of topics are regular expressions that match a whole name")
+	cmd.Flags().BoolVarP(regex, "regex", "r", false, "treat topic names as regular expressions that must match the whole name")
 }
 
-// meant are the topics that words name, and Failures for those that name none. Words without a
-// pattern are left to the request that uses them. several says that there was a pattern.
-func meant(ctx context.Context, t *admin.Topics, words []string, regex bool) (names []string, several bool, failed error) {
-	parsed, err := admin.ParseTopicNames(words, regex)
+// expandTopics expands the arguments to topic names, and returns Failures for those that match no topic. If no argument is a pattern, it returns them
+// unchecked, because the request that uses them reports unknown topics. several is true if there was a pattern.
+func expandTopics(ctx context.Context, t *admin.Topics, args []string, regex bool) (names []string, several bool, failed error) {
+	parsed, err := admin.ParseTopicNames(args, regex)
 	if err != nil {
 		return nil, false, usageError(err.Error())
 	}
 	if !parsed.Patterns() {
-		return words, false, nil
+		return args, false, nil
 	}
 	topics, failed := t.Find(ctx, parsed)
 	for i := range topics {
@@ -35,7 +36,7 @@ func meant(ctx context.Context, t *admin.Topics, words []string, regex bool) (na
 	return names, true, failed
 }
 
-// confirmDelete shows what patterns have found, and asks.
+// confirmDelete lists the topics that the patterns matched and asks for confirmation.
 func confirmDelete(ctx context.Context, cmd *cobra.Command, t *admin.Topics, names []string) error {
 	topics, err := t.Describe(ctx, names)
 	if err != nil {
@@ -52,7 +53,7 @@ func confirmDelete(ctx context.Context, cmd *cobra.Command, t *admin.Topics, nam
 	return confirm(cmd, question)
 }
 
-// sizesOf tells how much there is in topics: at most so many records, as compaction leaves gaps.
+// sizesOf returns a table of topic sizes. The record counts are upper bounds, because compaction leaves gaps in the offsets.
 func sizesOf(topics []admin.Topic) [][]string {
 	rows := [][]string{{"TOPIC", "PARTITIONS", "RECORDS"}}
 	for _, topic := range topics {
@@ -64,12 +65,12 @@ func sizesOf(topics []admin.Topic) [][]string {
 			}
 			records += *p.End - *p.Start
 		}
-		rows = append(rows, []string{topic.Name, strconv.Itoa(len(topic.Partitions)), known(records)})
+		rows = append(rows, []string{topic.Name, strconv.Itoa(len(topic.Partitions)), numberOrDash(records)})
 	}
 	return rows
 }
 
-// offset is one that a broker has said, or a dash.
+// offset formats an offset that a broker reported, or returns a dash if n is nil.
 func offset(n *int64) string {
 	if n == nil {
 		return "-"

@@ -15,7 +15,7 @@ import (
 	"kvorum/internal/textfile"
 )
 
-// produceFlags are those of topic produce; their names are rpk's.
+// produceFlags holds the flags of `kvorum topic produce`, which have the same names as in rpk.
 type produceFlags struct {
 	produce   admin.Produce
 	format    string
@@ -31,10 +31,12 @@ type produceFlags struct {
 func topicProduce(flags *brokerFlags) *cobra.Command {
 	var f produceFlags
 	cmd := &cobra.Command{
-		Use: "produce TOPIC", Short: "Write records to a topic, by default one for each line of the input", Args: cobra.MaximumNArgs(1),
-		Long: "Produce writes what it reads from its input, and prints where each record is once it is\n" +
-			"acknowledged. It ends with 1 at the first record that is not. With --acks all a record is\n" +
-			"written once, also when an answer was lost on its way. Formats are those of rpk:\n" + formatHelp + ".\n\n" + schemaHelp,
+		Use: "produce TOPIC", Short: "Produce records to a topic, by default one per line of standard input", Args: cobra.MaximumNArgs(1),
+		Long: "Produce records from standard input, by default one per line, and print the partition and offset of\n" +
+			"each record when it is acknowledged. With --acks all, the producer is idempotent, so a retry after a\n" +
+			"lost response does not create a duplicate.\n\n" +
+			"Exits with status 1 at the first record that is not acknowledged.\n\n" +
+			"--format and --output-format use the same syntax as rpk.\n\n" + formatHelp + "\n\n" + schemaHelp,
 		Example: "  kvorum topic produce orders -k customer-7 -H source=shop < lines.txt\n" +
 			"  kvorum topic produce orders --file lines.txt -o ''\n" +
 			"  echo hello | kvorum topic produce orders\n" +
@@ -51,20 +53,20 @@ func topicProduce(flags *brokerFlags) *cobra.Command {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return f.run(ctx, cmd, c) })
 		},
 	}
-	cmd.Flags().StringVarP(&f.format, "format", "f", "%v\\n", "how records are read from the input")
+	cmd.Flags().StringVarP(&f.format, "format", "f", "%v\\n", "input format for records")
 	cmd.Flags().StringVarP(&f.written, "output-format", "o", "Produced to partition %p at offset %o with timestamp %d.\\n",
-		"what is printed for each record, or json")
-	cmd.Flags().StringVar(&f.file, "file", "", "file to read instead of the input")
-	cmd.Flags().StringVarP(&f.key, "key", "k", "", "key of every record; a key of the format goes before it")
-	cmd.Flags().StringArrayVarP(&f.headers, "header", "H", nil, "KEY=VALUE or KEY:VALUE of every record; may be given more than once")
-	cmd.Flags().Int32VarP(&f.produce.Partition, "partition", "p", -1, "partition of every record; -1 lets the key choose as Java's clients do")
-	cmd.Flags().StringVarP(&f.produce.Compression, "compression", "z", "none", "none, gzip, snappy, lz4 or zstd")
-	cmd.Flags().StringVar(&f.produce.Acks, "acks", "all", "all, leader or none: whose acknowledgement is waited for")
-	cmd.Flags().Int64Var(&f.produce.MaxBytes, "max-message-bytes", 1<<20, "largest record")
-	cmd.Flags().BoolVarP(&f.tombstone, "tombstone", "Z", false, "an empty value is null, which deletes the key of a compacted topic")
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only print what would be written")
+		"output format for each acknowledged record, or json")
+	cmd.Flags().StringVar(&f.file, "file", "", "read from this file instead of standard input")
+	cmd.Flags().StringVarP(&f.key, "key", "k", "", "key for every record, unless --format reads one from the input")
+	cmd.Flags().StringArrayVarP(&f.headers, "header", "H", nil, "header for every record, as KEY=VALUE or KEY:VALUE (repeatable)")
+	cmd.Flags().Int32VarP(&f.produce.Partition, "partition", "p", -1, "partition for every record; -1 partitions by key, like the Java client")
+	cmd.Flags().StringVarP(&f.produce.Compression, "compression", "z", "none", "compression codec: none, gzip, snappy, lz4 or zstd")
+	cmd.Flags().StringVar(&f.produce.Acks, "acks", "all", "required acks: all, leader or none")
+	cmd.Flags().Int64Var(&f.produce.MaxBytes, "max-message-bytes", 1<<20, "maximum record size in bytes")
+	cmd.Flags().BoolVarP(&f.tombstone, "tombstone", "Z", false, "produce empty values as null (tombstones), which delete the key in a compacted topic")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "print the records instead of producing them")
 	f.schemas.add(flags, cmd)
-	cmd.Flags().BoolVar(&f.produce.CreateTopics, "allow-auto-topic-creation", false, "let the broker create a topic that does not exist")
+	cmd.Flags().BoolVar(&f.produce.CreateTopics, "allow-auto-topic-creation", false, "allow the broker to create the topic if it does not exist")
 	return cmd
 }
 
@@ -91,17 +93,17 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 		return err
 	}
 	if f.dryRun {
-		return f.wouldWrite(ctx, cmd, c, next, format)
+		return f.printDryRun(ctx, cmd, c, next, format)
 	}
 	var line []byte
 	var records, size int64
 	p := newProgress(cmd)
-	p.terminal = p.terminal && !isTerminal(cmd.OutOrStdout()) // the lines of records would be written over
+	p.terminal = p.terminal && !isTerminal(cmd.OutOrStdout()) // the progress line would overwrite the record lines
 	defer p.end()
 	return c.Produce(ctx, &f.produce, next, func(r *kgo.Record) error {
 		records++
 		size += int64(len(r.Key) + len(r.Value))
-		p.say("%d records acknowledged, %s", records, bytesText(size))
+		p.update("%d records acknowledged, %s", records, bytesText(size))
 		var err error
 		if line, err = format(line[:0], &kgo.FetchPartition{}, r); err != nil {
 			return err
@@ -111,7 +113,7 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	})
 }
 
-// reader reads records from the input and completes them by the flags.
+// reader returns a function that reads the next record from the input and applies the flags to it.
 func (f *produceFlags) reader(from io.Reader) (func() (*kgo.Record, error), error) {
 	headers, err := recordHeaders(f.headers)
 	if err != nil {
@@ -122,7 +124,7 @@ func (f *produceFlags) reader(from io.Reader) (func() (*kgo.Record, error), erro
 		return nil, usageError("--format: " + err.Error())
 	}
 	if f.produce.Topic == "" && !strings.Contains(f.format, "%t") {
-		return nil, usageError("name the topic, or read it from the input by %t in --format")
+		return nil, usageError("specify a topic, or read it from the input with %t in --format")
 	}
 	return func() (*kgo.Record, error) {
 		r, err := in.ReadRecord()
@@ -145,10 +147,10 @@ func (f *produceFlags) reader(from io.Reader) (func() (*kgo.Record, error), erro
 	}, nil
 }
 
-// sized are formats in which lengths or binary numbers stand: any bytes may come between them.
+// sized matches formats with length prefixes or binary numbers, whose input can contain arbitrary bytes.
 var sized = regexp.MustCompile(`%[TKV]|\{(big|little|byte)`)
 
-// input makes one of all ends of lines, where records end with lines of text.
+// input normalizes line endings if the format is line-oriented text.
 func (f *produceFlags) input(in io.Reader) io.Reader {
 	if !strings.HasSuffix(f.format, "\\n") && !strings.HasSuffix(f.format, "\n") || sized.MatchString(f.format) {
 		return in
@@ -161,7 +163,7 @@ func recordHeaders(items []string) ([]kgo.RecordHeader, error) {
 	for _, item := range items {
 		i := strings.IndexAny(item, "=:")
 		if i <= 0 {
-			return nil, usageError(fmt.Sprintf("--header %q is not KEY=VALUE", item))
+			return nil, usageError(fmt.Sprintf("invalid --header %q: expected KEY=VALUE", item))
 		}
 		headers = append(headers, kgo.RecordHeader{Key: item[:i], Value: []byte(item[i+1:])})
 	}

@@ -15,52 +15,53 @@ import (
 	"kvorum/internal/textfile"
 )
 
-// produceSchemas are the flags of topic produce that have keys and values encoded.
+// produceSchemas holds the flags and state with which `kvorum topic produce` encodes keys and values.
 type produceSchemas struct {
 	registry                 string
 	value, key               string
 	valueMessage, keyMessage string
 	register                 bool
 
-	encoding *admin.Encoding
-	records  int  // that were read
-	lines    bool // each of them is one
-	unfit    int  // those of a dry run that could not be written
+	encoding   *admin.Encoding
+	records    int  // number of records read
+	lines      bool // each record is one input line
+	mismatched int  // number of records in a dry run that do not match the schema
 }
 
-// schemaHelp says what --schema does.
-const schemaHelp = "With --schema, values are JSON, and are written by a schema of a schema registry as Confluent's serializers do it:\n" +
-	"  topic              the latest version of the subject TOPIC-value\n" +
-	"  17                 the schema with this id\n" +
-	"  orders-value:3     a version of a subject; without :3 the latest\n" +
-	"  @order.avsc        the schema in a file (.avsc, .proto, .json), which the subject has to know unless --register has\n" +
-	"                     it registered\n" +
-	"--schema-key does the same for keys. The JSON is Avro's, also with values of unions that do not name their type, or\n" +
-	"Protobuf's. A record that does not fit ends the command, and nothing of it is written; --dry-run looks for all that\n" +
-	"do not."
+// schemaHelp describes --schema.
+const schemaHelp = "With --schema, input values are JSON. They are encoded with a schema from the schema registry, in\n" +
+	"the same wire format as Confluent's serializers. The values of --schema are:\n\n" +
+	"  topic            the latest version of the subject TOPIC-value\n" +
+	"  17               the schema with this ID\n" +
+	"  orders-value:3   a version of a subject, or the latest version without :3\n" +
+	"  @order.avsc      the schema in a file (.avsc, .proto or .json), which must be registered under\n" +
+	"                   the subject unless you use --register\n\n" +
+	"--schema-key does the same for keys. The input uses the JSON encoding of Avro or Protobuf. Avro\n" +
+	"union values may omit their type name. A record that does not match the schema is not produced and\n" +
+	"stops the command. Use --dry-run to find all such records."
 
 func (s *produceSchemas) add(flags *brokerFlags, cmd *cobra.Command) {
-	cmd.Flags().StringVar(&s.value, "schema", "", "schema of values: topic, ID, SUBJECT, SUBJECT:VERSION or @FILE")
-	cmd.Flags().StringVar(&s.key, "schema-key", "", "schema of keys, alike")
-	for name, to := range map[string]*string{"schema-id": &s.value, "schema-key-id": &s.key} { // rpk's names for the same
+	cmd.Flags().StringVar(&s.value, "schema", "", "value schema: topic, ID, SUBJECT, SUBJECT:VERSION or @FILE")
+	cmd.Flags().StringVar(&s.key, "schema-key", "", "key schema, in the same form as --schema")
+	for name, to := range map[string]*string{"schema-id": &s.value, "schema-key-id": &s.key} { // rpk's names for the same flags
 		cmd.Flags().StringVar(to, name, "", "")
 		must(cmd.Flags().MarkHidden(name))
 	}
-	cmd.Flags().StringVar(&s.valueMessage, "schema-type", "", "name of the Protobuf message that values are (default: the first one of its file)")
-	cmd.Flags().StringVar(&s.keyMessage, "schema-key-type", "", "name of the Protobuf message that keys are")
-	cmd.Flags().BoolVar(&s.register, "register", false, "register the schema of a file if its subject does not know it")
+	cmd.Flags().StringVar(&s.valueMessage, "schema-type", "", "Protobuf message type of the values (default: the first message in the schema)")
+	cmd.Flags().StringVar(&s.keyMessage, "schema-key-type", "", "Protobuf message type of the keys")
+	cmd.Flags().BoolVar(&s.register, "register", false, "register the schema from @FILE if the subject does not have it yet")
 	flags.addRegistry(cmd, &s.registry)
-	cmd.Flags().Lookup("registry").Usage = "URL of the schema registry for --schema (default: " + schemas.URLKey + " of the file with a client's properties)"
+	cmd.Flags().Lookup("registry").Usage = "schema registry URL for --schema (default: " + schemas.URLKey + " in the client properties file)"
 }
 
 // wanted reports whether keys or values have a schema.
 func (s *produceSchemas) wanted() bool { return s.value != "" || s.key != "" }
 
-// choice reads what a flag says, and the file that it names.
+// choice parses the value of a schema flag and reads the file that it refers to, if any.
 func (s *produceSchemas) choice(flag, text, message string) (*schemas.Choice, error) {
 	if text == "" {
 		if message != "" {
-			return nil, usageError(fmt.Sprintf("--%s-type is for --%s, which is not given", flag, flag))
+			return nil, usageError(fmt.Sprintf("--%s-type requires --%s", flag, flag))
 		}
 		return nil, nil
 	}
@@ -69,7 +70,7 @@ func (s *produceSchemas) choice(flag, text, message string) (*schemas.Choice, er
 		return nil, usageError(fmt.Sprintf("--%s: %v", flag, err))
 	}
 	if _, err := os.Stat(c.Subject); err == nil && c.Subject == text {
-		return nil, usageError(fmt.Sprintf("--%s %s is a subject: write @%s for the file, or %s:latest", flag, text, text, text))
+		return nil, usageError(fmt.Sprintf("--%s %s is ambiguous: use @%s for the file, or %s:latest for the subject", flag, text, text, text))
 	}
 	if c.Message, c.Register = message, s.register; c.File != "" {
 		if c.Text, err = textfile.Read(c.File); err != nil {
@@ -79,7 +80,7 @@ func (s *produceSchemas) choice(flag, text, message string) (*schemas.Choice, er
 	return &c, nil
 }
 
-// begin reads the flags.
+// begin validates the flags and sets up the encoding.
 func (s *produceSchemas) begin(f *produceFlags, c *admin.Cluster) error {
 	value, err := s.choice("schema", s.value, s.valueMessage)
 	if err != nil {
@@ -90,19 +91,19 @@ func (s *produceSchemas) begin(f *produceFlags, c *admin.Cluster) error {
 		return err
 	}
 	if s.register && (value == nil || value.File == "") && (key == nil || key.File == "") {
-		return usageError("--register is for the schema of a file: --schema @FILE")
+		return usageError("--register requires a schema file: use --schema @FILE")
 	}
 	if key != nil && f.key == "" && !strings.Contains(f.format, "%k") {
-		return usageError("--schema-key needs keys: --key, or %k in --format")
+		return usageError("--schema-key requires keys: use --key, or %k in --format")
 	}
 	s.lines = strings.Count(f.format, "\\n") == 1 && strings.HasSuffix(f.format, "\\n") && !strings.Contains(f.format, "{json}")
 	if s.encoding, err = c.Encoding(key, value, f.dryRun); errors.Is(err, admin.ErrNoRegistry) {
-		return usageError("--schema needs a schema registry: name it by --registry, or by " + schemas.URLKey + " in the file of --command-config")
+		return usageError("--schema requires a schema registry: use --registry, or set " + schemas.URLKey + " in the --command-config file")
 	}
 	return err
 }
 
-// next encodes what a reader of records has read. In a dry run it passes over those that do not fit, and says so.
+// next reads and encodes the next record. In a dry run, it reports and skips records that do not match the schema.
 func (s *produceSchemas) next(ctx context.Context, cmd *cobra.Command, f *produceFlags, read func() (*kgo.Record, error)) (*kgo.Record, error) {
 	for {
 		r, err := read()
@@ -117,9 +118,9 @@ func (s *produceSchemas) next(ctx context.Context, cmd *cobra.Command, f *produc
 			return r, nil
 		}
 		if errors.Is(err, schemas.ErrUnregistered) {
-			return nil, fmt.Errorf("%w: --register has it registered", err)
+			return nil, fmt.Errorf("%w: use --register to register it", err)
 		}
-		if _, unfit := errors.AsType[*admin.UnfitError](err); !unfit {
+		if _, mismatched := errors.AsType[*admin.UnfitError](err); !mismatched {
 			return nil, err
 		}
 		place := "record"
@@ -129,13 +130,13 @@ func (s *produceSchemas) next(ctx context.Context, cmd *cobra.Command, f *produc
 		if err = fmt.Errorf("%s %d: %w", place, s.records, err); !f.dryRun {
 			return nil, err
 		}
-		s.unfit++
+		s.mismatched++
 		fmt.Fprintln(cmd.ErrOrStderr(), err)
 	}
 }
 
-// wouldWrite prints what would be written.
-func (f *produceFlags) wouldWrite(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, next func() (*kgo.Record, error),
+// printDryRun prints the records that would be produced.
+func (f *produceFlags) printDryRun(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, next func() (*kgo.Record, error),
 	format func([]byte, *kgo.FetchPartition, *kgo.Record) ([]byte, error)) error {
 	records := 0
 	err := c.WouldProduce(ctx, &f.produce, next, func(r *kgo.Record) (err error) {
@@ -151,15 +152,15 @@ func (f *produceFlags) wouldWrite(ctx context.Context, cmd *cobra.Command, c *ad
 		}
 		return err
 	})
-	if err == nil && f.schemas.unfit > 0 {
-		return fmt.Errorf("%d of %d records do not fit", f.schemas.unfit, f.schemas.unfit+records)
+	if err == nil && f.schemas.mismatched > 0 {
+		return fmt.Errorf("%d of %d records do not match the schema", f.schemas.mismatched, f.schemas.mismatched+records)
 	}
 	return err
 }
 
-// describe says what a record is, as those will see it who read it.
+// describe formats a record as a consumer would decode it.
 func (s *produceSchemas) describe(ctx context.Context, r *kgo.Record) ([]byte, error) {
-	line := "Would write to " + r.Topic + ":"
+	line := "Would produce to " + r.Topic + ":"
 	for _, part := range []struct {
 		name string
 		data []byte
@@ -174,7 +175,7 @@ func (s *produceSchemas) describe(ctx context.Context, r *kgo.Record) ([]byte, e
 			return nil, err
 		}
 		if encoder != nil {
-			by = ", by " + encoder.String()
+			by = ", encoded with " + encoder.String()
 			if text, err = encoder.Decode(part.data); err != nil {
 				return nil, err
 			}

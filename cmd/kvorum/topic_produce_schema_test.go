@@ -13,42 +13,42 @@ import (
 
 const orderSchema = `{"type":"record","name":"Order","fields":[{"name":"id","type":"int"},{"name":"by","type":["null","string"],"default":null}]}`
 
-// TestProduceBySchema writes JSON by schemas, and reads it as others will.
+// TestProduceBySchema produces JSON encoded with registry schemas, and consumes it as other clients would.
 func TestProduceBySchema(t *testing.T) {
 	broker, registry := kvorumtest.Start(t), srfake.New()
 	t.Cleanup(registry.Close)
 	file := filepath.Join(t.TempDir(), "order.avsc")
-	if err := os.WriteFile(file, []byte("\ufeff"+orderSchema), 0o600); err != nil { // as editors of Windows save it
+	if err := os.WriteFile(file, []byte("\ufeff"+orderSchema), 0o600); err != nil { // with a byte order mark, as Windows editors save it
 		t.Fatal(err)
 	}
 	const good, bad = "{\"id\":1}\n{\"id\":2,\"by\":{\"string\":\"Ann\"}}\n", "{\"id\":3}\n{\"id\":\"4\"}\n{\"id\":5,\"bye\":\"\"}\n"
 	for _, c := range []struct {
 		words, input string
 		code         int
-		stdout, want string // parts of the two outputs
+		stdout, want string // substrings of stdout and stderr
 	}{
-		{"--schema topic", good, exitError, "", "--schema needs a schema registry"},
-		{"--schema topic --registry URL", good, exitError, "", "the schema of orders-value: Subject 'orders-value' not found"},
-		{"--schema @FILE --registry URL", good, exitError, "", "is not registered under orders-value: --register has it registered"},
+		{"--schema topic", good, exitError, "", "--schema requires a schema registry"},
+		{"--schema topic --registry URL", good, exitError, "", "subject orders-value: Subject 'orders-value' not found"},
+		{"--schema @FILE --registry URL", good, exitError, "", "is not registered under orders-value: use --register to register it"},
 		{"--schema @FILE --registry URL --register --dry-run", good, exitOK,
-			`Would write to orders: key null, value {"id":1,"by":null} (7 bytes, by a schema to be registered under orders-value)`, ""},
-		// A record that does not fit leaves no schema behind, neither the key's nor its own.
-		{`--schema @FILE --schema-key @FILE --key {"id":1} --registry URL --register`, "{\"id\":\"4\"}\n", exitError, "", "line 1: value: id: wanted an int"},
-		{`--schema-key topic --key {"id":1} --registry URL`, good, exitError, "", "the schema of orders-key: Subject 'orders-key' not found"},
-		{"--schema topic --registry URL --tombstone", good, exitError, "", "the schema of orders-value: Subject 'orders-value' not found"},
+			`Would produce to orders: key null, value {"id":1,"by":null} (7 bytes, encoded with new schema for subject orders-value)`, ""},
+		// A record that does not match must register neither the key schema nor the value schema.
+		{`--schema @FILE --schema-key @FILE --key {"id":1} --registry URL --register`, "{\"id\":\"4\"}\n", exitError, "", "line 1: value: id: expected an int"},
+		{`--schema-key topic --key {"id":1} --registry URL`, good, exitError, "", "subject orders-key: Subject 'orders-key' not found"},
+		{"--schema topic --registry URL --tombstone", good, exitError, "", "subject orders-value: Subject 'orders-value' not found"},
 		{"--schema @FILE --registry URL --register", good, exitOK, "at offset 1", ""},
-		{"--schema topic --registry URL --dry-run", bad, exitError, `value {"id":3,"by":null} (7 bytes, by schema 1 (orders-value, version 1))`,
-			"line 2: value: id: wanted an int, not \"4\"\nline 3: value: bye: Order has no such field\nkvorum: 2 of 3 records do not fit"},
-		{"--schema 1 --registry URL --key 7", bad, exitError, "at offset 2", "line 2: value: id: wanted an int"},
+		{"--schema topic --registry URL --dry-run", bad, exitError, `value {"id":3,"by":null} (7 bytes, encoded with schema 1 (orders-value, version 1))`,
+			"line 2: value: id: expected an int, got \"4\"\nline 3: value: bye: Order has no such field\nkvorum: 2 of 3 records do not match the schema"},
+		{"--schema 1 --registry URL --key 7", bad, exitError, "at offset 2", "line 2: value: id: expected an int"},
 		{"--schema-id 1 --registry URL --dry-run -o %v{hex}", "{\"id\":1}\n", exitOK, "00000000010200", ""},
 		{"--schema 1 --registry URL --dry-run -f %v{json}\\n", "{\"id\":\n1}\n{\"id\":\"2\"}\n", exitError,
-			`{"id":1,"by":null}`, "record 2: value: id: wanted an int"},
+			`{"id":1,"by":null}`, "record 2: value: id: expected an int"},
 		{"--schema FILE --registry URL", good, exitError, "", "for the file"},
-		{"--schema-key topic --registry URL", good, exitError, "", "--schema-key needs keys"},
-		{"--schema 0 --registry URL", good, exitError, "", "--schema: 0 is no id"},
-		{"--register", good, exitError, "", "--register is for the schema of a file"},
-		{"--schema-type Order", good, exitError, "", "--schema-type is for --schema"},
-		{"--dry-run", "plain\n", exitOK, "Would write to orders: key null, value plain (5 bytes)", ""},
+		{"--schema-key topic --registry URL", good, exitError, "", "--schema-key requires keys"},
+		{"--schema 0 --registry URL", good, exitError, "", "--schema: invalid schema ID 0"},
+		{"--register", good, exitError, "", "--register requires a schema file"},
+		{"--schema-type Order", good, exitError, "", "--schema-type requires --schema"},
+		{"--dry-run", "plain\n", exitOK, "Would produce to orders: key null, value plain (5 bytes)", ""},
 	} {
 		if c.words == "--schema topic" {
 			if r := kvorum(t, "topic", "create", "orders", "-b", broker); r.code != exitOK {
@@ -58,21 +58,21 @@ func TestProduceBySchema(t *testing.T) {
 		words := strings.NewReplacer("URL", registry.URL(), "FILE", file).Replace(c.words)
 		r := kvorumReads(t, c.input, append(strings.Fields("topic produce orders -b "+broker), strings.Fields(words)...)...)
 		if r.code != c.code || !strings.Contains(r.stdout, c.stdout) || !strings.Contains(r.stderr, c.want) {
-			t.Errorf("%s: %+v, want %q and %q", c.words, r, c.stdout, c.want)
+			t.Errorf("%s: got %+v, want %q and %q", c.words, r, c.stdout, c.want)
 		}
 	}
 	r := kvorum(t, "topic", "consume", "orders", "-o", ":end", "-f", "%k %v\\n", "-b", broker, "--registry", registry.URL())
 	if want := " {\"id\":1,\"by\":null}\n {\"id\":2,\"by\":\"Ann\"}\n7 {\"id\":3,\"by\":null}\n"; r.stdout != want {
-		t.Errorf("%+v, want %q", r, want)
+		t.Errorf("got %+v, want %q", r, want)
 	}
 	r = kvorumReads(t, "{}\n", "topic", "produce", "none", "--dry-run", "-b", broker)
 	if r.code != exitError || !strings.Contains(r.stderr, "topic none does not exist") {
-		t.Errorf("a dry run for no topic: %+v", r)
+		t.Errorf("a dry run for a missing topic: %+v", r)
 	}
 }
 
-// TestProduceWritesBytesAsTheyAre: values that begin as the mark of UTF-16 does, or have a line's end in them.
-func TestProduceWritesBytesAsTheyAre(t *testing.T) {
+// TestProducePreservesBinaryValues checks values that start like a UTF-16 byte order mark or contain a line ending.
+func TestProducePreservesBinaryValues(t *testing.T) {
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "bytes"}))
 	for _, c := range []struct{ format, input string }{
 		{`%v\n`, "\xff\xfe\xff\xff\n"}, {`%V{byte}%v\n`, "\x04a\r\nb\n"}, {`%V{big32}%v`, "\x00\x00\x00\x03\xff\xfe\n"}, {`%v\n`, "\xff\xfea\x00\r\x00\n\x00"},
@@ -83,6 +83,6 @@ func TestProduceWritesBytesAsTheyAre(t *testing.T) {
 	}
 	r := kvorum(t, "topic", "consume", "bytes", "-o", ":end", "-f", "%v{hex} ", "-b", broker)
 	if want := "fffeffff 610d0a62 fffe0a 61 "; r.stdout != want {
-		t.Errorf("%+v, want %q", r, want)
+		t.Errorf("got %+v, want %q", r, want)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// retainsDeleted makes a broker retain deleted topics however full the test machine's disk is.
+// retainsDeleted makes a broker retain deleted topics no matter how full the test machine's disk is.
 var retainsDeleted = kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0")
 
 // TestDeleteReportsWhetherTopicIsRestorable checks the forecast of every command that deletes topics, before anything is deleted.

@@ -15,9 +15,10 @@ import (
 func topicDeleted(flags *brokerFlags) *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
-		Use: "deleted", Short: "List deleted topics that can be given back", Args: cobra.NoArgs,
-		Long: "Deleted lists the topics of which brokers have kept the records: for kvorum.topic.restore.window.ms after the\n" +
-			"deletion, a day by default, while kvorum.topic.restore.min.free.percent of their disks are free.",
+		Use: "deleted", Short: "List deleted topics that can be restored", Args: cobra.NoArgs,
+		Long: "List the deleted topics whose records the brokers still retain. Brokers retain a deleted topic for\n" +
+			"kvorum.topic.restore.window.ms (one day by default), as long as\n" +
+			"kvorum.topic.restore.min.free.percent of their disk is free.",
 		Example: "  kvorum topic deleted",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			access, err := flags.access(cmd)
@@ -28,7 +29,7 @@ func topicDeleted(flags *brokerFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			rows := [][]string{{"TOPIC", "ID", "PARTITIONS", "SIZE", "KEPT FOR", ""}}
+			rows := [][]string{{"TOPIC", "ID", "PARTITIONS", "SIZE", "EXPIRES IN", ""}}
 			for _, t := range topics {
 				rows = append(rows, deletedRow(t))
 			}
@@ -55,11 +56,12 @@ func topicRestore(flags *brokerFlags) *cobra.Command {
 	var how admin.Restoration
 	var transactions string
 	cmd := &cobra.Command{
-		Use: "restore TOPIC|ID", Short: "Give a deleted topic back, with its records", Args: cobra.ExactArgs(1),
-		Long: "Restore makes a deleted topic again as it was: with its id, configs, records, and the offsets that groups\n" +
-			"had committed. `kvorum topic deleted` lists what can be given back.\n\n" +
-			"Where the name is in use again, --as gives it another one, and --replace deletes the topic that has it, in the same\n" +
-			"moment. The command first reports whether the replaced topic can be restored in turn.",
+		Use: "restore TOPIC|ID", Short: "Restore a deleted topic and its records", Args: cobra.ExactArgs(1),
+		Long: "Restore a deleted topic with its topic ID, configs, records and committed consumer offsets.\n" +
+			"`kvorum topic deleted` lists the topics that can be restored.\n\n" +
+			"If another topic now has the same name, use --as to restore under a different name, or --replace to\n" +
+			"delete the existing topic in the same atomic step. With --replace, the command first reports whether\n" +
+			"the replaced topic can itself be restored.",
 		Example: "  kvorum topic restore orders --dry-run\n  kvorum topic restore orders\n  kvorum topic restore orders --replace\n" +
 			"  kvorum topic restore orders --as orders-old",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -67,7 +69,7 @@ func topicRestore(flags *brokerFlags) *cobra.Command {
 			switch how.Transactions {
 			case "", admin.CommitOpen, admin.AbortOpen:
 			default:
-				return usageError(fmt.Sprintf("--transactions %q is neither commit nor abort", transactions))
+				return usageError(fmt.Sprintf("invalid --transactions %q: must be commit or abort", transactions))
 			}
 			access, err := flags.access(cmd)
 			if err != nil {
@@ -82,13 +84,13 @@ func topicRestore(flags *brokerFlags) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("restore topic %s: %w", args[0], err)
 			}
-			return say(cmd, how.DryRun, "restore", "restored", []string{cmp.Or(how.As, t.Name)})
+			return reportResult(cmd, how.DryRun, "restore", "restored", []string{cmp.Or(how.As, t.Name)})
 		},
 	}
-	cmd.Flags().StringVar(&how.As, "as", "", "another name for it")
-	cmd.Flags().BoolVar(&how.Replace, "replace", false, "delete the topic that has the name now")
-	cmd.Flags().BoolVar(&how.AcceptLoss, "accept-loss", false, "take the longest log where none is left that was in sync")
-	cmd.Flags().StringVar(&transactions, "transactions", "", "what becomes of transactions that were open: commit or abort")
+	cmd.Flags().StringVar(&how.As, "as", "", "restore the topic under this name")
+	cmd.Flags().BoolVar(&how.Replace, "replace", false, "delete the existing topic with the same name")
+	cmd.Flags().BoolVar(&how.AcceptLoss, "accept-loss", false, "if no in-sync replica remains, restore from the longest log, which may lack records")
+	cmd.Flags().StringVar(&transactions, "transactions", "", "how to end the transactions that were open at deletion: commit or abort")
 	addDryRun(cmd, &how.DryRun)
 	return cmd
 }
@@ -122,7 +124,7 @@ func reportRestorable(ctx context.Context, cmd *cobra.Command, t *admin.Topics, 
 	}
 	for _, f := range distinct {
 		if list := strings.Join(topics[f], ", "); f.Restorable == admin.FullyRestorable {
-			fmt.Fprintf(cmd.ErrOrStderr(), "note: %s %s: `kvorum topic restore` restores a topic, `kvorum topic purge` frees its space\n", list, f)
+			fmt.Fprintf(cmd.ErrOrStderr(), "note: %s %s: `kvorum topic restore` restores a topic, `kvorum topic purge` frees its disk space\n", list, f)
 		} else {
 			fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s %s\n", list, f)
 		}
@@ -131,8 +133,8 @@ func reportRestorable(ctx context.Context, cmd *cobra.Command, t *admin.Topics, 
 
 func topicPurge(flags *brokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "purge TOPIC|ID", Short: "Remove what is kept of a deleted topic", Args: cobra.ExactArgs(1),
-		Long:    "Purge frees the room of a deleted topic now. It cannot be undone.",
+		Use: "purge TOPIC|ID", Short: "Permanently remove the retained data of a deleted topic", Args: cobra.ExactArgs(1),
+		Long:    "Permanently remove the retained data of a deleted topic to free its disk space. This cannot be undone.",
 		Example: "  kvorum topic purge orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			access, err := flags.access(cmd)
@@ -143,7 +145,7 @@ func topicPurge(flags *brokerFlags) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("purge topic %s: %w", args[0], err)
 			}
-			return say(cmd, false, "purge", "purged", []string{t.Name})
+			return reportResult(cmd, false, "purge", "purged", []string{t.Name})
 		},
 	}
 	return cmd

@@ -7,7 +7,8 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// A share group receives exactly the records that it had not acknowledged before the topic was deleted.
+// TestRestoredTopicKeepsShareGroupPositions checks that a share group receives exactly the records that it had not acknowledged before the topic was
+// deleted.
 func TestRestoredTopicKeepsShareGroupPositions(t *testing.T) {
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "jobs"}),
 		kvorumtest.Property("kvorum.topic.restore.window.ms", "3600000"), kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0"),

@@ -7,16 +7,16 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestDeletedTopicComesBack: with its records, its configs and the offsets of groups, also after it was
-// made anew and that one was deleted, too.
-func TestDeletedTopicComesBack(t *testing.T) {
+// TestRestoreDeletedTopic checks that a topic is restored with its records, configs and committed offsets, even after another topic has been
+// created under its name.
+func TestRestoreDeletedTopic(t *testing.T) {
 	broker := kvorumtest.Start(t, kvorumtest.Property("kvorum.topic.restore.window.ms", "3600000"),
 		kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0"))
 	do := func(want string, words string) string {
 		t.Helper()
 		r := kvorum(t, append(strings.Fields(words), "-b", broker)...)
 		if r.code != exitOK || !strings.Contains(r.stdout, want) {
-			t.Fatalf("kvorum %s: %+v, want %q", words, r, want)
+			t.Fatalf("kvorum %s: got %+v, want %q", words, r, want)
 		}
 		return r.stdout
 	}
@@ -46,18 +46,18 @@ func TestDeletedTopicComesBack(t *testing.T) {
 		t.Errorf("restored twice: %+v", r)
 	}
 	if text := do("readers", "group describe readers -o json"); text != committed {
-		t.Errorf("the group had\n%s\nand has\n%s", committed, text)
+		t.Errorf("the group's offsets changed from\n%s\nto\n%s", committed, text)
 	}
 
 	do("deleted", "topic delete orders")
 	do("created", "topic create orders")
 	if r := kvorum(t, "topic", "restore", "orders", "-b", broker); r.code != exitError || !strings.Contains(r.stderr, "--replace") {
-		t.Errorf("restored beside another one: %+v", r)
+		t.Errorf("restore while the name is in use: %+v", r)
 	}
 	do("old: restored", "topic restore orders --as old")
 	do("three", "topic consume old -o :end -f %v\\n")
 	if text := do("readers", "group describe readers -o json"); !strings.Contains(text, "\"old\"") {
-		t.Errorf("under another name the group has\n%s", text)
+		t.Errorf("the group's offsets after a restore under another name:\n%s", text)
 	}
 	do("deleted", "topic delete old")
 	do("would restore", "topic restore old --as orders --replace --dry-run")
@@ -66,7 +66,7 @@ func TestDeletedTopicComesBack(t *testing.T) {
 	do("created", "topic create secrets")
 	do("deleted", "topic delete secrets --purge")
 	if text := do("orders", "topic deleted"); strings.Contains(text, "secrets") {
-		t.Errorf("what was to be gone is kept:\n%s", text)
+		t.Errorf("a purged topic is retained:\n%s", text)
 	}
 	do("created", "topic create old")
 	do("deleted", "topic delete old")

@@ -13,7 +13,7 @@ import (
 	"kvorum/node"
 )
 
-// TestConsumeBySchema reads a record whose schema a registry has, and one whose schema it has not.
+// TestConsumeBySchema consumes records whose schema is in the registry, and a record whose schema is not.
 func TestConsumeBySchema(t *testing.T) {
 	broker := kvorumtest.Start(t)
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -36,7 +36,7 @@ func TestConsumeBySchema(t *testing.T) {
 	}
 	for _, c := range []struct{ words, stdout, stderr string }{
 		{"-f %v\\n --command-config " + config, "{\"id\":7}\n{\"id\":8}\n\x00\x00\x00\x01\x03\x0e\nplain\n",
-			"orders-0, offset 2, is shown as it is: schema 259: Schema not found"},
+			"orders-0, offset 2: printed without decoding: schema 259: Schema not found"},
 		{"--filter value.id=8 -f %o\\n --command-config " + config, "1\n", ""},
 		{"-p 0 -o 2:3 --command-config " + config, `"value_schema":"259","value_problem":"schema 259: Schema not found"`, ""},
 		{"-f %v\\n --filter value=plain", "plain\n", ""},
@@ -44,11 +44,11 @@ func TestConsumeBySchema(t *testing.T) {
 	} {
 		r := kvorum(t, append(strings.Fields("topic consume orders -o :end -b "+broker), strings.Fields(c.words)...)...)
 		if r.code != exitOK || !strings.Contains(r.stdout, c.stdout) || !strings.Contains(r.stderr, c.stderr) {
-			t.Errorf("%s: %+v, want %q and %q", c.words, r, c.stdout, c.stderr)
+			t.Errorf("%s: got %+v, want %q and %q", c.words, r, c.stdout, c.stderr)
 		}
 	}
 	if r := kvorum(t, "topic", "consume", "orders", "-b", broker, "--registry", "ftp://registry"); r.code != exitError || !strings.Contains(r.stderr, "http") {
-		t.Errorf("an address that is none: %+v", r)
+		t.Errorf("an invalid registry URL: %+v", r)
 	}
 	pages, err := nodeConsole(&node.Door{Brokers: func() []string { return []string{broker} }, Registry: config})
 	if err != nil {
@@ -58,7 +58,7 @@ func TestConsumeBySchema(t *testing.T) {
 	pages.ServeHTTP(page, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1/topics/orders/records", nil))
 	for _, want := range []string{"{&#34;id&#34;:8}", "not decoded: schema 259: Schema not found"} {
 		if !strings.Contains(page.Body.String(), want) {
-			t.Errorf("a node's console has no %s: %d, %s", want, page.Code, page.Body)
+			t.Errorf("%s not found in the node's console: %d, %s", want, page.Code, page.Body)
 		}
 	}
 }

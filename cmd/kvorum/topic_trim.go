@@ -18,9 +18,10 @@ func topicTrim(flags *brokerFlags) *cobra.Command {
 	var dryRun bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "trim TOPIC --offset OFFSET", Short: "Delete the records of a topic before an offset", Args: cobra.ExactArgs(1),
-		Long: "Trim deletes the records before OFFSET (DeleteRecords): N, end, -N (all but the last N) or\n" +
-			"@TIMESTAMP. It cannot be undone. The files go when a whole segment lies before the offset.",
+		Use: "trim TOPIC --offset OFFSET", Short: "Delete a topic's records before an offset", Args: cobra.ExactArgs(1),
+		Long: "Delete a topic's records before OFFSET, using the DeleteRecords API. This cannot be undone. OFFSET\n" +
+			"is an absolute offset N, end, -N to keep the last N records, or @TIMESTAMP.\n\n" +
+			"Disk space is freed when an entire segment lies before the offset.",
 		Example: "  kvorum topic trim orders --offset 1000 --partitions 0 --dry-run\n" +
 			"  kvorum topic trim orders --offset @2026-01-31\n" +
 			"  kvorum topic trim orders --offset @-24h -o json\n" +
@@ -52,8 +53,8 @@ func topicTrim(flags *brokerFlags) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&before, "offset", "", "the first offset to keep: N, end, -N or @TIMESTAMP")
-	cmd.Flags().Int32SliceVarP(&partitions, "partitions", "p", nil, "partitions, separated by commas (default: all)")
+	cmd.Flags().StringVar(&before, "offset", "", "first offset to keep: N, end, -N or @TIMESTAMP")
+	cmd.Flags().Int32SliceVarP(&partitions, "partitions", "p", nil, "comma-separated partitions (default: all)")
 	must(cmd.MarkFlagRequired("offset"))
 	addDryRun(cmd, &dryRun)
 	out.add(cmd)

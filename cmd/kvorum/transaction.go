@@ -12,12 +12,12 @@ import (
 	"kvorum/admin"
 )
 
-// transactionStates are what --states of transaction list may name.
+// transactionStates lists the valid values of `kvorum transaction list --states`.
 var transactionStates = []string{"Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Empty", "PrepareEpochFence", "Unknown"}
 
 func transactionCommand() *cobra.Command {
 	var flags brokerFlags
-	cmd := &cobra.Command{Use: "transaction", Short: "List, describe and abort transactions, and find those that hang", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "transaction", Short: "List, describe and abort transactions, and find hanging transactions", Args: cobra.NoArgs,
 		RunE: needSubcommand}
 	flags.add(cmd)
 	cmd.AddCommand(transactionList(&flags), transactionDescribe(&flags), transactionAbort(&flags), transactionFindHanging(&flags),
@@ -29,10 +29,10 @@ func transactionList(flags *brokerFlags) *cobra.Command {
 	var states []string
 	var out output
 	cmd := &cobra.Command{
-		Use: "list", Short: "List transactional ids", Args: cobra.NoArgs,
+		Use: "list", Short: "List transactional IDs and their states", Args: cobra.NoArgs,
 		Example: "  kvorum transaction list\n  kvorum transaction list --states Ongoing -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := nameStates(states, transactionStates); err != nil {
+			if err := normalizeStates(states, transactionStates); err != nil {
 				return err
 			}
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -48,7 +48,7 @@ func transactionList(flags *brokerFlags) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringSliceVarP(&states, "states", "s", nil, "only ids in these states, separated by commas: Ongoing, for instance")
+	cmd.Flags().StringSliceVarP(&states, "states", "s", nil, "list only transactions in these comma-separated states, such as Ongoing")
 	must(cmd.RegisterFlagCompletionFunc("states", cobra.FixedCompletions(transactionStates, cobra.ShellCompDirectiveNoFileComp)))
 	out.add(cmd)
 	return cmd
@@ -57,7 +57,7 @@ func transactionList(flags *brokerFlags) *cobra.Command {
 func transactionDescribe(flags *brokerFlags) *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
-		Use: "describe TRANSACTIONAL-ID...", Short: "Describe transactional ids: their producers, and the partitions of what is under way",
+		Use: "describe TRANSACTIONAL-ID...", Short: "Show the producer, state and partitions of transactions",
 		Args:    cobra.MinimumNArgs(1),
 		Example: "  kvorum transaction describe payments\n  kvorum transaction describe payments -o json",
 		RunE: func(cmd *cobra.Command, ids []string) error {
@@ -66,11 +66,11 @@ func transactionDescribe(flags *brokerFlags) *cobra.Command {
 				if len(described) == 0 {
 					return failed
 				}
-				heads := [][]string{{"TRANSACTIONAL ID", "COORDINATOR", "STATE", "PRODUCER", "EPOCH", "TIMEOUT", "BEGAN"}}
+				heads := [][]string{{"TRANSACTIONAL ID", "COORDINATOR", "STATE", "PRODUCER", "EPOCH", "TIMEOUT", "STARTED"}}
 				partitions := [][]string{{"TRANSACTIONAL ID", "PARTITION"}}
 				for _, t := range described {
 					heads = append(heads, []string{t.ID, strconv.Itoa(int(t.Coordinator)), t.State, decimal(t.ProducerID),
-						strconv.Itoa(int(t.ProducerEpoch)), (time.Duration(t.TimeoutMs) * time.Millisecond).String(), momentOf(t.StartedMs)})
+						strconv.Itoa(int(t.ProducerEpoch)), (time.Duration(t.TimeoutMs) * time.Millisecond).String(), formatMillis(t.StartedMs)})
 					for _, p := range t.Partitions {
 						partitions = append(partitions, []string{t.ID, p})
 					}
@@ -83,21 +83,23 @@ func transactionDescribe(flags *brokerFlags) *cobra.Command {
 	return cmd
 }
 
-// momentOf is a moment in milliseconds since 1970, or a dash where there is none.
-func momentOf(ms int64) string {
+// formatMillis formats a time in Unix milliseconds, or returns a dash if it is negative.
+func formatMillis(ms int64) string {
 	if ms < 0 {
 		return "-"
 	}
-	return moment(time.UnixMilli(ms))
+	return formatTime(time.UnixMilli(ms))
 }
 
 func transactionFindHanging(flags *brokerFlags) *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
-		Use: "find-hanging [TOPIC]...", Short: "Find transactions that nobody will end, and say how to end them",
-		Long: "A transaction hangs that is open in a partition while its coordinator does not know of it. Readers\n" +
-			"of committed records stop before it. GROUPS says how many consumer groups have not read beyond it.\n" +
-			"You need the right to describe all transactional ids: what you may not see looks as if it hung.",
+		Use: "find-hanging [TOPIC]...", Short: "Find hanging transactions and print the commands that abort them",
+		Long: "Find hanging transactions and print the commands that abort them. A hanging transaction is open in a\n" +
+			"partition but unknown to its coordinator. It holds back the last stable offset, which blocks\n" +
+			"read_committed consumers. GROUPS is the number of consumer groups that have not consumed past it.\n\n" +
+			"The principal needs DESCRIBE on all transactional IDs. Otherwise, transactions that it cannot\n" +
+			"describe are reported as hanging.",
 		Example: "  kvorum transaction find-hanging\n  kvorum transaction find-hanging orders -o json",
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -106,15 +108,15 @@ func transactionFindHanging(flags *brokerFlags) *cobra.Command {
 					return failed
 				}
 				rows := [][]string{{"TOPIC", "PARTITION", "START OFFSET", "PRODUCER", "EPOCH", "LAST WRITE", "GROUPS"}}
-				endings := [][]string{{"TO ABORT THEM"}}
+				endings := [][]string{{"ABORT WITH"}}
 				for _, t := range found {
 					rows = append(rows, []string{t.Topic, strconv.Itoa(int(t.Partition)), decimal(t.StartOffset), decimal(t.ProducerID),
-						strconv.Itoa(int(t.ProducerEpoch)), momentOf(t.LastWriteMs), known(int64(t.Groups))})
+						strconv.Itoa(int(t.ProducerEpoch)), formatMillis(t.LastWriteMs), numberOrDash(int64(t.Groups))})
 					endings = append(endings, []string{
 						fmt.Sprintf("kvorum transaction abort --topic %s --partition %d --start-offset %d", t.Topic, t.Partition, t.StartOffset)})
 				}
 				if len(found) == 0 {
-					return out.printOr(cmd, "no transaction hangs", found, rows)
+					return out.printOr(cmd, "no hanging transactions found", found, rows)
 				}
 				return errors.Join(out.tables(cmd, found, rows, endings), failed)
 			})
@@ -131,19 +133,20 @@ func transactionAbort(flags *brokerFlags) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "abort [TRANSACTIONAL-ID]...", Short: "Abort transactions",
-		Long: "Abort ends what producers with these transactional ids have under way. The producers are fenced:\n" +
-			"they can write no more, and have to begin anew. It cannot be undone.\n\n" +
-			"A transaction that hangs is named by its partition and first offset: find-hanging shows them.",
+		Long: "Abort the ongoing transactions of the given transactional IDs. Their producers are fenced and must\n" +
+			"be restarted. This cannot be undone.\n\n" +
+			"To abort a hanging transaction, specify its topic, partition and start offset instead, as shown by\n" +
+			"`kvorum transaction find-hanging`.",
 		Example: "  kvorum transaction abort payments --dry-run\n  kvorum transaction abort payments\n" +
 			"  kvorum transaction abort --topic orders --partition 3 --start-offset 1200",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			hanging := cmd.Flags().Changed("topic")
 			if hanging == (len(ids) > 0) {
-				return usageError("name either transactional ids, or a transaction that hangs: --topic, --partition and --start-offset")
+				return usageError("specify either transactional IDs, or a hanging transaction with --topic, --partition and --start-offset")
 			}
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				if !hanging {
-					return sayEach(cmd, dryRun, "abort", "aborted", ids, c.AbortTransactions(ctx, dryRun, ids...))
+					return reportEach(cmd, dryRun, "abort", "aborted", ids, c.AbortTransactions(ctx, dryRun, ids...))
 				}
 				t, err := c.HangingAt(ctx, topic, partition, start)
 				if err == nil && !dryRun {
@@ -152,13 +155,13 @@ func transactionAbort(flags *brokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return say(cmd, dryRun, "abort", "aborted", []string{fmt.Sprintf("%s at offset %d", partitionName(topic, partition), start)})
+				return reportResult(cmd, dryRun, "abort", "aborted", []string{fmt.Sprintf("%s at offset %d", partitionName(topic, partition), start)})
 			})
 		},
 	}
-	cmd.Flags().StringVar(&topic, "topic", "", "topic with a transaction that hangs")
-	cmd.Flags().Int32Var(&partition, "partition", 0, "its partition")
-	cmd.Flags().Int64Var(&start, "start-offset", 0, "where the transaction begins in it")
+	cmd.Flags().StringVar(&topic, "topic", "", "topic of a hanging transaction")
+	cmd.Flags().Int32Var(&partition, "partition", 0, "partition of the hanging transaction")
+	cmd.Flags().Int64Var(&start, "start-offset", 0, "start offset of the hanging transaction")
 	cmd.MarkFlagsRequiredTogether("topic", "partition", "start-offset")
 	addDryRun(cmd, &dryRun)
 	return cmd

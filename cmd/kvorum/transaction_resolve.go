@@ -12,31 +12,34 @@ import (
 func transactionResolve(flags *brokerFlags) *cobra.Command {
 	var commit, abort, all, dryRun bool
 	cmd := &cobra.Command{
-		Use: "resolve [TRANSACTIONAL-ID]...", Short: "Say what becomes of transactions whose state is lost",
-		Long: "Where all replicas of __transaction_state are damaged, nobody knows any more whether some transactions\n" +
-			"were committed. The state of their ids is Unknown, and their producers wait until you say what becomes\n" +
-			"of the last one. `kvorum transaction describe` shows the partitions that it is in. What is known to\n" +
-			"be decided stays so, whatever you say. The producers have to begin anew. It cannot be undone.\n\n" +
-			"Afterwards look for transactions that began in the lost records: `kvorum transaction find-hanging`.",
+		Use: "resolve [TRANSACTIONAL-ID]...", Short: "Commit or abort transactions whose state is lost",
+		Long: "Commit or abort transactions whose state is lost. If all replicas of __transaction_state are\n" +
+			"corrupt, the outcome of some transactions is unknown. Their transactional IDs are in state Unknown,\n" +
+			"and their producers are blocked until you resolve the last transaction.\n" +
+			"`kvorum transaction describe` shows its partitions.\n\n" +
+			"A transaction whose outcome is known keeps that outcome, whichever flag you use. The producers must\n" +
+			"be restarted. This cannot be undone.\n\n" +
+			"Afterwards, run `kvorum transaction find-hanging` to find transactions that started in the lost\n" +
+			"records.",
 		Example: "  kvorum transaction resolve --all --abort --dry-run\n  kvorum transaction resolve payments --commit\n" +
 			"  kvorum transaction list --states Unknown",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			if all == (len(ids) > 0) {
-				return usageError("name either transactional ids, or --all")
+				return usageError("specify either transactional IDs or --all")
 			}
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				ids, err := c.ResolveTransactions(ctx, dryRun, commit, ids...)
 				if len(ids) == 0 && err == nil {
-					_, err = fmt.Fprintln(cmd.OutOrStdout(), "no transaction is unknown")
+					_, err = fmt.Fprintln(cmd.OutOrStdout(), "no transactions are in state Unknown")
 					return err
 				}
-				return sayEach(cmd, dryRun, "resolve", "resolved", ids, err)
+				return reportEach(cmd, dryRun, "resolve", "resolved", ids, err)
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&commit, "commit", false, "commit them")
-	cmd.Flags().BoolVar(&abort, "abort", false, "abort them")
-	cmd.Flags().BoolVar(&all, "all", false, "all transactional ids whose state is Unknown")
+	cmd.Flags().BoolVar(&commit, "commit", false, "commit the transactions")
+	cmd.Flags().BoolVar(&abort, "abort", false, "abort the transactions")
+	cmd.Flags().BoolVar(&all, "all", false, "resolve all transactional IDs in state Unknown")
 	cmd.MarkFlagsOneRequired("commit", "abort")
 	cmd.MarkFlagsMutuallyExclusive("commit", "abort")
 	addDryRun(cmd, &dryRun)

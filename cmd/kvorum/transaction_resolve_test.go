@@ -18,8 +18,8 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// The newest record of a transaction is damaged in the only replica: its producer waits until an
-// operator decides. What the lost record had begun hangs then, and is found.
+// TestUnknownTransaction corrupts the latest state record of a transaction in its only replica. The producer is blocked until an operator resolves
+// the transaction. The partition that the lost record added then has a hanging transaction, which find-hanging must report.
 func TestUnknownTransaction(t *testing.T) {
 	dir := t.TempDir()
 	brokers := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "a"}, kvorumtest.Topic{Name: "b"}),
@@ -29,11 +29,11 @@ func TestUnknownTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	client.Close()
-	if said := tells(t, brokers.Bootstrap, "transaction resolve --all --abort"); said != "no transaction is unknown\n" {
-		t.Errorf("of nothing: %q", said)
+	if said := mustRun(t, brokers.Bootstrap, "transaction resolve --all --abort"); said != "no transactions are in state Unknown\n" {
+		t.Errorf("without unknown transactions: %q", said)
 	}
 	brokers.Stop(1)
-	damageLast(t, filepath.Join(dir, kafka.TopicPartition{Topic: kafka.TransactionsTopic, Partition: statelog.PartitionOf("pay", 4)}.String()))
+	corruptLastBatch(t, filepath.Join(dir, kafka.TopicPartition{Topic: kafka.TransactionsTopic, Partition: statelog.PartitionOf("pay", 4)}.String()))
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	if err := brokers.Start(ctx, 1); err != nil {
@@ -42,7 +42,7 @@ func TestUnknownTransaction(t *testing.T) {
 	for listed := []admin.ListedTransaction{}; len(listed) == 0; {
 		r := kvorum(t, "transaction", "list", "--states", "unknown", "-o", "json", "-b", brokers.Bootstrap)
 		if err := json.Unmarshal([]byte(r.stdout), &listed); ctx.Err() != nil {
-			t.Fatalf("no transaction is unknown: %+v, %v", r, err)
+			t.Fatalf("no transaction reached state Unknown: %+v, %v", r, err)
 		}
 	}
 	if r := kvorum(t, "cluster", "health", "-b", brokers.Bootstrap); !strings.Contains(r.stdout, "warning: unknown transactions: ") ||
@@ -52,7 +52,7 @@ func TestUnknownTransaction(t *testing.T) {
 	for _, c := range [][2]string{
 		{"resolve pay --commit --dry-run", "pay: would resolve\n"}, {"resolve --all --commit", "pay: resolved\n"},
 	} {
-		if said := tells(t, brokers.Bootstrap, "transaction "+c[0]); said != c[1] {
+		if said := mustRun(t, brokers.Bootstrap, "transaction "+c[0]); said != c[1] {
 			t.Errorf("%s: %q", c[0], said)
 		}
 	}
@@ -62,20 +62,20 @@ func TestUnknownTransaction(t *testing.T) {
 	}
 	defer reader.Close()
 	if got := reader.PollFetches(ctx).Records(); len(got) != 1 {
-		t.Errorf("committed are %d records", len(got))
+		t.Errorf("got %d committed records, want 1", len(got))
 	}
-	if said := tells(t, brokers.Bootstrap, "transaction find-hanging"); !strings.Contains(said, "--topic b --partition 0 --start-offset 0") {
-		t.Errorf("find-hanging says %q", said)
+	if said := mustRun(t, brokers.Bootstrap, "transaction find-hanging"); !strings.Contains(said, "--topic b --partition 0 --start-offset 0") {
+		t.Errorf("find-hanging printed %q", said)
 	}
 	begin(t, brokers.Bootstrap, "pay", "a", 0).Close()
 	if r := kvorum(t, "transaction", "resolve", "pay", "--abort", "-b", brokers.Bootstrap); r.code != exitError ||
-		!strings.Contains(r.stderr, "nothing of it is lost: the state is Ongoing") {
-		t.Errorf("of one that is known: %+v", r)
+		!strings.Contains(r.stderr, "its state is Ongoing, not Unknown") {
+		t.Errorf("resolve a transaction whose state is known: %+v", r)
 	}
 }
 
-// damageLast damages the records of the last batch of a partition.
-func damageLast(t *testing.T, partition string) {
+// corruptLastBatch corrupts the records of a partition's last batch.
+func corruptLastBatch(t *testing.T, partition string) {
 	t.Helper()
 	file := filepath.Join(partition, "00000000000000000000.log")
 	data, err := os.ReadFile(file)

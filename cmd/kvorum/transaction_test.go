@@ -15,8 +15,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// begin begins a transaction and writes one record in it, of some time ago. The caller closes the
-// client, which leaves the transaction open.
+// begin starts a transaction and produces one record with a timestamp in the past. The caller closes the client, which leaves the transaction open.
 func begin(t *testing.T, broker, id, topic string, ago time.Duration) *kgo.Client {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.TransactionalID(id), kgo.DefaultProduceTopic(topic))
@@ -32,8 +31,8 @@ func begin(t *testing.T, broker, id, topic string, ago time.Duration) *kgo.Clien
 	return client
 }
 
-// tells runs a command, which has to succeed.
-func tells(t *testing.T, broker, words string) string {
+// mustRun runs a command that must succeed, and returns its standard output.
+func mustRun(t *testing.T, broker, words string) string {
 	t.Helper()
 	r := kvorum(t, append(strings.Fields(words), "-b", broker)...)
 	if r.code != exitOK || r.stderr != "" {
@@ -44,23 +43,23 @@ func tells(t *testing.T, broker, words string) string {
 
 func TestTransactionCommands(t *testing.T) {
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "a"}))
-	if said := tells(t, broker, "transaction find-hanging"); said != "no transaction hangs\n" {
-		t.Errorf("of nothing: %q", said)
+	if said := mustRun(t, broker, "transaction find-hanging"); said != "no hanging transactions found\n" {
+		t.Errorf("without transactions: %q", said)
 	}
 	client := begin(t, broker, "pay", "a", 0)
 	defer client.Close()
 	var listed []admin.ListedTransaction
-	if err := json.Unmarshal([]byte(tells(t, broker, "transaction list --states ongoing -o json")), &listed); err != nil || len(listed) != 1 ||
+	if err := json.Unmarshal([]byte(mustRun(t, broker, "transaction list --states ongoing -o json")), &listed); err != nil || len(listed) != 1 ||
 		listed[0].ID != "pay" || listed[0].State != "Ongoing" {
 		t.Errorf("list: %+v: %v", listed, err)
 	}
 	var described []admin.Transaction
-	if err := json.Unmarshal([]byte(tells(t, broker, "transaction describe pay -o json")), &described); err != nil || len(described) != 1 ||
+	if err := json.Unmarshal([]byte(mustRun(t, broker, "transaction describe pay -o json")), &described); err != nil || len(described) != 1 ||
 		len(described[0].Partitions) != 1 || described[0].Partitions[0] != "a-0" || described[0].StartedMs <= 0 {
 		t.Errorf("describe: %+v: %v", described, err)
 	}
-	if said := tells(t, broker, "transaction find-hanging a"); said != "no transaction hangs\n" {
-		t.Errorf("of one that is under way: %q", said)
+	if said := mustRun(t, broker, "transaction find-hanging a"); said != "no hanging transactions found\n" {
+		t.Errorf("with an ongoing transaction: %q", said)
 	}
 	for words, want := range map[string]string{
 		"list":                            "TransactionalId\tCoordinator\tProducerId\tTransactionState\t\npay            \t1          \t",
@@ -73,22 +72,22 @@ func TestTransactionCommands(t *testing.T) {
 			t.Errorf("kafka-transactions %s: %+v", words, r)
 		}
 	}
-	if said := tells(t, broker, "transaction abort pay --dry-run"); said != "pay: would abort\n" {
+	if said := mustRun(t, broker, "transaction abort pay --dry-run"); said != "pay: would abort\n" {
 		t.Errorf("dry run: %q", said)
 	}
-	if said := tells(t, broker, "transaction abort pay"); said != "pay: aborted\n" {
+	if said := mustRun(t, broker, "transaction abort pay"); said != "pay: aborted\n" {
 		t.Errorf("abort: %q", said)
 	}
 	if err := client.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
-		t.Error("the producer commits what was aborted")
+		t.Error("the producer committed an aborted transaction")
 	}
 	for words, want := range map[string]string{
-		"transaction abort pay":       "abort the transaction of pay: there is none that could be aborted: the state is ",
-		"transaction describe gone":   "describe transactional id gone: there is no such id: `kvorum transaction list`",
-		"transaction abort":           "name either transactional ids, or a transaction that hangs",
+		"transaction abort pay":       "abort the transaction of pay: no transaction is open (state ",
+		"transaction describe gone":   "describe transactional ID gone: transactional ID not found: list the transactions with `kvorum transaction list`",
+		"transaction abort":           "specify either transactional IDs, or a hanging transaction",
 		"transaction find-hanging no": "topic no does not exist",
-		"transaction abort --topic a --partition 0 --start-offset 7": "no hanging transaction begins at offset 7 of a-0: " +
-			"`kvorum transaction find-hanging`",
+		"transaction abort --topic a --partition 0 --start-offset 7": "no hanging transaction starts at offset 7 of a-0: " +
+			"list hanging transactions with `kvorum transaction find-hanging`",
 	} {
 		if r := kvorum(t, append(strings.Fields(words), "-b", broker)...); r.code != exitError || !strings.HasPrefix(r.stderr, "kvorum: "+want) {
 			t.Errorf("kvorum %s: %+v", words, r)
@@ -96,32 +95,32 @@ func TestTransactionCommands(t *testing.T) {
 	}
 }
 
-// A coordinator that has lost what it knew of a transaction leaves it open for ever.
+// TestHangingTransaction checks the case in which a coordinator has lost the state of a transaction, which then stays open forever.
 func TestHangingTransaction(t *testing.T) {
 	brokers := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "a"}))
 	begin(t, brokers.Bootstrap, "lost", "a", time.Hour).Close()
-	forget(t, brokers.Bootstrap, "lost")
+	deleteTransactionState(t, brokers.Bootstrap, "lost")
 	brokers.Stop(1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := brokers.Start(ctx, 1); err != nil {
 		t.Fatal(err)
 	}
-	const warning = "warning: late transactions: readers of committed records stop at transactions that should have ended long ago, in a-0\n"
+	const warning = "warning: late transactions: read_committed consumers are blocked by transactions that should have ended long ago, in a-0\n"
 	if r := kvorum(t, "cluster", "health", "-b", brokers.Bootstrap); !strings.Contains(r.stdout, warning) ||
 		!strings.Contains(r.stdout, "`kvorum transaction find-hanging -b "+brokers.Bootstrap+"`") {
 		t.Errorf("health: %+v", r)
 	}
-	said := tells(t, brokers.Bootstrap, "transaction find-hanging")
+	said := mustRun(t, brokers.Bootstrap, "transaction find-hanging")
 	lines := strings.Split(strings.TrimSpace(said), "\n")
 	words, ok := strings.CutPrefix(lines[len(lines)-1], "kvorum ")
 	if !ok || words != "transaction abort --topic a --partition 0 --start-offset 0" {
-		t.Fatalf("find-hanging says %q", said)
+		t.Fatalf("find-hanging printed %q", said)
 	}
-	if said := tells(t, brokers.Bootstrap, words); said != "a-0 at offset 0: aborted\n" {
+	if said := mustRun(t, brokers.Bootstrap, words); said != "a-0 at offset 0: aborted\n" {
 		t.Errorf("abort: %q", said)
 	}
-	if said := tells(t, brokers.Bootstrap, "transaction find-hanging"); said != "no transaction hangs\n" {
+	if said := mustRun(t, brokers.Bootstrap, "transaction find-hanging"); said != "no hanging transactions found\n" {
 		t.Errorf("afterwards: %q", said)
 	}
 	if r := kvorum(t, "cluster", "health", "-b", brokers.Bootstrap); strings.Contains(r.stdout, "late transactions") {
@@ -129,9 +128,8 @@ func TestHangingTransaction(t *testing.T) {
 	}
 }
 
-// forget deletes a transactional id from the coordinator's log. The coordinator finds out
-// when it loads that again.
-func forget(t *testing.T, broker, id string) {
+// deleteTransactionState deletes a transactional ID from the coordinator's log. The coordinator notices when it next loads the log.
+func deleteTransactionState(t *testing.T, broker, id string) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.ClientID("__admin_client"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {

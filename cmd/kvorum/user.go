@@ -15,16 +15,16 @@ import (
 func userCommand() *cobra.Command {
 	var flags brokerFlags
 	cmd := &cobra.Command{
-		Use: "user", Short: "Make users who log in by a password, and change and delete them", Args: cobra.NoArgs, RunE: needSubcommand,
-		Long: "These are the users of SCRAM, whom the cluster keeps itself. A user's principal is User:NAME, and\n" +
-			"may do what `kvorum acl` allows.",
+		Use: "user", Short: "Manage SASL/SCRAM users", Args: cobra.NoArgs, RunE: needSubcommand,
+		Long: "Manage SASL/SCRAM users, whose credentials are stored in the cluster metadata. A user's principal is\n" +
+			"User:NAME. Grant it permissions with `kvorum acl`.",
 	}
 	flags.add(cmd)
 	cmd.AddCommand(userCreate(&flags), userList(&flags), userPassword(&flags), userDelete(&flags))
 	return cmd
 }
 
-// newPassword are the flags of a password that is to be set.
+// newPassword holds the flags for setting a password.
 type newPassword struct {
 	password   string
 	generate   bool
@@ -34,39 +34,39 @@ type newPassword struct {
 
 func (n *newPassword) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&n.password, "password", "", "file:PATH or env:NAME of the password (default: ask for it)")
-	flags.BoolVar(&n.generate, "generate", false, "make a password up, and print it this once")
-	flags.Int32Var(&n.iterations, "iterations", 0, "how hard it is to guess from what the cluster keeps, from 4096 to 16384 (default 4096)")
+	flags.StringVar(&n.password, "password", "", "password source, as file:PATH or env:NAME (default: prompt for it)")
+	flags.BoolVar(&n.generate, "generate", false, "generate a random password and print it once")
+	flags.Int32Var(&n.iterations, "iterations", 0, "SCRAM iteration count, from 4096 to 16384; higher values resist brute force better (default 4096)")
 	cmd.MarkFlagsMutuallyExclusive("password", "generate")
 }
 
-// read settles the password.
+// read generates the password, reads it from its source, or prompts for it.
 func (n *newPassword) read(cmd *cobra.Command, user string) (string, error) {
 	switch {
 	case n.generate:
 		return rand.Text(), nil
 	case cmd.Flags().Changed("password") && n.password == "":
-		return "", usageError("--password has no value") // most likely a variable that is not set
+		return "", usageError("--password must not be empty") // probably an unset shell variable
 	case n.password != "":
 		return secret(cmd.ErrOrStderr(), "--password", n.password)
 	}
-	first, err := typed(cmd.ErrOrStderr(), "--password", "new password of "+user)
+	first, err := promptSecret(cmd.ErrOrStderr(), "--password", "new password for "+user)
 	if err != nil {
 		return "", err
 	}
-	again, err := typed(cmd.ErrOrStderr(), "--password", "once more")
+	again, err := promptSecret(cmd.ErrOrStderr(), "--password", "confirm password")
 	if err == nil && first != again {
-		err = errors.New("these are two passwords: nothing was changed")
+		err = errors.New("passwords do not match: no changes made")
 	}
 	return first, err
 }
 
-// set gives the user the password and says so.
+// set sets the user's password and prints the result.
 func (n *newPassword) set(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, user, password, done string) error {
 	if err := c.SetPassword(ctx, user, password, n.mechanisms, n.iterations); err != nil {
 		return err
 	}
-	if err := say(cmd, false, "", done, []string{user}); err != nil {
+	if err := reportResult(cmd, false, "", done, []string{user}); err != nil {
 		return err
 	}
 	if n.generate {
@@ -75,21 +75,21 @@ func (n *newPassword) set(ctx context.Context, cmd *cobra.Command, c *admin.Clus
 	return awaitBrokers(ctx, cmd, c, nil)
 }
 
-// scramNames are the mechanisms of users, by their names.
+// scramNames lists the supported SCRAM mechanisms.
 var scramNames = []string{"SCRAM-SHA-256", "SCRAM-SHA-512"}
 
 func userCreate(flags *brokerFlags) *cobra.Command {
 	var n newPassword
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "create USER", Short: "Make a user who logs in by SCRAM", Args: cobra.ExactArgs(1),
-		Example: "  kvorum user create orders                                # asks for the password\n" +
+		Use: "create USER", Short: "Create a SCRAM user", Args: cobra.ExactArgs(1),
+		Example: "  kvorum user create orders                                # prompts for the password\n" +
 			"  kvorum user create orders --generate\n" +
 			"  kvorum user create orders --password=file:orders.password --mechanism SCRAM-SHA-512",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			user := names[0]
 			if name, ok := strings.CutPrefix(user, "User:"); ok {
-				return usageError(fmt.Sprintf("%s is the principal of user %s: write %s", user, name, name))
+				return usageError(fmt.Sprintf("%s is the principal of user %s: specify only the user name, %s", user, name, name))
 			}
 			password := ""
 			if !dryRun {
@@ -104,17 +104,17 @@ func userCreate(flags *brokerFlags) *cobra.Command {
 					return err
 				}
 				if len(users) > 0 {
-					return fmt.Errorf("user %s exists already: `kvorum user password` changes the password", user)
+					return fmt.Errorf("user %s already exists: change the password with `kvorum user password`", user)
 				}
 				if dryRun {
-					return say(cmd, true, "create", "", names)
+					return reportResult(cmd, true, "create", "", names)
 				}
 				return n.set(ctx, cmd, c, user, password, "created")
 			})
 		},
 	}
 	n.add(cmd)
-	cmd.Flags().StringSliceVar(&n.mechanisms, "mechanism", scramNames, "by which the user may log in")
+	cmd.Flags().StringSliceVar(&n.mechanisms, "mechanism", scramNames, "SCRAM mechanisms to create credentials for")
 	addDryRun(cmd, &dryRun)
 	return cmd
 }
@@ -123,7 +123,8 @@ func userPassword(flags *brokerFlags) *cobra.Command {
 	var n newPassword
 	cmd := &cobra.Command{
 		Use: "password USER", Short: "Change a user's password", Args: cobra.ExactArgs(1),
-		Long:    "Connections that are open go on until they end or have to log in again (connections.max.reauth.ms).",
+		Long: "Change a user's password. Existing connections stay open until they close or must reauthenticate\n" +
+			"(connections.max.reauth.ms).",
 		Example: "  kvorum user password orders\n  kvorum user password orders --password=env:PASSWORD",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			password, err := n.read(cmd, names[0])
@@ -136,12 +137,12 @@ func userPassword(flags *brokerFlags) *cobra.Command {
 					return err
 				}
 				if len(users) == 0 {
-					return fmt.Errorf("there is no user %s: `kvorum user create` makes one", names[0])
+					return fmt.Errorf("user %s not found: create it with `kvorum user create`", names[0])
 				}
 				for _, cred := range users[0].Credentials {
 					n.mechanisms = append(n.mechanisms, cred.Mechanism)
 				}
-				return n.set(ctx, cmd, c, names[0], password, "has another password")
+				return n.set(ctx, cmd, c, names[0], password, "password changed")
 			})
 		},
 	}
@@ -152,7 +153,7 @@ func userPassword(flags *brokerFlags) *cobra.Command {
 func userList(flags *brokerFlags) *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the users who log in by SCRAM", Args: cobra.NoArgs,
+		Use: "list", Short: "List SCRAM users", Args: cobra.NoArgs,
 		Example: "  kvorum user list\n  kvorum user list -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -166,7 +167,7 @@ func userList(flags *brokerFlags) *cobra.Command {
 						rows = append(rows, []string{u.Name, cred.Mechanism, decimal(int64(cred.Iterations))})
 					}
 				}
-				return out.printOr(cmd, "there are no users", users, rows)
+				return out.printOr(cmd, "no users found", users, rows)
 			})
 		},
 	}
@@ -177,9 +178,10 @@ func userList(flags *brokerFlags) *cobra.Command {
 func userDelete(flags *brokerFlags) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "delete USER...", Short: "Delete users", Args: cobra.MinimumNArgs(1),
-		Long: "Who was deleted does not log in again. Connections that are open go on until they end or have to\n" +
-			"log in again (connections.max.reauth.ms); `kvorum acl delete` takes effect on them, too.",
+		Use: "delete USER...", Short: "Delete SCRAM users", Args: cobra.MinimumNArgs(1),
+		Long: "Delete SCRAM users. A deleted user can no longer authenticate, but its existing connections stay\n" +
+			"open until they close or must reauthenticate (connections.max.reauth.ms). To revoke access for those\n" +
+			"connections too, use `kvorum acl delete`.",
 		Example: "  kvorum user delete orders --dry-run\n  kvorum user delete orders",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -193,10 +195,10 @@ func userDelete(flags *brokerFlags) *cobra.Command {
 				if len(failed) > 0 {
 					err = failed
 				}
-				if err = sayEach(cmd, dryRun, "delete", "deleted", names, err); dryRun || len(failed) == len(names) {
+				if err = reportEach(cmd, dryRun, "delete", "deleted", names, err); dryRun || len(failed) == len(names) {
 					return err
 				}
-				remindOfACLs(ctx, cmd, c, names)
+				warnOfLeftoverACLs(ctx, cmd, c, names)
 				return awaitBrokers(ctx, cmd, c, err)
 			})
 		},
@@ -211,18 +213,18 @@ func deleteUser(ctx context.Context, c *admin.Cluster, name string, dryRun bool)
 	}
 	users, err := c.Users(ctx, name)
 	if err == nil && len(users) == 0 {
-		err = fmt.Errorf("there is no user %s: `kvorum user list` shows those there are", name)
+		err = fmt.Errorf("user %s not found: list the users with `kvorum user list`", name)
 	}
 	return err
 }
 
-// remindOfACLs names what the next user of a name would be allowed.
-func remindOfACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, names []string) {
+// warnOfLeftoverACLs points out the remaining ACLs of deleted users, which would apply to a new user with the same name.
+func warnOfLeftoverACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, names []string) {
 	for _, name := range names {
 		principal := "User:" + name
-		entries, err := c.ACLs(ctx, admin.ACL{Principal: principal}) // without an authorizer there are none
+		entries, err := c.ACLs(ctx, admin.ACL{Principal: principal}) // fails if the cluster has no authorizer
 		if err == nil && len(entries) > 0 {
-			fmt.Fprintf(cmd.ErrOrStderr(), "note: the access control list still names %s: `kvorum acl delete --allow %s --deny %s` removes that\n",
+			fmt.Fprintf(cmd.ErrOrStderr(), "note: ACLs for %s still exist: delete them with `kvorum acl delete --allow %s --deny %s`\n",
 				principal, principal, principal)
 		}
 	}

@@ -13,16 +13,17 @@ import (
 	"kvorum/admin"
 )
 
-// groupOffsetDelete has rpk's name and words.
+// groupOffsetDelete creates `kvorum group offset-delete`, which has the same name and flags as in rpk.
 func groupOffsetDelete(flags *brokerFlags) *cobra.Command {
 	var topics []string
 	var dryRun bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "offset-delete GROUP", Short: "Delete a group's committed offsets of topics", Args: cobra.ExactArgs(1),
-		Long: "Offset-delete has a group forget how far it was in topics that no member reads any more, so that their lag is\n" +
-			"not shown for ever. If it reads them again it begins where auto.offset.reset says. A topic may have partitions\n" +
-			"behind it, orders:0,1, and may be a pattern, 'orders-*', for those that the group has offsets of.",
+		Use: "offset-delete GROUP", Short: "Delete a group's committed offsets for topics", Args: cobra.ExactArgs(1),
+		Long: "Delete a group's committed offsets for topics that it no longer consumes, so that their lag is no\n" +
+			"longer reported. If the group consumes such a topic again, it starts according to auto.offset.reset.\n\n" +
+			"A topic can be followed by partitions, as in orders:0,1. It can also be a pattern, such as\n" +
+			"'orders-*', which matches the topics for which the group has committed offsets.",
 		Example: "  kvorum group offset-delete billing --topic orders --dry-run\n" +
 			"  kvorum group offset-delete billing --topic orders:0,1 --topic 'test-*'",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,27 +49,27 @@ func groupOffsetDelete(flags *brokerFlags) *cobra.Command {
 				}
 				rows := [][]string{{"TOPIC", "PARTITION", deleted}}
 				for _, s := range plan {
-					rows = append(rows, []string{s.Topic, strconv.Itoa(int(s.Partition)), known(s.Old)})
+					rows = append(rows, []string{s.Topic, strconv.Itoa(int(s.Partition)), numberOrDash(s.Old)})
 				}
 				return errors.Join(out.tables(cmd, plan, rows), missing, failed)
 			})
 		},
 	}
-	cmd.Flags().StringArrayVarP(&topics, "topic", "t", nil, "TOPIC or TOPIC:PARTITION,...; may be given more than once")
+	cmd.Flags().StringArrayVarP(&topics, "topic", "t", nil, "TOPIC or TOPIC:PARTITION,... (repeatable)")
 	must(cmd.MarkFlagRequired("topic"))
 	addDryRun(cmd, &dryRun)
 	out.add(cmd)
 	return cmd
 }
 
-// topicPartitions reads TOPIC and TOPIC:PARTITION,...; nil is all partitions.
-func topicPartitions(words []string) (map[string][]int32, error) {
+// topicPartitions parses TOPIC and TOPIC:PARTITION,... arguments. A nil slice means all partitions of the topic.
+func topicPartitions(args []string) (map[string][]int32, error) {
 	found := map[string][]int32{}
-	for _, word := range words {
-		topic, list, some := strings.Cut(word, ":")
+	for _, arg := range args {
+		topic, list, some := strings.Cut(arg, ":")
 		before, named := found[topic]
 		if topic == "" {
-			return nil, usageError(fmt.Sprintf("--topic %q names no topic", word))
+			return nil, usageError(fmt.Sprintf("invalid --topic %q: the topic name is empty", arg))
 		}
 		if !some || named && before == nil {
 			found[topic] = nil
@@ -77,7 +78,7 @@ func topicPartitions(words []string) (map[string][]int32, error) {
 		for text := range strings.SplitSeq(list, ",") {
 			p, err := strconv.ParseUint(text, 10, 31)
 			if err != nil {
-				return nil, usageError(fmt.Sprintf("--topic %q: %q is no partition", word, text))
+				return nil, usageError(fmt.Sprintf("invalid --topic %q: %q is not a partition number", arg, text))
 			}
 			found[topic] = append(found[topic], int32(p))
 		}

@@ -17,15 +17,15 @@ import (
 	"kvorum/internal/testoauth"
 )
 
-// person is somebody with a browser, or a program, who comes to a node's console.
-type person struct {
+// consoleClient is a browser or API client of a node's console.
+type consoleClient struct {
 	*testing.T
 	http.Client
 	console string
 }
 
-// comes makes a person with a certificate in a name, "" without one.
-func comes(t *testing.T, at string, authority *testcert.Authority, name string) *person {
+// newConsoleClient returns a client with a certificate for name, or without a certificate if name is empty.
+func newConsoleClient(t *testing.T, at string, authority *testcert.Authority, name string) *consoleClient {
 	t.Helper()
 	jar, err := cookiejar.New(nil)
 	if err != nil {
@@ -35,13 +35,13 @@ func comes(t *testing.T, at string, authority *testcert.Authority, name string) 
 	if name != "" {
 		secured.Certificates = []tls.Certificate{authority.Issue(t, pkix.Name{CommonName: name}, time.Hour)}
 	}
-	p := &person{t, http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: secured}}, "https://" + at}
+	p := &consoleClient{t, http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: secured}}, "https://" + at}
 	t.Cleanup(p.CloseIdleConnections)
 	return p
 }
 
-// asks sends a form, or gets a page without one, and returns the address at which that ended, too.
-func (p *person) asks(address, bearer string, form url.Values) (status int, at, text string) {
+// request posts a form, or gets a page if form is nil. It also returns the final URL after redirects.
+func (p *consoleClient) request(address, bearer string, form url.Values) (status int, at, text string) {
 	p.Helper()
 	method := http.MethodGet
 	if form != nil {
@@ -67,15 +67,15 @@ func (p *person) asks(address, bearer string, form url.Values) (status int, at, 
 	return resp.StatusCode, resp.Request.URL.String(), string(all)
 }
 
-// may checks whether somebody can have a topic made.
-func (p *person) may(bearer string, want int) {
+// checkCreateTopic checks the HTTP status of a request to create a topic.
+func (p *consoleClient) checkCreateTopic(bearer string, want int) {
 	p.Helper()
-	if status, _, text := p.asks(p.console+"/api/v1/topics", bearer, url.Values{"name": {"orders"}}); status != want {
-		p.Errorf("%d, not %d: %s", status, want, text)
+	if status, _, text := p.request(p.console+"/api/v1/topics", bearer, url.Values{"name": {"orders"}}); status != want {
+		p.Errorf("got status %d, want %d: %s", status, want, text)
 	}
 }
 
-// tokensAt counts the delegation tokens that a node has made for others.
+// tokensAt counts the delegation tokens that a node has created for console users.
 func tokensAt(t *testing.T, address, keys, trusted string) int {
 	t.Helper()
 	r := kvorum(t, "token", "list", "-o", "json", "-b", address, "-X", "tls.ca="+trusted, "-X", "tls.cert="+keys, "-X", "tls.key="+keys)
@@ -86,8 +86,8 @@ func tokensAt(t *testing.T, address, keys, trusted string) int {
 	return len(tokens)
 }
 
-// TestConsoleWithoutPasswords: a node lets people in at its console by their certificates and by a provider, and its authorizer decides
-// what each may do.
+// TestConsoleWithoutPasswords checks that a node's console authenticates users by client certificate and by OIDC, and that the authorizer decides
+// what each user can do.
 func TestConsoleWithoutPasswords(t *testing.T) {
 	authority, provider, dir := testcert.New(t, "people"), testoauth.New(t, time.Hour), t.TempDir()
 	keys, trusted := filepath.Join(dir, "node.pem"), filepath.Join(dir, "ca.pem")
@@ -103,37 +103,37 @@ func TestConsoleWithoutPasswords(t *testing.T) {
 		"kvorum.console.changes.enable=true", "kvorum.console.oauth.issuer="+provider.URL, "kvorum.console.oauth.client.id="+testoauth.Console)
 	at := node.HTTP.String()
 	for user, want := range map[string]int{"": http.StatusForbidden, "anna": http.StatusForbidden, "boss": http.StatusOK} {
-		comes(t, at, authority, user).may("", want)
+		newConsoleClient(t, at, authority, user).checkCreateTopic("", want)
 		if user != "" {
-			comes(t, at, authority, "").may(provider.Sign(user, map[string]any{"iss": provider.URL}), want)
+			newConsoleClient(t, at, authority, "").checkCreateTopic(provider.Sign(user, map[string]any{"iss": provider.URL}), want)
 		}
 	}
 	t.Run("certificate", func(t *testing.T) {
-		p := comes(t, at, authority, "boss")
-		if status, _, page := p.asks(p.console+"/topics", "", nil); status != http.StatusForbidden || !strings.Contains(page, "Log in as User:boss") {
-			t.Fatalf("who has not logged in: %d %s", status, page)
+		p := newConsoleClient(t, at, authority, "boss")
+		if status, _, page := p.request(p.console+"/topics", "", nil); status != http.StatusForbidden || !strings.Contains(page, "Log in as User:boss") {
+			t.Fatalf("before login: %d %s", status, page)
 		}
-		p.asks(p.console+"/login/certificate", "", url.Values{})
-		status, _, page := p.asks(p.console+"/topics", "", nil)
+		p.request(p.console+"/login/certificate", "", url.Values{})
+		status, _, page := p.request(p.console+"/topics", "", nil)
 		if status != http.StatusOK || !strings.Contains(page, "<span>boss") {
-			t.Fatalf("who has logged in: %d %s", status, page)
+			t.Fatalf("after login: %d %s", status, page)
 		}
 		before := tokensAt(t, node.Client.String(), keys, trusted)
 		_, form, _ := strings.Cut(page, `name="form" value="`)
 		form, _, _ = strings.Cut(form, `"`)
-		if _, _, page := p.asks(p.console+"/logout", "", url.Values{"form": {form}}); !strings.Contains(page, "Log in as User:boss") {
-			t.Errorf("who has logged out: %s", page)
+		if _, _, page := p.request(p.console+"/logout", "", url.Values{"form": {form}}); !strings.Contains(page, "Log in as User:boss") {
+			t.Errorf("after logout: %s", page)
 		}
 		if after := tokensAt(t, node.Client.String(), keys, trusted); after != before-1 {
-			t.Errorf("%d tokens before somebody logs out, %d after that", before, after)
+			t.Errorf("got %d tokens before logout and %d after, want one fewer", before, after)
 		}
 	})
 	t.Run("provider", func(t *testing.T) {
-		p := comes(t, at, authority, "")
-		_, form, _ := p.asks(p.console+"/login/provider", "", nil)
-		if status, _, page := p.asks(form, "", url.Values{"user": {"boss"}}); status != http.StatusOK {
+		p := newConsoleClient(t, at, authority, "")
+		_, form, _ := p.request(p.console+"/login/provider", "", nil)
+		if status, _, page := p.request(form, "", url.Values{"user": {"boss"}}); status != http.StatusOK {
 			t.Fatalf("%d %s", status, page)
 		}
-		p.may("", http.StatusOK)
+		p.checkCreateTopic("", http.StatusOK)
 	})
 }

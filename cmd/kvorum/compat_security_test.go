@@ -10,9 +10,9 @@ import (
 	"kvorum/config"
 )
 
-// TestCompatWhoMayDoWhat compares what kafka-acls and kafka-configs say here with what Apache's
-// tools said on a node of Apache's that has an authorizer.
-func TestCompatWhoMayDoWhat(t *testing.T) {
+// TestCompatACLsAndQuotas compares the output of kafka-acls and kafka-configs with recordings of the Apache Kafka tools against an Apache Kafka node
+// with an authorizer.
+func TestCompatACLsAndQuotas(t *testing.T) {
 	broker := kvorumtest.Start(t,
 		kvorumtest.Property("authorizer.class.name", config.StandardAuthorizer), kvorumtest.Property("super.users", "User:ANONYMOUS"))
 	recorded := readRecordedIn(t, "apache-4.3.1-acls.txt")
@@ -21,7 +21,7 @@ func TestCompatWhoMayDoWhat(t *testing.T) {
 			checkCompat(t, broker, "", "", fmt.Sprint(part, " ", i), recorded)
 		}
 	}
-	tool := func(stdin, words string) said {
+	tool := func(stdin, words string) cmdResult {
 		return kvorumReads(t, stdin, append([]string{"compat", "kafka-acls", "--bootstrap-server", broker}, strings.Fields(words)...)...)
 	}
 	for _, c := range []struct{ answer, left string }{{"n\n", "User:a"}, {"", "User:a"}, {"Y\n", ""}} {
@@ -33,12 +33,12 @@ func TestCompatWhoMayDoWhat(t *testing.T) {
 			t.Errorf("remove: %+v", r)
 		}
 		if r := tool("", "--list --topic asked"); strings.Contains(r.stdout, "User:a") != (c.left != "") {
-			t.Errorf("after the answer %q there is %+v", c.answer, r)
+			t.Errorf("after answering %q, --list printed %+v", c.answer, r)
 		}
 	}
 }
 
-// TestTokenOptions refuses what does not go together, in the words of Apache's tool.
+// TestTokenOptions checks that invalid option combinations are rejected with the messages of the Apache Kafka tool.
 func TestTokenOptions(t *testing.T) {
 	for _, c := range []struct{ given, want string }{
 		{"create", `Missing required argument "[max-life-time-period]"`},
@@ -50,11 +50,11 @@ func TestTokenOptions(t *testing.T) {
 	} {
 		given := strings.Fields(c.given)
 		got := ""
-		if err := checkTokenWords(func(name string) bool { return slices.Contains(given, name) }); err != nil {
+		if err := checkTokenOptions(func(name string) bool { return slices.Contains(given, name) }); err != nil {
 			got = err.Error()
 		}
 		if got != c.want {
-			t.Errorf("%s: %s, want %s", c.given, got, c.want)
+			t.Errorf("%s: got %s, want %s", c.given, got, c.want)
 		}
 	}
 }

@@ -21,9 +21,8 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// damageSecond damages the second batch of partition 0 of a topic: its length, or a byte
-// of its records.
-func damageSecond(t *testing.T, dir, topic string, length bool) {
+// corruptSecondBatch corrupts the second batch of a topic's partition 0, either in its length field or in its records.
+func corruptSecondBatch(t *testing.T, dir, topic string, length bool) {
 	t.Helper()
 	f, err := os.OpenFile(filepath.Join(dir, topic+"-0", "00000000000000000000.log"), os.O_RDWR, 0)
 	if err != nil {
@@ -42,12 +41,12 @@ func damageSecond(t *testing.T, dir, topic string, length bool) {
 	}
 }
 
-// writeBatches writes batches of ten records each to partition 0. They are built here: a
-// client's producer ends a batch wherever its sender happens to run, even within one flush.
+// writeBatches writes batches of ten records each to partition 0. It builds them itself, because a producer closes a batch whenever its sender
+// happens to run, even within one flush.
 func writeBatches(t *testing.T, broker, topic string, batches int) {
 	t.Helper()
 	versions := kversion.Stable()
-	versions.SetMaxKeyVersion(kmsg.Produce.Int16(), 12) // the last one that names topics
+	versions.SetMaxKeyVersion(kmsg.Produce.Int16(), 12) // the last version that identifies topics by name
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.MaxVersions(versions))
 	if err != nil {
 		t.Fatal(err)
@@ -67,17 +66,17 @@ func writeBatches(t *testing.T, broker, topic string, batches int) {
 	}
 }
 
-// TestConsumeDamage: who meets damaged records gets those before them, and an error that
-// says where they are and how to read on.
-func TestConsumeDamage(t *testing.T) {
+// TestConsumeCorruptRecords checks that a consumer receives the records before a corrupt batch, and then an error that locates the corruption and explains
+// how to skip it.
+func TestConsumeCorruptRecords(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "node")
 	broker := kvorumtest.Start(t, kvorumtest.Property("log.dirs", filepath.ToSlash(dir)))
-	for topic, next := range map[string]int{"length": 30, "checksum": 20} { // nothing after a wrong length is found in the segment
+	for topic, next := range map[string]int{"length": 30, "checksum": 20} { // a corrupt length hides the rest of the segment
 		if r := kvorum(t, "topic", "create", topic, "-p", "1", "-b", broker); r.code != exitOK {
 			t.Fatalf("create: %+v", r)
 		}
 		writeBatches(t, broker, topic, 3)
-		damageSecond(t, dir, topic, topic == "length")
+		corruptSecondBatch(t, dir, topic, topic == "length")
 		for _, words := range []string{
 			"topic consume %s -o :end -f %%o\\n -b %s", "topic consume %s -n 25 -f %%o\\n -b %s", "topic consume %s -g of-%[1]s -f %%o\\n -b %s",
 			"topic consume %s -o 12 -f %%o\\n -b %s",
@@ -90,9 +89,9 @@ func TestConsumeDamage(t *testing.T) {
 			}
 			r := kvorum(t, strings.Fields(fmt.Sprintf(words, topic, broker))...)
 			if lines := strings.Count(r.stdout, "\n"); r.code != exitError || lines != before {
-				t.Errorf("%s: %d records, want %d: %+v", words, lines, before, r)
+				t.Errorf("%s: got %d records, want %d: %+v", words, lines, before, r)
 			}
-			want := fmt.Sprintf("the records of %s-0 from offset %d to %d are damaged: read on after them with `kvorum topic consume %s -p 0 -o %d`",
+			want := fmt.Sprintf("the records of %s-0 from offset %d to %d are corrupt: skip them with `kvorum topic consume %s -p 0 -o %d`",
 				topic, from, next-1, topic, next)
 			if !strings.Contains(r.stderr, want) || !strings.Contains(r.stderr, "kvorum storage verify") || time.Since(begun) > 45*time.Second {
 				t.Errorf("%s: after %v %s\nwant %s", words, time.Since(begun), r.stderr, want)
@@ -101,6 +100,6 @@ func TestConsumeDamage(t *testing.T) {
 	}
 	if r := kvorum(t, "topic", "consume", "checksum", "-p", "0", "-o", "20:end", "-f", "%o ", "-b", broker); r.code != exitOK ||
 		r.stdout != "20 21 22 23 24 25 26 27 28 29 " {
-		t.Errorf("after the damage: %+v", r)
+		t.Errorf("after the corrupt batch: %+v", r)
 	}
 }

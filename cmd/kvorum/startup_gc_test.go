@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// TestCollectRarely: a node that starts and uses much memory collects its garbage as ever.
-func TestCollectRarely(t *testing.T) {
+// TestStartupGCEndsWithLargeHeap checks that GOGC is restored when the heap of a starting node grows large.
+func TestStartupGCEndsWithLargeHeap(t *testing.T) {
 	t.Setenv("GOGC", "")
 	before := debug.SetGCPercent(100)
 	defer debug.SetGCPercent(before)
-	now := func() uint64 { // debug.SetGCPercent tells it, too, and would undo what is set meanwhile
+	now := func() uint64 { // debug.SetGCPercent also returns the value, but would overwrite a concurrent change
 		sample := []metrics.Sample{{Name: "/gc/gogc:percent"}}
 		metrics.Read(sample)
 		return sample[0].Value.Uint64()
 	}
-	collectRarely(time.Hour)
+	reduceStartupGC(time.Hour)
 	if got := now(); got != startGC {
-		t.Errorf("GOGC is %d while a node starts, want %d", got, startGC)
+		t.Errorf("GOGC is %d during startup, want %d", got, startGC)
 	}
 	much := make([]byte, 2*startHeap)
 	for deadline := time.Now().Add(time.Minute); now() != 100; {

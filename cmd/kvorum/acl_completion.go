@@ -9,10 +9,10 @@ import (
 	"kvorum/admin"
 )
 
-// What the tab key offers of users, principals and what these may use.
+// This file provides shell completion for users, principals, resources and delegation tokens.
 
 func userNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
-	return askCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
+	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
 		users, err := c.Users(ctx)
 		found := make([]string, len(users))
 		for i, u := range users {
@@ -22,11 +22,11 @@ func userNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	})
 }
 
-// principalNames are users, and whom entries name.
+// principalNames returns the SCRAM users and the principals that appear in ACLs.
 func principalNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
-	return askCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
+	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
 		var found []string
-		entries, failed := c.ACLs(ctx, admin.ACL{}) // which there may be none of
+		entries, failed := c.ACLs(ctx, admin.ACL{}) // fails if the cluster has no authorizer
 		for _, a := range entries {
 			found = append(found, a.Principal)
 		}
@@ -58,8 +58,8 @@ func resourceNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	return found, err
 }
 
-// askedNames are the words of `acl check`: a principal, and what it may use.
-func askedNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
+// aclCheckArgs completes the arguments of `acl check`: first a principal, then resources.
+func aclCheckArgs(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	if len(cmd.Flags().Args()) == 0 {
 		return principalNames(ctx, cmd)
 	}
@@ -67,7 +67,7 @@ func askedNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 }
 
 func tokenIDs(ctx context.Context, cmd *cobra.Command) ([]string, error) {
-	return askCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
+	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
 		tokens, err := c.Tokens(ctx)
 		found := make([]string, len(tokens))
 		for i, t := range tokens {

@@ -13,9 +13,8 @@ import (
 	"kvorum/config"
 )
 
-// explainMistakes lets all commands below cmd say what is wrong with their words, and
-// what was likely meant.
-func explainMistakes(cmd *cobra.Command) {
+// addUsageHints makes cmd and its subcommands report invalid arguments with a usage hint or a suggestion.
+func addUsageHints(cmd *cobra.Command) {
 	check := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch {
@@ -24,64 +23,64 @@ func explainMistakes(cmd *cobra.Command) {
 		case check == nil || check(cmd, args) == nil:
 			return nil
 		}
-		return wrongWords(cmd, args)
+		return argCountError(cmd, args)
 	}
 	for _, sub := range cmd.Commands() {
-		explainMistakes(sub)
+		addUsageHints(sub)
 	}
 }
 
 func unknownCommand(group *cobra.Command, word string) error {
 	group.SuggestionsMinimumDistance = 2
-	hint := fmt.Sprintf("`%s --help` lists its commands", group.CommandPath())
+	hint := fmt.Sprintf("run `%s --help` for a list of commands", group.CommandPath())
 	if meant := group.SuggestionsFor(word); len(meant) > 0 {
 		hint = "did you mean " + strings.Join(slices.Compact(meant), " or ") + "?"
 	}
 	return usageError(fmt.Sprintf("unknown command %q for %q: %s", word, group.CommandPath(), hint))
 }
 
-// wrongWords says of a command that got too few words or too many which it wants.
-func wrongWords(cmd *cobra.Command, args []string) error {
+// argCountError returns the error for too few or too many arguments, with the command's usage.
+func argCountError(cmd *cobra.Command, args []string) error {
 	_, wanted, _ := strings.Cut(cmd.Use, " ")
-	usage := fmt.Sprintf("write `%s`, or see its --help", strings.TrimSpace(cmd.CommandPath()+" "+wanted))
+	usage := fmt.Sprintf("usage is `%s`, see --help", strings.TrimSpace(cmd.CommandPath()+" "+wanted))
 	switch {
 	case len(args) == 0:
 		first, _, _ := strings.Cut(wanted, " ")
-		return usageError(strings.Trim(first, "[].") + " is missing: " + usage)
+		return usageError("missing argument " + strings.Trim(first, "[].") + ": " + usage)
 	case wanted == "":
-		return usageError(fmt.Sprintf("%q is one word too many: %s", args[0], usage))
+		return usageError(fmt.Sprintf("unexpected argument %q: %s", args[0], usage))
 	}
-	return usageError(fmt.Sprintf("%q is one word too many: %s", args[len(args)-1], usage))
+	return usageError(fmt.Sprintf("unexpected argument %q: %s", args[len(args)-1], usage))
 }
 
-// explainFlag says of a flag that could not be read what was likely meant.
+// explainFlag adds a hint or a suggestion to a flag parsing error.
 func explainFlag(cmd *cobra.Command, err error) error {
 	if words := cmd.Flags().Args(); cmd.HasSubCommands() && len(words) > 0 {
-		return unknownCommand(cmd, words[0]) // the flag is that command's
+		return unknownCommand(cmd, words[0]) // the flag belongs to the misspelled subcommand
 	}
 	var unknown *pflag.NotExistError
 	var value *pflag.InvalidValueError
 	switch {
 	case errors.As(err, &unknown):
-		hint := fmt.Sprintf("`%s --help` lists the flags", cmd.CommandPath())
+		hint := fmt.Sprintf("run `%s --help` for a list of flags", cmd.CommandPath())
 		if meant, ok := likelyFlag(cmd, unknown.GetSpecifiedName()); ok {
 			hint = "did you mean --" + meant + "?"
 		}
 		return usageError(fmt.Sprintf("%v: %s", err, hint))
 	case errors.As(err, &value):
-		return usageError(fmt.Sprintf("--%s %q: %s", value.GetFlag().Name, value.GetValue(), valueMistake(value)))
+		return usageError(fmt.Sprintf("--%s %q: %s", value.GetFlag().Name, value.GetValue(), expectedValue(value)))
 	}
 	return usageError(err.Error())
 }
 
-// mostMeant is how many flags a name may stand for.
-const mostMeant = 3
+// maxSuggestions is the maximum number of flags to suggest for one name.
+const maxSuggestions = 3
 
-// likelyFlag finds the flags that have the name as one of their words, the command's own before
-// those that it shares with others, or one that nearly is it.
+// likelyFlag suggests flags for an unknown name. It first looks for flags that contain the name as a hyphen-separated word, preferring the command's
+// own flags to inherited ones, and then for a flag with a similar spelling.
 func likelyFlag(cmd *cobra.Command, name string) (string, bool) {
 	if len(name) < 2 {
-		return "", false // a letter says too little
+		return "", false // a single letter is too ambiguous
 	}
 	var names []string
 	for _, flags := range []*pflag.FlagSet{cmd.LocalNonPersistentFlags(), cmd.Flags()} {
@@ -92,26 +91,26 @@ func likelyFlag(cmd *cobra.Command, name string) (string, bool) {
 				partly = append(partly, f.Name)
 			}
 		})
-		if len(partly) > 0 && len(partly) <= mostMeant {
+		if len(partly) > 0 && len(partly) <= maxSuggestions {
 			return strings.Join(partly, " or --"), true
 		}
 	}
 	return config.Nearest(name, names)
 }
 
-// valueMistake says what kind of value a flag wants.
-func valueMistake(e *pflag.InvalidValueError) string {
+// expectedValue describes the kind of value that a flag expects.
+func expectedValue(e *pflag.InvalidValueError) string {
 	switch kind := e.GetFlag().Value.Type(); {
 	case errors.Is(e, strconv.ErrRange):
-		return "that number is too large or too small"
+		return "value out of range"
 	case kind == "duration":
-		return "a time with its unit is wanted: 500ms, 30s, 2m"
+		return "expected a duration with a unit, such as 500ms, 30s or 2m"
 	case strings.HasSuffix(kind, "Slice"):
-		return "whole numbers separated by commas are wanted"
+		return "expected comma-separated integers"
 	case strings.HasPrefix(kind, "int"), strings.HasPrefix(kind, "uint"):
-		return "a whole number is wanted"
+		return "expected an integer"
 	case kind == "bool":
-		return "true or false is wanted"
+		return "expected true or false"
 	}
 	return errors.Unwrap(e).Error()
 }
