@@ -81,6 +81,7 @@ func TestOfflineAdvice(t *testing.T) {
 
 func TestLaggingControllersDoNotHideTheActiveOne(t *testing.T) {
 	for voters, want := range map[int32]string{
+		2: "controller 1 is active and 1 of 2 controllers are up to date; that is less than a majority, so metadata changes can stall",
 		3: "controller 1 is active and 2 of 3 controllers are up to date; one more failure loses the quorum",
 		5: "controller 1 is active and 4 of 5 controllers are up to date; the quorum is lost after 2 more failures",
 	} {

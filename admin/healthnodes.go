@@ -83,6 +83,8 @@ func viewOf(resp *kmsg.DescribeQuorumResponse) quorumView {
 	current, margin := len(status.Voters)-len(behind), "one more failure loses the quorum"
 	if spare := current - (len(status.Voters)/2 + 1); spare > 0 {
 		margin = fmt.Sprintf("the quorum is lost after %d more failures", spare+1)
+	} else if spare < 0 {
+		margin = "that is less than a majority, so metadata changes can stall"
 	}
 	found.finding = &Finding{
 		Of: OfControllers, Problem: "lagging or unreachable controllers: " + strings.Join(behind, ", "), Partitions: []string{},

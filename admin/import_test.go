@@ -243,7 +243,7 @@ func TestImportErrors(t *testing.T) {
 			"belongs to node 4, which is not one of the voters"},
 		{"a replaced disk", 1, []string{dirs[0], replaced}, "was replaced"},
 		{"corrupt log", 1, []string{dirs[0], damaged}, "batch is corrupt"},
-		{"unknown quorum-state version", 1, []string{dirs[0], odd}, "invalid quorum-state file"},
+		{"unknown quorum-state version", 1, []string{dirs[0], odd}, "unsupported version"},
 		{"nothing", 1, []string{oldController(t, 1, 0, func(*oldLog) {}), oldController(t, 2, 0, func(*oldLog) {})}, "nothing to import"},
 		{"too old", 1, []string{oldController(t, 1, 0, level(4)), oldController(t, 2, 0, level(4))}, "metadata.version is 3.3-IV0"},
 		{"too new", 1, []string{oldController(t, 1, 0, level(34)), oldController(t, 2, 0, level(34))}, "metadata.version 34"},

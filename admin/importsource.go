@@ -141,8 +141,11 @@ func (s *source) readQuorumState() error {
 		return err
 	}
 	var q quorumState
-	if err := json.Unmarshal(text, &q); err != nil || q.DataVersion > 1 || q.LeaderEpoch < 0 {
-		return fmt.Errorf("invalid quorum-state file %s (version %d, epoch %d): %w", path, q.DataVersion, q.LeaderEpoch, err)
+	if err := json.Unmarshal(text, &q); err != nil {
+		return fmt.Errorf("invalid quorum-state file %s: %w", path, err)
+	}
+	if q.DataVersion > 1 || q.LeaderEpoch < 0 {
+		return fmt.Errorf("invalid quorum-state file %s: unsupported version %d or negative epoch %d", path, q.DataVersion, q.LeaderEpoch)
 	}
 	s.highest = q.LeaderEpoch
 	for _, v := range q.CurrentVoters {
