@@ -86,6 +86,7 @@ func (f *devFlags) run(cmd *cobra.Command) (err error) {
 		return err
 	}
 	reduceStartupGC(startGCDuration)
+	thisBuild().log(logger)
 	err = node.Run(cmd.Context(), cfg, node.Options{
 		Logger: logger, ShutdownTimeout: devShutdownTimeout,
 		Ready: func(s node.Serving) {

@@ -52,6 +52,7 @@ func (f *serverFlags) run(cmd *cobra.Command) error {
 	}
 	reduceStartupGC(startGCDuration)
 	logger = logger.With("node", int32(s.node.ID))
+	thisBuild().log(logger)
 	s.log(logger)
 	if err := formatFirst(&s, logger); err != nil {
 		return s.explain(err)

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
@@ -10,25 +12,25 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// build is what kvorum says of itself: which commit it was made of, and which Kafka it speaks.
+// build describes this binary: its version, the commit that it was built from, and the Kafka release that it is compatible with.
 type build struct {
-	Version         string `json:"version"` // a tag, or the go command's name of a commit that has none
+	Version         string `json:"version"`
 	Commit          string `json:"commit,omitempty"`
 	CommitTime      string `json:"commit_time,omitempty"` // RFC 3339, UTC
-	Modified        bool   `json:"modified"`              // files differed from the commit
-	Kafka           string `json:"kafka"`                 // the release whose clients and tools find all that is here
-	MetadataVersion string `json:"metadata_version"`      // the newest that this kvorum runs at
+	Modified        bool   `json:"modified"`              // the working tree had uncommitted changes
+	Kafka           string `json:"kafka"`                 // the Apache Kafka release whose protocol is implemented
+	MetadataVersion string `json:"metadata_version"`      // the highest supported metadata.version
 	Go              string `json:"go"`
 	Platform        string `json:"platform"`
 }
 
-// kafkaRelease is the newest release of Apache Kafka whose requests and records are served.
+// kafkaRelease is the latest Apache Kafka release whose requests and record formats are supported.
 const kafkaRelease = "4.4.0"
 
-// unstamped is the version of a build that the go command did not see git for: by `go run`, or outside of a clone.
-const unstamped = "devel"
+// version is kvorum's version. Packages take their version from here, and CHANGELOG.md must have a section for it.
+const version = "0.9.0"
 
-// thisBuild reads what the go command has written into this binary.
+// thisBuild describes the running binary. The commit is missing if the go command did not record it, as with `go run` or outside a clone.
 func thisBuild() build {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -38,23 +40,20 @@ func thisBuild() build {
 }
 
 func describeBuild(info *debug.BuildInfo) build {
-	b := build{Version: info.Main.Version, Go: info.GoVersion, Kafka: kafkaRelease, MetadataVersion: image.MaxMetadataVersion.String()}
-	if b.Version == "" || b.Version == "(devel)" {
-		b.Version = unstamped
-	}
-	said := map[string]string{}
+	b := build{Version: version, Go: info.GoVersion, Kafka: kafkaRelease, MetadataVersion: image.MaxMetadataVersion.String()}
+	settings := map[string]string{}
 	for _, s := range info.Settings {
-		said[s.Key] = s.Value
+		settings[s.Key] = s.Value
 	}
-	b.Commit, b.CommitTime, b.Modified = said["vcs.revision"], said["vcs.time"], said["vcs.modified"] == "true"
-	b.Platform = said["GOOS"] + "/" + said["GOARCH"]
+	b.Commit, b.CommitTime, b.Modified = settings["vcs.revision"], settings["vcs.time"], settings["vcs.modified"] == "true"
+	b.Platform = settings["GOOS"] + "/" + settings["GOARCH"]
 	return b
 }
 
 func versionCommand() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
-		Use: "version", Short: "Print the version, and the Kafka release that it speaks", Args: cobra.NoArgs,
+		Use: "version", Short: "Print the kvorum version and the Kafka release that it is compatible with", Args: cobra.NoArgs,
 		Example: "  kvorum version\n  kvorum version -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			b := thisBuild()
@@ -68,19 +67,23 @@ func versionCommand() *cobra.Command {
 	return cmd
 }
 
-// line is for scripts and bug reports.
+// line returns the one-line form for scripts and bug reports.
 func (b build) line() string { return "kvorum " + b.Version + " (Kafka " + b.Kafka + ")" }
 
-// errAnswered ends a command well before it has run: its flags asked for no more.
-var errAnswered = errors.New("the flags are answered")
+// log records which build is starting, so that a node's log identifies the code that wrote it.
+func (b build) log(logger *slog.Logger) {
+	logger.Info("starting kvorum", "version", b.Version, "commit", cmp.Or(b.Commit, "unknown"), "kafka", b.Kafka)
+}
 
-// addVersionFlag gives a command --version, which prints a line and needs no other flag. Cobra's own takes a template
-// for that; and templates find methods by their names, for which the linker keeps every exported method there is, a
-// sixth of the binary.
+// errAnswered stops a command successfully before it runs, because a flag such as --version has already produced the output.
+var errAnswered = errors.New("a flag has handled the command")
+
+// addVersionFlag adds --version, which prints one line and needs no other flag. Cobra's own flag uses a template. Templates look up methods by name,
+// which makes the linker keep every exported method and grows the binary by a sixth.
 func addVersionFlag(cmd *cobra.Command, line string) {
-	asked := cmd.Flags().BoolP("version", "v", false, "version for "+cmd.Name())
+	requested := cmd.Flags().BoolP("version", "v", false, "version for "+cmd.Name())
 	cmd.PreRunE = func(*cobra.Command, []string) error {
-		if !*asked {
+		if !*requested {
 			return nil
 		}
 		if _, err := fmt.Fprintln(cmd.OutOrStdout(), line); err != nil {
