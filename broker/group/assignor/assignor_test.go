@@ -11,15 +11,14 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// topicID is the id of a topic by its number; counts are how many partitions they have.
+// topicID returns the ID of the topic with number n. counts returns a Group.Count function for the given partition counts.
 func topicID(n int) kafka.TopicID { return kafka.TopicID{0: 0x40, 15: byte(n)} }
 
 func counts(by ...int32) func(kafka.TopicID) int32 {
 	return func(id kafka.TopicID) int32 { return by[id[15]] }
 }
 
-// member reads "id: topics | target", as in "a: 0 1 | 0:0,1 1:2"; an id in brackets is
-// one of a static member, too.
+// member parses "id: topics | target", as in "a: 0 1 | 0:0,1 1:2". An ID in brackets is also the member's instance ID.
 func member(t testing.TB, text string) Member {
 	t.Helper()
 	id, rest, _ := strings.Cut(text, ":")
@@ -70,18 +69,18 @@ func TestAssignments(t *testing.T) {
 		members  []string
 		want     []string
 	}{
-		"ranges line up":                {Range, []int32{3, 3}, []string{"a: 0 1", "b: 0 1"}, []string{"0:0,1 1:0,1", "0:2 1:2"}},
-		"ranges by id, not by place":    {Range, []int32{3}, []string{"b: 0", "a: 0"}, []string{"0:2", "0:0,1"}},
-		"static members first":          {Range, []int32{3}, []string{"a: 0", "[z]: 0"}, []string{"0:2", "0:0,1"}},
-		"more members than partitions":  {Range, []int32{2}, []string{"a: 0", "b: 0", "c: 0"}, []string{"0:0", "0:1", ""}},
-		"ranges of those who subscribe": {Range, []int32{3, 4}, []string{"a: 0", "b: 0 1", "c: 1"}, []string{"0:0,1", "0:2 1:0,1", "1:2,3"}},
+		"ranges are co-partitioned":       {Range, []int32{3, 3}, []string{"a: 0 1", "b: 0 1"}, []string{"0:0,1 1:0,1", "0:2 1:2"}},
+		"ranges are ordered by member ID": {Range, []int32{3}, []string{"b: 0", "a: 0"}, []string{"0:2", "0:0,1"}},
+		"static members first":            {Range, []int32{3}, []string{"a: 0", "[z]: 0"}, []string{"0:2", "0:0,1"}},
+		"more members than partitions":    {Range, []int32{2}, []string{"a: 0", "b: 0", "c: 0"}, []string{"0:0", "0:1", ""}},
+		"ranges go to subscribers only":   {Range, []int32{3, 4}, []string{"a: 0", "b: 0 1", "c: 1"}, []string{"0:0,1", "0:2 1:0,1", "1:2,3"}},
 
-		"nobody has anything":                {Uniform, []int32{3, 2}, []string{"a: 0 1", "b: 0 1"}, []string{"0:0,1", "0:2 1:0,1"}},
-		"a third member":                     {Uniform, []int32{6}, []string{"a: 0 | 0:0,1,2", "b: 0 | 0:3,4,5", "c: 0"}, []string{"0:0,1", "0:3,4", "0:2,5"}},
-		"a member has left":                  {Uniform, []int32{6}, []string{"a: 0 | 0:0,1", "b: 0 | 0:3,4"}, []string{"0:0,1,2", "0:3,4,5"}},
-		"who has one more keeps it":          {Uniform, []int32{5}, []string{"a: 0 | 0:0,1", "b: 0 | 0:2,3,4"}, []string{"0:0,1", "0:2,3,4"}},
-		"a topic that nobody reads any more": {Uniform, []int32{2, 2}, []string{"a: 1 | 0:0 1:0", "b: 1 | 0:1 1:1"}, []string{"1:0", "1:1"}},
-		"no topics":                          {Uniform, nil, []string{"a:", "b:"}, []string{"", ""}},
+		"no previous assignment":           {Uniform, []int32{3, 2}, []string{"a: 0 1", "b: 0 1"}, []string{"0:0,1", "0:2 1:0,1"}},
+		"a third member":                   {Uniform, []int32{6}, []string{"a: 0 | 0:0,1,2", "b: 0 | 0:3,4,5", "c: 0"}, []string{"0:0,1", "0:3,4", "0:2,5"}},
+		"a member has left":                {Uniform, []int32{6}, []string{"a: 0 | 0:0,1", "b: 0 | 0:3,4"}, []string{"0:0,1,2", "0:3,4,5"}},
+		"member keeps its extra partition": {Uniform, []int32{5}, []string{"a: 0 | 0:0,1", "b: 0 | 0:2,3,4"}, []string{"0:0,1", "0:2,3,4"}},
+		"topic without subscribers":        {Uniform, []int32{2, 2}, []string{"a: 1 | 0:0 1:0", "b: 1 | 0:1 1:1"}, []string{"1:0", "1:1"}},
+		"no topics":                        {Uniform, nil, []string{"a:", "b:"}, []string{"", ""}},
 	} {
 		g := &Group{Alike: true, Count: counts(c.counts...)}
 		for _, m := range c.members {
@@ -95,15 +94,15 @@ func TestAssignments(t *testing.T) {
 	}
 }
 
-func TestMixedAssignments(t *testing.T) {
+func TestHeterogeneousAssignments(t *testing.T) {
 	for name, c := range map[string]struct {
 		counts        []int32
 		members, want []string
 	}{
-		"by what they read":                   {[]int32{3, 3}, []string{"a: 0", "b: 1"}, []string{"0:0,1,2", "1:0,1,2"}},
-		"who reads one topic gets more of it": {[]int32{4, 2}, []string{"a: 0", "b: 0 1"}, []string{"0:0,1,2", "0:3 1:0,1"}},
-		"nothing moves without need":          {[]int32{2, 2}, []string{"a: 0 1 | 0:1 1:0", "b: 0 | 0:0", "c: 1 | 1:1"}, []string{"0:1 1:0", "0:0", "1:1"}},
-		"partitions that are not known here":  {[]int32{2, 1}, []string{"a: 0 | 0:0,1,2", "b: 0 1"}, []string{"0:0,1", "1:0"}},
+		"disjoint subscriptions":                 {[]int32{3, 3}, []string{"a: 0", "b: 1"}, []string{"0:0,1,2", "1:0,1,2"}},
+		"single-topic member gets more of it":    {[]int32{4, 2}, []string{"a: 0", "b: 0 1"}, []string{"0:0,1,2", "0:3 1:0,1"}},
+		"balanced assignment does not change":    {[]int32{2, 2}, []string{"a: 0 1 | 0:1 1:0", "b: 0 | 0:0", "c: 1 | 1:1"}, []string{"0:1 1:0", "0:0", "1:1"}},
+		"previous target has unknown partitions": {[]int32{2, 1}, []string{"a: 0 | 0:0,1,2", "b: 0 1"}, []string{"0:0,1", "1:0"}},
 	} {
 		g := &Group{Count: counts(c.counts...)}
 		for _, m := range c.members {
@@ -117,11 +116,10 @@ func TestMixedAssignments(t *testing.T) {
 	}
 }
 
-// TestEveryPartitionHasOneReader draws groups that change, and checks after each change
-// that every partition which somebody wants belongs to one of those who want it, that
-// members who all want the same have about the same, and that an assignment which is made
-// again stays as it is. (One for different wishes may come nearer to a balance.)
-func TestEveryPartitionHasOneReader(t *testing.T) {
+// TestEveryPartitionHasOneOwner generates groups that change. After each change it checks that every subscribed partition is owned by exactly one
+// subscriber, that homogeneous groups are balanced, and that repeating the assignment changes nothing. Repeating a heterogeneous uniform assignment
+// may improve its balance.
+func TestEveryPartitionHasOneOwner(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := &Group{Alike: rapid.Bool().Draw(t, "alike")}
 		sizes := rapid.SliceOfN(rapid.Int32Range(1, 12), 1, 6).Draw(t, "partitions")
@@ -133,24 +131,24 @@ func TestEveryPartitionHasOneReader(t *testing.T) {
 			targets := Named[assign](g)
 			check(t, g, sizes, targets)
 			if assign == "uniform" && g.Alike {
-				even(t, targets)
+				checkBalanced(t, targets)
 			}
 			for i := range targets {
 				g.Members[i].Target = targets[i]
 			}
 			for i, again := range Named[assign](g) {
 				if settled := g.Alike || assign == "range"; settled && show(again) != show(targets[i]) {
-					t.Fatalf("%s had %s, and has %s without a change", g.Members[i].ID, show(targets[i]), show(again))
+					t.Fatalf("assignment of %s changed from %s to %s although the group did not change", g.Members[i].ID, show(targets[i]), show(again))
 				}
 			}
 		}
 	})
 }
 
-// regroup has some members leave and others come, with other subscriptions.
+// regroup removes and adds random members, and changes the subscriptions.
 func regroup(t *rapid.T, g *Group, change, topics int) {
 	g.Members = slices.DeleteFunc(g.Members, func(Member) bool { return rapid.IntRange(0, 3).Draw(t, "leaves") == 0 })
-	for n := range rapid.IntRange(0, 4).Draw(t, "come") {
+	for n := range rapid.IntRange(0, 4).Draw(t, "joins") {
 		g.Members = append(g.Members, Member{ID: fmt.Sprintf("m%d-%d", change, n)})
 	}
 	if len(g.Members) == 0 {
@@ -173,18 +171,18 @@ func regroup(t *rapid.T, g *Group, change, topics int) {
 }
 
 func check(t *rapid.T, g *Group, sizes []int32, targets [][]Topic) {
-	readers := map[partition]string{}
+	owners := map[partition]string{}
 	for i, topics := range targets {
 		for _, topic := range topics {
 			if !slices.Contains(g.Members[i].Topics, topic.ID) {
-				t.Fatalf("%s has %s, which it does not read", g.Members[i].ID, show(topics))
+				t.Fatalf("%s was assigned %s, which includes a topic that it does not subscribe to", g.Members[i].ID, show(topics))
 			}
 			for _, n := range topic.Partitions {
 				p := partition{topic.ID, n}
-				if other, ok := readers[p]; ok {
-					t.Fatalf("%s and %s have partition %d of topic %d", other, g.Members[i].ID, n, topic.ID[15])
+				if other, ok := owners[p]; ok {
+					t.Fatalf("%s and %s both own partition %d of topic %d", other, g.Members[i].ID, n, topic.ID[15])
 				}
-				readers[p] = g.Members[i].ID
+				owners[p] = g.Members[i].ID
 			}
 		}
 	}
@@ -194,12 +192,12 @@ func check(t *rapid.T, g *Group, sizes []int32, targets [][]Topic) {
 			wanted += int(size)
 		}
 	}
-	if len(readers) != wanted {
-		t.Fatalf("%d partitions have a reader, %d should", len(readers), wanted)
+	if len(owners) != wanted {
+		t.Fatalf("%d partitions have an owner, want %d", len(owners), wanted)
 	}
 }
 
-func even(t *rapid.T, targets [][]Topic) {
+func checkBalanced(t *rapid.T, targets [][]Topic) {
 	var loads []int
 	for _, topics := range targets {
 		n := 0
@@ -209,25 +207,24 @@ func even(t *rapid.T, targets [][]Topic) {
 		loads = append(loads, n)
 	}
 	if slices.Max(loads)-slices.Min(loads) > 1 {
-		t.Fatalf("members have %v partitions", loads)
+		t.Fatalf("unbalanced partition counts: %v", loads)
 	}
 }
 
-// TestJavasOrders has words in the order in which Java prints a HashSet of them, and texts
-// in that of String.compareTo.
-func TestJavasOrders(t *testing.T) {
+// TestJavaOrdering checks the iteration order against Java's HashSet, and the string order against String.compareTo.
+func TestJavaOrdering(t *testing.T) {
 	for _, words := range []string{"Volvo Mazda Ford BMW", "USA Norway England Germany"} {
 		keys := strings.Fields(words)
 		slices.Sort(keys)
 		if got := strings.Join(Names(keys), " "); got != words {
-			t.Errorf("the order is %s, not %s", got, words)
+			t.Errorf("got order %s, want %s", got, words)
 		}
 	}
 	sorted := []string{"", "A", "a", "a\U0001F600", "a\ue000", "a\uffff", "b"}
 	for i := range sorted {
 		for j := range sorted {
 			if got := compareText(sorted[i], sorted[j]); (got < 0) != (i < j) || (got == 0) != (i == j) {
-				t.Errorf("%q is compared with %q as %d", sorted[i], sorted[j], got)
+				t.Errorf("compareText(%q, %q) = %d", sorted[i], sorted[j], got)
 			}
 		}
 	}

@@ -1,45 +1,42 @@
-// Package assignor divides the partitions of topics among the members of a group as
-// the assignors of Apache Kafka's brokers do, `uniform`, `range`, and for share groups
-// `simple`, and with their results: a group that moves between the makes keeps its partitions where they are.
+// Package assignor implements Apache Kafka's server-side partition assignors: `uniform` and `range` for consumer groups, and `simple` for share
+// groups. It produces the same results as Apache Kafka, so a group that migrates between the two implementations keeps its assignment.
 //
-// Some of those results depend on the order in which Java walks over hash tables.
-// AsJava brings a group into that order; without it an assignment is as good, but
-// another one.
+// Some results depend on the iteration order of Java's hash tables. AsJava sorts a group into that order. Without it, the assignment is equally
+// balanced but different.
 package assignor
 
 import "kvorum/internal/kafka"
 
-// Group is what there is to assign, and to whom.
+// Group is the input of an assignor: the members and their topics.
 type Group struct {
 	Members []Member
-	// Alike says that all members subscribe to the same topics.
+	// Alike is set if all members subscribe to the same topics.
 	Alike bool
-	// Count is how many partitions a topic has that a member subscribes to.
+	// Count returns the number of partitions of a subscribed topic.
 	Count func(kafka.TopicID) int32
 }
 
 // Member is a member of a group.
 type Member struct {
 	ID       string
-	Instance *string         // of a static member
-	Topics   []kafka.TopicID // that exist and that it subscribes to, each once
-	Target   []Topic         // what it is assigned until now; no partition is anybody else's
+	Instance *string         // instance ID of a static member
+	Topics   []kafka.TopicID // existing topics that the member subscribes to, without duplicates
+	Target   []Topic         // previous target assignment, which does not overlap with other members' targets
 }
 
-// Topic is some partitions of a topic.
+// Topic is a set of partitions of one topic.
 type Topic struct {
 	ID         kafka.TopicID
 	Partitions []int32
 }
 
-// Assignor gives each member its partitions, in the order of the members; those of a
-// member are ordered by topic and number.
+// Assignor returns the partitions of each member, in member order. A member's partitions are sorted by topic and partition number.
 type Assignor func(*Group) [][]Topic
 
-// Named are the assignors by their names in group.consumer.assignors and in requests.
+// Named maps the names used in group.consumer.assignors and in requests to assignors.
 var Named = map[string]Assignor{"uniform": Uniform, "range": Range}
 
-// partition is one of a topic's.
+// partition identifies a partition by topic ID.
 type partition struct {
 	topic  kafka.TopicID
 	number int32

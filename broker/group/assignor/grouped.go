@@ -6,41 +6,41 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// grouped orders the partitions of each member by topic and number, and has those of a topic together.
-func grouped(assigned [][]partition) [][]Topic {
-	ids, places := topicsOf(assigned)
+// groupByTopic sorts each member's partitions by topic and partition number, and groups them by topic.
+func groupByTopic(assigned [][]partition) [][]Topic {
+	ids, indexes := topicsOf(assigned)
 	topics := make([][]Topic, len(assigned))
-	var keys []uint64 // of one member: the place of the topic, and the number
+	var keys []uint64 // one member's sort keys: topic index, then partition number
 	for i, partitions := range assigned {
 		keys = keys[:0]
 		for _, p := range partitions {
-			keys = append(keys, uint64(places[p.topic])<<32|uint64(uint32(p.number)))
+			keys = append(keys, uint64(indexes[p.topic])<<32|uint64(uint32(p.number)))
 		}
-		slices.Sort(keys) // numbers: with 10,000 partitions this takes most of the time otherwise
+		slices.Sort(keys) // integer keys, because sorting would otherwise dominate with 10,000 partitions
 		topics[i] = byTopic(ids, keys)
 	}
 	return topics
 }
 
-// topicsOf are the topics of all partitions in order, and the place of each.
+// topicsOf returns the sorted topic IDs of all partitions, and the index of each ID.
 func topicsOf(assigned [][]partition) ([]kafka.TopicID, map[kafka.TopicID]int) {
-	places := map[kafka.TopicID]int{}
+	indexes := map[kafka.TopicID]int{}
 	var ids []kafka.TopicID
 	for _, partitions := range assigned {
 		for _, p := range partitions {
-			if _, known := places[p.topic]; !known {
-				places[p.topic], ids = 0, append(ids, p.topic)
+			if _, known := indexes[p.topic]; !known {
+				indexes[p.topic], ids = 0, append(ids, p.topic)
 			}
 		}
 	}
 	slices.SortFunc(ids, kafka.TopicID.Compare)
 	for i, id := range ids {
-		places[id] = i
+		indexes[id] = i
 	}
-	return ids, places
+	return ids, indexes
 }
 
-// byTopic are the partitions of one member, by their keys in order.
+// byTopic converts one member's sorted keys into partitions grouped by topic.
 func byTopic(ids []kafka.TopicID, keys []uint64) []Topic {
 	if len(keys) == 0 {
 		return nil

@@ -8,31 +8,29 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// AsJava brings the members, and what each is assigned, into the order in which
-// Apache's coordinator walks over them.
+// AsJava sorts the members and their target assignments into the order in which Apache Kafka's coordinator iterates over them.
 func (g *Group) AsJava() {
-	g.Members = walk(g.Members, func(m Member) int32 { return kafka.HashCode(m.ID) })
+	g.Members = javaOrder(g.Members, func(m Member) int32 { return kafka.HashCode(m.ID) })
 	for i := range g.Members {
 		m := &g.Members[i]
-		m.Target = walk(m.Target, func(t Topic) int32 { return hashOf(t.ID) })
+		m.Target = javaOrder(m.Target, func(t Topic) int32 { return hashOf(t.ID) })
 		for j, t := range m.Target {
 			if len(t.Partitions) > 1 {
-				m.Target[j].Partitions = walk(t.Partitions, func(n int32) int32 { return n })
+				m.Target[j].Partitions = javaOrder(t.Partitions, func(n int32) int32 { return n })
 			}
 		}
 	}
 }
 
-// Names brings strings into the order in which Java walks over a set of them.
-func Names(names []string) []string { return walk(names, kafka.HashCode) }
+// Names returns strings in the iteration order of a Java HashSet.
+func Names(names []string) []string { return javaOrder(names, kafka.HashCode) }
 
-// walk is the order in which java.util.HashMap and HashSet walk over keys: by bucket, and
-// in one bucket as they came. There are 16 buckets or twice, four times ... as many, of
-// which three quarters are filled at most. (One with eight keys or more becomes a tree,
-// which may have another order; there is hardly ever one.)
-func walk[T any](keys []T, hash func(T) int32) []T {
-	const fewest = 16
-	buckets := fewest
+// javaOrder returns keys in the iteration order of java.util.HashMap and HashSet, which is by bucket and then by insertion order. A table starts with 16
+// buckets and doubles whenever it is more than three quarters full. Java converts a bucket with eight or more keys into a tree, which may have a
+// different order. That case is rare and is not modeled.
+func javaOrder[T any](keys []T, hash func(T) int32) []T {
+	const minBuckets = 16
+	buckets := minBuckets
 	for len(keys) > buckets*3/4 {
 		buckets *= 2
 	}
@@ -40,9 +38,9 @@ func walk[T any](keys []T, hash func(T) int32) []T {
 		h := uint32(hash(key))
 		return int((h ^ h>>16) & uint32(buckets-1))
 	}
-	var few [fewest + 1]int
-	next := few[:] // of each bucket's keys
-	if buckets > fewest {
+	var few [minBuckets + 1]int
+	next := few[:] // next output index for each bucket
+	if buckets > minBuckets {
 		next = make([]int, buckets+1)
 	}
 	for _, key := range keys {
@@ -51,29 +49,28 @@ func walk[T any](keys []T, hash func(T) int32) []T {
 	for b := range buckets {
 		next[b+1] += next[b]
 	}
-	walked := make([]T, len(keys))
+	ordered := make([]T, len(keys))
 	for _, key := range keys {
 		b := bucket(key)
-		walked[next[b]] = key
+		ordered[next[b]] = key
 		next[b]++
 	}
-	return walked
+	return ordered
 }
 
-// hashOf is Uuid.hashCode.
+// hashOf implements Uuid.hashCode.
 func hashOf(id kafka.TopicID) int32 {
 	x := binary.BigEndian.Uint64(id[:8]) ^ binary.BigEndian.Uint64(id[8:])
 	return int32(uint32(x>>32) ^ uint32(x))
 }
 
-// compareIDs is Uuid.compareTo, for which both halves are signed.
+// compareIDs implements Uuid.compareTo, which compares both halves as signed integers.
 func compareIDs(a, b kafka.TopicID) int {
 	half := func(b []byte) int64 { return int64(binary.BigEndian.Uint64(b)) }
 	return cmp.Or(cmp.Compare(half(a[:8]), half(b[:8])), cmp.Compare(half(a[8:]), half(b[8:])))
 }
 
-// compareText is String.compareTo, which is over UTF-16 units: what takes two of them
-// comes before the last 8192 that take one.
+// compareText implements String.compareTo, which compares UTF-16 code units. Surrogate pairs therefore sort before U+E000 to U+FFFF.
 func compareText(a, b string) int {
 	for a != "" && b != "" {
 		x, n := utf8.DecodeRuneInString(a)

@@ -7,16 +7,15 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// share is how a topic is cut into ranges.
-type share struct {
+// rangeSplitter splits one topic into ranges.
+type rangeSplitter struct {
 	count, members int32
-	next           int32 // the first partition that nobody has
-	given          int32 // members that have their range
+	next           int32 // first unassigned partition
+	given          int32 // number of members that already have a range
 }
 
-// take is the next range. The first members get one partition more where the number of
-// partitions is no multiple of theirs.
-func (s *share) take() (from, to int32) {
+// take returns the next range. If the partitions do not divide evenly, the first members get one extra partition.
+func (s *rangeSplitter) take() (from, to int32) {
 	from, to = s.next, s.next+s.count/s.members
 	if s.given < s.count%s.members {
 		to++
@@ -25,38 +24,38 @@ func (s *share) take() (from, to int32) {
 	return from, to
 }
 
-// Range gives each member a range of each of its topics, so that topics of equally many
-// partitions line up (RangeAssignor).
+// Range assigns each member a contiguous range of each of its topics, so that topics with the same number of partitions are co-partitioned
+// (RangeAssignor).
 func Range(g *Group) [][]Topic {
-	shares := map[kafka.TopicID]*share{}
+	splitters := map[kafka.TopicID]*rangeSplitter{}
 	for i := range g.Members {
 		for _, id := range g.Members[i].Topics {
-			if shares[id] == nil {
-				shares[id] = &share{count: g.Count(id)}
+			if splitters[id] == nil {
+				splitters[id] = &rangeSplitter{count: g.Count(id)}
 			}
-			shares[id].members++
+			splitters[id].members++
 		}
 	}
 	assigned := make([][]partition, len(g.Members))
-	for _, i := range inTurn(g.Members) {
+	for _, i := range assignmentOrder(g.Members) {
 		for _, id := range g.Members[i].Topics {
-			from, to := shares[id].take()
+			from, to := splitters[id].take()
 			for n := from; n < to; n++ {
 				assigned[i] = append(assigned[i], partition{id, n})
 			}
 		}
 	}
-	return grouped(assigned)
+	return groupByTopic(assigned)
 }
 
-// inTurn are the members as they choose: static ones first, whose place does not change
-// when they start anew.
-func inTurn(members []Member) []int {
-	turns := make([]int, len(members))
-	for i := range turns {
-		turns[i] = i
+// assignmentOrder returns the member indexes in assignment order. Static members come first and are sorted by instance ID, so that a restart does not change
+// their position.
+func assignmentOrder(members []Member) []int {
+	order := make([]int, len(members))
+	for i := range order {
+		order[i] = i
 	}
-	slices.SortStableFunc(turns, func(i, j int) int {
+	slices.SortStableFunc(order, func(i, j int) int {
 		a, b := &members[i], &members[j]
 		switch {
 		case a.Instance != nil && b.Instance != nil:
@@ -68,5 +67,5 @@ func inTurn(members []Member) []int {
 		}
 		return cmp.Or(compareText(a.ID, b.ID), cmp.Compare(i, j))
 	})
-	return turns
+	return order
 }

@@ -7,20 +7,20 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Simple is for share groups, whose members may read the same partitions (SimpleAssignor). Members
-// get about equally many, each partition has as many members as the others, and few move. There are
-// the given partitions of each topic, in order.
+// Simple is the assignor for share groups, whose members may consume the same partition (SimpleAssignor). Members get about the same number of
+// partitions, every partition gets the same number of members, and few partitions move. partitions returns the assignable partitions of a topic in
+// ascending order.
 func Simple(g *Group, partitions func(kafka.TopicID) []int32) [][]Topic {
 	if len(g.Members) == 0 {
 		return nil
 	}
 	assigned := make([][]partition, len(g.Members))
 	if g.Alike {
-		s := newSharing(g, func(*Member) bool { return true }, g.Members[0].Topics, partitions, func(p partition) int32 {
+		s := newShareBuilder(g, func(*Member) bool { return true }, g.Members[0].Topics, partitions, func(p partition) int32 {
 			return 31*hashOf(p.topic) + p.number
 		})
-		s.divide(assigned)
-		return grouped(assigned)
+		s.distribute(assigned)
+		return groupByTopic(assigned)
 	}
 	seen := map[kafka.TopicID]bool{}
 	for i := range g.Members {
@@ -29,14 +29,14 @@ func Simple(g *Group, partitions func(kafka.TopicID) []int32) [][]Topic {
 				continue
 			}
 			seen[id] = true
-			reads := func(m *Member) bool { return slices.Contains(m.Topics, id) }
-			newSharing(g, reads, []kafka.TopicID{id}, partitions, func(p partition) int32 { return p.number }).divide(assigned)
+			subscribes := func(m *Member) bool { return slices.Contains(m.Topics, id) }
+			newShareBuilder(g, subscribes, []kafka.TopicID{id}, partitions, func(p partition) int32 { return p.number }).distribute(assigned)
 		}
 	}
 	if len(seen) == 0 {
 		return make([][]Topic, len(g.Members))
 	}
-	for i := range g.Members { // what nobody subscribes to stays: whoever did so has it no more by that
+	for i := range g.Members { // keep partitions of topics that no member subscribes to; reconciliation revokes them
 		for _, t := range g.Members[i].Target {
 			for _, n := range t.Partitions {
 				if !seen[t.ID] {
@@ -45,52 +45,51 @@ func Simple(g *Group, partitions func(kafka.TopicID) []int32) [][]Topic {
 			}
 		}
 	}
-	return grouped(assigned)
+	return groupByTopic(assigned)
 }
 
-// sharing divides some topics among the members that subscribe to them. Members are numbers in the
-// group.
-type sharing struct {
-	each  int   // members that a partition should have
-	quota []int // partitions that a member should have
+// shareBuilder distributes a set of topics among their subscribers. Members are identified by their index in the group.
+type shareBuilder struct {
+	each  int   // desired number of members per partition
+	quota []int // desired number of partitions for each member
 	has   []*table[partition, struct{}]
 	by    *table[partition, *table[int, struct{}]] // the members of each partition
 }
 
-func newSharing(
-	g *Group, reads func(*Member) bool, topics []kafka.TopicID, partitions func(kafka.TopicID) []int32, hash func(partition) int32,
-) *sharing {
+func newShareBuilder(
+	g *Group, subscribes func(*Member) bool, topics []kafka.TopicID, partitions func(kafka.TopicID) []int32, hash func(partition) int32,
+) *shareBuilder {
 	var all []partition
 	for _, id := range topics {
 		for _, n := range partitions(id) {
 			all = append(all, partition{id, n})
 		}
 	}
-	s := &sharing{quota: make([]int, len(g.Members)), has: make([]*table[partition, struct{}], len(g.Members))}
+	s := &shareBuilder{quota: make([]int, len(g.Members)), has: make([]*table[partition, struct{}], len(g.Members))}
 	s.by = newTable[partition, *table[int, struct{}]](hash, bucketsFor(len(all)))
-	mine := map[kafka.TopicID]bool{}
+	included := map[kafka.TopicID]bool{}
 	for _, id := range topics {
-		mine[id] = true
+		included[id] = true
 	}
-	var readers []int
+	var subscribers []int
 	for i := range g.Members {
 		s.has[i] = newTable[partition, struct{}](hash, 16)
-		if reads(&g.Members[i]) {
-			readers = append(readers, i)
+		if subscribes(&g.Members[i]) {
+			subscribers = append(subscribers, i)
 		}
 		for _, t := range g.Members[i].Target {
 			for _, n := range t.Partitions {
-				if mine[t.ID] {
+				if included[t.ID] {
 					s.give(partition{t.ID, n}, i)
 				}
 			}
 		}
 	}
 	if len(all) > 0 {
-		s.each = (len(readers) + len(all) - 1) / len(all)
+		s.each = (len(subscribers) + len(all) - 1) / len(all)
 	}
-	exact := float64(s.each*len(all)) / float64(len(readers))
-	for n, i := range readers {
+	exact := float64(s.each*len(all)) / float64(len(subscribers))
+	for n, i := range subscribers {
 		s.quota[i] = int(math.Ceil(exact*float64(n+1))) - int(math.Ceil(exact*float64(n)))
 	}
 	s.revoke()
@@ -100,26 +99,25 @@ func newSharing(
 	return s
 }
 
-// members are those of a partition.
-func (s *sharing) members(p partition) *table[int, struct{}] {
+// members returns the members that are assigned a partition.
+func (s *shareBuilder) members(p partition) *table[int, struct{}] {
 	return s.by.compute(p, func() *table[int, struct{}] {
 		return newTable[int, struct{}](func(i int) int32 { return int32(i) }, 16)
 	})
 }
 
-func (s *sharing) give(p partition, member int) {
+func (s *shareBuilder) give(p partition, member int) {
 	s.members(p).add(member, struct{}{})
 	s.has[member].add(p, struct{}{})
 }
 
-func (s *sharing) take(p partition, member int) {
+func (s *shareBuilder) take(p partition, member int) {
 	s.members(p).remove(member)
 	s.has[member].remove(p)
 }
 
-// revoke takes partitions from members that have too many, and members from partitions that have
-// too many.
-func (s *sharing) revoke() {
+// revoke removes the excess partitions of each member and the excess members of each partition.
+func (s *shareBuilder) revoke() {
 	for i, has := range s.has {
 		if more := has.size - s.quota[i]; more > 0 {
 			for _, e := range has.entries()[:more] {
@@ -136,26 +134,25 @@ func (s *sharing) revoke() {
 	}
 }
 
-// divide gives partitions that have too few members to members that have too few partitions, in
-// turn, and adds what each member has to assigned. Where all who could take a partition have it
-// already it is left at that.
-func (s *sharing) divide(assigned [][]partition) {
-	var hungry []int // members that have too few
+// distribute assigns partitions that need members to members that need partitions, in round-robin order. It then appends each member's partitions to
+// assigned. If every eligible member already has a partition, that partition stays below its desired member count.
+func (s *shareBuilder) distribute(assigned [][]partition) {
+	var belowQuota []int // members below their quota
 	for i := range s.has {
 		if s.has[i].size < s.quota[i] {
-			hungry = append(hungry, i)
+			belowQuota = append(belowQuota, i)
 		}
 	}
-	next, given := 0, false // given: somebody got something since the turn began
+	next, given := 0, false // given is set if the current round has assigned a partition
 	for _, e := range s.by.entries() {
-		for missing := s.each - e.value.size; missing > 0 && len(hungry) > 0; {
-			if next == len(hungry) {
+		for missing := s.each - e.value.size; missing > 0 && len(belowQuota) > 0; {
+			if next == len(belowQuota) {
 				if !given {
 					break
 				}
 				next, given = 0, false
 			}
-			member := hungry[next]
+			member := belowQuota[next]
 			next++
 			if _, has := e.value.get(member); has {
 				continue
@@ -164,7 +161,7 @@ func (s *sharing) divide(assigned [][]partition) {
 			missing, given = missing-1, true
 			if s.has[member].size >= s.quota[member] {
 				next--
-				hungry = slices.Delete(hungry, next, next+1)
+				belowQuota = slices.Delete(belowQuota, next, next+1)
 			}
 		}
 	}

@@ -2,8 +2,8 @@ package assignor
 
 import "slices"
 
-// table is java.util.HashMap or HashSet where its order matters and things are removed from it:
-// it walks by bucket, and in one bucket as they came. See walk for what is left out.
+// table emulates java.util.HashMap or HashSet where iteration order matters and entries are removed. It iterates by bucket and then by insertion
+// order. See javaOrder for what is not modeled.
 type table[K comparable, V any] struct {
 	hash    func(K) int32
 	buckets [][]entry[K, V]
@@ -15,7 +15,7 @@ type entry[K comparable, V any] struct {
 	value V
 }
 
-// newTable makes one with at least so many buckets; Java's have 16 unless they are told otherwise.
+// newTable returns a table with at least the given number of buckets. Java's default is 16.
 func newTable[K comparable, V any](hash func(K) int32, buckets int) *table[K, V] {
 	n := 1
 	for n < buckets {
@@ -24,7 +24,7 @@ func newTable[K comparable, V any](hash func(K) int32, buckets int) *table[K, V]
 	return &table[K, V]{hash: hash, buckets: make([][]entry[K, V], n)}
 }
 
-// bucketsFor is what AssignorHelpers.newHashMap asks for.
+// bucketsFor returns the initial capacity that AssignorHelpers.newHashMap requests.
 func bucketsFor(keys int) int { return int(float32(keys+1)/0.75 + 1) }
 
 func (t *table[K, V]) bucket(key K) *[]entry[K, V] {
@@ -41,7 +41,7 @@ func (t *table[K, V]) get(key K) (value V, ok bool) {
 	return value, false
 }
 
-// add adds a key that is not there.
+// add inserts a key that is not yet in the table.
 func (t *table[K, V]) add(key K, value V) {
 	b := t.bucket(key)
 	*b = append(*b, entry[K, V]{key, value})
@@ -49,8 +49,7 @@ func (t *table[K, V]) add(key K, value V) {
 	t.grow()
 }
 
-// compute is Java's computeIfAbsent, by which a key comes before the others of its bucket, and
-// which makes room only the next time.
+// compute emulates Java's computeIfAbsent, which inserts a key at the front of its bucket and defers resizing until the next call.
 func (t *table[K, V]) compute(key K, value func() V) V {
 	t.grow()
 	if v, ok := t.get(key); ok {
@@ -83,5 +82,5 @@ func (t *table[K, V]) remove(key K) {
 	t.size -= n - len(*b)
 }
 
-// entries are all, in order.
+// entries returns all entries in iteration order.
 func (t *table[K, V]) entries() []entry[K, V] { return slices.Concat(t.buckets...) }

@@ -2,68 +2,65 @@ package assignor
 
 import "kvorum/internal/kafka"
 
-// Uniform gives the members equally many partitions, and moves few of them
-// (UniformAssignor).
+// Uniform balances partitions evenly among the members and moves as few as possible (UniformAssignor).
 func Uniform(g *Group) [][]Topic {
 	if len(g.Members) == 0 {
 		return nil
 	}
 	if g.Alike {
-		return alike(g)
+		return assignHomogeneous(g)
 	}
-	return mixed(g)
+	return assignHeterogeneous(g)
 }
 
-// place is the room that a member has for more partitions.
-type place struct{ member, room int }
+// openSlots records how many more partitions a member can take.
+type openSlots struct{ member, capacity int }
 
-// alike assigns where all members subscribe to the same topics: the numbers of their
-// partitions differ by one at most, and everybody keeps what that allows
-// (UniformHomogeneousAssignmentBuilder).
-func alike(g *Group) [][]Topic {
+// assignHomogeneous assigns partitions when all members subscribe to the same topics. Partition counts differ by at most one, and members keep as many previous
+// partitions as that allows (UniformHomogeneousAssignmentBuilder).
+func assignHomogeneous(g *Group) [][]Topic {
 	topics := map[kafka.TopicID]struct{}{}
 	for _, id := range g.Members[0].Topics {
 		topics[id] = struct{}{}
 	}
 	free, total := unassigned(g)
-	quota, more := total/len(g.Members), total%len(g.Members) // so many members get one more
+	quota, more := total/len(g.Members), total%len(g.Members) // more is the number of members that get one extra partition
 	assigned := make([][]partition, len(g.Members))
-	var places []place
+	var slots []openSlots
 	for i := range g.Members {
-		room, extra := quota, more > 0
+		capacity, extra := quota, more > 0
 		if extra {
-			room++
+			capacity++
 		}
-		kept, given := keep(g.Members[i].Target, topics, room)
+		kept, given := keep(g.Members[i].Target, topics, capacity)
 		assigned[i], free = kept, append(free, given...)
-		room -= len(kept)
-		if room > 0 && extra && len(g.Members)-i > more {
-			room, extra = room-1, false // there are others who may have one more already
+		capacity -= len(kept)
+		if capacity > 0 && extra && len(g.Members)-i > more {
+			capacity, extra = capacity-1, false // a later member may already have an extra partition
 		}
-		if room > 0 {
-			places = append(places, place{i, room})
+		if capacity > 0 {
+			slots = append(slots, openSlots{i, capacity})
 		}
 		if extra {
 			more--
 		}
 	}
-	for _, p := range places {
-		n := min(p.room, len(free))
+	for _, p := range slots {
+		n := min(p.capacity, len(free))
 		assigned[p.member], free = append(assigned[p.member], free[:n]...), free[n:]
 	}
-	return grouped(assigned)
+	return groupByTopic(assigned)
 }
 
-// keep divides what a member has, as far as it subscribes to it, into what it keeps, so
-// much as there is room for, and what it gives to others.
-func keep(target []Topic, topics map[kafka.TopicID]struct{}, room int) (kept, given []partition) {
-	kept = make([]partition, 0, room)
+// keep splits a member's previous partitions of subscribed topics into those that it keeps, up to capacity, and those that it gives up.
+func keep(target []Topic, topics map[kafka.TopicID]struct{}, capacity int) (kept, given []partition) {
+	kept = make([]partition, 0, capacity)
 	for _, t := range target {
 		if _, ok := topics[t.ID]; !ok {
 			continue
 		}
 		for _, n := range t.Partitions {
-			if len(kept) < room {
+			if len(kept) < capacity {
 				kept = append(kept, partition{t.ID, n})
 			} else {
 				given = append(given, partition{t.ID, n})
@@ -73,7 +70,7 @@ func keep(target []Topic, topics map[kafka.TopicID]struct{}, room int) (kept, gi
 	return kept, given
 }
 
-// unassigned are the partitions that no member has yet, and how many there are in all.
+// unassigned returns the partitions that have no owner, and the total number of partitions.
 func unassigned(g *Group) (free []partition, total int) {
 	has := make(map[kafka.TopicID][]bool, len(g.Members[0].Topics)) // by partition
 	for _, id := range g.Members[0].Topics {
@@ -83,13 +80,13 @@ func unassigned(g *Group) (free []partition, total int) {
 		for _, t := range g.Members[i].Target {
 			taken := has[t.ID]
 			for _, n := range t.Partitions {
-				if n >= 0 && int(n) < len(taken) { // another broker may have known of more
+				if n >= 0 && int(n) < len(taken) { // a previous coordinator may have seen more partitions
 					taken[n] = true
 				}
 			}
 		}
 	}
-	for _, id := range walk(g.Members[0].Topics, hashOf) {
+	for _, id := range javaOrder(g.Members[0].Topics, hashOf) {
 		for n, taken := range has[id] {
 			if !taken {
 				free = append(free, partition{id, int32(n)})

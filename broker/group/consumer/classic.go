@@ -10,16 +10,14 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Type is the type of the classic protocol that consumers speak
-// (ConsumerProtocol.PROTOCOL_TYPE).
+// Type is the protocol type that consumers use in the classic protocol (ConsumerProtocol.PROTOCOL_TYPE).
 const Type = "consumer"
 
-// join is a JoinGroup of a classic member: a heartbeat that says what it subscribes to and
-// what it has. It is answered at once; the assignment comes with the SyncGroup
-// (GroupMetadataManager.classicGroupJoinToConsumerGroup). broker/group has checked the
-// session timeout.
+// join handles a classic member's JoinGroup, which acts as a heartbeat that carries the subscription and the owned partitions. It responds
+// immediately, and the member fetches its assignment with SyncGroup (GroupMetadataManager.classicGroupJoinToConsumerGroup). Package broker/group has
+// already validated the session timeout.
 func (g *Group) join(t *kind.Turn, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
-	old, next, owned, code := g.joins(t, q)
+	old, next, owned, code := g.validateJoin(t, q)
 	if code != errors.None {
 		a := kmsg.NewPtrJoinGroupResponse()
 		if a.ErrorCode = int16(code); code == errors.MemberIDRequired {
@@ -28,7 +26,7 @@ func (g *Group) join(t *kind.Turn, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResp
 		return a
 	}
 	before, static := old, g.staticMember(q.InstanceID)
-	// The last member of the new protocol may be the one whose place is taken.
+	// The static member being replaced may be the last member that uses the consumer protocol.
 	downgrade := static != nil && static.Classic == nil && g.classic == g.members.Len()-1 &&
 		rules(t).Downgrade && g.members.Len() <= rules(t).ClassicMaxSize
 	if static != nil && q.MemberID == "" {
@@ -49,11 +47,10 @@ func (g *Group) join(t *kind.Turn, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResp
 	g.rejoining.Delete(m.ID)
 	t.StopTimer(JoinTimer, m.ID)
 	if downgrade {
-		// Who still waits for partitions would not hear of them (Apache's coordinators leave
-		// them unread).
+		// Without a rebalance, members that are still waiting for partitions would never receive them. Apache Kafka leaves such partitions unconsumed.
 		t.Next = &Classical{Group: g, Rebalance: g.Phase() != Settled}
 	} else {
-		g.session(t, m)
+		g.resetSession(t, m)
 		t.SetTimer(SyncTimer, m.ID, m.RebalanceTimeoutMs)
 	}
 	protocolType := Type
@@ -62,9 +59,9 @@ func (g *Group) join(t *kind.Turn, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResp
 	return a
 }
 
-// joins checks a JoinGroup: old is the member that it comes from, or whose place it takes,
-// next what that is to be, owned what it has.
-func (g *Group) joins(t *kind.Turn, q *kmsg.JoinGroupRequest) (old, next *Member, owned []kmsg.ConsumerGroupHeartbeatRequestTopic, code errors.Code) {
+// validateJoin validates a JoinGroup. old is the member that sent it or that it replaces, next is the updated member, and owned lists the member's owned
+// partitions.
+func (g *Group) validateJoin(t *kind.Turn, q *kmsg.JoinGroupRequest) (old, next *Member, owned []kmsg.ConsumerGroupHeartbeatRequestTopic, code errors.Code) {
 	id := memberID(t, q.MemberID)
 	old = newMember(id)
 	static := g.staticMember(q.InstanceID)
@@ -73,10 +70,10 @@ func (g *Group) joins(t *kind.Turn, q *kmsg.JoinGroupRequest) (old, next *Member
 		return nil, nil, nil, errors.InconsistentGroupProtocol
 	case g.members.Len() >= rules(t).MaxSize && g.member(id) == nil && static == nil:
 		return nil, nil, nil, errors.GroupMaxSizeReached
-	case q.ProtocolType != Type || !g.knows(q.Protocols):
+	case q.ProtocolType != Type || !g.supportsProtocols(q.Protocols):
 		return nil, nil, nil, errors.InconsistentGroupProtocol
 	case q.MemberID == "" && q.InstanceID == nil && q.Version >= 4:
-		return nil, old, nil, errors.MemberIDRequired // KIP-394: it comes again with it
+		return nil, old, nil, errors.MemberIDRequired // KIP-394: the member rejoins with this ID
 	case static != nil && q.MemberID != "" && static.ID != id:
 		return nil, nil, nil, errors.FencedInstanceID
 	case static != nil:
@@ -86,40 +83,40 @@ func (g *Group) joins(t *kind.Turn, q *kmsg.JoinGroupRequest) (old, next *Member
 	case g.member(id) != nil:
 		old = g.member(id)
 	}
-	var said kmsg.ConsumerMemberMetadata
-	if said.ReadFrom(q.Protocols[0].Metadata) != nil {
+	var reported kmsg.ConsumerMemberMetadata
+	if reported.ReadFrom(q.Protocols[0].Metadata) != nil {
 		return nil, nil, nil, errors.InconsistentGroupProtocol
 	}
-	next = joined(t, old, q, &said)
+	next = memberFromJoin(t, old, q, &reported)
 	next.ID = id
-	if err := g.admits(old, next); err != nil {
+	if err := g.checkLimits(old, next); err != nil {
 		return nil, nil, nil, errors.CodeOf(err)
 	}
-	return old, next, ownedBy(t.Topics, &said), errors.None
+	return old, next, ownedBy(t.Topics, &reported), errors.None
 }
 
-// knows reports whether one of the protocols is known to all classic members.
-func (g *Group) knows(protocols []kmsg.JoinGroupRequestProtocol) bool {
+// supportsProtocols reports whether all classic members support at least one of the protocols in common.
+func (g *Group) supportsProtocols(protocols []kmsg.JoinGroupRequestProtocol) bool {
 	return slices.ContainsFunc(protocols, func(p kmsg.JoinGroupRequestProtocol) bool {
 		n, _ := g.known.Get(p.Name)
 		return n == g.classic
 	})
 }
 
-// joined is the member as its JoinGroup describes it.
-func joined(t *kind.Turn, old *Member, q *kmsg.JoinGroupRequest, said *kmsg.ConsumerMemberMetadata) *Member {
+// memberFromJoin returns a copy of old that is updated from a JoinGroup.
+func memberFromJoin(t *kind.Turn, old *Member, q *kmsg.JoinGroupRequest, reported *kmsg.ConsumerMemberMetadata) *Member {
 	m, none := *old, ""
 	if q.InstanceID != nil {
 		m.Instance = q.InstanceID
 	}
-	if kind.Text(said.Rack) != "" {
-		m.Rack = said.Rack
+	if kind.Text(reported.Rack) != "" {
+		m.Rack = reported.Rack
 	}
 	m.RebalanceTimeoutMs = q.RebalanceTimeoutMillis
 	if q.Version < 1 {
 		m.RebalanceTimeoutMs = q.SessionTimeoutMillis
 	}
-	m.Topics, m.Expression, m.ClientID, m.ClientHost = names(said.Topics), &none, t.Client.ID, t.Client.Host
+	m.Topics, m.Expression, m.ClientID, m.ClientHost = names(reported.Topics), &none, t.Client.ID, t.Client.Host
 	m.Classic = &Classic{SessionTimeoutMs: q.SessionTimeoutMillis}
 	for _, p := range q.Protocols {
 		m.Classic.Protocols = append(m.Classic.Protocols, Protocol{p.Name, slices.Clone(p.Metadata)})
@@ -127,10 +124,10 @@ func joined(t *kind.Turn, old *Member, q *kmsg.JoinGroupRequest, said *kmsg.Cons
 	return &m
 }
 
-// ownedBy is what a classic member says it has.
-func ownedBy(topics *kind.Topics, said *kmsg.ConsumerMemberMetadata) []kmsg.ConsumerGroupHeartbeatRequestTopic {
+// ownedBy returns the partitions that a classic member reports as owned.
+func ownedBy(topics *kind.Topics, reported *kmsg.ConsumerMemberMetadata) []kmsg.ConsumerGroupHeartbeatRequestTopic {
 	owned := []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	for _, p := range said.OwnedPartitions {
+	for _, p := range reported.OwnedPartitions {
 		if topic := topics.Named(p.Topic); topic != nil {
 			owned = append(owned, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: topic.ID, Partitions: p.Partitions})
 		}
@@ -138,7 +135,7 @@ func ownedBy(topics *kind.Topics, said *kmsg.ConsumerMemberMetadata) []kmsg.Cons
 	return owned
 }
 
-// classicMember is the classic member that sends a request in its generation.
+// classicMember returns the classic member that sent a request, after validating its instance ID and generation.
 func (g *Group) classicMember(id string, instance *string, generation int32) (*Member, errors.Code) {
 	m := g.member(id)
 	if instance != nil {
@@ -155,7 +152,7 @@ func (g *Group) classicMember(id string, instance *string, generation int32) (*M
 	return m, errors.None
 }
 
-// sync gives a classic member what it has been assigned by its last JoinGroup.
+// sync returns the assignment that a classic member received in its last JoinGroup.
 func (g *Group) sync(t *kind.Turn, q *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
 	a := kmsg.NewPtrSyncGroupResponse()
 	m, code := g.classicMember(q.MemberID, q.InstanceID, q.Generation)
@@ -172,27 +169,27 @@ func (g *Group) sync(t *kind.Turn, q *kmsg.SyncGroupRequest) *kmsg.SyncGroupResp
 		return a
 	}
 	t.StopTimer(SyncTimer, m.ID)
-	g.session(t, m)
+	g.resetSession(t, m)
 	a.ProtocolType, a.Protocol = q.ProtocolType, q.Protocol
 	a.MemberAssignment = m.Classic.assignment(t.Topics, m.partitions())
 	return a
 }
 
-// rejoin watches that a classic member joins again, as it is told.
+// rejoin starts the timer within which a classic member must rejoin, unless it is already running.
 func (g *Group) rejoin(t *kind.Turn, m *Member) {
-	if _, told := g.rejoining.Set(m.ID, struct{}{}); !told {
+	if _, running := g.rejoining.Set(m.ID, struct{}{}); !running {
 		t.SetTimer(JoinTimer, m.ID, m.RebalanceTimeoutMs)
 	}
 }
 
-// beat is a Heartbeat of a classic member. It has to join again when there is a newer
-// target, when it is to give something up, and when it can get what it waits for.
-func (g *Group) beat(t *kind.Turn, q *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
+// classicHeartbeat handles a classic member's Heartbeat. The member must rejoin if there is a newer target assignment, if it must revoke partitions, or if the
+// partitions that it is waiting for have been released.
+func (g *Group) classicHeartbeat(t *kind.Turn, q *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
 	a := kmsg.NewPtrHeartbeatResponse()
 	m, code := g.classicMember(q.MemberID, q.InstanceID, q.Generation)
 	if code == errors.None {
-		g.session(t, m)
-		if m.Epoch < g.target.Epoch || m.State == Unrevoked || m.State == Unreleased && !g.awaits(m) {
+		g.resetSession(t, m)
+		if m.Epoch < g.target.Epoch || m.State == Unrevoked || m.State == Unreleased && !g.awaitsRelease(m) {
 			g.rejoin(t, m)
 			code = errors.RebalanceInProgress
 		}
@@ -201,20 +198,20 @@ func (g *Group) beat(t *kind.Turn, q *kmsg.HeartbeatRequest) *kmsg.HeartbeatResp
 	return a
 }
 
-// awaits reports whether others still have what the member is to get.
-func (g *Group) awaits(m *Member) bool {
+// awaitsRelease reports whether other members still own any of the partitions in the member's target.
+func (g *Group) awaitsRelease(m *Member) bool {
 	target, _ := g.target.Of.Get(m.ID)
 	for _, t := range target {
 		held := heldOf(m.Assigned, t.ID)
-		if slices.ContainsFunc(t.Partitions, func(n int32) bool { return !has(held.Partitions, n) && g.taken(t.ID, n) }) {
+		if slices.ContainsFunc(t.Partitions, func(n int32) bool { return !has(held.Partitions, n) && g.isOwned(t.ID, n) }) {
 			return true
 		}
 	}
 	return false
 }
 
-// leaveClassic removes members, of either protocol: an admin names them by their instance
-// ids. Before v3 a member names itself.
+// leaveClassic handles LeaveGroup. It removes members of either protocol, which an admin client identifies by instance ID. Before v3, a member can
+// only remove itself.
 func (g *Group) leaveClassic(t *kind.Turn, q *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
 	a := kmsg.NewPtrLeaveGroupResponse()
 	named := q.Members
@@ -242,6 +239,6 @@ func (g *Group) leaveClassic(t *kind.Turn, q *kmsg.LeaveGroupRequest) *kmsg.Leav
 	if q.Version < 3 {
 		a.ErrorCode, a.Members = a.Members[0].ErrorCode, nil
 	}
-	g.expel(t, past.Left, "", leave...)
+	g.fenceMembers(t, past.Left, "", leave...)
 	return a
 }

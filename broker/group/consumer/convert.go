@@ -11,47 +11,46 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Upgraded makes a member of one of a classic group, in that group's generation:
-// assignment is what its leader has given it, and protocol whose metadata counts. It has
-// its target then (ConsumerGroup.fromClassicGroup).
+// Upgraded converts a classic group member into a consumer group member whose epoch is the given generation. assigned is the assignment from the
+// group leader, and protocol selects the metadata to use. The returned target equals the member's assignment (ConsumerGroup.fromClassicGroup).
 func Upgraded(m *Member, generation int32, protocol string, assigned []byte, topics *kind.Topics) (*Member, []assignor.Topic, error) {
 	i := slices.IndexFunc(m.Classic.Protocols, func(p Protocol) bool { return p.Name == protocol })
-	var said kmsg.ConsumerMemberMetadata
-	if i < 0 || said.ReadFrom(m.Classic.Protocols[i].Metadata) != nil {
+	var reported kmsg.ConsumerMemberMetadata
+	if i < 0 || reported.ReadFrom(m.Classic.Protocols[i].Metadata) != nil {
 		return nil, nil, errors.New(errors.GroupIDNotFound, "the embedded consumer protocol is malformed.")
 	}
-	var has kmsg.ConsumerMemberAssignment
-	if len(assigned) > 0 { // else it has joined and not fetched its assignment yet
-		if has.ReadFrom(assigned) != nil {
+	var decoded kmsg.ConsumerMemberAssignment
+	if len(assigned) > 0 { // otherwise the member has joined but has no assignment yet
+		if decoded.ReadFrom(assigned) != nil {
 			return nil, nil, errors.New(errors.GroupIDNotFound, "the embedded consumer protocol is malformed.")
 		}
-		if len(has.UserData) > 0 {
+		if len(decoded.UserData) > 0 {
 			return nil, nil, errors.New(errors.GroupIDNotFound, "an unsupported custom assignor is in use. Please refer to the documentation or switch to a "+
 				"default assignor before re-attempting the upgrade.")
 		}
 	}
 	none := ""
 	up := *m
-	up.Epoch, up.Previous, up.State, up.Topics, up.Expression = generation, generation, Stable, names(said.Topics), &none
-	if kind.Text(said.Rack) != "" {
-		up.Rack = said.Rack
+	up.Epoch, up.Previous, up.State, up.Topics, up.Expression = generation, generation, Stable, names(reported.Topics), &none
+	if kind.Text(reported.Rack) != "" {
+		up.Rack = reported.Rack
 	}
 	var target []assignor.Topic
-	for _, p := range has.Topics {
+	for _, p := range decoded.Topics {
 		if topic := topics.Named(p.Topic); topic != nil && len(p.Partitions) > 0 {
 			target = append(target, assignor.Topic{ID: topic.ID, Partitions: slices.Compact(slices.Sorted(slices.Values(p.Partitions)))})
 		}
 	}
-	target = merged(target) // some assignors name a topic again for each partition
+	target = merged(target) // some assignors repeat the topic for each partition
 	for _, t := range target {
 		up.Assigned = append(up.Assigned, Held{t.ID, t.Partitions, slices.Repeat([]int32{generation}, len(t.Partitions))})
 	}
 	return &up, target, nil
 }
 
-// Establish writes down a group of members that were a classic one, in its generation. If
-// that one was to rebalance, or its leader has died before it saw new partitions, the first
-// heartbeat begins another epoch: the hash does not fit.
+// Establish writes the records of a consumer group that was converted from a classic group, using the generation as the epoch. If the classic group
+// had a rebalance pending, or its leader died before it saw new partitions, Establish writes a metadata hash that does not match. The first heartbeat
+// then bumps the epoch.
 func (g *Group) Establish(t *kind.Turn, generation int32, rebalance bool, members []*Member, targets [][]assignor.Topic) {
 	write := func(of kind.Type, value func(i int) []byte) {
 		for i, m := range members {
@@ -60,7 +59,7 @@ func (g *Group) Establish(t *kind.Turn, generation int32, rebalance bool, member
 	}
 	write(typeMember, func(i int) []byte { return members[i].metadata() })
 	hash := int64(0)
-	if !rebalance && g.allRead(t.Topics, targets) {
+	if !rebalance && g.allAssigned(t.Topics, targets) {
 		hash = t.Topics.Hash(g.topics.Keys())
 	}
 	t.Write(kind.Key{Type: typeGroup, Group: g.id}, kind.EpochValue(generation, hash))
@@ -68,12 +67,12 @@ func (g *Group) Establish(t *kind.Turn, generation int32, rebalance bool, member
 	t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(generation, 0))
 	write(typeCurrent, func(i int) []byte { return members[i].current() })
 	for _, m := range members {
-		g.session(t, m)
+		g.resetSession(t, m)
 	}
 }
 
-// allRead reports whether targets have as many partitions as there are to read.
-func (g *Group) allRead(topics *kind.Topics, targets [][]assignor.Topic) bool {
+// allAssigned reports whether targets contains as many partitions as the subscribed topics have.
+func (g *Group) allAssigned(topics *kind.Topics, targets [][]assignor.Topic) bool {
 	left := 0
 	for _, name := range g.topics.Keys() {
 		if topic := topics.Named(name); topic != nil {
@@ -86,11 +85,10 @@ func (g *Group) allRead(topics *kind.Topics, targets [][]assignor.Topic) bool {
 	return left == 0
 }
 
-// Epoch is the group's.
+// Epoch returns the group epoch.
 func (c *Classical) Epoch() int32 { return c.epoch }
 
-// Each walks the members of a group that becomes a classic one, with what each of them is
-// assigned.
+// Each calls f with each member of a group that is being converted to a classic group, and with a function that encodes the member's assignment.
 func (c *Classical) Each(topics *kind.Topics, f func(m *Member, assignment func(protocol string) []byte)) {
 	c.members.Scan(func(id string, m *Member) bool {
 		target, _ := c.target.Of.Get(id)
@@ -105,7 +103,7 @@ func (c *Classical) Each(topics *kind.Topics, f func(m *Member, assignment func(
 	})
 }
 
-// partitions are those that the member has.
+// partitions returns the member's assigned partitions.
 func (m *Member) partitions() []assignor.Topic {
 	topics := make([]assignor.Topic, 0, len(m.Assigned))
 	for _, h := range m.Assigned {
@@ -114,12 +112,11 @@ func (m *Member) partitions() []assignor.Topic {
 	return topics
 }
 
-// assignment is how partitions are written for a classic member, in the version of what it
-// has said of its first protocol.
+// assignment encodes partitions for a classic member, using the version of the member's first protocol metadata.
 func (c *Classic) assignment(topics *kind.Topics, partitions []assignor.Topic) []byte {
 	a := kmsg.NewConsumerMemberAssignment()
 	if metadata := c.Protocols[0].Metadata; len(metadata) >= 2 {
-		a.Version = max(0, min(int16(binary.BigEndian.Uint16(metadata)), newestAssignment))
+		a.Version = max(0, min(int16(binary.BigEndian.Uint16(metadata)), latestAssignmentVersion))
 	}
 	for _, t := range partitions {
 		if topic := topics.Topic(t.ID); topic != nil {
@@ -129,5 +126,5 @@ func (c *Classic) assignment(topics *kind.Topics, partitions []assignor.Topic) [
 	return a.AppendTo(nil)
 }
 
-// newestAssignment is the newest version of ConsumerProtocolAssignment.
-const newestAssignment = 3
+// latestAssignmentVersion is the latest version of ConsumerProtocolAssignment.
+const latestAssignmentVersion = 3

@@ -10,15 +10,15 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// The phases of a group (ConsumerGroupState).
+// The states of a consumer group (ConsumerGroupState).
 const (
 	Empty       = "Empty"
-	Assigning   = "Assigning"   // there is no target for its epoch yet
-	Reconciling = "Reconciling" // members are on their way to the target
+	Assigning   = "Assigning"   // no target assignment for the group epoch yet
+	Reconciling = "Reconciling" // members are converging on the target assignment
 	Settled     = "Stable"
 )
 
-// Phases are all of them.
+// Phases lists all states.
 var Phases = []string{Empty, Assigning, Reconciling, Settled}
 
 // Phase implements kind.Group.
@@ -44,11 +44,11 @@ func (g *Group) Members() int { return g.members.Len() }
 
 // Subscribed implements kind.Group.
 func (g *Group) Subscribed(topic string) bool {
-	_, reads := g.topics.Get(topic)
-	return reads
+	_, subscribed := g.topics.Get(topic)
+	return subscribed
 }
 
-// Unread implements kind.Group. An expression that is not looked up yet may stand for any topic.
+// Unread implements kind.Group. An unresolved regular expression may match any topic.
 func (g *Group) Unread(topic string) (sinceMs int64, unread bool) {
 	if g.members.Len() == 0 {
 		return g.target.MadeMs, true
@@ -56,7 +56,7 @@ func (g *Group) Unread(topic string) (sinceMs int64, unread bool) {
 	return 0, !g.Subscribed(topic) && g.expressions.Len() <= g.resolved.Len()
 }
 
-// Describe is the group for ConsumerGroupDescribe; assignors are group.consumer.assignors.
+// Describe returns the group's ConsumerGroupDescribe response. assignors is the value of group.consumer.assignors.
 func (g *Group) Describe(topics *kind.Topics, assignors []string) kmsg.ConsumerGroupDescribeResponseGroup {
 	a := kmsg.NewConsumerGroupDescribeResponseGroup()
 	a.Group, a.State, a.Epoch, a.AssignmentEpoch, a.AssignorName = g.id, g.Phase(), g.epoch, g.target.Epoch, g.preferred(assignors)
@@ -67,11 +67,11 @@ func (g *Group) Describe(topics *kind.Topics, assignors []string) kmsg.ConsumerG
 		r.SubscribedTopics, r.SubscribedTopicRegex = slices.Concat([]string{}, m.Topics), m.Expression
 		target, _ := g.target.Of.Get(id)
 		r.TargetAssignment = described(topics, ordered(target))
-		has := m.partitions()
-		for _, h := range m.Revoking { // it has these until it says otherwise
-			has = append(has, assignor.Topic{ID: h.ID, Partitions: h.Partitions})
+		owned := m.partitions()
+		for _, h := range m.Revoking { // the member owns these until it acknowledges the revocation
+			owned = append(owned, assignor.Topic{ID: h.ID, Partitions: h.Partitions})
 		}
-		r.Assignment = described(topics, merged(has))
+		r.Assignment = described(topics, merged(owned))
 		if r.MemberType = 1; m.Classic != nil {
 			r.MemberType = 0
 		}
@@ -81,7 +81,7 @@ func (g *Group) Describe(topics *kind.Topics, assignors []string) kmsg.ConsumerG
 	return a
 }
 
-// merged has each topic once.
+// merged merges the entries that refer to the same topic.
 func merged(topics []assignor.Topic) []assignor.Topic {
 	sorting.Stably(topics, func(a, b assignor.Topic) int { return a.ID.Compare(b.ID) })
 	var out []assignor.Topic
@@ -95,7 +95,7 @@ func merged(topics []assignor.Topic) []assignor.Topic {
 	return out
 }
 
-// described has the names of the topics; one that was deleted has none.
+// described adds topic names to an assignment and omits deleted topics.
 func described(topics *kind.Topics, partitions []assignor.Topic) kmsg.Assignment {
 	a := kmsg.NewAssignment()
 	a.TopicPartitions = []kmsg.AssignmentTopicPartition{}

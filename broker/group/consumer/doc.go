@@ -1,16 +1,12 @@
-// Package consumer is a group of consumers of Kafka's new protocol (KIP-848) as a pure
-// core: what broker/group has for a group is a Group of this package.
+// Package consumer implements consumer groups (KIP-848) as a pure core. Package broker/group holds one Group of this package for each consumer group.
 //
-// Three epochs say where a group is. Its own rises when something changes that matters for
-// who reads what: who is in it, what they subscribe to, the topics. The target assignment
-// is made for an epoch, by an assignor of the coordinator. Each member walks there at its
-// own pace, by heartbeats: it gives up what is not its own any more, and gets what others
-// have given up; then it has the epoch of the target.
+// Three epochs describe a group's progress. The group epoch is bumped whenever the members, their subscriptions or the subscribed topics change. A
+// server-side assignor then computes the target assignment, whose assignment epoch is that group epoch. Each member reconciles with the target
+// independently, through its heartbeats. It revokes the partitions that are no longer in its target, which advances its member epoch to the
+// assignment epoch, and it receives its new partitions once their previous owners have released them.
 //
-// Members of the classic protocol may be in the group, too, while its clients are moved
-// from one to the other: a JoinGroup is a heartbeat to them, and a SyncGroup fetches what
-// they have. broker/group turns a group into one of the other kind, by New and Classic.
+// A group may also have classic protocol members while its clients migrate between the protocols. For those members, JoinGroup acts as a heartbeat
+// and SyncGroup fetches the assignment. Package broker/group converts between the two group types with Establish and Classical.
 //
-// The behaviour is that of ConsumerGroup, CurrentAssignmentBuilder and the consumer part
-// of GroupMetadataManager in Apache Kafka 4.3.
+// The behavior matches ConsumerGroup, CurrentAssignmentBuilder and the consumer group part of GroupMetadataManager in Apache Kafka 4.3.
 package consumer

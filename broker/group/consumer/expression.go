@@ -14,25 +14,24 @@ import (
 )
 
 const (
-	// maxExpression and maxSteps bound one regular expression, by its bytes and by what it
-	// may cost for each character of a topic's name. A list of a thousand names is within
-	// them.
+	// maxExpression limits the length of a regular expression in bytes, and maxSteps limits its matching cost per character of a topic name. An
+	// alternation of 1,000 topic names is within both limits.
 	maxExpression = 32 << 10
 	maxSteps      = 32 << 10
-	// maxExpressions bounds those of a group. Its members nearly always have the same.
+	// maxExpressions limits the number of distinct expressions in a group. Members nearly always share one expression.
 	maxExpressions = 100
-	// maxBytes bounds what the members of a group say of themselves, as it does for classic
-	// groups: a thousand members that name a thousand topics take a tenth of it.
+	// maxBytes limits the total size of the members' metadata, as in classic groups. 1,000 members that each subscribe to 1,000 topics use a tenth of
+	// the limit.
 	maxBytes = 256 << 20
 
-	// Expressions are looked up when topics were made, at most so often, and give up after
-	// so long (GroupMetadataManager.REGEX_BATCH_REFRESH_MIN_INTERVAL_MS).
-	leastRefreshMs = 10_000
-	lookUpMs       = 120_000
+	// minRefreshMs is the minimum interval between expression lookups after topics are created
+	// (GroupMetadataManager.REGEX_BATCH_REFRESH_MIN_INTERVAL_MS). lookUpMs is the timeout of a lookup.
+	minRefreshMs = 10_000
+	lookUpMs     = 120_000
 )
 
-// admits checks what a member wants to be from now on.
-func (g *Group) admits(old, next *Member) error {
+// checkLimits checks a member's new metadata against the group's limits.
+func (g *Group) checkLimits(old, next *Member) error {
 	if g.bytes-old.size()+next.size() > maxBytes && next.size() > old.size() {
 		return errors.New(errors.GroupMaxSizeReached, "The subscriptions of the group's members take more than %d bytes.", maxBytes)
 	}
@@ -46,7 +45,7 @@ func (g *Group) admits(old, next *Member) error {
 	return CheckExpression(e)
 }
 
-// CheckExpression refuses what is no regular expression, or one that would cost too much.
+// CheckExpression rejects a regular expression that is invalid or too expensive.
 func CheckExpression(e string) error {
 	if why := Wrong(e); why != "" {
 		return errors.New(errors.InvalidRegularExpression, "SubscribedTopicRegex `%.200s` is not a valid regular expression: %s.", e, why)
@@ -54,16 +53,16 @@ func CheckExpression(e string) error {
 	return nil
 }
 
-// Wrong says why nobody can subscribe by a regular expression; "": one can.
+// Wrong returns the reason why a regular expression cannot be used in a subscription, or "" if it is valid.
 func Wrong(e string) string {
 	if len(e) > maxExpression {
 		return "it is too long"
 	}
 	parsed, err := syntax.Parse(e, syntax.Perl)
-	wrong := new(syntax.Error)
+	syntaxErr := new(syntax.Error)
 	switch {
-	case stderrors.As(err, &wrong):
-		return wrong.Code.String() // Apache's words, which do not repeat the expression
+	case stderrors.As(err, &syntaxErr):
+		return syntaxErr.Code.String() // Apache Kafka's wording, which does not repeat the expression
 	case err != nil:
 		return err.Error()
 	case steps(parsed) > maxSteps:
@@ -72,8 +71,7 @@ func Wrong(e string) string {
 	return ""
 }
 
-// steps is about how large the program is that an expression becomes, or more than is
-// allowed.
+// steps estimates the size of an expression's compiled program. It may stop early once the estimate exceeds maxSteps.
 func steps(e *syntax.Regexp) int {
 	n := 1 + len(e.Rune)
 	for _, part := range e.Sub {
@@ -87,29 +85,28 @@ func steps(e *syntax.Regexp) int {
 	return n
 }
 
-// LookUp is a task for the shell: to find the topics that regular expressions stand for,
-// of those that the client may describe, and to tell the group by a Found.
+// LookUp is a task that asks the shell to resolve regular expressions against the topics that the client is authorized to describe. The shell reports
+// the result with a Found event.
 type LookUp struct {
 	Group       string
 	Client      kind.Client
 	Expressions []string
 }
 
-// Found is what regular expressions stand for, by the metadata of an offset.
+// Found holds the topics that each regular expression matches at a metadata offset.
 type Found struct {
-	Topics map[string][]string // ascending
+	Topics map[string][]string // sorted topic names by expression
 	Offset kafka.Offset
 	AtMs   int64
 }
 
-// Match finds the topics that regular expressions stand for: they match the whole name. It
-// may take long; stop is asked now and then, and ends it without a result.
-func Match(look LookUp, topics *kind.Topics, stop func() bool) map[string][]string {
+// Match returns the topics whose whole name matches each regular expression. It can be slow, so it polls stop and returns nil if stop returns true.
+func Match(lookup LookUp, topics *kind.Topics, stop func() bool) map[string][]string {
 	found := map[string][]string{}
 	compiled := map[string]*regexp.Regexp{}
-	for _, e := range look.Expressions {
+	for _, e := range lookup.Expressions {
 		found[e] = nil
-		if c, err := regexp.Compile(`\A(?:` + e + `)\z`); err == nil { // it was checked, but perhaps by another make
+		if c, err := regexp.Compile(`\A(?:` + e + `)\z`); err == nil { // validated earlier, but possibly by Apache Kafka
 			compiled[e] = c
 		}
 	}
@@ -117,13 +114,13 @@ func Match(look LookUp, topics *kind.Topics, stop func() bool) map[string][]stri
 		if stop() {
 			return nil
 		}
-		allowed, asked := look.Client.Describes == nil, look.Client.Describes == nil
+		allowed, checked := lookup.Client.Describes == nil, lookup.Client.Describes == nil
 		for e, c := range compiled {
 			if !c.MatchString(name) {
 				continue
 			}
-			if !asked {
-				allowed, asked = look.Client.Describes(name), true
+			if !checked {
+				allowed, checked = lookup.Client.Describes(name), true
 			}
 			if allowed {
 				found[e] = append(found[e], name)
@@ -133,18 +130,18 @@ func Match(look LookUp, topics *kind.Topics, stop func() bool) map[string][]stri
 	return found
 }
 
-// lookUp has regular expressions looked up that are new, or when there are new topics, and
-// now and then (GroupMetadataManager.maybeUpdateRegularExpressions).
+// lookUp requests a lookup if there are new expressions or new topics, or if the refresh interval has elapsed
+// (GroupMetadataManager.maybeUpdateRegularExpressions).
 func (g *Group) lookUp(t *kind.Turn) {
 	if g.expressions.Len() == 0 || t.NowMs < g.resolving {
 		return
 	}
-	var last Resolved // when it was done last; all are looked up together
+	var last Resolved // all expressions are resolved together, so any entry has the last lookup time
 	g.resolved.Scan(func(_ string, e *Resolved) bool {
 		last = *e
 		return false
 	})
-	if g.resolved.Len() > 0 && t.Age(last.AtMs) <= leastRefreshMs {
+	if g.resolved.Len() > 0 && t.Age(last.AtMs) <= minRefreshMs {
 		return
 	}
 	if g.resolved.Len() == g.expressions.Len() && !t.Topics.MadeSince(kafka.Offset(last.Offset)) &&
@@ -155,26 +152,26 @@ func (g *Group) lookUp(t *kind.Turn) {
 	t.Do(LookUp{Group: g.id, Client: t.Client, Expressions: g.expressions.Keys()})
 }
 
-// Hear implements kind.Group: regular expressions have been looked up.
+// Hear implements kind.Group. It applies the result of an expression lookup.
 func (g *Group) Hear(t *kind.Turn, e any) {
 	found, ok := e.(Found)
 	if !ok {
 		return
 	}
 	g.resolving = 0
-	raise := false
+	bump := false
 	for _, expression := range g.expressions.Keys() {
-		topics, looked := found.Topics[expression]
-		if !looked {
+		topics, included := found.Topics[expression]
+		if !included {
 			continue
 		}
 		old, _ := g.resolved.Get(expression)
 		if old == nil && len(topics) > 0 || old != nil && !slices.Equal(old.Topics, topics) {
 			t.Because(past.Cause{Why: past.Topics, Detail: fmt.Sprintf("%.100s stands for %d topics now", expression, len(topics))})
-			raise = true
+			bump = true
 		}
 		now := Resolved{Topics: topics, Offset: int64(found.Offset), AtMs: found.AtMs}
 		t.Write(kind.Key{Type: typeExpression, Group: g.id, Part: expression}, now.value())
 	}
-	g.refresh(t, raise)
+	g.refresh(t, bump)
 }

@@ -8,68 +8,68 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Group is a group of consumers.
+// Group is a consumer group.
 type Group struct {
 	id string
 
 	epoch int32
-	hash  int64 // of the topics that are subscribed to, when the epoch was last raised
+	hash  int64 // metadata hash of the subscribed topics at the last epoch bump
 
 	target  kind.Target[[]assignor.Topic]
 	members kind.Tree[*Member]
-	static  kind.Tree[string] // instance id → member id
-	owners  kind.Tree[string] // ownerKey → the member that has the partition, or is to give it up
+	static  kind.Tree[string] // instance ID → member ID
+	owners  kind.Tree[string] // ownerKey → member that owns the partition or is revoking it
 
-	topics      kind.Tree[readers]
-	expressions kind.Tree[int] // regular expression → members that subscribe to it
+	topics      kind.Tree[subscriberCounts]
+	expressions kind.Tree[int] // regular expression → number of subscribers
 	resolved    kind.Tree[*Resolved]
 
-	// contested says that two members were on record with one partition at a time: what each has is
-	// counted anew then whenever it changes.
+	// contested is set once the records have shown two owners for one partition at the same time. From then on, a member's ownership is fully recomputed
+	// on every change.
 	contested bool
 
-	bytes   int            // of what the members have said of themselves
-	moving  int            // members that are not Stable
-	classic int            // members of the classic protocol
-	known   kind.Tree[int] // assignor of theirs → members that know it
+	bytes        int            // total size of the members' metadata
+	unreconciled int            // number of members that are not Stable
+	classic      int            // number of classic protocol members
+	known        kind.Tree[int] // classic protocol name → number of members that support it
 
-	// What is on record beside the members and their target.
+	// Whether the group epoch record and the partition metadata record exist.
 	hasEpoch, hasTopics bool
 
-	// checked is the metadata with which the hash was last compared, at checkedMs.
+	// checked is the metadata offset at which the hash was last verified, and checkedMs is the time of that check.
 	checked   kafka.Offset
 	checkedMs int64
-	// resolving says until when the shell is thought to look regular expressions up.
+	// resolving is the deadline of the shell's pending expression lookup.
 	resolving int64
-	// rejoining are classic members that were told to join, and have a JoinTimer.
+	// rejoining holds the classic members that were told to rejoin and have a JoinTimer.
 	rejoining kind.Tree[struct{}]
 }
 
 var _ kind.Group = (*Group)(nil)
 
-// readers count who subscribes to a topic.
-type readers struct{ byName, byExpression int }
+// subscriberCounts counts the subscriptions to a topic.
+type subscriberCounts struct{ byName, byExpression int }
 
-// New makes a group without members, of which nothing is on record.
+// New returns an empty group that has no records yet.
 func New(id string) kind.Group { return newGroup(id) }
 
 func newGroup(id string) *Group {
 	return &Group{
 		id: id, epoch: 1, checked: kafka.NoOffset, target: kind.NewTarget[[]assignor.Topic](),
 		members: kind.NewTree[*Member](), static: kind.NewTree[string](), owners: kind.NewTree[string](),
-		topics: kind.NewTree[readers](), expressions: kind.NewTree[int](), resolved: kind.NewTree[*Resolved](),
+		topics: kind.NewTree[subscriberCounts](), expressions: kind.NewTree[int](), resolved: kind.NewTree[*Resolved](),
 		known: kind.NewTree[int](), rejoining: kind.NewTree[struct{}](),
 	}
 }
 
 // Copy implements kind.Group.
 func (g *Group) Copy() kind.Group {
-	c := &struct { // one allocation: a heartbeat in a batch of its own takes a copy
+	c := &struct { // a single allocation, because even a batch with one heartbeat copies the group
 		Group
 		target             kind.SortedTree[[]assignor.Topic]
 		members            kind.SortedTree[*Member]
 		static, owners     kind.SortedTree[string]
-		topics             kind.SortedTree[readers]
+		topics             kind.SortedTree[subscriberCounts]
 		expressions, known kind.SortedTree[int]
 		resolved           kind.SortedTree[*Resolved]
 		rejoining          kind.SortedTree[struct{}]
@@ -85,7 +85,7 @@ func (g *Group) Copy() kind.Group {
 // Fold implements kind.Group.
 func (g *Group) Fold(k kind.Key, value []byte) error {
 	if value == nil {
-		g.forget(k)
+		g.foldTombstone(k)
 		return nil
 	}
 	switch k.Type {
@@ -126,7 +126,7 @@ func (g *Group) foldMember(k kind.Key, value []byte) error {
 		if err := m.readCurrent(value); err != nil {
 			return err
 		}
-		g.move(old, m)
+		g.updateAssignment(old, m)
 		return nil
 	}
 	if err := m.readMetadata(value); err != nil {
@@ -136,11 +136,11 @@ func (g *Group) foldMember(k kind.Key, value []byte) error {
 	return nil
 }
 
-// forget folds a tombstone.
-func (g *Group) forget(k kind.Key) {
+// foldTombstone folds a tombstone.
+func (g *Group) foldTombstone(k kind.Key) {
 	switch k.Type {
 	case typeGroup:
-		*g = *newGroup(g.id) // it comes last
+		*g = *newGroup(g.id) // this tombstone is written last
 	case typeTopics:
 		g.hasTopics = false
 	case typeMember:
@@ -153,7 +153,7 @@ func (g *Group) forget(k kind.Key) {
 		if old := g.member(k.Part); old != nil {
 			m := *old
 			m.Epoch, m.Previous, m.Assigned, m.Revoking = leaving, leaving, nil, nil
-			g.move(old, &m)
+			g.updateAssignment(old, &m)
 		}
 	case typeExpression:
 		g.resolve(k.Part, nil)
@@ -179,7 +179,7 @@ func (g *Group) member(id string) *Member {
 	return m
 }
 
-// staticMember is who has the instance id; nil: nobody.
+// staticMember returns the member with the given instance ID, or nil.
 func (g *Group) staticMember(instance *string) *Member {
 	if instance == nil {
 		return nil
@@ -200,24 +200,24 @@ func (g *Group) put(m *Member) {
 	g.count(m, 1)
 }
 
-// move replaces a member by one that has said the same of itself, but has other partitions or is in
-// another epoch. Members do so all the time, and keep most of what they have.
-func (g *Group) move(old, m *Member) {
+// updateAssignment replaces a member with a version that has the same metadata but a different assignment or epoch. This is frequent and usually changes few
+// partitions, so move updates only the difference.
+func (g *Group) updateAssignment(old, m *Member) {
 	if old == nil || g.contested {
 		g.put(m)
 		return
 	}
 	g.members.Set(m.ID, m)
 	if m.State != Stable {
-		g.moving++
+		g.unreconciled++
 	}
 	if old.State != Stable {
-		g.moving--
+		g.unreconciled--
 	}
-	g.own(m, without(old.Assigned, m), false)
-	g.own(m, without(old.Revoking, m), false)
-	g.own(m, without(m.Assigned, old), true)
-	g.own(m, without(m.Revoking, old), true)
+	g.setOwnership(m, without(old.Assigned, m), false)
+	g.setOwnership(m, without(old.Revoking, m), false)
+	g.setOwnership(m, without(m.Assigned, old), true)
+	g.setOwnership(m, without(m.Revoking, old), true)
 }
 
 func (g *Group) remove(id string) {
@@ -227,14 +227,14 @@ func (g *Group) remove(id string) {
 	g.rejoining.Delete(id)
 }
 
-// count adds what a member stands for to the group, or takes it out.
+// count adds a member to the group's indexes and counters (by = 1) or removes it (by = -1).
 func (g *Group) count(m *Member, by int) {
 	g.bytes += by * m.size()
 	if m.State != Stable {
-		g.moving += by
+		g.unreconciled += by
 	}
 	for _, topic := range m.Topics {
-		g.read(topic, by, 0)
+		g.countSubscribers(topic, by, 0)
 	}
 	if e := m.expression(); e != "" {
 		kind.Count(g.expressions, e, by)
@@ -246,12 +246,12 @@ func (g *Group) count(m *Member, by int) {
 			kind.Count(g.known, p.Name, by)
 		}
 	}
-	g.own(m, m.Assigned, by > 0)
-	g.own(m, m.Revoking, by > 0)
+	g.setOwnership(m, m.Assigned, by > 0)
+	g.setOwnership(m, m.Revoking, by > 0)
 }
 
-// own notes that a member has partitions, or has them no more.
-func (g *Group) own(m *Member, list []Held, has bool) {
+// setOwnership adds a member's partitions to the ownership index or removes them.
+func (g *Group) setOwnership(m *Member, list []Held, has bool) {
 	for _, h := range list {
 		for _, n := range h.Partitions {
 			key := ownerKey(h.ID, n)
@@ -270,14 +270,14 @@ func ownerKey(id kafka.TopicID, partition int32) string {
 	return string(binary.BigEndian.AppendUint32(append(b, id[:]...), uint32(partition)))
 }
 
-// taken reports whether a member has the partition.
-func (g *Group) taken(id kafka.TopicID, partition int32) bool {
+// isOwned reports whether any member owns the partition.
+func (g *Group) isOwned(id kafka.TopicID, partition int32) bool {
 	_, ok := g.owners.Get(ownerKey(id, partition))
 	return ok
 }
 
-// read counts who subscribes to a topic.
-func (g *Group) read(topic string, byName, byExpression int) {
+// countSubscribers adjusts the subscription counts of a topic.
+func (g *Group) countSubscribers(topic string, byName, byExpression int) {
 	r, _ := g.topics.Get(topic)
 	r.byName, r.byExpression = r.byName+byName, r.byExpression+byExpression
 	if r.byName <= 0 && r.byExpression <= 0 {
@@ -287,11 +287,11 @@ func (g *Group) read(topic string, byName, byExpression int) {
 	}
 }
 
-// resolve says what a regular expression stands for; nil: that is not known.
+// resolve sets the topics that a regular expression matches. A nil value marks the expression as unresolved.
 func (g *Group) resolve(expression string, to *Resolved) {
 	if old, had := g.resolved.Delete(expression); had {
 		for _, topic := range old.Topics {
-			g.read(topic, 0, -1)
+			g.countSubscribers(topic, 0, -1)
 		}
 	}
 	if to == nil {
@@ -299,25 +299,25 @@ func (g *Group) resolve(expression string, to *Resolved) {
 	}
 	g.resolved.Set(expression, to)
 	for _, topic := range to.Topics {
-		g.read(topic, 0, 1)
+		g.countSubscribers(topic, 0, 1)
 	}
 }
 
-// alike reports whether all members subscribe to the same: all to the same names, or all
-// to one regular expression and nothing else (ConsumerGroup.subscriptionType).
-func (g *Group) alike() bool {
+// homogeneous reports whether the subscriptions are homogeneous. That is the case if all members subscribe to the same topic names, or to the same regular
+// expression and nothing else (ConsumerGroup.subscriptionType).
+func (g *Group) homogeneous() bool {
 	n := g.members.Len()
-	same := func(r readers) bool { return r.byName == n }
+	same := func(r subscriberCounts) bool { return r.byName == n }
 	if _, subscribe, ok := g.expressions.GetAt(0); ok {
 		if subscribe != n {
 			return false
 		}
-		same = func(r readers) bool { return r.byName == 0 && r.byExpression == 1 }
+		same = func(r subscriberCounts) bool { return r.byName == 0 && r.byExpression == 1 }
 	}
-	alike := true
-	g.topics.Scan(func(_ string, r readers) bool {
-		alike = same(r)
-		return alike
+	homogeneous := true
+	g.topics.Scan(func(_ string, r subscriberCounts) bool {
+		homogeneous = same(r)
+		return homogeneous
 	})
-	return alike
+	return homogeneous
 }

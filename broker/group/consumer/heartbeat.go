@@ -11,19 +11,18 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// heartbeat keeps a member in the group, and takes it nearer to its target
-// (GroupMetadataManager.consumerGroupHeartbeat). The shell has checked what can be checked
-// without the group.
+// heartbeat keeps a member alive and reconciles it with its target assignment (GroupMetadataManager.consumerGroupHeartbeat). The shell has already
+// done the validation that needs no group state.
 func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
 	if q.MemberEpoch < 0 {
 		return g.leave(t, q)
 	}
-	old, replaces, err := g.caller(t, q)
+	old, replaces, err := g.heartbeatMember(t, q)
 	if err != nil {
 		return Refused(err)
 	}
 	next := updated(t, old, q)
-	if err := g.admits(old, next); err != nil {
+	if err := g.checkLimits(old, next); err != nil {
 		return Refused(err)
 	}
 	before := old
@@ -33,18 +32,18 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *
 	if replaces || old.Classic != nil {
 		stopTimers(t, old.ID)
 	}
-	changed, raise := g.subscribe(t, before, next)
-	if raise || g.stale(t) {
-		g.refresh(t, raise)
+	changed, bump := g.subscribe(t, before, next)
+	if bump || g.stale(t) {
+		g.refresh(t, bump)
 	}
 	g.assign(t)
 	m := g.reconcile(t, g.member(next.ID), changed, q.Topics)
-	g.session(t, m)
+	g.resetSession(t, m)
 	g.lookUp(t)
 
 	a := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	a.MemberID, a.MemberEpoch = &m.ID, m.Epoch
-	a.HeartbeatIntervalMillis = t.HeartbeatMs("consumer.heartbeat.interval.ms", rules(t).Heartbeat, g.members.Len(), g.waits(m))
+	a.HeartbeatIntervalMillis = t.HeartbeatMs("consumer.heartbeat.interval.ms", rules(t).Heartbeat, g.members.Len(), g.waitingMembers(m))
 	full := q.RebalanceTimeoutMillis != -1 && (q.SubscribedTopicNames != nil || q.SubscribedTopicRegex != nil) && q.Topics != nil
 	if q.MemberEpoch == joining || full || !sameHeld(before.Assigned, m.Assigned) {
 		a.Assignment = assignment(m.Assigned)
@@ -52,7 +51,7 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *
 	return a
 }
 
-// Refused is the answer to a heartbeat that is refused.
+// Refused returns the error response for a rejected heartbeat.
 func Refused(err error) *kmsg.ConsumerGroupHeartbeatResponse {
 	a := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	code, message := errors.From(err)
@@ -68,12 +67,12 @@ func assignment(list []Held) *kmsg.ConsumerGroupHeartbeatResponseAssignment {
 	return a
 }
 
-// caller is the member that sends a heartbeat, or a new one. replaces says that it is one
-// from before: of a static member that has started anew, and takes its place.
-func (g *Group) caller(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) (m *Member, replaces bool, err error) {
+// heartbeatMember returns the member that sent a heartbeat, or a new member. If replaces is set, the result is the previous instance of a restarted static
+// member, which the sender replaces.
+func (g *Group) heartbeatMember(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) (m *Member, replaces bool, err error) {
 	static, m := g.staticMember(q.InstanceID), g.member(q.MemberID)
 	switch {
-	case static == nil && m == nil && g.members.Len() >= rules(t).MaxSize: // before anything else, as in Apache
+	case static == nil && m == nil && g.members.Len() >= rules(t).MaxSize: // checked first, as in Apache Kafka
 		return nil, false, errors.New(errors.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", rules(t).MaxSize)
 	case static != nil, q.InstanceID != nil && q.MemberEpoch != joining:
 		return static, q.MemberEpoch == joining, g.checkStatic(static, q)
@@ -85,25 +84,23 @@ func (g *Group) caller(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) (m *
 	return newMember(memberID(t, q.MemberID)), false, nil
 }
 
-// memberID is how a member is called: as it says, or by us where its version of the
-// protocol leaves that to us.
-func memberID(t *kind.Turn, said string) string {
-	if said != "" {
-		return said
+// memberID returns the ID that the member sent, or generates one if the protocol version leaves that to the coordinator.
+func memberID(t *kind.Turn, requested string) string {
+	if requested != "" {
+		return requested
 	}
 	id := kafka.UUID(t.Random)
-	id[0] &= 0x7f // so that it does not begin with a dash
+	id[0] &= 0x7f // ensures that the ID does not start with a dash
 	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
 	return id.String()
 }
 
-// checkStatic checks that a heartbeat comes from the process that has an instance id, or
-// that the one before has left it to others.
+// checkStatic checks that a heartbeat comes from the owner of the instance ID, or that the previous owner has released the ID.
 func (g *Group) checkStatic(m *Member, q *kmsg.ConsumerGroupHeartbeatRequest) error {
 	switch {
 	case m == nil:
 		return errors.New(errors.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID)
-	case q.MemberEpoch == joining && m.Classic == nil && m.Epoch != leavingBriefly:
+	case q.MemberEpoch == joining && m.Classic == nil && m.Epoch != leavingStatic:
 		return errors.New(errors.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by "+
 			"%s member.", q.MemberID, *q.InstanceID, m.ID)
 	case q.MemberEpoch == joining:
@@ -122,8 +119,8 @@ func (g *Group) unknown(id string) error {
 	return errors.New(errors.UnknownMemberID, "Member %s is not a member of group %s.", id, g.id)
 }
 
-// checkEpoch fences members that are not where the group thinks they are. One that is an
-// epoch behind may have missed an answer, if it has no more than it was given.
+// checkEpoch fences a member whose epoch does not match the coordinator's. It accepts the previous epoch if the member owns only assigned partitions,
+// because the member may have missed a response.
 func (g *Group) checkEpoch(m *Member, q *kmsg.ConsumerGroupHeartbeatRequest) error {
 	const abandon = "The member must abandon all its partitions and rejoin."
 	switch {
@@ -141,7 +138,7 @@ func (g *Group) checkEpoch(m *Member, q *kmsg.ConsumerGroupHeartbeatRequest) err
 	return nil
 }
 
-// within reports whether a member says that it has no more than a list.
+// within reports whether the member has reported its owned partitions and all of them are in list.
 func within(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, list []Held) bool {
 	return owned != nil && !slices.ContainsFunc(owned, func(t kmsg.ConsumerGroupHeartbeatRequestTopic) bool {
 		h := heldOf(list, t.TopicID)
@@ -149,8 +146,7 @@ func within(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, list []Held) bool {
 	})
 }
 
-// updated is the member as its heartbeat describes it; what is null there has not changed, which is
-// everything in most of them.
+// updated returns the member with a heartbeat's fields applied. A null field is unchanged, and in most heartbeats all fields are null.
 func updated(t *kind.Turn, old *Member, q *kmsg.ConsumerGroupHeartbeatRequest) *Member {
 	if q.InstanceID == nil && q.RackID == nil && q.RebalanceTimeoutMillis == -1 && q.ServerAssignor == nil && q.SubscribedTopicNames == nil &&
 		q.SubscribedTopicRegex == nil && old.ID == q.MemberID && old.ClientID == t.Client.ID && old.ClientHost == t.Client.Host && old.Classic == nil {
@@ -180,33 +176,32 @@ func updated(t *kind.Turn, old *Member, q *kmsg.ConsumerGroupHeartbeatRequest) *
 	return &m
 }
 
-// names has each name once, in order.
+// names returns the list sorted and without duplicates.
 func names(list []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(list)))
 }
 
-// replace gives the place of a static member to the process that now has its instance id,
-// with all that it had.
+// replace transfers a static member's metadata and assignment to the process that now has its instance ID.
 func (g *Group) replace(t *kind.Turn, old *Member, id string) *Member {
 	m := *old
 	m.ID, m.Epoch, m.Previous = id, 0, 0
 	target, _ := g.target.Of.Get(old.ID)
-	g.erase(t, old)
+	g.deleteMember(t, old)
 	t.Write(kind.Key{Type: typeMember, Group: g.id, Part: id}, m.metadata())
 	t.Write(kind.Key{Type: typeMemberTarget, Group: g.id, Part: id}, kind.TopicsValue(target))
 	t.Write(kind.Key{Type: typeCurrent, Group: g.id, Part: id}, m.current())
 	return g.member(id)
 }
 
-// subscribe writes down what a member says of itself, where that is new. changed says that
-// it subscribes to something else than before; raise that the group needs a new epoch for
-// it, or for another assignor. A regular expression that is not resolved yet is waited for.
-func (g *Group) subscribe(t *kind.Turn, before, next *Member) (changed, raise bool) {
+// subscribe writes a member's metadata if it has changed. changed reports whether the subscription has changed. bump reports whether the group epoch
+// must be bumped, because of the subscription or because of a new preferred assignor. An unresolved regular expression does not bump the epoch until
+// it is resolved.
+func (g *Group) subscribe(t *kind.Turn, before, next *Member) (changed, bump bool) {
 	if before == next && g.member(next.ID) == next {
 		return false, false
 	}
 	changed = !slices.Equal(before.Topics, next.Topics)
-	raise = changed
+	bump = changed
 	if g.member(next.ID) == nil {
 		t.Because(next.Cause(past.Joined, ""))
 	} else if changed || before.expression() != next.expression() {
@@ -220,12 +215,12 @@ func (g *Group) subscribe(t *kind.Turn, before, next *Member) (changed, raise bo
 		t.Write(kind.Key{Type: typeMember, Group: g.id, Part: next.ID}, next.metadata())
 		if votes && g.assignor(t) != chosen {
 			t.Because(past.Cause{Why: past.Assignor, Detail: "most members ask for " + g.assignor(t)})
-			raise = true
+			bump = true
 		}
 	}
 	old, expression := before.expression(), next.expression()
 	if old == expression {
-		return changed, raise
+		return changed, bump
 	}
 	if old != "" {
 		if _, subscribed := g.expressions.Get(old); !subscribed {
@@ -233,23 +228,23 @@ func (g *Group) subscribe(t *kind.Turn, before, next *Member) (changed, raise bo
 		}
 	}
 	_, resolved := g.resolved.Get(expression)
-	return true, raise || resolved || expression == ""
+	return true, bump || resolved || expression == ""
 }
 
-// stale reports whether the topics may not be what they were when the target was made.
+// stale reports whether the topic metadata may have changed since the target assignment was computed.
 func (g *Group) stale(t *kind.Turn) bool {
-	const refreshMs = 600_000 // also without a reason (GroupMetadataManager.METADATA_REFRESH_INTERVAL_MS)
+	const refreshMs = 600_000 // periodic refresh (GroupMetadataManager.METADATA_REFRESH_INTERVAL_MS)
 	return g.checked < 0 || t.Topics.ChangedSince(g.checked) || t.NowMs >= g.checkedMs+refreshMs
 }
 
-// refresh raises the group's epoch if there is a reason, or the topics have changed.
-func (g *Group) refresh(t *kind.Turn, raise bool) {
+// refresh bumps the group epoch if bump is set or if the subscribed topics have changed.
+func (g *Group) refresh(t *kind.Turn, bump bool) {
 	changed := t.Topics.Hash(g.topics.Keys()) != g.hash
-	if changed && !raise {
+	if changed && !bump {
 		t.Because(past.Cause{Why: past.Topics, Detail: t.Topics.News(g.checked, g.Subscribed)})
 	}
-	if raise || changed {
-		g.raise(t)
+	if bump || changed {
+		g.bumpEpoch(t)
 		t.Rebalanced = true
 		return
 	}
@@ -259,8 +254,7 @@ func (g *Group) refresh(t *kind.Turn, raise bool) {
 	}
 }
 
-// leave takes a member out, or notes that a static one will be back soon: then it keeps
-// its partitions until its session ends.
+// leave removes a member. A static member that leaves temporarily keeps its partitions until its session expires.
 func (g *Group) leave(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
 	m := g.member(q.MemberID)
 	if q.InstanceID != nil {
@@ -274,15 +268,15 @@ func (g *Group) leave(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *kmsg
 	if m == nil {
 		return Refused(g.unknown(q.MemberID))
 	}
-	if q.MemberEpoch == leavingBriefly {
+	if q.MemberEpoch == leavingStatic {
 		away := *m
-		away.Epoch, away.Revoking, away.Assigned = leavingBriefly, nil, nil
+		away.Epoch, away.Revoking, away.Assigned = leavingStatic, nil, nil
 		for _, h := range m.Assigned {
 			away.Assigned = append(away.Assigned, Held{ID: h.ID, Partitions: h.Partitions, Epochs: make([]int32, len(h.Partitions))})
 		}
 		t.Write(kind.Key{Type: typeCurrent, Group: g.id, Part: m.ID}, away.current())
 	} else {
-		g.expel(t, past.Left, "", m)
+		g.fenceMembers(t, past.Left, "", m)
 	}
 	a := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	a.MemberID, a.MemberEpoch = &m.ID, q.MemberEpoch

@@ -8,73 +8,73 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// State is how far a member is with its target (MemberState). The numbers are on record.
+// State is a member's reconciliation state (MemberState). The numeric values are persisted.
 type State int8
 
 // The states of a member.
 const (
-	Stable     State = 0 // it has what it should
-	Unrevoked  State = 1 // it has to give partitions up first
-	Unreleased State = 2 // others have to give up what it should get
-	// unknown is what a newer coordinator has written.
+	Stable     State = 0 // fully reconciled
+	Unrevoked  State = 1 // must revoke partitions first
+	Unreleased State = 2 // waiting for other members to release partitions
+	// unknown is a state that was written by a newer coordinator.
 	unknown State = 127
 )
 
-// Epochs that a member sends for something else.
+// Member epochs with a special meaning in heartbeats.
 const (
-	joining        = 0
-	leaving        = -1
-	leavingBriefly = -2 // a static member will be back
+	joining       = 0
+	leaving       = -1
+	leavingStatic = -2 // a static member leaves temporarily
 )
 
-// Member is one member of a group. It is never changed, but replaced.
+// Member is a member of a consumer group. It is immutable, and an update replaces it with a copy.
 type Member struct {
 	kind.Member
 	State              State
 	RebalanceTimeoutMs int32
 
-	Topics     []string // ascending, each once
-	Expression *string  // nil and "": none
+	Topics     []string // sorted, without duplicates
+	Expression *string  // nil or "" if none
 	Assignor   *string
 
-	// Assigned is what it has, Revoking what it has and is to give up.
+	// Assigned holds the member's assigned partitions. Revoking holds the partitions that it still owns but must revoke.
 	Assigned, Revoking []Held
 
-	Classic *Classic // of a member of the classic protocol
+	Classic *Classic // set for classic protocol members
 }
 
-// Classic is what a member of the classic protocol has said of itself.
+// Classic holds the metadata of a classic protocol member.
 type Classic struct {
 	SessionTimeoutMs int32
 	Protocols        []Protocol
 }
 
-// Protocol is an assignor of a classic member, and what it says to it.
+// Protocol is an assignor that a classic member supports, with the member's metadata for it.
 type Protocol struct {
 	Name     string
 	Metadata []byte
 }
 
-// Held is what a member has of a topic.
+// Held is the set of partitions of one topic that a member owns.
 type Held struct {
 	ID         kafka.TopicID
 	Partitions []int32 // ascending
-	Epochs     []int32 // of the member, when it got each of them
+	Epochs     []int32 // member epoch at which each partition was assigned
 }
 
-// newMember is a member before it has said anything.
+// newMember returns a member with default metadata.
 func newMember(id string) *Member {
 	none := ""
 	return &Member{Member: kind.Member{ID: id, Previous: -1}, RebalanceTimeoutMs: -1, Expression: &none}
 }
 
-// reconciled reports whether the member has what the target assignment of an epoch says.
+// reconciled reports whether the member has fully reconciled with the target assignment of the given epoch.
 func (m *Member) reconciled(epoch int32) bool { return m.State == Stable && m.Epoch == epoch }
 
-// expression is the regular expression that the member subscribes to, or "".
+// expression returns the regular expression that the member subscribes to, or "".
 func (m *Member) expression() string { return kind.Text(m.Expression) }
 
-// size is about how many bytes a member takes by what it says of itself.
+// size returns the approximate size of the member's metadata in bytes.
 func (m *Member) size() int {
 	n := len(m.expression())
 	for _, topic := range m.Topics {
@@ -88,14 +88,14 @@ func (m *Member) size() int {
 	return n
 }
 
-// sameMetadata reports whether both have said the same of themselves.
+// sameMetadata reports whether two members have the same metadata.
 func (m *Member) sameMetadata(o *Member) bool {
 	return kind.Same(m.Instance, o.Instance) && kind.Same(m.Rack, o.Rack) && m.ClientID == o.ClientID && m.ClientHost == o.ClientHost &&
 		m.RebalanceTimeoutMs == o.RebalanceTimeoutMs && slices.Equal(m.Topics, o.Topics) && kind.Same(m.Expression, o.Expression) &&
 		kind.Same(m.Assignor, o.Assignor) && m.Classic.same(o.Classic)
 }
 
-// sameAssignment reports whether both are equally far with the same partitions.
+// sameAssignment reports whether two members have the same epochs, state and partitions.
 func (m *Member) sameAssignment(o *Member) bool {
 	return m.Epoch == o.Epoch && m.Previous == o.Previous && m.State == o.State && sameHeld(m.Assigned, o.Assigned) &&
 		sameHeld(m.Revoking, o.Revoking)
@@ -116,7 +116,7 @@ func sameHeld(a, b []Held) bool {
 	})
 }
 
-// heldOf is what of a topic is in a list, which is ordered by topic.
+// heldOf returns a topic's entry from a list that is sorted by topic ID.
 func heldOf(list []Held, id kafka.TopicID) Held {
 	i, ok := slices.BinarySearchFunc(list, id, func(h Held, id kafka.TopicID) int { return h.ID.Compare(id) })
 	if !ok {
@@ -125,7 +125,7 @@ func heldOf(list []Held, id kafka.TopicID) Held {
 	return list[i]
 }
 
-// without are the partitions of a list that a member does not have, nor is to give up.
+// without returns the partitions in list that the member is neither assigned nor revoking.
 func without(list []Held, m *Member) (rest []Held) {
 	for _, h := range list {
 		assigned, revoking := heldOf(m.Assigned, h.ID).Partitions, heldOf(m.Revoking, h.ID).Partitions
@@ -145,7 +145,7 @@ func without(list []Held, m *Member) (rest []Held) {
 	return rest
 }
 
-// epochOf is when the member got a partition that is in the list.
+// epochOf returns the epoch at which a partition in list was assigned.
 func epochOf(list []Held, id kafka.TopicID, partition int32) (int32, bool) {
 	h := heldOf(list, id)
 	i, ok := slices.BinarySearch(h.Partitions, partition)

@@ -11,24 +11,23 @@ import (
 	"kvorum/internal/planted"
 )
 
-// step takes a member on its way to its target (CurrentAssignmentBuilder): what it has and
-// should not have is taken from it first, and only when it has given that up it gets more.
-type step struct {
+// reconciler is one reconciliation step of a member (CurrentAssignmentBuilder). A member must first revoke the partitions that are not in its target, and
+// receives new partitions only after that.
+type reconciler struct {
 	g      *Group
 	m      *Member
 	target []assignor.Topic
 	topics *kind.Topics
-	// owned is what the member says it has; nil: it does not say.
+	// owned lists the partitions that the member reports as owned. It is nil if the member did not report them.
 	owned []kmsg.ConsumerGroupHeartbeatRequestTopic
 }
 
-// reconcile takes a member a step further, and writes down where it is. changed says that
-// its subscription has changed.
+// reconcile advances a member toward its target and writes its new state. changed reports whether the member's subscription has changed.
 func (g *Group) reconcile(t *kind.Turn, m *Member, changed bool, owned []kmsg.ConsumerGroupHeartbeatRequestTopic) *Member {
 	if !changed && m.reconciled(g.target.Epoch) {
 		return m
 	}
-	s := step{g: g, m: m, owned: owned, topics: t.Topics}
+	s := reconciler{g: g, m: m, owned: owned, topics: t.Topics}
 	s.target, _ = g.target.Of.Get(m.ID)
 	s.target = ordered(s.target)
 	next := s.next(changed)
@@ -36,7 +35,7 @@ func (g *Group) reconcile(t *kind.Turn, m *Member, changed bool, owned []kmsg.Co
 		return m
 	}
 	t.Write(kind.Key{Type: typeCurrent, Group: g.id, Part: m.ID}, next.current())
-	if next.Classic == nil { // the others are watched while they join and sync
+	if next.Classic == nil { // classic members are covered by the join and sync timers
 		if next.State == Unrevoked {
 			t.SetTimer(RebalanceTimer, m.ID, next.RebalanceTimeoutMs)
 		} else {
@@ -46,9 +45,9 @@ func (g *Group) reconcile(t *kind.Turn, m *Member, changed bool, owned []kmsg.Co
 	return g.member(m.ID)
 }
 
-// waits is how many members wait for something as this one does: for the next target, for what its
-// regular expression stands for, or for partitions that change hands; 0: it has what it should have.
-func (g *Group) waits(m *Member) int {
+// waitingMembers returns the number of members that are waiting for the same thing as m: the next target assignment, an expression lookup, or a partition
+// transfer. It returns 0 if m is fully reconciled.
+func (g *Group) waitingMembers(m *Member) int {
 	if e := m.expression(); e != "" {
 		if _, resolved := g.resolved.Get(e); !resolved {
 			return g.members.Len()
@@ -58,13 +57,13 @@ func (g *Group) waits(m *Member) int {
 	case g.target.Epoch < g.epoch:
 		return g.members.Len()
 	case m.State != Stable:
-		return g.moving
+		return g.unreconciled
 	}
 	return 0
 }
 
-// reads reports whether the member subscribes to a topic, as far as is known.
-func (s *step) reads(id kafka.TopicID) bool {
+// subscribes reports whether the member subscribes to a topic by name or through a resolved expression.
+func (s *reconciler) subscribes(id kafka.TopicID) bool {
 	topic := s.topics.Topic(id)
 	if topic == nil {
 		return false
@@ -80,7 +79,7 @@ func (s *step) reads(id kafka.TopicID) bool {
 	return matches
 }
 
-func (s *step) next(changed bool) *Member {
+func (s *reconciler) next(changed bool) *Member {
 	switch {
 	case s.m.State == Stable && s.m.Epoch == s.g.target.Epoch, s.m.State == Unrevoked && s.owns(s.m.Revoking):
 		if changed {
@@ -92,8 +91,8 @@ func (s *step) next(changed bool) *Member {
 	}
 }
 
-// owns reports whether the member still has one of the partitions, as far as it says.
-func (s *step) owns(list []Held) bool {
+// owns reports whether the member still owns any of the partitions. A member that did not report its partitions is assumed to own them.
+func (s *reconciler) owns(list []Held) bool {
 	if s.owned == nil {
 		return true
 	}
@@ -106,15 +105,15 @@ func (s *step) owns(list []Held) bool {
 	return false
 }
 
-// shrink takes topics away that the member does not subscribe to any more.
-func (s *step) shrink() *Member {
+// shrink revokes the topics that the member no longer subscribes to.
+func (s *reconciler) shrink() *Member {
 	next := *s.m
 	next.Assigned = nil
 	for _, h := range s.m.Assigned {
-		if s.reads(h.ID) {
+		if s.subscribes(h.ID) {
 			next.Assigned = append(next.Assigned, h)
 		} else {
-			next.Revoking = with(next.Revoking, h)
+			next.Revoking = withPartitions(next.Revoking, h)
 		}
 	}
 	if len(next.Assigned) == len(s.m.Assigned) {
@@ -123,14 +122,14 @@ func (s *step) shrink() *Member {
 	if s.owns(next.Revoking) {
 		next.State = Unrevoked
 	} else {
-		next.Revoking = s.m.Revoking // it has given them up already
+		next.Revoking = s.m.Revoking // the member has already released them
 	}
 	next.Reaches(s.m.Epoch)
 	return &next
 }
 
-// with adds partitions to a list.
-func with(list []Held, more Held) []Held {
+// withPartitions returns a copy of list with more partitions added.
+func withPartitions(list []Held, more Held) []Held {
 	i, found := slices.BinarySearchFunc(list, more.ID, func(h Held, id kafka.TopicID) int { return h.ID.Compare(id) })
 	if !found {
 		return slices.Insert(slices.Clone(list), i, more)
@@ -142,9 +141,9 @@ func with(list []Held, more Held) []Held {
 	return list
 }
 
-// advance takes away what is not in the target. When the member has given that up, it
-// gets the rest of the target, but for what others have not given up yet.
-func (s *step) advance() *Member {
+// advance revokes the partitions that are not in the target. Once the member has released them, advance assigns the rest of the target, except for
+// partitions that other members still own.
+func (s *reconciler) advance() *Member {
 	next := *s.m
 	next.Assigned, next.Revoking = s.split()
 	if len(next.Revoking) > 0 && s.owns(next.Revoking) {
@@ -154,34 +153,34 @@ func (s *step) advance() *Member {
 	}
 	next.Revoking, next.State = nil, Stable
 	for _, t := range s.target {
-		if !s.reads(t.ID) {
+		if !s.subscribes(t.ID) {
 			continue
 		}
 		kept, revoking := heldOf(next.Assigned, t.ID), heldOf(s.m.Revoking, t.ID)
-		gets := Held{ID: t.ID}
+		added := Held{ID: t.ID}
 		for _, n := range t.Partitions {
 			switch {
 			case has(kept.Partitions, n):
-			case s.g.taken(t.ID, n) && !has(revoking.Partitions, n) && !planted.Is(planted.GiveTaken):
+			case s.g.isOwned(t.ID, n) && !has(revoking.Partitions, n) && !planted.Is(planted.GiveTaken):
 				next.State = Unreleased
 			default:
-				gets.Partitions, gets.Epochs = append(gets.Partitions, n), append(gets.Epochs, s.g.target.Epoch)
+				added.Partitions, added.Epochs = append(added.Partitions, n), append(added.Epochs, s.g.target.Epoch)
 			}
 		}
-		if len(gets.Partitions) > 0 {
-			next.Assigned = with(next.Assigned, gets)
+		if len(added.Partitions) > 0 {
+			next.Assigned = withPartitions(next.Assigned, added)
 		}
 	}
 	next.Reaches(s.g.target.Epoch)
 	return &next
 }
 
-// split divides what the member has into what it keeps and what it has to give up.
-func (s *step) split() (keeps, gives []Held) {
+// split divides the member's partitions into those that it keeps and those that it must revoke.
+func (s *reconciler) split() (keeps, revokes []Held) {
 	for _, h := range s.m.Assigned {
 		var target []int32
 		if i := slices.IndexFunc(s.target, func(t assignor.Topic) bool { return t.ID == h.ID }); i >= 0 {
-			if s.reads(h.ID) {
+			if s.subscribes(h.ID) {
 				target = s.target[i].Partitions
 			}
 		}
@@ -189,9 +188,9 @@ func (s *step) split() (keeps, gives []Held) {
 			keeps = append(keeps, h)
 			continue
 		}
-		kept, given := Held{ID: h.ID}, Held{ID: h.ID}
+		kept, revoked := Held{ID: h.ID}, Held{ID: h.ID}
 		for i, n := range h.Partitions {
-			to := &given
+			to := &revoked
 			if has(target, n) {
 				to = &kept
 			}
@@ -200,14 +199,14 @@ func (s *step) split() (keeps, gives []Held) {
 		if len(kept.Partitions) > 0 {
 			keeps = append(keeps, kept)
 		}
-		if len(given.Partitions) > 0 {
-			gives = append(gives, given)
+		if len(revoked.Partitions) > 0 {
+			revokes = append(revokes, revoked)
 		}
 	}
-	return keeps, gives
+	return keeps, revokes
 }
 
-// has reports whether a partition is in a list in ascending order.
+// has reports whether a sorted list contains a partition.
 func has(partitions []int32, n int32) bool {
 	_, ok := slices.BinarySearch(partitions, n)
 	return ok

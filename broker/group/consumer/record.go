@@ -9,10 +9,10 @@ import (
 	"kvorum/broker/group/kind"
 )
 
-// The types of the records of a consumer group.
+// The record types of a consumer group.
 const (
 	typeGroup        kind.Type = 3
-	typeTopics       kind.Type = 4 // was written up to Kafka 4.0; now the hash in typeGroup tells
+	typeTopics       kind.Type = 4 // written up to Apache Kafka 4.0; replaced by the hash in typeGroup
 	typeMember       kind.Type = 5
 	typeTarget       kind.Type = 6
 	typeMemberTarget kind.Type = 7
@@ -20,10 +20,10 @@ const (
 	typeExpression   kind.Type = 16
 )
 
-// Types are all of them.
+// Types lists all record types of a consumer group.
 var Types = []kind.Type{typeGroup, typeTopics, typeMember, typeTarget, typeMemberTarget, typeCurrent, typeExpression}
 
-// metadata is the value about what a member has said of itself.
+// metadata encodes the value of the member's metadata record.
 func (m *Member) metadata() []byte {
 	b := kbin.AppendCompactNullableString(kind.NewValue(), m.Instance)
 	b = kbin.AppendCompactNullableString(b, m.Rack)
@@ -36,7 +36,7 @@ func (m *Member) metadata() []byte {
 	if m.Classic != nil && m.Classic.SessionTimeoutMs == 0 && len(m.Classic.Protocols) == 0 {
 		return append(b, 0)
 	}
-	// Without the field a member is a classic one, so that the others have it, too.
+	// A missing tag decodes as a classic member, so consumer protocol members write the tag too.
 	return kind.AppendTag(append(b, 1), 0, m.Classic.value())
 }
 
@@ -53,7 +53,7 @@ func (c *Classic) value() []byte {
 	return append(b, 0)
 }
 
-// readMetadata gives the member what the value says.
+// readMetadata decodes a member metadata value into m.
 func (m *Member) readMetadata(b []byte) error {
 	r, err := kind.Value(b)
 	if err != nil {
@@ -87,13 +87,13 @@ func readClassic(r *kbin.Reader) *Classic {
 	return c
 }
 
-// current is the value about how far a member is.
+// current encodes the value of the member's current assignment record.
 func (m *Member) current() []byte {
-	const most = 32 // bytes of a topic beside the numbers, and those before the first
-	size := most
+	const overhead = 32 // upper bound of the header size and of the per-topic overhead, in bytes
+	size := overhead
 	for _, list := range [][]Held{m.Assigned, m.Revoking} {
 		for _, h := range list {
-			size += most + 8*len(h.Partitions)
+			size += overhead + 8*len(h.Partitions)
 		}
 	}
 	b := kbin.AppendInt32(append(make([]byte, 0, size), kind.NewValue()...), m.Epoch)
@@ -101,7 +101,7 @@ func (m *Member) current() []byte {
 	return append(appendHeld(appendHeld(b, m.Assigned), m.Revoking), 0)
 }
 
-// readCurrent gives the member what the value says.
+// readCurrent decodes a current assignment value into m.
 func (m *Member) readCurrent(b []byte) error {
 	r, err := kind.Value(b)
 	if err != nil {
@@ -125,14 +125,14 @@ func appendHeld(b []byte, list []Held) []byte {
 	return b
 }
 
-// readHeld reads partitions with their epochs; coordinators before 4.3 did not write any:
-// then they are those of the member.
+// readHeld decodes partitions and their assignment epochs. Apache Kafka before 4.3 did not write assignment epochs, so they default to the member
+// epoch.
 func readHeld(r *kbin.Reader, epoch int32) []Held {
 	var list []Held
 	n := r.CompactArrayLen()
 	if n > 0 && r.Ok() {
-		const least = 18 // bytes of a topic
-		list = make([]Held, 0, min(int(n), len(r.Src)/least))
+		const minTopicSize = 18 // minimum encoded size of a topic, in bytes
+		list = make([]Held, 0, min(int(n), len(r.Src)/minTopicSize))
 	}
 	for ; n > 0 && r.Ok(); n-- {
 		h := Held{ID: r.Uuid(), Partitions: kind.ReadNumbers(r)}
@@ -152,27 +152,27 @@ func readHeld(r *kbin.Reader, epoch int32) []Held {
 	return list
 }
 
-// sorted has the partitions in ascending order; Apache's coordinators write them in any.
+// sorted returns h with its partitions in ascending order. Apache Kafka writes them in arbitrary order.
 func (h Held) sorted() Held {
 	if slices.IsSorted(h.Partitions) {
 		return h
 	}
-	places := make([]int, len(h.Partitions))
-	for i := range places {
-		places[i] = i
+	order := make([]int, len(h.Partitions))
+	for i := range order {
+		order[i] = i
 	}
-	slices.SortFunc(places, func(i, j int) int { return cmp.Compare(h.Partitions[i], h.Partitions[j]) })
+	slices.SortFunc(order, func(i, j int) int { return cmp.Compare(h.Partitions[i], h.Partitions[j]) })
 	ordered := Held{ID: h.ID}
-	for _, i := range places {
+	for _, i := range order {
 		ordered.Partitions, ordered.Epochs = append(ordered.Partitions, h.Partitions[i]), append(ordered.Epochs, h.Epochs[i])
 	}
 	return ordered
 }
 
-// Resolved is what a regular expression stands for.
+// Resolved holds the topics that a regular expression matches.
 type Resolved struct {
 	Topics []string // ascending
-	// Offset is that of the metadata in which they were looked for, at AtMs.
+	// Offset is the metadata offset of the lookup, and AtMs is its time.
 	Offset, AtMs int64
 }
 

@@ -10,8 +10,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// records are what Apache Kafka 4.3.1 has written for a consumer group, from its first
-// member to its last.
+// records returns the records that Apache Kafka 4.3.1 wrote for a consumer group, from the first join to the last leave.
 func records(t testing.TB) (keys []kind.Key, values [][]byte) {
 	t.Helper()
 	data, err := os.ReadFile("../testdata/apache-4.3.1/offsets-0.log")
@@ -27,7 +26,7 @@ func records(t testing.TB) (keys []kind.Key, values [][]byte) {
 			if k, err := kind.ReadKey(r.Key); err == nil && slices.Contains(Types, k.Type) {
 				keys, values = append(keys, k), append(values, slices.Clone(r.Value))
 				if !bytes.Equal(k.Append(nil), r.Key) {
-					t.Errorf("the key %x becomes %x", r.Key, k.Append(nil))
+					t.Errorf("key %x is re-encoded as %x", r.Key, k.Append(nil))
 				}
 				if r.Value == nil {
 					values[len(values)-1] = nil
@@ -38,8 +37,8 @@ func records(t testing.TB) (keys []kind.Key, values [][]byte) {
 	return keys, values
 }
 
-// Every record of Apache's is written by us byte for byte.
-func TestRecordsOfApaches(t *testing.T) {
+// Every record that Apache Kafka wrote is re-encoded byte for byte.
+func TestApacheKafkaRecordsRoundTrip(t *testing.T) {
 	g, written := newGroup("golden-consumer"), 0
 	keys, values := records(t)
 	for i, k := range keys {
@@ -51,15 +50,15 @@ func TestRecordsOfApaches(t *testing.T) {
 		}
 		written++
 		if got := g.value(k); !bytes.Equal(got, values[i]) {
-			t.Errorf("%+v: %x becomes %x", k, values[i], got)
+			t.Errorf("%+v: value %x is re-encoded as %x", k, values[i], got)
 		}
 	}
 	if written != 6 || g.Phase() != Empty || g.epoch != 3 || g.target.Epoch != 2 {
-		t.Errorf("%d records were read; the group is %s in epoch %d, with a target for %d", written, g.Phase(), g.epoch, g.target.Epoch)
+		t.Errorf("got %d records, state %s, group epoch %d and assignment epoch %d; want 6, Empty, 3 and 2", written, g.Phase(), g.epoch, g.target.Epoch)
 	}
 }
 
-// value is what is on record of a group by a key.
+// value encodes the group's current record value for a key.
 func (g *Group) value(k kind.Key) []byte {
 	m, target := g.member(k.Part), g.target.Of
 	switch k.Type {
@@ -81,8 +80,7 @@ func (g *Group) value(k kind.Key) []byte {
 	return nil
 }
 
-// FuzzFold folds damaged records: each is refused, or is the same when it is written and
-// read again.
+// FuzzFold folds corrupt records. Each record is either rejected or survives an encoding round trip.
 func FuzzFold(f *testing.F) {
 	keys, values := records(f)
 	for i, k := range keys {
@@ -100,10 +98,10 @@ func FuzzFold(f *testing.F) {
 		}
 		once := g.value(k)
 		if err := g.Fold(k, once); err != nil {
-			t.Fatalf("%x was read, and what it is written as is not: %x: %v", value, once, err)
+			t.Fatalf("%x was decoded, but its re-encoding %x was rejected: %v", value, once, err)
 		}
 		if again := g.value(k); !bytes.Equal(once, again) {
-			t.Errorf("%x is written as %x, and then as %x", value, once, again)
+			t.Errorf("%x is re-encoded as %x, and then as %x", value, once, again)
 		}
 	})
 }

@@ -8,31 +8,29 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Rules are the settings of the coordinator for consumer groups.
+// Rules holds the coordinator's configs for consumer groups.
 type Rules struct {
-	// Assignors are the names of those that members may ask for; the first one is that of a
-	// group whose members do not.
+	// Assignors lists the assignors that members may request. The first is the default.
 	Assignors           []string // group.consumer.assignors
 	MaxSize             int      // group.consumer.max.size
 	SessionTimeoutMs    int32    // group.consumer.session.timeout.ms
 	Heartbeat           kind.Pace
 	AssignmentMs        int32 // group.consumer.assignment.interval.ms
 	ExpressionRefreshMs int64 // group.consumer.regex.refresh.interval.ms
-	// Upgrade and Downgrade are group.consumer.migration.policy: whether a classic group
-	// becomes one of consumers when the first member of the new protocol comes, and a
-	// classic one again when the last one goes.
+	// Upgrade and Downgrade represent group.consumer.migration.policy. Upgrade converts a classic group to a consumer group when the first consumer
+	// protocol member joins. Downgrade converts it back when the last such member leaves.
 	Upgrade, Downgrade bool
 	ClassicMaxSize     int // group.max.size
 }
 
-// Defaults are Kafka's.
+// Defaults holds Apache Kafka's default values.
 var Defaults = Rules{
 	Assignors: []string{"uniform", "range"}, MaxSize: 1<<31 - 1, SessionTimeoutMs: 45_000, Heartbeat: kind.Paces, AssignmentMs: 1_000,
 	ExpressionRefreshMs: 600_000, Upgrade: true, Downgrade: true, ClassicMaxSize: 1<<31 - 1,
 }
 
-// Assignors are the names of the assignors that a list stands for, which may have Apache's
-// classes; others are passed by, and without any there are all.
+// Assignors converts a configured list into assignor names. It accepts Apache Kafka's class names and skips unknown entries. If no entry is valid, it
+// returns all assignors.
 func Assignors(list []string) []string {
 	classes := map[string]string{
 		"org.apache.kafka.coordinator.group.assignor.UniformAssignor": "uniform",
@@ -55,13 +53,13 @@ func Assignors(list []string) []string {
 
 func rules(t *kind.Turn) *Rules { return t.Rules.(*Rules) }
 
-// assignmentMs is the shortest time between two assignments of the group.
+// assignmentMs returns the minimum interval between two target assignments of the group.
 func assignmentMs(t *kind.Turn) int32 {
 	return t.Int("consumer.assignment.interval.ms", rules(t).AssignmentMs)
 }
 
-// assign makes the target assignment for the group's epoch, unless it is there or the last
-// one is too new (group.consumer.assignment.interval.ms): then a later heartbeat does it.
+// assign computes the target assignment for the group epoch, unless it already exists. If the previous assignment is too recent
+// (group.consumer.assignment.interval.ms), a later heartbeat computes it instead.
 func (g *Group) assign(t *kind.Turn) {
 	if g.target.Epoch >= g.epoch {
 		return
@@ -82,26 +80,25 @@ func (g *Group) assign(t *kind.Turn) {
 	t.Targets(g.members.Len())
 }
 
-// assignable is the group as an assignor sees it.
+// assignable returns the group as input for an assignor.
 func (g *Group) assignable(topics *kind.Topics) *assignor.Group {
-	group := &assignor.Group{Alike: g.alike(), Members: make([]assignor.Member, 0, g.members.Len())}
+	group := &assignor.Group{Alike: g.homogeneous(), Members: make([]assignor.Member, 0, g.members.Len())}
 	group.Count = func(id kafka.TopicID) int32 { return int32(topics.Topic(id).PartitionCount()) }
-	var before *Member // most members subscribe to what the one before subscribes to
-	var reads []kafka.TopicID
+	var before *Member // most members have the same subscription as the previous member
+	var topicIDs []kafka.TopicID
 	g.members.Scan(func(id string, m *Member) bool {
 		if before == nil || !slices.Equal(before.Topics, m.Topics) || !kind.Same(before.Expression, m.Expression) {
-			before, reads = m, g.subscription(topics, m)
+			before, topicIDs = m, g.subscription(topics, m)
 		}
 		target, _ := g.target.Of.Get(id)
-		group.Members = append(group.Members, assignor.Member{ID: id, Instance: m.Instance, Topics: reads, Target: target})
+		group.Members = append(group.Members, assignor.Member{ID: id, Instance: m.Instance, Topics: topicIDs, Target: target})
 		return true
 	})
 	group.AsJava()
 	return group
 }
 
-// subscription are the topics that a member subscribes to and that exist. An expression
-// that is not resolved yet stands for none.
+// subscription returns the existing topics that a member subscribes to. An unresolved expression matches no topics.
 func (g *Group) subscription(topics *kind.Topics, m *Member) []kafka.TopicID {
 	names := m.Topics
 	if e, _ := g.resolved.Get(m.expression()); e != nil {
@@ -118,7 +115,7 @@ func (g *Group) subscription(topics *kind.Topics, m *Member) []kafka.TopicID {
 	return ids
 }
 
-// assignor is the one that most members ask for.
+// assignor returns the assignor that most members request.
 func (g *Group) assignor(t *kind.Turn) string { return g.preferred(rules(t).Assignors) }
 
 func (g *Group) preferred(assignors []string) string {
@@ -141,8 +138,7 @@ func (g *Group) preferred(assignors []string) string {
 	return best
 }
 
-// ordered has topics and their partitions in ascending order, as those that are assigned
-// here are.
+// ordered returns topics sorted by ID with sorted partitions, which is the order that kvorum's assignors produce.
 func ordered(topics []assignor.Topic) []assignor.Topic {
 	byID := func(a, b assignor.Topic) int { return a.ID.Compare(b.ID) }
 	if slices.IsSortedFunc(topics, byID) && !slices.ContainsFunc(topics, func(t assignor.Topic) bool { return !slices.IsSorted(t.Partitions) }) {

@@ -10,28 +10,29 @@ import (
 	"kvorum/broker/statelog/core"
 )
 
-// The timers of a group; each is of one member.
+// The timers of a consumer group. Each timer belongs to one member.
 const (
-	SessionTimer   core.TimerKind = 16 + iota // until it is heard of
-	RebalanceTimer                            // until it has given up what it is to give up
-	JoinTimer                                 // until a classic member has joined again, as it was told
-	SyncTimer                                 // until a classic member that has joined fetches its assignment
+	SessionTimer   core.TimerKind = 16 + iota // deadline for the next heartbeat
+	RebalanceTimer                            // deadline for revoking partitions
+	JoinTimer                                 // deadline for a classic member that was told to rejoin
+	SyncTimer                                 // deadline for a classic member's SyncGroup after its JoinGroup
 )
 
-// Begin implements kind.Group: all sessions begin anew.
+// Begin implements kind.Group. It restarts all sessions.
 func (g *Group) Begin(t *kind.Turn) {
 	g.members.Scan(func(_ string, m *Member) bool {
-		g.session(t, m)
-		if m.State == Unrevoked && m.Epoch >= 0 && m.Classic == nil { // the others are told to join again, and watched
+		g.resetSession(t, m)
+		if m.State == Unrevoked && m.Epoch >= 0 && m.Classic == nil { // classic members get a JoinTimer when they are told to rejoin
 			t.SetTimer(RebalanceTimer, m.ID, m.RebalanceTimeoutMs)
 		}
 		return true
 	})
 }
 
-// session begins a member's session anew. Those of the classic protocol choose how long
-// it lasts.
-func (g *Group) session(t *kind.Turn, m *Member) { t.SetTimer(SessionTimer, m.ID, g.sessionMs(t, m)) }
+// resetSession restarts a member's session timer. Classic members choose their own session timeout.
+func (g *Group) resetSession(t *kind.Turn, m *Member) {
+	t.SetTimer(SessionTimer, m.ID, g.sessionMs(t, m))
+}
 
 func (g *Group) sessionMs(t *kind.Turn, m *Member) int32 {
 	if m.Classic != nil {
@@ -40,7 +41,7 @@ func (g *Group) sessionMs(t *kind.Turn, m *Member) int32 {
 	return t.Int("consumer.session.timeout.ms", rules(t).SessionTimeoutMs)
 }
 
-// Fired implements kind.Group: the member has had its time.
+// Fired implements kind.Group. It fences the member whose timer has expired.
 func (g *Group) Fired(t *kind.Turn, timer core.Timer) {
 	m := g.member(timer.Part)
 	if m == nil || timer.Kind == RebalanceTimer && (m.State != Unrevoked || m.Epoch < 0) {
@@ -53,12 +54,12 @@ func (g *Group) Fired(t *kind.Turn, timer core.Timer) {
 	case JoinTimer, SyncTimer:
 		detail = fmt.Sprintf("it did not join again within %d ms (max.poll.interval.ms)", m.RebalanceTimeoutMs)
 	}
-	g.expel(t, why, detail, m)
+	g.fenceMembers(t, why, detail, m)
 }
 
-// expel takes members out of the group (GroupMetadataManager.consumerGroupFenceMembers).
-// When only such of the classic protocol are left, it becomes a classic group.
-func (g *Group) expel(t *kind.Turn, why past.Why, detail string, members ...*Member) {
+// fenceMembers removes members from the group (GroupMetadataManager.consumerGroupFenceMembers). If only classic members remain, the group is downgraded to a
+// classic group.
+func (g *Group) fenceMembers(t *kind.Turn, why past.Why, detail string, members ...*Member) {
 	if len(members) == 0 {
 		return
 	}
@@ -73,7 +74,7 @@ func (g *Group) expel(t *kind.Turn, why past.Why, detail string, members ...*Mem
 	left := g.members.Len() - len(members)
 	downgrade := left > 0 && g.classic-classic == left && rules(t).Downgrade && left <= rules(t).ClassicMaxSize
 	for _, m := range members {
-		g.erase(t, m)
+		g.deleteMember(t, m)
 		if e := m.expression(); e != "" {
 			if _, subscribed := g.expressions.Get(e); !subscribed {
 				t.Write(kind.Key{Type: typeExpression, Group: g.id, Part: e}, nil)
@@ -84,8 +85,8 @@ func (g *Group) expel(t *kind.Turn, why past.Why, detail string, members ...*Mem
 		t.Next = &Classical{Group: g, Rebalance: true}
 		return
 	}
-	g.raise(t)
-	if left == 0 { // there is nobody to assign anything to
+	g.bumpEpoch(t)
+	if left == 0 { // an empty group needs no assignor run
 		t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(g.epoch, t.Emptied(assignmentMs(t))))
 		t.Assigned = g.epoch
 	}
@@ -97,15 +98,15 @@ func stopTimers(t *kind.Turn, member string) {
 	}
 }
 
-// erase deletes what is on record of a member.
-func (g *Group) erase(t *kind.Turn, m *Member) {
+// deleteMember writes tombstones for a member's records.
+func (g *Group) deleteMember(t *kind.Turn, m *Member) {
 	for _, of := range []kind.Type{typeCurrent, typeMemberTarget, typeMember} {
 		t.Write(kind.Key{Type: of, Group: g.id, Part: m.ID}, nil)
 	}
 }
 
-// raise begins the next epoch of the group: a new target is to be made.
-func (g *Group) raise(t *kind.Turn) {
+// bumpEpoch increments the group epoch, which requires a new target assignment.
+func (g *Group) bumpEpoch(t *kind.Turn) {
 	g.checked, g.checkedMs = t.Topics.Offset(), t.NowMs
 	t.Write(kind.Key{Type: typeGroup, Group: g.id}, kind.EpochValue(g.epoch+1, t.Topics.Hash(g.topics.Keys())))
 	if g.hasTopics {
@@ -113,12 +114,10 @@ func (g *Group) raise(t *kind.Turn) {
 	}
 }
 
-// Classical is what a group becomes whose members all are of the classic protocol. Its
-// Keys are to be deleted.
+// Classical requests the downgrade of a group whose members all use the classic protocol. The caller must write tombstones for the group's Keys.
 type Classical struct {
 	*Group
-	// Rebalance says that the members have to share the partitions anew; else everybody
-	// keeps what it has.
+	// Rebalance is set if the classic group must rebalance. Otherwise every member keeps its assignment.
 	Rebalance bool
 }
 
@@ -132,10 +131,10 @@ func (g *Group) Ask(t *kind.Turn, q kmsg.Request) {
 	case *kmsg.SyncGroupRequest:
 		t.Answer(g.sync(t, q))
 	case *kmsg.HeartbeatRequest:
-		t.Answer(g.beat(t, q))
+		t.Answer(g.classicHeartbeat(t, q))
 	case *kmsg.LeaveGroupRequest:
 		t.Answer(g.leaveClassic(t, q))
 	default:
-		panic("consumer: a request that is not for a group of consumers")
+		panic("consumer: unexpected request type for a consumer group")
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"kvorum/broker/statelog/core"
 )
 
-// After a failover those are watched that have partitions to give up. A classic member is
-// told to join again by its next heartbeat, and has its time from then on.
+// After a failover, members that must revoke partitions get a rebalance timer. A classic member is instead told to rejoin in its next heartbeat, and
+// its timeout starts then.
 func TestTimersAfterAFailover(t *testing.T) {
 	g := newGroup("g")
 	for id, classic := range map[string]*Classic{"new": nil, "old": {SessionTimeoutMs: 10_000}} {
@@ -25,7 +25,7 @@ func TestTimersAfterAFailover(t *testing.T) {
 		{Kind: SessionTimer, Part: "old"}: 10_000, {Kind: RebalanceTimer, Part: "old"}: 0,
 	} {
 		if at[timer] != ms {
-			t.Errorf("%+v fires at %d, not at %d", timer, at[timer], ms)
+			t.Errorf("%+v fires at %d, want %d", timer, at[timer], ms)
 		}
 	}
 }

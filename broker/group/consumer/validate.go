@@ -9,8 +9,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Validate checks what of a heartbeat can be checked without its group
-// (GroupCoordinatorService.throwIfConsumerGroupHeartbeatRequestIsInvalid).
+// Validate performs the heartbeat validation that needs no group state (GroupCoordinatorService.throwIfConsumerGroupHeartbeatRequestIsInvalid).
 func Validate(q *kmsg.ConsumerGroupHeartbeatRequest, assignors []string) error {
 	blank := func(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
 	why := ""
@@ -29,9 +28,9 @@ func Validate(q *kmsg.ConsumerGroupHeartbeatRequest, assignors []string) error {
 		why = "TopicPartitions must be empty when (re-)joining."
 	case q.MemberEpoch == joining && q.SubscribedTopicNames == nil && q.SubscribedTopicRegex == nil:
 		why = "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining."
-	case q.MemberEpoch == leavingBriefly && q.InstanceID == nil:
+	case q.MemberEpoch == leavingStatic && q.InstanceID == nil:
 		why = "InstanceId can't be null."
-	case q.MemberEpoch < leavingBriefly:
+	case q.MemberEpoch < leavingStatic:
 		why = "MemberEpoch is invalid."
 	case q.ServerAssignor != nil && !slices.Contains(assignors, *q.ServerAssignor):
 		return errors.New(errors.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *q.ServerAssignor,

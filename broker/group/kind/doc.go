@@ -1,15 +1,12 @@
-// Package kind says what a group is to the state of a partition of __consumer_offsets,
-// whatever its protocol. broker/group has that state, all committed offsets, and the
-// classic protocol; each other protocol is a package of its own, with a type that is a
-// Group and a row in broker/group/kinds.go:
+// Package kind defines the interface between the state of a __consumer_offsets partition and its consumer, share and streams groups, and contains the
+// code that those group types share. Package broker/group holds the partition state and all committed offsets, and implements the classic protocol.
+// Each other group type is a separate package that implements Group and has an entry in broker/group/grouptypes.go:
 //
 //	broker/group → broker/group/consumer → broker/group/kind
 //
-// # A new kind of group
+// # Adding a group type
 //
-// What the log says of a group changes by Fold alone: a decision writes a record by
-// Turn.Write, which folds it at once, so that nobody has to do the same twice. Everything
-// else that a group knows (who waits for an answer, what was asked for) is gone when
-// another broker coordinates it. A decision checks first and writes then: a request that
-// is refused has written nothing.
+// Only Fold changes a group's persistent state. A decision writes a record with Turn.Write, which folds the record immediately, so live updates and
+// log replay share the same code. All other state, such as pending requests and tasks, is lost when the coordinator fails over. A decision validates
+// before it writes, so a rejected request writes no records.
 package kind

@@ -8,32 +8,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 )
 
-// Type is the type of a record in __consumer_offsets, with which its key begins
-// (CoordinatorRecordType).
+// Type is the type of a record in __consumer_offsets. It is the first field of the key (CoordinatorRecordType).
 type Type uint16
 
-// Key is the key of a record about a group.
+// Key is the key of a group's record.
 type Key struct {
 	Type  Type
 	Group string
-	// Part is what of the group the record is about, for types that are not about all of
-	// it: a member, or a regular expression.
+	// Part is the member ID or regular expression that the record refers to. It is empty for record types that describe the whole group.
 	Part string
 }
 
-// parted are the types of records about a part of a group.
+// parted marks the record types whose keys have a Part.
 var parted = [...]bool{5: true, 7: true, 8: true, 10: true, 13: true, 14: true, 16: true, 19: true, 21: true, 22: true}
 
 // Parted reports whether the keys of a type have a Part.
 func (t Type) Parted() bool { return int(t) < len(parted) && parted[t] }
 
-// Parts are the records of one type that a group has: one for each member or expression where the type is Parted.
+// Parts describes a group's records of one type. A Parted type has one record for each member or expression in Of.
 type Parts struct {
 	Type Type
 	Of   []string
 }
 
-// Keys are those of all records of a group, in the order of their types.
+// Keys returns the keys of all of a group's records, with the types in the given order.
 func Keys(group string, all []Parts) []Key {
 	var keys []Key
 	for _, p := range all {
@@ -47,7 +45,7 @@ func Keys(group string, all []Parts) []Key {
 	return keys
 }
 
-// Append adds the encoded key to dst.
+// Append appends the encoded key to dst.
 func (k Key) Append(dst []byte) []byte {
 	dst = slices.Grow(dst, 6+len(k.Group)+len(k.Part))
 	dst = kbin.AppendString(binary.BigEndian.AppendUint16(dst, uint16(k.Type)), k.Group)
@@ -57,7 +55,7 @@ func (k Key) Append(dst []byte) []byte {
 	return dst
 }
 
-// ReadKey reads the key of a record about a group.
+// ReadKey decodes the key of a group's record.
 func ReadKey(b []byte) (Key, error) {
 	r := kbin.Reader{Src: b}
 	k := Key{Type: Type(r.Uint16()), Group: r.String()}
@@ -65,7 +63,7 @@ func ReadKey(b []byte) (Key, error) {
 		k.Part = r.String()
 	}
 	if !r.Ok() || len(r.Src) > 0 {
-		return Key{}, fmt.Errorf("a key of type %d has %d bytes, which are not one", k.Type, len(b))
+		return Key{}, fmt.Errorf("invalid record key of type %d and length %d", k.Type, len(b))
 	}
 	return k, nil
 }

@@ -32,21 +32,21 @@ func partition(topic kafka.TopicID, id kafka.PartitionID, replicas ...kafka.Brok
 	return r
 }
 
-func leads(topic kafka.TopicID, id kafka.PartitionID, leader kafka.BrokerID) record.Record {
+func leaderChange(topic kafka.TopicID, id kafka.PartitionID, leader kafka.BrokerID) record.Record {
 	r := record.NewPartitionChangeRecord()
 	r.TopicID, r.PartitionID, r.Leader = topic, id, leader
 	return r
 }
 
-// What Apache Kafka 4.3.1 has written for a group that reads a topic of one partition.
-func TestHashIsApaches(t *testing.T) {
+// The expected hash was written by Apache Kafka 4.3.1 for a group that subscribes to a topic with one partition.
+func TestHashMatchesApacheKafka(t *testing.T) {
 	id := kafka.TopicID{0x4e, 0x9b, 0x31, 0x64, 0x60, 0x9d, 0x49, 0xf6, 0x82, 0xec, 0x80, 0x0f, 0x49, 0xd5, 0x9c, 0x13}
 	topics, _ := next(t, nil, image.Empty(), 7, broker(1, "rack-1"), &record.TopicRecord{Name: "t-log", TopicID: id}, partition(id, 0, 1))
 	if got := topics.Hash([]string{"t-log"}); got != 0x705f3df6d1592f08 {
-		t.Errorf("the hash is %x", got)
+		t.Errorf("got hash %x, want 705f3df6d1592f08", got)
 	}
 	if got := topics.Hash([]string{"gone"}); got != 0 {
-		t.Errorf("the hash of no topic is %x", got)
+		t.Errorf("got hash %x for a missing topic, want 0", got)
 	}
 }
 
@@ -61,36 +61,36 @@ func TestTopicsChange(t *testing.T) {
 		changed, made bool
 		hashes        bool
 	}{
-		{"another leader", 11, leads(a, 0, 2), false, false, false},
-		{"another topic", 12, &record.TopicRecord{Name: "b", TopicID: b}, true, true, false},
-		{"another partition", 13, partition(a, 1, 1), true, false, true},
-		{"a topic is gone", 14, &record.RemoveTopicRecord{TopicID: b}, true, false, false},
-		{"a broker moves", 15, broker(2, "z"), true, true, true},
+		{"leader changed", 11, leaderChange(a, 0, 2), false, false, false},
+		{"topic created", 12, &record.TopicRecord{Name: "b", TopicID: b}, true, true, false},
+		{"partition added", 13, partition(a, 1, 1), true, false, true},
+		{"topic deleted", 14, &record.RemoveTopicRecord{TopicID: b}, true, false, false},
+		{"broker rack changed", 15, broker(2, "z"), true, true, true},
 	} {
 		before := topics.Hash([]string{"a"})
 		topics, im = next(t, topics, im, c.at, c.change)
 		if got := topics.ChangedSince(c.at - 1); got != c.changed {
-			t.Errorf("%s: changed: %v", c.what, got)
+			t.Errorf("%s: unexpected ChangedSince result %v", c.what, got)
 		}
 		if got := topics.MadeSince(c.at - 1); got != c.made {
-			t.Errorf("%s: made: %v", c.what, got)
+			t.Errorf("%s: unexpected topic-created result %v", c.what, got)
 		}
 		if got := topics.Hash([]string{"a"}) != before; got != c.hashes {
-			t.Errorf("%s: another hash: %v", c.what, got)
+			t.Errorf("%s: unexpected hash-changed result %v", c.what, got)
 		}
 	}
-	const told = "b is new, a has 2 partitions now, b was deleted and more"
-	if got := topics.News(10, func(string) bool { return true }); got != told {
-		t.Errorf("the news are %q, want %q", got, told)
+	const wantChanges = "b is new, a has 2 partitions now, b was deleted and more"
+	if got := topics.News(10, func(string) bool { return true }); got != wantChanges {
+		t.Errorf("got changes %q, want %q", got, wantChanges)
 	}
 	if got := topics.News(13, func(name string) bool { return name == "a" }); got != "brokers are in other racks" {
-		t.Errorf("the news of a are %q", got)
+		t.Errorf("got changes %q for topic a, want only the rack change", got)
 	}
 	if got := topics.News(kafka.NoOffset, func(string) bool { return true }); got != "" {
-		t.Errorf("who does not know since when is told %q", got)
+		t.Errorf("got changes %q for an unknown offset, want none", got)
 	}
 	if topics.Hash([]string{"a"}) == first || topics.Offset() != 15 {
-		t.Errorf("at the end: %x at %d", first, topics.Offset())
+		t.Errorf("final state: first hash %x, offset %d; want a different hash and offset 15", first, topics.Offset())
 	}
 }
 
@@ -99,13 +99,13 @@ func TestKeys(t *testing.T) {
 		b := k.Append(nil)
 		got, err := ReadKey(b)
 		if err != nil || got != k {
-			t.Errorf("%+v became %+v, %v", k, got, err)
+			t.Errorf("%+v decodes to %+v, %v", k, got, err)
 		}
 		if _, err := ReadKey(b[:len(b)-1]); err == nil {
-			t.Errorf("%+v without its end is a key", k)
+			t.Errorf("truncated key %+v was accepted", k)
 		}
 		if _, err := ReadKey(append(bytes.Clone(b), 0)); err == nil {
-			t.Errorf("%+v with more at its end is a key", k)
+			t.Errorf("key %+v with a trailing byte was accepted", k)
 		}
 	}
 }

@@ -2,25 +2,24 @@ package kind
 
 import "kvorum/broker/group/past"
 
-// Member is what is known of a member in a group of any kind.
+// Member holds the member fields that all non-classic group types share.
 type Member struct {
 	ID              string
 	Epoch, Previous int32
-	Instance, Rack  *string // group.instance.id and client.rack; nil: it has none
+	Instance, Rack  *string // group.instance.id and client.rack; nil if not set
 
 	ClientID, ClientHost string
 }
 
-// Reaches gives the member the epoch.
+// Reaches sets the member epoch and saves the previous epoch.
 func (m *Member) Reaches(epoch int32) { m.Previous, m.Epoch = m.Epoch, epoch }
 
-// Cause is one that is about the member.
+// Cause returns a rebalance cause that refers to the member.
 func (m *Member) Cause(why past.Why, detail string) past.Cause {
 	return past.Cause{Why: why, Member: m.ID, Instance: Text(m.Instance), ClientID: m.ClientID, Host: m.ClientHost, Detail: detail}
 }
 
-// Name notes in a tree of instance ids and members that this one has its instance id, or has it no more. Another member may
-// have taken it over meanwhile.
+// Name adds the member to an index of instance IDs, or removes it. It does not remove an entry that another member has since taken over.
 func (m *Member) Name(static Tree[string], has bool) {
 	if m.Instance == nil {
 		return

@@ -1,23 +1,23 @@
 package kind
 
-// Target is what the members of a group should have, as the log says it.
+// Target is a group's target assignment as recorded in the log.
 type Target[T any] struct {
-	Epoch    int32   // of the group, when the target was made
-	MadeMs   int64   // by the wall clock; 0: not known
-	Recorded bool    // the epoch is on record
-	Of       Tree[T] // by member
+	Epoch    int32   // group epoch for which the assignment was computed
+	MadeMs   int64   // wall clock time of the computation; 0 if unknown
+	Recorded bool    // whether the epoch record exists
+	Of       Tree[T] // assignment by member ID
 }
 
-// NewTarget is the target of a group that nobody has joined yet.
+// NewTarget returns the target assignment of a group that no member has joined yet.
 func NewTarget[T any]() Target[T] { return Target[T]{Epoch: 1, Of: NewTree[T]()} }
 
-// Copied is a copy that can be changed, in constant time.
+// Copied returns a modifiable copy in constant time.
 func (t Target[T]) Copied() Target[T] {
 	t.Of = t.Of.Copied()
 	return t
 }
 
-// FoldEpoch takes the record of the epoch in, and ForgetEpoch its tombstone.
+// FoldEpoch applies the assignment epoch record.
 func (t *Target[T]) FoldEpoch(value []byte) error {
 	epoch, ms, err := ReadEpochValue(value)
 	if err != nil {
@@ -27,10 +27,10 @@ func (t *Target[T]) FoldEpoch(value []byte) error {
 	return nil
 }
 
-// ForgetEpoch says that no epoch is on record.
+// ForgetEpoch applies the tombstone of the assignment epoch record.
 func (t *Target[T]) ForgetEpoch() { t.Epoch, t.MadeMs, t.Recorded = -1, 0, false }
 
-// FoldMember takes the record of what one member should have in.
+// FoldMember applies one member's target assignment record.
 func (t *Target[T]) FoldMember(id string, value []byte, read func([]byte) (T, error)) error {
 	v, err := read(value)
 	if err != nil {
@@ -40,5 +40,5 @@ func (t *Target[T]) FoldMember(id string, value []byte, read func([]byte) (T, er
 	return nil
 }
 
-// Gone reports that the log says nothing of a target.
+// Gone reports whether all records of the target assignment have been deleted.
 func (t *Target[T]) Gone() bool { return !t.Recorded && t.Of.Len() == 0 }

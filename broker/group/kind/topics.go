@@ -14,58 +14,56 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Topics are the metadata of the cluster as groups look at them. They do not change; nil
-// is a cluster without topics.
+// Topics is an immutable view of the cluster metadata for groups. A nil Topics is a cluster without topics.
 type Topics struct {
 	image *image.Image
-	// Changed is the image in which a topic was last made or deleted, or got other
-	// partitions or racks; Created the one in which one was last made.
+	// Changed is the offset of the last image in which a topic was created or deleted, or its partitions, replicas or racks changed. Created is the
+	// offset of the last image in which a topic was created.
 	Changed, Created kafka.Offset
-	hashes           Tree[uint64] // by name
-	news             []news       // the last changes, the newest at the end
+	hashes           Tree[uint64]  // by topic name
+	changes          []topicChange // most recent changes, oldest first
 }
 
-// news is what people are told of a change. topic is empty where it is about all.
-type news struct {
+// topicChange describes a metadata change for users. topic is empty if the change affects all topics.
+type topicChange struct {
 	at          kafka.Offset
 	topic, what string
 }
 
 const (
-	// keptNews bounds the changes that are remembered, and toldNews those of one answer.
-	keptNews = 100
-	toldNews = 3
+	// maxChanges limits the number of remembered changes, and maxDescribedChanges limits the number in one description.
+	maxChanges          = 100
+	maxDescribedChanges = 3
 )
 
-// News says what has happened to topics since the metadata of an offset; "" if that is not
-// known.
+// News describes the changes to the selected topics since a metadata offset. It returns "" if they are unknown.
 func (t *Topics) News(since kafka.Offset, of func(topic string) bool) string {
-	var told []string
-	for _, n := range t.news {
+	var descriptions []string
+	for _, n := range t.changes {
 		if since < 0 || n.at <= since || n.topic != "" && !of(n.topic) {
 			continue
 		}
-		if len(told) == toldNews {
-			return strings.Join(told, ", ") + " and more"
+		if len(descriptions) == maxDescribedChanges {
+			return strings.Join(descriptions, ", ") + " and more"
 		}
-		told = append(told, strings.TrimSpace(n.topic+" "+n.what))
+		descriptions = append(descriptions, strings.TrimSpace(n.topic+" "+n.what))
 	}
-	return strings.Join(told, ", ")
+	return strings.Join(descriptions, ", ")
 }
 
-// tell remembers a change.
-func (t *Topics) tell(topic, what string) {
-	t.news = append(t.news[max(len(t.news)+1-keptNews, 0):], news{t.image.At().Offset, topic, what})
+// recordChange records a change.
+func (t *Topics) recordChange(topic, what string) {
+	t.changes = append(t.changes[max(len(t.changes)+1-maxChanges, 0):], topicChange{t.image.At().Offset, topic, what})
 }
 
-// Next are the topics after a change of the metadata.
+// Next returns the view after a metadata change.
 func (t *Topics) Next(c *image.Changes) *Topics {
 	next := &Topics{image: c.New, Changed: kafka.NoOffset, Created: kafka.NoOffset, hashes: NewTree[uint64]()}
 	all := true
 	if t != nil && t.image == c.Old {
-		next.news = slices.Clip(t.news)
+		next.changes = slices.Clip(t.changes)
 		if all = movedRacks(c); all {
-			next.tell("", "brokers are in other racks")
+			next.recordChange("", "brokers are in other racks")
 		} else {
 			next.Changed, next.Created, next.hashes = t.Changed, t.Created, t.hashes.Copied()
 		}
@@ -75,14 +73,14 @@ func (t *Topics) Next(c *image.Changes) *Topics {
 	}
 	for topic := range c.Topics() {
 		if !all {
-			next.hear(topic)
+			next.describeChange(topic)
 		}
 		switch {
 		case topic.New == nil:
-			if c.New.TopicByName(topic.Old.Name) == nil { // else there is a new one of the name
+			if c.New.TopicByName(topic.Old.Name) == nil { // otherwise the topic was recreated with the same name
 				next.hashes.Delete(topic.Old.Name)
 			}
-		case topic.Old == nil || reshaped(topic):
+		case topic.Old == nil || replicasChanged(topic):
 			next.hashes.Set(topic.New.Name, topicHash(c.New, topic.New))
 		default:
 			continue
@@ -95,21 +93,21 @@ func (t *Topics) Next(c *image.Changes) *Topics {
 	return next
 }
 
-// hear remembers what people may want to know of a change of a topic.
-func (t *Topics) hear(c image.TopicChange) {
+// describeChange records a description of a topic change.
+func (t *Topics) describeChange(c image.TopicChange) {
 	switch {
 	case c.New == nil:
-		t.tell(c.Old.Name, "was deleted")
+		t.recordChange(c.Old.Name, "was deleted")
 	case c.Old == nil:
-		t.tell(c.New.Name, "is new")
+		t.recordChange(c.New.Name, "is new")
 	case c.Old.PartitionCount() != c.New.PartitionCount():
-		t.tell(c.New.Name, "has "+strconv.Itoa(c.New.PartitionCount())+" partitions now")
-	case reshaped(c):
-		t.tell(c.New.Name, "has replicas on other brokers")
+		t.recordChange(c.New.Name, "has "+strconv.Itoa(c.New.PartitionCount())+" partitions now")
+	case replicasChanged(c):
+		t.recordChange(c.New.Name, "has replicas on other brokers")
 	}
 }
 
-// movedRacks reports whether a broker is in another rack than before.
+// movedRacks reports whether any broker's rack has changed.
 func movedRacks(c *image.Changes) bool {
 	for b := range c.Brokers() {
 		if rackOf(b.Old) != rackOf(b.New) {
@@ -126,9 +124,8 @@ func rackOf(b *image.Broker) string {
 	return *b.Rack
 }
 
-// reshaped reports whether a topic has other partitions than before, or replicas on other
-// brokers. Leaders and in-sync replicas come and go without that.
-func reshaped(t image.TopicChange) bool {
+// replicasChanged reports whether a topic's partitions or replica assignments have changed. Leader and ISR changes do not count.
+func replicasChanged(t image.TopicChange) bool {
 	for p := range t.Partitions() {
 		if p.Old == nil || p.New == nil || !slices.Equal(p.Old.Replicas, p.New.Replicas) {
 			return true
@@ -137,7 +134,7 @@ func reshaped(t image.TopicChange) bool {
 	return false
 }
 
-// Offset is the metadata that these are of.
+// Offset returns the metadata offset of this view.
 func (t *Topics) Offset() kafka.Offset {
 	if t == nil {
 		return kafka.NoOffset
@@ -145,14 +142,13 @@ func (t *Topics) Offset() kafka.Offset {
 	return t.image.At().Offset
 }
 
-// ChangedSince reports whether topics are not what they were in the metadata of an offset.
+// ChangedSince reports whether any topic has changed since a metadata offset.
 func (t *Topics) ChangedSince(offset kafka.Offset) bool { return t != nil && t.Changed > offset }
 
-// MadeSince reports whether there are topics that were not there in the metadata of an
-// offset.
+// MadeSince reports whether any topic has been created since a metadata offset.
 func (t *Topics) MadeSince(offset kafka.Offset) bool { return t != nil && t.Created > offset }
 
-// Named returns a topic, nil if there is none of the name.
+// Named returns the topic with the given name, or nil.
 func (t *Topics) Named(name string) *image.Topic {
 	if t == nil {
 		return nil
@@ -160,7 +156,7 @@ func (t *Topics) Named(name string) *image.Topic {
 	return t.image.TopicByName(name)
 }
 
-// Topic returns a topic by its id, nil if there is none.
+// Topic returns the topic with the given ID, or nil.
 func (t *Topics) Topic(id kafka.TopicID) *image.Topic {
 	if t == nil {
 		return nil
@@ -168,7 +164,7 @@ func (t *Topics) Topic(id kafka.TopicID) *image.Topic {
 	return t.image.Topic(id)
 }
 
-// Names are those of all topics, in order.
+// Names returns the names of all topics in sorted order.
 func (t *Topics) Names() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		if t == nil {
@@ -182,7 +178,7 @@ func (t *Topics) Names() iter.Seq[string] {
 	}
 }
 
-// Config is a stored config of a resource.
+// Config returns a dynamic config of a resource.
 func (t *Topics) Config(r image.Resource, key string) (string, bool) {
 	if t == nil {
 		return "", false
@@ -190,9 +186,8 @@ func (t *Topics) Config(r image.Resource, key string) (string, bool) {
 	return t.image.ConfigValue(r, key)
 }
 
-// Hash tells what some topics are like, as far as they exist, by a number that groups keep
-// in the log: a coordinator of either make sees by it that it has changed
-// (Utils.computeGroupHash). Names come in order.
+// Hash returns the metadata hash of the named topics, skipping those that do not exist (Utils.computeGroupHash). Groups store the hash in the log, so
+// that a coordinator of either implementation can detect topic changes. names must be sorted.
 func (t *Topics) Hash(names []string) int64 {
 	var hashes []byte
 	for _, name := range names {
@@ -209,8 +204,7 @@ func (t *Topics) Hash(names []string) int64 {
 	return int64(xxh3.Hash(hashes))
 }
 
-// topicHash is Utils.computeTopicHash: of the id, the name, and each partition with the
-// racks of its replicas.
+// topicHash implements Utils.computeTopicHash. It hashes the topic ID, the name, and each partition with the racks of its replicas.
 func topicHash(im *image.Image, t *image.Topic) uint64 {
 	b := []byte{0}
 	b = binary.LittleEndian.AppendUint64(b, binary.BigEndian.Uint64(t.ID[:8]))
@@ -235,7 +229,7 @@ func topicHash(im *image.Image, t *image.Topic) uint64 {
 	return xxh3.Hash(b)
 }
 
-// appendText adds a string as hash4j does: its UTF-16 units, and how many they are.
+// appendText appends a string as hash4j does: its UTF-16 code units, followed by their count.
 func appendText(b []byte, s string) []byte {
 	units := utf16.Encode([]rune(s))
 	for _, u := range units {

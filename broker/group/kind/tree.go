@@ -2,18 +2,17 @@ package kind
 
 import "github.com/tidwall/btree"
 
-// Tree is a map in the order of its keys that is copied in constant time: what both
-// copies have is shared until one of them changes it.
+// Tree is a sorted copy-on-write map that can be copied in constant time.
 //
-// It is an interface because states of groups are in the signatures of other packages:
-// with btree's type in sight Go compiles all of btree there, once for each kind of value.
+// It is an interface because group state appears in the signatures of other packages. If btree's type were visible there, Go would compile all of
+// btree in each of those packages, once per value type.
 type Tree[V any] interface {
 	Get(key string) (V, bool)
 	GetAt(index int) (key string, value V, ok bool)
 	Len() int
 	Keys() []string
 	Values() []V
-	// Scan walks all, Ascend those from pivot on, until f returns false.
+	// Scan iterates over all entries, and Ascend iterates from pivot. Both stop when f returns false.
 	Scan(f func(key string, value V) bool)
 	Ascend(pivot string, f func(key string, value V) bool)
 	Set(key string, value V) (old V, replaced bool)
@@ -22,10 +21,10 @@ type Tree[V any] interface {
 	Copied() Tree[V]
 }
 
-// SortedTree is the Tree there is; its zero value is empty.
+// SortedTree is the only implementation of Tree. Its zero value is an empty tree.
 type SortedTree[V any] struct{ btree.Map[string, V] }
 
-// NewTree makes an empty Tree.
+// NewTree returns an empty Tree.
 //
 //go:noinline
 func NewTree[V any]() Tree[V] { return new(SortedTree[V]) }
@@ -33,13 +32,13 @@ func NewTree[V any]() Tree[V] { return new(SortedTree[V]) }
 // Copied implements Tree.
 func (t *SortedTree[V]) Copied() Tree[V] { return new(SortedTree[V]).CopyOf(t) }
 
-// CopyOf makes t a copy, and returns it.
+// CopyOf sets t to a copy of from and returns t.
 func (t *SortedTree[V]) CopyOf(from Tree[V]) Tree[V] {
 	t.Map = *from.(*SortedTree[V]).Copy()
 	return t
 }
 
-// Each walks the values.
+// Each calls f for each value in key order.
 func Each[V any](t Tree[V], f func(V)) {
 	t.Scan(func(_ string, v V) bool {
 		f(v)
@@ -47,7 +46,7 @@ func Each[V any](t Tree[V], f func(V)) {
 	})
 }
 
-// Count counts in a tree in which nothing is 0.
+// Count adjusts the counter for key, and deletes it when it drops to zero.
 func Count(counts Tree[int], key string, by int) {
 	n, _ := counts.Get(key)
 	if n += by; n <= 0 {

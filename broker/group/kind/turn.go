@@ -13,40 +13,38 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Client is who sent a request.
+// Client identifies the sender of a request.
 type Client struct {
-	ID   string // client id
-	Host string // as Kafka shows it: "/" and the address
-	// Describes reports whether it may see a topic; nil: it may see all.
+	ID   string // client ID
+	Host string // "/" followed by the address, as in Apache Kafka
+	// Describes reports whether the client is authorized to describe a topic. If it is nil, all topics are authorized.
 	Describes func(topic string) bool
 }
 
-// Partition is one of a topic's.
+// Partition identifies a topic partition.
 type Partition struct {
 	Topic  kafka.TopicID
-	Name   string // of the topic
+	Name   string // topic name
 	Number int32
 }
 
-// World is what decisions need to know.
+// World holds the external inputs of a decision.
 type World struct {
-	// NowMs is what timers go by: it starts as the wall clock's time, and is steady.
+	// NowMs is the time that timers use. It is monotonic and starts at the wall clock time.
 	NowMs  int64
-	WallMs int64    // wall clock: what is written down, and aged by
+	WallMs int64    // wall clock time, used in records and to compute their age
 	Random [16]byte // fresh for each request
 	Topics *Topics
-	// Rules are the settings of this kind of group.
+	// Rules holds the configs for this group type.
 	Rules any
-	// Ranges are the least and the greatest value that groups may have of their own, by the key of
-	// the config.
+	// Ranges holds the minimum and maximum of each group-level config, by config name.
 	Ranges map[string][2]int64
-	// Crowd is about how many members the coordinator has in groups that are not classic.
+	// Crowd is the approximate number of members in all non-classic groups of the coordinator.
 	Crowd int
 }
 
-// Age is how many milliseconds ago something was written down. The wall clock of an earlier
-// coordinator may have been ahead of this one's by any time: what it wrote then is old, so that
-// nothing waits until this clock has come there.
+// Age returns the age of a recorded timestamp in milliseconds. A previous coordinator's wall clock may have been arbitrarily far ahead. A timestamp
+// in the future therefore counts as infinitely old, so that nothing waits for this clock to catch up.
 func (w *World) Age(writtenMs int64) int64 {
 	if writtenMs > w.WallMs {
 		return math.MaxInt64
@@ -54,75 +52,69 @@ func (w *World) Age(writtenMs int64) int64 {
 	return w.WallMs - writtenMs
 }
 
-// Turn is one step of a group: what it can know, and what it wants done.
+// Turn is one step of a group. It holds the step's inputs and collects its effects.
 type Turn struct {
 	World
-	Group  string     // its id
-	Token  core.Token // of the request that is asked, else 0
+	Group  string     // group ID
+	Token  core.Token // token of the current request, or 0
 	Client Client
-	// Effects get answers, timers and tasks; records go by Write.
+	// Effects collects responses, timers and tasks. Use Write for records.
 	Effects *core.Effects
-	// Write adds a record to the batch, a tombstone with a nil value, and has the group
-	// fold it.
+	// Write adds a record to the batch and folds it into the group. A nil value is a tombstone.
 	Write func(k Key, value []byte)
-	// Next is what the group wants to become, where its kind and broker/group have agreed
-	// on that; nil: it stays what it is.
+	// Next requests a conversion to another group type, using a value that broker/group recognizes. It is nil if the type does not change.
 	Next any
-	// Rebalanced says that the members may get other partitions, for metrics.
+	// Rebalanced is set if a rebalance has started. It is used for metrics.
 	Rebalanced bool
-	// Causes are why they may, and Assigned is the epoch for which there is a target now, or 0:
-	// for people (broker/group/past).
+	// Causes lists the causes of the rebalance. Assigned is the epoch of a newly computed target assignment, or 0. Both feed the rebalance history
+	// (broker/group/past).
 	Causes   []past.Cause
 	Assigned int32
 }
 
-// Because notes why the members may get other partitions, once there is a new target.
+// Because records a cause for the next target assignment.
 func (t *Turn) Because(c past.Cause) { t.Causes = append(t.Causes, c) }
 
-// Answer answers the request of this turn.
+// Answer responds to the request of this turn.
 func (t *Turn) Answer(r kmsg.Response) {
 	t.Effects.Answers = append(t.Effects.Answers, core.Answer{Token: t.Token, Response: r})
 }
 
-// SetTimer has a timer fire after a time, and not when it was to before. part says whose
-// it is in the group.
+// SetTimer sets a timer, replacing any previous deadline. part identifies the timer's owner within the group.
 func (t *Turn) SetTimer(k core.TimerKind, part string, afterMs int32) {
-	at := max(t.NowMs+int64(afterMs), 1) // 0 would stop it
+	at := max(t.NowMs+int64(afterMs), 1) // 0 would stop the timer
 	t.Effects.Timers = append(t.Effects.Timers, core.TimerChange{Timer: core.Timer{Kind: k, Of: t.Group, Part: part}, AtMs: at})
 }
 
-// StopTimer forgets a timer, if there is one.
+// StopTimer cancels a timer if it is set.
 func (t *Turn) StopTimer(k core.TimerKind, part string) {
 	t.Effects.Timers = append(t.Effects.Timers, core.TimerChange{Timer: core.Timer{Kind: k, Of: t.Group, Part: part}})
 }
 
-// manyMembers are so many that what is written down for each of them may not fit a batch of
-// the log: a megabyte, by default.
-const manyMembers = 1000
+// largeGroupSize is the group size at which one record per member may exceed the log's batch size limit, which is 1 MB by default.
+const largeGroupSize = 1000
 
-// Targets says that what this turn writes has targets for so many members. Those of large
-// groups may go to the log in parts: whoever finds a part makes new ones, because the target
-// has no epoch yet that is as new as the group's.
+// Targets declares that this turn writes target assignments for the given number of members. The records of a large group may be split across
+// batches. A coordinator that loads only some of them computes a new assignment, because the assignment epoch is still behind the group epoch.
 func (t *Turn) Targets(members int) {
-	if members >= manyMembers {
+	if members >= largeGroupSize {
 		t.Effects.Splittable = true
 	}
 }
 
-// Do gives the shell a task, once what was written is committed.
+// Do schedules a task for the shell to run after this turn's records are committed.
 func (t *Turn) Do(task any) { t.Effects.Tasks = append(t.Effects.Tasks, task) }
 
-// Int is a config that the group has of its own (kafka-configs --entity-type groups), or
-// otherwise. It may have been set while the bounds were others: the nearest value that they
-// allow counts then (GroupConfig.evaluateValues).
-func (t *Turn) Int(key string, otherwise int32) int32 {
+// Int returns a group-level config (kafka-configs --entity-type groups), or fallback if it is not set. The value is clamped to the current bounds,
+// which may have changed since it was set (GroupConfig.evaluateValues).
+func (t *Turn) Int(key string, fallback int32) int32 {
 	text, ok := t.Topics.Config(image.Resource{Type: image.ResourceGroup, Name: t.Group}, key)
 	if !ok {
-		return otherwise
+		return fallback
 	}
 	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 32)
 	if err != nil {
-		return otherwise // controllers store numbers only
+		return fallback // the controller only stores valid numbers
 	}
 	if r, ok := t.Ranges[key]; ok {
 		n = min(max(n, r[0]), r[1])

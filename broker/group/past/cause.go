@@ -1,6 +1,5 @@
-// Package past is what a group coordinator remembers of how its groups came to be what they
-// are: when members got other partitions, and why. None of it is on record: another
-// coordinator begins with nothing.
+// Package past keeps a group's rebalance history: when its assignment changed, and why. The group coordinator holds the history in memory only, so a
+// new coordinator starts with an empty history.
 package past
 
 import (
@@ -8,57 +7,57 @@ import (
 	"strings"
 )
 
-// Why is what kind of thing has happened.
+// Why is the kind of a rebalance cause.
 type Why string
 
-// The kinds of causes. Their names are in the output of commands.
+// The kinds of causes. These values appear in command output.
 const (
 	Joined      Why = "member_joined"
 	Left        Why = "member_left"
-	TimedOut    Why = "session_timeout"   // nothing was heard of the member
-	TooSlow     Why = "rebalance_timeout" // it lived, and did not do its part of a rebalance in time
-	Changed     Why = "member_changed"    // it subscribes to something else, or offers other assignors
-	Asked       Why = "member_asked"      // the leader wants to assign anew
+	TimedOut    Why = "session_timeout"   // the member stopped sending heartbeats
+	TooSlow     Why = "rebalance_timeout" // the member was alive but did not complete its part of a rebalance in time
+	Changed     Why = "member_changed"    // the member changed its subscription or its assignors
+	Asked       Why = "member_asked"      // the group leader requested a new assignment
 	Topics      Why = "topics_changed"
 	Assignor    Why = "assignor_changed"
 	Setting     Why = "config_changed"
-	Protocol    Why = "protocol_changed" // of the group: classic or newer
+	Protocol    Why = "protocol_changed" // the group was converted between the classic and consumer protocols
 	Coordinator Why = "coordinator_changed"
 	WriteFailed Why = "write_failed" // the coordinator could not store the assignment
 )
 
-// Cause is one thing for which a group rebalances.
+// Cause is one cause of a rebalance.
 type Cause struct {
 	Why Why `json:"why"`
-	// Member and what follows say of whom, where it is about a member.
+	// Member and the next three fields identify the member, if the cause involves one.
 	Member   string `json:"member_id,omitempty"`
 	Instance string `json:"instance_id,omitempty"`
 	ClientID string `json:"client_id,omitempty"`
 	Host     string `json:"host,omitempty"`
-	// Detail says more, for people.
+	// Detail is an additional human-readable explanation.
 	Detail string `json:"detail,omitempty"`
 }
 
-// longest bounds each text of a cause: clients choose them.
-const longest = 200
+// maxTextLength limits the length of each string in a cause, because clients control these strings.
+const maxTextLength = 200
 
-func clipped(s string) string {
-	if len(s) <= longest {
+func truncate(s string) string {
+	if len(s) <= maxTextLength {
 		return s
 	}
-	return strings.ToValidUTF8(strings.Clone(s[:longest]), "") + "…"
+	return strings.ToValidUTF8(strings.Clone(s[:maxTextLength]), "") + "…"
 }
 
-// bounded is the cause as it is kept.
+// bounded returns the cause with its strings truncated for storage.
 func (c Cause) bounded() Cause {
 	for _, s := range []*string{&c.Member, &c.Instance, &c.ClientID, &c.Host, &c.Detail} {
-		*s = clipped(*s)
+		*s = truncate(*s)
 	}
 	return c
 }
 
-// Who is the member that a cause is about, as people know it: by its instance id, else by its
-// client id and address, which stay when it starts anew.
+// Who returns a human-readable name for the member: its instance ID, or else its client ID and address. Unlike the member ID, these survive a
+// restart.
 func (c *Cause) Who() string {
 	host := strings.TrimPrefix(c.Host, "/")
 	switch {
@@ -70,17 +69,17 @@ func (c *Cause) Who() string {
 	return strings.TrimSpace(c.ClientID + host)
 }
 
-var does = map[Why]string{
+var descriptions = map[Why]string{
 	Joined: "joined", Left: "left", TimedOut: "timed out", TooSlow: "was removed",
 	Changed: "has changed what it reads", Asked: "asked for it", Topics: "topics have changed", Assignor: "the assignor has changed",
 	Setting: "the group's configs have changed", Protocol: "the group's protocol has changed", Coordinator: "another broker coordinates the group",
 	WriteFailed: "the coordinator could not store the assignment",
 }
 
-// Did says what the member did, or what has happened.
-func (c *Cause) Did() string { return cmp.Or(does[c.Why], string(c.Why)) } // the last of a newer broker
+// Did describes what the member did or what happened.
+func (c *Cause) Did() string { return cmp.Or(descriptions[c.Why], string(c.Why)) } // a newer broker may report an unknown kind
 
-// String says it in a sentence.
+// String describes the cause in one sentence.
 func (c Cause) String() string {
 	s := c.Did()
 	if c.Member != "" {

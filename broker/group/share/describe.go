@@ -8,13 +8,13 @@ import (
 	"kvorum/broker/group/kind"
 )
 
-// The phases of a group (ShareGroupState).
+// The states of a share group (ShareGroupState).
 const (
 	Empty   = "Empty"
 	Settled = "Stable"
 )
 
-// Phases are all of them.
+// Phases lists all states.
 var Phases = []string{Empty, Settled}
 
 // Phase implements kind.Group.
@@ -25,7 +25,7 @@ func (g *Group) Phase() string {
 	return Settled
 }
 
-// Describe is the group for ShareGroupDescribe.
+// Describe returns the group's ShareGroupDescribe response.
 func (g *Group) Describe(topics *kind.Topics) kmsg.ShareGroupDescribeResponseGroup {
 	a := kmsg.NewShareGroupDescribeResponseGroup()
 	a.GroupID, a.GroupState, a.GroupEpoch, a.AssignmentEpoch, a.Assignor = g.id, g.Phase(), g.epoch, g.target.Epoch, "simple"
@@ -47,8 +47,10 @@ func (g *Group) Describe(topics *kind.Topics) kmsg.ShareGroupDescribeResponseGro
 	return a
 }
 
-// Introduces reports whether the share coordinators are told of partitions.
-func (g *Group) Introduces() bool { return len(g.status().making.without(g.status().made)) > 0 }
+// Introduces reports whether the share coordinators are initializing any new partitions for the group.
+func (g *Group) Introduces() bool {
+	return len(g.status().initializing.without(g.status().initialized)) > 0
+}
 
-// Known are the partitions that the group has begun to read.
-func (g *Group) Known() Parts { return g.status().made }
+// Known returns the group's initialized partitions.
+func (g *Group) Known() Parts { return g.status().initialized }

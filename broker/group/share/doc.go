@@ -1,18 +1,14 @@
-// Package share is a share group (KIP-932) as a pure core: what broker/group has for a group is a
-// Group of this package.
+// Package share implements share groups (KIP-932) as a pure core. Package broker/group holds one Group of this package for each share group.
 //
-// The members of a share group read the same partitions together: records are given to them one
-// by one (broker/share), so that a partition may have many members. A target says who reads which
-// partitions, by assignor.Simple; as nobody has to give anything up first, a member has its target
-// with its next heartbeat.
+// The members of a share group consume partitions cooperatively. Records are delivered to them individually (broker/share), so a partition may be
+// assigned to many members. assignor.Simple computes the target assignment. No revocation is needed, so a member receives its target in its next
+// heartbeat.
 //
-// How far the group is with a partition is not in its offsets but with the share coordinator
-// (broker/sharestate), who has to know of the partition before anybody reads it. So there is a
-// list on record (progress): partitions that are being made known there, those that are, and
-// topics that are being forgotten. The shell carries that out (Initialize, Forget), and tells what
-// came of it (Initialized, Failed, Forgotten).
+// The group's progress in a partition is not a committed offset. It is stored by the share coordinator (broker/sharestate), which must initialize the
+// partition before any member consumes it. The group therefore persists which partitions are initializing, which are initialized, and which topics
+// are being deleted (see progress). The shell executes these operations (Initialize, Forget) and reports the results (Initialized, Failed,
+// Forgotten).
 //
-// The behaviour is that of ShareGroup and the share part of GroupMetadataManager in Apache Kafka
-// 4.4, with one difference: what was begun and not finished goes on at once with the next coordinator,
-// and not only with a heartbeat half a minute later.
+// The behavior matches ShareGroup and the share group part of GroupMetadataManager in Apache Kafka 4.4, with one difference. A new coordinator
+// resumes unfinished operations immediately, instead of waiting for a heartbeat 30 seconds later.
 package share

@@ -12,44 +12,43 @@ type Group struct {
 	id string
 
 	epoch int32
-	hash  int64 // of the topics that are subscribed to, when the epoch was last raised
+	hash  int64 // metadata hash of the subscribed topics at the last epoch bump
 
 	target   kind.Target[[]assignor.Topic]
 	members  kind.Tree[*Member]
-	topics   kind.Tree[int] // members that subscribe to each
-	bytes    int            // of what the members have said of themselves
-	progress *progress      // nil: none is on record
+	topics   kind.Tree[int] // number of subscribers by topic name
+	bytes    int            // total size of the members' metadata
+	progress *progress      // nil if the record does not exist
 
-	hasEpoch bool // an epoch is on record
+	hasEpoch bool // whether the group epoch record exists
 
-	seen
+	transientState
 }
 
-// seen is what was found out since something has changed; it is not on record.
-type seen struct {
-	// checked is the metadata with which the hash was last compared, at checkedMs.
+// transientState holds the group's in-memory state, mostly cached results of checks. It is not persisted.
+type transientState struct {
+	// checked is the metadata offset at which the hash was last verified, and checkedMs is the time of that check.
 	checked   kafka.Offset
 	checkedMs int64
-	// known is the metadata of which the share coordinator knows, or is told, all partitions that
-	// the group subscribes to.
+	// known is the metadata offset at which all subscribed partitions were last found to be initialized or initializing.
 	known kafka.Offset
-	// given says that everything that it knows and the group subscribes to is in the target.
-	given bool
-	// toldMs is when it was last told of partitions.
-	toldMs int64
-	// retained are the deleted topics whose restore window is running, without partitions. It is replaced, never changed.
+	// allAssigned is set if the target assignment contains every initialized partition that the group subscribes to.
+	allAssigned bool
+	// initRequestedMs is the time of the last initialization request.
+	initRequestedMs int64
+	// retained lists the deleted topics that are within their restore window, without partitions. It is immutable, and an update replaces it.
 	retained Parts
 }
 
 var _ kind.Group = (*Group)(nil)
 
-// New makes a group without members, of which nothing is on record.
+// New returns an empty group that has no records yet.
 func New(id string) kind.Group { return newGroup(id) }
 
 func newGroup(id string) *Group {
 	return &Group{
 		id: id, epoch: 1, target: kind.NewTarget[[]assignor.Topic](), members: kind.NewTree[*Member](),
-		topics: kind.NewTree[int](), seen: seen{checked: kafka.NoOffset, known: kafka.NoOffset},
+		topics: kind.NewTree[int](), transientState: transientState{checked: kafka.NoOffset, known: kafka.NoOffset},
 	}
 }
 
@@ -63,7 +62,7 @@ func (g *Group) Copy() kind.Group {
 // Fold implements kind.Group.
 func (g *Group) Fold(k kind.Key, value []byte) error {
 	if value == nil {
-		g.forget(k)
+		g.foldTombstone(k)
 		return nil
 	}
 	switch k.Type {
@@ -79,14 +78,14 @@ func (g *Group) Fold(k kind.Key, value []byte) error {
 		return g.target.FoldEpoch(value)
 	case typeMemberTarget:
 		err := g.target.FoldMember(k.Part, value, kind.ReadTopicsValue)
-		g.given = g.given && err != nil
+		g.allAssigned = g.allAssigned && err != nil
 		return err
 	case typeProgress:
 		p, err := readProgress(value)
 		if err != nil {
 			return err
 		}
-		g.progress, g.known, g.given = p, kafka.NoOffset, false
+		g.progress, g.known, g.allAssigned = p, kafka.NoOffset, false
 	}
 	return nil
 }
@@ -104,26 +103,26 @@ func (g *Group) foldMember(k kind.Key, value []byte) error {
 		return err
 	}
 	if k.Type == typeMember {
-		g.known, g.given = kafka.NoOffset, false
+		g.known, g.allAssigned = kafka.NoOffset, false
 	}
 	g.put(m)
 	return nil
 }
 
-// forget folds a tombstone.
-func (g *Group) forget(k kind.Key) {
+// foldTombstone folds a tombstone.
+func (g *Group) foldTombstone(k kind.Key) {
 	switch k.Type {
 	case typeGroup:
-		*g = *newGroup(g.id) // it comes last
+		*g = *newGroup(g.id) // this tombstone is written last
 	case typeMember:
 		if old, had := g.members.Delete(k.Part); had {
-			g.subscribe(old, -1)
+			g.countSubscription(old, -1)
 		}
 	case typeTarget:
 		g.target.ForgetEpoch()
 	case typeMemberTarget:
 		g.target.Of.Delete(k.Part)
-		g.given = false
+		g.allAssigned = false
 	case typeCurrent:
 		if old := g.member(k.Part); old != nil {
 			m := *old
@@ -131,7 +130,7 @@ func (g *Group) forget(k kind.Key) {
 			g.put(&m)
 		}
 	case typeProgress:
-		g.progress, g.known, g.given = nil, kafka.NoOffset, false
+		g.progress, g.known, g.allAssigned = nil, kafka.NoOffset, false
 	}
 }
 
@@ -157,14 +156,14 @@ func (g *Group) member(id string) *Member {
 // put replaces or adds a member.
 func (g *Group) put(m *Member) {
 	if old := g.member(m.ID); old != nil {
-		g.subscribe(old, -1)
+		g.countSubscription(old, -1)
 	}
 	g.members.Set(m.ID, m)
-	g.subscribe(m, 1)
+	g.countSubscription(m, 1)
 }
 
-// subscribe counts what a member subscribes to.
-func (g *Group) subscribe(m *Member, by int) {
+// countSubscription adds a member's subscription to the group's counters (by = 1) or removes it (by = -1).
+func (g *Group) countSubscription(m *Member, by int) {
 	g.bytes += by * m.size()
 	for _, topic := range m.Topics {
 		kind.Count(g.topics, topic, by)
@@ -174,20 +173,20 @@ func (g *Group) subscribe(m *Member, by int) {
 // Members implements kind.Group.
 func (g *Group) Members() int { return g.members.Len() }
 
-// reads reports whether a member subscribes to a topic.
-func (g *Group) reads(topic string) bool {
-	_, reads := g.topics.Get(topic)
-	return reads
+// subscribes reports whether any member subscribes to a topic.
+func (g *Group) subscribes(topic string) bool {
+	_, subscribes := g.topics.Get(topic)
+	return subscribes
 }
 
 // Subscribed implements kind.Group. A share group has no offsets that could expire.
 func (g *Group) Subscribed(string) bool { return false }
 
-// Unread implements kind.Group: where the group is is not among the offsets.
+// Unread implements kind.Group. A share group's progress is not stored as committed offsets.
 func (g *Group) Unread(string) (sinceMs int64, unread bool) { return 0, true }
 
-// MayCommit implements kind.Group: a share group has no offsets (ShareGroup.validateOffsetCommit).
+// MayCommit implements kind.Group. A share group has no committed offsets (ShareGroup.validateOffsetCommit).
 func (g *Group) MayCommit(*kind.Commit) errors.Code { return errors.GroupIDNotFound }
 
-// MayFetch implements kind.Group: there are no offsets, which is no error.
+// MayFetch implements kind.Group. A fetch succeeds and returns no offsets.
 func (g *Group) MayFetch(*string, int32) errors.Code { return errors.None }

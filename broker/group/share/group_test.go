@@ -15,7 +15,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// values are records as the classes write them that Apache Kafka 4.4 generates from its schemas.
+// values returns records as written by the classes that Apache Kafka 4.4 generates from its schemas.
 func values(t testing.TB) map[kind.Key][]byte {
 	t.Helper()
 	text := func(s string) string { return hex.EncodeToString(append([]byte{byte(len(s) + 1)}, s...)) }
@@ -40,7 +40,7 @@ func values(t testing.TB) map[kind.Key][]byte {
 	return list
 }
 
-// value is what would be written for a key.
+// value encodes the group's current record value for a key.
 func (g *Group) value(k kind.Key) []byte {
 	switch k.Type {
 	case typeGroup:
@@ -58,14 +58,14 @@ func (g *Group) value(k kind.Key) []byte {
 	return g.progress.value()
 }
 
-func TestRecordsAreApaches(t *testing.T) {
+func TestRecordsMatchApacheKafka(t *testing.T) {
 	g := newGroup("g")
 	for k, value := range values(t) {
 		if err := g.Fold(k, value); err != nil {
 			t.Fatalf("%+v: %v", k, err)
 		}
 		if got := g.value(k); !bytes.Equal(got, value) {
-			t.Errorf("%+v:\n%x becomes\n%x", k, value, got)
+			t.Errorf("%+v:\n%x is re-encoded as\n%x", k, value, got)
 		}
 	}
 	if m := g.member("m"); m == nil || m.Epoch != 3 || len(m.Assigned) != 1 || len(g.Keys()) != 6 {
@@ -73,13 +73,13 @@ func TestRecordsAreApaches(t *testing.T) {
 	}
 }
 
-// Whatever stands in a record, it is refused or can be written again, and work goes on.
+// Any record is either rejected or survives an encoding round trip, and the group keeps working after loading it.
 func FuzzRecords(f *testing.F) {
 	for k, value := range values(f) {
 		f.Add(uint16(k.Type), value)
 	}
 	f.Fuzz(func(t *testing.T, of uint16, value []byte) {
-		k, w := kind.Key{Type: kind.Type(of), Group: "g"}, newWorld(t)
+		k, w := kind.Key{Type: kind.Type(of), Group: "g"}, newHarness(t)
 		if k.Type.Parted() {
 			k.Part = "m"
 		}
@@ -87,57 +87,57 @@ func FuzzRecords(f *testing.F) {
 			return
 		}
 		again := newGroup("g")
-		if err := again.Fold(k, w.g.value(k)); err != nil || sketch(again) != sketch(w.g) {
-			t.Fatalf("%x is read, but not what is written for it: %v", value, err)
+		if err := again.Fold(k, w.g.value(k)); err != nil || dumpState(again) != dumpState(w.g) {
+			t.Fatalf("%x was decoded, but its re-encoding does not round-trip: %v", value, err)
 		}
 		w.turn(w.g.Begin)
 		w.beat("m", 0, "orders")
-		w.work()
+		w.finishTasks()
 		w.g.Describe(w.topics)
 	})
 }
 
-// A partition can be read as soon as the share coordinator knows it: those of a new topic from
-// where the group's settings say, and those that a topic gets from their first record.
-func TestPartitionsAreIntroducedFirst(t *testing.T) {
-	w := newWorld(t)
+// A partition is assigned as soon as the share coordinator has initialized it. Partitions of a new topic start where the group's configs specify, and
+// partitions added later start at their first record.
+func TestPartitionsAreInitializedBeforeAssignment(t *testing.T) {
+	w := newHarness(t)
 	w.topic("orders", 2)
 	a := w.beat("m", 0, "orders", "later")
-	introduced := fmt.Sprint([]From{{Part{idOf("orders"), "orders", []int32{0, 1}}, -1}})
-	if a.ErrorCode != 0 || len(a.Assignment.TopicPartitions) != 0 || fmt.Sprint(w.tasks[0].From) != introduced {
-		t.Fatalf("%+v and the tasks %+v", a, w.tasks)
+	wantInit := fmt.Sprint([]From{{Part{idOf("orders"), "orders", []int32{0, 1}}, -1}})
+	if a.ErrorCode != 0 || len(a.Assignment.TopicPartitions) != 0 || fmt.Sprint(w.tasks[0].From) != wantInit {
+		t.Fatalf("unexpected response %+v and tasks %+v", a, w.tasks)
 	}
-	w.work()
+	w.finishTasks()
 	if a = w.beat("m", a.MemberEpoch); a.Assignment == nil || fmt.Sprint(a.Assignment.TopicPartitions[0].Partitions) != "[0 1]" {
 		t.Fatalf("%+v", a)
 	}
 	w.nowMs += 2000
 	w.topic("orders", 3)
 	if a = w.beat("m", a.MemberEpoch); len(w.tasks) != 1 || w.tasks[0].From[0].Offset != 0 || fmt.Sprint(w.tasks[0].From[0].Partitions) != "[2]" {
-		t.Fatalf("%+v and the tasks %+v", a, w.tasks)
+		t.Fatalf("unexpected response %+v and tasks %+v", a, w.tasks)
 	}
-	w.move(true) // nobody has heard what came of it
+	w.failover(true) // the task's result is lost
 	if len(w.tasks) != 1 || w.tasks[0].From[0].Offset != 0 {
-		t.Fatalf("the next coordinator has the tasks %+v", w.tasks)
+		t.Fatalf("new coordinator has tasks %+v, want one initialization at offset 0", w.tasks)
 	}
-	w.hear(Failed(partsOf(w.tasks[0])))
+	w.deliver(Failed(partsOf(w.tasks[0])))
 	w.tasks = nil
 	if w.beat("m", a.MemberEpoch); len(w.tasks) != 1 {
-		t.Fatalf("a partition that was refused is not tried again: %+v", w.tasks)
+		t.Fatalf("rejected partition was not retried: %+v", w.tasks)
 	}
-	w.work()
+	w.finishTasks()
 	w.nowMs += 2000
 	if a = w.beat("m", a.MemberEpoch); a.Assignment == nil || fmt.Sprint(a.Assignment.TopicPartitions[0].Partitions) != "[0 1 2]" {
 		t.Errorf("%+v", a)
 	}
 }
 
-// Whatever happens to a group, its log says what it is, members have what can be read of what
-// they subscribe to, and all of that has somebody.
+// After any sequence of events, the log matches the group, members are assigned only initialized partitions that they subscribe to, and every such
+// partition is assigned.
 func TestRandomGroups(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	for range 200 {
-		w := newWorld(t)
+		w := newHarness(t)
 		names := []string{"a", "b", "c"}
 		epochs := map[string]int32{}
 		for range 150 {
@@ -146,14 +146,14 @@ func TestRandomGroups(t *testing.T) {
 			case 0:
 				w.topic(names[r.IntN(3)], r.IntN(4))
 			case 1:
-				w.move(r.IntN(2) == 0)
+				w.failover(r.IntN(2) == 0)
 			case 2:
 				if len(w.tasks) > 0 {
-					w.hear(Failed(partsOf(w.tasks[0])))
+					w.deliver(Failed(partsOf(w.tasks[0])))
 					w.tasks = w.tasks[1:]
 				}
 			case 3, 4:
-				w.work()
+				w.finishTasks()
 			case 5:
 				w.beat(id, leaving)
 			case 6, 7:
@@ -168,15 +168,15 @@ func TestRandomGroups(t *testing.T) {
 			w.nowMs += r.Int64N(600)
 		}
 		w.settle()
-		w.move(true)
+		w.failover(true)
 	}
 }
 
-// settle gives everybody time to get what they should have, and checks it.
-func (w *world) settle() {
+// settle lets all members reconcile and checks their assignments.
+func (w *harness) settle() {
 	w.t.Helper()
 	for range 4 {
-		w.work()
+		w.finishTasks()
 		w.nowMs += 2000
 		kind.Each(w.g.members, func(m *Member) { w.beat(m.ID, m.Epoch) })
 	}
@@ -185,7 +185,7 @@ func (w *world) settle() {
 		for _, t := range m.Assigned {
 			topic := w.image.Topic(t.ID)
 			if topic == nil || !slices.Contains(m.Topics, topic.Name) {
-				w.t.Fatalf("%s reads what it does not subscribe to: %+v", m.ID, m)
+				w.t.Fatalf("%s is assigned a topic that it does not subscribe to: %+v", m.ID, m)
 			}
 			for _, n := range t.Partitions {
 				read[fmt.Sprint(topic.Name, n)] = true
@@ -196,16 +196,16 @@ func (w *world) settle() {
 		if topic := w.image.TopicByName(name); topic != nil {
 			for n := range topic.PartitionCount() {
 				if !read[fmt.Sprint(name, n)] {
-					w.t.Fatalf("nobody reads partition %d of %s:\n%s", n, name, sketch(w.g))
+					w.t.Fatalf("partition %d of %s is unassigned:\n%s", n, name, dumpState(w.g))
 				}
 			}
 		}
 	}
 }
 
-// Offsets can be set and forgotten while nobody is in the group.
+// Offsets can be altered and deleted while the group is empty.
 func TestOffsetsOfEmptyGroups(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	w.topic("orders", 2)
 	alter := func() *Altered {
 		q := &kmsg.AlterShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "orders",
@@ -223,26 +223,26 @@ func TestOffsetsOfEmptyGroups(t *testing.T) {
 	if p := a.Topics[0].Partitions; p[0].ErrorCode != 0 || errors.Code(p[1].ErrorCode) != errors.UnknownTopicOrPartition || a.Initialize.From[0].Offset != 5 {
 		t.Fatalf("%+v", a)
 	}
-	w.hear(Initialized(partsOf(a.Initialize)))
+	w.deliver(Initialized(partsOf(a.Initialize)))
 	if d := forget("orders"); fmt.Sprint(d.Forget) != fmt.Sprint(Parts{{idOf("orders"), "orders", []int32{1}}}) || w.g.Gone() {
 		t.Fatalf("%+v", d)
 	}
 	if d := forget("orders"); len(d.Forget) != 1 || len(d.Forget[0].Partitions) != 2 {
-		t.Errorf("again, as nobody has heard that it is done: %+v", d)
+		t.Errorf("retry of an unconfirmed deletion: %+v", d)
 	}
-	w.hear(Forgotten{{ID: idOf("orders")}})
+	w.deliver(Forgotten{{ID: idOf("orders")}})
 	if d := forget("orders", "none"); len(d.Forget) != 0 || len(d.Topics) != 2 || d.Topics[0].ErrorCode == 0 {
-		t.Errorf("what is forgotten: %+v", d)
+		t.Errorf("deletion of already deleted offsets: %+v", d)
 	}
 	w.beat("m", 0, "orders")
 	if a := alter(); errors.Code(a.ErrorCode) != errors.NonEmptyGroup {
-		t.Errorf("with a member: %+v", a)
+		t.Errorf("alter with a member: got %+v, want NON_EMPTY_GROUP", a)
 	}
-	w.work()
+	w.finishTasks()
 	w.beat("m", leaving)
 	d := forget()
-	if w.hear(Forgotten(d.Forget)); len(d.Forget) != 1 || !w.g.Dissolved(w.topics) {
-		t.Errorf("everything: %+v", d)
+	if w.deliver(Forgotten(d.Forget)); len(d.Forget) != 1 || !w.g.Dissolved(w.topics) {
+		t.Errorf("deletion of all offsets: %+v", d)
 	}
-	w.move(false)
+	w.failover(false)
 }

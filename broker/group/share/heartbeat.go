@@ -11,8 +11,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Check refuses a heartbeat that no group could accept
-// (GroupCoordinatorService.throwIfShareGroupHeartbeatRequestIsInvalid).
+// Check performs the heartbeat validation that needs no group state (GroupCoordinatorService.throwIfShareGroupHeartbeatRequestIsInvalid).
 func Check(q *kmsg.ShareGroupHeartbeatRequest) error {
 	blank := func(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
 	why := ""
@@ -33,7 +32,7 @@ func Check(q *kmsg.ShareGroupHeartbeatRequest) error {
 	return errors.New(errors.InvalidRequest, "%s", why)
 }
 
-// Refused is the answer to a heartbeat that is refused.
+// Refused returns the error response for a rejected heartbeat.
 func Refused(err error) *kmsg.ShareGroupHeartbeatResponse {
 	a := kmsg.NewPtrShareGroupHeartbeatResponse()
 	code, message := errors.From(err)
@@ -41,23 +40,21 @@ func Refused(err error) *kmsg.ShareGroupHeartbeatResponse {
 	return a
 }
 
-// heartbeat keeps a member in the group, and tells it what it is to read
-// (GroupMetadataManager.shareGroupHeartbeat). What can be checked without the group has been:
-// Check.
+// heartbeat keeps a member alive and returns its assignment (GroupMetadataManager.shareGroupHeartbeat). The request has already passed Check.
 func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest) *kmsg.ShareGroupHeartbeatResponse {
-	old, err := g.caller(t, q)
+	old, err := g.heartbeatMember(t, q)
 	if err != nil {
 		return Refused(err)
 	}
 	if q.MemberEpoch == leaving {
-		g.expel(t, old, past.Left, "")
+		g.fenceMember(t, old, past.Left, "")
 		a := kmsg.NewPtrShareGroupHeartbeatResponse()
 		a.MemberID, a.MemberEpoch = &old.ID, leaving
 		return a
 	}
 	next := updated(t, old, q)
 	if g.bytes-old.size()+next.size() > maxBytes && next.size() > old.size() {
-		return Refused(errors.New(errors.GroupMaxSizeReached, "What the group's members say of themselves takes more than %d bytes.", maxBytes))
+		return Refused(errors.New(errors.GroupMaxSizeReached, "The metadata of the group's members exceeds the limit of %d bytes.", maxBytes))
 	}
 	changed := !slices.Equal(old.Topics, next.Topics)
 	if g.member(next.ID) == nil {
@@ -68,27 +65,27 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest) *kms
 	if g.member(next.ID) == nil || !next.sameMetadata(old) {
 		t.Write(kind.Key{Type: typeMember, Group: g.id, Part: next.ID}, next.metadata())
 	}
-	more := g.target.Epoch >= g.epoch && g.lacks(t.Topics)
+	more := g.target.Epoch >= g.epoch && g.hasUnassigned(t.Topics)
 	if more && !changed {
 		t.Because(past.Cause{Why: past.Topics, Detail: "more of their partitions can be read"})
 	}
-	raised := g.refresh(t, changed || more)
+	bumped := g.refresh(t, changed || more)
 	g.assign(t)
-	m := g.reconcile(t, g.member(next.ID), raised)
-	g.session(t, m)
-	g.introduce(t)
+	m := g.reconcile(t, g.member(next.ID), bumped)
+	g.resetSession(t, m)
+	g.initializeMissing(t)
 
 	a := kmsg.NewPtrShareGroupHeartbeatResponse()
 	a.MemberID, a.MemberEpoch = &m.ID, m.Epoch
-	a.HeartbeatIntervalMillis = t.HeartbeatMs("share.heartbeat.interval.ms", rules(t).Heartbeat, g.members.Len(), g.waits())
+	a.HeartbeatIntervalMillis = t.HeartbeatMs("share.heartbeat.interval.ms", rules(t).Heartbeat, g.members.Len(), g.waitingMembers())
 	if q.MemberEpoch == joining || q.SubscribedTopicNames != nil || !sameTopics(old.Assigned, m.Assigned) {
 		a.Assignment = assignment(m)
 	}
 	return a
 }
 
-// maxBytes bounds what the members of a group say of themselves: a thousand of them, each with a
-// thousand topics of the longest names, have twice as much.
+// maxBytes limits the total size of the members' metadata. 1,000 members that each subscribe to 1,000 topics with maximum-length names would need
+// about twice the limit.
 const maxBytes = 100 << 20
 
 func assignment(m *Member) *kmsg.ShareGroupHeartbeatResponseAssignment {
@@ -101,8 +98,8 @@ func assignment(m *Member) *kmsg.ShareGroupHeartbeatResponseAssignment {
 	return a
 }
 
-// caller is the member that sends a heartbeat, or a new one.
-func (g *Group) caller(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest) (*Member, error) {
+// heartbeatMember returns the member that sent a heartbeat, or a new member.
+func (g *Group) heartbeatMember(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest) (*Member, error) {
 	m := g.member(q.MemberID)
 	const abandon = "The member must abandon all its partitions and rejoin."
 	switch {
@@ -113,7 +110,7 @@ func (g *Group) caller(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest) (*Membe
 	case m == nil:
 		return newMember(q.MemberID), nil
 	case q.MemberEpoch == joining, q.MemberEpoch == leaving, q.MemberEpoch == m.Epoch, q.MemberEpoch == m.Previous:
-		return m, nil // of the epoch before is who has missed an answer
+		return m, nil // a member at the previous epoch has missed a response
 	case q.MemberEpoch > m.Epoch:
 		return nil, errors.New(errors.FencedMemberEpoch, "The share group member has a greater member epoch (%d) than the one known by the group "+
 			"coordinator (%d). %s", q.MemberEpoch, m.Epoch, abandon)
@@ -122,7 +119,7 @@ func (g *Group) caller(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest) (*Membe
 		"coordinator (%d), and it does not match the previous member epoch (%d). %s", q.MemberEpoch, m.Epoch, m.Previous, abandon)
 }
 
-// updated is the member as its heartbeat describes it; what is null there has not changed.
+// updated returns the member with a heartbeat's fields applied. A null field is unchanged.
 func updated(t *kind.Turn, old *Member, q *kmsg.ShareGroupHeartbeatRequest) *Member {
 	m := *old
 	m.ClientID, m.ClientHost = t.Client.ID, t.Client.Host
@@ -135,21 +132,20 @@ func updated(t *kind.Turn, old *Member, q *kmsg.ShareGroupHeartbeatRequest) *Mem
 	return &m
 }
 
-// refresh begins the group's next epoch if there is a reason, or if the topics have changed. It
-// reports whether it has.
-func (g *Group) refresh(t *kind.Turn, raise bool) bool {
-	const refreshMs = 600_000 // also without a reason (GroupMetadataManager.METADATA_REFRESH_INTERVAL_MS)
-	if !raise && g.checked >= 0 && !t.Topics.ChangedSince(g.checked) && t.NowMs < g.checkedMs+refreshMs {
+// refresh bumps the group epoch if bump is set or if the subscribed topics have changed. It reports whether it bumped the epoch.
+func (g *Group) refresh(t *kind.Turn, bump bool) bool {
+	const refreshMs = 600_000 // periodic refresh (GroupMetadataManager.METADATA_REFRESH_INTERVAL_MS)
+	if !bump && g.checked >= 0 && !t.Topics.ChangedSince(g.checked) && t.NowMs < g.checkedMs+refreshMs {
 		return false
 	}
 	hash := t.Topics.Hash(g.topics.Keys())
-	if hash != g.hash && !raise {
-		t.Because(past.Cause{Why: past.Topics, Detail: t.Topics.News(g.checked, g.reads)})
+	if hash != g.hash && !bump {
+		t.Because(past.Cause{Why: past.Topics, Detail: t.Topics.News(g.checked, g.subscribes)})
 	}
-	if raise = raise || hash != g.hash; raise {
+	if bump = bump || hash != g.hash; bump {
 		t.Write(kind.Key{Type: typeGroup, Group: g.id}, groupValue(g.epoch+1, hash))
 		t.Rebalanced = true
 	}
 	g.checked, g.checkedMs = t.Topics.Offset(), t.NowMs
-	return raise
+	return bump
 }

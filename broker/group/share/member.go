@@ -7,36 +7,35 @@ import (
 	"kvorum/broker/group/kind"
 )
 
-// Epochs that a member sends for something else.
+// Member epochs with a special meaning in heartbeats.
 const (
 	joining = 0
 	leaving = -1
 )
 
-// stable is the only state of a member (MemberState). Those of newer coordinators are kept as
-// they are on record.
+// stable is the only member state that kvorum writes for share groups (MemberState). Any other state in a record is loaded unchanged.
 const stable = 1
 
-// Member is one member of a group. It is never changed, but replaced.
+// Member is a member of a share group. It is immutable, and an update replaces it with a copy.
 type Member struct {
 	kind.Member
 	State int8
 
-	Topics   []string         // that it subscribes to, in order
-	Assigned []assignor.Topic // ordered
+	Topics   []string         // subscribed topics, sorted
+	Assigned []assignor.Topic // sorted by topic ID and partition
 }
 
-// newMember is a member before it has said anything.
+// newMember returns a member with default metadata.
 func newMember(id string) *Member {
 	return &Member{Member: kind.Member{ID: id, Previous: -1}, State: stable}
 }
 
-// sameMetadata reports whether both have said the same of themselves.
+// sameMetadata reports whether two members have the same metadata.
 func (m *Member) sameMetadata(o *Member) bool {
 	return m.ClientID == o.ClientID && m.ClientHost == o.ClientHost && kind.Same(m.Rack, o.Rack) && slices.Equal(m.Topics, o.Topics)
 }
 
-// size is about how many bytes a member takes by what it says of itself.
+// size returns the approximate size of the member's metadata in bytes.
 func (m *Member) size() int {
 	n := len(m.ID) + len(m.ClientID) + len(kind.Text(m.Rack))
 	for _, topic := range m.Topics {
@@ -49,8 +48,7 @@ func sameTopics(a, b []assignor.Topic) bool {
 	return slices.EqualFunc(a, b, func(x, y assignor.Topic) bool { return x.ID == y.ID && slices.Equal(x.Partitions, y.Partitions) })
 }
 
-// ordered has the topics by id, and the partitions of each by number; those without any are left
-// out.
+// ordered returns the topics sorted by ID with sorted partitions. It omits topics without partitions.
 func ordered(list []assignor.Topic) []assignor.Topic {
 	var topics []assignor.Topic
 	for _, t := range list {

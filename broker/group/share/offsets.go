@@ -10,62 +10,61 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Altered is the answer to AlterShareGroupOffsets, once the share coordinator has done its part.
+// Altered holds the AlterShareGroupOffsets response. The shell sends it after the share coordinator has executed Initialize.
 type Altered struct {
 	*kmsg.AlterShareGroupOffsetsResponse
 	Initialize Initialize
 }
 
-// Deleting is the answer to DeleteShareGroupOffsets, once the share coordinator has forgotten the
-// partitions, which is told as Forgotten.
+// Deleting holds the DeleteShareGroupOffsets response. The shell sends it after the share coordinator has deleted the state of the partitions in
+// Forget, and reports that deletion with Forgotten.
 type Deleting struct {
 	*kmsg.DeleteShareGroupOffsetsResponse
 	Forget Parts
 }
 
-// RefusedAlter is the answer to an AlterShareGroupOffsets that is refused.
+// RefusedAlter returns the error response for a rejected AlterShareGroupOffsets request.
 func RefusedAlter(err error) kmsg.Response {
 	a := &Altered{AlterShareGroupOffsetsResponse: kmsg.NewPtrAlterShareGroupOffsetsResponse()}
-	a.ErrorCode, a.ErrorMessage = refusal(err)
+	a.ErrorCode, a.ErrorMessage = errorCodeAndMessage(err)
 	return a
 }
 
-// RefusedDelete is the answer to a DeleteShareGroupOffsets that is refused.
+// RefusedDelete returns the error response for a rejected DeleteShareGroupOffsets request.
 func RefusedDelete(err error) kmsg.Response {
 	a := &Deleting{DeleteShareGroupOffsetsResponse: kmsg.NewPtrDeleteShareGroupOffsetsResponse()}
-	a.ErrorCode, a.ErrorMessage = refusal(err)
+	a.ErrorCode, a.ErrorMessage = errorCodeAndMessage(err)
 	return a
 }
 
-func refusal(err error) (int16, *string) {
+func errorCodeAndMessage(err error) (int16, *string) {
 	code, message := errors.From(err)
 	if message == nil {
-		return said(code)
+		return codeAndMessage(code)
 	}
 	return int16(code), message
 }
 
-// alter has deliveries begin anew, from offsets that an admin gives
-// (GroupMetadataManager.alterShareGroupOffsets).
+// alter resets the start offsets to those that an admin client specifies (GroupMetadataManager.alterShareGroupOffsets).
 func (g *Group) alter(t *kind.Turn, q *kmsg.AlterShareGroupOffsetsRequest) *Altered {
 	a := &Altered{kmsg.NewPtrAlterShareGroupOffsetsResponse(), Initialize{Group: g.id, Epoch: g.epoch}}
 	if g.members.Len() > 0 {
-		a.ErrorCode, a.ErrorMessage = said(errors.NonEmptyGroup)
+		a.ErrorCode, a.ErrorMessage = codeAndMessage(errors.NonEmptyGroup)
 		return a
 	}
 	var parts Parts
 	for _, topic := range q.Topics {
-		is := t.Topics.Named(topic.Topic)
+		meta := t.Topics.Named(topic.Topic)
 		r := kmsg.NewAlterShareGroupOffsetsResponseTopic()
-		if r.Topic = topic.Topic; is != nil {
-			r.TopicID = is.ID
+		if r.Topic = topic.Topic; meta != nil {
+			r.TopicID = meta.ID
 		}
 		for _, p := range topic.Partitions {
 			rp := kmsg.NewAlterShareGroupOffsetsResponseTopicPartition()
-			if rp.Partition = p.Partition; is == nil || p.Partition < 0 || int(p.Partition) >= is.PartitionCount() {
-				rp.ErrorCode, rp.ErrorMessage = said(errors.UnknownTopicOrPartition)
+			if rp.Partition = p.Partition; meta == nil || p.Partition < 0 || int(p.Partition) >= meta.PartitionCount() {
+				rp.ErrorCode, rp.ErrorMessage = codeAndMessage(errors.UnknownTopicOrPartition)
 			} else {
-				part := Part{is.ID, is.Name, []int32{p.Partition}}
+				part := Part{meta.ID, meta.Name, []int32{p.Partition}}
 				parts, a.Initialize.From = append(parts, part), append(a.Initialize.From, From{part, p.StartOffset})
 			}
 			r.Partitions = append(r.Partitions, rp)
@@ -73,48 +72,47 @@ func (g *Group) alter(t *kind.Turn, q *kmsg.AlterShareGroupOffsetsRequest) *Alte
 		a.Topics = append(a.Topics, r)
 	}
 	if len(parts) > 0 {
-		// A leader may have read the state of an earlier request, for a member that was put out of the group and has not heard
-		// of it. Its writes are to be refused (KAFKA-20910: Apache Kafka 4.4 takes them).
+		// A partition leader may have read the state of an earlier request, on behalf of a member that was fenced and does not know it yet. Bump the epoch
+		// so that the leader's writes are rejected. Apache Kafka 4.4 accepts them (KAFKA-20910).
 		t.Write(kind.Key{Type: typeGroup, Group: g.id}, groupValue(g.epoch+1, g.hash))
 		a.Initialize.Epoch = g.epoch
 		p := g.status()
 		parts = Parts{}.with(parts...)
-		g.save(t, &progress{p.making.with(parts...), p.made, p.unmaking.drop(topicsOf(parts))})
-		g.toldMs = t.NowMs
+		g.save(t, &progress{p.initializing.with(parts...), p.initialized, p.deleting.drop(topicsOf(parts))})
+		g.initRequestedMs = t.NowMs
 	}
 	return a
 }
 
-// deleteOffsets has the share coordinator forget what the group has read of some topics, or of all
-// if there is no list: then the group is to be deleted
-// (GroupMetadataManager.sharePartitionsEligibleForOffsetDeletion, shareGroupBuildPartitionDeleteRequest).
+// deleteOffsets requests the deletion of the group's share state for the given topics. A nil list means all topics and precedes the deletion of the
+// group (GroupMetadataManager.sharePartitionsEligibleForOffsetDeletion, shareGroupBuildPartitionDeleteRequest).
 func (g *Group) deleteOffsets(t *kind.Turn, q *kmsg.DeleteShareGroupOffsetsRequest) *Deleting {
 	a := &Deleting{DeleteShareGroupOffsetsResponse: kmsg.NewPtrDeleteShareGroupOffsetsResponse()}
 	switch {
 	case g.members.Len() > 0:
-		a.ErrorCode, a.ErrorMessage = said(errors.NonEmptyGroup)
+		a.ErrorCode, a.ErrorMessage = codeAndMessage(errors.NonEmptyGroup)
 		return a
 	case g.progress == nil:
 		return a
 	case q.Topics == nil:
-		g.dissolve(t, a)
+		g.deleteAllState(t, a)
 		return a
 	}
 	next := *g.progress
 	for _, topic := range q.Topics {
-		is := t.Topics.Named(topic.Topic)
+		meta := t.Topics.Named(topic.Topic)
 		r := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
 		switch r.Topic = topic.Topic; {
-		case is == nil:
-			r.ErrorCode, r.ErrorMessage = said(errors.UnknownTopicOrPartition)
-		case topicsOf(next.made)(is.ID):
-			a.Forget = append(a.Forget, Part{is.ID, is.Name, next.made.of(is.ID)})
-			this := func(id kafka.TopicID) bool { return id == is.ID }
-			next.making, next.made = next.making.drop(this), next.made.drop(this)
-			next.unmaking = next.unmaking.with(Part{ID: is.ID, Name: is.Name})
+		case meta == nil:
+			r.ErrorCode, r.ErrorMessage = codeAndMessage(errors.UnknownTopicOrPartition)
+		case topicsOf(next.initialized)(meta.ID):
+			a.Forget = append(a.Forget, Part{meta.ID, meta.Name, next.initialized.of(meta.ID)})
+			this := func(id kafka.TopicID) bool { return id == meta.ID }
+			next.initializing, next.initialized = next.initializing.drop(this), next.initialized.drop(this)
+			next.deleting = next.deleting.with(Part{ID: meta.ID, Name: meta.Name})
 			continue
-		case topicsOf(next.unmaking)(is.ID):
-			a.Forget = append(a.Forget, everyPartition(is.ID, is.Name, is.PartitionCount())) // it was not heard of the last time
+		case topicsOf(next.deleting)(meta.ID):
+			a.Forget = append(a.Forget, everyPartition(meta.ID, meta.Name, meta.PartitionCount())) // the previous attempt had no result
 			continue
 		default:
 			why := "There is no offset information to delete."
@@ -129,34 +127,34 @@ func (g *Group) deleteOffsets(t *kind.Turn, q *kmsg.DeleteShareGroupOffsetsReque
 	return a
 }
 
-// dissolve has the share coordinator delete all state of the group. It has none for deleted topics, unless they are retained. Retained
-// topics stay initialized until it confirms, so that the group cannot be deleted before: a later group with the same name would be fenced
-// by the epoch of that state.
-func (g *Group) dissolve(t *kind.Turn, a *Deleting) {
+// deleteAllState requests the deletion of all of the group's share state. The share coordinator has no state for deleted topics, unless they are retained.
+// Retained topics stay initialized until it confirms the deletion, which prevents the group from being deleted earlier. Otherwise, the epoch of the
+// leftover state would fence a later group with the same ID.
+func (g *Group) deleteAllState(t *kind.Turn, a *Deleting) {
 	p := g.progress
-	again := slices.Clone(p.making)
-	for _, topic := range p.unmaking {
-		if is := t.Topics.Topic(topic.ID); is != nil {
-			again = append(again, everyPartition(is.ID, is.Name, is.PartitionCount()))
+	again := slices.Clone(p.initializing)
+	for _, topic := range p.deleting {
+		if meta := t.Topics.Topic(topic.ID); meta != nil {
+			again = append(again, everyPartition(meta.ID, meta.Name, meta.PartitionCount()))
 		}
 	}
-	a.Forget = p.made.with(again...).drop(func(id kafka.TopicID) bool { return t.Topics.Topic(id) == nil })
+	a.Forget = p.initialized.with(again...).drop(func(id kafka.TopicID) bool { return t.Topics.Topic(id) == nil })
 	next := &progress{}
 	for _, topic := range a.Forget {
-		next.unmaking = append(next.unmaking, Part{ID: topic.ID, Name: topic.Name})
+		next.deleting = append(next.deleting, Part{ID: topic.ID, Name: topic.Name})
 	}
-	next.made = p.made.drop(func(id kafka.TopicID) bool { return !topicsOf(g.retained)(id) })
-	a.Forget = a.Forget.with(next.made...)
-	if len(p.made)+len(p.making) > 0 {
+	next.initialized = p.initialized.drop(func(id kafka.TopicID) bool { return !topicsOf(g.retained)(id) })
+	a.Forget = a.Forget.with(next.initialized...)
+	if len(p.initialized)+len(p.initializing) > 0 {
 		g.save(t, next)
 	}
 }
 
-// Dissolved reports whether the share coordinator has nothing of the group: then it can be deleted.
+// Dissolved reports whether the group is empty and has no state at the share coordinator, so that it can be deleted.
 func (g *Group) Dissolved(topics *kind.Topics) bool {
 	p := g.status()
-	left := p.unmaking.drop(func(id kafka.TopicID) bool { return topics.Topic(id) == nil })
-	return g.members.Len() == 0 && len(p.made)+len(p.making)+len(left) == 0
+	left := p.deleting.drop(func(id kafka.TopicID) bool { return topics.Topic(id) == nil })
+	return g.members.Len() == 0 && len(p.initialized)+len(p.initializing)+len(left) == 0
 }
 
 func everyPartition(id kafka.TopicID, name string, n int) Part {
@@ -167,7 +165,7 @@ func everyPartition(id kafka.TopicID, name string, n int) Part {
 	return part
 }
 
-func said(code errors.Code) (int16, *string) {
+func codeAndMessage(code errors.Code) (int16, *string) {
 	text := code.Message()
 	return int16(code), &text
 }

@@ -10,34 +10,33 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// Part is some partitions of a topic, in order.
+// Part is a sorted set of partitions of one topic.
 type Part struct {
 	ID         kafka.TopicID
-	Name       string // as it was when it was written down
+	Name       string // topic name at the time the record was written
 	Partitions []int32
 }
 
-// Parts are by topic, each once.
+// Parts is a list that is sorted by topic ID and has one entry per topic.
 type Parts []Part
 
-// progress is what the share coordinator knows of the group's partitions, as far as is on record.
-// It is never changed, but replaced.
+// progress is the group's persisted view of its partitions at the share coordinator (ShareGroupStatePartitionMetadata). It is immutable, and an
+// update replaces it with a copy.
 type progress struct {
-	// making are being made known there, made are known, and unmaking are topics that are to be
-	// forgotten, without partitions.
-	making, made, unmaking Parts
+	// initializing and initialized list partitions. deleting lists the topics whose state is being deleted, without partitions.
+	initializing, initialized, deleting Parts
 }
 
 func (p *progress) value() []byte {
 	b := kind.NewValue()
-	for _, list := range []Parts{p.making, p.made} {
+	for _, list := range []Parts{p.initializing, p.initialized} {
 		b = kbin.AppendCompactArrayLen(b, len(list))
 		for _, t := range list {
 			b = append(kind.AppendNumbers(kbin.AppendCompactString(kbin.AppendUuid(b, t.ID), t.Name), t.Partitions), 0)
 		}
 	}
-	b = kbin.AppendCompactArrayLen(b, len(p.unmaking))
-	for _, t := range p.unmaking {
+	b = kbin.AppendCompactArrayLen(b, len(p.deleting))
+	for _, t := range p.deleting {
 		b = append(kbin.AppendCompactString(kbin.AppendUuid(b, t.ID), t.Name), 0)
 	}
 	return append(b, 0)
@@ -64,18 +63,18 @@ func readProgress(b []byte) (*progress, error) {
 	return p, r.Complete()
 }
 
-// find is the place of a topic, or where it would be.
+// find returns the index of a topic, or the index at which it would be inserted.
 func (l Parts) find(id kafka.TopicID) (int, bool) {
 	return slices.BinarySearchFunc(l, id, func(t Part, id kafka.TopicID) int { return t.ID.Compare(id) })
 }
 
-// has reports whether there is a partition.
+// has reports whether the list contains a partition.
 func (l Parts) has(id kafka.TopicID, partition int32) bool {
 	_, found := slices.BinarySearch(l.of(id), partition)
 	return found
 }
 
-// of are the partitions of a topic.
+// of returns the partitions of a topic.
 func (l Parts) of(id kafka.TopicID) []int32 {
 	if at, found := l.find(id); found {
 		return l[at].Partitions
@@ -83,7 +82,7 @@ func (l Parts) of(id kafka.TopicID) []int32 {
 	return nil
 }
 
-// with is the list with more partitions; their topic gets the name that comes last.
+// with returns the list with more partitions added. If a topic appears under several names, the last name wins.
 func (l Parts) with(more ...Part) Parts {
 	all := slices.Concat(l, more)
 	sorting.Stably(all, func(a, b Part) int { return a.ID.Compare(b.ID) })
@@ -103,7 +102,7 @@ func (l Parts) with(more ...Part) Parts {
 	return slices.Clip(list)
 }
 
-// ascending reports whether numbers are in order, and each is there once.
+// ascending reports whether list is strictly increasing.
 func ascending(list []int32) bool {
 	for i := 1; i < len(list); i++ {
 		if list[i-1] >= list[i] {
@@ -113,7 +112,7 @@ func ascending(list []int32) bool {
 	return true
 }
 
-// without is the list without some partitions; topics that have none left are gone.
+// without returns the list without the given partitions. It omits topics that have no partitions left.
 func (l Parts) without(some Parts) Parts {
 	var left Parts
 	for _, t := range l {
@@ -125,12 +124,12 @@ func (l Parts) without(some Parts) Parts {
 	return left
 }
 
-// drop is the list without some topics.
+// drop returns the list without the topics for which gone returns true.
 func (l Parts) drop(gone func(kafka.TopicID) bool) Parts {
 	return slices.DeleteFunc(slices.Clone(l), func(t Part) bool { return gone(t.ID) })
 }
 
-// topicsOf reports whether a list has a topic.
+// topicsOf returns a function that reports whether l contains a topic.
 func topicsOf(l Parts) func(kafka.TopicID) bool {
 	return func(id kafka.TopicID) bool {
 		_, found := l.find(id)
@@ -138,10 +137,10 @@ func topicsOf(l Parts) func(kafka.TopicID) bool {
 	}
 }
 
-// Keeps reports whether something is on record of one of the topics.
+// Keeps reports whether the group's progress refers to any of the topics.
 func (g *Group) Keeps(topics map[kafka.TopicID]bool) bool {
 	p := g.status()
-	for _, list := range []Parts{p.making, p.made, p.unmaking} {
+	for _, list := range []Parts{p.initializing, p.initialized, p.deleting} {
 		if slices.ContainsFunc(list, func(t Part) bool { return topics[t.ID] }) {
 			return true
 		}

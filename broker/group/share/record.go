@@ -8,7 +8,7 @@ import (
 	"kvorum/broker/group/kind"
 )
 
-// The types of the records of a share group.
+// The record types of a share group.
 const (
 	typeMember       kind.Type = 10
 	typeGroup        kind.Type = 11
@@ -18,11 +18,10 @@ const (
 	typeProgress     kind.Type = 15
 )
 
-// Types are all of them.
+// Types lists all record types of a share group.
 var Types = []kind.Type{typeMember, typeGroup, typeTarget, typeMemberTarget, typeCurrent, typeProgress}
 
-// groupValue is the value about the group as a whole: its epoch, and the hash of the topics that
-// it subscribes to.
+// groupValue encodes the group metadata record, which has the group epoch and the metadata hash of the subscribed topics.
 func groupValue(epoch int32, hash int64) []byte {
 	return append(kbin.AppendInt64(kbin.AppendInt32(kind.NewValue(), epoch), hash), 0)
 }
@@ -37,7 +36,7 @@ func readGroup(b []byte) (epoch int32, hash int64, err error) {
 	return epoch, hash, r.Complete()
 }
 
-// metadata is the value about what a member has said of itself.
+// metadata encodes the value of the member's metadata record.
 func (m *Member) metadata() []byte {
 	b := kbin.AppendCompactNullableString(kind.NewValue(), m.Rack)
 	b = kbin.AppendCompactString(kbin.AppendCompactString(b, m.ClientID), m.ClientHost)
@@ -48,7 +47,7 @@ func (m *Member) metadata() []byte {
 	return append(b, 0)
 }
 
-// readMetadata gives the member what the value says.
+// readMetadata decodes a member metadata value into m.
 func (m *Member) readMetadata(b []byte) error {
 	r, err := kind.Value(b)
 	if err != nil {
@@ -64,13 +63,13 @@ func (m *Member) readMetadata(b []byte) error {
 	return r.Complete()
 }
 
-// current is the value about how far a member is.
+// current encodes the value of the member's current assignment record.
 func (m *Member) current() []byte {
 	b := kbin.AppendInt32(kbin.AppendInt32(kind.NewValue(), m.Epoch), m.Previous)
 	return append(kind.AppendTopics(kbin.AppendInt8(b, m.State), m.Assigned), 0)
 }
 
-// readCurrent gives the member what the value says.
+// readCurrent decodes a current assignment value into m.
 func (m *Member) readCurrent(b []byte) error {
 	r, err := kind.Value(b)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Rules are the settings of the coordinator for share groups.
+// Rules holds the coordinator's configs for share groups.
 type Rules struct {
 	MaxSize          int   // group.share.max.size
 	SessionTimeoutMs int32 // group.share.session.timeout.ms
@@ -17,21 +17,20 @@ type Rules struct {
 	RestoreWindowMs  int64 // kvorum.topic.restore.window.ms
 }
 
-// Defaults are Kafka's.
+// Defaults holds Apache Kafka's default values.
 var Defaults = Rules{MaxSize: 200, SessionTimeoutMs: 45_000, Heartbeat: kind.Paces, AssignmentMs: 1_000}
 
 func rules(t *kind.Turn) *Rules { return t.Rules.(*Rules) }
 
-// assign makes the target assignment for the group's epoch, unless it is there or the last one is
-// too new: then a later heartbeat does it. One that gives nobody anything does not count: it is
-// made while the share coordinator does not know the partitions yet.
+// assign computes the target assignment for the group epoch, unless it already exists. If the previous assignment is too recent, a later heartbeat
+// computes it instead. An empty assignment does not start the interval, because it is computed while the partitions are still initializing.
 func (g *Group) assign(t *kind.Turn) {
 	interval := int64(t.Int("share.assignment.interval.ms", rules(t).AssignmentMs))
 	if g.target.Epoch >= g.epoch || g.target.MadeMs != 0 && t.Age(g.target.MadeMs) < interval {
 		return
 	}
 	group, madeMs := g.assignable(t.Topics), int64(0)
-	for i, topics := range assignor.Simple(group, g.made) {
+	for i, topics := range assignor.Simple(group, g.initializedPartitions) {
 		id := group.Members[i].ID
 		if old, had := g.target.Of.Get(id); !had || !sameTopics(ordered(old), topics) {
 			t.Write(kind.Key{Type: typeMemberTarget, Group: g.id, Part: id}, kind.TopicsValue(topics))
@@ -45,12 +44,12 @@ func (g *Group) assign(t *kind.Turn) {
 	t.Targets(g.members.Len())
 }
 
-// assignable is the group as an assignor sees it.
+// assignable returns the group as input for an assignor.
 func (g *Group) assignable(topics *kind.Topics) *assignor.Group {
 	n := g.members.Len()
 	group := &assignor.Group{Alike: true, Members: make([]assignor.Member, 0, n)}
-	g.topics.Scan(func(_ string, readers int) bool {
-		group.Alike = readers == n
+	g.topics.Scan(func(_ string, subscribers int) bool {
+		group.Alike = subscribers == n
 		return group.Alike
 	})
 	kind.Each(g.members, func(m *Member) {
@@ -61,7 +60,7 @@ func (g *Group) assignable(topics *kind.Topics) *assignor.Group {
 	return group
 }
 
-// subscription are the topics that a member subscribes to and that exist.
+// subscription returns the existing topics that a member subscribes to.
 func subscription(topics *kind.Topics, m *Member) []kafka.TopicID {
 	ids := make([]kafka.TopicID, 0, len(m.Topics))
 	for _, name := range assignor.Names(m.Topics) {
@@ -72,19 +71,18 @@ func subscription(topics *kind.Topics, m *Member) []kafka.TopicID {
 	return ids
 }
 
-// made are the partitions of a topic that can be read: the share coordinator knows them.
-func (g *Group) made(id kafka.TopicID) []int32 {
+// initializedPartitions returns the partitions of a topic that the share coordinator has initialized and that can be assigned.
+func (g *Group) initializedPartitions(id kafka.TopicID) []int32 {
 	if g.progress == nil {
 		return nil
 	}
-	return g.progress.made.of(id)
+	return g.progress.initialized.of(id)
 }
 
-// lacks reports whether something can be read that nobody is assigned
-// (GroupMetadataManager.initializedAssignmentPending). Topics may be gone without that the group has
-// heard of it.
-func (g *Group) lacks(topics *kind.Topics) bool {
-	if g.given || g.progress == nil || g.members.Len() == 0 {
+// hasUnassigned reports whether a subscribed, initialized partition is missing from the target assignment
+// (GroupMetadataManager.initializedAssignmentPending). It ignores deleted topics, because the group may have missed their deletion.
+func (g *Group) hasUnassigned(topics *kind.Topics) bool {
+	if g.allAssigned || g.progress == nil || g.members.Len() == 0 {
 		return false
 	}
 	var assigned Parts
@@ -95,36 +93,36 @@ func (g *Group) lacks(topics *kind.Topics) bool {
 		return true
 	})
 	assigned = Parts{}.with(assigned...)
-	for _, t := range g.progress.made {
-		// The name on record is outdated if the topic was restored under another name.
-		if is := topics.Topic(t.ID); is != nil && g.reads(is.Name) && !slices.Equal(t.Partitions, assigned.of(t.ID)) {
+	for _, t := range g.progress.initialized {
+		// The recorded name is outdated if the topic was restored under another name.
+		if meta := topics.Topic(t.ID); meta != nil && g.subscribes(meta.Name) && !slices.Equal(t.Partitions, assigned.of(t.ID)) {
 			return true
 		}
 	}
-	g.given = true
+	g.allAssigned = true
 	return false
 }
 
-// waits is how many members wait for the next target, or for partitions that cannot be read yet;
-// 0: there is nothing to wait for.
-func (g *Group) waits() int {
+// waitingMembers returns the number of members that are waiting for the next target assignment or for partitions to be initialized. It returns 0 if nothing is
+// pending.
+func (g *Group) waitingMembers() int {
 	if g.target.Epoch < g.epoch || g.Introduces() {
 		return g.members.Len()
 	}
 	return 0
 }
 
-// reconcile gives a member its target, if it has another one or anew says that it may have
-// subscribed to something else (ShareGroupAssignmentBuilder).
-func (g *Group) reconcile(t *kind.Turn, m *Member, anew bool) *Member {
-	if m.State == stable && m.Epoch == g.target.Epoch && !anew {
+// reconcile gives a member its target assignment if the member is behind, or if force is set because its subscription may have changed
+// (ShareGroupAssignmentBuilder).
+func (g *Group) reconcile(t *kind.Turn, m *Member, force bool) *Member {
+	if m.State == stable && m.Epoch == g.target.Epoch && !force {
 		return m
 	}
 	next := *m
 	next.State, next.Assigned = stable, nil
 	target, _ := g.target.Of.Get(m.ID)
 	for _, topic := range ordered(target) {
-		if is := t.Topics.Topic(topic.ID); is != nil && slices.Contains(m.Topics, is.Name) {
+		if meta := t.Topics.Topic(topic.ID); meta != nil && slices.Contains(m.Topics, meta.Name) {
 			next.Assigned = append(next.Assigned, topic)
 		}
 	}

@@ -11,26 +11,26 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// errands is a world whose share coordinator has its own memory: what it is told and asked to forget
-// arrives when it does, and the group hears of it later, or never.
-type errands struct {
-	*world
-	r     *rand.Rand
-	under []errand
-	known map[string]bool // partitions that the share coordinator knows
+// asyncHarness is a harness with a share coordinator that has its own state. Requests reach the share coordinator after a random delay, and their
+// results reach the group later or never.
+type asyncHarness struct {
+	*harness
+	r        *rand.Rand
+	inFlight []stateRequest
+	known    map[string]bool // partitions that have state at the share coordinator
 }
 
-type errand struct {
-	from    []From
-	forget  Parts
-	arrived bool
+type stateRequest struct {
+	from     []From
+	forget   Parts
+	executed bool
 }
 
 func partition(id kafka.TopicID, n int32) string { return fmt.Sprint(id, n) }
 
-// arrive has the share coordinator do what it is asked for.
-func (w *errands) arrive(e *errand) {
-	if e.arrived {
+// execute executes a request at the share coordinator.
+func (w *asyncHarness) execute(e *stateRequest) {
+	if e.executed {
 		return
 	}
 	for _, from := range e.from {
@@ -43,37 +43,37 @@ func (w *errands) arrive(e *errand) {
 			delete(w.known, partition(t.ID, n))
 		}
 	}
-	e.arrived = true
+	e.executed = true
 }
 
-// goOn has one errand go on.
-func (w *errands) goOn() {
+// advanceRequest advances one random in-flight request by one step.
+func (w *asyncHarness) advanceRequest() {
 	for _, task := range w.tasks {
-		w.under = append(w.under, errand{from: task.From})
+		w.inFlight = append(w.inFlight, stateRequest{from: task.From})
 	}
-	if w.tasks = nil; len(w.under) == 0 {
+	if w.tasks = nil; len(w.inFlight) == 0 {
 		return
 	}
-	i := w.r.IntN(len(w.under))
-	if e := &w.under[i]; !e.arrived {
-		w.arrive(e)
+	i := w.r.IntN(len(w.inFlight))
+	if e := &w.inFlight[i]; !e.executed {
+		w.execute(e)
 		return
 	}
-	e := w.under[i]
-	w.under = append(w.under[:i], w.under[i+1:]...)
+	e := w.inFlight[i]
+	w.inFlight = append(w.inFlight[:i], w.inFlight[i+1:]...)
 	if e.forget != nil {
-		w.hear(Forgotten(e.forget))
+		w.deliver(Forgotten(e.forget))
 		return
 	}
-	w.hear(Initialized(partsOf(Initialize{From: e.from})))
+	w.deliver(Initialized(partsOf(Initialize{From: e.from})))
 }
 
-// admin sets or forgets offsets when all is quiet, and may hang up. Members come meanwhile.
-func (w *errands) admin(names []string) {
-	if len(w.under)+len(w.tasks) > 0 {
+// admin alters or deletes offsets if no request is in flight, and may disconnect. Members can join while its request is in flight.
+func (w *asyncHarness) admin(names []string) {
+	if len(w.inFlight)+len(w.tasks) > 0 {
 		return
 	}
-	var e errand
+	var e stateRequest
 	name := names[w.r.IntN(len(names))]
 	w.turn(func(t *kind.Turn) {
 		if w.r.IntN(2) == 0 {
@@ -91,20 +91,19 @@ func (w *errands) admin(names []string) {
 	if len(e.from)+len(e.forget) == 0 {
 		return
 	}
-	switch w.r.IntN(6) { // it may hang up before or after that arrives
+	switch w.r.IntN(6) { // the client may disconnect before or after the request arrives
 	case 0:
 	case 1:
-		w.arrive(&e)
+		w.execute(&e)
 	default:
-		w.under = append(w.under, e)
+		w.inFlight = append(w.inFlight, e)
 	}
 }
 
-// Whatever admins do while members come and go, and however long it takes until somebody hears of it:
-// what members read the share coordinator knows in the end.
-func TestMembersReadWhatTheShareCoordinatorKnows(t *testing.T) {
+// With arbitrary admin requests, membership changes and delays, the share coordinator eventually has state for every assigned partition.
+func TestAssignedPartitionsHaveShareState(t *testing.T) {
 	for seed := range uint64(200) {
-		w := &errands{world: newWorld(t), r: rand.New(rand.NewPCG(seed, 1)), known: map[string]bool{}}
+		w := &asyncHarness{harness: newHarness(t), r: rand.New(rand.NewPCG(seed, 1)), known: map[string]bool{}}
 		names := []string{"a", "b"}
 		w.topic("a", 1)
 		w.topic("b", 2)
@@ -120,14 +119,14 @@ func TestMembersReadWhatTheShareCoordinatorKnows(t *testing.T) {
 			case 5:
 				w.beat(id, leaving)
 			default:
-				w.goOn()
+				w.advanceRequest()
 			}
 			w.nowMs += w.r.Int64N(2000)
 		}
 		w.beat("m0", joining, names...)
 		for range 60 {
 			for range 10 {
-				w.goOn()
+				w.advanceRequest()
 			}
 			w.nowMs += 2000
 			kind.Each(w.g.members, func(m *Member) { w.beat(m.ID, m.Epoch) })
@@ -137,13 +136,13 @@ func TestMembersReadWhatTheShareCoordinatorKnows(t *testing.T) {
 			for _, topic := range m.Assigned {
 				for _, n := range topic.Partitions {
 					if read++; !w.known[partition(topic.ID, n)] {
-						t.Fatalf("seed %d: the share coordinator does not know partition %d of %s\n%s", seed, n, topic.ID, sketch(w.g))
+						t.Fatalf("seed %d: share coordinator has no state for partition %d of %s\n%s", seed, n, topic.ID, dumpState(w.g))
 					}
 				}
 			}
 		})
 		if read < w.image.TopicByName("a").PartitionCount()+w.image.TopicByName("b").PartitionCount() {
-			t.Fatalf("seed %d: not all partitions are read\n%s", seed, sketch(w.g))
+			t.Fatalf("seed %d: some partitions are unassigned\n%s", seed, dumpState(w.g))
 		}
 	}
 }

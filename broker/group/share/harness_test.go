@@ -15,15 +15,15 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// world is a group with its log, its timers and the topics of a cluster.
-type world struct {
+// harness holds a group with its log, its timers and the cluster's topics.
+type harness struct {
 	t      testing.TB
 	g      *Group
 	log    []entry
 	rules  Rules
 	nowMs  int64
 	timers map[core.Timer]int64
-	tasks  []Initialize // that nobody has done
+	tasks  []Initialize // pending tasks
 	image  *image.Image
 	topics *kind.Topics
 }
@@ -33,8 +33,8 @@ type entry struct {
 	value []byte
 }
 
-func newWorld(t testing.TB) *world {
-	return &world{t: t, g: newGroup("g"), rules: Defaults, nowMs: 1_000_000, timers: map[core.Timer]int64{}, image: image.Empty()}
+func newHarness(t testing.TB) *harness {
+	return &harness{t: t, g: newGroup("g"), rules: Defaults, nowMs: 1_000_000, timers: map[core.Timer]int64{}, image: image.Empty()}
 }
 
 func idOf(name string) (id kafka.TopicID) {
@@ -42,14 +42,14 @@ func idOf(name string) (id kafka.TopicID) {
 	return id
 }
 
-// topic makes a topic, gives it more partitions, or deletes it if it is to have none.
-func (w *world) topic(name string, partitions int) {
+// topic creates a topic or adds partitions to it. It deletes the topic if partitions is 0.
+func (w *harness) topic(name string, partitions int) {
 	w.t.Helper()
 	d, at, id := image.NewDelta(w.image), w.image.At().Offset+1, idOf(name)
 	var records []record.Record
 	has := 0
-	if is := w.image.Topic(id); is != nil {
-		has = is.PartitionCount()
+	if meta := w.image.Topic(id); meta != nil {
+		has = meta.PartitionCount()
 	}
 	switch {
 	case partitions == 0 && has > 0:
@@ -70,12 +70,12 @@ func (w *world) topic(name string, partitions int) {
 	w.image = d.Apply(image.Position{Offset: at})
 	w.topics = w.topics.Next(d.Changes(w.image))
 	if partitions == 0 && has > 0 {
-		w.hear(TopicsDeleted{id: true})
+		w.deliver(TopicsDeleted{id: true})
 	}
 }
 
-// turn gives the group a turn and returns what it has answered.
-func (w *world) turn(do func(*kind.Turn)) kmsg.Response {
+// turn runs one turn of the group and returns its response.
+func (w *harness) turn(do func(*kind.Turn)) kmsg.Response {
 	w.t.Helper()
 	effects := core.Effects{}
 	do(&kind.Turn{
@@ -104,14 +104,14 @@ func (w *world) turn(do func(*kind.Turn)) kmsg.Response {
 	return effects.Answers[0].Response.(kmsg.Response)
 }
 
-func (w *world) hear(e any) { w.turn(func(t *kind.Turn) { w.g.Hear(t, e) }) }
+func (w *harness) deliver(e any) { w.turn(func(t *kind.Turn) { w.g.Hear(t, e) }) }
 
-// work does the tasks.
-func (w *world) work() {
+// finishTasks completes all pending tasks.
+func (w *harness) finishTasks() {
 	for len(w.tasks) > 0 {
 		task := w.tasks[0]
 		w.tasks = w.tasks[1:]
-		w.hear(Initialized(partsOf(task)))
+		w.deliver(Initialized(partsOf(task)))
 	}
 }
 
@@ -122,23 +122,23 @@ func partsOf(task Initialize) (parts Parts) {
 	return parts
 }
 
-// beat is a member's heartbeat. One that is refused must not have changed anything.
-func (w *world) beat(id string, epoch int32, topics ...string) *kmsg.ShareGroupHeartbeatResponse {
+// beat sends a member's heartbeat and checks that a rejected heartbeat changes nothing.
+func (w *harness) beat(id string, epoch int32, topics ...string) *kmsg.ShareGroupHeartbeatResponse {
 	w.t.Helper()
 	q := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "g", MemberID: id, MemberEpoch: epoch, SubscribedTopicNames: topics}
 	if err := Check(q); err != nil {
 		return Refused(err)
 	}
-	written, before := len(w.log), sketch(w.g)
+	written, before := len(w.log), dumpState(w.g)
 	a := w.turn(func(t *kind.Turn) { w.g.Ask(t, q) }).(*kmsg.ShareGroupHeartbeatResponse)
-	if a.ErrorCode != 0 && (len(w.log) != written || sketch(w.g) != before) {
-		w.t.Fatalf("a heartbeat that is refused has changed the group: %v", kind.Text(a.ErrorMessage))
+	if a.ErrorCode != 0 && (len(w.log) != written || dumpState(w.g) != before) {
+		w.t.Fatalf("rejected heartbeat changed the group: %v", kind.Text(a.ErrorMessage))
 	}
 	return a
 }
 
-// move has another coordinator take the group over, from a log that is compacted or not.
-func (w *world) move(compacted bool) {
+// failover fails over to a new coordinator, which loads the log with or without compaction.
+func (w *harness) failover(compacted bool) {
 	w.t.Helper()
 	next := newGroup("g")
 	for i, e := range w.log {
@@ -149,15 +149,15 @@ func (w *world) move(compacted bool) {
 			w.t.Fatalf("%+v: %v", e.Key, err)
 		}
 	}
-	if a, b := sketch(w.g), sketch(next); a != b {
-		w.t.Fatalf("the log says something else than the group:\n%s\n%s", a, b)
+	if a, b := dumpState(w.g), dumpState(next); a != b {
+		w.t.Fatalf("live group differs from the replayed log:\n%s\n%s", a, b)
 	}
 	w.g, w.timers, w.tasks = next, map[core.Timer]int64{}, nil
 	w.turn(w.g.Begin)
 }
 
-// sketch is all that is on record of a group.
-func sketch(g *Group) string {
+// dumpState formats all of a group's persistent state.
+func dumpState(g *Group) string {
 	var b strings.Builder
 	fmt.Fprintln(&b, g.epoch, g.hash, g.target.Epoch, g.target.MadeMs, g.hasEpoch, g.target.Recorded, g.topics.Keys(), g.bytes)
 	if g.progress != nil {
