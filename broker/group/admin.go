@@ -13,8 +13,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// List lists the groups that have one of the states and one of the types, or all
-// where a filter is empty; case does not matter.
+// List returns the groups that are in one of the given states and have one of the given types. An empty filter matches all groups. Matching is
+// case-insensitive.
 func (s *State) List(states, types []string) []kmsg.ListGroupsResponseGroup {
 	found := []kmsg.ListGroupsResponseGroup{}
 	take := func(id, protocolType, state, kind string) {
@@ -23,18 +23,18 @@ func (s *State) List(states, types []string) []kmsg.ListGroupsResponseGroup {
 		}
 	}
 	s.groups.Scan(func(id string, g *group) bool {
-		if !s.isForeign(id) {
+		if !s.isModern(id) {
 			take(id, g.protocolType, g.phase.String(), "Classic")
 		}
 		return true
 	})
-	s.eachForeign(func(id, kind, state string) { take(id, strings.ToLower(kind), state, kind) })
+	s.eachModern(func(id, kind, state string) { take(id, strings.ToLower(kind), state, kind) })
 	return found
 }
 
-// Members is how many a group of any kind has.
+// Members returns the number of members in a group of any type.
 func (s *State) Members(id string) int {
-	if o := s.other(id); o != nil {
+	if o := s.modern(id); o != nil {
 		return o.Members()
 	}
 	if g, ok := s.groups.Get(id); ok {
@@ -43,25 +43,25 @@ func (s *State) Members(id string) int {
 	return 0
 }
 
-// Crowd is how many members all groups have that are not classic.
+// Crowd returns the total number of members in all non-classic groups.
 func (s *State) Crowd() (members int) {
-	s.others.Scan(func(_ string, o *other) bool {
+	s.modernGroups.Scan(func(_ string, o *modernGroup) bool {
 		members += o.Members()
 		return true
 	})
 	return members
 }
 
-// Counts say how many groups and offsets there are.
+// Counts holds the numbers of groups and offsets.
 type Counts struct {
-	Classic [Dead + 1]int  // groups of the classic protocol by phase
-	Kept    map[string]int // groups of the others by their kind in lower case
-	// States has those of the kinds that it begins with by their state, too.
+	Classic [Dead + 1]int  // classic groups by state
+	Kept    map[string]int // non-classic groups by lower-case type name
+	// States counts groups by type and state. Only the types that are already in the map are counted.
 	States  map[string]map[string]int
-	Offsets int // committed ones, of whatever group
+	Offsets int // committed offsets of all groups
 }
 
-// ClassicGroups are the groups of the classic protocol in all phases.
+// ClassicGroups returns the number of classic groups in all states.
 func (c *Counts) ClassicGroups() (n int) {
 	for _, in := range c.Classic {
 		n += in
@@ -69,15 +69,15 @@ func (c *Counts) ClassicGroups() (n int) {
 	return n
 }
 
-// Count adds what this partition has.
+// Count adds this partition's groups and offsets to the given counts.
 func (s *State) Count(to *Counts) {
 	s.groups.Scan(func(id string, g *group) bool {
-		if !s.isForeign(id) {
+		if !s.isModern(id) {
 			to.Classic[g.phase]++
 		}
 		return true
 	})
-	s.eachForeign(func(_, kind, state string) {
+	s.eachModern(func(_, kind, state string) {
 		kind = strings.ToLower(kind)
 		to.Kept[kind]++
 		if states := to.States[kind]; states != nil {
@@ -91,13 +91,13 @@ func matches(filter []string, s string) bool {
 	return len(filter) == 0 || slices.ContainsFunc(filter, func(f string) bool { return strings.EqualFold(strings.TrimSpace(f), s) })
 }
 
-// Describe describes one group, which may have an empty name: consumers that are in no group
-// commit offsets for it. From v6 on a group that is not there is an error; before, it is Dead.
+// Describe describes one group. The group ID may be empty, because consumers without a group commit offsets under that ID. A group that does not
+// exist is an error in v6 and later, and is reported as Dead in earlier versions.
 func (s *State) Describe(version int16, id string) kmsg.DescribeGroupsResponseGroup {
 	a := kmsg.NewDescribeGroupsResponseGroup()
 	a.Group, a.State = id, Dead.String()
 	g, ok := s.groups.Get(id)
-	if foreign := s.isForeign(id); !ok || foreign {
+	if foreign := s.isModern(id); !ok || foreign {
 		if version >= 6 {
 			a.ErrorCode = int16(errors.GroupIDNotFound)
 			message := fmt.Sprintf("Group %s not found.", id)
@@ -116,7 +116,7 @@ func (s *State) Describe(version int16, id string) kmsg.DescribeGroupsResponseGr
 	for _, m := range g.all() {
 		r := kmsg.NewDescribeGroupsResponseGroupMember()
 		r.MemberID, r.InstanceID, r.ClientID, r.ClientHost = m.id, m.instance, m.clientID, m.clientHost
-		r.MemberAssignment = m.assignment // while the group rebalances, too: it is what they go on with
+		r.MemberAssignment = m.assignment // also during a rebalance, because members continue to use it
 		if stable {
 			r.ProtocolMetadata = m.metadata(g.protocol)
 		}
@@ -125,8 +125,7 @@ func (s *State) Describe(version int16, id string) kmsg.DescribeGroupsResponseGr
 	return a
 }
 
-// deleteGroups deletes groups without members and all their offsets; the group's
-// own record goes last, so that a deletion that is cut short can be repeated.
+// deleteGroups deletes empty groups and all their offsets. A group's own tombstone is written last, so that an interrupted deletion can be retried.
 func (t *step) deleteGroups(q *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse {
 	a := kmsg.NewPtrDeleteGroupsResponse()
 	t.out.Splittable = true
@@ -134,12 +133,12 @@ func (t *step) deleteGroups(q *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsRespo
 		r := kmsg.NewDeleteGroupsResponseGroup()
 		r.Group = id
 		g, ok := t.groups.Get(id)
-		switch foreign := t.isForeign(id); {
-		case g != nil && g.phase != Empty, foreign && t.hasForeignMember(id):
+		switch foreign := t.isModern(id); {
+		case g != nil && g.phase != Empty, foreign && t.hasModernMember(id):
 			r.ErrorCode = int16(errors.NonEmptyGroup)
 		case ok && t.shareGroup(id) != nil && !t.shareGroup(id).Dissolved(t.env.Config.Topics):
-			r.ErrorCode = int16(errors.NonEmptyGroup) // it has begun to read something meanwhile
-		case !ok || foreign && !t.vacant(id) && t.shareGroup(id) == nil:
+			r.ErrorCode = int16(errors.NonEmptyGroup) // the group has started to consume a partition since its state was deleted
+		case !ok || foreign && !t.isEmptyConvertible(id) && t.shareGroup(id) == nil:
 			r.ErrorCode = int16(errors.GroupIDNotFound)
 		default:
 			t.deleteGroup(g)
@@ -152,49 +151,47 @@ func (t *step) deleteGroups(q *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsRespo
 func (t *step) deleteGroup(g *group) {
 	prefix := offsetPrefix(g.id)
 	for _, key := range withPrefix(t.offsets, prefix) {
-		t.drop(key)
+		t.dropOffset(key)
 		t.out.Deletions++
 	}
 	for _, key := range withPrefix(t.open, prefix) {
-		if _, ok := t.open.Get(key); ok { // another producer's is gone with the partition
-			t.drop(key[:len(key)-producerKeySize])
+		if _, ok := t.open.Get(key); ok { // dropping a partition also drops the pending offsets of other producers
+			t.dropOffset(key[:len(key)-producerKeySize])
 			t.out.Deletions++
 		}
 	}
-	for _, key := range withPrefix(t.kept, keptPrefix(g.id)) {
-		t.dropKept(key)
+	for _, key := range withPrefix(t.retained, retainedPrefix(g.id)) {
+		t.dropRetained(key)
 	}
 	t.dropGroup(g)
 }
 
-// drop writes the tombstone of an offset.
-func (t *step) drop(key string) {
-	t.forgetOffset(key)
+// dropOffset writes the tombstone of an offset.
+func (t *step) dropOffset(key string) {
+	t.removeOffset(key)
 	t.write(core.Record{Key: []byte(key)})
 }
 
-// dropGroup writes the tombstone of a group; ids that it has given out are
-// forgotten with it.
+// dropGroup writes the tombstone of a group and discards its pending member IDs.
 func (t *step) dropGroup(g *group) {
-	if t.isForeign(g.id) {
-		t.dropForeign(g.id)
+	if t.isModern(g.id) {
+		t.dropModern(g.id)
 		return
 	}
-	for _, id := range g.joining.Keys() {
+	for _, id := range g.pendingMembers.Keys() {
 		t.stopTimer(SessionTimer, g, id)
 	}
 	t.groups.Delete(g.id)
 	t.write(core.Record{Key: groupKey(g.id)})
 }
 
-// deleteOffsets removes committed offsets of topics that the group does not
-// read (KIP-496).
+// deleteOffsets deletes the committed offsets of topics that the group is not subscribed to (KIP-496).
 func (t *step) deleteOffsets(q *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse {
 	a := kmsg.NewPtrOffsetDeleteResponse()
 	t.out.Splittable = true
 	g, ok := t.groups.Get(q.Group)
 	switch {
-	case !ok || t.isForeign(q.Group) && !t.likeClassic(q.Group):
+	case !ok || t.isModern(q.Group) && !t.hasClassicOffsets(q.Group):
 		a.ErrorCode = int16(errors.GroupIDNotFound)
 		return a
 	case g.phase != Empty && g.protocolType != consumerType:
@@ -213,7 +210,7 @@ func (t *step) deleteOffsets(q *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResp
 			case t.subscribed(g, topic.Topic):
 				rp.ErrorCode = int16(errors.GroupSubscribedToTopic)
 			case committed || t.isPending(key):
-				t.drop(key)
+				t.dropOffset(key)
 				t.out.Deletions++
 			}
 			r.Partitions = append(r.Partitions, rp)

@@ -5,12 +5,11 @@ import (
 	"encoding/binary"
 )
 
-// consumerType is the protocol type of consumers, whose metadata has a known
-// form (ConsumerProtocol.PROTOCOL_TYPE).
+// consumerType is the protocol type of consumers, whose metadata has a known format (ConsumerProtocol.PROTOCOL_TYPE).
 const consumerType = "consumer"
 
-// supports reports whether a member with these protocols may be in the group:
-// it names the group's type and one protocol that all members know.
+// supports reports whether a member with these protocols may join the group. The member must use the group's protocol type and offer a protocol that
+// all members support.
 func (g *group) supports(protocolType string, protocols []protocol) bool {
 	if g.phase == Empty {
 		return protocolType != "" && len(protocols) > 0
@@ -19,26 +18,26 @@ func (g *group) supports(protocolType string, protocols []protocol) bool {
 		return false
 	}
 	if g.members.Len() == 0 {
-		return len(protocols) > 0 // the last members have gone while others are on their way
+		return len(protocols) > 0 // the last members have left while pending members are still joining
 	}
 	for _, p := range protocols {
-		if g.allKnow(p.name) {
+		if g.allSupport(p.name) {
 			return true
 		}
 	}
 	return false
 }
 
-// allKnow reports whether every member knows a protocol.
-func (g *group) allKnow(name string) bool {
+// allSupport reports whether every member supports a protocol.
+func (g *group) allSupport(name string) bool {
 	n, _ := g.known.Get(name)
 	return n == g.members.Len()
 }
 
-// countProtocols adds by to the members that know each of the protocols.
+// countProtocols adjusts the number of supporting members of each protocol by the given amount.
 func (g *group) countProtocols(protocols []protocol, by int) {
 	for i, p := range protocols {
-		if named(protocols[:i], p.name) {
+		if hasProtocol(protocols[:i], p.name) {
 			continue
 		}
 		n, _ := g.known.Get(p.name)
@@ -50,7 +49,7 @@ func (g *group) countProtocols(protocols []protocol, by int) {
 	}
 }
 
-func named(protocols []protocol, name string) bool {
+func hasProtocol(protocols []protocol, name string) bool {
 	for _, p := range protocols {
 		if p.name == name {
 			return true
@@ -59,14 +58,13 @@ func named(protocols []protocol, name string) bool {
 	return false
 }
 
-// choose elects the group's protocol: each member votes for the first of its
-// protocols that all know, and most votes win; of equals the first by name, so
-// that a replay chooses the same.
-func (g *group) choose() *string {
+// selectProtocol selects the group's protocol. Each member votes for the first of its protocols that all members support, and the protocol with the most
+// votes wins. Ties are broken by name, so that a replay selects the same protocol.
+func (g *group) selectProtocol() *string {
 	votes := make(map[string]int)
 	g.members.Scan(func(_ string, m *member) bool {
 		for _, p := range m.protocols {
-			if g.allKnow(p.name) {
+			if g.allSupport(p.name) {
 				votes[p.name]++
 				break
 			}
@@ -82,7 +80,7 @@ func (g *group) choose() *string {
 	return best
 }
 
-// metadata is what the member sent for a protocol; nil without one.
+// metadata returns the metadata that the member sent for a protocol, or nil if there is none.
 func (m *member) metadata(name *string) []byte {
 	if name != nil {
 		for _, p := range m.protocols {
@@ -94,8 +92,8 @@ func (m *member) metadata(name *string) []byte {
 	return nil
 }
 
-// offersSame reports whether the member would join with what it joined with.
-func (m *member) offersSame(protocols []protocol) bool {
+// hasSameProtocols reports whether protocols equals the protocols that the member last joined with.
+func (m *member) hasSameProtocols(protocols []protocol) bool {
 	if len(protocols) != len(m.protocols) {
 		return false
 	}
@@ -107,35 +105,35 @@ func (m *member) offersSame(protocols []protocol) bool {
 	return true
 }
 
-// subscribe works out the topics that the members subscribe to; not known when
-// the group is not of consumers or one subscription cannot be read
-// (ClassicGroup.computeSubscribedTopics).
-func (g *group) subscribe() {
-	g.topics, g.reads = newTree[struct{}](), g.protocolType == consumerType
-	if !g.reads || g.members.Len() == 0 {
+// computeSubscribedTopics computes the topics that the members subscribe to. The topics are unknown if the group does not use the consumer protocol
+// type or if a
+// subscription cannot be parsed (ClassicGroup.computeSubscribedTopics).
+func (g *group) computeSubscribedTopics() {
+	g.topics, g.topicsKnown = newTree[struct{}](), g.protocolType == consumerType
+	if !g.topicsKnown || g.members.Len() == 0 {
 		return
 	}
 	g.members.Scan(func(_ string, m *member) bool {
-		g.reads = g.protocol != nil && eachTopic(m.metadata(g.protocol), func(topic string) { g.topics.Set(topic, struct{}{}) })
-		return g.reads
+		g.topicsKnown = g.protocol != nil && eachTopic(m.metadata(g.protocol), func(topic string) { g.topics.Set(topic, struct{}{}) })
+		return g.topicsKnown
 	})
-	if !g.reads {
+	if !g.topicsKnown {
 		g.topics = newTree[struct{}]()
 	}
 }
 
-// subscribed reports whether the group reads the topic as far as is known; of
-// consumers whose topics are not known it is taken to be so.
+// subscribed reports whether the group is subscribed to the topic. A group of consumers whose subscriptions are unknown is assumed to be subscribed
+// to every topic.
 func (g *group) subscribed(topic string) bool {
-	if g.reads {
+	if g.topicsKnown {
 		_, reads := g.topics.Get(topic)
 		return reads
 	}
 	return g.protocolType == consumerType
 }
 
-// sameSubscription reports whether members of consumers' first protocols name the same topics;
-// what else they say changes with every rebalance, such as the partitions that they have.
+// sameSubscription reports whether the first protocols of two consumer protocol lists name the same topics. It ignores the rest of the metadata, such
+// as the owned partitions, which changes with every rebalance.
 func sameSubscription(a, b []protocol) bool {
 	if len(a) != len(b) || len(a) == 0 || a[0].name != b[0].name {
 		return false
@@ -143,8 +141,7 @@ func sameSubscription(a, b []protocol) bool {
 	return bytes.Equal(topicsPart(a[0].metadata), topicsPart(b[0].metadata))
 }
 
-// topicsPart is the part of a ConsumerProtocolSubscription that has the topics, or all of
-// what is none.
+// topicsPart returns the topic list of a serialized ConsumerProtocolSubscription, or all of b if b is not a subscription.
 func topicsPart(b []byte) []byte {
 	end := 6
 	if !eachTopic(b, func(topic string) { end += 2 + len(topic) }) {
@@ -153,9 +150,8 @@ func topicsPart(b []byte) []byte {
 	return b[2:end]
 }
 
-// eachTopic walks the topics of a ConsumerProtocolSubscription: an i16 version
-// and an array of strings, which begin every version. The walk takes no more
-// steps than there are bytes. It reports whether the bytes are such a thing.
+// eachTopic calls f for each topic of a ConsumerProtocolSubscription. Every version starts with an int16 version and an array of strings. The number
+// of iterations is bounded by len(b). eachTopic reports whether b is a valid subscription.
 func eachTopic(b []byte, f func(string)) bool {
 	if len(b) < 6 {
 		return false

@@ -14,51 +14,50 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// refuses sends a heartbeat that must be refused, and change nothing.
-func (w *world) refuses(what string, want errors.Code, q *kmsg.ConsumerGroupHeartbeatRequest) {
+// expectRejected sends a heartbeat and checks that it is rejected without changing any state.
+func (w *harness) expectRejected(what string, want errors.Code, q *kmsg.ConsumerGroupHeartbeatRequest) {
 	w.t.Helper()
 	before, written := w.state.describe(nil), len(w.log)
-	a := w.ask(q).(*kmsg.ConsumerGroupHeartbeatResponse)
+	a := w.roundTrip(q).(*kmsg.ConsumerGroupHeartbeatResponse)
 	if got := errors.Code(a.ErrorCode); got != want || a.ErrorMessage == nil {
 		w.t.Errorf("%s: got %v %v, want %v with a message", what, got, a.ErrorMessage, want)
 	}
 	if w.state.describe(nil) != before || len(w.log) != written {
-		w.t.Errorf("%s: it was refused, and has changed the group", what)
+		w.t.Errorf("%s: rejected heartbeat changed the group", what)
 	}
 }
 
-// TestEpochsOfPastAndFuture: a member that is not where the group thinks it is has to begin anew, but
-// for one that has missed the last answer.
-func TestEpochsOfPastAndFuture(t *testing.T) {
-	c := newCrowd(t, nil)
-	w := c.world
+// TestUnexpectedMemberEpochIsFenced checks that a member with an unexpected epoch must rejoin, unless it only missed the last response.
+func TestUnexpectedMemberEpochIsFenced(t *testing.T) {
+	c := newMixedGroup(t, nil)
+	w := c.harness
 	w.config.Consumer.AssignmentMs = 0
 	first, _ := w.heartbeat(consumerHeartbeat("m", 0))
 	c.grow("t", 1)
 	now, _ := w.heartbeat(consumerHeartbeat("m", first.MemberEpoch))
 	if now.MemberEpoch <= first.MemberEpoch {
-		t.Fatalf("epoch %d after %d", now.MemberEpoch, first.MemberEpoch)
+		t.Fatalf("got epoch %d, want more than %d", now.MemberEpoch, first.MemberEpoch)
 	}
 	owns := func(epoch int32, partitions ...int32) *kmsg.ConsumerGroupHeartbeatRequest {
 		q := consumerHeartbeat("m", epoch)
 		q.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{{TopicID: c.image.TopicByName("t").ID, Partitions: partitions}}
 		return q
 	}
-	w.refuses("the next epoch", errors.FencedMemberEpoch, consumerHeartbeat("m", now.MemberEpoch+1))
-	w.refuses("the last there can be", errors.FencedMemberEpoch, consumerHeartbeat("m", 1<<31-1))
-	w.refuses("the one before, and it does not say what it has", errors.FencedMemberEpoch, consumerHeartbeat("m", first.MemberEpoch))
-	w.refuses("the one before, with what it never had", errors.FencedMemberEpoch, owns(first.MemberEpoch, 0, 99))
-	w.refuses("an epoch of long ago", errors.FencedMemberEpoch, owns(first.MemberEpoch-1, 0))
-	w.refuses("nobody's", errors.UnknownMemberID, consumerHeartbeat("x", now.MemberEpoch))
+	w.expectRejected("next epoch", errors.FencedMemberEpoch, consumerHeartbeat("m", now.MemberEpoch+1))
+	w.expectRejected("maximum epoch", errors.FencedMemberEpoch, consumerHeartbeat("m", 1<<31-1))
+	w.expectRejected("previous epoch without owned partitions", errors.FencedMemberEpoch, consumerHeartbeat("m", first.MemberEpoch))
+	w.expectRejected("previous epoch with a partition that was never assigned", errors.FencedMemberEpoch, owns(first.MemberEpoch, 0, 99))
+	w.expectRejected("much older epoch", errors.FencedMemberEpoch, owns(first.MemberEpoch-1, 0))
+	w.expectRejected("unknown member", errors.UnknownMemberID, consumerHeartbeat("x", now.MemberEpoch))
 	if a, _ := w.heartbeat(owns(first.MemberEpoch, 0, 1, 2, 3)); a.MemberEpoch != now.MemberEpoch {
-		t.Errorf("who has missed an answer gets epoch %d, not %d", a.MemberEpoch, now.MemberEpoch)
+		t.Errorf("member that missed a response got epoch %d, want %d", a.MemberEpoch, now.MemberEpoch)
 	}
 	w.check()
 }
 
-// TestTwoWithOneInstanceID: the first one keeps it until it leaves it to others, and is fenced then.
-func TestTwoWithOneInstanceID(t *testing.T) {
-	w := newCrowd(t, nil).world
+// TestDuplicateInstanceID checks that the first member keeps its instance ID until it releases the ID, and is fenced after that.
+func TestDuplicateInstanceID(t *testing.T) {
+	w := newMixedGroup(t, nil).harness
 	instance := "i"
 	as := func(member string, epoch int32) *kmsg.ConsumerGroupHeartbeatRequest {
 		q := consumerHeartbeat(member, epoch)
@@ -66,44 +65,45 @@ func TestTwoWithOneInstanceID(t *testing.T) {
 		return q
 	}
 	first, had := w.heartbeat(as("first", 0))
-	w.refuses("a second process", errors.UnreleasedInstanceID, as("second", 0))
-	w.refuses("one that acts as if it were there", errors.FencedInstanceID, as("second", first.MemberEpoch))
-	w.refuses("one that takes the other's leave", errors.FencedInstanceID, as("second", -1))
+	w.expectRejected("second process joins", errors.UnreleasedInstanceID, as("second", 0))
+	w.expectRejected("second process sends a heartbeat without joining", errors.FencedInstanceID, as("second", first.MemberEpoch))
+	w.expectRejected("second process leaves on behalf of the first", errors.FencedInstanceID, as("second", -1))
 	w.heartbeat(as("first", -2))
 	if _, has := w.heartbeat(as("second", 0)); has != had {
-		t.Errorf("the process that comes back gets %d partitions, not %d", has, had)
+		t.Errorf("restarted process got %d partitions, want %d", has, had)
 	}
-	w.refuses("the first one, which was gone", errors.FencedInstanceID, as("first", first.MemberEpoch))
+	w.expectRejected("first process after it was replaced", errors.FencedInstanceID, as("first", first.MemberEpoch))
 	if n := len(w.state.DescribeConsumers(&w.config, "g").Members); n != 1 {
-		t.Errorf("%d members", n)
+		t.Errorf("got %d members, want 1", n)
 	}
 	w.check()
 }
 
-// TestCostlyExpressions are refused before anything is written: the first one of a group founds none.
+// TestCostlyExpressions checks that expensive regular expressions are rejected before any record is written. A rejected first heartbeat must not
+// create the group.
 func TestCostlyExpressions(t *testing.T) {
-	w := newCrowd(t, nil).world
+	w := newMixedGroup(t, nil).harness
 	by := func(member, e string) *kmsg.ConsumerGroupHeartbeatRequest {
 		q := consumerHeartbeat(member, 0)
 		q.SubscribedTopicNames, q.SubscribedTopicRegex = nil, &e
 		return q
 	}
 	costly := strings.Repeat("(a{1000})", 40)
-	w.refuses("of a new group", errors.InvalidRegularExpression, by("m", costly))
+	w.expectRejected("new group", errors.InvalidRegularExpression, by("m", costly))
 	if found := w.state.List(nil, nil); len(found) != 0 {
-		t.Errorf("there is a group: %+v", found)
+		t.Errorf("rejected heartbeat created a group: %+v", found)
 	}
 	for n := range 100 {
 		w.heartbeat(by(fmt.Sprint("m", n), fmt.Sprintf("t%d.*", n)))
 	}
-	w.refuses("of a group with members", errors.InvalidRegularExpression, by("m", costly))
-	w.refuses("one more than a group may have", errors.InvalidRegularExpression, by("m", "another"))
-	w.heartbeat(by("m", "t7.*")) // one that others have, too
+	w.expectRejected("group with members", errors.InvalidRegularExpression, by("m", costly))
+	w.expectRejected("one expression over the group's limit", errors.InvalidRegularExpression, by("m", "another"))
+	w.heartbeat(by("m", "t7.*")) // another member already uses this expression
 	w.check()
 }
 
-// replaceTopic deletes a topic; with again there is another one of its name after that.
-func (c *crowd) replaceTopic(name string, again bool) {
+// replaceTopic deletes a topic. If recreate is set, it then creates a new topic with the same name.
+func (c *mixedGroup) replaceTopic(name string, recreate bool) {
 	c.t.Helper()
 	change := func(records ...record.Record) {
 		d := image.NewDelta(c.image)
@@ -118,7 +118,7 @@ func (c *crowd) replaceTopic(name string, again bool) {
 	if old := c.image.TopicByName(name); old != nil {
 		change(&record.RemoveTopicRecord{TopicID: old.ID})
 	}
-	if again {
+	if recreate {
 		id := kafka.TopicID{0: 2, 1: name[0]}
 		p := record.NewPartitionRecord()
 		p.TopicID, p.PartitionID, p.Leader, p.Replicas, p.ISR = id, 0, 1, []kafka.BrokerID{1}, []kafka.BrokerID{1}
@@ -126,12 +126,12 @@ func (c *crowd) replaceTopic(name string, again bool) {
 	}
 }
 
-// TestTopicComesBackWithAnotherID: members give up what is gone, and get the new topic, also when they
-// heard of neither change.
-func TestTopicComesBackWithAnotherID(t *testing.T) {
+// TestTopicRecreatedWithNewID checks that members give up the partitions of a deleted topic and are assigned the new topic, even if they sent no
+// heartbeat between the two changes.
+func TestTopicRecreatedWithNewID(t *testing.T) {
 	for _, seen := range []bool{true, false} {
-		c := newCrowd(t, nil)
-		w := c.world
+		c := newMixedGroup(t, nil)
+		w := c.harness
 		w.config.Consumer.AssignmentMs = 0
 		a, _ := w.heartbeat(consumerHeartbeat("m", 0))
 		old := a.Assignment.Topics[0]
@@ -152,7 +152,7 @@ func TestTopicComesBackWithAnotherID(t *testing.T) {
 			beat()
 			beat()
 			if len(owns) != 0 {
-				t.Errorf("the topic is gone, and the member has %+v", owns)
+				t.Errorf("member still owns %+v after the topic was deleted", owns)
 			}
 		}
 		c.replaceTopic("t", true)
@@ -160,19 +160,19 @@ func TestTopicComesBackWithAnotherID(t *testing.T) {
 			beat()
 		}
 		if now := c.image.TopicByName("t").ID; len(owns) != 1 || owns[0].TopicID != now || len(owns[0].Partitions) != 1 {
-			t.Errorf("seen %v: the member has %+v of the new topic %v", seen, owns, now)
+			t.Errorf("seen %v: member owns %+v, want one partition of the new topic %v", seen, owns, now)
 		}
 		if d := w.state.DescribeConsumers(&w.config, "g"); d.State != "Stable" {
-			t.Errorf("seen %v: the group is %s", seen, d.State)
+			t.Errorf("seen %v: group is %s, want Stable", seen, d.State)
 		}
 		w.check()
 	}
 }
 
-// TestStreamsTopicComesBack: tasks wait while a topic that they read is gone, and run again on the new one.
-func TestStreamsTopicComesBack(t *testing.T) {
-	c := newCrowd(t, nil)
-	w := c.world
+// TestStreamsSourceTopicRecreated checks that tasks are revoked while a source topic is missing and are assigned again when it is recreated.
+func TestStreamsSourceTopicRecreated(t *testing.T) {
+	c := newMixedGroup(t, nil)
+	w := c.harness
 	w.config.Streams.AssignmentMs, w.config.Streams.InitialDelayMs = 0, 0
 	epoch, tasks := int32(0), []kmsg.TaskIDs{}
 	beat := func() {
@@ -181,7 +181,7 @@ func TestStreamsTopicComesBack(t *testing.T) {
 		if q.ActiveTasks = tasks; epoch == 0 {
 			q.Topology.Subtopologies[0].SourceTopics = []string{"t"}
 		}
-		a := w.ask(q).(*streams.Answer)
+		a := w.roundTrip(q).(*streams.Answer)
 		if a.ErrorCode != 0 {
 			t.Fatal(errors.Code(a.ErrorCode), *a.ErrorMessage)
 		}
@@ -199,13 +199,13 @@ func TestStreamsTopicComesBack(t *testing.T) {
 			has += len(ids.Partitions)
 		}
 		if d := w.state.DescribeStreams("g", false); d.State != state || has != n {
-			t.Errorf("%s: the group is %s, with %d tasks; want %s, %d", what, d.State, has, state, n)
+			t.Errorf("%s: group is %s with %d tasks, want %s with %d", what, d.State, has, state, n)
 		}
 	}
 	is("first", "Stable", 4)
 	c.replaceTopic("t", false)
 	is("without the topic", streams.NotReady, 0)
 	c.replaceTopic("t", true)
-	is("with another one", "Stable", 1)
+	is("with the recreated topic", "Stable", 1)
 	w.check()
 }

@@ -12,31 +12,30 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// committer is who commits offsets.
+// committer identifies the sender of an offset commit.
 type committer struct {
 	group, member string
 	instance      *string
 	generation    int32
 	transactional bool
 	version       int16
-	// partitions are what is committed, where the group is of another protocol.
+	// partitions lists the partitions being committed. It is set only for non-classic groups.
 	partitions []kind.Partition
 }
 
-// validateCommit decides whether offsets may be committed; keep says that the
-// commit also keeps the member's session (OffsetMetadataManager.validateOffsetCommit,
-// ClassicGroup.validateOffsetCommit).
-func (t *step) validateCommit(c committer) (keep *group, _ errors.Code) {
+// validateCommit decides whether offsets may be committed. It returns the group if the commit also refreshes the member's session
+// (OffsetMetadataManager.validateOffsetCommit, ClassicGroup.validateOffsetCommit).
+func (t *step) validateCommit(c committer) (keepAlive *group, _ errors.Code) {
 	g, ok := t.groups.Get(c.group)
-	switch o := t.other(c.group); {
+	switch o := t.modern(c.group); {
 	case o != nil:
 		return nil, o.MayCommit(&kind.Commit{
 			Member: c.member, Instance: c.instance, Epoch: c.generation, Transactional: c.transactional, Version: c.version, Partitions: c.partitions,
 		})
-	case t.isForeign(c.group):
-		return nil, errors.GroupIDNotFound // how far a share group is is written down elsewhere
+	case t.isModern(c.group):
+		return nil, errors.GroupIDNotFound // share group offsets are stored by the share coordinator
 	case !ok && c.generation < 0:
-		return nil, errors.None // from a consumer outside of any group, or an admin
+		return nil, errors.None // from a standalone consumer or an admin client
 	case !ok && (c.transactional && c.version >= 6 || !c.transactional && c.version >= 9):
 		return nil, errors.GroupIDNotFound
 	case !ok:
@@ -51,10 +50,10 @@ func (t *step) validateCommit(c committer) (keep *group, _ errors.Code) {
 			return nil, errors.IllegalGeneration
 		}
 	case !c.transactional:
-		return nil, errors.UnknownMemberID // somebody outside while the group has members
+		return nil, errors.UnknownMemberID // a non-member cannot commit while the group has members
 	}
 	if c.transactional {
-		return nil, errors.None // versions before 3 do not say who they are
+		return nil, errors.None // versions before 3 do not identify the member
 	}
 	if g.phase == CompletingRebalance {
 		return nil, errors.RebalanceInProgress
@@ -62,23 +61,22 @@ func (t *step) validateCommit(c committer) (keep *group, _ errors.Code) {
 	return g, errors.None
 }
 
-// commit writes offsets. A handler has found the names of topics that a v10
-// request names by id, and has taken out those that are not there.
+// commit writes offsets. For v10, the handler has already resolved topic IDs to names and removed the topics that do not exist.
 func (t *step) commit(q *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
-	who := committer{q.Group, q.MemberID, q.InstanceID, q.Generation, false, q.Version, nil}
-	if t.other(q.Group) != nil {
+	sender := committer{q.Group, q.MemberID, q.InstanceID, q.Generation, false, q.Version, nil}
+	if t.modern(q.Group) != nil {
 		for _, topic := range q.Topics {
 			for _, p := range topic.Partitions {
-				if !t.tooLong(kind.Text(p.Metadata)) { // else it is refused for that
-					who.partitions = append(who.partitions, kind.Partition{Topic: topic.TopicID, Name: topic.Topic, Number: p.Partition})
+				if !t.tooLong(kind.Text(p.Metadata)) { // oversized metadata is rejected separately
+					sender.partitions = append(sender.partitions, kind.Partition{Topic: topic.TopicID, Name: topic.Topic, Number: p.Partition})
 				}
 			}
 		}
 	}
-	g, code := t.validateCommit(who)
+	g, code := t.validateCommit(sender)
 	if g != nil {
 		if m := g.member(q.MemberID); m != nil {
-			t.session(g, m)
+			t.resetSession(g, m)
 		}
 	}
 	expire := int64(-1)
@@ -103,7 +101,7 @@ func (t *step) commit(q *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
 			}
 			pc := code
 			if pc == errors.None {
-				pc = t.keep(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p.Partition)}, -1, &c)
+				pc = t.writeOffset(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p.Partition)}, -1, &c)
 			}
 			r.Partitions = append(r.Partitions, kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: int16(pc)})
 		}
@@ -112,23 +110,22 @@ func (t *step) commit(q *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
 	return a
 }
 
-// commitInTransaction writes offsets that count when the producer's transaction
-// is committed. The producer is checked by the log it writes to.
+// commitInTransaction writes offsets that take effect when the producer's transaction commits. The partition's log validates the producer.
 func (t *step) commitInTransaction(q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard) *kmsg.TxnOffsetCommitResponse {
-	who := committer{q.Group, q.MemberID, q.InstanceID, q.Generation, true, q.Version, nil}
-	if t.other(q.Group) != nil {
+	sender := committer{q.Group, q.MemberID, q.InstanceID, q.Generation, true, q.Version, nil}
+	if t.modern(q.Group) != nil {
 		for _, topic := range q.Topics {
 			for _, p := range topic.Partitions {
-				if !t.tooLong(kind.Text(p.Metadata)) { // else it is refused for that
-					who.partitions = append(who.partitions, kind.Partition{Topic: topic.TopicID, Name: topic.Topic, Number: p.Partition})
+				if !t.tooLong(kind.Text(p.Metadata)) { // oversized metadata is rejected separately
+					sender.partitions = append(sender.partitions, kind.Partition{Topic: topic.TopicID, Name: topic.Topic, Number: p.Partition})
 				}
 			}
 		}
 	}
 	if q.Version < 3 {
-		who.generation = -1
+		sender.generation = -1
 	}
-	_, code := t.validateCommit(who)
+	_, code := t.validateCommit(sender)
 	if q.Group == "" {
 		code = errors.InvalidGroupID
 	}
@@ -144,7 +141,7 @@ func (t *step) commitInTransaction(q *kmsg.TxnOffsetCommitRequest, guard kafka.G
 			}
 			pc := code
 			if pc == errors.None {
-				pc = t.keep(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p.Partition)}, producer, &c)
+				pc = t.writeOffset(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p.Partition)}, producer, &c)
 			}
 			r.Partitions = append(r.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: int16(pc)})
 		}
@@ -158,8 +155,8 @@ func (t *step) tooLong(metadata string) bool {
 	return utf16Length(metadata) > t.env.Config.OffsetMetadataMax
 }
 
-// keep writes one offset, unless its metadata is too long.
-func (t *step) keep(ref offsetRef, producer kafka.ProducerID, c *Committed) errors.Code {
+// writeOffset writes one offset, unless its metadata is too long.
+func (t *step) writeOffset(ref offsetRef, producer kafka.ProducerID, c *Committed) errors.Code {
 	if t.tooLong(c.Metadata) {
 		return errors.OffsetMetadataTooLarge
 	}
@@ -168,13 +165,13 @@ func (t *step) keep(ref offsetRef, producer kafka.ProducerID, c *Committed) erro
 		c.LeaderEpoch = was.LeaderEpoch
 	}
 	c.At = t.end
-	t.keepOffset(ref, string(key), producer, c)
+	t.storeOffset(ref, string(key), producer, c)
 	t.write(core.Record{Key: key, Value: c.value()})
 	t.out.Commits++
 	return errors.None
 }
 
-// noEpochBefore is the leader epoch of a request, which has one from a version on.
+// noEpochBefore returns the leader epoch of a request, or NoEpoch if the request version predates the field.
 func noEpochBefore(version, from int16, epoch int32) kafka.LeaderEpoch {
 	if version < from {
 		return kafka.NoEpoch
@@ -182,7 +179,7 @@ func noEpochBefore(version, from int16, epoch int32) kafka.LeaderEpoch {
 	return kafka.LeaderEpoch(epoch)
 }
 
-// utf16Length is what Java's String.length says.
+// utf16Length returns the length of s in UTF-16 code units, like Java's String.length.
 func utf16Length(s string) int {
 	n := utf8.RuneCountInString(s)
 	for _, r := range s {

@@ -17,25 +17,25 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// concurrent sends the requests of a population through the real core, several in each turn.
+// concurrent sends a population's requests through the real core, several per turn.
 type concurrent struct {
 	*population
 	driver *memlog.Driver
-	events []core.Event // of the next turn
+	events []core.Event // events for the next turn
 	open   []*memlog.Call
 }
 
-// asked wraps a request as the shell does.
-func (w *world) asked(clientID string, q kmsg.Request) Asked {
+// requestEvent wraps a request in an event, as the shell does.
+func (w *harness) requestEvent(clientID string, q kmsg.Request) Asked {
 	w.ids++
 	a := Asked{Client: Client{ID: clientID, Host: "/127.0.0.1"}, Body: q}
 	binary.BigEndian.PutUint64(a.Random[8:], w.ids)
 	return a
 }
 
-// text draws a string that is usually short, and otherwise as long as a limit allows or slightly longer.
+// text draws a string that is usually short, and otherwise is at a length limit or just over it.
 func (c *concurrent) text(label string) string {
-	const short = 30 // choices; long strings make the comparison of states slow
+	const short = 30 // number of draws that yield a short string; long strings make state comparison slow
 	if n := rapid.IntRange(0, short+2).Draw(c.rt, label); n >= short {
 		return strings.Repeat("x", []int{maxIDPrefix, maxString, maxIDPrefix + 1}[n-short])
 	}
@@ -46,7 +46,7 @@ func (c *concurrent) add(q kmsg.Request) {
 	if commit, ok := q.(*kmsg.OffsetCommitRequest); ok {
 		commit.Topics[0].TopicID = kafka.TopicID{1} // the handler adds it
 	}
-	c.events = append(c.events, c.asked("client", q))
+	c.events = append(c.events, c.requestEvent("client", q))
 }
 
 // joinNew adds a member whose client ID or instance ID may be long.
@@ -55,7 +55,7 @@ func (c *concurrent) joinNew() {
 	if id := c.text("instance ID"); len(id) > 1 {
 		q.InstanceID = &id
 	}
-	c.events = append(c.events, c.asked(c.text("client ID"), q))
+	c.events = append(c.events, c.requestEvent(c.text("client ID"), q))
 }
 
 // cooperate lets all members of a classic group take the next step of a rebalance. The leader's assignment may be too large.
@@ -74,7 +74,7 @@ func (c *concurrent) cooperate() {
 	}
 }
 
-// otherProtocol adds the heartbeat of a consumer, share or Streams member that joins, leaves or has a wrong epoch.
+// otherProtocol adds the heartbeat of a consumer, share or streams group member that joins, leaves or has a wrong epoch.
 func (c *concurrent) otherProtocol() {
 	member, epoch := c.text("member ID"), rapid.SampledFrom([]int32{0, 0, -1, 2}).Draw(c.rt, "epoch")
 	switch id := c.pick("group", []string{"g", "consumers", "share", "streams"}); id {
@@ -89,9 +89,9 @@ func (c *concurrent) otherProtocol() {
 	}
 }
 
-// rejectedTransaction adds a TxnOffsetCommit of a consumer that is not a member.
+// rejectedTransaction adds a TxnOffsetCommit from a consumer that is not a member.
 func (c *concurrent) rejectedTransaction() {
-	c.add(transactionalCommit(c.pick("group", groupNames), "stranger", 7))
+	c.add(transactionalCommit(c.pick("group", groupNames), "non-member", 7))
 }
 
 func (c *concurrent) endTransaction() {
@@ -114,19 +114,19 @@ func (c *concurrent) finishTasks() {
 // turn submits the collected requests and compares the state with the log.
 func (c *concurrent) turn() {
 	calls := append(c.open, c.driver.Turn(c.events...)...)
-	c.events, c.open, c.answered = nil, nil, nil
+	c.events, c.open, c.responses = nil, nil, nil
 	for _, call := range calls {
 		if call.Answered {
-			c.answered = append(c.answered, core.Answer{Response: call.Response})
+			c.responses = append(c.responses, core.Answer{Response: call.Response})
 		} else {
 			c.open = append(c.open, call)
 		}
 	}
 	c.learn()
 	c.state = c.driver.Live().(*Core).State
-	rest := c.state.atRest()
-	if live, again := c.describe(c.state, rest), c.describe(c.driver.Reloaded().(*Core).State, rest); live != again {
-		c.rt.Fatalf("in memory:\n%s\nreloaded:\n%s", live, again)
+	rest := c.state.settledGroups()
+	if live, reloaded := c.describe(c.state, rest), c.describe(c.driver.Reloaded().(*Core).State, rest); live != reloaded {
+		c.rt.Fatalf("in memory:\n%s\nreloaded:\n%s", live, reloaded)
 	}
 }
 
@@ -140,25 +140,25 @@ func (c *concurrent) describe(s *State, rest map[string]bool) string {
 func TestReloadYieldsLiveStateUnderConcurrentRequests(t *testing.T) {
 	rollbacks := 0
 	rapid.Check(t, func(rt *rapid.T) {
-		s := newSharing(t)
+		s := newShareHarness(t)
 		s.topic("t", kafka.TopicID{1}, 0, 3)
 		s.topic("orders", kafka.TopicID{2}, 0, 2)
 		log := memlog.New(t)
 		log.MaxBytes = 150_000
-		c := &concurrent{population: &population{world: s.world, rt: rt, ids: map[string][]string{"g": nil, "h": nil}}}
+		c := &concurrent{population: &population{harness: s.harness, rt: rt, ids: map[string][]string{"g": nil, "h": nil}}}
 		c.driver = memlog.NewDriver(rt, log, NewCore, &s.config, batch.None.Default())
 		c.collect = c.add
 		requests := []func(){
 			c.commit, c.rejectedTransaction, c.cooperate, c.joinNew, c.otherProtocol, c.cooperate, c.commitInTransaction, c.endTransaction,
 			c.join, c.sync, c.heartbeat, c.leave, c.deleteOffsets, c.deleteGroups, c.finishTasks,
 		}
-		ask := func(rt *rapid.T) {
+		sendRequests := func(rt *rapid.T) {
 			for range rapid.IntRange(1, 6).Draw(rt, "requests") {
 				requests[rapid.IntRange(0, len(requests)-1).Draw(rt, "request")]()
 			}
 		}
 		rt.Repeat(map[string]func(*rapid.T){
-			"ask": ask, "ask again": ask,
+			"request": sendRequests, "request again": sendRequests,
 			"wait":    func(rt *rapid.T) { c.driver.Advance(rapid.Int64Range(2000, 8000).Draw(rt, "ms")) },
 			"disturb": func(rt *rapid.T) { c.driver.Disturb(rapid.IntRange(0, memlog.Disturbances-1).Draw(rt, "fault")) },
 			"":        func(*rapid.T) { c.turn() },
@@ -174,7 +174,7 @@ func TestReloadYieldsLiveStateUnderConcurrentRequests(t *testing.T) {
 		rollbacks += c.driver.Notes[core.AppendFailed]
 	})
 	if rollbacks == 0 {
-		t.Error("no append failed, so the histories prove little")
+		t.Error("no append failed, so rollback was not tested")
 	}
 }
 
@@ -186,7 +186,7 @@ func joinAs(id, member string) *kmsg.JoinGroupRequest {
 	return q
 }
 
-// syncAs is the SyncGroup of a member. The assignment is the member's own, and counts only if the member is the leader.
+// syncAs returns a member's SyncGroup request. The assignment is for that member, and it takes effect only if the member is the leader.
 func syncAs(id, member string, generation int32, assignment []byte) *kmsg.SyncGroupRequest {
 	q := kmsg.NewPtrSyncGroupRequest()
 	q.Group, q.MemberID, q.Generation = id, member, generation
@@ -202,12 +202,12 @@ func transactionalCommit(id, member string, generation int32) *kmsg.TxnOffsetCom
 }
 
 func TestRejectedTransactionalCommitLeavesOtherCommitsOutsideItsTransaction(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	d := memlog.NewDriver(t, memlog.New(t), NewCore, &w.config, batch.None.Default())
 	commit := kmsg.NewPtrOffsetCommitRequest()
 	commit.Version, commit.Group, commit.Generation = 8, "other", -1
 	commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 42}}}}
-	calls := d.Turn(w.asked("a", transactionalCommit("g", "stranger", 7)), w.asked("b", commit))
+	calls := d.Turn(w.requestEvent("a", transactionalCommit("g", "non-member", 7)), w.requestEvent("b", commit))
 	if code := errors.Code(calls[0].Response.(*kmsg.TxnOffsetCommitResponse).Topics[0].Partitions[0].ErrorCode); code != errors.IllegalGeneration {
 		t.Fatalf("the transactional commit returned %v", code)
 	}
@@ -220,7 +220,7 @@ func TestRejectedTransactionalCommitLeavesOtherCommitsOutsideItsTransaction(t *t
 }
 
 // The leader's assignment is too large for the log, or inflates to more than earlier releases can load, or the ISR is too small.
-func TestFailedAssignmentAnswersWaitingMembersAndRebalances(t *testing.T) {
+func TestFailedAssignmentFailsWaitingMembersAndRebalances(t *testing.T) {
 	for name, c := range map[string]struct {
 		codec   batch.Codec
 		bytes   int
@@ -232,16 +232,16 @@ func TestFailedAssignmentAnswersWaitingMembersAndRebalances(t *testing.T) {
 		"too few replicas":       {batch.None, 1, errors.NotEnoughReplicas.Err(), errors.CoordinatorNotAvailable},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
+			w := newHarness(t)
 			d := memlog.NewDriver(t, memlog.New(t), NewCore, &w.config, c.codec.Default())
-			joins := d.Turn(w.asked("a", joinAs("g", "")), w.asked("b", joinAs("g", "")), w.asked("c", joinAs("g", "")))
+			joins := d.Turn(w.requestEvent("a", joinAs("g", "")), w.requestEvent("b", joinAs("g", "")), w.requestEvent("c", joinAs("g", "")))
 			for len(d.Waiting()) > 0 {
 				d.Advance(3000)
 				d.Turn()
 			}
 			sync := func(member, bytes int) *memlog.Call {
 				j := joins[member].Response.(*kmsg.JoinGroupResponse)
-				return d.Turn(w.asked("", syncAs("g", j.MemberID, j.Generation, make([]byte, bytes))))[0]
+				return d.Turn(w.requestEvent("", syncAs("g", j.MemberID, j.Generation, make([]byte, bytes))))[0]
 			}
 			follower := sync(1, 0)
 			d.Log.Fail(c.failure)

@@ -10,7 +10,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// consumerHeartbeat is that of a member that reads the topic t.
+// consumerHeartbeat returns the heartbeat of a member that subscribes to topic t.
 func consumerHeartbeat(member string, epoch int32) *kmsg.ConsumerGroupHeartbeatRequest {
 	q := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	q.Version, q.Group, q.MemberID, q.MemberEpoch = 1, "g", member, epoch
@@ -20,10 +20,10 @@ func consumerHeartbeat(member string, epoch int32) *kmsg.ConsumerGroupHeartbeatR
 	return q
 }
 
-// heartbeat is the answer, and how many partitions are in it; -1: it has none.
-func (w *world) heartbeat(q *kmsg.ConsumerGroupHeartbeatRequest) (a *kmsg.ConsumerGroupHeartbeatResponse, partitions int) {
+// heartbeat sends q and returns the response and the number of assigned partitions, or -1 if the response has no assignment.
+func (w *harness) heartbeat(q *kmsg.ConsumerGroupHeartbeatRequest) (a *kmsg.ConsumerGroupHeartbeatResponse, partitions int) {
 	w.t.Helper()
-	a = w.ask(q).(*kmsg.ConsumerGroupHeartbeatResponse)
+	a = w.roundTrip(q).(*kmsg.ConsumerGroupHeartbeatResponse)
 	if a.ErrorCode != 0 {
 		w.t.Fatalf("%s in epoch %d: %v: %s", q.MemberID, q.MemberEpoch, errors.Code(a.ErrorCode), kind.Text(a.ErrorMessage))
 	}
@@ -36,28 +36,28 @@ func (w *world) heartbeat(q *kmsg.ConsumerGroupHeartbeatRequest) (a *kmsg.Consum
 	return a, partitions
 }
 
-// A program that is started again at once gets its partitions at once: the shortest time
-// between two assignments is for groups that have members.
-func TestConsumersComeBackAtOnce(t *testing.T) {
-	w := newCrowd(t, nil).world
+// An application that restarts immediately gets its partitions immediately. The minimum interval between assignments applies only to groups that have
+// members.
+func TestRestartedConsumerIsAssignedImmediately(t *testing.T) {
+	w := newMixedGroup(t, nil).harness
 	a, n := w.heartbeat(consumerHeartbeat("first", 0))
 	if n != 4 {
-		t.Fatalf("the first one reads %d partitions", n)
+		t.Fatalf("first member got %d partitions, want 4", n)
 	}
 	w.heartbeat(consumerHeartbeat("first", -1))
 	d := w.state.DescribeConsumers(&w.config, "g")
 	if d.State != "Empty" || d.Epoch != a.MemberEpoch+1 || d.AssignmentEpoch != d.Epoch {
-		t.Errorf("without members: %+v", d)
+		t.Errorf("unexpected description of the empty group: %+v", d)
 	}
 	if _, n := w.heartbeat(consumerHeartbeat("second", 0)); n != 4 {
-		t.Errorf("the second one reads %d partitions", n)
+		t.Errorf("second member got %d partitions, want 4", n)
 	}
 	w.check()
 }
 
-// A static member that comes back with another assignor has the group assigned by that one.
-func TestStaticMemberBringsAnotherAssignor(t *testing.T) {
-	w := newCrowd(t, nil).world
+// If a static member rejoins with a different assignor, the group is reassigned with that assignor.
+func TestStaticMemberRejoinsWithNewAssignor(t *testing.T) {
+	w := newMixedGroup(t, nil).harness
 	instance, uniform, byRange := "i", "uniform", "range"
 	q := consumerHeartbeat("first", 0)
 	q.InstanceID, q.ServerAssignor = &instance, &uniform
@@ -70,42 +70,41 @@ func TestStaticMemberBringsAnotherAssignor(t *testing.T) {
 	q.InstanceID, q.ServerAssignor = &instance, &byRange
 	after, n := w.heartbeat(q)
 	if d := w.state.DescribeConsumers(&w.config, "g"); after.MemberEpoch != before.MemberEpoch+1 || d.AssignorName != byRange || n != 4 {
-		t.Errorf("epoch %d after %d, %d partitions by %s", after.MemberEpoch, before.MemberEpoch, n, d.AssignorName)
+		t.Errorf("got epoch %d after %d, %d partitions and assignor %s; want the next epoch, 4 and range", after.MemberEpoch, before.MemberEpoch, n, d.AssignorName)
 	}
 	w.check()
 }
 
-// A rebalance counts when it begins, for its kind of groups.
+// A rebalance is counted when it starts, under the type of its group.
 func TestRebalancesOfConsumersAreCounted(t *testing.T) {
-	w := newCrowd(t, nil).world
+	w := newMixedGroup(t, nil).harness
 	epoch := int32(0)
 	for _, want := range []Done{{ConsumerRebalances: 1}, {}} {
 		_, out := w.request("client", consumerHeartbeat("m", epoch))
 		if out.Done != want {
-			t.Errorf("in epoch %d: %+v, not %+v", epoch, out.Done, want)
+			t.Errorf("epoch %d: got counters %+v, want %+v", epoch, out.Done, want)
 		}
 		epoch = out.Answers[0].Response.(*kmsg.ConsumerGroupHeartbeatResponse).MemberEpoch
 	}
 }
 
-// The targets of a large group need not fit a batch of the log. A coordinator that finds a
-// part of them makes them anew.
-func TestTargetsOfALargeGroupMayBeSplit(t *testing.T) {
-	w := newCrowd(t, nil).world
+// The target assignment of a large group may span several batches. A coordinator that loads only part of it computes a new one.
+func TestLargeTargetAssignmentMayBeSplit(t *testing.T) {
+	w := newMixedGroup(t, nil).harness
 	for n := range 1000 {
 		if _, out := w.request("client", consumerHeartbeat(fmt.Sprint("m", n), 0)); out.Splittable {
-			t.Fatalf("member %d: %d records may be split", n, len(out.Records))
+			t.Fatalf("member %d: %d records are marked splittable, want an atomic batch", n, len(out.Records))
 		}
 	}
 	w.advance(int64(w.config.Consumer.AssignmentMs))
 	_, out := w.request("client", consumerHeartbeat("last", 0))
 	if !out.Splittable || len(out.Records) < 1000 {
-		t.Fatalf("%d records may be split: %v", len(out.Records), out.Splittable)
+		t.Fatalf("got %d records with Splittable=%v, want at least 1000 splittable records", len(out.Records), out.Splittable)
 	}
 	w.log = w.log[:len(w.log)-len(out.Records)/2]
 	w.state = w.replayed()
 	if d := w.state.DescribeConsumers(&w.config, "g"); d.Epoch <= d.AssignmentEpoch {
-		t.Errorf("with a part of the targets the group is in epoch %d, they are of %d", d.Epoch, d.AssignmentEpoch)
+		t.Errorf("after loading a partial target assignment: got group epoch %d, want more than assignment epoch %d", d.Epoch, d.AssignmentEpoch)
 	}
 	w.heartbeat(consumerHeartbeat("last", 0))
 	reads := 0
@@ -116,29 +115,29 @@ func TestTargetsOfALargeGroupMayBeSplit(t *testing.T) {
 		}
 	}
 	if d.Epoch != d.AssignmentEpoch || reads != 4 {
-		t.Errorf("then %d partitions have readers, in epoch %d of %d", reads, d.AssignmentEpoch, d.Epoch)
+		t.Errorf("%d partitions assigned at assignment epoch %d and group epoch %d, want 4 and equal epochs", reads, d.AssignmentEpoch, d.Epoch)
 	}
 }
 
-// A coordinator whose clock is behind that of the one before has the group assigned all the same.
-func TestClockOfTheCoordinatorBeforeWasAhead(t *testing.T) {
-	w := newCrowd(t, nil).world
+// A coordinator whose clock is behind the previous coordinator's clock still computes an assignment.
+func TestPreviousCoordinatorClockWasAhead(t *testing.T) {
+	w := newMixedGroup(t, nil).harness
 	w.aheadMs = 365 * 24 * 3_600_000
 	w.heartbeat(consumerHeartbeat("first", 0))
 	w.aheadMs = 0
 	w.state = w.replayed()
 	a, _ := w.heartbeat(consumerHeartbeat("second", 0))
 	if d := w.state.DescribeConsumers(&w.config, "g"); d.AssignmentEpoch != d.Epoch || a.MemberEpoch != d.Epoch {
-		t.Errorf("the second member is in epoch %d of %d, the target is of %d", a.MemberEpoch, d.Epoch, d.AssignmentEpoch)
+		t.Errorf("got member epoch %d, group epoch %d and assignment epoch %d; want all equal", a.MemberEpoch, d.Epoch, d.AssignmentEpoch)
 	}
 	w.check()
 }
 
-// Ten thousand consumers that come at once have a partition each by their fourth heartbeat. How often
-// the coordinator divides the partitions depends on the time that passes, not on how many come.
-func TestTenThousandConsumersAtOnce(t *testing.T) {
+// If 10,000 consumers join at the same time, each has a partition by its fourth heartbeat. The number of target assignments depends on elapsed time,
+// not on the number of members.
+func TestTenThousandConsumersJoinConcurrently(t *testing.T) {
 	const members, rounds = 10_000, 4
-	c := newCrowd(t, nil)
+	c := newMixedGroup(t, nil)
 	c.grow("t", members-4)
 	epochs, has := make([]int32, members), make([][]kmsg.ConsumerGroupHeartbeatRequestTopic, members)
 	for range rounds {
@@ -147,7 +146,7 @@ func TestTenThousandConsumersAtOnce(t *testing.T) {
 			if epochs[i] != 0 {
 				q.Topics = has[i]
 			}
-			a, _ := c.world.heartbeat(q)
+			a, _ := c.harness.heartbeat(q)
 			epochs[i] = a.MemberEpoch
 			if a.Assignment != nil {
 				has[i] = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
@@ -160,7 +159,7 @@ func TestTenThousandConsumersAtOnce(t *testing.T) {
 	}
 	for i, topics := range has {
 		if len(topics) != 1 || len(topics[0].Partitions) != 1 {
-			t.Fatalf("member %d of %d, in epoch %d, has %v", i, members, epochs[i], topics)
+			t.Fatalf("member %d of %d at epoch %d owns %v, want one partition", i, members, epochs[i], topics)
 		}
 	}
 	targets := 0
@@ -170,6 +169,6 @@ func TestTenThousandConsumersAtOnce(t *testing.T) {
 		}
 	}
 	if targets > rounds {
-		t.Errorf("the partitions were divided %d times within %d heartbeats", targets, rounds)
+		t.Errorf("target assignment was computed %d times in %d heartbeat rounds", targets, rounds)
 	}
 }

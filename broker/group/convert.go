@@ -11,16 +11,15 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// upgrade makes a group of consumers of a classic one with members, because one of the new
-// protocol wants to join. The others stay, with what they have; who waits for a rebalance
-// has to join again (GroupMetadataManager.convertToConsumerGroup).
+// upgrade converts a non-empty classic group to a consumer group when a member that uses the consumer protocol joins. The existing members keep their
+// assignments. Members that are waiting for a rebalance must rejoin (GroupMetadataManager.convertToConsumerGroup).
 func (t *step) upgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error {
 	if err := t.mayUpgrade(g, q); err != nil {
 		return err
 	}
 	name := g.protocol
 	if name == nil {
-		name = g.choose() // of the first rebalance, which is not through
+		name = g.selectProtocol() // the first rebalance has not completed yet
 	}
 	var members []*consumer.Member
 	var targets [][]assignor.Topic
@@ -34,19 +33,19 @@ func (t *step) upgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error {
 	}
 	for _, m := range g.all() {
 		if m.join != 0 {
-			t.refuseJoin(m.join, m.id, errors.RebalanceInProgress)
+			t.rejectJoin(m.join, m.id, errors.RebalanceInProgress)
 		}
 		if m.sync != 0 {
-			t.refuseSync(m.sync, errors.RebalanceInProgress)
+			t.rejectSync(m.sync, errors.RebalanceInProgress)
 		}
 		t.stopTimer(SessionTimer, g, m.id)
 	}
 	t.stopTimer(JoinTimer, g, "")
 	t.stopTimer(SyncTimer, g, "")
 	rebalance := g.phase != Stable
-	t.because(g.id, past.Cause{Why: past.Protocol, Detail: "a consumer of the new protocol wants to join"})
+	t.addCause(g.id, past.Cause{Why: past.Protocol, Detail: "a consumer of the new protocol wants to join"})
 	t.dropGroup(g)
-	o := t.found(g.id, consumers)
+	o := t.createModern(g.id, consumers)
 	t.turn(o, Request{}, func(turn *kind.Turn) {
 		o.Group.(*consumer.Group).Establish(turn, g.generation, rebalance, members, targets)
 	})
@@ -55,7 +54,7 @@ func (t *step) upgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error {
 
 func (t *step) mayUpgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error {
 	rules := &t.env.Config.Consumer
-	refuse := func(why string) error {
+	reject := func(why string) error {
 		return errors.New(errors.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because %s.", g.id, why)
 	}
 	known := g.member(q.MemberID) != nil
@@ -64,11 +63,11 @@ func (t *step) mayUpgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error
 	}
 	switch {
 	case !rules.Upgrade:
-		return refuse("online upgrade is disabled")
+		return reject("online upgrade is disabled")
 	case g.protocolType != consumerType:
-		return refuse("the group does not use the consumer embedded protocol")
+		return reject("the group does not use the consumer embedded protocol")
 	case g.members.Len() > rules.MaxSize:
-		return refuse("the group size exceeds the consumer group maximum size")
+		return reject("the group size exceeds the consumer group maximum size")
 	case g.members.Len() == rules.MaxSize && !known:
 		return errors.New(errors.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", rules.MaxSize)
 	}
@@ -86,8 +85,7 @@ func (m *member) asConsumer() *consumer.Member {
 	return c
 }
 
-// downgrade makes a classic group of one of consumers, whose members all speak the classic
-// protocol (GroupMetadataManager.convertToClassicGroup).
+// downgrade converts a consumer group whose members all use the classic protocol to a classic group (GroupMetadataManager.convertToClassicGroup).
 func (t *step) downgrade(turn *kind.Turn, c *consumer.Classical) {
 	g := newGroup(turn.Group, t.env.WallMs)
 	g.phase, g.generation, g.protocolType = Stable, c.Epoch(), consumerType
@@ -103,29 +101,29 @@ func (t *step) downgrade(turn *kind.Turn, c *consumer.Classical) {
 		g.add(classic)
 		assignments[m.ID] = assignment
 	})
-	g.protocol = g.choose()
-	g.subscribe()
+	g.protocol = g.selectProtocol()
+	g.computeSubscribedTopics()
 	for _, k := range c.Keys() {
 		t.put(k, nil)
 	}
-	t.others.Delete(g.id)
+	t.modernGroups.Delete(g.id)
 	t.groups.Set(g.id, g)
 	for _, m := range g.all() {
 		m = g.change(m, func(m *member) { m.assignment = assignments[m.id](kind.Text(g.protocol)) })
 		for _, k := range []core.TimerKind{consumer.SessionTimer, consumer.RebalanceTimer, consumer.JoinTimer, consumer.SyncTimer} {
 			t.stopTimer(k, g, m.id)
 		}
-		t.session(g, m)
+		t.resetSession(g, m)
 	}
-	t.because(g.id, past.Cause{Why: past.Protocol, Detail: "all its consumers speak the classic one"})
+	t.addCause(g.id, past.Cause{Why: past.Protocol, Detail: "all its consumers speak the classic one"})
 	if !c.Rebalance {
-		t.rebalanced(g.id, g.generation, g.members.Len())
+		t.recordRebalance(g.id, g.generation, g.members.Len())
 		t.save(g)
 		return
 	}
 	leader := g.leader
-	g.leader = "" // by that whoever loads the record knows that there is to be a rebalance
+	g.leader = "" // a record without a leader tells the next coordinator that a rebalance is pending
 	t.save(g)
 	g.leader = leader
-	t.prepare(g)
+	t.prepareRebalance(g)
 }

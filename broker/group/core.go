@@ -7,40 +7,39 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Core is a State as broker/statelog runs it (core.State): besides, it lets offsets and
-// groups expire, and counts what was done since it was made. Its Env.World is a *Config.
+// Core adapts a State to the core.State interface that broker/statelog runs. It also schedules the expiration of offsets and groups, and keeps
+// cumulative counters. Its Env.World is a *Config.
 type Core struct {
 	*State
 	Done Done
 }
 
-// NewCore is that of an empty partition.
+// NewCore returns the Core of an empty partition.
 func NewCore() core.State { return &Core{State: NewState()} }
 
-// Asked is a client's request for one group, on its way to a Core.
+// Asked is the event that carries a client's request for one group to a Core.
 type Asked struct {
 	Client Client
 	Body   kmsg.Request
-	Random [16]byte // fresh for each request; it becomes part of a member id
-	// Guard is the leave of the partition's log to begin the transaction of a
-	// TxnOffsetCommitRequest in it; 0: the log asks for none.
+	Random [16]byte // fresh for each request; used to generate a member ID
+	// Guard is the verification guard that allows a TxnOffsetCommitRequest to start its transaction in the partition's log. It is 0 if the log does not
+	// require one.
 	Guard kafka.Guard
 }
 
-// expiredAtOnce is how many tombstones one step of expiry writes, so that the
-// requests of clients come between them.
-const expiredAtOnce = 500
+// maxExpiredPerStep limits the tombstones that one expiration step writes, so that client requests can run between steps.
+const maxExpiredPerStep = 500
 
 // Clone implements core.State.
 func (c *Core) Clone() core.State { return &Core{c.State.Clone(), c.Done} }
 
-// Step implements core.State. Events are Asked, Told, TopicsDeleted and TopicsRestored, and those of core.
-func (c *Core) Step(world core.Env, token core.Token, e core.Event) core.Effects {
-	env := Env{NowMs: world.NowMs, WallMs: world.WallMs, Config: world.World.(*Config), MaxBatch: world.MaxBatch}
+// Step implements core.State. It accepts Asked, Told, TopicsDeleted, TopicsRestored and the events of package core.
+func (c *Core) Step(coreEnv core.Env, token core.Token, e core.Event) core.Effects {
+	env := Env{NowMs: coreEnv.NowMs, WallMs: coreEnv.WallMs, Config: coreEnv.World.(*Config), MaxBatch: coreEnv.MaxBatch}
 	switch e := e.(type) {
 	case Asked:
 		env.Random = e.Random
-		return c.done(c.ask(env, Request{Token: token, Client: e.Client, Body: e.Body, Guard: e.Guard}))
+		return c.done(c.stepRequest(env, Request{Token: token, Client: e.Client, Body: e.Body, Guard: e.Guard}))
 	case core.Loaded:
 		out := c.State.Step(env, e)
 		out.Timers = append(out.Timers, env.expireFrom("", env.Config.RetentionCheckMs))
@@ -57,10 +56,10 @@ func (c *Core) Step(world core.Env, token core.Token, e core.Event) core.Effects
 	return c.done(c.State.Step(env, e))
 }
 
-// expire removes a part of what has expired; the rest is next, or all of it again after
-// the interval.
+// expire runs one expiration step. It schedules the next step immediately if work remains, and otherwise schedules a full pass after the check
+// interval.
 func (c *Core) expire(env Env, from string) core.Effects {
-	out := c.State.Step(env, Expire{From: from, Limit: expiredAtOnce})
+	out := c.State.Step(env, Expire{From: from, Limit: maxExpiredPerStep})
 	after := env.Config.RetentionCheckMs
 	if out.Next != "" {
 		after = 1
@@ -86,7 +85,7 @@ func (c *Core) done(out Effects) core.Effects {
 	return out.Effects
 }
 
-// Minus is what was done since before.
+// Minus returns the increase of each counter since before.
 func (d Done) Minus(before Done) Done {
 	return Done{
 		d.Commits - before.Commits, d.Deletions - before.Deletions, d.Expirations - before.Expirations, d.Rebalances - before.Rebalances,

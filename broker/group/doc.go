@@ -1,26 +1,20 @@
-// Package group is the group coordinator as a pure core:
-// decide(state, request, env) → (records, answers, timers), state = fold(records).
+// Package group implements the group coordinator's logic as a pure core: decide(state, request, env) → (records, responses, timers), and state =
+// fold(records).
 //
-// One State holds the groups of one partition of __consumer_offsets. Requests, timers
-// that fired and deleted topics are events; Step folds what it decides into the State at
-// once and returns Effects: the records to append as one batch, the answers to give when
-// those are committed, the timers to set. A JoinGroup waits for its rebalance and a
-// SyncGroup for the leader: their tokens stay in the State and come back in the Effects
-// of a later Step. broker/statelog runs a State by its Core: it appends, waits for the
-// high watermark, answers, and keeps the timers. Nothing here knows a clock, a lock or a
-// log.
+// A State holds the groups of one partition of __consumer_offsets. Its events are requests, fired timers and topic deletions. Step immediately folds
+// each decision into the State and returns Effects: the records to append as one batch, the responses to send once those records are committed, and
+// the timers to set. A JoinGroup waits for its rebalance and a SyncGroup waits for the group leader. Their tokens stay in the State, and their
+// responses appear in the Effects of a later Step. Package broker/statelog runs a State through its Core. It appends the records, waits for the high
+// watermark, sends the responses and runs the timers. This package uses no clock, lock or log.
 //
-// Classic groups are here. Those of other protocols are packages below, which
-// broker/group/kind explains; kinds.go gives them their records, requests and timers, and
-// convert.go makes one of a classic group and back.
+// This package implements classic groups. Consumer, share and streams groups are in subpackages, which broker/group/kind describes. grouptypes.go
+// routes records, requests and timers to them, and convert.go converts between classic and consumer groups.
 //
-// The behaviour is that of GroupMetadataManager (classic part), ClassicGroup and
-// OffsetMetadataManager of Apache Kafka 4.3; KIP-345 (static members), KIP-394
-// (member id required), KIP-211 (expiry of offsets), KIP-814 (skipped
-// assignment). One difference: a group is Stable when the record of its
-// assignment is appended, and not when it is committed; nobody sees that early,
-// because every answer waits for what it has read.
+// The behavior matches GroupMetadataManager (the classic part), ClassicGroup and OffsetMetadataManager in Apache Kafka 4.3, including KIP-345 (static
+// membership), KIP-394 (member ID required), KIP-211 (offset expiration) and KIP-814 (skip assignment). There is one difference: a group becomes
+// Stable when its assignment record is appended, not when the record is committed. Clients cannot observe this, because every response waits until
+// the state that it read is committed.
 //
-// A State is copied in constant time (Clone), so that one is kept that is
-// committed for reads and the one before an append for the case that it fails.
+// Clone copies a State in constant time. The runtime uses it to keep the committed state for reads, and to keep the state before an append in case
+// the append fails.
 package group

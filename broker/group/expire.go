@@ -1,13 +1,12 @@
 package group
 
-// expire writes tombstones for offsets that have passed their retention, and for
-// groups that have nothing left (GroupCoordinatorShard.cleanupGroupMetadata,
-// KIP-211). It stops at the limit and says in Next where to go on: what it has
-// written is gone from the State then.
+// expire writes tombstones for offsets whose retention has elapsed and for groups that have nothing left (GroupCoordinatorShard.cleanupGroupMetadata,
+// KIP-211). If it reaches the limit, it sets Next to the group at which to resume. The entries that it has expired are already removed from the State
+// by then.
 func (t *step) expire(e Expire) {
 	t.out.Splittable = true
 	if e.From == "" {
-		t.forgetPasts()
+		t.pruneHistories()
 	}
 	var ids []string
 	t.groups.Ascend(e.From, func(id string, _ *group) bool {
@@ -16,27 +15,27 @@ func (t *step) expire(e Expire) {
 	})
 	for _, id := range ids {
 		g, _ := t.groups.Get(id)
-		if t.isForeign(id) && !t.vacant(id) && !t.likeClassic(id) {
+		if t.isModern(id) && !t.isEmptyConvertible(id) && !t.hasClassicOffsets(id) {
 			continue
 		}
-		if t.expireOffsets(g, e.Limit) && g.phase == Empty && g.joining.Len() == 0 && !t.hasForeignMember(id) {
+		if t.expireOffsets(g, e.Limit) && g.phase == Empty && g.pendingMembers.Len() == 0 && !t.hasModernMember(id) {
 			t.dropGroup(g)
 		}
 		if len(t.out.Records) >= e.Limit {
-			t.out.Next = id // again: there may be more of it
+			t.out.Next = id // resume at this group, which may have more expired offsets
 			return
 		}
 	}
-	t.expireKept(e.Limit)
+	t.expireRetained(e.Limit)
 }
 
-// expireOffsets reports whether nothing of the group is left.
+// expireOffsets expires a group's offsets and reports whether the group has none left.
 func (t *step) expireOffsets(g *group, limit int) bool {
 	var expired []string
 	left := false
 	t.eachOffset(g.id, func(key string, c *Committed) bool {
-		// Most were committed lately: of those nothing else is looked at.
-		if t.expired(c, c.CommitMs) && t.unread(g, parseOffsetKey(key).topic, c) && !t.isPending(key) {
+		// Most offsets were committed recently, so check the commit time first.
+		if t.expired(c, c.CommitMs) && t.unsubscribed(g, parseOffsetKey(key).topic, c) && !t.isPending(key) {
 			expired = append(expired, key)
 		} else {
 			left = true
@@ -44,28 +43,27 @@ func (t *step) expireOffsets(g *group, limit int) bool {
 		return len(t.out.Records)+len(expired) < limit
 	})
 	for _, key := range expired {
-		t.drop(key)
+		t.dropOffset(key)
 		t.out.Expirations++
 	}
 	if len(t.out.Records) >= limit {
-		return false // the walk may have stopped early
+		return false // the scan may have stopped early
 	}
 	return !left && !t.isPending(offsetPrefix(g.id))
 }
 
-// unread reports whether nobody has read the topic of an offset for as long as the offset is kept (KIP-211). With
-// Apache's coordinators those of the newer protocols are kept for so long after the commit, so that a group which
-// stops for a moment loses its place in a topic that had no records lately.
-func (t *step) unread(g *group, topic string, c *Committed) bool {
-	since, unread := g.unread(topic)
-	if o := t.other(g.id); o != nil {
-		since, unread = o.Unread(topic)
+// unsubscribed reports whether no member has been subscribed to an offset's topic for the retention period (KIP-211). For the newer group protocols, Apache
+// Kafka measures retention from the commit instead. A group that stops briefly can then lose its offset in a topic that has had no recent records.
+func (t *step) unsubscribed(g *group, topic string, c *Committed) bool {
+	since, unsubscribed := g.unsubscribed(topic)
+	if o := t.modern(g.id); o != nil {
+		since, unsubscribed = o.Unread(topic)
 	}
-	return unread && t.expired(c, max(since, c.CommitMs))
+	return unsubscribed && t.expired(c, max(since, c.CommitMs))
 }
 
-// unread is kind.Group's of a classic group (ClassicGroup.offsetExpirationCondition).
-func (g *group) unread(topic string) (sinceMs int64, unread bool) {
+// unsubscribed is the classic group's counterpart of kind.Group.Unread (ClassicGroup.offsetExpirationCondition).
+func (g *group) unsubscribed(topic string) (sinceMs int64, unsubscribed bool) {
 	switch {
 	case g.subscribed(topic):
 		return 0, false
@@ -74,7 +72,7 @@ func (g *group) unread(topic string) (sinceMs int64, unread bool) {
 	case g.phase == Empty:
 		return g.sinceMs, true
 	}
-	return 0, g.phase == Stable && g.reads
+	return 0, g.phase == Stable && g.topicsKnown
 }
 
 func (t *step) expired(c *Committed, sinceMs int64) bool {
@@ -84,11 +82,10 @@ func (t *step) expired(c *Committed, sinceMs int64) bool {
 	return t.env.WallMs-sinceMs >= t.env.Config.OffsetsRetentionMs
 }
 
-// topicsDeleted writes tombstones for the offsets of topics that are gone, also
-// for those of open transactions (OffsetMetadataManager.onTopicsDeleted).
+// topicsDeleted writes tombstones for the offsets of deleted topics, including offsets in open transactions (OffsetMetadataManager.onTopicsDeleted).
 func (t *step) topicsDeleted(e TopicsDeleted) {
 	t.out.Splittable = true
-	t.forgetTopics(e.Topics)
+	t.notifyTopicsDeleted(e.Topics)
 	gone := func(topic string, c *Committed) bool {
 		id, ok := e.Topics[topic]
 		return ok && (c.TopicID.IsZero() || id.IsZero() || c.TopicID == id)
@@ -111,12 +108,12 @@ func (t *step) topicsDeleted(e TopicsDeleted) {
 	for _, key := range keys {
 		c, committed := t.offsets.Get(key)
 		if !committed && !t.isPending(key) {
-			continue // two producers had it
+			continue // already dropped, because two producers had pending offsets for it
 		}
 		if ref := parseOffsetKey(key); committed && e.KeepMs > 0 && !e.Topics[ref.topic].IsZero() {
-			t.keepDeleted(ref, e.Topics[ref.topic], c, t.env.WallMs+e.KeepMs)
+			t.retainOffset(ref, e.Topics[ref.topic], c, t.env.WallMs+e.KeepMs)
 		}
-		t.drop(key)
+		t.dropOffset(key)
 		t.out.Deletions++
 	}
 }

@@ -7,17 +7,16 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// FetchOffsets reads committed offsets: those of the topics that are asked for,
-// or all with nil Topics. A group that is not there has no offsets, which is no
-// error. With stable, a partition for which a transaction is open says
-// UNSTABLE_OFFSET_COMMIT. Offsets of groups of other protocols are read alike.
-// Topics are looked up by name; a handler has found the name of an id. Where the id
-// is given too, offsets of another topic of that name are not found. Among all topics are those whose offsets are
-// kept, with an id and no name.
+// FetchOffsets returns the committed offsets of the requested topics, or of all topics if Topics is nil. It works for groups of every type. A group
+// that does not exist has no offsets, which is not an error. If stable is set, a partition with an offset in an open transaction returns
+// UNSTABLE_OFFSET_COMMIT.
+//
+// Topics are looked up by name, and the handler has already resolved IDs to names. If the request also has a topic ID, offsets of a different topic
+// with the same name are not returned. A request for all topics includes the offsets of retained topics, which have an ID but no name.
 func (s *State) FetchOffsets(q *kmsg.OffsetFetchRequestGroup, stable bool) kmsg.OffsetFetchResponseGroup {
 	a := kmsg.NewOffsetFetchResponseGroup()
 	a.Group = q.Group
-	if o := s.other(q.Group); o != nil {
+	if o := s.modern(q.Group); o != nil {
 		if code := o.MayFetch(q.MemberID, q.MemberEpoch); code != errors.None {
 			a.ErrorCode = int16(code)
 			return a
@@ -35,12 +34,12 @@ func (s *State) FetchOffsets(q *kmsg.OffsetFetchRequestGroup, stable bool) kmsg.
 			key := string(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p)}.key())
 			c, _ := s.offsets.Get(key)
 			if c != nil && !c.TopicID.IsZero() && topic.TopicID != [16]byte{} && c.TopicID != topic.TopicID {
-				c = nil // of a topic that was deleted, whose name is in use again
+				c = nil // the offset belongs to a deleted topic whose name has been reused
 			}
 			if c == nil {
-				c = s.keptFor(q.Group, topic.TopicID, p)
+				c = s.retainedFor(q.Group, topic.TopicID, p)
 			}
-			r.Partitions = append(r.Partitions, s.fetched(p, key, c, stable))
+			r.Partitions = append(r.Partitions, s.partitionResponse(p, key, c, stable))
 		}
 		a.Topics = append(a.Topics, r)
 	}
@@ -48,21 +47,21 @@ func (s *State) FetchOffsets(q *kmsg.OffsetFetchRequestGroup, stable bool) kmsg.
 }
 
 func (s *State) fetchAll(group string, stable bool) []kmsg.OffsetFetchResponseGroupTopic {
-	topics := s.fetchKept(group, stable) // first: what has been committed since counts
+	topics := s.fetchRetained(group, stable) // listed first, so that later commits take precedence
 	s.eachOffset(group, func(key string, c *Committed) bool {
 		ref := parseOffsetKey(key)
 		if n := len(topics); n == 0 || topics[n-1].Topic != ref.topic {
 			topics = append(topics, kmsg.OffsetFetchResponseGroupTopic{Topic: ref.topic, TopicID: c.TopicID})
 		}
 		r := &topics[len(topics)-1]
-		r.Partitions = append(r.Partitions, s.fetched(int32(ref.partition), key, c, stable))
+		r.Partitions = append(r.Partitions, s.partitionResponse(int32(ref.partition), key, c, stable))
 		return true
 	})
 	return topics
 }
 
-// fetched is the answer for one partition; c is nil where nothing is committed.
-func (s *State) fetched(partition int32, key string, c *Committed, stable bool) kmsg.OffsetFetchResponseGroupTopicPartition {
+// partitionResponse returns the response for one partition. c is nil if the partition has no committed offset.
+func (s *State) partitionResponse(partition int32, key string, c *Committed, stable bool) kmsg.OffsetFetchResponseGroupTopicPartition {
 	none := ""
 	r := kmsg.OffsetFetchResponseGroupTopicPartition{Partition: partition, Offset: -1, LeaderEpoch: -1, Metadata: &none}
 	switch {

@@ -11,8 +11,8 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Any record is folded in or refused; what was folded in can be listed, described,
-// fetched, expired and folded again to the same.
+// Every record is either loaded or rejected. A loaded state can be listed, described, fetched and expired, and replaying the resulting records yields
+// the same state.
 func FuzzLoad(f *testing.F) {
 	for _, name := range []string{"apache-4.3.1/offsets-0.log", "apache-4.3.1/offsets-1.log", "apache-3.9.2/offsets-0.log"} {
 		golden(f, name, func(v batch.View) {
@@ -25,7 +25,7 @@ func FuzzLoad(f *testing.F) {
 		})
 	}
 	f.Add(binary.BigEndian.AppendUint32([]byte{0, 2}, 0x7fffffff), []byte{0, 3, 0, 0}, false, int64(-1))
-	// The first record of a group, in a version that is not known, founds none.
+	// A group's first record must not create the group if its version is unknown.
 	f.Add([]byte("\x00\x03\x00\x03new"), []byte{0, 3}, false, int64(-1))
 	f.Add([]byte("\x00\x11\x00\x03new"), []byte{0, 3}, false, int64(-1))
 	f.Fuzz(func(t *testing.T, key, value []byte, tombstone bool, producer int64) {
@@ -36,7 +36,7 @@ func FuzzLoad(f *testing.F) {
 		before := s.describe(nil)
 		if err := s.Load(s.End(), kafka.ProducerID(producer), key, value); err != nil {
 			if after := s.describe(nil); after != before {
-				t.Fatalf("refused (%v), but changed:\n%s\n%s", err, before, after)
+				t.Fatalf("record was rejected (%v) but changed the state:\n%s\n%s", err, before, after)
 			}
 			return
 		}
@@ -56,11 +56,11 @@ func FuzzLoad(f *testing.F) {
 		if live, replayed := s.describe(nil), again.describe(nil); live != replayed {
 			t.Fatalf("live:\n%s\nreplayed:\n%s", live, replayed)
 		}
-		// What a group is survives being written and read.
+		// Every group survives an encoding round trip.
 		for _, g := range s.groups.Values() {
 			r := g.record()
 			if read, err := parseGroup(g.id, r.Value); err != nil || string(read.record().Value) != string(r.Value) {
-				t.Fatalf("%x is read as %v, %v", r.Value, read, err)
+				t.Fatalf("%x decodes to %v, %v", r.Value, read, err)
 			}
 		}
 	})

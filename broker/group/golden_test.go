@@ -15,8 +15,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// golden walks the batches of a segment of __consumer_offsets that an Apache
-// broker wrote.
+// golden calls f for each batch of a __consumer_offsets segment that Apache Kafka wrote.
 func golden(t testing.TB, name string, f func(batch.View)) {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join("testdata", name))
@@ -35,7 +34,7 @@ func golden(t testing.TB, name string, f func(batch.View)) {
 		n++
 	}
 	if n == 0 {
-		t.Fatalf("%s has no batch", name)
+		t.Fatalf("%s contains no batches", name)
 	}
 }
 
@@ -52,8 +51,7 @@ func load(t testing.TB, name string) *State {
 	return s
 }
 
-// Every record that Apache 4.3.1 wrote for classic groups comes out of our
-// encoder byte for byte.
+// Every classic group record that Apache Kafka 4.3.1 wrote is re-encoded byte for byte.
 func TestApacheRecordsRoundTrip(t *testing.T) {
 	offsets, groups := 0, 0
 	golden(t, "apache-4.3.1/offsets-0.log", func(v batch.View) {
@@ -67,7 +65,7 @@ func TestApacheRecordsRoundTrip(t *testing.T) {
 			case kind == keyOffset:
 				ref := parseOffsetKey(string(r.Key))
 				if got := ref.key(); !bytes.Equal(got, r.Key) {
-					t.Errorf("offset %d: key %x, Apache wrote %x", it.Offset(), got, r.Key)
+					t.Errorf("offset %d: got key %x, Apache Kafka wrote %x", it.Offset(), got, r.Key)
 				}
 				if r.Value == nil {
 					continue
@@ -77,7 +75,7 @@ func TestApacheRecordsRoundTrip(t *testing.T) {
 					t.Fatal(err)
 				}
 				if got := c.value(); !bytes.Equal(got, r.Value) {
-					t.Errorf("offset %d: value %x, Apache wrote %x", it.Offset(), got, r.Value)
+					t.Errorf("offset %d: got value %x, Apache Kafka wrote %x", it.Offset(), got, r.Value)
 				}
 				offsets++
 			case kind == keyGroup:
@@ -90,7 +88,7 @@ func TestApacheRecordsRoundTrip(t *testing.T) {
 					t.Fatal(err)
 				}
 				if got := g.record(); !bytes.Equal(got.Key, r.Key) || !bytes.Equal(got.Value, r.Value) {
-					t.Errorf("offset %d: group %x %x, Apache wrote %x %x", it.Offset(), got.Key, got.Value, r.Key, r.Value)
+					t.Errorf("offset %d: got group record %x %x, Apache Kafka wrote %x %x", it.Offset(), got.Key, got.Value, r.Key, r.Value)
 				}
 				groups++
 			}
@@ -100,16 +98,16 @@ func TestApacheRecordsRoundTrip(t *testing.T) {
 		}
 	})
 	if offsets != 4 || groups != 3 {
-		t.Errorf("%d offsets and %d groups", offsets, groups)
+		t.Errorf("got %d offsets and %d groups, want 4 and 3", offsets, groups)
 	}
 }
 
-// The times to expire of old clients need version 1 of the value.
+// An explicit expiry time from an old client requires value version 1.
 func TestExpiringOffsetIsVersion1(t *testing.T) {
 	c := Committed{Offset: 5, LeaderEpoch: 3, Metadata: "m", CommitMs: 7, ExpireMs: 9}
 	value := c.value()
 	if value[1] != 1 {
-		t.Fatalf("version %d", value[1])
+		t.Fatalf("got version %d, want 1", value[1])
 	}
 	got, err := parseCommitted(value, 0)
 	if err != nil || got.ExpireMs != 9 || got.LeaderEpoch != kafka.NoEpoch {
@@ -120,11 +118,11 @@ func TestExpiringOffsetIsVersion1(t *testing.T) {
 func TestApacheLogs(t *testing.T) {
 	for _, name := range []string{"apache-4.3.1/offsets-0.log", "apache-3.9.2/offsets-0.log"} {
 		s := load(t, name)
-		fetched := s.FetchOffsets(&kmsg.OffsetFetchRequestGroup{Group: "golden-classic"}, true)
-		if len(fetched.Topics) != 1 || fetched.Topics[0].Topic != "t-log" {
-			t.Fatalf("%s: %+v", name, fetched)
+		partitionResponse := s.FetchOffsets(&kmsg.OffsetFetchRequestGroup{Group: "golden-classic"}, true)
+		if len(partitionResponse.Topics) != 1 || partitionResponse.Topics[0].Topic != "t-log" {
+			t.Fatalf("%s: %+v", name, partitionResponse)
 		}
-		p := fetched.Topics[0].Partitions[0]
+		p := partitionResponse.Topics[0].Partitions[0]
 		if p.Offset != 46 || p.LeaderEpoch != 0 || *p.Metadata != "golden metadata" || p.ErrorCode != 0 {
 			t.Errorf("%s: %+v", name, p)
 		}
@@ -133,18 +131,17 @@ func TestApacheLogs(t *testing.T) {
 			t.Errorf("%s: %+v", name, d)
 		}
 		if g, _ := s.groups.Get("golden-classic"); g.generation != 2 {
-			t.Errorf("%s: generation %d", name, g.generation)
+			t.Errorf("%s: got generation %d, want 2", name, g.generation)
 		}
-		// Committed at 7, aborted at 9, deleted.
+		// Offset 7 was committed, offset 9 was aborted, and then the offset was deleted.
 		if f := s.FetchOffsets(&kmsg.OffsetFetchRequestGroup{Group: "txn-group"}, true); len(f.Topics) != 0 {
 			t.Errorf("%s: %+v", name, f)
 		}
 	}
 }
 
-// Groups of other protocols are known and listed, and their offsets are served.
-// Those that are empty expire, but for share groups.
-func TestForeignGroups(t *testing.T) {
+// Non-classic groups are loaded and listed, and their offsets are served. Empty groups expire, except for share groups.
+func TestLoadNonClassicGroups(t *testing.T) {
 	s := load(t, "apache-4.3.1/offsets-0.log")
 	f := s.FetchOffsets(&kmsg.OffsetFetchRequestGroup{Group: "golden-consumer"}, false)
 	if len(f.Topics) != 1 || f.Topics[0].Partitions[0].Offset != 46 {
@@ -165,7 +162,7 @@ func TestForeignGroups(t *testing.T) {
 	}
 	for id, k := range want {
 		if kinds[id] != k {
-			t.Errorf("%s is %q, not %q", id, kinds[id], k)
+			t.Errorf("group %s is %q, want %q", id, kinds[id], k)
 		}
 	}
 	counts := Counts{Kept: map[string]int{}, States: map[string]map[string]int{"consumer": {}}}
@@ -173,7 +170,7 @@ func TestForeignGroups(t *testing.T) {
 	load(t, "apache-4.3.1/offsets-1.log").Count(&counts)
 	if counts.ClassicGroups() != 2 || counts.Classic[Empty] != 2 || counts.Kept["consumer"] != 1 || counts.Kept["share"] != 1 ||
 		counts.Offsets != 2 || counts.States["consumer"]["Empty"] != 1 || len(counts.States) != 1 {
-		t.Errorf("counted %+v", counts)
+		t.Errorf("unexpected counts: %+v", counts)
 	}
 	far := int64(1) << 60
 	out := s.Step(Env{NowMs: far, WallMs: far, Config: &Defaults}, Expire{Limit: 1000})
@@ -181,16 +178,16 @@ func TestForeignGroups(t *testing.T) {
 		t.Errorf("%d groups and offsets are left after %q", left, out.Records)
 	}
 	share := load(t, "apache-4.3.1/offsets-1.log")
-	w := newWorld(t)
-	if w.state = share; w.commitOutside("golden-share", 1) != errors.GroupIDNotFound {
-		t.Error("offsets can be committed for a share group")
+	w := newHarness(t)
+	if w.state = share; w.commitStandalone("golden-share", 1) != errors.GroupIDNotFound {
+		t.Error("OffsetCommit for a share group did not fail with GROUP_ID_NOT_FOUND")
 	}
 	q := kmsg.NewPtrOffsetDeleteRequest()
 	q.Group = "golden-share"
-	if a := w.ask(q).(*kmsg.OffsetDeleteResponse); errors.Code(a.ErrorCode) != errors.GroupIDNotFound {
-		t.Errorf("and deleted: %v", errors.Code(a.ErrorCode))
+	if a := w.roundTrip(q).(*kmsg.OffsetDeleteResponse); errors.Code(a.ErrorCode) != errors.GroupIDNotFound {
+		t.Errorf("OffsetDelete for a share group: got %v, want GROUP_ID_NOT_FOUND", errors.Code(a.ErrorCode))
 	}
 	if share.Step(Env{NowMs: far, WallMs: far, Config: &Defaults}, Expire{Limit: 1000}); len(share.List(nil, []string{"share"})) != 1 {
-		t.Errorf("a share group is gone, whose state is elsewhere: %+v", share.List(nil, nil))
+		t.Errorf("share group expired although the share coordinator holds its state: %+v", share.List(nil, nil))
 	}
 }

@@ -7,14 +7,14 @@ import (
 // Phase is the state of a classic group (ClassicGroupState).
 type Phase int8
 
-// The phases of a classic group:
+// The states of a classic group:
 //
 //	Empty → PreparingRebalance → CompletingRebalance → Stable
-//	          ↑      ↓ all gone      |                   |
+//	          ↑      ↓ all left      |                   |
 //	          |    Empty             |                   |
 //	          +----------------------+-------------------+
 //
-// Dead is what a group that does not exist is described as.
+// A group that does not exist is described as Dead.
 const (
 	Empty Phase = iota
 	PreparingRebalance
@@ -25,41 +25,40 @@ const (
 
 var phaseNames = [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead"}
 
-// String is Kafka's name.
+// String returns Apache Kafka's name for the state.
 func (p Phase) String() string { return phaseNames[p] }
 
-// group is one classic group. It belongs to one State: a step copies it before
-// it changes anything (step.edit), so a copy that a Clone holds stays as it is.
+// group is a classic group. A step copies the group before modifying it (step.edit), so the version that a cloned State holds never changes.
 type group struct {
 	id       string
 	phase    Phase
-	previous Phase // the phase before; Empty while PreparingRebalance means the first rebalance
-	sinceMs  int64 // when the phase began; -1: an old record did not say
+	previous Phase // previous state; Empty during PreparingRebalance means the first rebalance
+	sinceMs  int64 // when the current state began; -1 if loaded from an old record without that time
 
-	protocolType string  // "" means none: offsets only
-	protocol     *string // the chosen one; nil before the first generation and when Empty
+	protocolType string  // "" for a group that only stores offsets
+	protocol     *string // selected protocol; nil before the first generation and in state Empty
 	generation   int32
-	leader       string // member id, or ""
+	leader       string // member ID, or ""
 
-	// unled says that the group was loaded without a leader: it was to rebalance.
-	unled bool
+	// leaderless is set if the group was loaded without a leader, which means that a rebalance was pending.
+	leaderless bool
 
-	members tree[*member]
-	static  tree[string]   // instance id → member id
-	joining tree[struct{}] // ids given out (KIP-394) that have not joined yet
-	syncing tree[struct{}] // members whose SyncGroup of this generation is missing
-	waiting int            // members whose JoinGroup is parked
-	bytes   int            // of the members' metadata
+	members        tree[*member]
+	static         tree[string]   // instance ID → member ID
+	pendingMembers tree[struct{}] // pending member IDs (KIP-394) that have not joined yet
+	pendingSync    tree[struct{}] // members that have not sent SyncGroup in this generation
+	waiting        int            // number of members with a pending JoinGroup
+	bytes          int            // total size of the members' metadata
 
-	known tree[int] // protocol → members that know it
+	known tree[int] // protocol name → number of members that support it
 
-	// topics are what the members subscribe to, where reads is set: the group
-	// is of consumers and every subscription could be read.
-	topics tree[struct{}]
-	reads  bool
+	// topics holds the topics that the members subscribe to. It is valid only if topicsKnown is set, which requires the consumer protocol type and
+	// subscriptions that can all be parsed.
+	topics      tree[struct{}]
+	topicsKnown bool
 
-	// The first rebalance is delayed in steps while members come in.
-	grew                    bool
+	// The initial rebalance delay is extended in steps while new members keep joining.
+	newMemberAdded          bool
 	delayMs, delayRemaining int32
 }
 
@@ -69,38 +68,37 @@ type protocol struct {
 	metadata []byte
 }
 
-// member is one member of a group. It is never changed once it is in a group,
-// but replaced (group.put).
+// member is a member of a classic group. It is immutable once it is in a group, and group.put replaces it with an updated copy.
 type member struct {
 	id, clientID, clientHost             string
 	instance                             *string
 	rebalanceTimeoutMs, sessionTimeoutMs int32
-	protocols                            []protocol // in the order of preference
+	protocols                            []protocol // in order of preference
 	assignment                           []byte
-	join, sync                           core.Token // parked answers; 0: none
-	// fresh marks a member that waits for its first rebalance: it cannot
-	// heartbeat yet, so its session ends even while it waits.
+	join, sync                           core.Token // pending JoinGroup and SyncGroup requests; 0 if none
+	// fresh marks a member that is waiting for its first rebalance. Such a member cannot send heartbeats yet, so its session can expire even while it
+	// waits.
 	fresh bool
 }
 
 func newGroup(id string, nowMs int64) *group {
 	return &group{
 		id: id, phase: Empty, previous: Dead, sinceMs: nowMs,
-		members: newTree[*member](), static: newTree[string](), joining: newTree[struct{}](), syncing: newTree[struct{}](),
+		members: newTree[*member](), static: newTree[string](), pendingMembers: newTree[struct{}](), pendingSync: newTree[struct{}](),
 		known: newTree[int](), topics: newTree[struct{}](),
 	}
 }
 
-// copied is the group as a step may change it.
+// copied returns a copy of the group that a step may modify.
 func (g *group) copied() *group {
 	c := *g
 	c.members, c.static = g.members.Copied(), g.static.Copied()
-	c.joining, c.syncing = g.joining.Copied(), g.syncing.Copied()
+	c.pendingMembers, c.pendingSync = g.pendingMembers.Copied(), g.pendingSync.Copied()
 	c.topics, c.known = g.topics.Copied(), g.known.Copied()
 	return &c
 }
 
-// all returns the members in the order of their ids.
+// all returns the members, sorted by member ID.
 func (g *group) all() []*member { return g.members.Values() }
 
 func (g *group) member(id string) *member {
@@ -108,8 +106,7 @@ func (g *group) member(id string) *member {
 	return m
 }
 
-// add takes a new member in; the first one gives the group its protocol type
-// and leads it.
+// add adds a new member. The first member becomes the group leader.
 func (g *group) add(m *member) {
 	if m.instance != nil {
 		g.static.Set(*m.instance, m.id)
@@ -118,10 +115,10 @@ func (g *group) add(m *member) {
 		g.leader = m.id
 	}
 	g.put(m)
-	g.joining.Delete(m.id)
+	g.pendingMembers.Delete(m.id)
 }
 
-// put replaces or adds the member with m's id.
+// put adds m or replaces the member that has the same ID.
 func (g *group) put(m *member) {
 	old, _ := g.members.Set(m.id, m)
 	if old != nil {
@@ -138,7 +135,7 @@ func (g *group) put(m *member) {
 	}
 }
 
-// size is how many bytes protocols take.
+// size returns the total size of protocols in bytes.
 func size(protocols []protocol) int {
 	n := 0
 	for _, p := range protocols {
@@ -147,7 +144,7 @@ func size(protocols []protocol) int {
 	return n
 }
 
-// change replaces a member by a copy that f has changed, and returns it.
+// change replaces a member with a copy modified by f, and returns the copy.
 func (g *group) change(m *member, f func(*member)) *member {
 	c := *m
 	f(&c)
@@ -155,8 +152,8 @@ func (g *group) change(m *member, f func(*member)) *member {
 	return &c
 }
 
-// remove takes a member or an id that waits to join out. Its parked answers
-// have been given before, or go with it.
+// remove removes a member or a pending member ID. It does not respond to the member's pending requests. The caller must do that first, or they are
+// dropped.
 func (g *group) remove(id string) {
 	if m, ok := g.members.Delete(id); ok {
 		g.bytes -= size(m.protocols)
@@ -171,14 +168,14 @@ func (g *group) remove(id string) {
 	if g.leader == id {
 		g.leader, _, _ = g.members.GetAt(0)
 	}
-	g.joining.Delete(id)
-	g.syncing.Delete(id)
+	g.pendingMembers.Delete(id)
+	g.pendingSync.Delete(id)
 }
 
-// allJoined reports whether the join phase has nobody left to wait for.
-func (g *group) allJoined() bool { return g.waiting == g.members.Len() && g.joining.Len() == 0 }
+// allJoined reports whether all members and pending members have joined.
+func (g *group) allJoined() bool { return g.waiting == g.members.Len() && g.pendingMembers.Len() == 0 }
 
-// rebalanceTimeoutMs is the longest one that a member asked for.
+// rebalanceTimeoutMs returns the longest rebalance timeout of any member.
 func (g *group) rebalanceTimeoutMs() int32 {
 	var longest int32
 	g.members.Scan(func(_ string, m *member) bool {
@@ -188,13 +185,13 @@ func (g *group) rebalanceTimeoutMs() int32 {
 	return longest
 }
 
-// enter begins a phase.
+// enter transitions the group to state p.
 func (g *group) enter(p Phase, nowMs int64) {
 	g.previous, g.phase, g.sinceMs = g.phase, p, nowMs
 }
 
-// elect gives the group a leader that has joined. It reports whether there is
-// one (ClassicGroup.maybeElectNewJoinedLeader).
+// elect ensures that the group leader is a member that has rejoined. It reports whether such a member exists
+// (ClassicGroup.maybeElectNewJoinedLeader).
 func (g *group) elect() bool {
 	if g.leader == "" {
 		return false
@@ -212,19 +209,19 @@ func (g *group) elect() bool {
 	return found
 }
 
-// nextGeneration closes the join phase (ClassicGroup.initNextGeneration).
+// nextGeneration ends the join phase and starts a new generation (ClassicGroup.initNextGeneration).
 func (g *group) nextGeneration(nowMs int64) {
 	g.generation++
 	if g.members.Len() > 0 {
-		g.protocol = g.choose()
+		g.protocol = g.selectProtocol()
 		g.enter(CompletingRebalance, nowMs)
 	} else {
 		g.protocol = nil
 		g.enter(Empty, nowMs)
 	}
-	g.subscribe()
-	g.syncing.Clear()
+	g.computeSubscribedTopics()
+	g.pendingSync.Clear()
 }
 
-// satisfied reports whether a member needs no heartbeat now: it waits for us.
-func (m *member) satisfied() bool { return !m.fresh && (m.join != 0 || m.sync != 0) }
+// isAwaitingResponse reports whether a member is exempt from heartbeats because it is waiting for a response from the coordinator.
+func (m *member) isAwaitingResponse() bool { return !m.fresh && (m.join != 0 || m.sync != 0) }

@@ -15,20 +15,16 @@ import (
 )
 
 const (
-	// newMemberTimeoutMs is how long a new member may wait for its first
-	// rebalance: it has no id to heartbeat with, and a client that gave up must
-	// not stay for ever (GroupCoordinatorConfig, classicGroupNewMemberJoinTimeoutMs).
+	// newMemberTimeoutMs is how long a new member may wait for its first rebalance. The member has no ID to send heartbeats with, and a client that has
+	// given up must not stay in the group forever (GroupCoordinatorConfig, classicGroupNewMemberJoinTimeoutMs).
 	newMemberTimeoutMs = 5 * 60 * 1000
-	// maxJoining bounds the ids that a group has given out and that have not
-	// joined: each lives for a session timeout of the client's choice, up to half
-	// an hour. Apache has no such limit; real groups have as many as members.
-	maxJoining = 10_000
-	// maxProtocols bounds the protocols of one member, which are compared with each
-	// other; clients have two or three.
+	// maxPendingMembers limits the number of pending member IDs in a group. Each pending ID lives for a session timeout that the client chooses, up to 30
+	// minutes. Apache Kafka has no such limit. Real groups have at most one pending ID per member.
+	maxPendingMembers = 10_000
+	// maxProtocols limits the number of protocols per member, because they are compared pairwise. Real clients offer two or three.
 	maxProtocols = 100
-	// maxProtocolBytes bounds what one member says of one protocol, unless Env.MaxBatch is
-	// more: the record of its group, which has the chosen protocol, must fit that.
-	// maxGroupBytes bounds all protocols of a group's members.
+	// maxProtocolBytes limits a member's metadata for one protocol, unless Env.MaxBatch is larger. The group's record contains the metadata of the
+	// selected protocol and must fit in a batch. maxGroupBytes limits the total size of all protocols of a group's members.
 	maxProtocolBytes = 1 << 20
 	maxGroupBytes    = 64 << 20
 	// maxString is the length limit of a string in records and responses, in bytes. memberID adds idSuffixSize bytes to a prefix, so
@@ -38,18 +34,18 @@ const (
 	maxIDPrefix  = maxString - idSuffixSize
 )
 
-// joining is a JoinGroup under way.
-type joining struct {
+// joinAttempt is a JoinGroup request that is being processed.
+type joinAttempt struct {
 	token     core.Token
 	client    Client
 	req       *kmsg.JoinGroupRequest
 	protocols []protocol
-	rebalance int32 // its rebalance timeout
+	rebalance int32 // rebalance timeout in ms
 }
 
 func (t *step) joinGroup(r Request, q *kmsg.JoinGroupRequest) {
 	token := r.Token
-	j := joining{token: token, client: r.Client, req: q, rebalance: q.RebalanceTimeoutMillis}
+	j := joinAttempt{token: token, client: r.Client, req: q, rebalance: q.RebalanceTimeoutMillis}
 	if q.Version < 1 {
 		j.rebalance = q.SessionTimeoutMillis
 	}
@@ -57,88 +53,86 @@ func (t *step) joinGroup(r Request, q *kmsg.JoinGroupRequest) {
 		j.protocols = append(j.protocols, protocol{p.Name, bytes.Clone(p.Metadata)})
 	}
 	_, exists := t.groups.Get(q.Group)
-	if t.vacant(q.Group) {
+	if t.isEmptyConvertible(q.Group) {
 		exists = false
 	}
 	switch {
 	case q.Group == "":
-		t.refuseJoin(token, q.MemberID, errors.InvalidGroupID)
+		t.rejectJoin(token, q.MemberID, errors.InvalidGroupID)
 	case q.SessionTimeoutMillis < t.env.Config.MinSessionTimeoutMs || q.SessionTimeoutMillis > t.env.Config.MaxSessionTimeoutMs:
-		t.refuseJoin(token, q.MemberID, errors.InvalidSessionTimeout)
-	case len(q.Protocols) > maxProtocols || !t.env.bounds(j.protocols):
-		t.refuseJoin(token, q.MemberID, errors.InvalidRequest)
+		t.rejectJoin(token, q.MemberID, errors.InvalidSessionTimeout)
+	case len(q.Protocols) > maxProtocols || !t.env.withinLimits(j.protocols):
+		t.rejectJoin(token, q.MemberID, errors.InvalidRequest)
 	case exists && t.consumers(q.Group) != nil:
-		t.askConsumers(r, q.Group) // whose members may speak the classic protocol, too
-	case exists && t.isForeign(q.Group):
-		t.refuseJoin(token, "", errors.InconsistentGroupProtocol)
+		t.routeConsumer(r, q.Group) // consumer groups also accept classic protocol members
+	case exists && t.isModern(q.Group):
+		t.rejectJoin(token, "", errors.InconsistentGroupProtocol)
 	case !exists && q.MemberID != "":
-		t.refuseJoin(token, q.MemberID, errors.UnknownMemberID)
+		t.rejectJoin(token, q.MemberID, errors.UnknownMemberID)
 	case q.MemberID == "" && len(j.idPrefix()) > maxIDPrefix:
 		// Apache Kafka fails to serialize such a member ID, which it reports with this error.
-		t.refuseJoin(token, "", errors.UnknownServerError)
+		t.rejectJoin(token, "", errors.UnknownServerError)
 	case !exists:
-		t.foundGroup(&j)
+		t.createGroup(&j)
 	default:
 		t.joinExisting(t.edit(q.Group), &j)
 	}
 }
 
-// bounds reports whether the protocols of a member are within the limits.
-func (e *Env) bounds(protocols []protocol) bool {
-	most := max(maxProtocolBytes, e.MaxBatch)
+// withinLimits reports whether a member's protocols are within the size limits.
+func (e *Env) withinLimits(protocols []protocol) bool {
+	limit := max(maxProtocolBytes, e.MaxBatch)
 	return size(protocols) <= maxGroupBytes &&
-		!slices.ContainsFunc(protocols, func(p protocol) bool { return len(p.metadata) > most })
+		!slices.ContainsFunc(protocols, func(p protocol) bool { return len(p.metadata) > limit })
 }
 
-// foundGroup makes the group of its first member. A group begins with a record,
-// so that it is there after a failover too. One of another protocol that nobody is
-// in becomes a classic one, and keeps its offsets.
-func (t *step) foundGroup(j *joining) {
+// createGroup creates a group for its first member. It writes a record, so that the group survives a failover. An empty non-classic group is converted
+// to a classic group and keeps its offsets.
+func (t *step) createGroup(j *joinAttempt) {
 	g := newGroup(j.req.Group, t.env.WallMs)
 	if !g.supports(j.req.ProtocolType, j.protocols) {
-		t.refuseJoin(j.token, "", errors.InconsistentGroupProtocol)
+		t.rejectJoin(j.token, "", errors.InconsistentGroupProtocol)
 		return
 	}
-	t.dropForeign(g.id)
+	t.dropModern(g.id)
 	t.save(g)
 	t.groups.Set(g.id, g)
 	t.joinNew(g, j)
 }
 
-func (t *step) joinExisting(g *group, j *joining) {
+func (t *step) joinExisting(g *group, j *joinAttempt) {
 	id := j.req.MemberID
 	switch {
 	case !t.accepts(g, j):
 		g.remove(id)
-		t.refuseJoin(j.token, "", errors.GroupMaxSizeReached)
+		t.rejectJoin(j.token, "", errors.GroupMaxSizeReached)
 	case !g.supports(j.req.ProtocolType, j.protocols):
-		t.refuseJoin(j.token, id, errors.InconsistentGroupProtocol)
+		t.rejectJoin(j.token, id, errors.InconsistentGroupProtocol)
 	case g.bytes+size(j.protocols) > maxGroupBytes:
-		t.refuseJoin(j.token, id, errors.GroupMaxSizeReached)
+		t.rejectJoin(j.token, id, errors.GroupMaxSizeReached)
 	case id == "":
 		t.joinNew(g, j)
-	case g.isJoining(id):
+	case g.isPendingMember(id):
 		if j.req.InstanceID != nil {
-			// Ids are given out to dynamic members only.
-			t.refuseJoin(j.token, id, errors.UnknownMemberID)
+			// Only dynamic members receive pending member IDs.
+			t.rejectJoin(j.token, id, errors.UnknownMemberID)
 			return
 		}
 		t.admit(g, j, id)
 	default:
 		if code := g.validate(id, j.req.InstanceID); code != errors.None {
-			t.refuseJoin(j.token, id, code)
+			t.rejectJoin(j.token, id, code)
 			return
 		}
 		t.rejoin(g, j, g.member(id))
 	}
 }
 
-// accepts applies group.max.size. While members join, those that wait are
-// counted, so that the last to come are left out when the limit was lowered
-// (GroupMetadataManager.acceptJoiningMember).
-func (t *step) accepts(g *group, j *joining) bool {
+// accepts enforces group.max.size. During the join phase it counts the waiting members, so that the last members to rejoin are rejected if the limit
+// was lowered (GroupMetadataManager.acceptJoiningMember).
+func (t *step) accepts(g *group, j *joinAttempt) bool {
 	m := g.member(j.req.MemberID)
-	if m == nil && j.req.InstanceID != nil { // a static member that has started anew takes its own place
+	if m == nil && j.req.InstanceID != nil { // a restarted static member replaces its previous instance
 		id, _ := g.static.Get(*j.req.InstanceID)
 		m = g.member(id)
 	}
@@ -152,13 +146,13 @@ func (t *step) accepts(g *group, j *joining) bool {
 	}
 }
 
-func (g *group) isJoining(id string) bool {
-	_, ok := g.joining.Get(id)
+func (g *group) isPendingMember(id string) bool {
+	_, ok := g.pendingMembers.Get(id)
 	return ok
 }
 
-// joinNew handles a member without an id.
-func (t *step) joinNew(g *group, j *joining) {
+// joinNew handles a JoinGroup without a member ID.
+func (t *step) joinNew(g *group, j *joinAttempt) {
 	id := memberID(j.idPrefix(), t.env.Random)
 	if instance := j.req.InstanceID; instance != nil {
 		if old, ok := g.static.Get(*instance); ok {
@@ -172,25 +166,25 @@ func (t *step) joinNew(g *group, j *joining) {
 		t.admit(g, j, id)
 		return
 	}
-	// KIP-394: it gets an id and comes again with it.
-	if g.joining.Len() >= maxJoining {
-		t.refuseJoin(j.token, "", errors.GroupMaxSizeReached)
+	// KIP-394: the member receives an ID and must rejoin with it.
+	if g.pendingMembers.Len() >= maxPendingMembers {
+		t.rejectJoin(j.token, "", errors.GroupMaxSizeReached)
 		return
 	}
-	g.joining.Set(id, struct{}{})
+	g.pendingMembers.Set(id, struct{}{})
 	t.setTimer(SessionTimer, g, id, j.req.SessionTimeoutMillis)
-	t.refuseJoin(j.token, id, errors.MemberIDRequired)
+	t.rejectJoin(j.token, id, errors.MemberIDRequired)
 }
 
-// idPrefix is what the ID of a new member starts with: its instance ID, or its client ID if it is not a static member.
-func (j *joining) idPrefix() string {
+// idPrefix returns the prefix of a new member's ID. This is the instance ID for a static member and the client ID otherwise.
+func (j *joinAttempt) idPrefix() string {
 	if j.req.InstanceID != nil {
 		return *j.req.InstanceID
 	}
 	return j.client.ID
 }
 
-// memberID makes an id: prefix, a dash and a random (version 4) UUID.
+// memberID generates a member ID from prefix, a dash and a random (version 4) UUID.
 func memberID(prefix string, random [16]byte) string {
 	random[6] = random[6]&0x0f | 0x40
 	random[8] = random[8]&0x3f | 0x80
@@ -198,46 +192,46 @@ func memberID(prefix string, random [16]byte) string {
 	return prefix + "-" + h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
-// admit takes a new member in and rebalances.
-func (t *step) admit(g *group, j *joining, id string) {
+// admit adds a new member and triggers a rebalance.
+func (t *step) admit(g *group, j *joinAttempt, id string) {
 	m := &member{
 		id: id, instance: j.req.InstanceID, clientID: j.client.ID, clientHost: j.client.Host,
 		rebalanceTimeoutMs: j.rebalance, sessionTimeoutMs: j.req.SessionTimeoutMillis,
 		protocols: j.protocols, join: j.token, fresh: true,
 	}
 	if g.phase == PreparingRebalance && g.previous == Empty {
-		g.grew = true
+		g.newMemberAdded = true
 	}
 	if g.members.Len() == 0 {
 		g.protocolType = j.req.ProtocolType
 	}
 	g.add(m)
 	t.setTimer(SessionTimer, g, id, newMemberTimeoutMs)
-	t.because(g.id, m.cause(past.Joined, ""))
+	t.addCause(g.id, m.cause(past.Joined, ""))
 	t.rebalanceOrComplete(g)
 }
 
-// rejoin handles a JoinGroup of a member: it forces a rebalance when it leads or
-// brings something new, else it is told what it missed.
-func (t *step) rejoin(g *group, j *joining, m *member) {
-	same := m.offersSame(j.protocols)
+// rejoin handles a JoinGroup from an existing member. It triggers a rebalance if the member is the leader or its protocols have changed. Otherwise it
+// returns the result of the current generation.
+func (t *step) rejoin(g *group, j *joinAttempt, m *member) {
+	same := m.hasSameProtocols(j.protocols)
 	switch {
 	case g.phase == CompletingRebalance && same, g.phase == Stable && same && g.leader != m.id:
-		t.answer(j.token, g.joined(m, false))
+		t.respond(j.token, g.joinResponse(m, false))
 	case g.phase == Empty:
-		t.refuseJoin(j.token, m.id, errors.UnknownMemberID)
+		t.rejectJoin(j.token, m.id, errors.UnknownMemberID)
 	default:
-		if why := g.rejoins(j, m, same); why != "" {
-			t.because(g.id, m.cause(why, kind.Text(j.req.Reason)))
+		if why := g.rejoinCause(j, m, same); why != "" {
+			t.addCause(g.id, m.cause(why, kind.Text(j.req.Reason)))
 		}
 		t.update(g, j, m)
 		t.rebalanceOrComplete(g)
 	}
 }
 
-// rejoins says why the JoinGroup of a member is one more reason to rebalance; "": it is not. In
-// the join phase everybody joins again.
-func (g *group) rejoins(j *joining, m *member, same bool) past.Why {
+// rejoinCause returns the rebalance cause that a member's JoinGroup adds, or "" if it adds none. Rejoining during the join phase is not a cause, because
+// every member does so.
+func (g *group) rejoinCause(j *joinAttempt, m *member, same bool) past.Why {
 	switch {
 	case !same && !sameSubscription(j.protocols, m.protocols):
 		return past.Changed
@@ -247,12 +241,11 @@ func (g *group) rejoins(j *joining, m *member, same bool) past.Why {
 	return ""
 }
 
-// update gives a member what its JoinGroup says. An earlier JoinGroup that is
-// still parked was given up by the client (it opens a new connection, or sends
-// again): it is answered, so that nobody waits for ever.
-func (t *step) update(g *group, j *joining, m *member) *member {
+// update applies a JoinGroup to a member. If an earlier JoinGroup is still pending, the client has abandoned it by reconnecting or retrying. update
+// fails the earlier request so that it does not wait forever.
+func (t *step) update(g *group, j *joinAttempt, m *member) *member {
 	if m.join != 0 {
-		t.refuseJoin(m.join, m.id, errors.RebalanceInProgress)
+		t.rejectJoin(m.join, m.id, errors.RebalanceInProgress)
 	}
 	return g.change(m, func(m *member) {
 		m.protocols, m.join = j.protocols, j.token
@@ -260,65 +253,63 @@ func (t *step) update(g *group, j *joining, m *member) *member {
 	})
 }
 
-// replaceStatic gives the place of a static member to the process that now
-// claims its instance id (KIP-345). In a stable group whose assignment still fits
-// nothing else changes, and a leader is told to skip the assignment (KIP-814).
-func (t *step) replaceStatic(g *group, j *joining, old *member, id string) {
+// replaceStatic replaces a static member with the process that now uses its instance ID (KIP-345). If the group is stable and its assignment is still
+// valid, there is no rebalance, and a leader is told to skip the assignment (KIP-814).
+func (t *step) replaceStatic(g *group, j *joinAttempt, old *member, id string) {
 	if old.join != 0 {
 		a := kmsg.NewPtrJoinGroupResponse()
 		a.MemberID, a.ErrorCode = old.id, int16(errors.FencedInstanceID)
-		t.answer(old.join, a)
+		t.respond(old.join, a)
 	}
 	if old.sync != 0 {
-		t.refuseSync(old.sync, errors.FencedInstanceID)
+		t.rejectSync(old.sync, errors.FencedInstanceID)
 	}
-	led := g.leader
+	previousLeader := g.leader
 	wasSyncing := g.phase == CompletingRebalance
 	g.remove(old.id)
 	t.stopTimer(SessionTimer, g, old.id)
 	m := *old
 	m.id, m.join, m.sync, m.fresh = id, 0, 0, false
 	g.static.Set(*m.instance, id)
-	if g.leader = led; led == old.id {
+	if g.leader = previousLeader; previousLeader == old.id {
 		g.leader = id
 	}
 	g.put(&m)
 	n := t.update(g, j, &m)
-	t.session(g, n)
+	t.resetSession(g, n)
 	switch {
 	case g.phase == Stable:
-		g.subscribe() // it may read other topics than its predecessor
-		if why := t.outdated(g, old, n, led == old.id); why != nil {
-			t.because(g.id, *why)
+		g.computeSubscribedTopics() // the new instance may subscribe to different topics
+		if why := t.staticRejoinCause(g, old, n, previousLeader == old.id); why != nil {
+			t.addCause(g.id, *why)
 			t.rebalanceOrComplete(g)
 			return
 		}
 		t.save(g)
-		t.answerStatic(g, j, n, led)
+		t.respondStatic(g, j, n, previousLeader)
 	case wasSyncing:
-		// The leader may be assigning to the old id already.
-		t.because(g.id, n.cause(past.Joined, "it has started anew"))
-		t.prepare(g)
+		// The leader may already be computing an assignment for the old member ID.
+		t.addCause(g.id, n.cause(past.Joined, "it has started anew"))
+		t.prepareRebalance(g)
 	default:
 		t.maybeCompleteJoin(g)
 	}
 }
 
-// answerStatic answers a static member that has come back without a rebalance.
-func (t *step) answerStatic(g *group, j *joining, m *member, led string) {
+// respondStatic responds to a static member that has rejoined without a rebalance.
+func (t *step) respondStatic(g *group, j *joinAttempt, m *member, previousLeader string) {
 	m = g.change(m, func(m *member) { m.join = 0 })
 	leads := g.leader == m.id
-	a := g.joined(m, leads)
+	a := g.joinResponse(m, leads)
 	if j.req.Version < 9 {
-		// Before KIP-814 it must not think that it has to assign.
-		a.Members, a.SkipAssignment, a.LeaderID = nil, false, led
+		// A client that predates KIP-814 must not believe that it is the leader, or it would compute an assignment.
+		a.Members, a.SkipAssignment, a.LeaderID = nil, false, previousLeader
 	}
-	t.answer(j.token, a)
+	t.respond(j.token, a)
 }
 
-// joined is the answer of a JoinGroup that succeeded. The leader gets the
-// members; skip tells it not to assign.
-func (g *group) joined(m *member, skip bool) *kmsg.JoinGroupResponse {
+// joinResponse returns a successful JoinGroup response. The leader also receives the member list, and skip tells it not to compute an assignment.
+func (g *group) joinResponse(m *member, skip bool) *kmsg.JoinGroupResponse {
 	a := kmsg.NewPtrJoinGroupResponse()
 	a.Generation, a.ProtocolType, a.Protocol = g.generation, &g.protocolType, g.protocol
 	a.LeaderID, a.MemberID, a.SkipAssignment = g.leader, m.id, skip
@@ -333,10 +324,10 @@ func (g *group) joined(m *member, skip bool) *kmsg.JoinGroupResponse {
 	return a
 }
 
-func (t *step) refuseJoin(token core.Token, id string, code errors.Code) {
+func (t *step) rejectJoin(token core.Token, id string, code errors.Code) {
 	a := kmsg.NewPtrJoinGroupResponse()
 	a.MemberID, a.ErrorCode = id, int16(code)
-	t.answer(token, a)
+	t.respond(token, a)
 }
 
 func equal(a, b *string) bool { return a == b || a != nil && b != nil && *a == *b }

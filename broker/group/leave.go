@@ -8,9 +8,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// leaveGroup removes members. From v3 on one request names many, some by their
-// instance id alone, which is how an admin does it; before, it is the one that
-// asks, and its error stands at the top.
+// leaveGroup removes members. In v3 and later, a request can name several members, and an admin client can identify them by instance ID alone. In
+// earlier versions, the sender is the member that leaves, and its error is the top-level error.
 func (t *step) leaveGroup(q *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
 	a := kmsg.NewPtrLeaveGroupResponse()
 	if q.Group == "" {
@@ -52,7 +51,7 @@ func (t *step) leave(g *group, l kmsg.LeaveGroupRequestMember) errors.Code {
 		if id, ok = g.static.Get(*l.InstanceID); !ok {
 			return errors.UnknownMemberID
 		}
-	case g.isJoining(id):
+	case g.isPendingMember(id):
 		g.remove(id)
 		t.stopTimer(SessionTimer, g, id)
 		return errors.None
@@ -62,7 +61,7 @@ func (t *step) leave(g *group, l kmsg.LeaveGroupRequestMember) errors.Code {
 		}
 	}
 	t.stopTimer(SessionTimer, g, id)
-	t.because(g.id, g.member(id).cause(past.Left, kind.Text(l.Reason)))
-	t.expel(g, g.member(id))
+	t.addCause(g.id, g.member(id).cause(past.Left, kind.Text(l.Reason)))
+	t.removeMember(g, g.member(id))
 	return errors.None
 }

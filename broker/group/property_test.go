@@ -14,14 +14,14 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// population is a world with clients that do anything, most of it plausible.
+// population is a harness with clients that send random, mostly valid requests.
 type population struct {
-	*world
+	*harness
 	rt          *rapid.T
-	ids         map[string][]string // member ids that were given out, by group
-	generations map[string]int32    // the highest that was seen
-	settled     int                 // times that settle made a group stable
-	// collect receives the requests in place of the world, if it is not nil.
+	ids         map[string][]string // member IDs issued so far, by group
+	generations map[string]int32    // highest generation seen, by group
+	settled     int                 // number of times that settle made a group stable
+	// collect, if not nil, receives the requests instead of the harness.
 	collect func(kmsg.Request)
 }
 
@@ -30,7 +30,7 @@ func (p *population) request(client string, q kmsg.Request) {
 		p.collect(q)
 		return
 	}
-	p.world.request(client, q)
+	p.harness.request(client, q)
 }
 
 var (
@@ -43,7 +43,7 @@ func (p *population) pick(label string, from []string) string {
 }
 
 func (p *population) member(group string) string {
-	return p.pick("member", append([]string{"", "stranger"}, p.ids[group]...))
+	return p.pick("member", append([]string{"", "non-member"}, p.ids[group]...))
 }
 
 func (p *population) instance() *string {
@@ -54,15 +54,15 @@ func (p *population) instance() *string {
 }
 
 func (p *population) generation(group string) int32 {
-	if g, ok := p.state.groups.Get(group); ok && rapid.IntRange(0, 9).Draw(p.rt, "right") > 0 {
+	if g, ok := p.state.groups.Get(group); ok && rapid.IntRange(0, 9).Draw(p.rt, "matching generation") > 0 {
 		return g.generation
 	}
 	return rapid.Int32Range(-1, 3).Draw(p.rt, "generation")
 }
 
-// matching gives a request of a static member its instance id, mostly.
+// matching usually returns the member's own instance ID, and occasionally a random one.
 func (p *population) matching(group, member string) *string {
-	if g, ok := p.state.groups.Get(group); ok && rapid.IntRange(0, 9).Draw(p.rt, "honest") > 0 {
+	if g, ok := p.state.groups.Get(group); ok && rapid.IntRange(0, 9).Draw(p.rt, "matching instance") > 0 {
 		if m := g.member(member); m != nil {
 			return m.instance
 		}
@@ -110,8 +110,7 @@ func (p *population) sync() {
 	p.request("client", q)
 }
 
-// settle brings a group to rest as well-behaved clients do: everybody joins, and
-// syncs.
+// settle stabilizes a group like well-behaved clients would: all members join and then sync.
 func (p *population) settle() {
 	group := p.pick("group", groupNames)
 	p.join()
@@ -120,7 +119,7 @@ func (p *population) settle() {
 	if !ok {
 		return
 	}
-	for _, id := range slices.Concat(g.members.Keys(), g.joining.Keys()) {
+	for _, id := range slices.Concat(g.members.Keys(), g.pendingMembers.Keys()) {
 		if m := g.member(id); m != nil && m.join != 0 {
 			continue
 		}
@@ -224,16 +223,16 @@ func (p *population) expire() {
 			return
 		}
 		if n > 1000 {
-			p.rt.Fatal("expiry does not come to an end")
+			p.rt.Fatal("expiration does not terminate")
 		}
 	}
 }
 
-// learn remembers what answers say and checks what every history must keep.
+// learn records the member IDs from JoinGroup responses.
 func (p *population) learn() {
-	for _, a := range p.answered {
+	for _, a := range p.responses {
 		r, ok := a.Response.(*kmsg.JoinGroupResponse)
-		if !ok || r.MemberID == "" || r.MemberID == "stranger" {
+		if !ok || r.MemberID == "" || r.MemberID == "non-member" {
 			continue
 		}
 		if code := errors.Code(r.ErrorCode); code == errors.None || code == errors.MemberIDRequired {
@@ -246,7 +245,7 @@ func (p *population) learn() {
 	}
 }
 
-// invariants of each group.
+// invariants checks the invariants of every group.
 func (p *population) invariants() {
 	tokens := map[core.Token]bool{}
 	for _, g := range p.state.groups.Values() {
@@ -255,7 +254,7 @@ func (p *population) invariants() {
 			bytes += size(m.protocols)
 			for _, o := range m.protocols {
 				if n, _ := g.known.Get(o.name); n == 0 {
-					p.rt.Fatalf("nobody knows %s", o.name)
+					p.rt.Fatalf("protocol %s is missing from the group's protocol counts", o.name)
 				}
 			}
 			if m.join != 0 {
@@ -268,31 +267,31 @@ func (p *population) invariants() {
 			if m.instance != nil {
 				static++
 				if id, _ := g.static.Get(*m.instance); id != m.id {
-					p.rt.Fatalf("instance %s is %s, not %s", *m.instance, id, m.id)
+					p.rt.Fatalf("instance %s maps to member %s, want %s", *m.instance, id, m.id)
 				}
 			}
-			if g.isJoining(m.id) {
-				p.rt.Fatalf("%s is a member and an id that has not joined", m.id)
+			if g.isPendingMember(m.id) {
+				p.rt.Fatalf("%s is both a member and a pending member ID", m.id)
 			}
-			if p.timers[core.Timer{Kind: SessionTimer, Of: g.id, Part: m.id}] == 0 && !m.satisfied() {
-				p.rt.Fatalf("nobody watches %+v", *m)
+			if p.timers[core.Timer{Kind: SessionTimer, Of: g.id, Part: m.id}] == 0 && !m.isAwaitingResponse() {
+				p.rt.Fatalf("member has no session timer: %+v", *m)
 			}
 		}
 		switch {
 		case waiting != g.waiting:
-			p.rt.Fatalf("%d members wait, %d are counted", waiting, g.waiting)
+			p.rt.Fatalf("%d members are waiting, but the counter is %d", waiting, g.waiting)
 		case bytes != g.bytes:
-			p.rt.Fatalf("%d bytes of metadata, %d are counted", bytes, g.bytes)
+			p.rt.Fatalf("members have %d bytes of metadata, but the counter is %d", bytes, g.bytes)
 		case static != g.static.Len():
-			p.rt.Fatalf("%d static members, %d known", static, g.static.Len())
+			p.rt.Fatalf("group has %d static members, but the index has %d", static, g.static.Len())
 		case g.members.Len() > 0 && g.member(g.leader) == nil:
-			p.rt.Fatalf("leader %q of %v", g.leader, g.members.Keys())
+			p.rt.Fatalf("leader %q is not among the members %v", g.leader, g.members.Keys())
 		case g.phase == Empty && g.members.Len() > 0, (g.phase == Stable || g.phase == CompletingRebalance) && g.members.Len() == 0:
-			p.rt.Fatalf("%v with %d members", g.phase, g.members.Len())
+			p.rt.Fatalf("group is %v with %d members", g.phase, g.members.Len())
 		case g.phase == PreparingRebalance && p.timers[core.Timer{Kind: JoinTimer, Of: g.id}] == 0:
-			p.rt.Fatalf("group %s rebalances without an end", g.id)
+			p.rt.Fatalf("group %s is rebalancing without a join timer", g.id)
 		case g.generation < p.generations[g.id]:
-			p.rt.Fatalf("group %s went from generation %d to %d", g.id, p.generations[g.id], g.generation)
+			p.rt.Fatalf("group %s went back from generation %d to %d", g.id, p.generations[g.id], g.generation)
 		}
 		p.generations[g.id] = g.generation
 	}
@@ -302,29 +301,28 @@ func (p *population) invariants() {
 		}
 	}
 	if len(tokens) != len(p.parked) {
-		p.rt.Fatalf("%d tokens in the state, %d requests wait", len(tokens), len(p.parked))
+		p.rt.Fatalf("state has %d tokens, but %d requests are pending", len(tokens), len(p.parked))
 	}
 	for token := range p.parked {
 		if !tokens[token] {
-			p.rt.Fatalf("nobody will answer token %d", token)
+			p.rt.Fatalf("pending token %d is not in the state and will never get a response", token)
 		}
 	}
 }
 
-// A group's live state is what its records make of it, after any history: the
-// bug class of coordinators that remember something else than they wrote.
-// A Clone is not touched by what comes after it, and can be gone on from.
+// After any sequence of events, the live state equals the state replayed from the log. This catches a coordinator whose memory diverges from what it
+// wrote. A clone is also unaffected by later changes to the original.
 func TestLiveStateIsReplayedState(t *testing.T) {
 	settled := 0
 	defer func() {
 		if settled < 50 {
-			t.Errorf("groups were stable %d times only: the histories say little", settled)
+			t.Errorf("groups became stable only %d times, want at least 50 for useful coverage", settled)
 		}
 	}()
 	rapid.Check(t, func(rt *rapid.T) {
-		w := newWorld(t)
+		w := newHarness(t)
 		w.config.MaxSize = rapid.SampledFrom([]int{2, 1000}).Draw(rt, "max size")
-		p := &population{world: w, rt: rt, ids: map[string][]string{"g": nil, "h": nil}, generations: map[string]int32{}}
+		p := &population{harness: w, rt: rt, ids: map[string][]string{"g": nil, "h": nil}, generations: map[string]int32{}}
 		actions := map[string]func(*rapid.T){
 			"tick":   func(*rapid.T) { p.advance(rapid.Int64Range(1, 8000).Draw(p.rt, "ms")) },
 			"expire": func(*rapid.T) { p.expire() },
@@ -352,7 +350,7 @@ func TestLiveStateIsReplayedState(t *testing.T) {
 		var before string
 		actions["clone"] = func(*rapid.T) {
 			if frozen != nil && frozen.describe(nil) != before {
-				rt.Fatalf("a clone has changed:\n%s\n%s", before, frozen.describe(nil))
+				rt.Fatalf("clone changed:\n%s\n%s", before, frozen.describe(nil))
 			}
 			frozen = p.state.Clone()
 			before = frozen.describe(nil)
@@ -360,7 +358,7 @@ func TestLiveStateIsReplayedState(t *testing.T) {
 		actions[""] = func(t *rapid.T) {
 			p.rt = t
 			p.learn()
-			p.answered = nil
+			p.responses = nil
 			p.invariants()
 			p.check()
 			p.checkCompacted()
@@ -369,16 +367,15 @@ func TestLiveStateIsReplayedState(t *testing.T) {
 		settled += p.settled
 		p.advance(3_600_000)
 		if len(p.parked) > 0 {
-			rt.Fatalf("%d requests are never answered: %v", len(p.parked), p.parked)
+			rt.Fatalf("%d requests never received a response: %v", len(p.parked), p.parked)
 		}
 		p.check()
 	})
 }
 
-// compacted is the log as the cleaner leaves it: the last record of each key,
-// without those of aborted transactions; all markers, and no tombstones. nil
-// while a transaction is open: nothing from its first record on is cleaned.
-func (w *world) compacted() []logged {
+// compacted returns the log as compaction leaves it. The result has the last record of each key and all markers, but no tombstones and no records of
+// aborted transactions. It returns nil while a transaction is open, because compaction stops at the transaction's first record.
+func (w *harness) compacted() []logged {
 	committed := map[int]bool{}
 	open := map[kafka.ProducerID][]int{}
 	for i, l := range w.log {
@@ -403,17 +400,17 @@ func (w *world) compacted() []logged {
 			last[string(l.record.Key)] = i
 		}
 	}
-	kept := []logged{}
+	retained := []logged{}
 	for i, l := range w.log {
 		if l.end || committed[i] && last[string(l.record.Key)] == i && l.record.Value != nil {
-			kept = append(kept, l)
+			retained = append(retained, l)
 		}
 	}
-	return kept
+	return retained
 }
 
-// checkCompacted compares the State with the one that a cleaned log makes. A
-// group without a record, whose offsets have been deleted, is forgotten by it.
+// checkCompacted compares the State with the State loaded from the compacted log. Compaction removes a group that has no metadata record and whose
+// offsets were all deleted.
 func (p *population) checkCompacted() {
 	log := p.compacted()
 	if log == nil {
@@ -429,17 +426,17 @@ func (p *population) checkCompacted() {
 		}
 	}
 	if want, got := live.describe(nil), fold(p.t, log).describe(nil); want != got {
-		p.rt.Fatalf("replayed:\n%s\nfrom the cleaned log:\n%s", want, got)
+		p.rt.Fatalf("replayed:\n%s\nfrom the compacted log:\n%s", want, got)
 	}
 }
 
-// failover goes on with the replayed state: parked requests fail with the shell.
+// failover continues with the replayed state. Pending requests are dropped, because the shell fails them.
 func (p *population) failover() {
 	for _, g := range p.state.groups.Values() {
 		if d, again := g.generation, p.replayed(); true {
 			r, ok := again.groups.Get(g.id)
 			if !ok || r.generation > d {
-				p.rt.Fatalf("group %s of generation %d is %v after a failover", g.id, d, r)
+				p.rt.Fatalf("group %s was at generation %d and is %v after a failover", g.id, d, r)
 			}
 			p.generations[g.id] = r.generation
 		}

@@ -8,30 +8,29 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// rebalanceOrComplete begins a rebalance, or completes the one under way when
-// nobody is missing any more.
+// rebalanceOrComplete starts a rebalance. If the join phase is already in progress, it completes the phase once all members have joined.
 func (t *step) rebalanceOrComplete(g *group) {
 	if g.phase == PreparingRebalance {
 		t.maybeCompleteJoin(g)
 		return
 	}
-	t.prepare(g)
+	t.prepareRebalance(g)
 }
 
-// prepare begins the join phase. The first one of a group waits for more members
-// to come (group.initial.rebalance.delay.ms), later ones for those it has.
-func (t *step) prepare(g *group) {
+// prepareRebalance starts the join phase. The first rebalance of a group waits for more members to arrive (group.initial.rebalance.delay.ms). Later rebalances
+// wait for the existing members.
+func (t *step) prepareRebalance(g *group) {
 	if g.phase == CompletingRebalance {
 		t.resetAssignments(g)
 	}
-	g.syncing.Clear()
+	g.pendingSync.Clear()
 	t.stopTimer(SyncTimer, g, "")
 	first := g.phase == Empty
 	g.enter(PreparingRebalance, t.env.WallMs)
 	if first {
 		g.delayMs = t.env.Config.InitialRebalanceDelayMs
 		g.delayRemaining = max(g.rebalanceTimeoutMs()-g.delayMs, 0)
-		g.grew = false
+		g.newMemberAdded = false
 		t.setTimer(JoinTimer, g, "", g.delayMs)
 		return
 	}
@@ -42,13 +41,12 @@ func (t *step) prepare(g *group) {
 	t.setTimer(JoinTimer, g, "", g.rebalanceTimeoutMs())
 }
 
-// resetAssignments sends those who wait for the leader's assignment back to the
-// join phase.
+// resetAssignments clears the assignments and sends the members that are waiting in SyncGroup back to the join phase.
 func (t *step) resetAssignments(g *group) {
 	for _, m := range g.all() {
 		if m.sync != 0 {
-			t.refuseSync(m.sync, errors.RebalanceInProgress)
-			t.session(g, m)
+			t.rejectSync(m.sync, errors.RebalanceInProgress)
+			t.resetSession(g, m)
 		}
 		if m.sync != 0 || m.assignment != nil {
 			g.change(m, func(m *member) { m.sync, m.assignment = 0, nil })
@@ -56,22 +54,21 @@ func (t *step) resetAssignments(g *group) {
 	}
 }
 
-// maybeCompleteJoin completes the join phase when all have joined. The first
-// rebalance ends by its timer only.
+// maybeCompleteJoin completes the join phase if all members have joined. The join phase of the first rebalance ends only when its timer fires.
 func (t *step) maybeCompleteJoin(g *group) {
 	if g.phase == PreparingRebalance && g.previous != Empty && g.allJoined() {
 		t.completeJoin(g)
 	}
 }
 
-// joinTimeout ends the join phase: with who is there, or later when the first
-// rebalance has just grown (tryCompleteInitialRebalanceElseSchedule).
+// joinTimeout ends the join phase with the members that have joined. During the first rebalance, it extends the delay instead if new members have
+// just joined (tryCompleteInitialRebalanceElseSchedule).
 func (t *step) joinTimeout(g *group) {
 	if g.phase != PreparingRebalance {
 		return
 	}
-	if g.previous == Empty && g.grew && g.delayRemaining != 0 {
-		g.grew = false
+	if g.previous == Empty && g.newMemberAdded && g.delayRemaining != 0 {
+		g.newMemberAdded = false
 		last := g.delayMs
 		g.delayMs = min(t.env.Config.InitialRebalanceDelayMs, g.delayRemaining)
 		g.delayRemaining = max(g.delayRemaining-last, 0)
@@ -81,45 +78,43 @@ func (t *step) joinTimeout(g *group) {
 	t.completeJoin(g)
 }
 
-// completeJoin closes the join phase: dynamic members that did not come are out,
-// and a new generation begins, or the group is empty
-// (GroupMetadataManager.completeClassicGroupJoin).
+// completeJoin ends the join phase. It removes the dynamic members that did not rejoin, and then either starts a new generation or leaves the group
+// empty (GroupMetadataManager.completeClassicGroupJoin).
 func (t *step) completeJoin(g *group) {
 	t.stopTimer(JoinTimer, g, "")
 	for _, m := range g.all() {
 		if m.join == 0 && m.instance == nil {
-			t.because(g.id, m.cause(past.TooSlow, fmt.Sprintf("it did not join again within %d ms (max.poll.interval.ms)", g.rebalanceTimeoutMs())))
+			t.addCause(g.id, m.cause(past.TooSlow, fmt.Sprintf("it did not join again within %d ms (max.poll.interval.ms)", g.rebalanceTimeoutMs())))
 			g.remove(m.id)
 			t.stopTimer(SessionTimer, g, m.id)
 		}
 	}
 	if !g.elect() && g.members.Len() > 0 {
-		// Only static members are left and none has come: wait until their
-		// sessions end.
+		// Only static members remain, and none has rejoined. Wait until their sessions expire.
 		t.setTimer(JoinTimer, g, "", g.rebalanceTimeoutMs())
 		return
 	}
 	g.nextGeneration(t.env.WallMs)
-	t.rebalanced(g.id, g.generation, g.members.Len())
+	t.recordRebalance(g.id, g.generation, g.members.Len())
 	if g.phase == Empty {
 		t.save(g)
 		return
 	}
 	for _, m := range g.all() {
 		if m.join != 0 {
-			t.answer(m.join, g.joined(m, false))
+			t.respond(m.join, g.joinResponse(m, false))
 		}
 		m = g.change(m, func(m *member) { m.join, m.fresh = 0, false })
-		t.session(g, m)
-		g.syncing.Set(m.id, struct{}{})
+		t.resetSession(g, m)
+		g.pendingSync.Set(m.id, struct{}{})
 	}
 	t.setTimer(SyncTimer, g, "", g.rebalanceTimeoutMs())
 }
 
-// fired handles a timer. One that has lost its reason does nothing.
+// fired handles a timer. A timer that is no longer relevant has no effect.
 func (t *step) fired(timer core.Timer) {
-	if timer.Kind >= firstOther {
-		t.firedOther(timer)
+	if timer.Kind >= firstModernTimer {
+		t.firedModern(timer)
 		return
 	}
 	g := t.edit(timer.Of)
@@ -136,10 +131,9 @@ func (t *step) fired(timer core.Timer) {
 	}
 }
 
-// sessionTimeout removes a member that has not been heard of, or an id that
-// nobody has joined with.
+// sessionTimeout removes a member whose session has expired, or a pending member ID that was never used to join.
 func (t *step) sessionTimeout(g *group, id string) {
-	if g.isJoining(id) {
+	if g.isPendingMember(id) {
 		g.remove(id)
 		if g.phase == PreparingRebalance && g.allJoined() {
 			t.completeJoin(g)
@@ -147,11 +141,11 @@ func (t *step) sessionTimeout(g *group, id string) {
 		return
 	}
 	m := g.member(id)
-	if m == nil || m.satisfied() {
+	if m == nil || m.isAwaitingResponse() {
 		return
 	}
-	t.because(g.id, m.cause(past.TimedOut, fmt.Sprintf("no heartbeat for %d ms (session.timeout.ms)", m.sessionTimeoutMs)))
-	t.expel(g, m)
+	t.addCause(g.id, m.cause(past.TimedOut, fmt.Sprintf("no heartbeat for %d ms (session.timeout.ms)", m.sessionTimeoutMs)))
+	t.removeMember(g, m)
 	switch {
 	case g.phase == Stable || g.phase == CompletingRebalance:
 		t.rebalanceOrComplete(g)
@@ -160,46 +154,45 @@ func (t *step) sessionTimeout(g *group, id string) {
 	}
 }
 
-// expel answers a member's parked requests and removes it.
-func (t *step) expel(g *group, m *member) {
+// removeMember fails a member's pending requests and removes the member.
+func (t *step) removeMember(g *group, m *member) {
 	if m.join != 0 {
-		t.refuseJoin(m.join, "", errors.UnknownMemberID)
+		t.rejectJoin(m.join, "", errors.UnknownMemberID)
 	}
 	if m.sync != 0 {
-		t.refuseSync(m.sync, errors.UnknownMemberID)
+		t.rejectSync(m.sync, errors.UnknownMemberID)
 	}
 	g.remove(m.id)
 }
 
-// syncTimeout removes the members that have joined but sent no SyncGroup
-// (GroupMetadataManager.expirePendingSync).
+// syncTimeout removes the members that joined but did not send SyncGroup (GroupMetadataManager.expirePendingSync).
 func (t *step) syncTimeout(g *group) {
-	if g.phase != CompletingRebalance && g.phase != Stable || g.syncing.Len() == 0 {
+	if g.phase != CompletingRebalance && g.phase != Stable || g.pendingSync.Len() == 0 {
 		return
 	}
-	for _, id := range g.syncing.Keys() {
+	for _, id := range g.pendingSync.Keys() {
 		if m := g.member(id); m != nil {
-			t.because(g.id, m.cause(past.TooSlow, "it did not fetch its assignment"))
-			t.expel(g, m)
+			t.addCause(g.id, m.cause(past.TooSlow, "it did not fetch its assignment"))
+			t.removeMember(g, m)
 		}
 		t.stopTimer(SessionTimer, g, id)
 	}
-	t.prepare(g)
+	t.prepareRebalance(g)
 }
 
-// loaded begins the sessions of all members; groups that were to rebalance, or are larger
-// than the limit has become, rebalance.
+// loaded starts the sessions of all members after a load. It starts a rebalance in each group that had one pending or that exceeds the current
+// group.max.size.
 func (t *step) loaded() {
 	for _, g := range t.groups.Values() {
-		if o := t.own(g.id); o != nil {
+		if o := t.editModern(g.id); o != nil {
 			t.turn(o, Request{}, o.Begin)
 		}
 		for _, m := range g.all() {
-			t.session(g, m)
+			t.resetSession(g, m)
 		}
-		if g.members.Len() > t.env.Config.MaxSize || g.unled {
-			t.because(g.id, past.Cause{Why: past.Coordinator, Detail: "it was rebalancing, or has more members than group.max.size"})
-			t.prepare(t.edit(g.id))
+		if g.members.Len() > t.env.Config.MaxSize || g.leaderless {
+			t.addCause(g.id, past.Cause{Why: past.Coordinator, Detail: "it was rebalancing, or has more members than group.max.size"})
+			t.prepareRebalance(t.edit(g.id))
 		}
 	}
 }

@@ -12,52 +12,49 @@ import (
 	wire "kvorum/protocol"
 )
 
-// The kinds of keys in __consumer_offsets that classic groups use; the first
-// two bytes of a key (CoordinatorRecordType). Others belong to group protocols
-// that are not served here.
+// The record types that classic groups use in __consumer_offsets. The type is the first two bytes of the key (CoordinatorRecordType). This file does
+// not handle the types of other group protocols.
 const (
 	keyLegacyOffset = 0
 	keyOffset       = 1
 	keyGroup        = 2
 )
 
-// The versions that Apache 4.3 writes: a commit with a time of its own to
-// expire has the one version that knows such a time.
+// The value versions that Apache Kafka 4.3 writes. A commit with an explicit expiry time uses the only version that has that field.
 const (
 	offsetVersion         = 4
 	offsetExpiringVersion = 1
 	groupVersion          = 3
 )
 
-// offsetRef names a committed offset.
+// offsetRef identifies a committed offset.
 type offsetRef struct {
 	group, topic string
 	partition    kafka.PartitionID
 }
 
-// key is the record key of the offset; as a string it is also its key in the
-// State, where the offsets of one group and topic are neighbours.
+// key returns the record key of the offset. As a string, it is also the offset's key in the State, where the offsets of one group and topic are
+// adjacent.
 func (r offsetRef) key() []byte {
 	k := kmsg.OffsetCommitKey{Version: keyOffset, Group: r.group, Topic: r.topic, Partition: int32(r.partition)}
 	return k.AppendTo(make([]byte, 0, 10+len(r.group)+len(r.topic)))
 }
 
-// nobody is the group of Nothing, which is about its offset in a topic without a
-// name: nobody can commit that.
-const nobody = "__kvorum_nobody"
+// noopGroupID is the group in the key of the record that Nothing returns. The key has an empty topic name, for which no client can commit an offset.
+const noopGroupID = "__kvorum_nobody"
 
-// Nothing is a record that means nothing, to Apache's coordinators, too: it removes
-// the offset of a group that is not there. A coordinator shows by it that it leads.
-func Nothing() core.Record { return core.Record{Key: offsetRef{group: nobody}.key()} }
+// Nothing returns a record that has no effect in kvorum or in Apache Kafka. It is a tombstone for an offset of a group that does not exist. A
+// coordinator writes it to prove that it is the leader.
+func Nothing() core.Record { return core.Record{Key: offsetRef{group: noopGroupID}.key()} }
 
-// offsetPrefix begins the keys of all offsets of a group.
+// offsetPrefix returns the common prefix of a group's offset keys.
 func offsetPrefix(group string) string {
 	b := binary.BigEndian.AppendUint16(make([]byte, 0, 4+len(group)), keyOffset)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(group)))
 	return string(append(b, group...))
 }
 
-// groupKey is the record key of a group's metadata.
+// groupKey returns the record key of a group's metadata.
 func groupKey(id string) []byte {
 	k := kmsg.GroupMetadataKey{Version: keyGroup, Group: id}
 	return k.AppendTo(make([]byte, 0, 4+len(id)))
@@ -66,16 +63,15 @@ func groupKey(id string) []byte {
 // Committed is one committed offset.
 type Committed struct {
 	Offset      kafka.Offset
-	LeaderEpoch kafka.LeaderEpoch // -1: not known
+	LeaderEpoch kafka.LeaderEpoch // -1 if unknown
 	Metadata    string
 	CommitMs    int64
-	ExpireMs    int64         // -1: as offsets.retention.minutes says
-	TopicID     kafka.TopicID // zero: written by a version that did not keep it
-	At          kafka.Offset  // where the record is in __consumer_offsets
+	ExpireMs    int64         // -1 means that offsets.retention.minutes applies
+	TopicID     kafka.TopicID // zero if the record version has no topic ID
+	At          kafka.Offset  // offset of the record in __consumer_offsets
 }
 
-// value encodes the offset as Apache 4.3 does
-// (GroupCoordinatorRecordHelpers.newOffsetCommitRecord).
+// value encodes the offset like Apache Kafka 4.3 (GroupCoordinatorRecordHelpers.newOffsetCommitRecord).
 func (c *Committed) value() []byte {
 	v := kmsg.OffsetCommitValue{
 		Version: offsetVersion, Offset: int64(c.Offset), LeaderEpoch: int32(c.LeaderEpoch), Metadata: c.Metadata,
@@ -106,8 +102,7 @@ func parseCommitted(value []byte, at kafka.Offset) (*Committed, error) {
 	return c, nil
 }
 
-// record encodes what a group is as Apache 4.3 does
-// (GroupCoordinatorRecordHelpers.newGroupMetadataRecord).
+// record encodes the group's metadata like Apache Kafka 4.3 (GroupCoordinatorRecordHelpers.newGroupMetadataRecord).
 func (g *group) record() core.Record {
 	v := kmsg.GroupMetadataValue{
 		Version: groupVersion, ProtocolType: g.protocolType, Generation: g.generation, Protocol: g.protocol,
@@ -126,8 +121,8 @@ func (g *group) record() core.Record {
 	return core.Record{Key: groupKey(g.id), Value: v.AppendTo(nil)}
 }
 
-// parseGroup makes the group that a record describes; it keeps nothing of value: Stable with members,
-// Empty without (GroupMetadataManager.replay).
+// parseGroup decodes a group metadata record. The group is Stable if it has members and Empty otherwise (GroupMetadataManager.replay). The result
+// does not reference value.
 func parseGroup(id string, value []byte) (*group, error) {
 	v := kmsg.NewGroupMetadataValue()
 	if err := wire.StoredGroup.Read(value, groupVersion+1, &v); err != nil {
@@ -155,7 +150,7 @@ func parseGroup(id string, value []byte) (*group, error) {
 		}
 		if r.InstanceID != nil {
 			if other, ok := g.static.Get(*r.InstanceID); ok {
-				return nil, fmt.Errorf("members %s and %s have the instance id %s", other, r.MemberID, *r.InstanceID)
+				return nil, fmt.Errorf("members %s and %s have the same instance ID %s", other, r.MemberID, *r.InstanceID)
 			}
 		}
 		g.add(&member{
@@ -164,16 +159,16 @@ func parseGroup(id string, value []byte) (*group, error) {
 			protocols: []protocol{{name, bytes.Clone(r.Subscription)}}, assignment: bytes.Clone(r.Assignment),
 		})
 	}
-	g.unled = v.Leader == nil && len(v.Members) > 0
-	g.subscribe()
+	g.leaderless = v.Leader == nil && len(v.Members) > 0
+	g.computeSubscribedTopics()
 	return g, nil
 }
 
-// parseOffsetKey reads a key of the State.
+// parseOffsetKey decodes an offset key from the State. It panics if the key is invalid.
 func parseOffsetKey(key string) offsetRef {
 	ref, err := readOffsetKey(key)
 	if err != nil {
-		panic(fmt.Sprintf("group: the state holds the offset key %q: %v", key, err))
+		panic(fmt.Sprintf("group: invalid offset key %q in state: %v", key, err))
 	}
 	return ref
 }

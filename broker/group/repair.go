@@ -23,7 +23,7 @@ func (s *State) Repair(r core.Record) ([]core.Record, bool) {
 	case t == keyGroup:
 		value, ok := repairGroup(r.Value)
 		return []core.Record{{Key: r.Key, Value: value}}, ok
-	case t.Parted() && servedAs(t) == consumers:
+	case t.Parted() && groupTypeOf(t) == consumers:
 		key.text()
 		key.memberID()
 		return nil, key.repaired()
@@ -83,7 +83,7 @@ func (r *idRepair) text() {
 	}
 }
 
-// memberID copies a nullable member ID. An overlong one loses its first bytes, so that it retains the UUID that makes it unique.
+// memberID copies a nullable member ID. It removes the leading bytes of an overlong ID, which preserves the UUID that makes the ID unique.
 func (r *idRepair) memberID() {
 	ahead := r.in
 	size := int(ahead.Uint16())

@@ -16,15 +16,15 @@ import (
 func TestJoinIsRejectedIfTheMemberIDWouldBeTooLong(t *testing.T) {
 	for length, want := range map[int]errors.Code{maxIDPrefix: errors.None, maxIDPrefix + 1: errors.UnknownServerError} {
 		for _, static := range []bool{false, true} {
-			w := newWorld(t)
+			w := newHarness(t)
 			client, q := strings.Repeat("x", length), joinAs("g", "")
 			if instance := client; static {
 				client, q.InstanceID = "client", &instance
 			}
-			if w.request(client, q); len(w.answered) == 0 {
+			if w.request(client, q); len(w.responses) == 0 {
 				w.advance(3000)
 			}
-			a := w.answered[0].Response.(*kmsg.JoinGroupResponse)
+			a := w.responses[0].Response.(*kmsg.JoinGroupResponse)
 			if errors.Code(a.ErrorCode) != want || want == errors.None && len(a.MemberID) != maxString {
 				t.Errorf("%d bytes, static %t: %v and a member ID of %d bytes, want %v", length, static, errors.Code(a.ErrorCode), len(a.MemberID), want)
 			}
@@ -32,7 +32,7 @@ func TestJoinIsRejectedIfTheMemberIDWouldBeTooLong(t *testing.T) {
 	}
 }
 
-// groupRecord is the record of a stable group whose first member is the leader.
+// groupRecord returns the record of a stable group whose first member is the leader.
 func groupRecord(assignment []byte, members ...string) core.Record {
 	g, name := newGroup("g", 0), "range"
 	g.protocolType, g.protocol, g.generation = consumerType, &name, 4
@@ -55,7 +55,7 @@ func TestLogsThatEarlierReleasesCouldNotLoadAreLoaded(t *testing.T) {
 		"inflates above 64MB": {groupRecord(make([]byte, batch.DefaultInflateLimit), "short"), 1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, log := newWorld(t), memlog.New(t)
+			w, log := newHarness(t), memlog.New(t)
 			offset := Committed{Offset: 42, ExpireMs: -1}
 			log.Write(batch.LZ4.Default(), c.record, core.Record{Key: offsetRef{"g", "t", 0}.key(), Value: offset.value()})
 			d := memlog.NewDriver(t, log, NewCore, &w.config, batch.None.Default())
@@ -66,7 +66,7 @@ func TestLogsThatEarlierReleasesCouldNotLoadAreLoaded(t *testing.T) {
 			d.Advance(10_000)
 			d.Turn()
 			if n := d.Live().(*Core).Members("g"); n != 0 || d.Notes[core.AppendFailed] > 0 {
-				t.Errorf("%d members remain after their sessions, and %d appends failed", n, d.Notes[core.AppendFailed])
+				t.Errorf("%d members remain after their sessions expired, and %d appends failed", n, d.Notes[core.AppendFailed])
 			}
 		})
 	}

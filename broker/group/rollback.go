@@ -8,16 +8,16 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// rolledBack forgets the JoinGroup and SyncGroup requests that a rollback has failed. A group whose assignment could not be stored
-// rebalances, as in Apache Kafka (GroupMetadataManager.classicGroupSyncToClassicGroup). Otherwise members that sync later would wait for an
-// assignment that the leader does not send again.
+// rolledBack discards the JoinGroup and SyncGroup requests that failed in a rollback. A group whose assignment could not be stored rebalances, as in
+// Apache Kafka (GroupMetadataManager.classicGroupSyncToClassicGroup). Otherwise, members that sync later would wait for an assignment that the leader
+// never resends.
 func (t *step) rolledBack(requests []core.Failed) {
 	failed := map[core.Token]bool{}
 	unassigned := map[string]bool{} // for each affected group, whether the leader's SyncGroup failed
 	var affected []string
 	for _, r := range requests {
-		asked, _ := r.Event.(Asked)
-		id, assigns := t.waitsIn(asked.Body)
+		event, _ := r.Event.(Asked)
+		id, assigns := t.waitsIn(event.Body)
 		if _, seen := unassigned[id]; !seen {
 			affected = append(affected, id)
 		}
@@ -29,11 +29,11 @@ func (t *step) rolledBack(requests []core.Failed) {
 			continue
 		}
 		for _, m := range g.all() {
-			t.forgetFailed(g, m, failed)
+			t.clearFailed(g, m, failed)
 		}
 		if unassigned[id] {
-			t.because(id, past.Cause{Why: past.WriteFailed})
-			t.prepare(g)
+			t.addCause(id, past.Cause{Why: past.WriteFailed})
+			t.prepareRebalance(g)
 		}
 	}
 }
@@ -51,12 +51,12 @@ func (t *step) waitsIn(q kmsg.Request) (id string, assigns bool) {
 	return "", false
 }
 
-// forgetFailed clears the failed tokens of a member and restarts its session, which was not watched while the member waited.
-func (t *step) forgetFailed(g *group, m *member, failed map[core.Token]bool) {
+// clearFailed clears a member's failed tokens and restarts its session, which was suspended while the member waited.
+func (t *step) clearFailed(g *group, m *member, failed map[core.Token]bool) {
 	switch {
 	case failed[m.join]:
-		t.session(g, g.change(m, func(m *member) { m.join = 0 }))
+		t.resetSession(g, g.change(m, func(m *member) { m.join = 0 }))
 	case failed[m.sync]:
-		t.session(g, g.change(m, func(m *member) { m.sync = 0 }))
+		t.resetSession(g, g.change(m, func(m *member) { m.sync = 0 }))
 	}
 }

@@ -11,69 +11,69 @@ import (
 	"kvorum/protocol/errors"
 )
 
-var shareGroups = &served{
+var shareGroups = &groupType{
 	name: "Share", types: share.Types, make: share.New, rules: func(c *Config) any { return &c.Share },
 	rebalances: func(d *Done) *int { return &d.ShareRebalances },
 }
 
-// shareGroup is a share group, or nil.
+// shareGroup returns the share group with the given ID, or nil.
 func (s *State) shareGroup(id string) *share.Group {
-	if o := s.other(id); o != nil && o.served == shareGroups {
+	if o := s.modern(id); o != nil && o.groupType == shareGroups {
 		return o.Group.(*share.Group)
 	}
 	return nil
 }
 
-// askShareGroup finds the group that a request is for, or makes it for a new member, and for an
-// admin who sets where it begins (GroupMetadataManager.getOrMaybeCreateShareGroup).
-func (t *step) askShareGroup(r Request) {
-	id, makes, what, refused := "", true, "Group", func(err error) kmsg.Response { return share.Refused(err) }
+// routeShare routes a request to its share group. It creates the group if a new member joins or an admin client sets the start offsets
+// (GroupMetadataManager.getOrMaybeCreateShareGroup).
+func (t *step) routeShare(r Request) {
+	id, creates, noun, rejected := "", true, "Group", func(err error) kmsg.Response { return share.Refused(err) }
 	switch q := r.Body.(type) {
 	case *kmsg.ShareGroupHeartbeatRequest:
-		if id, makes = q.GroupID, q.MemberEpoch == 0; q.MemberEpoch > 0 {
-			what = "Share group"
+		if id, creates = q.GroupID, q.MemberEpoch == 0; q.MemberEpoch > 0 {
+			noun = "Share group"
 		}
 	case *kmsg.AlterShareGroupOffsetsRequest:
-		id, refused = q.GroupID, share.RefusedAlter
+		id, rejected = q.GroupID, share.RefusedAlter
 	case *kmsg.DeleteShareGroupOffsetsRequest:
-		id, makes, refused = q.GroupID, false, share.RefusedDelete
+		id, creates, rejected = q.GroupID, false, share.RefusedDelete
 	}
 	_, exists := t.groups.Get(id)
 	switch {
 	case t.shareGroup(id) != nil:
 	case exists:
-		t.answer(r.Token, refused(errors.New(errors.GroupIDNotFound, "Group %s is not a share group.", id)))
+		t.respond(r.Token, rejected(errors.New(errors.GroupIDNotFound, "Group %s is not a share group.", id)))
 		return
-	case !makes:
-		t.answer(r.Token, refused(errors.New(errors.GroupIDNotFound, "%s %s not found.", what, id)))
+	case !creates:
+		t.respond(r.Token, rejected(errors.New(errors.GroupIDNotFound, "%s %s not found.", noun, id)))
 		return
 	default:
-		t.found(id, shareGroups)
+		t.createModern(id, shareGroups)
 	}
-	o := t.own(id)
+	o := t.editModern(id)
 	t.turn(o, r, func(turn *kind.Turn) { o.Ask(turn, r.Body) })
 }
 
-// forgetTopics tells share groups of topics that are gone.
-func (t *step) forgetTopics(topics map[string]kafka.TopicID) {
+// notifyTopicsDeleted notifies share groups of deleted topics.
+func (t *step) notifyTopicsDeleted(topics map[string]kafka.TopicID) {
 	gone := map[kafka.TopicID]bool{}
 	for _, id := range topics {
 		gone[id] = true
 	}
-	t.tellShareGroups(share.TopicsDeleted(gone), func(g *share.Group) bool { return g.Keeps(gone) })
+	t.notifyShareGroups(share.TopicsDeleted(gone), func(g *share.Group) bool { return g.Keeps(gone) })
 }
 
-// tellShareGroups gives an event to the share groups that it affects.
-func (t *step) tellShareGroups(event any, affected func(*share.Group) bool) {
-	var readers []string
-	t.others.Scan(func(id string, o *other) bool {
-		if o.served == shareGroups && affected(o.Group.(*share.Group)) {
-			readers = append(readers, id)
+// notifyShareGroups delivers an event to the share groups that it affects.
+func (t *step) notifyShareGroups(event any, affected func(*share.Group) bool) {
+	var ids []string
+	t.modernGroups.Scan(func(id string, o *modernGroup) bool {
+		if o.groupType == shareGroups && affected(o.Group.(*share.Group)) {
+			ids = append(ids, id)
 		}
 		return true
 	})
-	for _, id := range readers {
-		o := t.own(id)
+	for _, id := range ids {
+		o := t.editModern(id)
 		t.turn(o, Request{}, func(turn *kind.Turn) { o.Hear(turn, event) })
 	}
 }
@@ -92,18 +92,16 @@ func (s *State) DescribeShare(c *Config, id string) kmsg.ShareGroupDescribeRespo
 	return a
 }
 
-// IsShareGroup reports whether there is a share group of the name.
+// IsShareGroup reports whether a share group with the given ID exists.
 func (s *State) IsShareGroup(id string) bool { return s.shareGroup(id) != nil }
 
-// Introduces reports whether the share coordinators are told of partitions that a share group is to
-// read.
+// Introduces reports whether a share group has partitions that the share coordinators are still initializing.
 func (s *State) Introduces(id string) bool {
 	g := s.shareGroup(id)
 	return g != nil && g.Introduces()
 }
 
-// SharedParts are the partitions that a share group has begun to read; none if there is no such
-// group.
+// SharedParts returns the partitions that a share group has started to consume, or nil if the group does not exist.
 func (s *State) SharedParts(id string) share.Parts {
 	if g := s.shareGroup(id); g != nil {
 		return g.Known()

@@ -18,22 +18,22 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// sharing is a world whose share coordinator does at once what it is asked for, when it is told to.
-type sharing struct {
-	*world
+// shareHarness is a harness with a fake share coordinator that completes its tasks on demand.
+type shareHarness struct {
+	*harness
 	image *image.Image
 	tasks []share.Initialize
 }
 
-func newSharing(t testing.TB) *sharing {
-	s := &sharing{world: newWorld(t), image: image.Empty()}
+func newShareHarness(t testing.TB) *shareHarness {
+	s := &shareHarness{harness: newHarness(t), image: image.Empty()}
 	s.config.Share.AssignmentMs = 0
 	s.nowMs = 1_000_000
 	return s
 }
 
-// topic makes a topic, or gives it more partitions.
-func (s *sharing) topic(name string, id kafka.TopicID, from, partitions int) {
+// topic creates a topic or adds partitions to it.
+func (s *shareHarness) topic(name string, id kafka.TopicID, from, partitions int) {
 	s.t.Helper()
 	d, at := image.NewDelta(s.image), s.image.At().Offset+1
 	var records []record.Record
@@ -54,7 +54,7 @@ func (s *sharing) topic(name string, id kafka.TopicID, from, partitions int) {
 	s.config.Topics = s.config.Topics.Next(d.Changes(s.image))
 }
 
-func (s *sharing) ask(q kmsg.Request) kmsg.Response {
+func (s *shareHarness) roundTrip(q kmsg.Request) kmsg.Response {
 	s.t.Helper()
 	_, out := s.request("golden", q)
 	for _, task := range out.Tasks {
@@ -77,8 +77,8 @@ func (s *sharing) ask(q kmsg.Request) kmsg.Response {
 	}
 }
 
-// rest lets the share coordinator do its work.
-func (s *sharing) rest() {
+// finishTasks completes the share coordinator's pending tasks.
+func (s *shareHarness) finishTasks() {
 	for _, task := range s.tasks {
 		var done share.Initialized
 		for _, from := range task.From {
@@ -89,8 +89,8 @@ func (s *sharing) rest() {
 	s.tasks = nil
 }
 
-// normal has everything in order of which Java's order is by chance.
-func normal(r kmsg.Response) kmsg.Response {
+// normalize sorts every list in a response whose order is arbitrary in Apache Kafka.
+func normalize(r kmsg.Response) kmsg.Response {
 	switch r := r.(type) {
 	case *kmsg.ShareGroupHeartbeatResponse:
 		if r.Assignment != nil {
@@ -122,29 +122,29 @@ func normal(r kmsg.Response) kmsg.Response {
 	return r
 }
 
-// The same requests are answered as by Apache's coordinator.
-func TestApacheAnswersShareGroupsTheSame(t *testing.T) {
+// Recorded requests get the same responses as from Apache Kafka's coordinator.
+func TestShareGroupResponsesMatchApacheKafka(t *testing.T) {
 	f, err := os.Open("testdata/apache-4.4.0/share-requests.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	s, raised := newSharing(t), map[string]int32{}
-	s.config.Share.Heartbeat.LeastMs = s.config.Share.Heartbeat.MostMs // Apache's members are never told to come sooner
+	s, raised := newShareHarness(t), map[string]int32{}
+	s.config.Share.Heartbeat.LeastMs = s.config.Share.Heartbeat.MostMs // Apache Kafka never shortens the heartbeat interval
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		var name string
 		var key, version int16
 		var partitions int
-		var request, answer []byte
+		var request, respond []byte
 		if lines.Text() == "rest" {
-			s.rest()
+			s.finishTasks()
 			continue
 		}
 		if n, _ := fmt.Sscanf(lines.Text(), "topic %s %x %d", &name, &request, &partitions); n == 3 {
 			s.topic(name, kafka.TopicID(request), 0, partitions)
 			continue
 		}
-		if _, err := fmt.Sscanf(lines.Text(), "%d %d %x %x", &key, &version, &request, &answer); err != nil {
+		if _, err := fmt.Sscanf(lines.Text(), "%d %d %x %x", &key, &version, &request, &respond); err != nil {
 			t.Fatal(err)
 		}
 		q := kmsg.RequestForKey(key)
@@ -153,27 +153,27 @@ func TestApacheAnswersShareGroupsTheSame(t *testing.T) {
 			t.Fatal(err)
 		}
 		theirs := q.ResponseKind()
-		if err := theirs.ReadFrom(answer); err != nil {
+		if err := theirs.ReadFrom(respond); err != nil {
 			t.Fatal(err)
 		}
 		var ours kmsg.Response
 		switch q := q.(type) {
 		case *kmsg.DescribeShareGroupOffsetsRequest, *kmsg.ListGroupsRequest:
-			continue // these are not for one group
+			continue // these requests are not for a single group
 		case *kmsg.ShareGroupHeartbeatRequest:
 			if len(q.MemberID) > 36 {
-				continue // the handler refuses it
+				continue // the handler rejects this request
 			}
 			if err := share.Check(q); err != nil {
 				ours = share.Refused(err)
 			} else {
-				ours = s.ask(q)
+				ours = s.roundTrip(q)
 			}
 		case *kmsg.DeleteGroupsRequest:
 			for _, id := range q.Groups {
-				s.ask(&kmsg.DeleteShareGroupOffsetsRequest{GroupID: id})
+				s.roundTrip(&kmsg.DeleteShareGroupOffsetsRequest{GroupID: id})
 			}
-			ours = s.ask(q)
+			ours = s.roundTrip(q)
 		case *kmsg.ShareGroupDescribeRequest:
 			a := kmsg.NewPtrShareGroupDescribeResponse()
 			for _, id := range slices.DeleteFunc(q.GroupIDs, func(id string) bool { return id == "" }) {
@@ -185,15 +185,15 @@ func TestApacheAnswersShareGroupsTheSame(t *testing.T) {
 			}
 			ours = a
 		case *kmsg.AlterShareGroupOffsetsRequest:
-			if ours = s.ask(q); len(s.tasks[len(s.tasks)-1].From) > 0 {
-				raised[q.GroupID]++ // Apache's next release does that, too: see TestOffsetsOfAShareGroupHaveAnEpoch
+			if ours = s.roundTrip(q); len(s.tasks[len(s.tasks)-1].From) > 0 {
+				raised[q.GroupID]++ // Apache Kafka's next release also bumps the epoch; see TestAlterShareOffsetsBumpsEpoch
 			}
 		default:
-			ours = s.ask(q)
+			ours = s.roundTrip(q)
 		}
 		ours.SetVersion(version)
-		if a, b := normal(ours).AppendTo(nil), normal(theirs).AppendTo(nil); !bytes.Equal(a, b) {
-			t.Errorf("%s %s:\n%s, Apache's is\n%s", kmsg.NameForKey(key), text(q), text(ours), text(theirs))
+		if a, b := normalize(ours).AppendTo(nil), normalize(theirs).AppendTo(nil); !bytes.Equal(a, b) {
+			t.Errorf("%s %s:\ngot %s\nApache Kafka returned %s", kmsg.NameForKey(key), text(q), text(ours), text(theirs))
 		}
 	}
 }
@@ -206,41 +206,41 @@ func text(v any) string {
 	return string(b)
 }
 
-// What has happened to the topics of a share group is in the reason for its rebalance.
+// The reason for a share group's rebalance describes the topic change.
 func TestReasonsOfShareGroups(t *testing.T) {
-	s := newSharing(t)
+	s := newShareHarness(t)
 	id := kafka.TopicID{1}
 	s.topic("orders", id, 0, 2)
 	q := kmsg.NewPtrShareGroupHeartbeatRequest()
 	q.GroupID, q.MemberID, q.SubscribedTopicNames = "g", "m", []string{"orders"}
 	beat := func() {
-		q.MemberEpoch, q.SubscribedTopicNames = s.ask(q).(*kmsg.ShareGroupHeartbeatResponse).MemberEpoch, nil
-		s.rest()
+		q.MemberEpoch, q.SubscribedTopicNames = s.roundTrip(q).(*kmsg.ShareGroupHeartbeatResponse).MemberEpoch, nil
+		s.finishTasks()
 	}
 	beat()
 	beat()
 	s.topic("orders", id, 2, 3)
 	beat()
 	if want := "topics have changed: orders has 3 partitions now"; !strings.Contains(s.reasons("g"), want) {
-		t.Errorf("the reasons are\n%s\nand not %s", s.reasons("g"), want)
+		t.Errorf("got reasons\n%s\nwant them to contain %s", s.reasons("g"), want)
 	}
 }
 
-// TestOffsetsOfAShareGroupHaveAnEpoch: whoever has read the state of one request does not write over that of the next
-// (KAFKA-20910).
-func TestOffsetsOfAShareGroupHaveAnEpoch(t *testing.T) {
-	s := newSharing(t)
+// TestAlterShareOffsetsBumpsEpoch checks that each request uses a new epoch. A writer that read the state of one request then cannot overwrite the
+// state of the next (KAFKA-20910).
+func TestAlterShareOffsetsBumpsEpoch(t *testing.T) {
+	s := newShareHarness(t)
 	s.topic("orders", kafka.TopicID{1}, 0, 1)
 	last := int32(0)
 	for range 3 {
-		s.ask(&kmsg.AlterShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
+		s.roundTrip(&kmsg.AlterShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
 			Topic: "orders", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 5}},
 		}}})
 		if now := s.tasks[0].Epoch; now <= last {
-			t.Errorf("epoch %d after %d", now, last)
+			t.Errorf("got epoch %d, want more than %d", now, last)
 		} else {
 			last = now
 		}
-		s.rest()
+		s.finishTasks()
 	}
 }

@@ -11,78 +11,71 @@ import (
 	"kvorum/internal/planted"
 )
 
-// State is what one partition of __consumer_offsets says, and what its groups
-// are doing. It is owned by one goroutine; a Clone is a State of
-// its own.
+// State holds the contents of one partition of __consumer_offsets and the in-memory state of its groups. It is owned by one goroutine. Clone returns
+// an independent State.
 type State struct {
-	// end is the offset that the next record gets. A step gives its records
-	// their offsets from here before they are appended, as Apache's
-	// CoordinatorRuntime does: nobody else appends to the partition.
+	// end is the offset of the next record. Like Apache Kafka's CoordinatorRuntime, a step assigns offsets to its records before they are appended. This
+	// is safe because the coordinator is the partition's only writer.
 	end    kafka.Offset
 	groups tree[*group]
-	// offsets holds what is committed by record key.
+	// offsets holds the committed offsets by record key.
 	offsets tree[*Committed]
-	// pending holds the offsets of open transactions by producer id (8 bytes)
-	// and record key, open the same keys the other way round.
+	// pending holds the offsets of open transactions, keyed by producer ID (8 bytes) followed by record key. open indexes the same entries by record key
+	// followed by producer ID.
 	pending tree[*Committed]
 	open    tree[struct{}]
-	// others holds the groups of the other protocols that are served here. Each has an
-	// entry in groups, too, which is Empty. owner marks those that no copy of the State has.
-	others tree[*other]
-	owner  *owner
-	// kept holds the offsets of deleted topics that may be given back, by record key.
-	kept tree[*keptOffset]
-	// pasts are why groups have rebalanced (past.go); none is on record.
-	pasts tree[*past.Past]
+	// modernGroups holds the consumer, share and streams groups. Each also has an entry in groups, in state Empty. owner marks the groups that are not
+	// shared with a clone of the State.
+	modernGroups tree[*modernGroup]
+	owner        *owner
+	// retained holds the offsets of retained topics by record key.
+	retained tree[*retainedOffset]
+	// histories holds the rebalance history of each group (history.go). It is not persisted.
+	histories tree[*past.Past]
 }
 
-// NewState is that of an empty partition.
+// NewState returns the State of an empty partition.
 //
 //go:noinline
 func NewState() *State {
 	return &State{
 		groups: newTree[*group](), offsets: newTree[*Committed](),
-		pending: newTree[*Committed](), open: newTree[struct{}](), others: newTree[*other](), owner: new(owner),
-		kept: newTree[*keptOffset](), pasts: newTree[*past.Past](),
+		pending: newTree[*Committed](), open: newTree[struct{}](), modernGroups: newTree[*modernGroup](), owner: new(owner),
+		retained: newTree[*retainedOffset](), histories: newTree[*past.Past](),
 	}
 }
 
-// Clone returns a copy in constant time: the trees are shared until one side
-// changes them.
+// Clone returns a copy in constant time. The trees are copy-on-write.
 func (s *State) Clone() *State {
-	c := &struct { // one allocation: each batch takes a copy
+	c := &struct { // a single allocation, because the State is cloned for every batch
 		State
 		groups           sortedTree[*group]
 		offsets, pending sortedTree[*Committed]
 		open             sortedTree[struct{}]
-		others           sortedTree[*other]
-		kept             sortedTree[*keptOffset]
-		pasts            sortedTree[*past.Past]
+		modernGroups     sortedTree[*modernGroup]
+		retained         sortedTree[*retainedOffset]
+		histories        sortedTree[*past.Past]
 	}{}
 	s.owner = new(owner)
 	c.State = State{
 		end: s.end, groups: c.groups.CopyOf(s.groups), offsets: c.offsets.CopyOf(s.offsets),
 		pending: c.pending.CopyOf(s.pending), open: c.open.CopyOf(s.open),
-		others: c.others.CopyOf(s.others), kept: c.kept.CopyOf(s.kept), pasts: c.pasts.CopyOf(s.pasts), owner: new(owner),
+		modernGroups: c.modernGroups.CopyOf(s.modernGroups), retained: c.retained.CopyOf(s.retained), histories: c.histories.CopyOf(s.histories), owner: new(owner),
 	}
 	return &c.State
 }
 
-// End is the offset after the last record that was folded in: where the records
-// of the next Step go.
+// End returns the offset after the last folded record, which is where the records of the next Step are appended.
 func (s *State) End() kafka.Offset { return s.end }
 
-// Advance moves End to where the log really ends after a load; the tail of a
-// log can be offsets that compaction has emptied.
+// Advance moves End to the log end offset after a load. The two can differ if compaction has removed the last records of the log.
 func (s *State) Advance(end kafka.Offset) { s.end = max(s.end, end) }
 
-// Load folds one record of the log in. producer is the id of the batch where the
-// batch is transactional, else -1. Records come in the order of their offsets.
-// An error says that the record is damaged or newer than what is known; the
-// State is as before then.
+// Load folds one log record into the State. producer is the batch's producer ID if the batch is transactional, and -1 otherwise. Records must be
+// loaded in offset order. Load returns an error and leaves the State unchanged if the record is corrupt or has an unknown version.
 func (s *State) Load(at kafka.Offset, producer kafka.ProducerID, key, value []byte) error {
 	if len(key) < 2 {
-		return fmt.Errorf("the record at offset %d has a key of %d bytes", at, len(key))
+		return fmt.Errorf("record at offset %d: key is too short: %d bytes", at, len(key))
 	}
 	var err error
 	switch t := binary.BigEndian.Uint16(key); t {
@@ -90,15 +83,15 @@ func (s *State) Load(at kafka.Offset, producer kafka.ProducerID, key, value []by
 		err = s.loadOffset(at, producer, key, value)
 	case keyGroup:
 		err = s.loadGroup(key, value)
-	case keyKept:
-		err = s.loadKept(at, string(key), value)
+	case keyRetained:
+		err = s.loadRetained(at, string(key), value)
 	default:
-		if p := servedAs(kind.Type(t)); p != nil { // else it is of a later version
-			err = s.loadOther(p, key, value)
+		if p := groupTypeOf(kind.Type(t)); p != nil { // skip record types from later releases
+			err = s.loadModern(p, key, value)
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("the record at offset %d: %w", at, err)
+		return fmt.Errorf("record at offset %d: %w", at, err)
 	}
 	s.Advance(at + 1)
 	return nil
@@ -117,20 +110,20 @@ func (s *State) loadOffset(at kafka.Offset, producer kafka.ProducerID, key, valu
 		if planted.Is(planted.ForgetTombstones) {
 			return nil
 		}
-		s.forgetOffset(k)
+		s.removeOffset(k)
 		return nil
 	}
 	c, err := parseCommitted(value, at)
 	if err != nil {
 		return err
 	}
-	s.keepOffset(ref, k, producer, c)
+	s.storeOffset(ref, k, producer, c)
 	return nil
 }
 
-// keepOffset stores a commit: of a transaction aside, until its end is known.
-// Whoever commits without being a member makes a group of offsets only.
-func (s *State) keepOffset(ref offsetRef, key string, producer kafka.ProducerID, c *Committed) {
+// storeOffset stores a committed offset. A transactional offset stays pending until its transaction ends. A commit for an unknown group creates a
+// group that only stores offsets.
+func (s *State) storeOffset(ref offsetRef, key string, producer kafka.ProducerID, c *Committed) {
 	if _, ok := s.groups.Get(ref.group); !ok {
 		s.groups.Set(ref.group, newGroup(ref.group, -1))
 	}
@@ -143,9 +136,8 @@ func (s *State) keepOffset(ref offsetRef, key string, producer kafka.ProducerID,
 	s.open.Set(key+p, struct{}{})
 }
 
-// forgetOffset is the fold of an offset's tombstone: what is pending for the
-// partition goes too.
-func (s *State) forgetOffset(key string) {
+// removeOffset folds an offset tombstone. It also removes the partition's pending transactional offsets.
+func (s *State) removeOffset(key string) {
 	s.offsets.Delete(key)
 	for _, k := range withPrefix(s.open, key) {
 		s.open.Delete(k)
@@ -159,7 +151,7 @@ func (s *State) loadGroup(key, value []byte) error {
 		return err
 	}
 	if value == nil {
-		if !s.isForeign(id) { // else it has become one of another protocol
+		if !s.isModern(id) { // otherwise the group was converted to another type
 			s.groups.Delete(id)
 		}
 		return nil
@@ -175,9 +167,8 @@ func (s *State) loadGroup(key, value []byte) error {
 	return nil
 }
 
-// LoadEnd folds the end of a producer's transaction in: its offsets become
-// committed, or are gone. An offset that was committed after them stays
-// (OffsetMetadataManager.replayEndTransactionMarker).
+// LoadEnd folds a transaction marker into the State, which commits or discards the producer's pending offsets. An offset that was committed after a
+// pending offset is not overwritten (OffsetMetadataManager.replayEndTransactionMarker).
 func (s *State) LoadEnd(at kafka.Offset, producer kafka.ProducerID, commit bool) {
 	p := producerKey(producer)
 	for _, k := range withPrefix(s.pending, p) {
@@ -194,7 +185,7 @@ func (s *State) LoadEnd(at kafka.Offset, producer kafka.ProducerID, commit bool)
 	s.Advance(at + 1)
 }
 
-// isPending reports whether an open transaction holds an offset of the key.
+// isPending reports whether an open transaction has an offset whose record key starts with key.
 func (s *State) isPending(key string) bool {
 	found := false
 	s.open.Ascend(key, func(k string, _ struct{}) bool {
@@ -204,7 +195,7 @@ func (s *State) isPending(key string) bool {
 	return found
 }
 
-// eachOffset walks the committed offsets of a group by topic and partition.
+// eachOffset calls f for each committed offset of a group, ordered by topic and partition.
 func (s *State) eachOffset(group string, f func(key string, c *Committed) bool) {
 	prefix := offsetPrefix(group)
 	s.offsets.Ascend(prefix, func(k string, c *Committed) bool {
@@ -212,7 +203,7 @@ func (s *State) eachOffset(group string, f func(key string, c *Committed) bool) 
 	})
 }
 
-// withPrefix collects the keys that begin with prefix.
+// withPrefix returns the keys that start with prefix.
 func withPrefix[V any](m tree[V], prefix string) []string {
 	var keys []string
 	m.Ascend(prefix, func(k string, _ V) bool {
@@ -232,8 +223,7 @@ func producerKey(p kafka.ProducerID) string {
 	return string(binary.BigEndian.AppendUint64(nil, uint64(p)))
 }
 
-// readOffsetKey checks and reads an offset's key; bytes after it are refused,
-// because the key is the identity.
+// readOffsetKey validates and decodes an offset key. It rejects trailing bytes, because the whole key identifies the offset.
 func readOffsetKey(key string) (offsetRef, error) {
 	group, rest, err := readString([]byte(key[2:]))
 	if err != nil {
@@ -244,19 +234,19 @@ func readOffsetKey(key string) (offsetRef, error) {
 		return offsetRef{}, err
 	}
 	if len(rest) != 4 {
-		return offsetRef{}, fmt.Errorf("an offset key has %d bytes where its partition should be", len(rest))
+		return offsetRef{}, fmt.Errorf("offset key has %d bytes for the partition, expected 4", len(rest))
 	}
 	return offsetRef{group, topic, kafka.PartitionID(binary.BigEndian.Uint32(rest))}, nil
 }
 
-// readString reads an i16 length and so many bytes.
+// readString reads a string with an int16 length prefix.
 func readString(b []byte) (string, []byte, error) {
 	if len(b) < 2 {
-		return "", nil, fmt.Errorf("a key ends where the length of a string should be")
+		return "", nil, fmt.Errorf("key is truncated: missing string length")
 	}
 	n := int(int16(binary.BigEndian.Uint16(b)))
 	if n < 0 || len(b)-2 < n {
-		return "", nil, fmt.Errorf("a key of %d bytes holds a string of %d", len(b), n)
+		return "", nil, fmt.Errorf("key has %d bytes left and an invalid string length of %d", len(b), n)
 	}
 	return string(b[2 : 2+n]), b[2+n:], nil
 }

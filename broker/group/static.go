@@ -9,16 +9,16 @@ import (
 	"kvorum/broker/group/past"
 )
 
-// outdated says why a stable group has to share its partitions anew when a static member comes back; nil: everybody
-// keeps what it has. before is what the member was, led that it led the group.
+// staticRejoinCause returns the reason why a stable group must rebalance when a static member rejoins, or nil if the current assignment is still valid. before
+// is the member's previous instance, and wasLeader reports whether that instance was the group leader.
 //
-// Apache's coordinators look at the protocol only. Topics that the member subscribes to since its restart are read by
-// nobody then (KAFKA-12759), nor are partitions that were made while there was no leader who saw them: the one that
-// comes back compares the topics with what it finds, and not with what is assigned (KAFKA-13435).
-func (t *step) outdated(g *group, before, m *member, led bool) *past.Cause {
+// Apache Kafka checks only the selected protocol. As a result, topics that the member added to its subscription during the restart are not consumed
+// (KAFKA-12759). Partitions that were created while the leader was down are not consumed either, because the returning leader compares the topics
+// with the metadata that it sees at startup and not with the assignment (KAFKA-13435).
+func (t *step) staticRejoinCause(g *group, before, m *member, wasLeader bool) *past.Cause {
 	changed := m.cause(past.Changed, "")
 	switch {
-	case !equal(g.choose(), g.protocol):
+	case !equal(g.selectProtocol(), g.protocol):
 		changed.Detail = "it has started anew"
 		return &changed
 	case g.protocolType != consumerType:
@@ -26,37 +26,37 @@ func (t *step) outdated(g *group, before, m *member, led bool) *past.Cause {
 	case !maps.Equal(topicsOf(before.metadata(g.protocol)), topicsOf(m.metadata(g.protocol))):
 		return &changed
 	}
-	if topic := g.unassigned(t.env.Config.Topics); led && topic != "" {
+	if topic := g.unassigned(t.env.Config.Topics); wasLeader && topic != "" {
 		return &past.Cause{Why: past.Topics, Detail: topic + " has partitions that nobody reads"}
 	}
 	return nil
 }
 
-// topicsOf are those of a ConsumerProtocolSubscription, or of its readable part.
+// topicsOf returns the topics of a ConsumerProtocolSubscription, as far as it can be parsed.
 func topicsOf(subscription []byte) map[string]bool {
 	topics := map[string]bool{}
 	eachTopic(subscription, func(topic string) { topics[topic] = true })
 	return topics
 }
 
-// unassigned is a topic that members subscribe to and of which the leader has not given them all partitions; "": there
-// is none, or the assignments cannot be read.
+// unassigned returns a subscribed topic whose partitions the leader has not all assigned. It returns "" if there is no such topic or if the
+// assignments cannot be parsed.
 func (g *group) unassigned(topics *kind.Topics) string {
-	if !g.reads {
+	if !g.topicsKnown {
 		return ""
 	}
-	given := map[string]int{}
+	assigned := map[string]int{}
 	for _, m := range g.all() {
-		var has kmsg.ConsumerMemberAssignment
-		if len(m.assignment) > 0 && has.ReadFrom(m.assignment) != nil {
+		var decoded kmsg.ConsumerMemberAssignment
+		if len(m.assignment) > 0 && decoded.ReadFrom(m.assignment) != nil {
 			return ""
 		}
-		for _, t := range has.Topics {
-			given[t.Topic] += len(t.Partitions)
+		for _, t := range decoded.Topics {
+			assigned[t.Topic] += len(t.Partitions)
 		}
 	}
 	for _, topic := range g.topics.Keys() {
-		if is := topics.Named(topic); is != nil && given[topic] < is.PartitionCount() {
+		if meta := topics.Named(topic); meta != nil && assigned[topic] < meta.PartitionCount() {
 			return topic
 		}
 	}

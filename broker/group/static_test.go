@@ -9,66 +9,66 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// What has been reported of static members, by the numbers of Apache's issues.
+// Regression tests for bugs reported against static membership. Each test cites the Apache Kafka issue.
 
-// again has the process of a static member die without a word, and start anew.
-func (c *crowd) again(m *reader, topics ...string) *reader {
-	m.out, m.owned = true, nil
-	next := &reader{classic: m.classic, instance: m.instance, topics: topics}
-	for i := range c.readers {
-		if c.readers[i] == m {
-			c.readers[i] = next
+// restartStatic crashes the process of a static member and starts a new one.
+func (c *mixedGroup) restartStatic(m *testConsumer, topics ...string) *testConsumer {
+	m.stopped, m.owned = true, nil
+	next := &testConsumer{classic: m.classic, instance: m.instance, topics: topics}
+	for i := range c.clients {
+		if c.clients[i] == m {
+			c.clients[i] = next
 		}
 	}
 	return next
 }
 
-// twoStatic are classic consumers of the topic t, of which the first leads.
-func twoStatic(t *testing.T) (c *crowd, leads, follows *reader) {
-	c = newCrowd(t, nil)
+// twoStatic returns a group with two static classic consumers of topic t. The first is the leader.
+func twoStatic(t *testing.T) (c *mixedGroup, leader, follower *testConsumer) {
+	c = newMixedGroup(t, nil)
 	c.config.InitialRebalanceDelayMs = 0
 	i, j := "i", "j"
-	leads = &reader{classic: true, instance: &i, topics: []string{"t"}}
-	follows = &reader{classic: true, instance: &j, topics: []string{"t"}}
-	for _, m := range []*reader{leads, follows} {
-		c.readers = append(c.readers, m)
-		if lacks := c.rest(); lacks != "" {
-			t.Fatal(lacks)
+	leader = &testConsumer{classic: true, instance: &i, topics: []string{"t"}}
+	follower = &testConsumer{classic: true, instance: &j, topics: []string{"t"}}
+	for _, m := range []*testConsumer{leader, follower} {
+		c.clients = append(c.clients, m)
+		if problem := c.converge(); problem != "" {
+			t.Fatal(problem)
 		}
 	}
-	return c, leads, follows
+	return c, leader, follower
 }
 
-// TestStaticMemberBringsOtherTopics: they are read, though it has been away for a moment only (KAFKA-12759).
-func TestStaticMemberBringsOtherTopics(t *testing.T) {
-	c, _, follows := twoStatic(t)
-	c.again(follows, "t", "u")
-	if lacks := c.rest(); lacks != "" {
-		t.Error(lacks)
+// TestStaticMemberRejoinsWithNewTopics checks that the new topics are assigned even though the member was only away briefly (KAFKA-12759).
+func TestStaticMemberRejoinsWithNewTopics(t *testing.T) {
+	c, _, follower := twoStatic(t)
+	c.restartStatic(follower, "t", "u")
+	if problem := c.converge(); problem != "" {
+		t.Error(problem)
 	}
 	before := len(c.state.Rebalances("g"))
-	c.again(c.readers[1], "u", "t")
-	if lacks := c.rest(); lacks != "" || len(c.state.Rebalances("g")) != before {
-		t.Errorf("the same topics in another order: %s\n%s", lacks, c.reasons("g"))
+	c.restartStatic(c.clients[1], "u", "t")
+	if problem := c.converge(); problem != "" || len(c.state.Rebalances("g")) != before {
+		t.Errorf("after rejoining with the same topics in a different order: %s\n%s", problem, c.reasons("g"))
 	}
 	c.check()
 }
 
-// TestPartitionsThatTheLeaderHasMissed are read when it is back (KAFKA-13435).
-func TestPartitionsThatTheLeaderHasMissed(t *testing.T) {
-	c, leads, follows := twoStatic(t)
-	c.again(leads, "t")
+// TestPartitionsAddedWhileLeaderIsDown checks that such partitions are assigned when the leader returns (KAFKA-13435).
+func TestPartitionsAddedWhileLeaderIsDown(t *testing.T) {
+	c, leader, follower := twoStatic(t)
+	c.restartStatic(leader, "t")
 	c.grow("t", 2)
-	follows.says = false // it does not look at the topics
-	if lacks := c.rest(); lacks != "" {
-		t.Error(lacks)
+	follower.subscriptionChanged = false // the follower does not monitor topic metadata
+	if problem := c.converge(); problem != "" {
+		t.Error(problem)
 	}
 	c.check()
 }
 
-// TestStaticMemberComesBackToAFullGroup, in which its place is its own (KAFKA-20601).
-func TestStaticMemberComesBackToAFullGroup(t *testing.T) {
-	w := newCrowd(t, nil).world
+// TestStaticMemberRejoinsFullGroup checks that a static member can replace its previous instance in a full group (KAFKA-20601).
+func TestStaticMemberRejoinsFullGroup(t *testing.T) {
+	w := newMixedGroup(t, nil).harness
 	w.config.MaxSize, w.config.Consumer.MaxSize, w.config.InitialRebalanceDelayMs = 1, 1, 0
 	instance := "i"
 	join := joinRequest("classic", "")
@@ -76,15 +76,15 @@ func TestStaticMemberComesBackToAFullGroup(t *testing.T) {
 	w.request("client", join)
 	w.advance(0)
 	sync := kmsg.NewPtrSyncGroupRequest()
-	sync.Group, sync.MemberID, sync.InstanceID, sync.Generation = "classic", w.answered[0].Response.(*kmsg.JoinGroupResponse).MemberID, &instance, 1
-	w.ask(sync)
-	if a := w.ask(join).(*kmsg.JoinGroupResponse); a.ErrorCode != 0 {
-		t.Errorf("of the classic protocol: %v", errors.Code(a.ErrorCode))
+	sync.Group, sync.MemberID, sync.InstanceID, sync.Generation = "classic", w.responses[0].Response.(*kmsg.JoinGroupResponse).MemberID, &instance, 1
+	w.roundTrip(sync)
+	if a := w.roundTrip(join).(*kmsg.JoinGroupResponse); a.ErrorCode != 0 {
+		t.Errorf("classic static member rejoins: got %v, want no error", errors.Code(a.ErrorCode))
 	}
 	other := "j"
 	join.InstanceID = &other
-	if a := w.ask(join).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.GroupMaxSizeReached {
-		t.Errorf("another one: %v", errors.Code(a.ErrorCode))
+	if a := w.roundTrip(join).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.GroupMaxSizeReached {
+		t.Errorf("different instance joins: got %v, want GROUP_MAX_SIZE_REACHED", errors.Code(a.ErrorCode))
 	}
 	for _, q := range []*kmsg.ConsumerGroupHeartbeatRequest{consumerHeartbeat("a", 0), consumerHeartbeat("a", -2), consumerHeartbeat("b", 0)} {
 		q.InstanceID = &instance
@@ -93,9 +93,9 @@ func TestStaticMemberComesBackToAFullGroup(t *testing.T) {
 	w.check()
 }
 
-// TestInstanceIDThatIsGivenUp is free for others (KAFKA-20747).
-func TestInstanceIDThatIsGivenUp(t *testing.T) {
-	w := newCrowd(t, nil).world
+// TestReleasedInstanceIDIsReusable checks that another member can use a released instance ID (KAFKA-20747).
+func TestReleasedInstanceIDIsReusable(t *testing.T) {
+	w := newMixedGroup(t, nil).harness
 	first, second := "i", "j"
 	for _, c := range []struct {
 		member   string
@@ -107,7 +107,7 @@ func TestInstanceIDThatIsGivenUp(t *testing.T) {
 	}
 	for i, m := range w.state.DescribeConsumers(&w.config, "g").Members {
 		if want := []string{second, first}[i]; kind.Text(m.InstanceID) != want {
-			t.Errorf("%s is %s, not %s", m.MemberID, kind.Text(m.InstanceID), want)
+			t.Errorf("member %s has instance ID %s, want %s", m.MemberID, kind.Text(m.InstanceID), want)
 		}
 	}
 	w.check()

@@ -14,131 +14,123 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Config are the keys of the coordinator that decisions need.
+// Config holds the coordinator configs that decisions depend on.
 type Config struct {
 	InitialRebalanceDelayMs int32 // group.initial.rebalance.delay.ms
 	MinSessionTimeoutMs     int32 // group.min.session.timeout.ms
 	MaxSessionTimeoutMs     int32 // group.max.session.timeout.ms
-	MaxSize                 int   // group.max.size: members of a group
+	MaxSize                 int   // group.max.size, the maximum number of members
 	OffsetMetadataMax       int   // offset.metadata.max.bytes, which Kafka counts in UTF-16 units
 	OffsetsRetentionMs      int64 // offsets.retention.minutes
 	RetentionCheckMs        int64 // offsets.retention.check.interval.ms
-	// Ranges are the least and the greatest value that groups may have of their own, by the key of
-	// the config.
+	// Ranges holds the minimum and maximum of each group-level config, by config name.
 	Ranges map[string][2]int64
-	// Consumer are the keys for groups of consumers.
+	// Consumer holds the configs for consumer groups.
 	Consumer consumer.Rules
-	// Streams are those for Streams groups.
+	// Streams holds the configs for streams groups.
 	Streams streams.Rules
-	// Share are those for share groups.
+	// Share holds the configs for share groups.
 	Share share.Rules
-	// Crowd is about how many members the groups have that the broker coordinates, those of classic
-	// groups not counted.
+	// Crowd is the approximate number of members in all non-classic groups that the broker coordinates.
 	Crowd int
-	// Topics are the topics of the cluster, as groups of other protocols need them.
+	// Topics is the view of the cluster's topics that non-classic groups use.
 	Topics *kind.Topics
 }
 
-// Defaults are Kafka's.
+// Defaults holds Apache Kafka's default values.
 var Defaults = Config{
 	InitialRebalanceDelayMs: 3000, MinSessionTimeoutMs: 6000, MaxSessionTimeoutMs: 1_800_000,
 	MaxSize: 1<<31 - 1, OffsetMetadataMax: 4096, OffsetsRetentionMs: 7 * 24 * 3600 * 1000, RetentionCheckMs: 600_000,
 	Consumer: consumer.Defaults, Streams: streams.Defaults, Share: share.Defaults,
 }
 
-// Env is what a decision needs from the world.
+// Env holds the external inputs of a decision.
 type Env struct {
-	// NowMs is what timers go by: it starts as the wall clock's time, and is steady.
+	// NowMs is the time that timers use. It is monotonic and starts at the wall clock time.
 	NowMs  int64
-	WallMs int64    // wall clock: what is written down, and aged by
-	Random [16]byte // fresh for each Step; it becomes part of member ids
+	WallMs int64    // wall clock time, used in records and for retention
+	Random [16]byte // fresh for each Step; used to generate member IDs
 	Config *Config
 	// MaxBatch is max.message.bytes of __consumer_offsets.
 	MaxBatch int
 }
 
-// Client is who sent a request.
+// Client identifies the sender of a request.
 type Client = kind.Client
 
-// Pace is how often members of one kind of groups come.
+// Pace determines the heartbeat interval for one group type.
 type Pace = kind.Pace
 
-// Request is a request of a client for one group of this partition. Body is one
-// of kmsg's ConsumerGroupHeartbeatRequest, StreamsGroupHeartbeatRequest, ShareGroupHeartbeatRequest,
-// AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, JoinGroupRequest, SyncGroupRequest, HeartbeatRequest,
-// LeaveGroupRequest, OffsetCommitRequest, TxnOffsetCommitRequest,
-// OffsetDeleteRequest, DeleteGroupsRequest (all of whose groups are of this
-// partition) and OffsetFetchRequest of one group (v8 form). Nothing of it is kept
-// but its strings.
+// Request is a client's request for one group of this partition. Body is one of kmsg's ConsumerGroupHeartbeatRequest, StreamsGroupHeartbeatRequest,
+// ShareGroupHeartbeatRequest, AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, JoinGroupRequest, SyncGroupRequest, HeartbeatRequest,
+// LeaveGroupRequest, OffsetCommitRequest, TxnOffsetCommitRequest, OffsetDeleteRequest, DeleteGroupsRequest (with groups of this partition only) and
+// OffsetFetchRequest (for one group, in the v8 form). The State retains only the strings of the request.
 type Request struct {
 	Token  core.Token
 	Client Client
 	Body   kmsg.Request
-	Guard  kafka.Guard // that of Asked
+	Guard  kafka.Guard // see Asked.Guard
 }
 
-// Expire asks for what has passed its retention: at most about Limit tombstones,
-// beginning with the group From.
+// Expire is the event that removes offsets and groups whose retention has elapsed. It starts at the group From and writes roughly Limit tombstones at
+// most.
 type Expire struct {
 	From  string
 	Limit int
 }
 
-// TopicsDeleted says that topics are gone, and the offsets that were committed for
-// them with them. One that was committed for another topic of the name, by its id,
-// stays.
+// TopicsDeleted is the event that reports deleted topics and removes their committed offsets. An offset whose topic ID belongs to a different topic
+// with the same name is not removed.
 type TopicsDeleted struct {
 	Topics map[string]kafka.TopicID
-	// KeepMs is for how long the offsets are kept all the same, out of sight, so that they are there when a topic is
-	// given back; 0: they are not.
+	// KeepMs is how long the offsets are retained, hidden from clients, so that they can be restored with their topic. 0 disables retention.
 	KeepMs int64
 }
 
-// TopicsRestored says that topics that were deleted are there again, and what they are called.
+// TopicsRestored is the event that reports restored topics and their current names.
 type TopicsRestored struct{ Topics map[kafka.TopicID]string }
 
-// Told is something that a group of another protocol is told by the shell.
+// Told carries an event from the shell to a non-classic group.
 type Told struct {
 	Group string
 	Event any
 }
 
-// The timers of a group: Of is the group, Part the member of a SessionTimer.
+// The timers of a classic group. Timer.Of is the group ID. For a SessionTimer, Timer.Part is the member ID.
 const (
-	SessionTimer core.TimerKind = iota // a member's session, or an id's time to join
-	JoinTimer                          // the end of the join phase
-	SyncTimer                          // the end of the wait for SyncGroups
-	expiryTimer                        // of a Core: Of is the group to begin with
+	SessionTimer core.TimerKind = iota // resetSession timeout of a member or a pending member ID
+	JoinTimer                          // end of the join phase
+	SyncTimer                          // deadline for SyncGroup requests
+	expiryTimer                        // used by Core; Timer.Of is the group at which expiration resumes
 )
 
-// Effects is what a Step wants done.
+// Effects holds the actions that the caller must perform after a Step.
 type Effects struct {
 	core.Effects
 	Done
-	// Next is where an Expire goes on; "" when it is through.
+	// Next is the group at which the next Expire resumes, or "" if the pass is complete.
 	Next string
 }
 
-// Done counts what was done: offsets that were committed, deleted and expired, rebalances of
-// classic groups that came to their end, and those of others that have begun.
+// Done counts committed, deleted and expired offsets, completed rebalances of classic groups, and started rebalances of the other group types.
 type Done struct {
 	Commits, Deletions, Expirations, Rebalances int
 	ConsumerRebalances, StreamsRebalances       int
 	ShareRebalances                             int
 }
 
-// step is one decision under way.
+// step holds the context of one decision.
 type step struct {
 	*State
 	env Env
 	out *Effects
 }
 
-// Step decides what an event leads to and folds it in. It is a Request, an Expire,
-// TopicsDeleted, TopicsRestored, core.Loaded, which begins all sessions anew, core.Fired, or core.RolledBack.
+// Step processes an event and folds the result into the State. The event is a Request, Expire, Told, TopicsDeleted, TopicsRestored, core.Fired,
+// core.RolledBack or core.Loaded. core.Loaded restarts all sessions.
 func (s *State) Step(env Env, e core.Event) Effects {
 	if r, ok := e.(Request); ok {
-		return s.ask(env, r)
+		return s.stepRequest(env, r)
 	}
 	var out Effects
 	t := step{s, env, &out}
@@ -154,19 +146,19 @@ func (s *State) Step(env Env, e core.Event) Effects {
 	case TopicsDeleted:
 		t.topicsDeleted(e)
 	case Told:
-		if o := t.own(e.Group); o != nil {
+		if o := t.editModern(e.Group); o != nil {
 			t.turn(o, Request{}, func(turn *kind.Turn) { o.Hear(turn, e.Event) })
 		}
 	case TopicsRestored:
 		t.topicsRestored(e.Topics)
 	default:
-		panic(fmt.Sprintf("group: an event of type %T", e))
+		panic(fmt.Sprintf("group: unexpected event type %T", e))
 	}
 	return out
 }
 
-// ask is Step for a Request.
-func (s *State) ask(env Env, r Request) Effects {
+// stepRequest implements Step for a Request.
+func (s *State) stepRequest(env Env, r Request) Effects {
 	var out Effects
 	t := step{s, env, &out}
 	t.request(r)
@@ -174,7 +166,7 @@ func (s *State) ask(env Env, r Request) Effects {
 }
 
 func (t *step) request(r Request) {
-	if t.askOther(r) {
+	if t.routeModern(r) {
 		return
 	}
 	switch q := r.Body.(type) {
@@ -185,33 +177,33 @@ func (t *step) request(r Request) {
 	case *kmsg.HeartbeatRequest:
 		a := kmsg.NewPtrHeartbeatResponse()
 		a.ErrorCode = int16(t.heartbeat(q))
-		t.answer(r.Token, a)
+		t.respond(r.Token, a)
 	case *kmsg.LeaveGroupRequest:
-		t.answer(r.Token, t.leaveGroup(q))
+		t.respond(r.Token, t.leaveGroup(q))
 	case *kmsg.OffsetCommitRequest:
-		t.answer(r.Token, t.commit(q))
+		t.respond(r.Token, t.commit(q))
 	case *kmsg.TxnOffsetCommitRequest:
-		t.answer(r.Token, t.commitInTransaction(q, r.Guard))
+		t.respond(r.Token, t.commitInTransaction(q, r.Guard))
 	case *kmsg.OffsetDeleteRequest:
-		t.answer(r.Token, t.deleteOffsets(q))
+		t.respond(r.Token, t.deleteOffsets(q))
 	case *kmsg.DeleteGroupsRequest:
-		t.answer(r.Token, t.deleteGroups(q))
+		t.respond(r.Token, t.deleteGroups(q))
 	case *kmsg.OffsetFetchRequest:
 		a := kmsg.NewPtrOffsetFetchResponse()
 		for i := range q.Groups {
 			a.Groups = append(a.Groups, t.FetchOffsets(&q.Groups[i], q.RequireStable))
 		}
-		t.answer(r.Token, a)
+		t.respond(r.Token, a)
 	default:
-		panic(fmt.Sprintf("group: a request of type %T", q))
+		panic(fmt.Sprintf("group: unexpected request type %T", q))
 	}
 }
 
-func (t *step) answer(token core.Token, r kmsg.Response) {
+func (t *step) respond(token core.Token, r kmsg.Response) {
 	t.out.Answers = append(t.out.Answers, core.Answer{Token: token, Response: r})
 }
 
-// edit is the group as this step may change it, or nil.
+// edit returns a modifiable copy of a group and stores it in the State. It returns nil if the group does not exist.
 func (t *step) edit(id string) *group {
 	g, ok := t.groups.Get(id)
 	if !ok {
@@ -222,17 +214,17 @@ func (t *step) edit(id string) *group {
 	return g
 }
 
-// write adds a record to the batch; its offset is the next one.
+// write adds a record to the batch at the next offset.
 func (t *step) write(r core.Record) {
 	t.out.Records = append(t.out.Records, r)
 	t.end++
 }
 
-// save writes what a group is now.
+// save writes the group's current metadata.
 func (t *step) save(g *group) { t.write(g.record()) }
 
 func (t *step) setTimer(kind core.TimerKind, g *group, member string, afterMs int32) {
-	// At least 1: 0 would stop the timer.
+	// Use at least 1, because 0 would stop the timer.
 	at := max(t.env.NowMs+int64(afterMs), 1)
 	t.out.Timers = append(t.out.Timers, core.TimerChange{Timer: core.Timer{Kind: kind, Of: g.id, Part: member}, AtMs: at})
 }
@@ -241,13 +233,13 @@ func (t *step) stopTimer(kind core.TimerKind, g *group, member string) {
 	t.out.Timers = append(t.out.Timers, core.TimerChange{Timer: core.Timer{Kind: kind, Of: g.id, Part: member}})
 }
 
-// session begins a member's session anew.
-func (t *step) session(g *group, m *member) {
+// resetSession restarts a member's session timer.
+func (t *step) resetSession(g *group, m *member) {
 	t.setTimer(SessionTimer, g, m.id, m.sessionTimeoutMs)
 }
 
-// validate checks that a request comes from a member: by its instance id where
-// it has one, which another process may have taken over (KIP-345).
+// validate checks that a request comes from a member of the group. If the request has an instance ID, it also checks that another process has not
+// taken over that ID (KIP-345).
 func (g *group) validate(memberID string, instance *string) errors.Code {
 	if instance != nil {
 		switch id, ok := g.static.Get(*instance); {

@@ -16,12 +16,11 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The stories in testdata/stories show what clients are answered, what is written
-// and which timers are set. A member id is shown as its client (or instance) id
-// and the number of the draw: c#1.
-func TestGroupAnswersAsRecorded(t *testing.T) {
+// The stories in testdata/stories show the responses, records and timers for each event. A member ID is shown as its client ID (or instance ID) and
+// the sequence number of its random part, such as c#1.
+func TestGroupStories(t *testing.T) {
 	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
-		w := newWorld(t)
+		w := newHarness(t)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			w.t = t
 			out := play(w, d)
@@ -31,10 +30,10 @@ func TestGroupAnswersAsRecorded(t *testing.T) {
 	})
 }
 
-var drawn = regexp.MustCompile(`-00000000-0000-4000-8000-0*([0-9a-f]+)`)
+var memberIDSuffix = regexp.MustCompile(`-00000000-0000-4000-8000-0*([0-9a-f]+)`)
 
-// short and long turn member ids into what stories show and back.
-func short(s string) string { return drawn.ReplaceAllString(s, "#$1") }
+// short abbreviates member IDs for stories, and long expands them again.
+func short(s string) string { return memberIDSuffix.ReplaceAllString(s, "#$1") }
 
 func long(s string) string {
 	name, number, ok := strings.Cut(s, "#")
@@ -48,7 +47,7 @@ func long(s string) string {
 	return fmt.Sprintf("%s-00000000-0000-4000-8000-%012x", name, n)
 }
 
-// args are the arguments of a line, with defaults.
+// args provides the arguments of a command, with defaults.
 type args struct{ d *datadriven.TestData }
 
 func (a args) text(key, otherwise string) string {
@@ -76,7 +75,7 @@ func (a args) instance() *string {
 	return nil
 }
 
-func play(w *world, d *datadriven.TestData) string {
+func play(w *harness, d *datadriven.TestData) string {
 	a := args{d}
 	group := a.text("group", "g")
 	var all []Effects
@@ -180,7 +179,7 @@ func joinOf(a args, group string) *kmsg.JoinGroupRequest {
 	return q
 }
 
-func showEffects(w *world, all []Effects) string {
+func showEffects(w *harness, all []Effects) string {
 	var b strings.Builder
 	for _, e := range all {
 		for _, r := range e.Records {

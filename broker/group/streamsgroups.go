@@ -10,55 +10,54 @@ import (
 	"kvorum/protocol/errors"
 )
 
-var streamsGroups = &served{
+var streamsGroups = &groupType{
 	name: "Streams", types: streams.Types, make: streams.New, rules: func(c *Config) any { return &c.Streams }, classic: true,
 	rebalances: func(d *Done) *int { return &d.StreamsRebalances },
 }
 
-// streamsGroup is a Streams group, or nil.
-func (s *State) streamsGroup(id string) *other {
-	if o := s.other(id); o != nil && o.served == streamsGroups {
+// streamsGroup returns the streams group with the given ID, or nil.
+func (s *State) streamsGroup(id string) *modernGroup {
+	if o := s.modern(id); o != nil && o.groupType == streamsGroups {
 		return o
 	}
 	return nil
 }
 
-// streamsHeartbeat finds the group that a member of a Streams application wants to be in, or
-// makes it, also of a classic one without members (GroupMetadataManager.getOrCreateStreamsGroup).
+// streamsHeartbeat routes a StreamsGroupHeartbeat to its group. If necessary, it creates the group or converts an empty classic group
+// (GroupMetadataManager.getOrCreateStreamsGroup).
 func (t *step) streamsHeartbeat(r Request, q *kmsg.StreamsGroupHeartbeatRequest) {
 	if t.streamsGroup(q.Group) == nil {
-		if err := t.foundsStreams(r, q); err != nil {
-			t.answer(r.Token, streams.Refused(err))
+		if err := t.validateNewStreamsGroup(r, q); err != nil {
+			t.respond(r.Token, streams.Refused(err))
 			return
 		}
 		if g, exists := t.groups.Get(q.Group); exists {
 			t.dropGroup(g)
 		}
-		t.found(q.Group, streamsGroups)
+		t.createModern(q.Group, streamsGroups)
 	}
-	o := t.own(q.Group)
+	o := t.editModern(q.Group)
 	t.turn(o, r, func(turn *kind.Turn) { o.Ask(turn, q) })
 }
 
-// foundsStreams reports why there cannot be a Streams group of the name by this heartbeat.
-func (t *step) foundsStreams(r Request, q *kmsg.StreamsGroupHeartbeatRequest) error {
+// validateNewStreamsGroup returns an error if this heartbeat cannot create a streams group with its group ID.
+func (t *step) validateNewStreamsGroup(r Request, q *kmsg.StreamsGroupHeartbeatRequest) error {
 	g, exists := t.groups.Get(q.Group)
 	switch {
-	case t.isForeign(q.Group), exists && (g.phase != Empty || q.MemberEpoch != 0):
+	case t.isModern(q.Group), exists && (g.phase != Empty || q.MemberEpoch != 0):
 		return errors.New(errors.GroupIDNotFound, "Group %s is not a streams group.", q.Group)
 	case q.MemberEpoch < 0:
 		return errors.New(errors.GroupIDNotFound, "Group %s not found.", q.Group)
 	case q.MemberEpoch > 0:
 		return errors.New(errors.GroupIDNotFound, "Streams group %s not found.", q.Group)
 	}
-	world := kind.World{
+	groupEnv := kind.World{
 		NowMs: t.env.NowMs, WallMs: t.env.WallMs, Topics: t.env.Config.Topics, Rules: &t.env.Config.Streams, Ranges: t.env.Config.Ranges,
 	}
-	return streams.Founds(&kind.Turn{World: world, Group: q.Group, Client: r.Client}, q)
+	return streams.Founds(&kind.Turn{World: groupEnv, Group: q.Group, Client: r.Client}, q)
 }
 
-// DescribeStreams describes one Streams group; description says that the client wants that of
-// its topology, too.
+// DescribeStreams describes one streams group. If description is set, the client has also requested the topology description.
 func (s *State) DescribeStreams(id string, description bool) kmsg.StreamsGroupDescribeResponseGroup {
 	if o := s.streamsGroup(id); o != nil {
 		return o.Group.(*streams.Group).Describe(description)

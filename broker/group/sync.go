@@ -11,25 +11,25 @@ import (
 
 func (t *step) syncGroup(token core.Token, q *kmsg.SyncGroupRequest) {
 	if q.Group == "" {
-		t.refuseSync(token, errors.InvalidGroupID)
+		t.rejectSync(token, errors.InvalidGroupID)
 		return
 	}
 	g := t.edit(q.Group)
 	if code := g.validateSync(q); code != errors.None {
-		t.refuseSync(token, code)
+		t.rejectSync(token, code)
 		return
 	}
 	m := g.member(q.MemberID)
 	if m.sync != 0 {
-		// The client has given the earlier one up.
-		t.refuseSync(m.sync, errors.RebalanceInProgress)
+		// The client has abandoned its earlier SyncGroup.
+		t.rejectSync(m.sync, errors.RebalanceInProgress)
 	}
-	g.syncing.Delete(m.id)
-	if g.syncing.Len() == 0 {
+	g.pendingSync.Delete(m.id)
+	if g.pendingSync.Len() == 0 {
 		t.stopTimer(SyncTimer, g, "")
 	}
 	if g.phase == Stable {
-		t.answer(token, g.synced(m))
+		t.respond(token, g.syncResponse(m))
 		return
 	}
 	g.change(m, func(m *member) { m.sync = token })
@@ -57,9 +57,8 @@ func (g *group) validateSync(q *kmsg.SyncGroupRequest) errors.Code {
 	return errors.None
 }
 
-// assign takes the leader's assignment: the group is stable, its record written
-// and everybody who waits answered. A member that the leader forgot gets an
-// empty one. Who is not a member is passed by.
+// assign applies the leader's assignment. It makes the group stable, writes its record and responds to all waiting members. A member that the leader
+// omitted gets an empty assignment. Assignments for unknown members are ignored.
 func (t *step) assign(g *group, assignments []kmsg.SyncGroupRequestGroupAssignment) {
 	given := make(map[string][]byte, len(assignments))
 	for _, a := range assignments {
@@ -77,30 +76,30 @@ func (t *step) assign(g *group, assignments []kmsg.SyncGroupRequestGroupAssignme
 			waiting = append(waiting, &c)
 		}
 	}
-	// As Apache does, the record says when the rebalance began to complete.
+	// As in Apache Kafka, the record's timestamp is the time at which the group entered CompletingRebalance.
 	t.save(g)
 	g.previous, g.phase = g.phase, Stable
 	t.out.Rebalances++
 	for _, m := range waiting {
-		t.answer(m.sync, g.synced(m))
-		// Its session was not watched while it waited.
-		t.session(g, m)
+		t.respond(m.sync, g.syncResponse(m))
+		// The member's session was suspended while it waited.
+		t.resetSession(g, m)
 	}
 }
 
-func (g *group) synced(m *member) *kmsg.SyncGroupResponse {
+func (g *group) syncResponse(m *member) *kmsg.SyncGroupResponse {
 	a := kmsg.NewPtrSyncGroupResponse()
 	a.ProtocolType, a.Protocol, a.MemberAssignment = &g.protocolType, g.protocol, m.assignment
 	return a
 }
 
-func (t *step) refuseSync(token core.Token, code errors.Code) {
+func (t *step) rejectSync(token core.Token, code errors.Code) {
 	a := kmsg.NewPtrSyncGroupResponse()
 	a.ErrorCode = int16(code)
-	t.answer(token, a)
+	t.respond(token, a)
 }
 
-// heartbeat keeps a member's session.
+// heartbeat refreshes a member's session.
 func (t *step) heartbeat(q *kmsg.HeartbeatRequest) errors.Code {
 	if q.Group == "" {
 		return errors.InvalidGroupID
@@ -115,7 +114,7 @@ func (t *step) heartbeat(q *kmsg.HeartbeatRequest) errors.Code {
 	if q.Generation != g.generation {
 		return errors.IllegalGeneration
 	}
-	t.session(g, g.member(q.MemberID))
+	t.resetSession(g, g.member(q.MemberID))
 	if g.phase == PreparingRebalance {
 		return errors.RebalanceInProgress
 	}

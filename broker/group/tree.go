@@ -2,7 +2,7 @@ package group
 
 import "kvorum/broker/group/kind"
 
-// tree is a map in the order of its keys that is copied in constant time.
+// tree is a sorted map that can be copied in constant time.
 type (
 	tree[V any]       = kind.Tree[V]
 	sortedTree[V any] = kind.SortedTree[V]

@@ -7,7 +7,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// maxRounds limits the number of balancing passes over all topics. If subscriptions partially overlap, each pass improves the balance, but the
+// maxRounds limits the number of balancing rounds across all topics. If subscriptions partially overlap, each round improves the balance, but the
 // process may never converge.
 const maxRounds = 16
 

@@ -11,16 +11,16 @@ import (
 	"kvorum/internal/sorting"
 )
 
-// The phases of a group (StreamsGroupState).
+// The states of a streams group (StreamsGroupState).
 const (
 	Empty       = "Empty"
-	NotReady    = "NotReady"    // topics that it needs are missing
-	Assigning   = "Assigning"   // there is no target for its epoch yet
-	Reconciling = "Reconciling" // members are on their way to the target
+	NotReady    = "NotReady"    // required topics are missing
+	Assigning   = "Assigning"   // no target assignment for the group epoch yet
+	Reconciling = "Reconciling" // members are converging on the target assignment
 	Settled     = "Stable"
 )
 
-// Phases are all of them.
+// Phases lists all states.
 var Phases = []string{Empty, NotReady, Assigning, Reconciling, Settled}
 
 // Phase implements kind.Group.
@@ -48,8 +48,8 @@ func (g *Group) Members() int { return g.members.Len() }
 
 // Subscribed implements kind.Group.
 func (g *Group) Subscribed(topic string) bool {
-	_, reads := g.readers[topic]
-	return reads && g.members.Len() > 0
+	_, isInput := g.subtopologyOf[topic]
+	return isInput && g.members.Len() > 0
 }
 
 // Unread implements kind.Group.
@@ -60,14 +60,13 @@ func (g *Group) Unread(topic string) (sinceMs int64, unread bool) {
 	return 0, !g.Subscribed(topic)
 }
 
-// What is known of the description of a topology.
+// Values of TopologyDescriptionStatus.
 const (
 	notRequested int8 = 0
 	notStored    int8 = 1
 )
 
-// Describe is the group for StreamsGroupDescribe. description says that the client wants to have
-// that of the topology, too.
+// Describe returns the group's StreamsGroupDescribe response. If description is set, the client has also requested the topology description.
 func (g *Group) Describe(description bool) kmsg.StreamsGroupDescribeResponseGroup {
 	a, assignor := kmsg.NewStreamsGroupDescribeResponseGroup(), "sticky"
 	a.Group, a.State, a.Epoch, a.AssignmentEpoch, a.AssignorName = g.id, g.Phase(), g.epoch, g.target.Epoch, &assignor
@@ -115,8 +114,8 @@ func describedRoles(tasks Roles) kmsg.StreamsAssignment {
 	}
 }
 
-// describedTopology has the partitions that the application's own topics have, once all are
-// there, else those that the application has asked for.
+// describedTopology returns the topology for a describe response. Once all topics exist, it reports the actual partition counts of internal topics.
+// Until then it reports the counts that the application requested.
 func (g *Group) describedTopology() *kmsg.StreamsGroupDescribeResponseGroupTopology {
 	if g.topology == nil {
 		return nil
@@ -125,7 +124,7 @@ func (g *Group) describedTopology() *kmsg.StreamsGroupDescribeResponseGroupTopol
 	if g.layout != nil && g.layout.Problem == nil {
 		partitions = g.layout.partitions
 	}
-	own := func(topics []kmsg.TopicInfo) []kmsg.TopicInfo {
+	internalTopics := func(topics []kmsg.TopicInfo) []kmsg.TopicInfo {
 		topics = slices.Concat([]kmsg.TopicInfo{}, topics)
 		sorting.By(topics, func(a, b kmsg.TopicInfo) int { return cmp.Compare(a.Topic, b.Topic) })
 		for i := range topics {
@@ -143,7 +142,7 @@ func (g *Group) describedTopology() *kmsg.StreamsGroupDescribeResponseGroupTopol
 	for _, s := range byID(g.topology) {
 		t.Subtopologies = append(t.Subtopologies, kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{
 			SubtopologyID: s.SubtopologyID, SourceTopics: sorted(s.SourceTopics), RepartitionSinkTopics: sorted(s.RepartitionSinkTopics),
-			StateChangelogTopics: own(s.StateChangelogTopics), RepartitionSourceTopics: own(s.RepartitionSourceTopics),
+			StateChangelogTopics: internalTopics(s.StateChangelogTopics), RepartitionSourceTopics: internalTopics(s.RepartitionSourceTopics),
 		})
 	}
 	return t

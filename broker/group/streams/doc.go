@@ -1,20 +1,18 @@
-// Package streams is a group of Kafka Streams' own protocol (KIP-1071) as a pure core: what
-// broker/group has for a group is a Group of this package.
+// Package streams implements streams groups (KIP-1071) as a pure core. Package broker/group holds one Group of this package for each streams group.
 //
-// The members say what their application is made of: a topology, whose parts are called
-// subtopologies, with the topics that each part reads and writes, and those that keep its
-// state. A Layout holds it against the topics of the cluster. It tells how many tasks there
-// are, one for each partition that a part reads, and which topics the broker has to make.
+// Members send their application's topology. It consists of subtopologies, each with its source, repartition and changelog topics. A Layout
+// configures the topology against the cluster's topics. It determines the number of tasks, which is one per input partition of each subtopology, and
+// the internal topics that the broker must create.
 //
-// Each task is active on one member. Where the group is configured so, standbys on other
-// processes keep copies of its state, and one of them goes on with it when the member is gone.
+// Each task is active on one member. If the group is configured with standby replicas, standby tasks on other processes keep copies of the task's
+// state, and one of them takes over when the member fails.
 //
-// Three epochs say where a group is. Its own rises when something changes that matters for
-// who has which task. The target assignment is made for an epoch, by Sticky. Each member walks
-// there at its own pace, by heartbeats: it gives up what is not its own any more, and gets what
-// others have given up; then it has the epoch of the target.
+// Three epochs describe a group's progress. The group epoch is bumped whenever an input of the task assignment changes. Sticky then computes the
+// target assignment, whose assignment epoch is that group epoch. Each member reconciles with the target independently, through its heartbeats. It
+// revokes the tasks that are no longer in its target, which advances its member epoch to the assignment epoch, and it receives its new tasks once
+// their previous owners have released them.
 //
-// The behaviour is that of StreamsGroup, CurrentAssignmentBuilder, InternalTopicManager and the
-// Streams part of GroupMetadataManager in Apache Kafka 4.4. There, too, no assignor gives out
-// warm-up tasks yet, but members that have some keep them, and may become active in their place.
+// The behavior matches StreamsGroup, CurrentAssignmentBuilder, InternalTopicManager and the streams group part of GroupMetadataManager in Apache
+// Kafka 4.4. As in that release, no assignor assigns warm-up tasks yet. Members that already have warm-up tasks keep them, and those tasks may be
+// promoted to active.
 package streams

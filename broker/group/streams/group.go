@@ -9,52 +9,51 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Group is a Streams group.
+// Group is a streams group.
 type Group struct {
 	id string
 	summary
 
-	target  kind.Target[Roles]
-	members kind.Tree[*Member]
-	static  kind.Tree[string]   // instance id → member id
-	holders kind.Tree[struct{}] // holderKey of each task that a member has, or is to give up
-	bytes   int                 // of what the members have said of themselves
-	moving  int                 // members that are not Stable
+	target       kind.Target[Roles]
+	members      kind.Tree[*Member]
+	static       kind.Tree[string]   // instance ID → member ID
+	holders      kind.Tree[struct{}] // holderKey of each task that a member owns or is revoking
+	bytes        int                 // total size of the members' metadata
+	unreconciled int                 // number of members that are not Stable
 
-	topology *Topology         // nil: nobody has joined yet
-	readers  map[string]string // topic → subtopology; never changed, but replaced
+	topology      *Topology         // nil until the first member joins
+	subtopologyOf map[string]string // input topic → subtopology ID; immutable, replaced on update
 
-	hasSummary bool // it is on record
+	hasSummary bool // whether the group metadata record exists
 
-	soft
+	transientState
 }
 
-// soft is what is not on record: another coordinator finds it out anew.
-type soft struct {
-	// layout is that of the topology on the metadata with which it was last compared, at
-	// checkedMs.
+// transientState holds the state that is not persisted. A new coordinator rebuilds it.
+type transientState struct {
+	// layout is the topology configured against the metadata at offset checked. checkedMs is the time of that check.
 	layout    *Layout
 	checked   kafka.Offset
 	checkedMs int64
-	// waiting says that more members may come before tasks are assigned for the first time.
+	// waiting is set during the initial rebalance delay, which lets more members join before the first assignment.
 	waiting bool
-	offsets kind.Tree[*offsets] // by member
-	// stopper is the member that has asked for the whole application to stop.
-	stopper string
-	// endpoints is the epoch of what members are told about where tasks are.
-	endpoints int32
+	offsets kind.Tree[*offsets] // by member ID
+	// shutdownRequester is the member that requested a shutdown of the whole application.
+	shutdownRequester string
+	// endpointEpoch is the epoch of the endpoint information that members receive.
+	endpointEpoch int32
 }
 
 var _ kind.Group = (*Group)(nil)
 
-// New makes a group without members, of which nothing is on record.
+// New returns an empty group that has no records yet.
 func New(id string) kind.Group { return newGroup(id) }
 
 func newGroup(id string) *Group {
 	return &Group{
 		id: id, summary: newSummary(), target: kind.NewTarget[Roles](), members: kind.NewTree[*Member](),
 		static: kind.NewTree[string](), holders: kind.NewTree[struct{}](),
-		soft: soft{checked: kafka.NoOffset, offsets: kind.NewTree[*offsets]()},
+		transientState: transientState{checked: kafka.NoOffset, offsets: kind.NewTree[*offsets]()},
 	}
 }
 
@@ -69,7 +68,7 @@ func (g *Group) Copy() kind.Group {
 // Fold implements kind.Group.
 func (g *Group) Fold(k kind.Key, value []byte) error {
 	if value == nil {
-		g.forget(k)
+		g.foldTombstone(k)
 		return nil
 	}
 	switch k.Type {
@@ -90,7 +89,7 @@ func (g *Group) Fold(k kind.Key, value []byte) error {
 		if err != nil {
 			return err
 		}
-		g.use(t)
+		g.setTopology(t)
 	}
 	return nil
 }
@@ -111,13 +110,13 @@ func (g *Group) foldMember(k kind.Key, value []byte) error {
 	return nil
 }
 
-// forget folds a tombstone.
-func (g *Group) forget(k kind.Key) {
+// foldTombstone folds a tombstone.
+func (g *Group) foldTombstone(k kind.Key) {
 	switch k.Type {
 	case typeGroup:
-		t := g.topology // Apache's coordinators delete it after this
+		t := g.topology // Apache Kafka writes the topology's tombstone after this one
 		*g = *newGroup(g.id)
-		g.use(t)
+		g.setTopology(t)
 	case typeMember:
 		g.remove(k.Part)
 	case typeTarget:
@@ -131,20 +130,20 @@ func (g *Group) forget(k kind.Key) {
 			g.put(&m)
 		}
 	case typeTopology:
-		g.use(nil)
+		g.setTopology(nil)
 	}
 }
 
-// use makes a topology that of the group; nil: it has none.
-func (g *Group) use(t *Topology) {
-	g.topology, g.readers, g.layout = t, nil, nil
+// setTopology sets the group's topology, or clears it if t is nil.
+func (g *Group) setTopology(t *Topology) {
+	g.topology, g.subtopologyOf, g.layout = t, nil, nil
 	if t == nil {
 		return
 	}
-	g.readers = map[string]string{}
+	g.subtopologyOf = map[string]string{}
 	for _, s := range byID(t) {
 		for _, topic := range inputs(s) {
-			g.readers[topic] = s.SubtopologyID
+			g.subtopologyOf[topic] = s.SubtopologyID
 		}
 	}
 }
@@ -168,7 +167,7 @@ func (g *Group) member(id string) *Member {
 	return m
 }
 
-// staticMember is who has the instance id; nil: nobody.
+// staticMember returns the member with the given instance ID, or nil.
 func (g *Group) staticMember(instance string) *Member {
 	id, ok := g.static.Get(instance)
 	if !ok {
@@ -192,15 +191,15 @@ func (g *Group) remove(id string) {
 	}
 	g.offsets.Delete(id)
 	if g.members.Len() == 0 {
-		g.stopper = ""
+		g.shutdownRequester = ""
 	}
 }
 
-// count adds what a member stands for to the group, or takes it out.
+// count adds a member to the group's indexes and counters (by = 1) or removes it (by = -1).
 func (g *Group) count(m *Member, by int) {
 	g.bytes += by * m.size()
 	if m.State != Stable {
-		g.moving += by
+		g.unreconciled += by
 	}
 	m.Name(g.static, by > 0)
 	for _, tasks := range []Roles{m.Assigned, m.Revoking} {
@@ -216,17 +215,17 @@ func (g *Group) count(m *Member, by int) {
 	}
 }
 
-// holderKey says that a member of a process has a task. Without the last parts it is what the
-// keys of all members, and of all processes, begin with.
-func holderKey(role Role, t Task, whose ...string) string {
+// holderKey returns the index key for a task in a role, followed by the owner's process ID and member ID. Omitting the member ID, or both IDs, yields
+// a prefix that matches all members of the process, or all processes.
+func holderKey(role Role, t Task, owner ...string) string {
 	b := kbin.AppendInt32(kbin.AppendCompactString([]byte{byte(role)}, t.Subtopology), t.Partition)
-	for _, part := range whose {
+	for _, part := range owner {
 		b = kbin.AppendCompactString(b, part)
 	}
 	return string(b)
 }
 
-// held reports whether somebody has the task in a role: anybody, or a member of a process.
+// held reports whether any member owns the task in the given role. If process is given, only the members of that process count.
 func (g *Group) held(role Role, t Task, process ...string) (found bool) {
 	prefix := holderKey(role, t, process...)
 	g.holders.Ascend(prefix, func(key string, _ struct{}) bool {
@@ -236,6 +235,5 @@ func (g *Group) held(role Role, t Task, process ...string) (found bool) {
 	return found
 }
 
-// offsets are how far the states of tasks on a member's disk are, and how far they could be,
-// as it says.
+// offsets holds the changelog offsets of a member's local task state, and the changelog end offsets, as the member reports them.
 type offsets struct{ at, end map[Task]int64 }

@@ -11,15 +11,14 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Answer is the answer to a heartbeat, with what the broker is to do for it first.
+// Answer is a heartbeat response, together with the work that the broker must do before sending it.
 type Answer struct {
 	*kmsg.StreamsGroupHeartbeatResponse
-	// Create are the topics that the application needs for itself. They are made in the name of
-	// the client, who is told with the answer what has kept them from being made.
+	// Create lists the missing internal topics. The broker creates them on behalf of the client and reports any failure in the response.
 	Create []kmsg.CreateTopicsRequestTopic
 }
 
-// Refused is the answer to a heartbeat that is refused.
+// Refused returns the error response for a rejected heartbeat.
 func Refused(err error) *Answer {
 	a := newAnswer()
 	code, message := errors.From(err)
@@ -33,60 +32,59 @@ func newAnswer() *Answer {
 	return a
 }
 
-// beat is a heartbeat that is looked at. All of it is checked before anything is written.
-type beat struct {
+// heartbeatStep holds the state of a heartbeat that is being processed. The heartbeat is fully validated before any record is written.
+type heartbeatStep struct {
 	*Group
 	t *kind.Turn
 	q *kmsg.StreamsGroupHeartbeatRequest
 
-	old      *Member // who sends it, as it was; replaces: in its process from before
-	replaces bool
-	next     *Member // as the heartbeat describes it
-	agreed   *Topology
-	plan     *Layout
-	looked   bool  // plan and hash are of the newest metadata
-	hash     int64 // of the topics that the topology needs
-	reported *offsets
+	old       *Member // sender before this heartbeat; its previous instance if replaces is set
+	replaces  bool
+	next      *Member // sender with the heartbeat applied
+	effective *Topology
+	plan      *Layout
+	refreshed bool  // plan and hash were computed from the latest metadata
+	hash      int64 // metadata hash of the topics that the topology requires
+	reported  *offsets
 }
 
-// heartbeat keeps a member in the group, and takes it nearer to its target
-// (GroupMetadataManager.streamsGroupHeartbeat). What can be checked without the group has been:
-// Check.
+// heartbeat keeps a member alive and reconciles it with its target assignment (GroupMetadataManager.streamsGroupHeartbeat). The request has already
+// passed Check.
 func (g *Group) heartbeat(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) *Answer {
 	if q.MemberEpoch < 0 {
 		return g.leave(t, q)
 	}
-	b := &beat{Group: g, t: t, q: q}
+	b := &heartbeatStep{Group: g, t: t, q: q}
 	if err := b.check(); err != nil {
 		return Refused(err)
 	}
 	a := newAnswer()
-	b.stale(a)
+	b.addStaleTopologyStatus(a)
 	fresh, first := g.Gone(), g.members.Len() == 0
 	b.write()
 	if first {
-		g.wait(t)
+		g.startInitialDelay(t)
 	}
 	if why := g.assign(t); why != "" {
-		a.tell(assignmentDelayed, "Assignment delayed due to the configured "+why+".")
+		a.addStatus(assignmentDelayed, "Assignment delayed due to the configured "+why+".")
 	}
 	m := g.reconcile(t, g.member(b.next.ID), ownedBy(q))
-	g.session(t, m)
-	if q.ShutdownApplication && g.stopper == "" {
-		g.stopper = m.ID
+	g.resetSession(t, m)
+	if q.ShutdownApplication && g.shutdownRequester == "" {
+		g.shutdownRequester = m.ID
 	}
-	b.answer(a, m, fresh)
+	b.fillResponse(a, m, fresh)
 	return a
 }
 
-// Founds reports why a heartbeat cannot be the first one of a group; nil: it can.
+// Founds returns an error if a heartbeat is not valid as the first heartbeat of a new group.
 func Founds(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) error {
-	b := &beat{Group: newGroup(t.Group), t: t, q: q}
+	b := &heartbeatStep{Group: newGroup(t.Group), t: t, q: q}
 	return b.check()
 }
 
-func (b *beat) check() error {
-	for _, check := range []func() error{b.identify, b.agree, b.look, b.listen} {
+func (b *heartbeatStep) check() error {
+	for _, check := range []func() error{b.identify, b.matchTopology, b.configureTopology, b.checkReportedTasks} {
 		if err := check(); err != nil {
 			return err
 		}
@@ -94,61 +92,59 @@ func (b *beat) check() error {
 	return nil
 }
 
-// identify finds the member that sends the heartbeat, or makes one.
-func (b *beat) identify() (err error) {
-	if b.old, b.replaces, err = b.caller(b.t, b.q); err != nil {
+// identify finds or creates the member that sent the heartbeat.
+func (b *heartbeatStep) identify() (err error) {
+	if b.old, b.replaces, err = b.heartbeatMember(b.t, b.q); err != nil {
 		return err
 	}
 	b.next = updated(b.t, b.old, b.q)
 	if b.bytes-b.old.size()+b.next.size() > maxBytes && b.next.size() > b.old.size() {
-		return errors.New(errors.GroupMaxSizeReached, "What the group's members say of themselves takes more than %d bytes.", maxBytes)
+		return errors.New(errors.GroupMaxSizeReached, "The metadata of the group's members exceeds the limit of %d bytes.", maxBytes)
 	}
 	return nil
 }
 
 const (
-	// maxBytes bounds what the members of a group say of themselves: ten thousand with a
-	// kilobyte of tags each take a tenth of it.
+	// maxBytes limits the total size of the members' metadata. 10,000 members with 1 kB of tags each use a tenth of the limit.
 	maxBytes = 100 << 20
-	// maxOffsets bounds the tasks of which a member may have the state: the largest
-	// applications have some thousand.
+	// maxOffsets limits the number of task offsets that a member may report. The largest applications have a few thousand tasks.
 	maxOffsets = 100_000
 )
 
-// agree compares the topology that a member brings with that of the group.
-func (b *beat) agree() (err error) {
-	switch b.agreed = b.topology; {
+// matchTopology checks the member's topology against the group's topology.
+func (b *heartbeatStep) matchTopology() (err error) {
+	switch b.effective = b.topology; {
 	case b.q.Topology == nil && b.topology == nil:
 		return errors.New(errors.UnknownMemberID, "The group has no topology yet. The member must rejoin.")
 	case b.q.Topology == nil:
 	case b.topology == nil:
-		b.agreed, err = readTopology(topologyValue(b.q.Topology)) // nothing of a request is kept
+		b.effective, err = readTopology(topologyValue(b.q.Topology)) // copy, so that the group does not reference the request
 		return err
-	case b.topology.Epoch > b.q.Topology.Epoch: // it is told that it is late (stale)
+	case b.topology.Epoch > b.q.Topology.Epoch: // the response reports a stale topology (see addStaleTopologyStatus)
 	case !same(b.topology, b.q.Topology):
 		return errors.New(errors.InvalidRequest, "Topology updates are not supported yet.")
 	}
 	return nil
 }
 
-// look holds the topology against the topics, if those may have changed.
-func (b *beat) look() error {
-	const refreshMs = 600_000 // also without a reason (GroupMetadataManager.METADATA_REFRESH_INTERVAL_MS)
+// configureTopology configures the topology against the cluster's topics if they may have changed.
+func (b *heartbeatStep) configureTopology() error {
+	const refreshMs = 600_000 // periodic refresh (GroupMetadataManager.METADATA_REFRESH_INTERVAL_MS)
 	b.plan, b.hash = b.layout, b.summary.hash
 	if b.layout != nil && b.checked >= 0 && !b.t.Topics.ChangedSince(b.checked) && b.t.NowMs < b.checkedMs+refreshMs {
 		return nil
 	}
-	b.looked, b.hash = true, b.t.Topics.Hash(required(b.agreed))
+	b.refreshed, b.hash = true, b.t.Topics.Hash(required(b.effective))
 	if b.layout != nil && b.hash == b.summary.hash {
 		return nil
 	}
 	var err error
-	b.plan, err = LayOut(b.agreed, func(topic string) int32 { return partitionsOf(b.t.Topics, topic) })
+	b.plan, err = LayOut(b.effective, func(topic string) int32 { return partitionsOf(b.t.Topics, topic) })
 	return err
 }
 
-// listen checks what the member says of tasks: that there are those that it has.
-func (b *beat) listen() (err error) {
+// checkReportedTasks checks that the tasks that the member owns exist in the topology, and decodes the reported task offsets.
+func (b *heartbeatStep) checkReportedTasks() (err error) {
 	if b.plan.Problem == nil {
 		for _, ids := range slices.Concat(b.q.ActiveTasks, b.q.StandbyTasks, b.q.WarmupTasks) {
 			part := b.plan.part(ids.SubtopologyID)
@@ -167,25 +163,25 @@ func (b *beat) listen() (err error) {
 	if o == nil {
 		o = &offsets{}
 	}
-	heard := *o
+	updatedOffsets := *o
 	if b.q.TaskOffsets != nil {
-		heard.at, err = offsetsOf(b.q.TaskOffsets)
+		updatedOffsets.at, err = offsetsOf(b.q.TaskOffsets)
 	}
 	if b.q.TaskEndOffsets != nil && err == nil {
-		heard.end, err = offsetsOf(b.q.TaskEndOffsets)
+		updatedOffsets.end, err = offsetsOf(b.q.TaskEndOffsets)
 	}
-	b.reported = &heard
+	b.reported = &updatedOffsets
 	return err
 }
 
 func offsetsOf(list []kmsg.TaskOffset) (map[Task]int64, error) {
 	if len(list) > maxOffsets {
-		return nil, errors.New(errors.InvalidRequest, "A member reports the offsets of %d tasks; %d are allowed.", len(list), maxOffsets)
+		return nil, errors.New(errors.InvalidRequest, "The member reported offsets for %d tasks, which exceeds the limit of %d.", len(list), maxOffsets)
 	}
 	of := make(map[Task]int64, len(list))
 	for _, o := range list {
 		t := Task{Subtopology: o.SubtopologyID, Partition: o.Partition}
-		if _, twice := of[t]; twice {
+		if _, duplicate := of[t]; duplicate {
 			return nil, errors.New(errors.InvalidRequest, "Task offsets contain a duplicate entry for subtopology %s and partition %d.",
 				o.SubtopologyID, o.Partition)
 		}
@@ -194,32 +190,31 @@ func offsetsOf(list []kmsg.TaskOffset) (map[Task]int64, error) {
 	return of, nil
 }
 
-// write writes down what is new, and begins the next epoch if the tasks may have to be
-// assigned anew.
-func (b *beat) write() {
+// write writes the records for whatever has changed, and bumps the group epoch if the tasks may need to be reassigned.
+func (b *heartbeatStep) write() {
 	t, id := b.t, b.next.ID
 	if b.replaces {
 		b.old = b.replace(t, b.old, id)
 	}
-	raise, joins := false, b.member(id) == nil
+	bump, joins := false, b.member(id) == nil
 	if joins || !b.next.sameMetadata(b.old) {
 		t.Write(kind.Key{Type: typeMember, Group: b.id, Part: id}, b.next.metadata())
-		raise = b.q.InstanceID == nil || !b.next.sameWork(b.old)
+		bump = b.q.InstanceID == nil || !b.next.sameAssignorInput(b.old)
 	}
 	if b.topology == nil {
-		t.Write(kind.Key{Type: typeTopology, Group: b.id}, topologyValue(b.agreed))
+		t.Write(kind.Key{Type: typeTopology, Group: b.id}, topologyValue(b.effective))
 	}
 	s := b.summary
-	if s.hash, s.validated, s.settings = b.hash, none, b.settingsNow(t); b.plan.Problem == nil {
-		s.validated = b.agreed.Epoch
+	if s.hash, s.validated, s.settings = b.hash, none, b.currentSettings(t); b.plan.Problem == nil {
+		s.validated = b.effective.Epoch
 	}
-	if raise || s.hash != b.summary.hash || s.validated != b.summary.validated || !slices.Equal(s.settings, b.summary.settings) {
-		b.explain(&s, joins, raise)
+	if bump || s.hash != b.summary.hash || s.validated != b.summary.validated || !slices.Equal(s.settings, b.summary.settings) {
+		b.recordCauses(&s, joins, bump)
 		s.epoch++
 		t.Write(kind.Key{Type: typeGroup, Group: b.id}, s.value())
 		t.Rebalanced = true
 	}
-	if b.looked {
+	if b.refreshed {
 		b.layout, b.checked, b.checkedMs = b.plan, t.Topics.Offset(), t.NowMs
 	}
 	if b.q.TaskOffsets != nil || b.q.TaskEndOffsets != nil {
@@ -227,8 +222,8 @@ func (b *beat) write() {
 	}
 }
 
-// explain notes why the next epoch begins, with a summary that is not written yet.
-func (b *beat) explain(s *summary, joins, changed bool) {
+// recordCauses records the causes of an epoch bump. s is the new summary, which has not been written yet.
+func (b *heartbeatStep) recordCauses(s *summary, joins, changed bool) {
 	switch {
 	case joins:
 		b.t.Because(b.next.Cause(past.Joined, ""))
@@ -236,10 +231,10 @@ func (b *beat) explain(s *summary, joins, changed bool) {
 		b.t.Because(b.next.Cause(past.Changed, "its process, topology, rack or tags"))
 	}
 	if b.summary.hash == 0 {
-		return // it begins
+		return // the group is new
 	}
 	if s.hash != b.summary.hash || s.validated != b.summary.validated {
-		detail := b.t.Topics.News(b.checked, func(topic string) bool { return slices.Contains(required(b.agreed), topic) })
+		detail := b.t.Topics.News(b.checked, func(topic string) bool { return slices.Contains(required(b.effective), topic) })
 		b.t.Because(past.Cause{Why: past.Topics, Detail: detail})
 	}
 	if !slices.Equal(s.settings, b.summary.settings) {
@@ -251,7 +246,7 @@ func (b *beat) explain(s *summary, joins, changed bool) {
 	}
 }
 
-// partitionsOf is how many partitions a topic has; 0: there is none of the name.
+// partitionsOf returns the number of partitions of a topic, or 0 if the topic does not exist.
 func partitionsOf(topics *kind.Topics, name string) int32 {
 	if topic := topics.Named(name); topic != nil {
 		return int32(topic.PartitionCount())

@@ -7,22 +7,21 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// walk brings keys into the order in which java.util.HashMap walks over them when it began
-// with so many buckets, a power of two: by bucket, and in one bucket as they came. Where two
-// members are as good as each other, Apache's assignor takes the first one in that order.
-func walk(keys []string, buckets int) []string {
+// javaOrder returns keys in the iteration order of a java.util.HashMap with the given initial number of buckets, which is a power of two. The order is by
+// bucket and then by insertion. Apache Kafka's assignor uses this order to break ties between members.
+func javaOrder(keys []string, buckets int) []string {
 	for len(keys) > buckets*3/4 {
 		buckets *= 2
 	}
 	return inBuckets(keys, buckets)
 }
 
-// walkComputed is walk for a map that was filled by computeIfAbsent: a new key comes first in
-// its bucket, and the map grows when it is asked the next time, for whatever key.
-func walkComputed(asked []string, buckets int) []string {
+// javaOrderComputed is like javaOrder for a map that was filled with computeIfAbsent. A new key goes to the front of its bucket, and the map resizes on
+// the next call for any key.
+func javaOrderComputed(calls []string, buckets int) []string {
 	var keys []string
-	known := make(map[string]bool, len(asked))
-	for _, key := range asked {
+	known := make(map[string]bool, len(calls))
+	for _, key := range calls {
 		if len(keys) > buckets*3/4 {
 			buckets *= 2
 		}
@@ -34,7 +33,7 @@ func walkComputed(asked []string, buckets int) []string {
 	return inBuckets(keys, buckets)
 }
 
-// inBuckets orders keys by their buckets, and leaves those of one bucket as they are.
+// inBuckets sorts keys by bucket and preserves the order within each bucket.
 func inBuckets(keys []string, buckets int) []string {
 	type placed struct {
 		key    string
@@ -46,17 +45,17 @@ func inBuckets(keys []string, buckets int) []string {
 		list[i] = placed{key, (h ^ h>>16) & uint32(buckets-1)}
 	}
 	slices.SortStableFunc(list, func(a, b placed) int { return cmp.Compare(a.bucket, b.bucket) })
-	walked := make([]string, len(keys))
+	ordered := make([]string, len(keys))
 	for i, p := range list {
-		walked[i] = p.key
+		ordered[i] = p.key
 	}
-	return walked
+	return ordered
 }
 
-// usual is how many buckets a HashMap has to begin with.
-const usual = 16
+// defaultBuckets is the default initial number of buckets of a HashMap.
+const defaultBuckets = 16
 
-// bucketsFor is how many it has that was made for so many keys.
+// bucketsFor returns the number of buckets of a HashMap with the given initial capacity.
 func bucketsFor(keys int) int {
 	buckets := 1
 	for buckets < keys {
@@ -65,7 +64,7 @@ func bucketsFor(keys int) int {
 	return buckets
 }
 
-// queue is java.util.PriorityQueue for container/heap, which breaks ties as Java does.
+// queue emulates java.util.PriorityQueue with container/heap, including the way that Java breaks ties.
 type queue[T any] struct {
 	items []T
 	load  func(T) float64

@@ -10,25 +10,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Layout is a topology on the topics of a cluster.
+// Layout is a topology that has been configured against the cluster's topics (ConfiguredTopology).
 type Layout struct {
-	Parts []Part // in the order of their ids
-	// Create are topics of the application's own that are missing.
+	Parts []Part // sorted by subtopology ID
+	// Create lists the missing internal topics.
 	Create []kmsg.CreateTopicsRequestTopic
-	// Problem is why there are no tasks yet; nil: all is there.
+	// Problem is the reason why no tasks can be assigned yet. It is nil if all topics are ready.
 	Problem *Problem
-	// partitions are those of the application's own topics.
+	// partitions holds the partition count of each internal topic.
 	partitions map[string]int32
 }
 
-// Part is a subtopology with the number of its tasks.
+// Part is a subtopology and its number of tasks.
 type Part struct {
 	*subtopology
 	Tasks int32
 }
 
-// Problem is what the members are told about topics that are missing, or have other partitions
-// than they need: one of the codes of StreamsGroupHeartbeatResponse.Status.
+// Problem is the status that members receive about missing or incorrectly partitioned topics. Code is one of the codes of
+// StreamsGroupHeartbeatResponse.Status.
 type Problem struct {
 	Code   int8
 	Detail string
@@ -41,7 +41,7 @@ func problem(code int8, format string, args ...any) error {
 	return &Problem{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
-// part finds a subtopology by its id.
+// part returns the subtopology with the given ID, or nil.
 func (l *Layout) part(id string) *Part {
 	i, ok := slices.BinarySearchFunc(l.Parts, id, func(p Part, id string) int { return strings.Compare(p.SubtopologyID, id) })
 	if !ok {
@@ -50,9 +50,8 @@ func (l *Layout) part(id string) *Part {
 	return &l.Parts[i]
 }
 
-// LayOut holds a topology against the topics that there are (InternalTopicManager). count is
-// how many partitions a topic has, 0 where there is none. An error says that the topology makes
-// no sense.
+// LayOut configures a topology against the existing topics (InternalTopicManager). count returns the number of partitions of a topic, or 0 if the
+// topic does not exist. LayOut returns an error if the topology is invalid.
 func LayOut(t *Topology, count func(topic string) int32) (*Layout, error) {
 	p := planner{count: count, decided: map[string]int32{}, fixed: map[string]bool{}, tasks: map[string]int32{}}
 	parts, ids := map[string]*subtopology{}, []string{}
@@ -60,7 +59,7 @@ func LayOut(t *Topology, count func(topic string) int32) (*Layout, error) {
 		s := &t.Subtopologies[i]
 		parts[s.SubtopologyID], ids = s, append(ids, s.SubtopologyID)
 	}
-	for _, id := range walk(ids, usual) {
+	for _, id := range javaOrder(ids, defaultBuckets) {
 		p.parts = append(p.parts, parts[id])
 	}
 	l := &Layout{}
@@ -79,21 +78,20 @@ func LayOut(t *Topology, count func(topic string) int32) (*Layout, error) {
 	return l, nil
 }
 
-// planner decides how many partitions an application's own topics need.
+// planner computes the partition counts of an application's internal topics.
 type planner struct {
 	count   func(topic string) int32
-	parts   []*subtopology // in Java's order, on which the result can depend
+	parts   []*subtopology // in Java's iteration order, which can affect the result
 	decided map[string]int32
-	// fixed has the repartition topics, and whether the application says how many partitions
-	// they have.
+	// fixed has an entry for each repartition topic. The value is true if the application specifies the partition count.
 	fixed map[string]bool
 	tasks map[string]int32 // by subtopology
 }
 
-// partitions is how many a topic has, or will have; 0: that is not known.
+// partitions returns the actual or planned partition count of a topic, or 0 if it is unknown.
 func (p *planner) partitions(topic string) int32 { return cmp.Or(p.count(topic), p.decided[topic]) }
 
-// sources looks whether the topics of others that are read are there.
+// sources checks that all source topics exist.
 func (p *planner) sources() error {
 	var missing []string
 	for _, s := range p.parts {
@@ -106,11 +104,11 @@ func (p *planner) sources() error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return problem(missingSourceTopics, "Source topics %s are missing.", some(missing))
+	return problem(missingSourceTopics, "Source topics %s are missing.", summarizeTopics(missing))
 }
 
-// some names three topics at most.
-func some(topics []string) string {
+// summarizeTopics formats a list of topics, naming at most three.
+func summarizeTopics(topics []string) string {
 	slices.Sort(topics)
 	topics = slices.Compact(topics)
 	if len(topics) <= 3 {
@@ -119,8 +117,8 @@ func some(topics []string) string {
 	return fmt.Sprintf("%s and %d additional topics", strings.Join(topics[:3], ", "), len(topics)-3)
 }
 
-// repartitions gives each repartition topic as many partitions as the application says, else as
-// the widest topic has that is read by who writes it (RepartitionTopics).
+// repartitions computes the partition count of each repartition topic (RepartitionTopics). Unless the application specifies the count, it is the
+// highest partition count among the inputs of the subtopology that writes to the topic.
 func (p *planner) repartitions() error {
 	for _, s := range p.parts {
 		for _, topic := range s.RepartitionSourceTopics {
@@ -146,8 +144,7 @@ func (p *planner) repartitions() error {
 	return nil
 }
 
-// sinks decides on the repartition topics for which that can be done by now, and reports
-// whether there are others.
+// sinks computes the partition counts of the repartition topics whose inputs are known so far. It reports whether any count is still unknown.
 func (p *planner) sinks() (unknown bool) {
 	for _, s := range p.parts {
 		for _, sink := range s.RepartitionSinkTopics {
@@ -171,8 +168,7 @@ func (p *planner) sinks() (unknown bool) {
 	return unknown
 }
 
-// copartitions gives topics that are joined the same number of partitions
-// (CopartitionedTopicsEnforcer).
+// copartitions gives co-partitioned topics the same number of partitions (CopartitionedTopicsEnforcer).
 func (p *planner) copartitions() error {
 	for _, s := range p.parts {
 		for _, c := range s.CopartitionGroups {
@@ -192,44 +188,43 @@ func (p *planner) copartitions() error {
 	return nil
 }
 
-// copartition decides for topics that are joined, which have so many partitions by now.
+// copartition computes the partition count for one copartition group. joined holds the current count of each topic in the group.
 func (p *planner) copartition(joined map[string]int32) error {
-	own, others := map[string]int32{}, map[string]int32{}
+	internalTopics, external := map[string]int32{}, map[string]int32{}
 	for topic, n := range joined {
 		if _, ok := p.fixed[topic]; ok {
-			own[topic] = n
+			internalTopics[topic] = n
 		} else {
-			others[topic] = n
+			external[topic] = n
 		}
 	}
 	n, ok := int32(0), true
-	if len(others) > 0 {
-		n, ok = agreed(others)
-	} else if fixed := p.fixedCounts(); len(fixed) > 0 && len(own) > 0 {
-		n, ok = agreed(fixed)
-		others = own // is what Apache names then
+	if len(external) > 0 {
+		n, ok = commonCount(external)
+	} else if fixed := p.fixedCounts(); len(fixed) > 0 && len(internalTopics) > 0 {
+		n, ok = commonCount(fixed)
+		external = internalTopics // Apache Kafka lists these topics in the error
 	} else {
-		for _, partitions := range own {
+		for _, partitions := range internalTopics {
 			n = max(n, partitions)
 		}
 	}
 	if !ok {
-		return problem(incorrectlyPartitionedTopics, "Following topics do not have the same number of partitions: [%s]", javaMap(others))
+		return problem(incorrectlyPartitionedTopics, "Following topics do not have the same number of partitions: [%s]", javaMap(external))
 	}
-	for _, topic := range slices.Sorted(maps.Keys(own)) {
-		if p.fixed[topic] && own[topic] != n {
+	for _, topic := range slices.Sorted(maps.Keys(internalTopics)) {
+		if p.fixed[topic] && internalTopics[topic] != n {
 			return problem(incorrectlyPartitionedTopics, "Number of partitions [%d] of repartition topic [%s] doesn't match number of partitions "+
-				"[%d] of the source topic.", own[topic], topic, n)
+				"[%d] of the source topic.", internalTopics[topic], topic, n)
 		}
 		p.decided[topic] = n
 	}
 	return nil
 }
 
-// fixedCounts are the partitions of all repartition topics for which the application says how
-// many they have. Apache looks at all of them for each join, so that a join of other
-// repartition topics gets their number, too: topics that a coordinator of its make has made
-// must fit here.
+// fixedCounts returns the partition counts of all repartition topics whose count the application specifies. Apache Kafka considers all of them for
+// every copartition group, so that a group of other repartition topics also gets their count. kvorum must do the same to accept internal topics that
+// Apache Kafka created.
 func (p *planner) fixedCounts() map[string]int32 {
 	counts := map[string]int32{}
 	for topic, fixed := range p.fixed {
@@ -240,8 +235,8 @@ func (p *planner) fixedCounts() map[string]int32 {
 	return counts
 }
 
-// agreed is the number that all have.
-func agreed(counts map[string]int32) (n int32, ok bool) {
+// commonCount returns the partition count that all topics share, if there is one.
+func commonCount(counts map[string]int32) (n int32, ok bool) {
 	for _, m := range counts {
 		if n != 0 && n != m {
 			return 0, false
@@ -251,7 +246,7 @@ func agreed(counts map[string]int32) (n int32, ok bool) {
 	return n, true
 }
 
-// javaMap is how Java prints a TreeMap.
+// javaMap formats counts like Java's TreeMap.toString.
 func javaMap(counts map[string]int32) string {
 	var list []string
 	for _, topic := range slices.Sorted(maps.Keys(counts)) {
@@ -260,8 +255,8 @@ func javaMap(counts map[string]int32) string {
 	return "{" + strings.Join(list, ", ") + "}"
 }
 
-// changelogs gives a subtopology as many tasks as the widest topic has partitions that it
-// reads, and its changelogs as many partitions (ChangelogTopics).
+// changelogs sets each subtopology's number of tasks to the highest partition count among its inputs, and gives its changelog topics that number of
+// partitions (ChangelogTopics).
 func (p *planner) changelogs() error {
 	for _, s := range p.parts {
 		tasks := int32(0)
@@ -279,8 +274,7 @@ func (p *planner) changelogs() error {
 	return nil
 }
 
-// internal compares the application's own topics with those that are there, and notes which
-// are missing.
+// internal compares the internal topics with the existing topics and records which are missing.
 func (p *planner) internal(l *Layout) error {
 	topics := map[string]kmsg.TopicInfo{}
 	for _, s := range p.parts {
@@ -304,12 +298,12 @@ func (p *planner) internal(l *Layout) error {
 		}
 	}
 	if len(missing) > 0 {
-		l.Problem = &Problem{missingInternalTopics, "Internal topics are missing: " + some(missing)}
+		l.Problem = &Problem{missingInternalTopics, "Internal topics are missing: " + summarizeTopics(missing)}
 	}
 	return nil
 }
 
-// creatable is a topic as a controller is asked for it.
+// creatable converts an internal topic into a CreateTopics entry.
 func creatable(topic kmsg.TopicInfo) kmsg.CreateTopicsRequestTopic {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = topic.Topic, topic.NumPartitions, cmp.Or(topic.ReplicationFactor, -1)

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// part makes a subtopology: what it reads, repartition topics with a number of partitions that
-// may be left out ("r=3 s"), what it writes, and changelogs.
+// part builds a subtopology from its source topics, repartition source topics with optional partition counts ("r=3 s"), repartition sink topics and
+// changelog topics.
 func part(id, sources, repartitions, sinks, changelogs string, joins ...joined) subtopology {
 	return subtopology{
 		SubtopologyID: id, SourceTopics: strings.Fields(sources), RepartitionSourceTopics: infos(repartitions),
@@ -33,10 +33,10 @@ func join(sources, repartitions []int16) joined {
 	return joined{SourceTopics: sources, RepartitionSourceTopics: repartitions}
 }
 
-// drawn is a layout in a line: tasks of each part, topics to be made, what is wrong.
-func drawn(l *Layout, err error) string {
+// formatLayout formats a layout on one line: the task count of each subtopology, the topics to create, and any problem.
+func formatLayout(l *Layout, err error) string {
 	if err != nil {
-		return "refused: " + err.Error()
+		return "rejected: " + err.Error()
 	}
 	var words []string
 	for _, p := range l.Parts {
@@ -51,8 +51,7 @@ func drawn(l *Layout, err error) string {
 	return strings.Join(words, " ")
 }
 
-// The rules of RepartitionTopics, CopartitionedTopicsEnforcer, ChangelogTopics and
-// InternalTopicManager.
+// These cases cover the rules of RepartitionTopics, CopartitionedTopicsEnforcer, ChangelogTopics and InternalTopicManager.
 func TestLayOut(t *testing.T) {
 	pair := join([]int16{0, 1}, nil)
 	for _, c := range []struct {
@@ -61,44 +60,44 @@ func TestLayOut(t *testing.T) {
 		parts  []subtopology
 		want   string
 	}{
-		{"the widest topic tells", map[string]int32{"a": 2, "b": 5}, []subtopology{part("0", "a b", "", "", "")}, "0:5"},
-		{"changelogs are made", map[string]int32{"a": 2}, []subtopology{part("0", "a", "", "", "log")},
+		{"largest input sets the task count", map[string]int32{"a": 2, "b": 5}, []subtopology{part("0", "a b", "", "", "")}, "0:5"},
+		{"missing changelog is created", map[string]int32{"a": 2}, []subtopology{part("0", "a", "", "", "log")},
 			"0:2 +log=2 (3) Internal topics are missing: log"},
-		{"changelogs are there", map[string]int32{"a": 2, "log": 2}, []subtopology{part("0", "a", "", "", "log")}, "0:2"},
-		{"a changelog of another width", map[string]int32{"a": 2, "log": 3}, []subtopology{part("0", "a", "", "", "log")},
+		{"changelog exists", map[string]int32{"a": 2, "log": 2}, []subtopology{part("0", "a", "", "", "log")}, "0:2"},
+		{"changelog has the wrong partition count", map[string]int32{"a": 2, "log": 3}, []subtopology{part("0", "a", "", "", "log")},
 			"(2) Existing topic log has different number of partitions: expected 2, found 3"},
-		{"topics of others are missing", nil, []subtopology{part("0", "b a d c", "", "", "")},
+		{"source topics are missing", nil, []subtopology{part("0", "b a d c", "", "", "")},
 			"(1) Source topics a, b, c and 1 additional topics are missing."},
-		{"a repartition topic is as wide as what goes in", map[string]int32{"a": 3, "b": 4}, []subtopology{
+		{"repartition topic inherits the upstream partition count", map[string]int32{"a": 3, "b": 4}, []subtopology{
 			part("0", "a b", "", "r", ""), part("1", "", "r", "s", ""), part("2", "", "s", "", "log"),
 		}, "0:4 1:4 2:4 +log=4 +r=4 +s=4 (3) Internal topics are missing: log, r, s"},
-		{"or as the application says", map[string]int32{"a": 3}, []subtopology{part("0", "a", "", "r", ""), part("1", "", "r=7", "", "")},
+		{"repartition topic has an explicit partition count", map[string]int32{"a": 3}, []subtopology{part("0", "a", "", "r", ""), part("1", "", "r=7", "", "")},
 			"0:3 1:7 +r=7 (3) Internal topics are missing: r"},
-		{"a loop", map[string]int32{"a": 3}, []subtopology{part("0", "", "r", "r", "")},
-			"refused: STREAMS_INVALID_TOPOLOGY: Failed to compute number of partitions for all repartition topics. There may be loops in the " +
+		{"repartition loop", map[string]int32{"a": 3}, []subtopology{part("0", "", "r", "r", "")},
+			"rejected: STREAMS_INVALID_TOPOLOGY: Failed to compute number of partitions for all repartition topics. There may be loops in the " +
 				"topology that cannot be resolved."},
-		{"nobody writes it", map[string]int32{"a": 3}, []subtopology{part("0", "a", "r", "", "")},
-			"refused: STREAMS_INVALID_TOPOLOGY: Failed to compute number of partitions for all repartition topics, because a repartition source " +
+		{"repartition topic without a writer", map[string]int32{"a": 3}, []subtopology{part("0", "a", "r", "", "")},
+			"rejected: STREAMS_INVALID_TOPOLOGY: Failed to compute number of partitions for all repartition topics, because a repartition source " +
 				"topic is never used as a sink topic."},
-		{"a part that reads nothing", nil, []subtopology{part("0", "", "", "", "")},
-			"refused: STREAMS_INVALID_TOPOLOGY: No source topics found for subtopology 0"},
-		{"a join of alike topics", map[string]int32{"a": 3, "b": 3}, []subtopology{part("0", "a b", "", "", "", pair)}, "0:3"},
-		{"a join of others", map[string]int32{"a": 3, "b": 4}, []subtopology{part("0", "a b", "", "", "", pair)},
+		{"subtopology without inputs", nil, []subtopology{part("0", "", "", "", "")},
+			"rejected: STREAMS_INVALID_TOPOLOGY: No source topics found for subtopology 0"},
+		{"join with equal partition counts", map[string]int32{"a": 3, "b": 3}, []subtopology{part("0", "a b", "", "", "", pair)}, "0:3"},
+		{"join with different partition counts", map[string]int32{"a": 3, "b": 4}, []subtopology{part("0", "a b", "", "", "", pair)},
 			"(2) Following topics do not have the same number of partitions: [{a=3, b=4}]"},
-		{"a repartition topic is made for a join", map[string]int32{"a": 3, "b": 5}, []subtopology{
+		{"repartition topic adapts to a join", map[string]int32{"a": 3, "b": 5}, []subtopology{
 			part("0", "b", "", "r", ""), part("1", "a", "r", "", "", join([]int16{0}, []int16{0})),
 		}, "0:5 1:3 +r=3 (3) Internal topics are missing: r"},
-		{"one of a fixed width cannot be", map[string]int32{"a": 3, "b": 5}, []subtopology{
+		{"explicit partition count conflicts with a join", map[string]int32{"a": 3, "b": 5}, []subtopology{
 			part("0", "b", "", "r", ""), part("1", "a", "r=4", "", "", join([]int16{0}, []int16{0})),
 		}, "(2) Number of partitions [4] of repartition topic [r] doesn't match number of partitions [3] of the source topic."},
-		{"joined repartition topics are as wide as the widest", map[string]int32{"a": 3, "b": 5}, []subtopology{
+		{"joined repartition topics use the highest count", map[string]int32{"a": 3, "b": 5}, []subtopology{
 			part("0", "a", "", "r", ""), part("1", "b", "", "s", ""), part("2", "", "r s", "", "", join(nil, []int16{0, 1})),
 		}, "0:3 1:5 2:5 +r=5 +s=5 (3) Internal topics are missing: r, s"},
-		{"or as the fixed one", map[string]int32{"a": 3, "b": 5}, []subtopology{
+		{"joined repartition topics use the explicit count", map[string]int32{"a": 3, "b": 5}, []subtopology{
 			part("0", "a", "", "r", ""), part("1", "b", "", "s", ""), part("2", "", "r=2 s", "", "", join(nil, []int16{0, 1})),
 		}, "0:3 1:5 2:2 +r=2 +s=2 (3) Internal topics are missing: r, s"},
 	} {
-		got := drawn(LayOut(&Topology{Subtopologies: c.parts}, func(topic string) int32 { return c.topics[topic] }))
+		got := formatLayout(LayOut(&Topology{Subtopologies: c.parts}, func(topic string) int32 { return c.topics[topic] }))
 		if got != c.want {
 			t.Errorf("%s:\n%s\n%s", c.what, got, c.want)
 		}
@@ -118,15 +117,15 @@ func TestCheckTopology(t *testing.T) {
 		epoch int32
 		parts []subtopology
 	}{
-		{"an epoch below 0", -1, nil},
-		{"two of one id", 0, []subtopology{part("0", "a", "", "", ""), part("0", "b", "", "", "")}},
-		{"a changelog with partitions", 0, []subtopology{part("0", "a", "", "", "log=2")}},
-		{"less than no partitions", 0, []subtopology{part("0", "a", "r=-2", "", "")}},
-		{"a join with a topic that is not there", 0, []subtopology{part("0", "a", "", "", "", join([]int16{1}, nil))}},
-		{"a join below the first topic", 0, []subtopology{part("0", "a", "r", "", "", join(nil, []int16{-1}))}},
+		{"negative epoch", -1, nil},
+		{"duplicate subtopology ID", 0, []subtopology{part("0", "a", "", "", ""), part("0", "b", "", "", "")}},
+		{"changelog with a partition count", 0, []subtopology{part("0", "a", "", "", "log=2")}},
+		{"negative partition count", 0, []subtopology{part("0", "a", "r=-2", "", "")}},
+		{"copartition index out of range", 0, []subtopology{part("0", "a", "", "", "", join([]int16{1}, nil))}},
+		{"negative copartition index", 0, []subtopology{part("0", "a", "r", "", "", join(nil, []int16{-1}))}},
 	} {
 		if checkTopology(&Topology{Epoch: c.epoch, Subtopologies: c.parts}) == nil {
-			t.Errorf("%s is accepted", c.what)
+			t.Errorf("%s: topology was accepted", c.what)
 		}
 	}
 }

@@ -7,33 +7,33 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// MayCommit implements kind.Group (StreamsGroup.validateOffsetCommit). A member whose epoch is
-// old may commit for tasks that it has had since then (KIP-1251).
+// MayCommit implements kind.Group (StreamsGroup.validateOffsetCommit). A member with an older epoch may commit for tasks that it has owned since that
+// epoch (KIP-1251).
 func (g *Group) MayCommit(c *kind.Commit) errors.Code {
 	if c.Epoch < 0 && g.members.Len() == 0 || c.Transactional && c.Epoch == -1 && c.Member == "" && c.Instance == nil {
-		return errors.None // an admin, or an old producer, which does not say who it is
+		return errors.None // an admin client, or an old producer that does not identify the member
 	}
 	m := g.member(c.Member)
-	lost := func(p kind.Partition) bool { return g.lost(m, c.Epoch, p) }
+	notOwnedSince := func(p kind.Partition) bool { return g.notOwnedSince(m, c.Epoch, p) }
 	switch {
 	case m == nil:
 		return errors.UnknownMemberID
 	case !c.Transactional && c.Version < 9:
 		return errors.UnsupportedVersion
-	case c.Epoch == m.Epoch, c.Epoch < m.Epoch && !slices.ContainsFunc(c.Partitions, lost):
+	case c.Epoch == m.Epoch, c.Epoch < m.Epoch && !slices.ContainsFunc(c.Partitions, notOwnedSince):
 		return errors.None
-	case c.Transactional && c.Version < 6: // of TxnOffsetCommit, which knows the other one since then
+	case c.Transactional && c.Version < 6: // TxnOffsetCommit supports STALE_MEMBER_EPOCH from v6
 		return errors.IllegalGeneration
 	}
 	return errors.StaleMemberEpoch
 }
 
-// lost reports whether a member in an epoch does not have the task that reads a partition.
-func (g *Group) lost(m *Member, epoch int32, p kind.Partition) bool {
-	reader, reads := g.readers[p.Name]
-	t := Task{Subtopology: reader, Partition: p.Number}
+// notOwnedSince reports whether the member has not owned the active task for a partition since the given epoch.
+func (g *Group) notOwnedSince(m *Member, epoch int32, p kind.Partition) bool {
+	subtopologyID, isInput := g.subtopologyOf[p.Name]
+	t := Task{Subtopology: subtopologyID, Partition: p.Number}
 	for _, tasks := range []Roles{m.Assigned, m.Revoking} {
-		if i, ok := slices.BinarySearchFunc(tasks[Active], t, compare); ok && reads {
+		if i, ok := slices.BinarySearchFunc(tasks[Active], t, compare); ok && isInput {
 			return epoch < tasks[Active][i].Epoch
 		}
 	}
@@ -43,7 +43,7 @@ func (g *Group) lost(m *Member, epoch int32, p kind.Partition) bool {
 // MayFetch implements kind.Group (StreamsGroup.validateOffsetFetch).
 func (g *Group) MayFetch(member *string, epoch int32) errors.Code {
 	if member == nil && epoch <= 0 {
-		return errors.None // an admin, or a version that does not say who asks
+		return errors.None // an admin client, or a version that does not identify the member
 	}
 	m := g.member(kind.Text(member))
 	switch {

@@ -7,27 +7,27 @@ import (
 	"kvorum/internal/planted"
 )
 
-// step takes a member on its way to its target (CurrentAssignmentBuilder): what it has and
-// should not have is taken from it first, and only when it has given that up it gets more.
-type step struct {
+// reconciler performs one reconciliation step of a member (CurrentAssignmentBuilder). A member must first revoke the tasks that are not in its
+// target, and receives new tasks only after that.
+type reconciler struct {
 	g      *Group
 	m      *Member
 	target Roles
-	owned  *Roles // what the member says it has; nil: it does not say
+	owned  *Roles // tasks that the member reports as owned; nil if not reported
 
-	// The tasks of the target that it has, those that it has and should not, and those that it
-	// gets now. Others wait for somebody.
-	keeps, gives, gets Roles
-	waits              bool
+	// retained holds the member's tasks that are in the target, revoked holds those that are not, and added holds the tasks that it receives in this
+	// step. blocked is set if other target tasks have not been released yet.
+	retained, revoked, added Roles
+	blocked                  bool
 }
 
-// reconcile takes a member a step further, and writes down where it is.
+// reconcile advances a member toward its target and writes its new state.
 func (g *Group) reconcile(t *kind.Turn, m *Member, owned *Roles) *Member {
 	if m.reconciled(g.target.Epoch) {
 		return m
 	}
 	target, _ := g.target.Of.Get(m.ID)
-	s := step{g: g, m: m, target: target, owned: owned}
+	s := reconciler{g: g, m: m, target: target, owned: owned}
 	next := s.next()
 	if next.sameAssignment(m) {
 		return m
@@ -41,7 +41,7 @@ func (g *Group) reconcile(t *kind.Turn, m *Member, owned *Roles) *Member {
 	return g.member(m.ID)
 }
 
-func (s *step) next() *Member {
+func (s *reconciler) next() *Member {
 	switch s.m.State {
 	case Unrevoked:
 		if s.owns(s.m.Revoking) {
@@ -55,75 +55,74 @@ func (s *step) next() *Member {
 	}
 }
 
-// waits is how many members wait for something as this one does: for the next target, for topics that
-// the application needs, or for tasks that change hands; 0: it has what it should have.
-func (g *Group) waits(m *Member) int {
+// waitingMembers returns the number of members that are waiting for the same thing as m: the next target assignment, missing topics, or a task
+// transfer. It returns 0 if m is fully reconciled.
+func (g *Group) waitingMembers(m *Member) int {
 	switch {
 	case g.target.Epoch < g.epoch, g.layout.Problem != nil:
 		return g.members.Len()
 	case m.State != Stable:
-		return g.moving
+		return g.unreconciled
 	}
 	return 0
 }
 
-// owns reports whether the member still has one of the tasks in its role, as far as it says.
-func (s *step) owns(tasks Roles) bool { return s.owned == nil || s.owned.meets(tasks) }
+// owns reports whether the member still owns any of the tasks in the same role. A member that did not report its tasks is assumed to own them.
+func (s *reconciler) owns(tasks Roles) bool { return s.owned == nil || s.owned.intersects(tasks) }
 
-// advance is where the member is after this step. epoch is the one that it has if it has to
-// give tasks up first.
-func (s *step) advance(epoch int32) *Member {
-	s.compare()
+// advance returns the member's state after this step. epoch is the member epoch to use if the member must revoke tasks first.
+func (s *reconciler) advance(epoch int32) *Member {
+	s.classify()
 	s.convert(Active, Standby)
 	s.convert(Standby, Warmup)
 	s.convert(Warmup, Standby)
 	revokes := s.promote()
 	next := *s.m
 	if revokes {
-		next.State, next.Assigned, next.Revoking = Unrevoked, s.keeps, s.gives
+		next.State, next.Assigned, next.Revoking = Unrevoked, s.retained, s.revoked
 		next.Reaches(epoch)
 		return &next
 	}
 	for role := range roles {
-		next.Assigned[role] = with(s.keeps[role], s.gets[role]...)
+		next.Assigned[role] = with(s.retained[role], s.added[role]...)
 	}
-	if next.State, next.Revoking = Stable, (Roles{}); s.waits {
+	if next.State, next.Revoking = Stable, (Roles{}); s.blocked {
 		next.State = Unreleased
 	}
 	next.Reaches(s.g.target.Epoch)
 	return &next
 }
 
-// compare sorts the member's tasks and those of its target.
-func (s *step) compare() {
+// classify compares the member's tasks with its target and sorts them into retained, revoked and added.
+func (s *reconciler) classify() {
 	for role := range roles {
 		for _, t := range s.m.Assigned[role] {
 			if has(s.target[role], t) {
-				s.keeps[role] = append(s.keeps[role], t)
+				s.retained[role] = append(s.retained[role], t)
 			} else {
-				s.gives[role] = append(s.gives[role], t)
+				s.revoked[role] = append(s.revoked[role], t)
 			}
 		}
 		for _, t := range s.target[role] {
 			if has(s.m.Assigned[role], t) {
 				continue
 			}
-			if s.taken(role, t) {
-				s.waits = true
+			if s.isBlocked(role, t) {
+				s.blocked = true
 				continue
 			}
 			if role == Active {
 				t.Epoch = s.g.target.Epoch
 			}
-			s.gets[role] = append(s.gets[role], t)
+			s.added[role] = append(s.added[role], t)
 		}
 	}
 }
 
-// taken reports whether somebody has to give up a task before the member can have it in a role:
-// a task is active on one member at a time, and a process has it once. What the member has in
-// another role itself it changes on the spot, so that the state stays open.
-func (s *step) taken(role Role, t Task) bool {
+// isBlocked reports whether a task must be released before the member can receive it in the given role. A task is active on one member at a time, and a
+// process has at most one copy of it. If the member itself has the task in another role, the role changes in place, so that the state store stays
+// open.
+func (s *reconciler) isBlocked(role Role, t Task) bool {
 	if planted.Is(planted.GiveTakenTasks) {
 		return false
 	}
@@ -139,31 +138,31 @@ func (s *step) taken(role Role, t Task) bool {
 	return false
 }
 
-// convert gives the member a task that it has in one role in another one, at once. A task that
-// was active has to be given up all the same, before somebody else runs it.
-func (s *step) convert(from, to Role) {
+// convert immediately changes the role of tasks that the member already has. A task that was active must still be revoked before another member runs
+// it.
+func (s *reconciler) convert(from, to Role) {
 	for _, t := range s.m.Assigned[from] {
-		if !has(s.gets[to], t) {
+		if !has(s.added[to], t) {
 			continue
 		}
-		s.gets[to], s.keeps[to] = without(s.gets[to], t), with(s.keeps[to], t.plain())
+		s.added[to], s.retained[to] = without(s.added[to], t), with(s.retained[to], t.withoutEpoch())
 		if from != Active {
-			s.gives[from] = without(s.gives[from], t)
+			s.revoked[from] = without(s.revoked[from], t)
 		}
 	}
 }
 
-// promote has the member keep what it is to be active for until it is: until others have given
-// the task up, and it has given up what it has to. It reports whether it has to.
-func (s *step) promote() (revokes bool) {
+// promote lets the member keep the standby and warm-up tasks that will become active on it, until they do. That requires other members to release the
+// active task and this member to finish revoking. promote reports whether the member must revoke tasks.
+func (s *reconciler) promote() (revokes bool) {
 	for _, role := range []Role{Standby, Warmup} {
-		s.gives[role] = slices.DeleteFunc(s.gives[role], func(t Task) bool { return has(s.target[Active], t) })
+		s.revoked[role] = slices.DeleteFunc(s.revoked[role], func(t Task) bool { return has(s.target[Active], t) })
 	}
-	revokes = !s.gives.empty() && s.owns(s.gives)
+	revokes = !s.revoked.empty() && s.owns(s.revoked)
 	for _, role := range []Role{Standby, Warmup} {
 		for _, t := range s.m.Assigned[role] {
-			if has(s.target[Active], t) && (revokes || !has(s.gets[Active], t)) && !has(s.keeps[role], t) {
-				s.keeps[role] = with(s.keeps[role], t)
+			if has(s.target[Active], t) && (revokes || !has(s.added[Active], t)) && !has(s.retained[role], t) {
+				s.retained[role] = with(s.retained[role], t)
 			}
 		}
 	}

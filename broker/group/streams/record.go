@@ -9,7 +9,7 @@ import (
 	"kvorum/broker/group/kind"
 )
 
-// The types of the records of a Streams group.
+// The record types of a streams group.
 const (
 	typeGroup        kind.Type = 17
 	typeMember       kind.Type = 19
@@ -19,21 +19,20 @@ const (
 	typeTopology     kind.Type = 23
 )
 
-// Types are all of them.
+// Types lists all record types of a streams group.
 var Types = []kind.Type{typeGroup, typeMember, typeTarget, typeMemberTarget, typeCurrent, typeTopology}
 
-// none is an epoch of a topology where there is none.
+// none is the topology epoch that means that there is no topology.
 const none = -1
 
-// summary is what is on record of a group as a whole.
+// summary is the value of the group metadata record.
 type summary struct {
 	epoch int32
-	hash  int64 // of the topics that the topology needs, when the epoch was last raised
-	// validated is the epoch of the topology for which all of them were there then.
+	hash  int64 // metadata hash of the required topics at the last epoch bump
+	// validated is the topology epoch for which all required topics existed at that time.
 	validated int32
-	settings  []Pair // with which tasks were assigned last, by key
-	// described and undescribed are the epochs of the topologies whose description is stored,
-	// and was refused.
+	settings  []Pair // assignment configs that were last used, sorted by key
+	// described is the topology epoch whose description is stored, and undescribed is the topology epoch whose description was rejected.
 	described, undescribed int32
 }
 
@@ -41,7 +40,7 @@ func newSummary() summary {
 	return summary{epoch: 1, validated: none, described: none, undescribed: none}
 }
 
-// value leaves out what is as it is by default.
+// value encodes the summary and omits tagged fields that have their default value.
 func (r *summary) value() []byte {
 	var tags []byte
 	n := uint32(0)
@@ -84,7 +83,7 @@ func readSummary(b []byte) (summary, error) {
 	return o, r.Complete()
 }
 
-// metadata is the value about what a member has said of itself.
+// metadata encodes the value of the member's metadata record.
 func (m *Member) metadata() []byte {
 	b := kbin.AppendCompactNullableString(kind.NewValue(), m.Instance)
 	b = kbin.AppendCompactNullableString(b, m.Rack)
@@ -100,7 +99,7 @@ func (m *Member) metadata() []byte {
 	return append(appendPairs(b, m.Tags), 0)
 }
 
-// readMetadata gives the member what the value says.
+// readMetadata decodes a member metadata value into m.
 func (m *Member) readMetadata(b []byte) error {
 	r, err := kind.Value(b)
 	if err != nil {
@@ -118,14 +117,14 @@ func (m *Member) readMetadata(b []byte) error {
 	return r.Complete()
 }
 
-// current is the value about how far a member is.
+// current encodes the value of the member's current assignment record.
 func (m *Member) current() []byte {
 	b := kbin.AppendInt32(kbin.AppendInt32(kind.NewValue(), m.Epoch), m.Previous)
 	b = kbin.AppendInt8(b, int8(m.State))
 	return append(appendRoles(appendRoles(b, m.Assigned, true), m.Revoking, true), 0)
 }
 
-// readCurrent gives the member what the value says.
+// readCurrent decodes a current assignment value into m.
 func (m *Member) readCurrent(b []byte) error {
 	r, err := kind.Value(b)
 	if err != nil {
@@ -140,7 +139,7 @@ func (m *Member) readCurrent(b []byte) error {
 	return r.Complete()
 }
 
-// rolesValue is the value of what a member is to have.
+// rolesValue encodes the value of a member's target assignment record.
 func rolesValue(tasks Roles) []byte {
 	return append(appendRoles(kind.NewValue(), tasks, false), 0)
 }
@@ -155,8 +154,7 @@ func readTargetRoles(b []byte) (Roles, error) {
 	return tasks, r.Complete()
 }
 
-// appendRoles adds the three lists. Active tasks that a member has are written with the epochs
-// in which it got them.
+// appendRoles appends the active, standby and warm-up task lists. If held is set, active tasks are written with their assignment epochs.
 func appendRoles(b []byte, tasks Roles, held bool) []byte {
 	for role := range roles {
 		ids, i := taskIDs(tasks[role]), 0
@@ -178,8 +176,8 @@ func appendRoles(b []byte, tasks Roles, held bool) []byte {
 	return b
 }
 
-// readRoles reads three lists. Coordinators before 4.3 did not write any epochs of active tasks:
-// then they have the given one.
+// readRoles decodes the active, standby and warm-up task lists. Apache Kafka before 4.3 did not write assignment epochs for active tasks, so they
+// default to epoch.
 func readRoles(r *kbin.Reader, epoch int32) (tasks Roles) {
 	for role := range roles {
 		for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {

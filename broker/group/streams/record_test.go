@@ -9,8 +9,7 @@ import (
 	"kvorum/broker/group/kind"
 )
 
-// values are records as the classes write them that Apache Kafka 4.4 generates from its schemas:
-// what is as it is by default is left out of tagged fields.
+// values returns records as written by the classes that Apache Kafka 4.4 generates from its schemas. Tagged fields with default values are omitted.
 func values(t testing.TB) map[kind.Key][]byte {
 	t.Helper()
 	text := func(s string) string { return hex.EncodeToString(append([]byte{byte(len(s) + 1)}, s...)) }
@@ -43,7 +42,7 @@ func values(t testing.TB) map[kind.Key][]byte {
 	return list
 }
 
-// value is what would be written for a key.
+// value encodes the group's current record value for a key.
 func (g *Group) value(k kind.Key) []byte {
 	switch k.Type {
 	case typeGroup:
@@ -61,14 +60,14 @@ func (g *Group) value(k kind.Key) []byte {
 	return topologyValue(g.topology)
 }
 
-func TestRecordsAreApaches(t *testing.T) {
+func TestRecordsMatchApacheKafka(t *testing.T) {
 	g := newGroup("g")
 	for k, value := range values(t) {
 		if err := g.Fold(k, value); err != nil {
 			t.Fatalf("%+v: %v", k, err)
 		}
 		if got := g.value(k); !bytes.Equal(got, value) {
-			t.Errorf("%+v:\n%x becomes\n%x", k, value, got)
+			t.Errorf("%+v:\n%x is re-encoded as\n%x", k, value, got)
 		}
 	}
 	m := g.member("m")
@@ -76,11 +75,11 @@ func TestRecordsAreApaches(t *testing.T) {
 		t.Errorf("%+v, validated %d", m, g.validated)
 	}
 	if len(g.Keys()) != 6 {
-		t.Errorf("the group has the keys %v", g.Keys())
+		t.Errorf("got keys %v, want 6 keys", g.Keys())
 	}
 }
 
-// Coordinators before 4.3 did not write epochs of tasks: they have the member's.
+// Apache Kafka before 4.3 did not write assignment epochs, so they default to the member epoch.
 func TestTasksWithoutEpochs(t *testing.T) {
 	m := newMember("m")
 	b, _ := hex.DecodeString("0000" + "00000007" + "00000006" + "01" + "020230" + "0200000001" + "00" + "0101010101" + "00")
@@ -89,7 +88,7 @@ func TestTasksWithoutEpochs(t *testing.T) {
 	}
 }
 
-// Whatever stands in a record, it is refused or can be written again, and work goes on.
+// Any record is either rejected or survives an encoding round trip, and the group keeps working after loading it.
 func FuzzRecords(f *testing.F) {
 	for k, value := range values(f) {
 		f.Add(uint16(k.Type), value)
@@ -107,12 +106,12 @@ func FuzzRecords(f *testing.F) {
 			return
 		}
 		again := newGroup("g")
-		if err := again.Fold(k, g.value(k)); err != nil || !alike(g, again) {
-			t.Fatalf("%x is read, but not what is written for it: %v", value, err)
+		if err := again.Fold(k, g.value(k)); err != nil || !sameState(g, again) {
+			t.Fatalf("%x was decoded, but its re-encoding does not round-trip: %v", value, err)
 		}
 		if g.topology != nil {
 			if !same(g.topology, again.topology) {
-				t.Fatal("a topology is not like itself")
+				t.Fatal("topology differs after a round trip")
 			}
 			_, _ = LayOut(g.topology, func(topic string) int32 { return int32(len(topic)) })
 		}

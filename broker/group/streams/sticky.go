@@ -6,25 +6,24 @@ import (
 	"slices"
 )
 
-// Worker is a member as an assignor sees it.
+// Worker is a member as input for the assignor.
 type Worker struct {
 	ID, Process string
-	Has         Roles          // the tasks that it has now
-	Offsets     map[Task]int64 // how far the states on its disk are, as it says
+	Has         Roles          // current tasks
+	Offsets     map[Task]int64 // reported changelog offsets of the member's local state
 }
 
-// Work is what there is to do for a subtopology.
+// Work describes the tasks of one subtopology.
 type Work struct {
 	Subtopology string
 	Tasks       int32
 	Stateful    bool
 }
 
-// Sticky assigns each task to a member, and standbys for those with a state to members of
-// other processes, as far as there are any. It is the assignor "sticky" of Apache's
-// coordinators, with its results (StickyTaskAssignor): who has a task keeps it, else who has
-// most of its state gets it, as long as nobody has to do more than his share; the rest goes to
-// who has the least to do. Each worker gets its Roles, in the order of the workers.
+// Sticky assigns each task to a member, and assigns standbys of stateful tasks to members of other processes as far as enough processes exist. It
+// implements Apache Kafka's "sticky" assignor and produces the same results (StickyTaskAssignor). A task stays with its current owner, or else goes
+// to the member that has most of its state, as long as that member is below its quota. The remaining tasks go to the least loaded members. The result
+// has one entry per worker, in worker order.
 func Sticky(workers []Worker, work []Work, standbys int) []Roles {
 	s := newSticky(workers, work, standbys)
 	var all, stateful []Task
@@ -37,12 +36,12 @@ func Sticky(workers []Worker, work []Work, standbys int) []Roles {
 		}
 	}
 	if len(workers) > 0 {
-		s.activate(all)
-		s.replicate(stateful, standbys)
+		s.assignActive(all)
+		s.assignStandbys(stateful, standbys)
 	}
 	out := make([]Roles, len(workers))
 	for i := range workers {
-		out[i] = s.hands[workers[i].ID].gets
+		out[i] = s.assignees[workers[i].ID].assigned
 		for role := range roles {
 			slices.SortFunc(out[i][role], compare)
 		}
@@ -50,51 +49,50 @@ func Sticky(workers []Worker, work []Work, standbys int) []Roles {
 	return out
 }
 
-// sticky is an assignment under way.
+// sticky holds the state of an assignment in progress.
 type sticky struct {
-	hands     map[string]*hand // by member
-	processes []*process       // in Java's order
-	was       map[Task]*hand   // who has been active
-	near      map[Task][]copied
-	// active and all are the shares, of active tasks and of all.
-	active, all share
+	assignees      map[string]*assignee // by member ID
+	processes      []*process           // in Java's iteration order
+	previousActive map[Task]*assignee   // previous owner of each active task
+	stateCopies    map[Task][]stateCopy
+	// active is the quota for active tasks, and all is the quota for all tasks.
+	active, all quota
 }
 
-// hand is a member that gets tasks.
-type hand struct {
-	process *process
-	gets    Roles
-	tasks   int
+// assignee holds the tasks assigned to one member so far.
+type assignee struct {
+	process  *process
+	assigned Roles
+	tasks    int
 }
 
-// process is a program with one or more members.
+// process is an application instance with one or more members.
 type process struct {
-	hands []*hand
-	tasks int
-	has   map[Task]struct{}
-	idle  *queue[*hand] // who of them has the fewest tasks; nil: it is to be made anew
+	assignees   []*assignee
+	tasks       int
+	has         map[Task]struct{}
+	byTaskCount *queue[*assignee] // members ordered by task count; nil if it must be rebuilt
 }
 
-func (p *process) load() float64 { return float64(p.tasks) / float64(len(p.hands)) }
+func (p *process) load() float64 { return float64(p.tasks) / float64(len(p.assignees)) }
 
-// copied is a member that has some of a task's state.
-type copied struct {
-	*hand
-	standby bool // it is to have it; else it has kept it from before
+// stateCopy is a member that has a copy of a task's state.
+type stateCopy struct {
+	*assignee
+	standby bool // the member has the task as a standby; otherwise the state is left over
 	offset  int64
 }
 
-// share is how many tasks a member should have: what is left, divided by those that have not
-// got their share yet.
-type share struct{ tasks, members, each int }
+// quota computes the task quota per member, which is the number of remaining tasks divided by the number of members that are still below their quota.
+type quota struct{ tasks, members, each int }
 
-func newShare(tasks, members int) share {
-	s := share{tasks: tasks, members: members}
+func newQuota(tasks, members int) quota {
+	s := quota{tasks: tasks, members: members}
 	s.divide()
 	return s
 }
 
-func (s *share) divide() {
+func (s *quota) divide() {
 	if s.each = 0; s.members > 0 {
 		if s.each = s.tasks / s.members; s.tasks%s.members > 0 {
 			s.each++
@@ -102,8 +100,8 @@ func (s *share) divide() {
 	}
 }
 
-// reached notes that a member has so many tasks now.
-func (s *share) reached(tasks int) {
+// reached updates the quota after a member has reached the given number of tasks.
+func (s *quota) reached(tasks int) {
 	if tasks == s.each {
 		s.members, s.tasks = s.members-1, s.tasks-tasks
 		s.divide()
@@ -111,7 +109,7 @@ func (s *share) reached(tasks int) {
 }
 
 func newSticky(workers []Worker, work []Work, standbys int) *sticky {
-	s := &sticky{hands: map[string]*hand{}, was: map[Task]*hand{}, near: map[Task][]copied{}}
+	s := &sticky{assignees: map[string]*assignee{}, previousActive: map[Task]*assignee{}, stateCopies: map[Task][]stateCopy{}}
 	active, all := 0, 0
 	for _, w := range work {
 		active, all = active+int(w.Tasks), all+int(w.Tasks)
@@ -119,59 +117,59 @@ func newSticky(workers []Worker, work []Work, standbys int) *sticky {
 			all += int(w.Tasks) * standbys
 		}
 	}
-	s.active, s.all = newShare(active, len(workers)), newShare(all, len(workers))
+	s.active, s.all = newQuota(active, len(workers)), newQuota(all, len(workers))
 	byID, ids := make(map[string]*Worker, len(workers)), make([]string, len(workers))
 	for i := range workers {
 		byID[workers[i].ID], ids[i] = &workers[i], workers[i].ID
 	}
-	ids = walk(ids, usual)
-	s.gather(ids, byID)
+	ids = javaOrder(ids, defaultBuckets)
+	s.groupByProcess(ids, byID)
 	for _, id := range ids {
-		s.remember(byID[id])
+		s.recordPrevious(byID[id])
 	}
-	for _, list := range s.near {
-		slices.SortStableFunc(list, nearest)
+	for _, list := range s.stateCopies {
+		slices.SortStableFunc(list, compareStateCopies)
 	}
 	return s
 }
 
-// gather finds the processes of the members.
-func (s *sticky) gather(ids []string, byID map[string]*Worker) {
+// groupByProcess groups the members by process.
+func (s *sticky) groupByProcess(ids []string, byID map[string]*Worker) {
 	names := make([]string, len(ids))
 	members := map[string][]string{}
 	for i, id := range ids {
 		names[i] = byID[id].Process
 		members[names[i]] = append(members[names[i]], id)
 	}
-	for _, name := range walkComputed(names, bucketsFor(len(ids))) {
+	for _, name := range javaOrderComputed(names, bucketsFor(len(ids))) {
 		p := &process{has: map[Task]struct{}{}}
-		for _, id := range walk(members[name], usual) {
-			s.hands[id] = &hand{process: p}
-			p.hands = append(p.hands, s.hands[id])
+		for _, id := range javaOrder(members[name], defaultBuckets) {
+			s.assignees[id] = &assignee{process: p}
+			p.assignees = append(p.assignees, s.assignees[id])
 		}
 		s.processes = append(s.processes, p)
 	}
 }
 
-// remember notes what a member has of which task.
-func (s *sticky) remember(w *Worker) {
-	h := s.hands[w.ID]
+// recordPrevious records a member's previous active tasks and state copies.
+func (s *sticky) recordPrevious(w *Worker) {
+	h := s.assignees[w.ID]
 	for _, t := range w.Has[Active] {
-		s.was[t.plain()] = h
+		s.previousActive[t.withoutEpoch()] = h
 	}
 	for _, t := range w.Has[Standby] {
-		t = t.plain()
-		s.near[t] = append(s.near[t], copied{h, true, w.Offsets[t]})
+		t = t.withoutEpoch()
+		s.stateCopies[t] = append(s.stateCopies[t], stateCopy{h, true, w.Offsets[t]})
 	}
 	for t, offset := range w.Offsets {
 		if !has(w.Has[Standby], t) {
-			s.near[t] = append(s.near[t], copied{h, false, offset})
+			s.stateCopies[t] = append(s.stateCopies[t], stateCopy{h, false, offset})
 		}
 	}
 }
 
-// nearest brings standbys before others, and among them who is furthest.
-func nearest(a, b copied) int {
+// compareStateCopies orders standbys before leftover state, and then by descending offset.
+func compareStateCopies(a, b stateCopy) int {
 	if a.standby != b.standby {
 		if a.standby {
 			return -1
@@ -181,31 +179,30 @@ func nearest(a, b copied) int {
 	return cmp.Compare(b.offset, a.offset)
 }
 
-// activate gives each task to a member.
-func (s *sticky) activate(tasks []Task) {
+// assignActive assigns each task as an active task.
+func (s *sticky) assignActive(tasks []Task) {
 	slices.SortFunc(tasks, byPartition)
-	tasks = s.keep(tasks, func(t Task) *hand { return s.was[t] })
-	tasks = s.keep(tasks, func(t Task) *hand { return lightest(s.near[t], func(*hand) bool { return true }) })
+	tasks = s.keep(tasks, func(t Task) *assignee { return s.previousActive[t] })
+	tasks = s.keep(tasks, func(t Task) *assignee { return leastLoaded(s.stateCopies[t], func(*assignee) bool { return true }) })
 	slices.SortFunc(tasks, compare)
 	byLoad := s.byLoad()
 	for _, t := range tasks {
 		p := heap.Pop(byLoad).(*process)
-		s.spread(p, t, Active)
+		s.assignToProcess(p, t, Active)
 		heap.Push(byLoad, p)
 	}
 }
 
-// byPartition orders tasks so that those of one partition, which one member is likely to have,
-// stand together.
+// byPartition orders tasks by partition first, because one member is likely to own the tasks of the same partition.
 func byPartition(a, b Task) int {
 	return cmp.Or(cmp.Compare(a.Partition, b.Partition), compare(a, b))
 }
 
-// keep gives tasks to those that should have them and have room, and returns the rest.
-func (s *sticky) keep(tasks []Task, whose func(Task) *hand) (rest []Task) {
+// keep assigns each task to its preferred member if that member is below its quota. It returns the remaining tasks.
+func (s *sticky) keep(tasks []Task, preferred func(Task) *assignee) (rest []Task) {
 	for _, t := range tasks {
-		if h := whose(t); h != nil && h.tasks < s.active.each {
-			s.give(h, t, Active)
+		if h := preferred(t); h != nil && h.tasks < s.active.each {
+			s.assign(h, t, Active)
 		} else {
 			rest = append(rest, t)
 		}
@@ -213,60 +210,60 @@ func (s *sticky) keep(tasks []Task, whose func(Task) *hand) (rest []Task) {
 	return rest
 }
 
-// lightest is the member with the least to do, itself and its process, of those that may be.
-func lightest(list []copied, may func(*hand) bool) (best *hand) {
+// leastLoaded returns the eligible member with the lowest load, considering both its own load and its process's load.
+func leastLoaded(list []stateCopy, eligible func(*assignee) bool) (best *assignee) {
 	for _, c := range list {
-		if may(c.hand) && (best == nil || c.process.load() < best.process.load() && c.tasks < best.tasks) {
-			best = c.hand
+		if eligible(c.assignee) && (best == nil || c.process.load() < best.process.load() && c.tasks < best.tasks) {
+			best = c.assignee
 		}
 	}
 	return best
 }
 
-// replicate gives each task so many standbys.
-func (s *sticky) replicate(tasks []Task, standbys int) {
+// assignStandbys assigns the given number of standbys for each task.
+func (s *sticky) assignStandbys(tasks []Task, standbys int) {
 	slices.SortFunc(tasks, func(a, b Task) int { return byPartition(b, a) })
-	type lack struct {
+	type shortfall struct {
 		Task
 		standbys int
 	}
-	var lacks []lack
+	var shortfalls []shortfall
 	for _, t := range tasks {
-		free := func(h *hand) bool { return !h.process.runs(t) }
+		free := func(h *assignee) bool { return !h.process.runs(t) }
 		missing := standbys
 		for ; missing > 0; missing-- {
-			h := s.was[t]
+			h := s.previousActive[t]
 			if h == nil || !free(h) || h.tasks >= s.all.each {
-				h = lightest(s.near[t], free)
+				h = leastLoaded(s.stateCopies[t], free)
 			}
 			if h == nil || h.tasks >= s.all.each {
 				break
 			}
-			s.give(h, t, Standby)
+			s.assign(h, t, Standby)
 		}
 		if missing > 0 {
-			lacks = append(lacks, lack{t, missing})
+			shortfalls = append(shortfalls, shortfall{t, missing})
 		}
 	}
-	slices.SortFunc(lacks, func(a, b lack) int { return compare(b.Task, a.Task) })
+	slices.SortFunc(shortfalls, func(a, b shortfall) int { return compare(b.Task, a.Task) })
 	byLoad := s.byLoad()
-	for _, l := range lacks {
+	for _, l := range shortfalls {
 		for range l.standbys {
-			if !s.place(byLoad, l.Task) {
-				break // there are fewer processes than copies
+			if !s.placeStandby(byLoad, l.Task) {
+				break // there are fewer processes than replicas
 			}
 		}
 	}
 }
 
-// place gives a standby to the process with the least to do that does not have the task yet.
-func (s *sticky) place(byLoad *queue[*process], t Task) (found bool) {
+// placeStandby assigns a standby to the least loaded process that does not have the task yet.
+func (s *sticky) placeStandby(byLoad *queue[*process], t Task) (found bool) {
 	var seen []*process
 	for !found && byLoad.Len() > 0 {
 		p := heap.Pop(byLoad).(*process)
 		seen = append(seen, p)
 		if found = !p.runs(t); found {
-			s.spread(p, t, Standby)
+			s.assignToProcess(p, t, Standby)
 		}
 	}
 	for _, p := range slices.Backward(seen) {
@@ -280,7 +277,7 @@ func (p *process) runs(t Task) bool {
 	return ok
 }
 
-// byLoad has the process with the least to do first.
+// byLoad returns a priority queue with the least loaded process first.
 func (s *sticky) byLoad() *queue[*process] {
 	q := &queue[*process]{load: (*process).load}
 	for _, p := range s.processes {
@@ -289,33 +286,33 @@ func (s *sticky) byLoad() *queue[*process] {
 	return q
 }
 
-// spread gives a task to the member of a process that has the fewest.
-func (s *sticky) spread(p *process, t Task, role Role) {
-	if len(p.hands) == 1 {
-		s.give(p.hands[0], t, role)
+// assignToProcess assigns a task to the member of a process that has the fewest tasks.
+func (s *sticky) assignToProcess(p *process, t Task, role Role) {
+	if len(p.assignees) == 1 {
+		s.assign(p.assignees[0], t, role)
 		return
 	}
-	idle := p.idle
-	if idle == nil {
-		idle = &queue[*hand]{load: func(h *hand) float64 { return float64(h.tasks) }}
-		for _, h := range p.hands {
-			heap.Push(idle, h)
+	byTaskCount := p.byTaskCount
+	if byTaskCount == nil {
+		byTaskCount = &queue[*assignee]{load: func(h *assignee) float64 { return float64(h.tasks) }}
+		for _, h := range p.assignees {
+			heap.Push(byTaskCount, h)
 		}
 	}
-	h := heap.Pop(idle).(*hand)
-	s.give(h, t, role)
-	heap.Push(idle, h)
-	p.idle = idle
+	h := heap.Pop(byTaskCount).(*assignee)
+	s.assign(h, t, role)
+	heap.Push(byTaskCount, h)
+	p.byTaskCount = byTaskCount
 }
 
-// give gives a task to a member.
-func (s *sticky) give(h *hand, t Task, role Role) {
+// assign assigns a task to a member.
+func (s *sticky) assign(h *assignee, t Task, role Role) {
 	p := h.process
-	p.idle = nil
+	p.byTaskCount = nil
 	p.tasks++
 	p.has[t] = struct{}{}
 	h.tasks++
-	h.gets[role] = append(h.gets[role], t)
+	h.assigned[role] = append(h.assigned[role], t)
 	if role == Active {
 		s.active.reached(h.tasks)
 	}

@@ -9,7 +9,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Rules are the settings of the coordinator for Streams groups.
+// Rules holds the coordinator's configs for streams groups.
 type Rules struct {
 	MaxSize          int   // group.streams.max.size
 	SessionTimeoutMs int32 // group.streams.session.timeout.ms
@@ -22,7 +22,7 @@ type Rules struct {
 	RecoveryLag      int64    // group.streams.acceptable.recovery.lag
 }
 
-// Defaults are Kafka's.
+// Defaults holds Apache Kafka's default values.
 var Defaults = Rules{
 	MaxSize: 1<<31 - 1, SessionTimeoutMs: 45_000, Heartbeat: kind.Paces, AssignmentMs: 1_000, InitialDelayMs: 3_000, TaskOffsetMs: 60_000,
 	RecoveryLag: 10_000,
@@ -30,19 +30,19 @@ var Defaults = Rules{
 
 func rules(t *kind.Turn) *Rules { return t.Rules.(*Rules) }
 
-// assignmentMs is the shortest time between two assignments of the group.
+// assignmentMs returns the minimum interval between two target assignments of the group.
 func assignmentMs(t *kind.Turn) int32 {
 	return t.Int("streams.assignment.interval.ms", rules(t).AssignmentMs)
 }
 
-// The settings that a change of has tasks assigned anew, as they are on record.
+// The configs that trigger a new assignment when they change, under the names used in records.
 const (
 	standbySetting = "num.standby.replicas"
 	tagSetting     = "rack.aware.assignment.tags"
 )
 
-// settingsNow are those of the group by now.
-func (g *Group) settingsNow(t *kind.Turn) []Pair {
+// currentSettings returns the group's current assignment configs.
+func (g *Group) currentSettings(t *kind.Turn) []Pair {
 	settings := []Pair{{standbySetting, strconv.Itoa(int(t.Int("streams."+standbySetting, rules(t).Standbys)))}}
 	if tags := g.tags(t); len(tags) > 0 {
 		settings = append(settings, Pair{tagSetting, strings.Join(tags, ",")})
@@ -50,7 +50,7 @@ func (g *Group) settingsNow(t *kind.Turn) []Pair {
 	return settings
 }
 
-// tags are the keys of the tags that members should have.
+// tags returns the client tag keys that members are required to have.
 func (g *Group) tags(t *kind.Turn) []string {
 	listed, ok := t.Topics.Config(image.Resource{Type: image.ResourceGroup, Name: g.id}, "streams."+tagSetting)
 	if !ok {
@@ -59,8 +59,8 @@ func (g *Group) tags(t *kind.Turn) []string {
 	return strings.FieldsFunc(listed, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// assign makes the target assignment for the group's epoch, unless it is there. It may have to
-// wait: then a later heartbeat does it, or the timer, and why says which setting is the reason.
+// assign computes the target assignment for the group epoch, unless it already exists. If the assignment is delayed, assign returns the name of the
+// delay, and a later heartbeat or timer computes it.
 func (g *Group) assign(t *kind.Turn) (why string) {
 	interval := int64(assignmentMs(t))
 	switch {
@@ -72,7 +72,7 @@ func (g *Group) assign(t *kind.Turn) (why string) {
 		return "assignment interval"
 	}
 	workers := g.workers()
-	assigned := make([]Roles, len(workers)) // nothing, while topics are missing
+	assigned := make([]Roles, len(workers)) // empty while topics are missing
 	if g.layout.Problem == nil {
 		assigned = Sticky(workers, g.layout.work(), g.standbys())
 	}
@@ -88,7 +88,7 @@ func (g *Group) assign(t *kind.Turn) (why string) {
 	return ""
 }
 
-// workers are the members as an assignor sees them.
+// workers returns the members as input for the assignor.
 func (g *Group) workers() []Worker {
 	workers := make([]Worker, 0, g.members.Len())
 	kind.Each(g.members, func(m *Member) {
@@ -101,7 +101,7 @@ func (g *Group) workers() []Worker {
 	return workers
 }
 
-// work is what there is to assign.
+// work returns the tasks to assign.
 func (l *Layout) work() []Work {
 	work := make([]Work, len(l.Parts))
 	for i, p := range l.Parts {
@@ -110,7 +110,7 @@ func (l *Layout) work() []Work {
 	return work
 }
 
-// standbys is how many each task with a state should have.
+// standbys returns the number of standby replicas for each stateful task.
 func (g *Group) standbys() int {
 	i := slices.IndexFunc(g.settings, func(s Pair) bool { return s.Key == standbySetting })
 	if i < 0 {
@@ -118,7 +118,7 @@ func (g *Group) standbys() int {
 	}
 	n, err := strconv.Atoi(g.settings[i].Value)
 	if err != nil {
-		return 0 // no coordinator writes that
+		return 0 // no coordinator writes an invalid number
 	}
 	return n
 }

@@ -8,30 +8,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Task is the work of a subtopology on one partition of each topic that it reads.
+// Task is the processing of one partition of each input topic by a subtopology.
 type Task struct {
 	Subtopology string
 	Partition   int32
-	// Epoch is that of the member when it got an active task that it has: with an older one it
-	// may not commit offsets for it. Elsewhere it is 0.
+	// Epoch is the member epoch at which an owned active task was assigned. The member may not commit offsets for the task with an older epoch. Epoch is
+	// 0 in all other contexts.
 	Epoch int32
 }
 
-// plain is the task without an epoch, as a key.
-func (t Task) plain() Task { return Task{Subtopology: t.Subtopology, Partition: t.Partition} }
+// withoutEpoch returns the task without its epoch, for use as a key.
+func (t Task) withoutEpoch() Task { return Task{Subtopology: t.Subtopology, Partition: t.Partition} }
 
-// Role is what a member does with a task.
+// Role is the role in which a member runs a task.
 type Role int
 
-// The roles of members.
+// The task roles.
 const (
-	Active  Role = iota // it processes records
-	Standby             // it keeps a copy of the state
-	Warmup              // it fetches the state, to be active then
+	Active  Role = iota // processes records
+	Standby             // maintains a copy of the state
+	Warmup              // restores the state before becoming active
 	roles
 )
 
-// Roles are tasks by what a member does with them: each list in order, and each task once in it.
+// Roles holds tasks by role. Each list is sorted and has no duplicates.
 type Roles [roles][]Task
 
 func (r Roles) equal(o Roles) bool {
@@ -43,11 +43,11 @@ func (r Roles) equal(o Roles) bool {
 	return true
 }
 
-// empty reports whether there is no task.
+// empty reports whether r has no tasks.
 func (r Roles) empty() bool { return r.equal(Roles{}) }
 
-// meets reports whether a task has the same role in both.
-func (r Roles) meets(o Roles) bool {
+// intersects reports whether r and o have any task in the same role.
+func (r Roles) intersects(o Roles) bool {
 	for role := range roles {
 		if slices.ContainsFunc(r[role], func(t Task) bool { return has(o[role], t) }) {
 			return true
@@ -56,30 +56,30 @@ func (r Roles) meets(o Roles) bool {
 	return false
 }
 
-// compare orders tasks, whatever their epochs.
+// compare orders tasks by subtopology and partition, ignoring their epochs.
 func compare(a, b Task) int {
 	return cmp.Or(strings.Compare(a.Subtopology, b.Subtopology), cmp.Compare(a.Partition, b.Partition))
 }
 
-// has reports whether a task is in a list in order.
+// has reports whether a sorted list contains a task.
 func has(list []Task, t Task) bool {
 	_, ok := slices.BinarySearchFunc(list, t, compare)
 	return ok
 }
 
-// without is a list but for one task.
+// without returns a copy of list without t.
 func without(list []Task, t Task) []Task {
 	return slices.DeleteFunc(slices.Clone(list), func(o Task) bool { return compare(o, t) == 0 })
 }
 
-// with is a list in order with more tasks, none of which it has.
+// with returns a sorted copy of list with more tasks added. list must not already contain them.
 func with(list []Task, more ...Task) []Task {
 	list = slices.Concat(list, more)
 	slices.SortFunc(list, compare)
 	return list
 }
 
-// taskIDs are tasks as messages have them, by subtopology.
+// taskIDs converts tasks to their wire form, grouped by subtopology.
 func taskIDs(list []Task) []kmsg.TaskIDs {
 	ids := []kmsg.TaskIDs{}
 	for _, t := range list {
@@ -92,7 +92,7 @@ func taskIDs(list []Task) []kmsg.TaskIDs {
 	return ids
 }
 
-// tasksOf are the tasks of a message.
+// tasksOf converts tasks from their wire form.
 func tasksOf(ids []kmsg.TaskIDs) []Task {
 	var list []Task
 	for _, s := range ids {
@@ -104,7 +104,7 @@ func tasksOf(ids []kmsg.TaskIDs) []Task {
 	return slices.Compact(list)
 }
 
-// in reports whether all tasks have the same role in the other, too.
+// in reports whether o has every task of r in the same role.
 func (r Roles) in(o Roles) bool {
 	for role := range roles {
 		if slices.ContainsFunc(r[role], func(t Task) bool { return !has(o[role], t) }) {

@@ -10,19 +10,19 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Topology is what the members say of their application.
+// Topology is the application topology that members send when they join.
 type Topology = kmsg.StreamsGroupHeartbeatRequestTopology
 
 type subtopology = kmsg.StreamsGroupHeartbeatRequestTopologySubtopology
 
-// Topics are all topics that a topology names, each once, in order.
+// Topics returns all topics that a topology refers to, sorted and without duplicates.
 func Topics(t *Topology) []string {
 	return namesOf(t, func(s *subtopology) []string {
 		return slices.Concat(inputs(s), s.RepartitionSinkTopics, names(s.StateChangelogTopics))
 	})
 }
 
-// required are the topics that have to be there before there are tasks.
+// required returns the topics that must exist before tasks can be assigned.
 func required(t *Topology) []string {
 	return namesOf(t, func(s *subtopology) []string { return slices.Concat(inputs(s), names(s.StateChangelogTopics)) })
 }
@@ -36,7 +36,7 @@ func namesOf(t *Topology, of func(*subtopology) []string) []string {
 	return slices.Compact(list)
 }
 
-// inputs are the topics that a subtopology reads: those of others, and repartition topics.
+// inputs returns a subtopology's source topics and repartition source topics.
 func inputs(s *subtopology) []string {
 	return slices.Concat(s.SourceTopics, names(s.RepartitionSourceTopics))
 }
@@ -49,7 +49,7 @@ func names(topics []kmsg.TopicInfo) []string {
 	return list
 }
 
-// byID has the subtopologies in the order of their ids.
+// byID returns the subtopologies sorted by ID.
 func byID(t *Topology) []*subtopology {
 	list := make([]*subtopology, len(t.Subtopologies))
 	for i := range list {
@@ -59,14 +59,14 @@ func byID(t *Topology) []*subtopology {
 	return list
 }
 
-// same reports whether both are the same topology. The order of its parts does not matter.
+// same reports whether two topologies are equal, ignoring the order of their subtopologies.
 func same(a, b *Topology) bool {
 	return a.Epoch == b.Epoch && slices.EqualFunc(byID(a), byID(b), func(x, y *subtopology) bool {
 		return bytes.Equal(appendSubtopology(nil, x), appendSubtopology(nil, y))
 	})
 }
 
-// checkTopology refuses what cannot be a topology, whatever topics there are.
+// checkTopology rejects a topology that is invalid regardless of which topics exist.
 func checkTopology(t *Topology) error {
 	if t.Epoch < 0 {
 		return errors.New(errors.StreamsInvalidTopologyEpoch, "The topology epoch is %d, but must not be negative.", t.Epoch)
@@ -99,7 +99,7 @@ func invalid(format string, args ...any) error {
 	return errors.New(errors.StreamsInvalidTopology, format, args...)
 }
 
-// within reports whether all are indexes of a list of so many.
+// within reports whether all indexes are valid for a list of length n.
 func within(indexes []int16, n int) bool {
 	return !slices.ContainsFunc(indexes, func(i int16) bool { return i < 0 || int(i) >= n })
 }

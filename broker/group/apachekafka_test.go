@@ -12,68 +12,68 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Rules of Apache Kafka 4.4 that a client or a tool can notice, by where they are in its source.
-func TestRulesOfApache(t *testing.T) {
+// These are behaviors of Apache Kafka 4.4 that clients and tools can observe. Each case is named after the method that implements it there.
+func TestApacheKafkaBehaviors(t *testing.T) {
 	for _, c := range []struct {
 		rule, want string
-		play       func(w *world) string
+		play       func(w *harness) string
 	}{
-		{"GroupCoordinatorService.describeGroups: a group may have an empty name", "Dead GROUP_ID_NOT_FOUND, then Empty NONE", func(w *world) string {
+		{"GroupCoordinatorService.describeGroups: a group may have an empty name", "Dead GROUP_ID_NOT_FOUND, then Empty NONE", func(w *harness) string {
 			before := w.described("")
-			w.commitOutside("", 7)
+			w.commitStandalone("", 7)
 			return before + ", then " + w.described("")
 		}},
 		{
-			"ClassicGroupMember.describeNoMetadata: what members have is shown while the group rebalances",
+			"ClassicGroupMember.describeNoMetadata: assignments are described during a rebalance",
 			`PreparingRebalance NONE "all"`,
-			func(w *world) string {
+			func(w *harness) string {
 				first := w.classic("a", subscription("t"))
 				w.advance(3000)
 				q := kmsg.NewPtrSyncGroupRequest()
 				q.Group, q.MemberID, q.Generation = "g", first, 1
 				q.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: first, MemberAssignment: []byte("all")}}
-				w.ask(q)
+				w.roundTrip(q)
 				w.classic("b", subscription("t"))
 				return strings.TrimSuffix(w.described("g"), ` ""`)
 			},
 		},
-		{"GroupMetadataManager.throwIfConsumerGroupIsFull: before anything is said of an instance", "GROUP_MAX_SIZE_REACHED", func(w *world) string {
+		{"GroupMetadataManager.throwIfConsumerGroupIsFull: the size is checked before the instance ID", "GROUP_MAX_SIZE_REACHED", func(w *harness) string {
 			w.config.Consumer.MaxSize = 1
 			w.heartbeat(consumerHeartbeat("m", 0))
 			q, instance := consumerHeartbeat("other", 5), "i"
 			q.InstanceID = &instance
-			return errors.Code(w.ask(q).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode).String()
+			return errors.Code(w.roundTrip(q).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode).String()
 		}},
 		{
-			"GroupMetadataManager.classicGroupJoinToConsumerGroup: a member gets its id before its subscription is read",
+			"GroupMetadataManager.classicGroupJoinToConsumerGroup: a member gets its ID before its subscription is parsed",
 			"MEMBER_ID_REQUIRED, then INCONSISTENT_GROUP_PROTOCOL",
-			func(w *world) string {
+			func(w *harness) string {
 				w.heartbeat(consumerHeartbeat("m", 0))
 				q := classicJoin([]byte{0})
-				first := w.ask(q).(*kmsg.JoinGroupResponse)
+				first := w.roundTrip(q).(*kmsg.JoinGroupResponse)
 				q.MemberID = first.MemberID
-				return fmt.Sprint(errors.Code(first.ErrorCode), ", then ", errors.Code(w.ask(q).(*kmsg.JoinGroupResponse).ErrorCode))
+				return fmt.Sprint(errors.Code(first.ErrorCode), ", then ", errors.Code(w.roundTrip(q).(*kmsg.JoinGroupResponse).ErrorCode))
 			},
 		},
 		{
-			"OffsetMetadataManager.commitOffset: metadata that is too long is refused for that, whatever the member's epoch",
+			"OffsetMetadataManager.commitOffset: oversized metadata is rejected before the member epoch is checked",
 			"OFFSET_METADATA_TOO_LARGE, then STALE_MEMBER_EPOCH",
-			func(w *world) string {
+			func(w *harness) string {
 				a, _ := w.heartbeat(consumerHeartbeat("m", 0))
 				long, short := strings.Repeat("m", w.config.OffsetMetadataMax+1), ""
 				commit := func(metadata *string) errors.Code {
 					q := kmsg.NewPtrOffsetCommitRequest()
 					q.Version, q.Group, q.MemberID, q.Generation = 10, "g", "m", a.MemberEpoch-1
 					q.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Metadata: metadata}}}}
-					return errors.Code(w.ask(q).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
+					return errors.Code(w.roundTrip(q).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 				}
 				return fmt.Sprint(commit(&long), ", then ", commit(&short))
 			},
 		},
 		{
-			"GroupConfig.evaluateValues: what a group has of its own counts within the bounds of the broker",
+			"GroupConfig.evaluateValues: group configs are clamped to the broker's bounds",
 			"5000, then 7000",
-			func(w *world) string {
+			func(w *harness) string {
 				w.config.Ranges = map[string][2]int64{"consumer.heartbeat.interval.ms": {5000, 7000}}
 				text := ""
 				for _, value := range []string{"1", " 7001 "} {
@@ -86,17 +86,17 @@ func TestRulesOfApache(t *testing.T) {
 		},
 	} {
 		t.Run(c.rule, func(t *testing.T) {
-			w := newCrowd(t, nil).world
+			w := newMixedGroup(t, nil).harness
 			if got := c.play(w); got != c.want {
-				t.Errorf("%s, not %s", got, c.want)
+				t.Errorf("got %s, want %s", got, c.want)
 			}
 			w.check()
 		})
 	}
 }
 
-// configure gives the group g a config of its own.
-func (w *world) configure(key, value string) {
+// configure sets a group-level config for group g.
+func (w *harness) configure(key, value string) {
 	w.t.Helper()
 	im := image.Empty()
 	d := image.NewDelta(im)
@@ -106,8 +106,8 @@ func (w *world) configure(key, value string) {
 	w.config.Topics = w.config.Topics.Next(d.Changes(d.Apply(image.Position{Offset: 1})))
 }
 
-// described is what DescribeGroups says of a group and its members.
-func (w *world) described(id string) string {
+// described formats the DescribeGroups response for a group and its members.
+func (w *harness) described(id string) string {
 	d := w.state.Describe(6, id)
 	text := fmt.Sprint(d.State, " ", errors.Code(d.ErrorCode))
 	for _, m := range d.Members {
@@ -123,13 +123,13 @@ func classicJoin(metadata []byte) *kmsg.JoinGroupRequest {
 	return q
 }
 
-// classic has a member join a classic group, and returns its id; the answer comes later.
-func (w *world) classic(client string, metadata []byte) string {
+// classic starts a join to a classic group and returns the member ID. The JoinGroup response arrives later.
+func (w *harness) classic(client string, metadata []byte) string {
 	w.t.Helper()
 	q := classicJoin(metadata)
 	w.request(client, q)
 	q = classicJoin(metadata)
-	q.MemberID = w.answered[0].Response.(*kmsg.JoinGroupResponse).MemberID
+	q.MemberID = w.responses[0].Response.(*kmsg.JoinGroupResponse).MemberID
 	w.request(client, q)
 	return q.MemberID
 }

@@ -15,8 +15,8 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// world is a group with its log, its timers and the topics of a cluster.
-type world struct {
+// harness holds a group with its log, its timers and the cluster's topics.
+type harness struct {
 	t      testing.TB
 	g      *Group
 	log    []entry
@@ -32,14 +32,14 @@ type entry struct {
 	value []byte
 }
 
-func newWorld(t testing.TB) *world {
-	w := &world{t: t, g: newGroup("app"), rules: Defaults, nowMs: 1_000_000, timers: map[core.Timer]int64{}, image: image.Empty()}
+func newHarness(t testing.TB) *harness {
+	w := &harness{t: t, g: newGroup("app"), rules: Defaults, nowMs: 1_000_000, timers: map[core.Timer]int64{}, image: image.Empty()}
 	w.rules.InitialDelayMs, w.rules.AssignmentMs = 0, 0
 	return w
 }
 
-// topic makes a topic, or gives it more partitions.
-func (w *world) topic(name string, partitions int32) {
+// topic creates a topic or adds partitions to it.
+func (w *harness) topic(name string, partitions int32) {
 	w.t.Helper()
 	d, at := image.NewDelta(w.image), w.image.At().Offset+1
 	var id kafka.TopicID
@@ -63,8 +63,8 @@ func (w *world) topic(name string, partitions int32) {
 	w.topics = w.topics.Next(d.Changes(w.image))
 }
 
-// turn gives the group a turn and returns what it has answered.
-func (w *world) turn(do func(*kind.Turn)) *Answer {
+// turn runs one turn of the group and returns its response.
+func (w *harness) turn(do func(*kind.Turn)) *Answer {
 	w.t.Helper()
 	effects := core.Effects{}
 	before := w.g.Copy()
@@ -90,13 +90,13 @@ func (w *world) turn(do func(*kind.Turn)) *Answer {
 		return nil
 	}
 	a := effects.Answers[0].Response.(*Answer)
-	if a.ErrorCode != 0 && (len(w.log) != written || !alike(before.(*Group), w.g)) {
-		w.t.Fatalf("a heartbeat that is refused has changed the group: %v", kind.Text(a.ErrorMessage))
+	if a.ErrorCode != 0 && (len(w.log) != written || !sameState(before.(*Group), w.g)) {
+		w.t.Fatalf("rejected heartbeat changed the group: %v", kind.Text(a.ErrorMessage))
 	}
 	return a
 }
 
-func (w *world) ask(q *kmsg.StreamsGroupHeartbeatRequest) *Answer {
+func (w *harness) send(q *kmsg.StreamsGroupHeartbeatRequest) *Answer {
 	w.t.Helper()
 	if err := Check(q); err != nil {
 		return Refused(err)
@@ -104,8 +104,8 @@ func (w *world) ask(q *kmsg.StreamsGroupHeartbeatRequest) *Answer {
 	return w.turn(func(t *kind.Turn) { w.g.Ask(t, q) })
 }
 
-// fire has the time come of a timer that is set.
-func (w *world) fire(timer core.Timer) bool {
+// fire advances the clock to a timer's deadline and fires it. It returns false if the timer is not set.
+func (w *harness) fire(timer core.Timer) bool {
 	at, set := w.timers[timer]
 	if !set {
 		return false
@@ -116,8 +116,8 @@ func (w *world) fire(timer core.Timer) bool {
 	return true
 }
 
-// move has another coordinator take the group over, from a log that is compacted or not.
-func (w *world) move(compacted bool) {
+// failover fails over to a new coordinator, which loads the log with or without compaction.
+func (w *harness) failover(compacted bool) {
 	w.t.Helper()
 	next := newGroup("app")
 	for i, e := range w.log {
@@ -128,18 +128,18 @@ func (w *world) move(compacted bool) {
 			w.t.Fatalf("%+v: %v", e.Key, err)
 		}
 	}
-	if !alike(w.g, next) {
-		w.t.Fatalf("the log says something else than the group:\n%s\n%s", sketch(w.g), sketch(next))
+	if !sameState(w.g, next) {
+		w.t.Fatalf("live group differs from the replayed log:\n%s\n%s", dumpState(w.g), dumpState(next))
 	}
 	w.g, w.timers = next, map[core.Timer]int64{}
 	w.turn(w.g.Begin)
 }
 
-// alike reports whether the log says the same of both.
-func alike(a, b *Group) bool { return sketch(a) == sketch(b) }
+// sameState reports whether two groups have the same persistent state.
+func sameState(a, b *Group) bool { return dumpState(a) == dumpState(b) }
 
-// sketch is all that is on record of a group.
-func sketch(g *Group) string {
+// dumpState formats all of a group's persistent state.
+func dumpState(g *Group) string {
 	var b bytes.Buffer
 	fmt.Fprintln(&b, g.summary, g.target.Epoch, g.target.MadeMs, g.hasSummary, g.target.Recorded, g.holders.Keys(), g.static.Keys())
 	if g.topology != nil {
@@ -152,22 +152,21 @@ func sketch(g *Group) string {
 	return b.String()
 }
 
-// application is the topology of the tests: a part that spreads records anew, and one that
-// counts them.
+// application returns the test topology, in which one subtopology repartitions records and another counts them.
 func application() *Topology {
 	return &Topology{Epoch: 1, Subtopologies: []subtopology{part("0", "in", "", "r", ""), part("1", "", "r", "", "log")}}
 }
 
-// joins is the first heartbeat of a member.
-func joins(id, process string) *kmsg.StreamsGroupHeartbeatRequest {
+// joinRequest returns a member's first heartbeat.
+func joinRequest(id, process string) *kmsg.StreamsGroupHeartbeatRequest {
 	q := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	q.Version, q.Group, q.MemberID, q.ProcessID, q.Topology, q.RebalanceTimeoutMillis = 1, "app", id, &process, application(), 60_000
 	q.ActiveTasks, q.StandbyTasks, q.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
 	return q
 }
 
-// beats is one of the others, of a member that has these tasks.
-func beats(id string, epoch int32, has Roles) *kmsg.StreamsGroupHeartbeatRequest {
+// heartbeatRequest returns a subsequent heartbeat of a member that owns the given tasks.
+func heartbeatRequest(id string, epoch int32, has Roles) *kmsg.StreamsGroupHeartbeatRequest {
 	q := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	q.Version, q.Group, q.MemberID, q.MemberEpoch = 1, "app", id, epoch
 	q.ActiveTasks, q.StandbyTasks, q.WarmupTasks = taskIDs(has[Active]), taskIDs(has[Standby]), taskIDs(has[Warmup])

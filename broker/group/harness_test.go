@@ -17,47 +17,46 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// world is a shell without a log: what is appended is committed at once. It
-// keeps every record, so that the State can be folded again from them.
-type world struct {
+// harness is a test shell in which every append commits immediately. It keeps all records, so that the State can be replayed from them.
+type harness struct {
 	t       testing.TB
 	state   *State
 	config  Config
 	nowMs   int64
-	aheadMs int64 // of the wall clock
+	aheadMs int64 // offset of the wall clock from nowMs
 	ids     uint64
 	tokens  core.Token
 	log     []logged
 	timers  map[core.Timer]int64
-	// parked holds the requests that are not answered.
+	// parked holds the requests that have no response yet.
 	parked map[core.Token]kmsg.Request
-	// answered collects the answers of the last event; heard gets each, unless it is nil.
-	answered []core.Answer
-	heard    func(core.Answer)
+	// responses holds the responses to the last event. onResponse, if not nil, is called for each response.
+	responses  []core.Answer
+	onResponse func(core.Answer)
 }
 
 type logged struct {
 	at       kafka.Offset
 	producer kafka.ProducerID
 	record   core.Record
-	end      bool // the end of a transaction
+	end      bool // transaction marker
 	commit   bool
 }
 
-func newWorld(t testing.TB) *world {
+func newHarness(t testing.TB) *harness {
 	c := Defaults
-	return &world{t: t, state: NewState(), config: c, nowMs: 1000, timers: map[core.Timer]int64{}, parked: map[core.Token]kmsg.Request{}}
+	return &harness{t: t, state: NewState(), config: c, nowMs: 1000, timers: map[core.Timer]int64{}, parked: map[core.Token]kmsg.Request{}}
 }
 
-func (w *world) env() Env {
+func (w *harness) env() Env {
 	w.ids++
 	e := Env{NowMs: w.nowMs, WallMs: w.nowMs + w.aheadMs, Config: &w.config}
 	binary.BigEndian.PutUint64(e.Random[8:], w.ids)
 	return e
 }
 
-// step takes an event and carries its effects out.
-func (w *world) step(e core.Event) Effects {
+// step processes an event and applies its effects.
+func (w *harness) step(e core.Event) Effects {
 	w.t.Helper()
 	at := w.state.End()
 	if r, ok := e.(Request); ok {
@@ -73,7 +72,7 @@ func (w *world) step(e core.Event) Effects {
 		at++
 	}
 	if at != w.state.End() {
-		w.t.Fatalf("the state ends at %d, the log at %d", w.state.End(), at)
+		w.t.Fatalf("state ends at offset %d, but the log ends at %d", w.state.End(), at)
 	}
 	for _, c := range out.Timers {
 		if c.AtMs == 0 {
@@ -82,35 +81,35 @@ func (w *world) step(e core.Event) Effects {
 			w.timers[c.Timer] = c.AtMs
 		}
 	}
-	w.answered = out.Answers
+	w.responses = out.Answers
 	for _, a := range out.Answers {
 		if _, ok := w.parked[a.Token]; !ok {
-			w.t.Fatalf("token %d is answered and does not wait: %+v", a.Token, a.Response)
+			w.t.Fatalf("response for token %d, which is not pending: %+v", a.Token, a.Response)
 		}
 		delete(w.parked, a.Token)
-		if w.heard != nil {
-			w.heard(a)
+		if w.onResponse != nil {
+			w.onResponse(a)
 		}
 	}
 	return out
 }
 
 // endTransaction ends a producer's transaction.
-func (w *world) endTransaction(producer kafka.ProducerID, commit bool) {
+func (w *harness) endTransaction(producer kafka.ProducerID, commit bool) {
 	w.log = append(w.log, logged{at: w.state.End(), producer: producer, end: true, commit: commit})
 	w.state.LoadEnd(w.state.End(), producer, commit)
-	w.answered = nil
+	w.responses = nil
 }
 
-// request sends a request; its answer, where there is one yet, is in answered.
-func (w *world) request(client string, body kmsg.Request) (core.Token, Effects) {
+// request sends a request. If the response is immediate, it is stored in w.responses.
+func (w *harness) request(client string, body kmsg.Request) (core.Token, Effects) {
 	w.t.Helper()
 	w.tokens++
 	return w.tokens, w.step(Request{Token: w.tokens, Client: Client{ID: client, Host: "/127.0.0.1"}, Body: body})
 }
 
-// advance lets time pass, timer by timer. It returns what they did.
-func (w *world) advance(ms int64) []Effects {
+// advance advances the clock and fires the due timers in order. It returns their effects.
+func (w *harness) advance(ms int64) []Effects {
 	w.t.Helper()
 	var all []Effects
 	until := w.nowMs + ms
@@ -132,8 +131,8 @@ func (w *world) advance(ms int64) []Effects {
 	return all
 }
 
-// replayed folds the whole log again.
-func (w *world) replayed() *State { return fold(w.t, w.log) }
+// replayed returns the State folded from the whole log.
+func (w *harness) replayed() *State { return fold(w.t, w.log) }
 
 func fold(t testing.TB, log []logged) *State {
 	s := NewState()
@@ -149,17 +148,16 @@ func fold(t testing.TB, log []logged) *State {
 	return s
 }
 
-// describe shows everything of a State that a failover must not change: groups
-// at rest as they are, groups that rebalance by name.
-func (s *State) describe(resting map[string]bool) string {
+// describe formats everything in a State that a failover must preserve. Settled groups are shown in full, and rebalancing groups only by ID.
+func (s *State) describe(settled map[string]bool) string {
 	var b strings.Builder
 	for _, g := range s.groups.Values() {
-		if resting != nil && !resting[g.id] {
+		if settled != nil && !settled[g.id] {
 			fmt.Fprintf(&b, "group %s\n", g.id)
 			continue
 		}
 		fmt.Fprintf(&b, "group %s %v since %d type %q protocol %v generation %d leader %q topics %v %v\n",
-			g.id, g.phase, g.sinceMs, g.protocolType, kind.Text(g.protocol), g.generation, g.leader, g.reads, g.topics.Keys())
+			g.id, g.phase, g.sinceMs, g.protocolType, kind.Text(g.protocol), g.generation, g.leader, g.topicsKnown, g.topics.Keys())
 		for _, m := range g.all() {
 			fmt.Fprintf(&b, "  %s %q %s %s %d %d %q %q\n", m.id, kind.Text(m.instance), m.clientID, m.clientHost,
 				m.rebalanceTimeoutMs, m.sessionTimeoutMs, m.metadata(g.protocol), m.assignment)
@@ -168,19 +166,19 @@ func (s *State) describe(resting map[string]bool) string {
 		g.static.Scan(func(i, id string) bool { static = append(static, i+"="+id); return true })
 		fmt.Fprintf(&b, "  static %v\n", static)
 	}
-	s.others.Scan(func(id string, o *other) bool {
+	s.modernGroups.Scan(func(id string, o *modernGroup) bool {
 		a := kmsg.ConsumerGroupDescribeResponse{Version: 1}
 		if g, ok := o.Group.(*consumer.Group); ok {
 			a.Groups = append(a.Groups, g.Describe(nil, consumer.Defaults.Assignors))
 		}
-		fmt.Fprintf(&b, "other %s %s %s %v %q\n", id, o.served.name, o.Phase(), o.Keys(), a.AppendTo(nil))
+		fmt.Fprintf(&b, "other %s %s %s %v %q\n", id, o.groupType.name, o.Phase(), o.Keys(), a.AppendTo(nil))
 		return true
 	})
 	s.offsets.Scan(func(k string, c *Committed) bool {
 		fmt.Fprintf(&b, "offset %v %+v\n", parseOffsetKey(k), *c)
 		return true
 	})
-	s.kept.Scan(func(k string, c *keptOffset) bool { fmt.Fprintf(&b, "kept %q %+v\n", k, *c); return true })
+	s.retained.Scan(func(k string, c *retainedOffset) bool { fmt.Fprintf(&b, "kept %q %+v\n", k, *c); return true })
 	s.pending.Scan(func(k string, c *Committed) bool { fmt.Fprintf(&b, "pending %q %+v\n", k, *c); return true })
 	open := s.open.Keys()
 	sort.Strings(open)
@@ -188,17 +186,17 @@ func (s *State) describe(resting map[string]bool) string {
 	return b.String()
 }
 
-// atRest are the groups that are Empty or Stable.
-func (s *State) atRest() map[string]bool {
+// settledGroups returns the set of groups that are Empty or Stable.
+func (s *State) settledGroups() map[string]bool {
 	rest := map[string]bool{}
 	s.groups.Scan(func(id string, g *group) bool { rest[id] = g.phase == Empty || g.phase == Stable; return true })
 	return rest
 }
 
-// check compares the live State with the one that its log makes.
-func (w *world) check() {
+// check compares the live State with the State replayed from the log.
+func (w *harness) check() {
 	w.t.Helper()
-	rest := w.state.atRest()
+	rest := w.state.settledGroups()
 	if live, again := w.state.describe(rest), w.replayed().describe(rest); live != again {
 		w.t.Fatalf("live:\n%s\nreplayed:\n%s", live, again)
 	}

@@ -10,9 +10,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// streamsGroup loads what Apache's coordinator has on record of a Streams group, with
-// members or without, and an offset of it.
-func (w *world) streamsGroup(id string, members ...string) {
+// streamsGroup loads the records that Apache Kafka writes for a streams group with the given members, and one committed offset.
+func (w *harness) streamsGroup(id string, members ...string) {
 	w.t.Helper()
 	load := func(r core.Record) {
 		at := w.state.End()
@@ -28,7 +27,7 @@ func (w *world) streamsGroup(id string, members ...string) {
 		}
 		return k
 	}
-	// Version 0, epoch 1, and then nothing: no text, no list, no endpoint (-1), no tags.
+	// Version 0 and epoch 1, followed by empty strings and lists, no endpoint (-1) and no tagged fields.
 	begin := []byte{0, 0, 0, 0, 0, 1}
 	value := func(rest ...byte) []byte { return append(bytes.Clone(begin), rest...) }
 	for _, m := range members {
@@ -45,32 +44,32 @@ func (w *world) streamsGroup(id string, members ...string) {
 	load(core.Record{Key: offsetRef{id, "orders", 0}.key(), Value: c.value()})
 }
 
-func (w *world) ask(body kmsg.Request) kmsg.Response {
+func (w *harness) roundTrip(body kmsg.Request) kmsg.Response {
 	w.t.Helper()
-	if w.request("client", body); len(w.answered) != 1 {
-		w.t.Fatalf("%d answers", len(w.answered))
+	if w.request("client", body); len(w.responses) != 1 {
+		w.t.Fatalf("got %d responses, want 1", len(w.responses))
 	}
-	return w.answered[0].Response.(kmsg.Response)
+	return w.responses[0].Response.(kmsg.Response)
 }
 
-func (w *world) commitOutside(id string, offset int64) errors.Code {
+func (w *harness) commitStandalone(id string, offset int64) errors.Code {
 	w.t.Helper()
 	q := kmsg.NewPtrOffsetCommitRequest()
 	q.Version, q.Group, q.Generation = 9, id, -1
 	q.Topics = []kmsg.OffsetCommitRequestTopic{{
 		Topic: "orders", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}},
 	}}
-	return errors.Code(w.ask(q).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
+	return errors.Code(w.roundTrip(q).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 }
 
-func (w *world) delete(id string) errors.Code {
+func (w *harness) delete(id string) errors.Code {
 	w.t.Helper()
 	q := kmsg.NewPtrDeleteGroupsRequest()
 	q.Groups = []string{id}
-	return errors.Code(w.ask(q).(*kmsg.DeleteGroupsResponse).Groups[0].ErrorCode)
+	return errors.Code(w.roundTrip(q).(*kmsg.DeleteGroupsResponse).Groups[0].ErrorCode)
 }
 
-func (w *world) offsetOf(id string) int64 {
+func (w *harness) offsetOf(id string) int64 {
 	f := w.state.FetchOffsets(&kmsg.OffsetFetchRequestGroup{Group: id}, true)
 	if len(f.Topics) == 0 {
 		return -1
@@ -86,84 +85,84 @@ func joinRequest(id, member string) *kmsg.JoinGroupRequest {
 	return q
 }
 
-// An empty Streams group is as good as a classic one.
+// An empty streams group can be used like a classic group.
 func TestAnEmptyStreamsGroupCanBeUsed(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	w.streamsGroup("billing")
-	if got := w.commitOutside("billing", 9); got != errors.None || w.offsetOf("billing") != 9 {
-		t.Fatalf("set its offset: %s, %d", got, w.offsetOf("billing"))
+	if got := w.commitStandalone("billing", 9); got != errors.None || w.offsetOf("billing") != 9 {
+		t.Fatalf("commit: got %s and offset %d, want no error and 9", got, w.offsetOf("billing"))
 	}
-	if a := w.ask(joinRequest("billing", "gone")).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.UnknownMemberID ||
-		!w.state.isForeign("billing") {
-		t.Fatalf("a member that it never had: %+v", a)
+	if a := w.roundTrip(joinRequest("billing", "gone")).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.UnknownMemberID ||
+		!w.state.isModern("billing") {
+		t.Fatalf("join with an unknown member ID: %+v", a)
 	}
-	a := w.ask(joinRequest("billing", "")).(*kmsg.JoinGroupResponse)
+	a := w.roundTrip(joinRequest("billing", "")).(*kmsg.JoinGroupResponse)
 	if errors.Code(a.ErrorCode) != errors.MemberIDRequired {
 		t.Fatalf("join: %+v", a)
 	}
 	w.request("client", joinRequest("billing", a.MemberID))
 	w.advance(3000)
-	if len(w.answered) != 1 || w.answered[0].Response.(*kmsg.JoinGroupResponse).Generation != 1 {
-		t.Fatalf("joined: %+v", w.answered)
+	if len(w.responses) != 1 || w.responses[0].Response.(*kmsg.JoinGroupResponse).Generation != 1 {
+		t.Fatalf("unexpected JoinGroup responses: %+v", w.responses)
 	}
 	if l := w.state.List(nil, nil); len(l) != 1 || l[0].GroupType != "Classic" || w.offsetOf("billing") != 9 {
-		t.Errorf("converted: %+v, offset %d", l, w.offsetOf("billing"))
+		t.Errorf("after conversion: got groups %+v and offset %d, want one classic group and 9", l, w.offsetOf("billing"))
 	}
 	w.check()
 }
 
 func TestAnEmptyStreamsGroupCanBeDeleted(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	w.streamsGroup("billing")
 	if got := w.delete("billing"); got != errors.None || len(w.state.List(nil, nil)) != 0 || w.offsetOf("billing") != -1 {
-		t.Errorf("%s, left %+v", got, w.state.List(nil, nil))
+		t.Errorf("delete returned %s, remaining groups: %+v", got, w.state.List(nil, nil))
 	}
 	if got := w.delete("billing"); got != errors.GroupIDNotFound {
-		t.Errorf("again: %s", got)
+		t.Errorf("second delete: got %s, want GROUP_ID_NOT_FOUND", got)
 	}
 	w.check()
 }
 
 func TestAnEmptyStreamsGroupExpires(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	w.streamsGroup("billing")
 	w.nowMs += w.config.OffsetsRetentionMs - 1
 	if out := w.step(Expire{Limit: 100}); len(out.Records) != 0 {
-		t.Errorf("too early: %q", out.Records)
+		t.Errorf("expired too early: %q", out.Records)
 	}
 	w.nowMs++
 	for next, n := "", 0; n == 0 || next != ""; n++ { // in small steps
 		next = w.step(Expire{From: next, Limit: 2}).Next
 	}
 	if l := w.state.List(nil, nil); len(l) != 0 || w.state.groups.Len() != 0 {
-		t.Errorf("left: %+v", l)
+		t.Errorf("groups left after expiration: %+v", l)
 	}
 	w.check()
 }
 
-// Members that are not heard of go when their sessions end.
-func TestMembersOfOtherProtocolsGoWithTheirSessions(t *testing.T) {
-	w := newWorld(t)
+// Members that send no heartbeats are removed when their sessions expire.
+func TestLoadedStreamsMembersExpire(t *testing.T) {
+	w := newHarness(t)
 	w.streamsGroup("billing", "one", "two")
 	w.step(core.Loaded{})
-	refused := func(when string) {
+	rejected := func(when string) {
 		t.Helper()
 		if got := w.delete("billing"); got != errors.NonEmptyGroup {
 			t.Errorf("%s: delete: %s", when, got)
 		}
-		if got := w.commitOutside("billing", 9); got != errors.UnknownMemberID {
+		if got := w.commitStandalone("billing", 9); got != errors.UnknownMemberID {
 			t.Errorf("%s: commit: %s", when, got)
 		}
-		if a := w.ask(joinRequest("billing", "")).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.InconsistentGroupProtocol {
+		if a := w.roundTrip(joinRequest("billing", "")).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.InconsistentGroupProtocol {
 			t.Errorf("%s: join: %+v", when, a)
 		}
 	}
-	refused("after the load")
+	rejected("after the load")
 	w.advance(int64(w.config.Streams.SessionTimeoutMs) - 1)
-	refused("at the end of the session")
+	rejected("just before the session timeout")
 	w.advance(1)
 	if l := w.state.List(nil, nil); len(l) != 1 || l[0].GroupState != "Empty" || l[0].GroupType != "Streams" {
-		t.Errorf("after the session: %+v", l)
+		t.Errorf("after the session timeout: %+v", l)
 	}
 	w.check()
 	if got := w.delete("billing"); got != errors.None {
@@ -172,20 +171,20 @@ func TestMembersOfOtherProtocolsGoWithTheirSessions(t *testing.T) {
 	w.check()
 }
 
-// TestJoinWithLargeProtocols: each protocol of a member may be as large as a record of
-// its group; the group has one of them.
+// TestJoinWithLargeProtocols checks that each of a member's protocols may be as large as the group's record, because the record contains only one of
+// them.
 func TestJoinWithLargeProtocols(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	q := joinRequest("billing", "")
 	q.Protocols = nil
 	for _, name := range []string{"range", "sticky"} {
 		q.Protocols = append(q.Protocols, kmsg.JoinGroupRequestProtocol{Name: name, Metadata: make([]byte, 900<<10)})
 	}
-	if a := w.ask(q).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.MemberIDRequired {
+	if a := w.roundTrip(q).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.MemberIDRequired {
 		t.Errorf("two protocols of 900 KiB: %v", errors.Code(a.ErrorCode))
 	}
 	q.Protocols[1].Metadata = make([]byte, maxProtocolBytes+1)
-	if a := w.ask(q).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.InvalidRequest {
-		t.Errorf("a protocol that no record can hold: %v", errors.Code(a.ErrorCode))
+	if a := w.roundTrip(q).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.InvalidRequest {
+		t.Errorf("protocol that exceeds the record size limit: %v", errors.Code(a.ErrorCode))
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// reasons are the rebalances of a group as people see them.
-func (w *world) reasons(id string) string {
+// reasons formats a group's rebalance history as users see it.
+func (w *harness) reasons(id string) string {
 	var b strings.Builder
 	for _, r := range w.state.Rebalances(id) {
 		fmt.Fprintf(&b, "at %d: epoch %d, members %d: %s\n", r.AtMs, r.Epoch, r.Members, r.Reason())
@@ -23,19 +23,19 @@ func (w *world) reasons(id string) string {
 	return b.String()
 }
 
-// newest is the reason of the last rebalance. It was told to the shell once.
-func newest(t *testing.T, s *State, id string, all ...Effects) string {
+// lastReason returns the reason for the latest rebalance, and checks that the shell was notified exactly once.
+func lastReason(t *testing.T, s *State, id string, all ...Effects) string {
 	t.Helper()
-	told := 0
+	notified := 0
 	for _, out := range all {
 		for _, task := range out.Tasks {
 			if r, ok := task.(Rebalanced); ok && r.Group == id {
-				told++
+				notified++
 			}
 		}
 	}
-	if told != 1 {
-		t.Errorf("the shell was told of %d rebalances", told)
+	if notified != 1 {
+		t.Errorf("shell was notified of %d rebalances, want 1", notified)
 	}
 	list := s.Rebalances(id)
 	if len(list) == 0 {
@@ -45,8 +45,8 @@ func newest(t *testing.T, s *State, id string, all ...Effects) string {
 }
 
 func TestReasonsOfConsumerGroups(t *testing.T) {
-	c := newCrowd(t, nil)
-	w := c.world
+	c := newMixedGroup(t, nil)
+	w := c.harness
 	w.config.Consumer.AssignmentMs = 0
 	beat := func(member string, epoch int32, change func(*kmsg.ConsumerGroupHeartbeatRequest)) Effects {
 		t.Helper()
@@ -74,21 +74,21 @@ func TestReasonsOfConsumerGroups(t *testing.T) {
 		do   func() []Effects
 		want string
 	}{
-		{"the first one comes", func() []Effects { return []Effects{beat("m1", 0, nil)} }, "billing at 127.0.0.1 joined"},
-		{"a topic grows", func() []Effects {
+		{"first member joins", func() []Effects { return []Effects{beat("m1", 0, nil)} }, "billing at 127.0.0.1 joined"},
+		{"topic gains partitions", func() []Effects {
 			c.grow("t", 2)
 			return []Effects{beat("m1", epochOf("m1"), nil)}
 		}, "topics have changed: t has 6 partitions now"},
-		{"it reads another topic", func() []Effects {
+		{"member changes its subscription", func() []Effects {
 			return []Effects{beat("m1", epochOf("m1"), func(q *kmsg.ConsumerGroupHeartbeatRequest) { q.SubscribedTopicNames = []string{"t", "u"} })}
 		}, "billing at 127.0.0.1 has changed what it reads"},
-		{"it wants another assignor", func() []Effects {
+		{"member requests another assignor", func() []Effects {
 			return []Effects{beat("m1", epochOf("m1"), func(q *kmsg.ConsumerGroupHeartbeatRequest) { q.ServerAssignor = &byRange })}
 		}, "the assignor has changed: most members ask for range"},
-		{"a second one comes", func() []Effects { return []Effects{beat("m2", 0, nil)} }, "billing at 127.0.0.1 joined"},
-		{"it does not give up its partitions", func() []Effects {
+		{"second member joins", func() []Effects { return []Effects{beat("m2", 0, nil)} }, "billing at 127.0.0.1 joined"},
+		{"member does not revoke its partitions", func() []Effects {
 			var all []Effects
-			for range 8 { // it lives, and says nothing of what it has
+			for range 8 { // m1 sends heartbeats but never reports its owned partitions
 				all = append(append(all, w.advance(9_999)...), beat("m2", epochOf("m2"), nil))
 				if epochOf("m1") >= 0 {
 					all = append(all, beat("m1", epochOf("m1"), nil))
@@ -96,36 +96,36 @@ func TestReasonsOfConsumerGroups(t *testing.T) {
 			}
 			return all
 		}, "billing at 127.0.0.1 was removed: it did not give up its partitions within 60000 ms (max.poll.interval.ms)"},
-		{"the other one is silent", func() []Effects { return w.advance(45_000) },
+		{"second member stops sending heartbeats", func() []Effects { return w.advance(45_000) },
 			"billing at 127.0.0.1 timed out: no heartbeat for 45000 ms"},
-		{"one comes", func() []Effects { return []Effects{beat("m3", 0, nil)} }, "billing at 127.0.0.1 joined"},
-		{"and leaves", func() []Effects { return []Effects{beat("m3", -1, nil)} }, "billing at 127.0.0.1 left"},
+		{"third member joins", func() []Effects { return []Effects{beat("m3", 0, nil)} }, "billing at 127.0.0.1 joined"},
+		{"third member leaves", func() []Effects { return []Effects{beat("m3", -1, nil)} }, "billing at 127.0.0.1 left"},
 	} {
-		if got := newest(t, w.state, "g", c.do()...); got != c.want {
+		if got := lastReason(t, w.state, "g", c.do()...); got != c.want {
 			t.Fatalf("%s:\n got %q\nwant %q", c.what, got, c.want)
 		}
 	}
 	w.check()
 }
 
-// TestEveryRebalanceHasAReason, whatever consumers of both protocols do; that another broker
-// coordinates the group is one only when there is another broker.
+// TestEveryRebalanceHasAReason checks that every rebalance has a recorded cause with consumers of both protocols. A coordinator change is never the
+// cause unless a failover occurred.
 func TestEveryRebalanceHasAReason(t *testing.T) {
 	seen := map[past.Why]int{}
 	rapid.Check(t, func(rt *rapid.T) {
-		c := newCrowd(t, rt)
+		c := newMixedGroup(t, rt)
 		for range rapid.IntRange(1, 20).Draw(rt, "steps") {
-			switch rapid.SampledFrom([]string{"come", "come", "leave", "pass", "pass", "says", "grow"}).Draw(rt, "next") {
-			case "come":
-				c.come()
+			switch rapid.SampledFrom([]string{"join", "join", "leave", "tick", "tick", "resubscribe", "grow"}).Draw(rt, "next") {
+			case "join":
+				c.addConsumer()
 			case "leave":
 				c.leave()
-			case "pass":
-				// Who is silent for longer than a rebalance may take loses what it reads, and reads on until it hears of it.
-				c.pass(rapid.Int64Range(1, 9_000).Draw(rt, "ms"))
-			case "says":
-				if m := c.someone(); m != nil && m.instance == nil {
-					m.topics, m.says = c.subscription(), true
+			case "tick":
+				// Stay below the rebalance timeout. A member that is silent for longer loses its partitions but keeps consuming until it finds out.
+				c.tick(rapid.Int64Range(1, 9_000).Draw(rt, "ms"))
+			case "resubscribe":
+				if m := c.randomConsumer(); m != nil && m.instance == nil {
+					m.topics, m.subscriptionChanged = c.subscription(), true
 				}
 			case "grow":
 				c.grow("t", 1)
@@ -136,18 +136,18 @@ func TestEveryRebalanceHasAReason(t *testing.T) {
 				seen[cause.Why]++
 			}
 			if len(r.Causes) == 0 || r.Causes[0].Why == past.Coordinator {
-				rt.Fatalf("the group has rebalanced for nothing:\n%s", c.reasons("g"))
+				rt.Fatalf("group rebalanced without a cause:\n%s", c.reasons("g"))
 			}
 		}
 	})
 	if len(seen) < 3 {
-		t.Errorf("the histories say little: %v", seen)
+		t.Errorf("test covered too few causes: %v", seen)
 	}
 }
 
 func TestReasonsOfStreamsGroups(t *testing.T) {
-	c := newCrowd(t, nil)
-	w := c.world
+	c := newMixedGroup(t, nil)
+	w := c.harness
 	w.config.Streams.AssignmentMs, w.config.Streams.InitialDelayMs = 0, 0
 	epoch := int32(0)
 	beat := func() Effects {
@@ -172,43 +172,43 @@ func TestReasonsOfStreamsGroups(t *testing.T) {
 		{func() []Effects { w.config.Streams.Standbys = 1; return []Effects{beat()} }, "the group's configs have changed: num.standby.replicas=1"},
 		{func() []Effects { return w.advance(45_000) }, "app at 127.0.0.1 timed out: no heartbeat for 45000 ms"},
 	} {
-		if got := newest(t, w.state, "g", c.do()...); got != c.want {
+		if got := lastReason(t, w.state, "g", c.do()...); got != c.want {
 			t.Fatalf("got %q\nwant %q", got, c.want)
 		}
 	}
 }
 
-// TestPastsAreForgotten: a partition remembers so many groups, and none that is gone.
-func TestPastsAreForgotten(t *testing.T) {
-	w := newCrowd(t, nil).world
+// TestHistoriesAreEvicted checks that a partition keeps a limited number of histories and none for deleted groups.
+func TestHistoriesAreEvicted(t *testing.T) {
+	w := newMixedGroup(t, nil).harness
 	w.config.Consumer.AssignmentMs = 0
-	for n := range maxPasts + 5 {
+	for n := range maxHistories + 5 {
 		w.nowMs++
 		q := consumerHeartbeat("m", 0)
 		q.Group = fmt.Sprintf("g%04d", n)
-		w.ask(q)
+		w.roundTrip(q)
 	}
-	if n := w.state.pasts.Len(); n != maxPasts || w.state.Rebalances("g0000") != nil || w.state.Rebalances("g0007") == nil {
-		t.Errorf("%d pasts are kept, those of the first groups: %v, %v", n, w.state.Rebalances("g0000"), w.state.Rebalances("g0007"))
+	if n := w.state.histories.Len(); n != maxHistories || w.state.Rebalances("g0000") != nil || w.state.Rebalances("g0007") == nil {
+		t.Errorf("got %d histories; history of g0000: %v, of g0007: %v", n, w.state.Rebalances("g0000"), w.state.Rebalances("g0007"))
 	}
 	w.state = w.replayed()
 	w.step(core.Loaded{})
-	if w.state.pasts.Len() != 0 {
-		t.Error("a new coordinator remembers what is not on record")
+	if w.state.histories.Len() != 0 {
+		t.Error("new coordinator has histories, although they are not persisted")
 	}
 	q := consumerHeartbeat("n", 0)
 	q.Group = "g0001"
-	w.ask(q)
+	w.roundTrip(q)
 	q = consumerHeartbeat("n", -1)
 	q.Group = "g0001"
-	w.ask(q)
-	w.ask(&kmsg.ConsumerGroupHeartbeatRequest{Group: "g0001", MemberID: "m", MemberEpoch: -1})
-	w.ask(&kmsg.DeleteGroupsRequest{Groups: []string{"g0001"}})
+	w.roundTrip(q)
+	w.roundTrip(&kmsg.ConsumerGroupHeartbeatRequest{Group: "g0001", MemberID: "m", MemberEpoch: -1})
+	w.roundTrip(&kmsg.DeleteGroupsRequest{Groups: []string{"g0001"}})
 	if w.state.Rebalances("g0001") == nil {
-		t.Fatal("nothing is known of the group")
+		t.Fatal("group has no rebalance history")
 	}
 	w.step(Expire{Limit: 1000})
 	if w.state.Rebalances("g0001") != nil {
-		t.Error("the past of a group that was deleted is kept")
+		t.Error("history of a deleted group was not removed")
 	}
 }

@@ -8,10 +8,10 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestOffsetsOfRestoredTopics: the offsets of a deleted topic are nobody's, and are there again with the topic, under
-// whatever name, whatever its groups have committed for another one of that name meanwhile.
+// TestOffsetsOfRestoredTopics checks that the offsets of a deleted topic are hidden and return when the topic is restored under any name. Commits for
+// a new topic with the old name do not affect them.
 func TestOffsetsOfRestoredTopics(t *testing.T) {
-	w := newWorld(t)
+	w := newHarness(t)
 	old, other := kafka.TopicID{1}, kafka.TopicID{2}
 	commit := func(id kafka.TopicID, offset int64) {
 		t.Helper()
@@ -33,20 +33,20 @@ func TestOffsetsOfRestoredTopics(t *testing.T) {
 	}
 	commit(old, 42)
 	w.step(TopicsDeleted{Topics: map[string]kafka.TopicID{"orders": old}, KeepMs: 1 << 40})
-	expect("of a deleted topic", committed("orders", kafka.TopicID{}), -1)
-	expect("of a new one with its name", committed("orders", other), -1)
+	expect("deleted topic", committed("orders", kafka.TopicID{}), -1)
+	expect("new topic with the same name", committed("orders", other), -1)
 	commit(other, 7)
-	expect("that one's own", committed("orders", other), 7)
-	expect("before the coordinator has heard of it", committed("restored", old), 42)
+	expect("new topic after its own commit", committed("orders", other), 7)
+	expect("restored topic before the coordinator is notified", committed("restored", old), 42)
 	w.step(TopicsRestored{map[kafka.TopicID]string{old: "restored"}})
-	expect("given back", committed("restored", old), 42)
-	expect("the other one's", committed("orders", other), 7)
-	if n := w.state.kept.Len(); n != 0 {
-		t.Errorf("%d offsets are kept still", n)
+	expect("restored topic", committed("restored", old), 42)
+	expect("new topic after the restore", committed("orders", other), 7)
+	if n := w.state.retained.Len(); n != 0 {
+		t.Errorf("%d offsets are still retained, want 0", n)
 	}
 
 	w.step(TopicsDeleted{Topics: map[string]kafka.TopicID{"restored": old}, KeepMs: 1000})
 	w.advance(2000)
 	w.step(Expire{Limit: 100})
-	expect("when the time is over", committed("restored", old), -1)
+	expect("after the restore window", committed("restored", old), -1)
 }

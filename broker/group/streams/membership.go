@@ -9,9 +9,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// caller is the member that sends a heartbeat, or a new one. replaces says that it is one from
-// before: of a static member that has started anew, and takes its place.
-func (g *Group) caller(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) (m *Member, replaces bool, err error) {
+// heartbeatMember returns the member that sent a heartbeat, or a new member. If replaces is set, the result is the previous instance of a restarted static
+// member, which the sender replaces.
+func (g *Group) heartbeatMember(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) (m *Member, replaces bool, err error) {
 	joins := q.MemberEpoch == joining
 	if q.InstanceID != nil {
 		if m = g.staticMember(*q.InstanceID); m != nil || !joins {
@@ -31,13 +31,12 @@ func (g *Group) caller(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) (m *M
 	return newMember(q.MemberID), false, nil
 }
 
-// checkStatic checks that a heartbeat comes from the process that has an instance id, or that
-// the one before has left it to others.
+// checkStatic checks that a heartbeat comes from the owner of the instance ID, or that the previous owner has released the ID.
 func (g *Group) checkStatic(m *Member, q *kmsg.StreamsGroupHeartbeatRequest) error {
 	switch {
 	case m == nil:
 		return errors.New(errors.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID)
-	case q.MemberEpoch == joining && m.Epoch != leavingBriefly:
+	case q.MemberEpoch == joining && m.Epoch != leavingStatic:
 		return errors.New(errors.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is "+
 			"owned by %s member.", q.MemberID, *q.InstanceID, m.ID)
 	case q.MemberEpoch == joining:
@@ -46,7 +45,7 @@ func (g *Group) checkStatic(m *Member, q *kmsg.StreamsGroupHeartbeatRequest) err
 		return errors.New(errors.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", q.MemberID, *q.InstanceID,
 			m.ID)
 	case q.MemberEpoch < 0:
-		return nil // it leaves
+		return nil // the member is leaving
 	}
 	return checkEpoch(m, q)
 }
@@ -55,8 +54,8 @@ func (g *Group) unknownMember(id string) error {
 	return errors.New(errors.UnknownMemberID, "Member %s is not a member of group %s.", id, g.id)
 }
 
-// checkEpoch fences members that are not where the group thinks they are. One that is an epoch
-// behind may have missed an answer, if it has no more than it was given.
+// checkEpoch fences a member whose epoch does not match the coordinator's. It accepts the previous epoch if the member owns only assigned tasks,
+// because the member may have missed a response.
 func checkEpoch(m *Member, q *kmsg.StreamsGroupHeartbeatRequest) error {
 	const abandon = "The member must abandon all its partitions and rejoin."
 	owned := ownedBy(q)
@@ -76,7 +75,7 @@ func checkEpoch(m *Member, q *kmsg.StreamsGroupHeartbeatRequest) error {
 	return nil
 }
 
-// ownedBy are the tasks that a member says it has; nil: it does not say.
+// ownedBy returns the tasks that a member reports as owned, or nil if the heartbeat does not report them.
 func ownedBy(q *kmsg.StreamsGroupHeartbeatRequest) *Roles {
 	if q.ActiveTasks == nil || q.StandbyTasks == nil || q.WarmupTasks == nil {
 		return nil
@@ -84,7 +83,7 @@ func ownedBy(q *kmsg.StreamsGroupHeartbeatRequest) *Roles {
 	return &Roles{tasksOf(q.ActiveTasks), tasksOf(q.StandbyTasks), tasksOf(q.WarmupTasks)}
 }
 
-// updated is the member as its heartbeat describes it; what is null there has not changed.
+// updated returns the member with a heartbeat's fields applied. A null field is unchanged.
 func updated(t *kind.Turn, old *Member, q *kmsg.StreamsGroupHeartbeatRequest) *Member {
 	m := *old
 	m.ID, m.ClientID, m.ClientHost = q.MemberID, t.Client.ID, t.Client.Host
@@ -104,7 +103,7 @@ func updated(t *kind.Turn, old *Member, q *kmsg.StreamsGroupHeartbeatRequest) *M
 		m.Process = *q.ProcessID
 	}
 	if q.MemberEpoch == joining {
-		m.Endpoint = nil // else it would stay that of the process before
+		m.Endpoint = nil // do not inherit the endpoint of the previous process
 	}
 	if q.UserEndpoint != nil {
 		m.Endpoint = &Endpoint{q.UserEndpoint.Host, q.UserEndpoint.Port}
@@ -119,22 +118,20 @@ func updated(t *kind.Turn, old *Member, q *kmsg.StreamsGroupHeartbeatRequest) *M
 	return &m
 }
 
-// replace gives the place of a static member to the process that now has its instance id, with
-// all that it had.
+// replace transfers a static member's metadata and assignment to the process that now has its instance ID.
 func (g *Group) replace(t *kind.Turn, old *Member, id string) *Member {
 	m := *old
 	m.ID, m.Epoch, m.Previous = id, 0, 0
 	target, _ := g.target.Of.Get(old.ID)
 	stopTimers(t, old.ID)
-	g.erase(t, old.ID)
+	g.deleteMember(t, old.ID)
 	t.Write(kind.Key{Type: typeMember, Group: g.id, Part: id}, m.metadata())
 	t.Write(kind.Key{Type: typeMemberTarget, Group: g.id, Part: id}, rolesValue(target))
 	t.Write(kind.Key{Type: typeCurrent, Group: g.id, Part: id}, m.current())
 	return g.member(id)
 }
 
-// leave takes a member out, or notes that a static one will be back soon: then it keeps its
-// tasks until its session ends.
+// leave removes a member. A static member that leaves temporarily keeps its tasks until its session expires.
 func (g *Group) leave(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) *Answer {
 	m := g.member(q.MemberID)
 	if q.InstanceID != nil {
@@ -146,18 +143,18 @@ func (g *Group) leave(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) *Answe
 	if m == nil {
 		return Refused(g.unknownMember(q.MemberID))
 	}
-	if q.ShutdownApplication && g.stopper == "" {
-		g.stopper = m.ID
+	if q.ShutdownApplication && g.shutdownRequester == "" {
+		g.shutdownRequester = m.ID
 	}
-	if q.MemberEpoch == leavingBriefly {
+	if q.MemberEpoch == leavingStatic {
 		away := *m
-		away.Epoch, away.Revoking, away.Assigned[Active] = leavingBriefly, Roles{}, nil
+		away.Epoch, away.Revoking, away.Assigned[Active] = leavingStatic, Roles{}, nil
 		for _, task := range m.Assigned[Active] {
-			away.Assigned[Active] = append(away.Assigned[Active], task.plain()) // so that what it commits late is refused
+			away.Assigned[Active] = append(away.Assigned[Active], task.withoutEpoch()) // resets the task's assignment epoch to 0
 		}
 		t.Write(kind.Key{Type: typeCurrent, Group: g.id, Part: m.ID}, away.current())
 	} else {
-		g.expel(t, m, past.Left, "")
+		g.fenceMember(t, m, past.Left, "")
 	}
 	a := newAnswer()
 	a.MemberID, a.MemberEpoch = m.ID, q.MemberEpoch

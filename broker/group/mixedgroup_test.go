@@ -17,34 +17,34 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// crowd is a world with consumers of both protocols in one group, which do what they are
-// told, as real ones do.
-type crowd struct {
-	*world
+// mixedGroup is a harness with one group whose members use both the classic and the consumer protocol. The members follow the coordinator's
+// instructions like real clients.
+type mixedGroup struct {
+	*harness
 	rt      *rapid.T
-	readers []*reader
+	clients []*testConsumer
 	calls   map[core.Token]func(kmsg.Response)
 	ready   []func()
-	born    int
+	created int
 	image   *image.Image
 }
 
-// reader is a consumer. What it owns it reads from.
-type reader struct {
-	classic  bool
-	id       string
-	instance *string
-	epoch    int32 // 0: it has to join; of a classic one its generation
-	owned    []kind.Partition
-	topics   []string
-	says     bool // its subscription is new
-	busy     bool // it waits for an answer
-	out      bool // somebody else has its instance id
+// testConsumer is a simulated consumer. It consumes from the partitions that it owns.
+type testConsumer struct {
+	classic             bool
+	id                  string
+	instance            *string
+	epoch               int32 // member epoch or classic generation; 0 if the consumer must join
+	owned               []kind.Partition
+	topics              []string
+	subscriptionChanged bool // the subscription has not been sent yet
+	busy                bool // waiting for a response
+	stopped             bool // fenced by another process with the same instance ID, or stopped
 }
 
-func newCrowd(t testing.TB, rt *rapid.T) *crowd {
-	c := &crowd{world: newWorld(t), rt: rt, calls: map[core.Token]func(kmsg.Response){}, image: image.Empty()}
-	c.heard = func(a core.Answer) {
+func newMixedGroup(t testing.TB, rt *rapid.T) *mixedGroup {
+	c := &mixedGroup{harness: newHarness(t), rt: rt, calls: map[core.Token]func(kmsg.Response){}, image: image.Empty()}
+	c.onResponse = func(a core.Answer) {
 		if then := c.calls[a.Token]; then != nil {
 			delete(c.calls, a.Token)
 			c.ready = append(c.ready, func() { then(a.Response.(kmsg.Response)) })
@@ -55,8 +55,8 @@ func newCrowd(t testing.TB, rt *rapid.T) *crowd {
 	return c
 }
 
-// grow adds partitions to a topic, or makes it.
-func (c *crowd) grow(name string, more int) {
+// grow adds partitions to a topic, and creates the topic if necessary.
+func (c *mixedGroup) grow(name string, more int) {
 	d := image.NewDelta(c.image)
 	id, first := kafka.TopicID{0: 1, 1: name[0]}, 0
 	if t := c.image.TopicByName(name); t != nil {
@@ -73,23 +73,23 @@ func (c *crowd) grow(name string, more int) {
 	}
 	next := d.Apply(image.Position{Offset: c.image.At().Offset + 1})
 	c.config.Topics, c.image = c.config.Topics.Next(d.Changes(next)), next
-	for _, m := range c.readers {
-		m.says = m.says || m.classic // their leader looks at the topics itself, and has them join again
+	for _, m := range c.clients {
+		m.subscriptionChanged = m.subscriptionChanged || m.classic // a classic group's leader notices the metadata change and triggers a rejoin
 	}
 }
 
-// call sends a request; then gets the answer, or nil when the coordinator is gone.
-func (c *crowd) call(m *reader, q kmsg.Request, then func(kmsg.Response)) {
+// call sends a request. then receives the response, or nil if the coordinator fails over.
+func (c *mixedGroup) call(m *testConsumer, q kmsg.Request, then func(kmsg.Response)) {
 	m.busy = true
 	c.calls[c.tokens+1] = func(r kmsg.Response) {
 		m.busy = false
 		then(r)
 	}
 	c.request("client", q)
-	c.hear()
+	c.runCallbacks()
 }
 
-func (c *crowd) hear() {
+func (c *mixedGroup) runCallbacks() {
 	for len(c.ready) > 0 {
 		next := c.ready[0]
 		c.ready = c.ready[1:]
@@ -97,13 +97,13 @@ func (c *crowd) hear() {
 	}
 }
 
-// pass lets time pass; everybody says that it lives.
-func (c *crowd) pass(ms int64) {
+// tick advances the clock, and then every idle member sends a heartbeat or joins.
+func (c *mixedGroup) tick(ms int64) {
 	c.advance(ms)
-	c.hear()
-	for _, m := range c.readers {
+	c.runCallbacks()
+	for _, m := range c.clients {
 		switch {
-		case m.busy || m.out:
+		case m.busy || m.stopped:
 		case !m.classic:
 			c.heartbeat(m)
 		case m.epoch == 0:
@@ -112,31 +112,31 @@ func (c *crowd) pass(ms int64) {
 			c.beat(m)
 		}
 	}
-	c.readers = slices.DeleteFunc(c.readers, func(m *reader) bool { return m.out })
+	c.clients = slices.DeleteFunc(c.clients, func(m *testConsumer) bool { return m.stopped })
 }
 
-// reads gives a consumer its partitions. Nobody else may have one of them.
-func (c *crowd) reads(m *reader, partitions []kind.Partition) {
+// setOwned gives a consumer its partitions and checks that no other consumer owns any of them.
+func (c *mixedGroup) setOwned(m *testConsumer, partitions []kind.Partition) {
 	for _, p := range partitions {
-		for _, o := range c.readers {
-			if o != m && !o.out && slices.Contains(o.owned, p) {
-				c.rt.Fatalf("%s and %s both read partition %d of %x", o.id, m.id, p.Number, p.Topic[:2])
+		for _, o := range c.clients {
+			if o != m && !o.stopped && slices.Contains(o.owned, p) {
+				c.rt.Fatalf("%s and %s both own partition %d of %x", o.id, m.id, p.Number, p.Topic[:2])
 			}
 		}
 	}
 	m.owned = partitions
 }
 
-func (m *reader) restart() { m.epoch, m.owned = 0, nil }
+func (m *testConsumer) restart() { m.epoch, m.owned = 0, nil }
 
-func (c *crowd) heartbeat(m *reader) {
+func (c *mixedGroup) heartbeat(m *testConsumer) {
 	q := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	q.Version, q.Group, q.MemberID, q.MemberEpoch, q.InstanceID = 1, "g", m.id, m.epoch, m.instance
 	q.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	if m.epoch == 0 {
 		m.owned, q.RebalanceTimeoutMillis = nil, 10_000
 	}
-	if m.epoch == 0 || m.says {
+	if m.epoch == 0 || m.subscriptionChanged {
 		q.SubscribedTopicNames = slices.Concat([]string{}, m.topics)
 	}
 	for _, p := range m.owned {
@@ -149,7 +149,7 @@ func (c *crowd) heartbeat(m *reader) {
 		}
 		switch code := errors.Code(r.ErrorCode); code {
 		case errors.None:
-			m.epoch, m.says = r.MemberEpoch, false
+			m.epoch, m.subscriptionChanged = r.MemberEpoch, false
 			if r.Assignment != nil {
 				var all []kind.Partition
 				for _, t := range r.Assignment.Topics {
@@ -157,21 +157,21 @@ func (c *crowd) heartbeat(m *reader) {
 						all = append(all, kind.Partition{Topic: t.TopicID, Number: n})
 					}
 				}
-				c.reads(m, all)
+				c.setOwned(m, all)
 			}
 		case errors.FencedMemberEpoch, errors.UnknownMemberID, errors.GroupIDNotFound:
 			m.restart()
 		case errors.FencedInstanceID:
-			m.out = true
+			m.stopped = true
 		case errors.UnreleasedInstanceID:
 		default:
-			c.rt.Fatalf("a heartbeat is answered with %s: %s", code, kind.Text(r.ErrorMessage))
+			c.rt.Fatalf("ConsumerGroupHeartbeat returned %s: %s", code, kind.Text(r.ErrorMessage))
 		}
 	})
 }
 
-func (c *crowd) join(m *reader) {
-	m.owned, m.says = nil, false // it gives everything up before it joins
+func (c *mixedGroup) join(m *testConsumer) {
+	m.owned, m.subscriptionChanged = nil, false // eager protocol: revoke all partitions before joining
 	q := joinRequest("g", m.id)
 	q.InstanceID, q.Protocols[0].Metadata = m.instance, subscription(m.topics...)
 	c.call(m, q, func(a kmsg.Response) {
@@ -188,20 +188,20 @@ func (c *crowd) join(m *reader) {
 		case errors.UnknownMemberID:
 			m.id = ""
 		case errors.FencedInstanceID:
-			m.out = true
+			m.stopped = true
 		case errors.RebalanceInProgress:
 		default:
-			c.rt.Fatalf("a JoinGroup is answered with %s", code)
+			c.rt.Fatalf("JoinGroup returned %s", code)
 		}
 	})
 }
 
-// sync fetches the assignment; the leader of a classic group makes it.
-func (c *crowd) sync(m *reader, joined *kmsg.JoinGroupResponse) {
+// sync fetches the assignment. The leader of a classic group also computes it.
+func (c *mixedGroup) sync(m *testConsumer, joinResponse *kmsg.JoinGroupResponse) {
 	q := kmsg.NewPtrSyncGroupRequest()
 	q.Version, q.Group, q.MemberID, q.InstanceID, q.Generation = 5, "g", m.id, m.instance, m.epoch
-	if joined.LeaderID == m.id && !joined.SkipAssignment {
-		q.GroupAssignment = c.lead(joined.Members)
+	if joinResponse.LeaderID == m.id && !joinResponse.SkipAssignment {
+		q.GroupAssignment = c.assignRoundRobin(joinResponse.Members)
 	}
 	c.call(m, q, func(a kmsg.Response) {
 		r, _ := a.(*kmsg.SyncGroupResponse)
@@ -221,12 +221,12 @@ func (c *crowd) sync(m *reader, joined *kmsg.JoinGroupResponse) {
 				all = append(all, kind.Partition{Topic: c.image.TopicByName(t.Topic).ID, Number: n})
 			}
 		}
-		c.reads(m, all)
+		c.setOwned(m, all)
 	})
 }
 
-// lead deals the partitions out to the members of a classic group.
-func (c *crowd) lead(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroupRequestGroupAssignment {
+// assignRoundRobin distributes the partitions among the members of a classic group.
+func (c *mixedGroup) assignRoundRobin(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroupRequestGroupAssignment {
 	given := make([]kmsg.ConsumerMemberAssignment, len(members))
 	for topic := range c.image.TopicsByName("") {
 		var wants []int
@@ -251,7 +251,7 @@ func (c *crowd) lead(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroupReq
 	return all
 }
 
-func (c *crowd) beat(m *reader) {
+func (c *mixedGroup) beat(m *testConsumer) {
 	q := kmsg.NewPtrHeartbeatRequest()
 	q.Version, q.Group, q.MemberID, q.InstanceID, q.Generation = 4, "g", m.id, m.instance, m.epoch
 	c.call(m, q, func(a kmsg.Response) {
@@ -261,61 +261,61 @@ func (c *crowd) beat(m *reader) {
 		}
 		switch code := errors.Code(r.ErrorCode); code {
 		case errors.None:
-			if m.says {
+			if m.subscriptionChanged {
 				m.restart()
 			}
 		case errors.UnknownMemberID:
 			m.id = ""
 			m.restart()
 		case errors.FencedInstanceID:
-			m.out = true
+			m.stopped = true
 		case errors.RebalanceInProgress, errors.IllegalGeneration:
 			m.restart()
 		default:
-			c.rt.Fatalf("a Heartbeat is answered with %s", code)
+			c.rt.Fatalf("Heartbeat returned %s", code)
 		}
 	})
 }
 
-func (c *crowd) come() {
-	if len(c.readers) >= 6 {
+func (c *mixedGroup) addConsumer() {
+	if len(c.clients) >= 6 {
 		return
 	}
-	c.born++
-	m := &reader{classic: rapid.Bool().Draw(c.rt, "classic"), topics: c.subscription()}
+	c.created++
+	m := &testConsumer{classic: rapid.Bool().Draw(c.rt, "classic"), topics: c.subscription()}
 	if !m.classic {
-		m.id = fmt.Sprintf("new-%d", c.born)
+		m.id = fmt.Sprintf("new-%d", c.created)
 	}
 	if i := rapid.SampledFrom(instanceNames).Draw(c.rt, "instance"); i != "" {
 		m.instance = &i
-		for _, o := range c.readers { // nobody starts one process twice
+		for _, o := range c.clients { // never run two processes with the same instance ID
 			if o.instance != nil && *o.instance == i {
 				return
 			}
 		}
 	}
-	c.readers = append(c.readers, m)
+	c.clients = append(c.clients, m)
 }
 
-func (c *crowd) subscription() []string {
+func (c *mixedGroup) subscription() []string {
 	return rapid.SampledFrom([][]string{{"t"}, {"t", "u"}, {"t", "u"}, {"u"}, {"t", "gone"}}).Draw(c.rt, "topics")
 }
 
-func (c *crowd) someone() *reader {
-	if len(c.readers) == 0 {
+func (c *mixedGroup) randomConsumer() *testConsumer {
+	if len(c.clients) == 0 {
 		return nil
 	}
-	return c.readers[rapid.IntRange(0, len(c.readers)-1).Draw(c.rt, "who")]
+	return c.clients[rapid.IntRange(0, len(c.clients)-1).Draw(c.rt, "consumer")]
 }
 
-// leave has somebody stop: it says so, or does not.
-func (c *crowd) leave() {
-	m := c.someone()
+// leave stops a random consumer, which either leaves the group or crashes.
+func (c *mixedGroup) leave() {
+	m := c.randomConsumer()
 	if m == nil {
 		return
 	}
-	m.out, m.owned = true, nil
-	c.readers = slices.DeleteFunc(c.readers, func(o *reader) bool { return o == m })
+	m.stopped, m.owned = true, nil
+	c.clients = slices.DeleteFunc(c.clients, func(o *testConsumer) bool { return o == m })
 	if rapid.IntRange(0, 3).Draw(c.rt, "crashes") == 0 {
 		return
 	}
@@ -334,8 +334,8 @@ func (c *crowd) leave() {
 	c.call(m, q, func(kmsg.Response) {})
 }
 
-// failover has another broker coordinate the group, which knows what the log says.
-func (c *crowd) failover() {
+// failover moves the group to a new coordinator, which loads its state from the log.
+func (c *mixedGroup) failover() {
 	c.state = c.replayed()
 	clear(c.parked)
 	clear(c.timers)
@@ -344,73 +344,74 @@ func (c *crowd) failover() {
 		then(nil)
 	}
 	c.step(core.Loaded{})
-	c.hear()
+	c.runCallbacks()
 }
 
-// rest waits until everybody reads, and all that somebody wants is read, or says what lacks.
-func (c *crowd) rest() (lacks string) {
+// converge waits until every consumer has joined and every subscribed partition is owned. If that does not happen, it returns a description of what
+// is missing.
+func (c *mixedGroup) converge() (problem string) {
 	for range 120 {
-		c.pass(700)
-		if lacks = c.lacks(); lacks == "" {
+		c.tick(700)
+		if problem = c.missing(); problem == "" {
 			break
 		}
 	}
-	return lacks
+	return problem
 }
 
-func (c *crowd) settle() {
-	lacks := c.rest()
-	if lacks == "" {
+func (c *mixedGroup) settle() {
+	problem := c.converge()
+	if problem == "" {
 		return
 	}
-	members := "the group is a classic one"
+	members := "the group is a classic group"
 	if o := c.state.consumers("g"); o != nil {
 		members = ""
 		for _, m := range o.Group.(*consumer.Group).Describe(c.config.Topics, consumer.Defaults.Assignors).Members {
-			members += fmt.Sprintf("%s in epoch %d has %v of %v\n", m.MemberID, m.MemberEpoch, m.Assignment.TopicPartitions, m.TargetAssignment.TopicPartitions)
+			members += fmt.Sprintf("%s at epoch %d has assignment %v and target %v\n", m.MemberID, m.MemberEpoch, m.Assignment.TopicPartitions,
+				m.TargetAssignment.TopicPartitions)
 		}
 	}
-	c.rt.Fatalf("the group does not come to rest: %s\n%s", lacks, members)
+	c.rt.Fatalf("group did not converge: %s\n%s", problem, members)
 }
 
-func (c *crowd) lacks() string {
+func (c *mixedGroup) missing() string {
 	read := 0
-	for _, m := range c.readers {
-		if m.epoch <= 0 || m.busy || m.says {
-			return fmt.Sprintf("%s is in epoch %d", m.id, m.epoch)
+	for _, m := range c.clients {
+		if m.epoch <= 0 || m.busy || m.subscriptionChanged {
+			return fmt.Sprintf("%s is at epoch %d", m.id, m.epoch)
 		}
 		read += len(m.owned)
 	}
 	wanted := 0
 	for topic := range c.image.TopicsByName("") {
-		if slices.ContainsFunc(c.readers, func(m *reader) bool { return slices.Contains(m.topics, topic.Name) }) {
+		if slices.ContainsFunc(c.clients, func(m *testConsumer) bool { return slices.Contains(m.topics, topic.Name) }) {
 			wanted += topic.PartitionCount()
 		}
 	}
 	if read != wanted {
-		return fmt.Sprintf("%d partitions of %d are read", read, wanted)
+		return fmt.Sprintf("%d of %d partitions are owned", read, wanted)
 	}
 	return ""
 }
 
-// Consumers of both protocols come and go in one group, which is of the one kind and then
-// of the other, while topics grow and coordinators change. No partition ever has two
-// readers, everything is read in the end, and the state is what the log says.
-func TestNoPartitionHasTwoReaders(t *testing.T) {
+// Consumers of both protocols join and leave one group, which converts between the two types, while topics grow and coordinators fail over. No
+// partition ever has two owners, every partition is eventually owned, and the state always matches the log.
+func TestNoPartitionHasTwoOwners(t *testing.T) {
 	kinds := map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {
-		c := newCrowd(t, rt)
+		c := newMixedGroup(t, rt)
 		for range rapid.IntRange(1, 25).Draw(rt, "steps") {
-			switch rapid.SampledFrom([]string{"come", "come", "leave", "pass", "pass", "pass", "says", "grow", "failover", "settle"}).Draw(rt, "next") {
-			case "come":
-				c.come()
+			switch rapid.SampledFrom([]string{"join", "join", "leave", "tick", "tick", "tick", "resubscribe", "grow", "failover", "settle"}).Draw(rt, "next") {
+			case "join":
+				c.addConsumer()
 			case "leave":
 				c.leave()
-			case "pass":
-				c.pass(rapid.Int64Range(1, 3000).Draw(rt, "ms"))
-			case "says":
-				if m := c.someone(); m != nil {
-					m.topics, m.says = c.subscription(), true
+			case "tick":
+				c.tick(rapid.Int64Range(1, 3000).Draw(rt, "ms"))
+			case "resubscribe":
+				if m := c.randomConsumer(); m != nil {
+					m.topics, m.subscriptionChanged = c.subscription(), true
 				}
 			case "grow":
 				c.grow(rapid.SampledFrom([]string{"t", "u"}).Draw(rt, "topic"), 1)
@@ -428,6 +429,6 @@ func TestNoPartitionHasTwoReaders(t *testing.T) {
 		c.check()
 	})
 	if kinds["Classic"] == 0 || kinds["Consumer"] == 0 {
-		t.Errorf("the histories say little: groups were %v", kinds)
+		t.Errorf("test did not cover both group types: %v", kinds)
 	}
 }
