@@ -10,38 +10,35 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// acksAll is the acks of a producer that waits for the in-sync replicas.
+// acksAll is the acks value of a producer that waits for all in-sync replicas.
 const acksAll = -1
 
-// AppendOptions say how records are appended.
+// AppendOptions configures an append.
 type AppendOptions struct {
 	storage.AppendOptions
-	// Acks is -1, 0 or 1. -1 refuses the records while the ISR is smaller than
-	// min.insync.replicas.
+	// Acks is -1, 0 or 1. With -1, the records are rejected while the ISR is smaller than min.insync.replicas.
 	Acks int16
-	// LeaderEpoch is the epoch in which the caller leads, kafka.NoEpoch for any:
-	// coordinators name theirs, so that a deposed one writes nothing.
+	// LeaderEpoch is the leader epoch that the caller expects, or kafka.NoEpoch for any. Coordinators set it so that a deposed coordinator cannot write.
 	LeaderEpoch kafka.LeaderEpoch
 }
 
-// Append appends whole batches as the leader; offsets, epochs and, where the
-// topic says so, timestamps are stamped into them. When it returns, the records
-// are in the file system's cache, not on disk and not yet committed; WaitCommitted
-// waits for that. Errors are wire errors.
+// Append appends complete batches as the leader. It assigns their offsets, their leader epoch and, if the topic is configured for it, their
+// timestamps. On return the records are in the page cache, and neither fsynced nor committed. Use WaitCommitted to wait for the commit. Errors are
+// protocol errors.
 func (p *Partition) Append(records []byte, o AppendOptions) (storage.Appended, error) {
 	done, _, err := p.append(records, o)
 	return done, err
 }
 
-// append also returns the tenure in which it appended.
+// append is like Append, but also returns the leader generation in which it appended.
 func (p *Partition) append(records []byte, o AppendOptions) (storage.Appended, uint64, error) {
 	p.role.RLock()
 	defer p.role.RUnlock()
-	epoch, tenure, err := p.mayAppend(o)
+	epoch, leaderGen, err := p.mayAppend(o)
 	if err != nil {
 		return storage.Appended{}, 0, err
 	}
-	if err := p.room(o.Origin, len(records)); err != nil {
+	if err := p.checkDiskSpace(o.Origin, len(records)); err != nil {
 		return storage.Appended{}, 0, err
 	}
 	done, err := p.Log().AppendLeader(records, epoch, o.AppendOptions)
@@ -53,18 +50,16 @@ func (p *Partition) append(records []byte, o AppendOptions) (storage.Appended, u
 		p.appended(done.Last+1, len(records), p.owner.nowMs())
 		p.mu.Unlock()
 	}
-	return done, tenure, nil
+	return done, leaderGen, nil
 }
 
-// ErrFull is what clients are told whose records a broker does not take because its disk
-// has hardly any room left. It is the error that Apache has for a disk that takes no
-// writes, and producers send the records again until delivery.timeout.ms ends.
-var ErrFull = errors.New(errors.KafkaStorageError, "the disk of the broker that leads the partition is full, and it takes no records "+
-	"until there is room")
+// ErrFull is returned to clients whose records the broker rejects because its disk is almost full. It has the code that Apache Kafka uses for a disk
+// that rejects writes, so producers retry until delivery.timeout.ms expires.
+var ErrFull = errors.New(errors.KafkaStorageError, "the partition leader's disk is full; records are rejected until disk space is freed")
 
-// room refuses records before the disk is full. Coordinators are told something else: by
-// KAFKA_STORAGE_ERROR they know that the log is lost.
-func (p *Partition) room(from producer.Origin, bytes int) error {
+// checkDiskSpace rejects records before the disk is completely full. Coordinators get a different error than clients, because they interpret
+// KAFKA_STORAGE_ERROR as loss of the log.
+func (p *Partition) checkDiskSpace(from producer.Origin, bytes int) error {
 	if from == producer.Client {
 		if !p.Log().RoomFor(storage.Clients, bytes) {
 			return ErrFull
@@ -72,17 +67,17 @@ func (p *Partition) room(from producer.Origin, bytes int) error {
 		return nil
 	}
 	if !p.Log().RoomFor(storage.Coordinators, bytes) {
-		return errors.New(errors.NotEnoughReplicas, "the disk of partition %s is full", p.name)
+		return errors.New(errors.NotEnoughReplicas, "the disk that holds partition %s is full", p.name)
 	}
 	return nil
 }
 
-// mayAppend checks that records may be appended and returns the leader epoch and
-// the tenure. The caller holds role, so that it stays so.
+// mayAppend checks that records may be appended, and returns the leader epoch and the leader generation. The caller holds role, so the role cannot
+// change before the append.
 func (p *Partition) mayAppend(o AppendOptions) (kafka.LeaderEpoch, uint64, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l, err := p.led(o.LeaderEpoch)
+	l, err := p.leaderCore(o.LeaderEpoch)
 	if err != nil {
 		return kafka.NoEpoch, 0, err
 	}
@@ -90,20 +85,19 @@ func (p *Partition) mayAppend(o AppendOptions) (kafka.LeaderEpoch, uint64, error
 		return kafka.NoEpoch, 0, errors.New(errors.NotEnoughReplicas, "the ISR %v of partition %s is smaller than min.insync.replicas %d",
 			l.ISR(), p.name, l.EffectiveMinISR())
 	}
-	return l.Epoch(), p.tenure, nil
+	return l.Epoch(), p.leaderGen, nil
 }
 
-// committed reports whether the records below upTo, which were appended in a
-// tenure, are committed, under mu. An error ends the wait
-// (Partition.checkEnoughReplicasReachOffset).
-func (p *Partition) committed(upTo kafka.Offset, tenure uint64) (bool, error) {
-	l, err := p.led(kafka.NoEpoch)
+// committed reports whether the records below upTo, which were appended in the given leader generation, are committed. An error ends the wait
+// (Partition.checkEnoughReplicasReachOffset in Apache Kafka). The caller must hold mu.
+func (p *Partition) committed(upTo kafka.Offset, leaderGen uint64) (bool, error) {
+	l, err := p.leaderCore(kafka.NoEpoch)
 	switch {
 	case err != nil:
 		return false, err
-	case p.tenure != tenure:
-		// It followed meanwhile, and its log may have been cut below upTo.
-		return false, errors.New(errors.NotLeaderOrFollower, "broker %d has led partition %s anew since the append", p.owner.self, p.name)
+	case p.leaderGen != leaderGen:
+		// The replica has been a follower since the append, so its log may have been truncated below upTo.
+		return false, errors.New(errors.NotLeaderOrFollower, "broker %d lost and regained leadership of partition %s after the append", p.owner.self, p.name)
 	case l.HighWatermark() < upTo:
 		return false, nil
 	case l.UnderMinISR():
@@ -114,9 +108,8 @@ func (p *Partition) committed(upTo kafka.Offset, tenure uint64) (bool, error) {
 	}
 }
 
-// WaitCommitted waits until the high watermark has reached upTo. It fails with
-// the wire error of the partition when this broker no longer leads it in the
-// given leader epoch, and with ctx's error.
+// WaitCommitted waits until the high watermark has reached upTo. It returns the partition's protocol error if this broker is no longer the leader in
+// the given leader epoch, or ctx's error if ctx is done first.
 func (p *Partition) WaitCommitted(ctx context.Context, upTo kafka.Offset, epoch kafka.LeaderEpoch) error {
 	w := newWait(1, 0)
 	defer w.release()
@@ -140,23 +133,21 @@ func (p *Partition) WaitCommitted(ctx context.Context, upTo kafka.Offset, epoch 
 }
 
 func (p *Partition) committedIn(upTo kafka.Offset, epoch kafka.LeaderEpoch) (bool, error) {
-	l, err := p.led(epoch)
+	l, err := p.leaderCore(epoch)
 	if err != nil {
 		return false, err
 	}
 	return l.HighWatermark() >= upTo, nil
 }
 
-// CommittedUpTo is the high watermark of this broker as the leader in an epoch. It
-// fails with the wire error of the partition when it no longer leads in it: the log
-// may have been cut since below what was appended then, and the records of another
-// leader be committed in its place.
+// CommittedUpTo returns the high watermark, provided that this broker is still the leader in the given epoch. Otherwise it returns the partition's
+// protocol error, because the records appended in that epoch may since have been truncated and replaced by another leader's committed records.
 func (p *Partition) CommittedUpTo(epoch kafka.LeaderEpoch) (kafka.Offset, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.gone == nil && core.CountsFor(epoch, p.epoch, p.leader != nil) {
 		return p.HighWatermark(), nil
 	}
-	_, err := p.led(epoch)
+	_, err := p.leaderCore(epoch)
 	return kafka.NoOffset, err
 }

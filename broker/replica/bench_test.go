@@ -18,7 +18,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// newDiskWorld is a world on the disk of this machine.
+// newDiskWorld returns a world that uses the real file system.
 func newDiskWorld(t testing.TB) *world {
 	w := &world{t: t, id: self, fs: vfs.Default, image: image.Empty()}
 	c := Config{Self: self, FS: w.fs, Clock: clock.System, Log: slog.New(slog.DiscardHandler), LagMax: 30 * time.Second, Controller: w,
@@ -43,11 +43,11 @@ func newDiskWorld(t testing.TB) *world {
 	return w
 }
 
-// BenchmarkLead5000 makes a topic of 5,000 partitions that are all led here.
+// BenchmarkLead5000 creates a topic with 5,000 partitions, all led by this broker.
 func BenchmarkLead5000(b *testing.B) {
 	w := newDiskWorld(b)
 	for i := 0; b.Loop(); i++ {
-		w.alone(fmt.Sprintf("topic%d", i), 5000)
+		w.createLocalTopic(fmt.Sprintf("topic%d", i), 5000)
 	}
 }
 
@@ -55,7 +55,7 @@ func BenchmarkLead5000(b *testing.B) {
 // without followers.
 func BenchmarkProduce(b *testing.B) {
 	w := newDiskWorld(b)
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	in := []ProducePartition{{TopicPartition: tp("orders", 0), Records: someRecords(100)}}
 	var out []ProduceResult
 	b.ReportAllocs()
@@ -69,10 +69,10 @@ func BenchmarkProduce(b *testing.B) {
 	}
 }
 
-// BenchmarkFetch reads what is at the end of a log.
+// BenchmarkFetch reads the last batch of a log.
 func BenchmarkFetch(b *testing.B) {
 	w := newDiskWorld(b)
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	at := kafka.Offset(0)
 	for range 1000 {
 		at = w.mustProduce("orders", 100)
@@ -89,12 +89,11 @@ func BenchmarkFetch(b *testing.B) {
 	}
 }
 
-// BenchmarkProduceBesideIdleFetches appends to one partition while 10,000
-// fetches sleep on others.
-func BenchmarkProduceBesideIdleFetches(b *testing.B) {
+// BenchmarkProduceWithIdleFetches appends to one partition while 10,000 fetches wait on other partitions.
+func BenchmarkProduceWithIdleFetches(b *testing.B) {
 	w := newDiskWorld(b)
-	w.alone("orders", 1)
-	w.alone("idle", 100)
+	w.createLocalTopic("orders", 1)
+	w.createLocalTopic("idle", 100)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	for i := range 10_000 {

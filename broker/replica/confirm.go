@@ -7,51 +7,46 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// A broker that starts while no controller lives goes by the last image that it
-// has, which may be old: partitions may have moved here or away, or be others by the
-// same name. It leads and follows with the logs that it has. But it makes no log
-// where there is none, for its records would be missing; and it neither deletes one
-// nor sets one aside.
+// A broker that starts while no controller is available uses its last metadata image, which may be stale. Partitions may have been reassigned to or
+// from the broker, or recreated under the same name. The broker leads and follows with the logs that it has. It does not create a missing log,
+// because that log would lack the partition's records, and it neither deletes a log nor sets one aside.
 
-// errUnconfirmed is why a partition without a log is offline.
-var errUnconfirmed = stderrors.New("there is no log of the partition, and no controller has confirmed that there is to be an empty one")
+// errUnconfirmed is the reason a partition without a log is offline while the image is unconfirmed.
+var errUnconfirmed = stderrors.New("the partition has no log, and no controller has confirmed that an empty log should be created")
 
-// Distrust says that the images that come are not confirmed by a live quorum. It is
-// called before the first Publish.
+// Distrust marks the images that follow as not confirmed by a live quorum. It must be called before the first Publish.
 func (ps *Partitions) Distrust() { ps.unconfirmed.Store(true) }
 
-// Unconfirmed reports whether that is so still.
+// Unconfirmed reports whether the images are still unconfirmed.
 func (ps *Partitions) Unconfirmed() bool { return ps.unconfirmed.Load() }
 
-// Confirm says that a live quorum has confirmed the last image that was published,
-// or the first one that will be: what was left undone with the directories is done.
-// It is not called at the same time as Publish.
+// Confirm records that a live quorum has confirmed the last published image, or the first one if none has been published yet. It then performs the
+// log directory changes that were postponed. It must not be called concurrently with Publish.
 func (ps *Partitions) Confirm() {
 	if !ps.unconfirmed.Swap(false) {
 		return
 	}
 	im := ps.image.Load()
 	if im.At().Offset == kafka.NoOffset {
-		return // Publish does it
+		return // the first Publish does the work
 	}
-	ps.judged = true
+	ps.straysScanned = true
 	ps.setStraysAside(im)
 	for _, p := range ps.Hosted() {
-		p.warming.Lock()
+		p.openMu.Lock()
 		if p.cold.Load() == nil && p.Log() == nil {
-			ps.revive(p)
+			ps.retryOpen(p)
 		}
-		p.warming.Unlock()
+		p.openMu.Unlock()
 	}
 }
 
-// mayBePassed reports whether others may have led the partition since this broker has heard of a
-// controller.
-func (p *Partition) mayBePassed() bool { return p.owner.unconfirmed.Load() }
+// mayBeStaleLeader reports whether other brokers may have led the partition since this broker last had contact with a controller.
+func (p *Partition) mayBeStaleLeader() bool { return p.owner.unconfirmed.Load() }
 
-// passedBy is what a reader is told then that has read more than there is here. It was not lost,
-// and a consumer that heard so would begin anew.
-func (p *Partition) passedBy() error {
-	return errors.New(errors.NotLeaderOrFollower, "broker %d has less of partition %s than was read, and no controller has confirmed that it leads",
+// staleLeaderError returns the error for a reader that is ahead of this replica while the image is unconfirmed. The records were not lost, and an error that
+// implied data loss would make a consumer reset its offset.
+func (p *Partition) staleLeaderError() error {
+	return errors.New(errors.NotLeaderOrFollower, "broker %d is behind the fetch position in partition %s, and no controller has confirmed that it is the leader",
 		p.owner.self, p.name)
 }

@@ -13,9 +13,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestUnconfirmedImageTouchesNoDirectory: a broker that starts by an image that no
-// controller has confirmed uses the logs that are there, but makes none, deletes none
-// and sets none aside, until the image is confirmed.
+// TestUnconfirmedImageTouchesNoDirectory checks that a broker that starts from an unconfirmed image uses the existing logs, but does not create,
+// delete or set aside any log until the image is confirmed.
 func TestUnconfirmedImageTouchesNoDirectory(t *testing.T) {
 	w, known := stopped(t, "kept", "deleted", "unknown")
 	d := image.NewDelta(known)
@@ -39,8 +38,8 @@ func TestUnconfirmedImageTouchesNoDirectory(t *testing.T) {
 	}
 	before := names()
 
-	var said strings.Builder
-	w.ps.logger = slog.New(slog.NewTextHandler(&said, nil))
+	var logged strings.Builder
+	w.ps.logger = slog.New(slog.NewTextHandler(&logged, nil))
 	w.ps.Distrust()
 	w.ps.Publish(image.Diff(image.Empty(), w.image), w.image)
 	w.publish(removed("deleted"))
@@ -48,18 +47,18 @@ func TestUnconfirmedImageTouchesNoDirectory(t *testing.T) {
 	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "moved-here", 1).Err, errors.KafkaStorageError)
 	for _, name := range []string{"deleted-0", "unknown-0"} {
 		if !strings.Contains(names(), name) {
-			t.Errorf("%s was taken away by an image that nobody has confirmed; there is %s, and was %s", name, names(), before)
+			t.Errorf("%s was removed based on an unconfirmed image; got %s, had %s", name, names(), before)
 		}
 	}
 	if strings.Contains(names(), "-stray") || strings.Contains(names(), "-delete") {
 		t.Errorf("directories were renamed: %s", names())
 	}
 	if !w.ps.Unconfirmed() {
-		t.Error("the image counts as confirmed")
+		t.Error("Unconfirmed() = false, want true")
 	}
-	// It is as it should be, and passes by itself: nobody has to be called.
-	if !strings.Contains(said.String(), "level=WARN") || strings.Contains(said.String(), "level=ERROR") {
-		t.Errorf("the log says of a partition that waits for a controller:\n%s", said.String())
+	// The condition is expected and resolves itself, so it is logged as a warning, not as an error.
+	if !strings.Contains(logged.String(), "level=WARN") || strings.Contains(logged.String(), "level=ERROR") {
+		t.Errorf("want a warning and no error for a partition that waits for a controller, got:\n%s", logged.String())
 	}
 
 	w.ps.Confirm()
@@ -67,18 +66,17 @@ func TestUnconfirmedImageTouchesNoDirectory(t *testing.T) {
 	w.mustProduce("kept", 1)
 	for _, name := range []string{"deleted", "unknown"} {
 		if after := names(); strings.Contains(after+" ", name+"-0 ") || !strings.Contains(after, name+"-0.") {
-			t.Errorf("%s is not set aside when the image is confirmed: %s", name, after)
+			t.Errorf("%s was not set aside after the image was confirmed: %s", name, after)
 		}
 	}
 	if w.ps.Unconfirmed() {
-		t.Error("the image does not count as confirmed")
+		t.Error("Unconfirmed() = true, want false")
 	}
 }
 
-// TestAnUnconfirmedLeaderSendsNobodyBack: whoever has read further than a broker knows that
-// started without controllers is told to look for another leader, until they confirm that there
-// is none.
-func TestAnUnconfirmedLeaderSendsNobodyBack(t *testing.T) {
+// TestUnconfirmedLeaderCausesNoOffsetReset checks that a broker that started without controllers tells a reader that is ahead of it to look for
+// another leader, until the controllers confirm its leadership.
+func TestUnconfirmedLeaderCausesNoOffsetReset(t *testing.T) {
 	w, known := stopped(t, "orders")
 	w.ps.Distrust()
 	w.ps.Publish(image.Diff(image.Empty(), known), known)
@@ -98,7 +96,7 @@ func TestAnUnconfirmedLeaderSendsNobodyBack(t *testing.T) {
 	ask(errors.OffsetOutOfRange)
 }
 
-// TestConfirmedBeforeTheFirstImage is a controller's word that comes in time.
+// TestConfirmedBeforeTheFirstImage covers a confirmation that arrives before the first Publish.
 func TestConfirmedBeforeTheFirstImage(t *testing.T) {
 	w, known := stopped(t, "kept")
 	d := image.NewDelta(known)
@@ -110,12 +108,11 @@ func TestConfirmedBeforeTheFirstImage(t *testing.T) {
 	w.ps.Confirm()
 	w.ps.Publish(image.Diff(image.Empty(), w.image), w.image)
 	if all := w.dirs.All(); len(all) != 0 {
-		t.Errorf("the logs %v are not set aside", all)
+		t.Errorf("logs %v were not set aside", all)
 	}
 }
 
-// TestAcksAllWhileUnconfirmed: what a leader of long ago takes with acks=0 or 1 is
-// lost when it hears of its successor, so that it may be told to take none.
+// TestAcksAllWhileUnconfirmed checks the option to reject acks=0 and acks=1. A stale leader loses such records when it learns of the new leader.
 func TestAcksAllWhileUnconfirmed(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		w, _ := stopped(t, "orders")
@@ -129,7 +126,7 @@ func TestAcksAllWhileUnconfirmed(t *testing.T) {
 				wantCode(t, err, errors.NotEnoughReplicas)
 			}
 		}
-		if err := w.produce(ProduceOptions{Acks: -1, Timeout: patience}, "orders", 1).Err; err != nil {
+		if err := w.produce(ProduceOptions{Acks: -1, Timeout: testTimeout}, "orders", 1).Err; err != nil {
 			t.Errorf("acks=all: %v", err)
 		}
 		w.ps.Confirm()
@@ -137,18 +134,17 @@ func TestAcksAllWhileUnconfirmed(t *testing.T) {
 	}
 }
 
-// TestCheckJournal is what a start looks at: a journal that cannot be read is not
-// the same as none.
+// TestCheckJournal checks that the startup check distinguishes a corrupt journal from a missing one.
 func TestCheckJournal(t *testing.T) {
 	w := newWorld(t)
 	if err := CheckJournal(w.fs, "/logs"); err != nil {
 		t.Errorf("no journal: %v", err)
 	}
-	for content, damaged := range map[string]bool{"": false, "0\n0\n": false, "0\n1\n": true, "7\n0\n": true, "0\n1\nnonsense\n": true} {
+	for content, corrupt := range map[string]bool{"": false, "0\n0\n": false, "0\n1\n": true, "7\n0\n": true, "0\n1\nnonsense\n": true} {
 		if err := vfs.Replace(w.fs, "/logs/"+journalName, []byte(content)); err != nil {
 			t.Fatal(err)
 		}
-		if err := CheckJournal(w.fs, "/logs"); (err != nil) != damaged || damaged && !stderrors.Is(err, errJournal) {
+		if err := CheckJournal(w.fs, "/logs"); (err != nil) != corrupt || corrupt && !stderrors.Is(err, errCorruptJournal) {
 			t.Errorf("%q: %v", content, err)
 		}
 	}

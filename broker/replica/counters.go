@@ -7,8 +7,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// counters count what goes through. They are sums over all topics; what is
-// counted per topic is the handlers' business.
+// counters holds traffic and ISR counters, summed over all topics. The handlers maintain the per-topic counters.
 type counters struct {
 	messagesIn, bytesIn, bytesOut                        atomic.Int64
 	replicationBytesOut, replicationBytesIn              atomic.Int64
@@ -16,14 +15,13 @@ type counters struct {
 	isrShrinks, isrExpands, failedISRUpdates             atomic.Int64
 }
 
-// Counts are counters at one moment, and gauges over the partitions. The names
-// are those of Kafka's BrokerTopicMetrics and ReplicaManager groups.
+// Counts is a snapshot of the counters and the partition gauges. The names follow Apache Kafka's BrokerTopicMetrics and ReplicaManager metric groups.
 type Counts struct {
-	// Sums since the start, over partitions: one request counts once for each.
+	// Totals since startup. A request counts once for each of its partitions.
 	MessagesIn, BytesIn, BytesOut, ReplicationBytesOut, ReplicationBytesIn     int64
 	ProduceRequests, FailedProduceRequests, FetchRequests, FailedFetchRequests int64
 	ISRShrinks, ISRExpands, FailedISRUpdates                                   int64
-	// Partitions as they are now.
+	// Current partition counts.
 	Partitions, Leaders, UnderReplicated, UnderMinISR, AtMinISR, Offline int
 }
 
@@ -53,7 +51,7 @@ func (c *counters) fetched(follower bool, r *FetchResult) {
 	}
 }
 
-// decided counts what became of a proposed ISR.
+// decided counts the outcome of an AlterPartition request.
 func (c *counters) decided(o core.Outcome, grows bool) {
 	switch {
 	case o == core.Accepted && grows:
@@ -65,7 +63,7 @@ func (c *counters) decided(o core.Outcome, grows bool) {
 	}
 }
 
-// Counts reads the counters and goes through the partitions.
+// Counts reads the counters and computes the gauges by scanning all partitions.
 func (ps *Partitions) Counts() Counts {
 	c := &ps.counters
 	out := Counts{

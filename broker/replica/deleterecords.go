@@ -8,30 +8,28 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ToHighWatermark as the offset of DeleteRecords deletes all that is committed.
+// ToHighWatermark is the DeleteRecords offset that deletes all committed records.
 const ToHighWatermark kafka.Offset = -1
 
-// DeleteRecordsPartition asks to delete what lies below Offset.
+// DeleteRecordsPartition requests the deletion of a partition's records below Offset.
 type DeleteRecordsPartition struct {
 	kafka.TopicPartition
 	Offset kafka.Offset
 }
 
-// DeleteRecordsResult is what became of it.
+// DeleteRecordsResult is the result of DeleteRecords for one partition.
 type DeleteRecordsResult struct {
-	// LowWatermark is the offset below which no live replica has records, -1 with
-	// an error.
+	// LowWatermark is the offset below which no live replica has records, or -1 on error.
 	LowWatermark kafka.Offset
-	Err          error // a wire error
+	Err          error // a protocol error
 
 	partition *Partition
 	wanted    kafka.Offset
 }
 
-// DeleteRecords moves the log starts forward and waits until all live replicas
-// have followed, or until time or ctx runs out (ReplicaManager.deleteRecords). It
-// appends one result per partition to out. Nothing brings the records back; their
-// segments are removed from disk later.
+// DeleteRecords advances the log start offsets and waits until all live replicas have done the same, the timeout expires, or ctx is done
+// (ReplicaManager.deleteRecords in Apache Kafka). It appends one result per partition to out. The deletion cannot be undone. The segments are removed
+// from disk later.
 func (ps *Partitions) DeleteRecords(
 	ctx context.Context, timeout time.Duration, in []DeleteRecordsPartition, out []DeleteRecordsResult,
 ) []DeleteRecordsResult {
@@ -73,13 +71,12 @@ func (ps *Partitions) DeleteRecords(
 	return out
 }
 
-// noHighWatermark is a watch's offset that no high watermark reaches: it is
-// woken by watchList.all only.
+// noHighWatermark is a watch offset that the high watermark never reaches, so only watchList.all wakes the watch.
 const noHighWatermark = kafka.Offset(1<<63 - 1)
 
 func (ps *Partitions) deleteRecords(in *DeleteRecordsPartition) (*Partition, kafka.Offset, error) {
 	if kafka.InternalTopic(in.Topic) {
-		return nil, 0, errors.New(errors.InvalidTopicException, "records of the internal topic %s cannot be deleted", in.Topic)
+		return nil, 0, errors.New(errors.InvalidTopicException, "cannot delete records from internal topic %s", in.Topic)
 	}
 	p, err := ps.Lookup(in.TopicPartition)
 	if err != nil {
@@ -88,21 +85,20 @@ func (ps *Partitions) deleteRecords(in *DeleteRecordsPartition) (*Partition, kaf
 	p.role.RLock()
 	defer p.role.RUnlock()
 	p.mu.Lock()
-	_, err = p.led(kafka.NoEpoch)
+	_, err = p.leaderCore(kafka.NoEpoch)
 	p.mu.Unlock()
 	if err != nil {
 		return nil, 0, err
 	}
-	if c := p.Log().Config(); c.Compact && !c.Delete { // an empty policy keeps all but what is deleted so
-		return nil, 0, errors.New(errors.PolicyViolation, "records of partition %s cannot be deleted "+
-			"while cleanup.policy of its topic is compact", p.name)
+	if c := p.Log().Config(); c.Compact && !c.Delete { // an empty cleanup.policy retains everything but still allows DeleteRecords
+		return nil, 0, errors.New(errors.PolicyViolation, "cannot delete records from partition %s while the topic's cleanup.policy is compact", p.name)
 	}
 	to := in.Offset
 	if to == ToHighWatermark {
 		to = p.Log().HighWatermark()
 	}
 	if to < 0 || to > p.Log().HighWatermark() {
-		return nil, 0, errors.New(errors.OffsetOutOfRange, "records of partition %s cannot be deleted up to %d: it is committed up to %d", p.name,
+		return nil, 0, errors.New(errors.OffsetOutOfRange, "cannot delete records from partition %s up to offset %d: the high watermark is %d", p.name,
 			to, p.Log().HighWatermark())
 	}
 	if _, err := p.Log().DeleteRecordsTo(to); err != nil {
@@ -114,7 +110,7 @@ func (ps *Partitions) deleteRecords(in *DeleteRecordsPartition) (*Partition, kaf
 	return p, to, nil
 }
 
-// lagging reports whether a replica still has records that were to be deleted.
+// lagging updates the pending results in out and reports whether any replica still has records that should be deleted.
 func lagging(out []DeleteRecordsResult) bool {
 	waiting := false
 	for i := range out {
@@ -138,7 +134,7 @@ func lagging(out []DeleteRecordsResult) bool {
 func (p *Partition) lowWatermark() (kafka.Offset, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l, err := p.led(kafka.NoEpoch)
+	l, err := p.leaderCore(kafka.NoEpoch)
 	if err != nil {
 		return kafka.NoOffset, err
 	}

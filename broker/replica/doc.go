@@ -1,18 +1,15 @@
-// Package replica holds every replica of this broker: the partitions that it
-// leads and follows, and the requests that wait for them.
+// Package replica manages this broker's replicas: the partitions that it leads or follows, and the requests that wait on them.
 //
-// It stands between the handlers and coordinators above and storage's logs
-// below. Partitions follows the metadata image (Publish) and answers Produce,
-// Fetch, ListOffsets and their kin; what a leader or a follower decides is in
-// the pure package core, whose effects the Partition here carries out.
+// It sits between the request handlers and coordinators above and the storage logs below. Partitions applies each metadata image (Publish) and serves
+// Produce, Fetch, ListOffsets and related requests. Leader and follower decisions are made in the pure core subpackage, and Partition carries out
+// their effects.
 //
-// Locks, from the outside in: Partitions.mu guards the map of partitions and is
-// never held while another is taken; Partition.role is held shared while
-// something is appended or read and exclusively while the partition changes its
-// role; Partition.mu guards the core and the lists of waiting requests and is
-// held for a few hundred nanoseconds, never during I/O.
+// The locks, from outermost to innermost, are:
 //
-// Followers fetch by themselves: for each other broker that leads partitions of
-// ours there is one fetcher, a loop with one connection and one fetch session,
-// that Run starts and waits for. What it learns goes through Partition.take.
+//   - Partitions.mu guards the partition map. It is never held while another lock is acquired.
+//   - Partition.role is held shared during an append or a read, and exclusively while the partition changes its role.
+//   - Partition.mu guards the core and the lists of waiting requests. It is held for a few hundred nanoseconds and never during I/O.
+//
+// Followers replicate through fetchers, which Run starts and waits for. By default there is one fetcher for each other broker that leads partitions
+// hosted here. A fetcher is a loop with one connection and one fetch session, and passes each response to Partition.applyResponse.
 package replica

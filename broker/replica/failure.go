@@ -7,10 +7,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TopicConfig is the effective configuration of a topic's logs in the image that
-// was published last: storage.DirsOptions.Config. Before the first image nothing is known
-// of any topic, and nothing is deleted or compacted: the defaults would take records that
-// the topic keeps.
+// TopicConfig returns a topic's effective log config in the last published image. It implements storage.DirsOptions.Config. Before the first image no
+// topic config is known, so deletion and compaction are disabled, because the defaults could remove records that the topic retains.
 func (ps *Partitions) TopicConfig(topic string) storage.LogConfig {
 	im := ps.image.Load()
 	set := ps.lastSettings.Load()
@@ -25,15 +23,13 @@ func (ps *Partitions) TopicConfig(topic string) storage.LogConfig {
 	return config
 }
 
-// DirectoryFailed takes the partitions of a log directory offline for good: they
-// answer KAFKA_STORAGE_ERROR, to those who wait as well
-// (storage.DirsOptions.Failed). The controllers move their leadership away when
-// the broker's heartbeat names the directory.
+// DirectoryFailed permanently takes the partitions of a log directory offline. New and waiting requests fail with KAFKA_STORAGE_ERROR. It implements
+// storage.DirsOptions.Failed. The controllers move the leaderships away when the broker's heartbeat reports the directory.
 func (ps *Partitions) DirectoryFailed(dir kafka.DirectoryID) {
 	for _, p := range ps.Hosted() {
 		if where, ok := ps.dirs.Where(p.name); ok && where == dir {
 			if ps.moves.drop(p) {
-				ps.homes.assign(p, dir) // the controllers may have been told of the other one
+				ps.dirAssignments.assign(p, dir) // the controllers may already have the move's target directory on record
 			}
 			p.end(errors.KafkaStorageError.Err())
 			ps.losses.remove(p)
@@ -41,20 +37,18 @@ func (ps *Partitions) DirectoryFailed(dir kafka.DirectoryID) {
 	}
 }
 
-// Reopened gives a partition another log in place of one that was offline for
-// want of room (storage.DirsOptions.Reopened). A leader goes on from the end of
-// what is on the disk; who waited for what was never written is told that it
-// leads anew. A partition whose log could not be opened before becomes what the
-// image says.
+// Reopened replaces the log of a partition that was offline because its disk was full. It implements storage.DirsOptions.Reopened. A leader continues
+// from the log end offset on disk in a new leader generation, so requests that wait for records that were never written fail. A partition whose log
+// could not be opened before takes the role that the image assigns.
 func (ps *Partitions) Reopened(l *storage.Log) {
 	p := ps.known(l.Partition())
 	if p == nil || p.topicID != l.TopicID() {
 		return
 	}
-	p.warming.Lock() // who opens the partition may have the old log in hand
-	defer p.warming.Unlock()
+	p.openMu.Lock() // a concurrent open of the partition may hold the old log
+	defer p.openMu.Unlock()
 	if p.Log() == nil {
-		ps.revive(p)
+		ps.retryOpen(p)
 		return
 	}
 	p.role.Lock()
@@ -68,20 +62,20 @@ func (ps *Partitions) Reopened(l *storage.Log) {
 	im := ps.image.Load()
 	topic := im.Topic(p.topicID)
 	if topic == nil || topic.Partition(p.name.Partition) == nil {
-		return // the next Publish takes it away
+		return // the next Publish removes the partition
 	}
 	a := assignment{topic, p.name.Partition, topic.Partition(p.name.Partition)}
 	p.begin(coreState(a, im, ps.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())
-	p.upset()
+	p.wakeAll()
 }
 
-// begin makes a new leader core under mu.
+// begin creates a new leader core. The caller must hold mu.
 func (p *Partition) begin(s core.State, end kafka.Offset) {
 	l, effects := core.NewLeader(core.LeaderOptions{
 		Self: p.owner.self, LagMaxMs: p.owner.lagMaxMs, State: s, End: end,
 		HighWatermark: p.Log().HighWatermark(), Proposed: p.owner.journal.adopt(p, s), NowMs: p.owner.nowMs(),
 	})
 	p.leader = l
-	p.tenure++
-	p.carryOut(effects)
+	p.leaderGen++
+	p.applyEffects(effects)
 }

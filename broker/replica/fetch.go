@@ -12,92 +12,85 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Isolation is what a consumer may see.
+// Isolation is a consumer's isolation level.
 type Isolation int8
 
 const (
-	// ReadUncommitted sees everything below the high watermark.
+	// ReadUncommitted reads everything below the high watermark.
 	ReadUncommitted Isolation = 0
-	// ReadCommitted sees nothing of a transaction that is open: it reads up to the
-	// last stable offset and is told which transactions were aborted.
+	// ReadCommitted reads up to the last stable offset, so it sees no open transaction, and receives the list of aborted transactions.
 	ReadCommitted Isolation = 1
 )
 
-// Consumer is the replica id of a reader that is no broker.
+// Consumer is the replica ID of a fetch that does not come from a broker.
 const Consumer kafka.BrokerID = -1
 
-// FetchOptions are what one Fetch says for all its partitions.
+// FetchOptions holds the fields of a Fetch request that apply to all its partitions.
 type FetchOptions struct {
-	// Replica is the broker that fetches, Consumer for a client; BrokerEpoch is
-	// its registration, kafka.NoBrokerEpoch if it did not say.
+	// Replica is the fetching broker, or Consumer for a client. BrokerEpoch is its broker epoch, or kafka.NoBrokerEpoch if the request has none.
 	Replica     kafka.BrokerID
 	BrokerEpoch kafka.BrokerEpoch
 	Isolation   Isolation
-	// MinBytes is what the fetch waits for, at most MaxWait long. MaxBytes bounds
-	// the answer, except that the first batch comes whatever its size, unless
+	// The fetch waits up to MaxWait for MinBytes. MaxBytes limits the response, but the first batch is returned regardless of its size unless
 	// HardMaxBytes is set (Fetch before v3).
 	MinBytes, MaxBytes int
 	HardMaxBytes       bool
 	MaxWait            time.Duration
-	// Waited is told of each time for which the fetch waited; nil takes none.
+	// Waited, if not nil, is called with the duration of each wait.
 	Waited func(time.Duration)
-	// Anywhere says that a consumer may read from a follower, and can be sent to
-	// one (Fetch v11, KIP-392). Rack is where it stands, empty if it did not say,
-	// and Listener is the one that it uses.
+	// Anywhere is true if the consumer may fetch from a follower and may be redirected to one (Fetch v11, KIP-392). Rack is the consumer's rack, or
+	// empty if it is unknown. Listener is the listener that the consumer uses.
 	Anywhere       bool
 	Rack, Listener string
-	// Sleepers are partitions of the reader that the fetch leaves out; nil: none. It waits no longer when one of them is roused.
+	// Sleepers tracks the reader's idle partitions, which are omitted from the fetch. It may be nil. The wait ends when one of them becomes active.
 	Sleepers *Sleepers
 
-	nowMs int64 // when a follower's partitions are looked at
+	nowMs int64 // time at which a follower's partitions are read
 }
 
-// FetchPartition is what is read of one partition.
+// FetchPartition specifies what to read from one partition.
 type FetchPartition struct {
 	kafka.TopicPartition
-	// TopicID is checked where it is not zero.
+	// TopicID is checked unless it is zero.
 	TopicID kafka.TopicID
 	Offset  kafka.Offset
-	// LogStart is the follower's, kafka.NoOffset from a consumer.
+	// LogStart is the follower's log start offset, or kafka.NoOffset for a consumer.
 	LogStart kafka.Offset
-	// MaxBytes is 0 from a follower whose disk is full: it comes for the log start and
-	// the high watermark, and the ISR goes on without it.
+	// MaxBytes is 0 for a follower whose disk is full. That follower fetches only the log start offset and the high watermark, and the ISR continues
+	// without it.
 	MaxBytes int
-	// LeaderEpoch is what the reader knows as the current one, and LastEpoch the
-	// epoch of its last record: kafka.NoEpoch if it did not say.
+	// LeaderEpoch is the current leader epoch as known to the reader, and LastEpoch is the epoch of the reader's last record. Each is kafka.NoEpoch if
+	// the request omits it.
 	LeaderEpoch, LastEpoch kafka.LeaderEpoch
 }
 
-// FetchResult is what was read of one partition. Whoever gets it releases
-// Records.
+// FetchResult is the result of reading one partition. The caller must release Records.
 type FetchResult struct {
-	// Err is a wire error; then the offsets are kafka.NoOffset.
+	// Err is a protocol error. If it is set, the offsets are kafka.NoOffset.
 	Err                                 error
 	HighWatermark, LastStable, LogStart kafka.Offset
-	// Records are whole batches; the first may begin before the offset.
+	// Records holds complete batches. The first one may start before the fetch offset.
 	Records storage.Slice
-	// Aborted are the transactions that a read_committed consumer leaves out.
+	// Aborted lists the transactions that a read_committed consumer must skip.
 	Aborted []storage.AbortedTransaction
-	// Diverging, unless its epoch is kafka.NoEpoch, is where the reader's log
-	// parts from this one: the largest epoch here that is not above LastEpoch, and
-	// that epoch's end. There are no records then.
+	// Diverging is the diverging epoch: the largest epoch in this log that is not greater than LastEpoch, with its end offset. Its epoch is
+	// kafka.NoEpoch unless the reader's log diverges from this one, in which case there are no records.
 	Diverging kafka.EpochOffset
-	// Preferred, unless it is kafka.NoLeader, is the replica from which the consumer
-	// is to read on. There are no records then.
+	// Preferred is the preferred read replica, or kafka.NoLeader if there is none. If it is set, there are no records.
 	Preferred kafka.BrokerID
-	// Leader is who leads now, when Err says that it is not this broker.
+	// Leader is the current leader. It is set if Err indicates that this broker is not the leader.
 	Leader CurrentLeader
 
 	partition *Partition
 	changes   uint64
-	// from and upTo are the offsets that the reader may have, while Records may be less than that.
+	// from and upTo delimit the offsets that the reader may read. Records may cover only part of that range.
 	from, upTo kafka.Offset
 }
 
-// isFollower reports whether a broker fetches.
+// isFollower reports whether the fetch comes from a broker.
 func (o *FetchOptions) isFollower() bool { return o.Replica >= 0 }
 
-func (o *FetchOptions) sees() visibility {
+func (o *FetchOptions) readLimit() visibility {
 	switch {
 	case o.isFollower():
 		return toLogEnd
@@ -108,10 +101,9 @@ func (o *FetchOptions) sees() visibility {
 	}
 }
 
-// Fetch reads each partition in order and appends one result per partition to
-// out. If there is less than MinBytes and nothing that the reader should know at
-// once, it waits for more until MaxWait or ctx ends; but not where more is there
-// already, which only the next fetch can have.
+// Fetch reads the partitions in order and appends one result per partition to out. If it finds less than MinBytes and nothing that the reader must
+// learn immediately, it waits for more until MaxWait expires or ctx is done. It does not wait if more records already exist that only the next fetch
+// can return.
 func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchPartition, out []FetchResult) []FetchResult {
 	first := len(out)
 	out, pass := ps.read(&o, in, out)
@@ -123,7 +115,7 @@ func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchParti
 		r := &out[first+i]
 		ps.counters.fetched(o.isFollower(), r)
 		if o.isFollower() {
-			ps.sending.count(in[i].TopicPartition, r.Records.Len())
+			ps.leaderThrottle.count(in[i].TopicPartition, r.Records.Len())
 		}
 		if r.Err != nil {
 			r.Leader = ps.hint(r.Err, in[i].TopicPartition)
@@ -132,30 +124,30 @@ func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchParti
 	return out
 }
 
-// ReleaseAll gives back what the results hold of files.
+// ReleaseAll releases the file references that the results hold.
 func ReleaseAll(results []FetchResult) {
 	for i := range results {
 		results[i].Records.Release()
 	}
 }
 
-// reading is what one pass over the partitions of a fetch has left and found.
-type reading struct {
-	room   int  // for records
-	minOne bool // the first batch comes whatever its size
-	bytes  int
-	urgent bool // the reader must be told something now
+// readPass is the state of one pass over the partitions of a fetch.
+type readPass struct {
+	remaining int  // bytes of records that still fit in the response
+	minOne    bool // return the first batch regardless of its size
+	bytes     int
+	urgent    bool // the response must be sent immediately
 }
 
-func (ps *Partitions) begin(o *FetchOptions) reading {
+func (ps *Partitions) begin(o *FetchOptions) readPass {
 	if o.isFollower() {
 		o.nowMs = ps.nowMs()
 	}
-	return reading{room: o.MaxBytes, minOne: !o.HardMaxBytes}
+	return readPass{remaining: o.MaxBytes, minOne: !o.HardMaxBytes}
 }
 
 // read reads all partitions once.
-func (ps *Partitions) read(o *FetchOptions, in []FetchPartition, out []FetchResult) ([]FetchResult, reading) {
+func (ps *Partitions) read(o *FetchOptions, in []FetchPartition, out []FetchResult) ([]FetchResult, readPass) {
 	pass := ps.begin(o)
 	for i := range in {
 		out = append(out, ps.readOne(o, &in[i], &pass))
@@ -163,9 +155,9 @@ func (ps *Partitions) read(o *FetchOptions, in []FetchPartition, out []FetchResu
 	return out, pass
 }
 
-// reread reads again what has changed since it was read: a follower that waits for a thousand
-// partitions is woken by one of them.
-func (ps *Partitions) reread(o *FetchOptions, in []FetchPartition, out []FetchResult) reading {
+// reread reads again only the partitions that have changed since the last pass. A follower that waits on a thousand partitions is typically woken by
+// just one of them.
+func (ps *Partitions) reread(o *FetchOptions, in []FetchPartition, out []FetchResult) readPass {
 	pass := ps.begin(o)
 	for i := range out {
 		if r := &out[i]; r.outdated() {
@@ -183,21 +175,21 @@ func (ps *Partitions) reread(o *FetchOptions, in []FetchPartition, out []FetchRe
 	return pass
 }
 
-// found counts what was read of one partition.
-func (pass *reading) found(r *FetchResult) {
+// found accounts for the result of one partition.
+func (pass *readPass) found(r *FetchResult) {
 	if n := r.Records.Len(); n > 0 {
 		pass.minOne = false
-		pass.room = max(0, pass.room-n)
+		pass.remaining = max(0, pass.remaining-n)
 		pass.bytes += n
 	}
 	pass.urgent = pass.urgent || r.Err != nil || r.Diverging.Epoch != kafka.NoEpoch || r.Preferred != kafka.NoLeader
 }
 
-func (ps *Partitions) readOne(o *FetchOptions, in *FetchPartition, pass *reading) FetchResult {
-	r := ps.readPartition(o, in, min(pass.room, in.MaxBytes), pass.minOne)
+func (ps *Partitions) readOne(o *FetchOptions, in *FetchPartition, pass *readPass) FetchResult {
+	r := ps.readPartition(o, in, min(pass.remaining, in.MaxBytes), pass.minOne)
 	pass.found(&r)
 	if r.Records.Len() > 0 && ps.dirs.Crowded() {
-		pass.room = 0 // each partition's records hold a file open until they are sent
+		pass.remaining = 0 // each partition's records keep a file open until they are sent
 	}
 	return r
 }
@@ -224,9 +216,9 @@ func failedFetch(err error) FetchResult {
 
 var noDivergence = kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}
 
-// read reads one partition and, for a follower, records where it has got to.
+// read reads one partition and, for a follower, records its fetch position.
 func (p *Partition) read(o *FetchOptions, in *FetchPartition, maxBytes int, minOne bool) (FetchResult, error) {
-	// The log is not cut between the look at the epoch and the read.
+	// Holding role prevents a truncation between the epoch check and the read.
 	p.role.RLock()
 	defer p.role.RUnlock()
 	r, upTo, err := p.open(o, in)
@@ -239,15 +231,15 @@ func (p *Partition) read(o *FetchOptions, in *FetchPartition, maxBytes int, minO
 		}
 	}
 	if end := p.Log().LogEnd(); !core.InLog(in.Offset, r.LogStart, end, r.HighWatermark) {
-		if in.Offset > end && p.mayBePassed() {
-			return r, p.passedBy()
+		if in.Offset > end && p.mayBeStaleLeader() {
+			return r, p.staleLeaderError()
 		}
-		return r, errors.New(errors.OffsetOutOfRange, "offset %d of partition %s is not in the log, which has %d to %d", in.Offset, p.name,
+		return r, errors.New(errors.OffsetOutOfRange, "offset %d of partition %s is out of range: the log has offsets %d to %d", in.Offset, p.name,
 			r.LogStart, end)
 	}
-	if in.Offset < upTo && (maxBytes > 0 || minOne) && !p.heldBack(o) {
+	if in.Offset < upTo && (maxBytes > 0 || minOne) && !p.shouldThrottle(o) {
 		r.from, r.upTo = in.Offset, upTo
-		if o.sees() == toLastStable {
+		if o.readLimit() == toLastStable {
 			r.Records, r.Aborted, err = p.Log().ReadCommitted(in.Offset, maxBytes, upTo, minOne)
 		} else {
 			r.Records, err = p.Log().Read(in.Offset, maxBytes, upTo, minOne)
@@ -257,16 +249,15 @@ func (p *Partition) read(o *FetchOptions, in *FetchPartition, maxBytes int, minO
 		}
 	}
 	if o.isFollower() {
-		p.followed(o, in)
+		p.recordFollowerFetch(o, in)
 	}
 	return r, nil
 }
 
-// heldBack reports whether a follower gets no records now: it is not in sync, this
-// replica's sending is throttled, and enough was sent (ReplicaManager.
-// shouldLeaderThrottle). It asks again, at the latest after its longest wait.
-func (p *Partition) heldBack(o *FetchOptions) bool {
-	if !o.isFollower() || p.owner.sending.exceeded(p.name) == 0 {
+// shouldThrottle reports whether a follower gets no records for now, because it is not in the ISR, this replica is throttled, and the quota is exceeded
+// (ReplicaManager.shouldLeaderThrottle in Apache Kafka). The follower fetches again after its maximum wait at the latest.
+func (p *Partition) shouldThrottle(o *FetchOptions) bool {
+	if !o.isFollower() || p.owner.leaderThrottle.exceeded(p.name) == 0 {
 		return false
 	}
 	p.mu.Lock()
@@ -274,7 +265,7 @@ func (p *Partition) heldBack(o *FetchOptions) bool {
 	return p.leader != nil && !slices.Contains(p.leader.ISR(), o.Replica)
 }
 
-// open checks who reads and where to.
+// open validates the reader and returns the offset up to which it may read.
 func (p *Partition) open(o *FetchOptions, in *FetchPartition) (FetchResult, kafka.Offset, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -283,13 +274,13 @@ func (p *Partition) open(o *FetchOptions, in *FetchPartition) (FetchResult, kafk
 		return r, 0, err
 	}
 	if p.leader == nil && (p.follower == nil || !o.Anywhere) {
-		return r, 0, p.notLed()
+		return r, 0, p.notLeaderError()
 	}
-	if in.LastEpoch > p.epoch && p.mayBePassed() {
-		return r, 0, p.passedBy()
+	if in.LastEpoch > p.epoch && p.mayBeStaleLeader() {
+		return r, 0, p.staleLeaderError()
 	}
 	if o.isFollower() && !p.leader.Admits(o.Replica, o.BrokerEpoch) {
-		return r, 0, p.refuse(p.leader, o, in)
+		return r, 0, p.rejectFollower(p.leader, o, in)
 	}
 	if o.isFollower() {
 		if err := p.checkFollower(o.Replica, in); err != nil {
@@ -300,7 +291,7 @@ func (p *Partition) open(o *FetchOptions, in *FetchPartition) (FetchResult, kafk
 		r.Preferred = p.nearest(o, in.Offset)
 	}
 	r.LogStart, r.HighWatermark, r.LastStable = p.Log().LogStart(), p.Log().HighWatermark(), p.Log().LastStable()
-	switch o.sees() {
+	switch o.readLimit() {
 	case toLogEnd:
 		return r, p.Log().LogEnd(), nil
 	case toLastStable:
@@ -310,9 +301,8 @@ func (p *Partition) open(o *FetchOptions, in *FetchPartition) (FetchResult, kafk
 	}
 }
 
-// nearest is where a consumer reads on, under mu; kafka.NoLeader: here, because
-// replica.selector.class is not set, the consumer's rack is not known or this
-// broker's own, or no other replica in it has the offset.
+// nearest returns the preferred read replica for a consumer. It returns kafka.NoLeader, meaning this broker, if replica.selector.class is not set,
+// the consumer's rack is unknown or is this broker's rack, or no other replica in that rack has the offset. The caller must hold mu.
 func (p *Partition) nearest(o *FetchOptions, offset kafka.Offset) kafka.BrokerID {
 	im := p.owner.image.Load()
 	if own := im.Broker(p.owner.self); !p.owner.rackAware || o.Rack == "" || own != nil && own.Rack != nil && *own.Rack == o.Rack {
@@ -325,29 +315,26 @@ func (p *Partition) nearest(o *FetchOptions, offset kafka.Offset) kafka.BrokerID
 	})
 }
 
-// refuse is what a broker is told that may not fetch as a replica. One that the
-// leader does not know as a replica may have a newer image, in which a
-// reassignment has made it one, so it is told to ask again
-// (Partition.followerReplicaOrThrow).
-func (p *Partition) refuse(l *core.Leader, o *FetchOptions, in *FetchPartition) error {
+// rejectFollower returns the error for a broker that may not fetch as a replica. A broker that the leader does not know as a replica may have a newer image
+// in which a reassignment added it, so it gets a retriable error (Partition.followerReplicaOrThrow in Apache Kafka).
+func (p *Partition) rejectFollower(l *core.Leader, o *FetchOptions, in *FetchPartition) error {
 	switch {
 	case l.Knows(o.Replica):
-		return errors.New(errors.NotLeaderOrFollower, "epoch %d of broker %d is older than its registration: partition %s", o.BrokerEpoch,
+		return errors.New(errors.NotLeaderOrFollower, "broker epoch %d of broker %d is older than its current registration; cannot fetch partition %s", o.BrokerEpoch,
 			o.Replica, p.name)
 	case in.LeaderEpoch != kafka.NoEpoch:
-		return errors.New(errors.UnknownLeaderEpoch, "broker %d is no replica of partition %s in leader epoch %d as far as its leader knows",
+		return errors.New(errors.UnknownLeaderEpoch, "broker %d is not a replica of partition %s in leader epoch %d according to the leader's metadata",
 			o.Replica, p.name, in.LeaderEpoch)
 	default:
-		return errors.New(errors.NotLeaderOrFollower, "broker %d is no replica of partition %s", o.Replica, p.name)
+		return errors.New(errors.NotLeaderOrFollower, "broker %d is not a replica of partition %s", o.Replica, p.name)
 	}
 }
 
-// diverging finds where the reader's log, whose last record is of LastEpoch,
-// parts from this one (Partition.readRecords, KIP-595).
+// diverging returns the diverging epoch for a reader whose last record has epoch LastEpoch (Partition.readRecords in Apache Kafka, KIP-595).
 func (p *Partition) diverging(in *FetchPartition) (kafka.EpochOffset, error) {
 	epoch, end := p.Log().EpochEnd(in.LastEpoch)
 	if epoch == kafka.NoEpoch || end == kafka.NoOffset {
-		return noDivergence, errors.New(errors.OffsetOutOfRange, "no leader epoch of partition %s is known up to the last fetched epoch %d",
+		return noDivergence, errors.New(errors.OffsetOutOfRange, "partition %s has no leader epoch at or below the last fetched epoch %d",
 			p.name, in.LastEpoch)
 	}
 	if epoch < in.LastEpoch || end < in.Offset {
@@ -356,9 +343,8 @@ func (p *Partition) diverging(in *FetchPartition) (kafka.EpochOffset, error) {
 	return noDivergence, nil
 }
 
-// followed records where a follower has got to. Its own answer still has the
-// high watermark of before, as Apache's.
-func (p *Partition) followed(o *FetchOptions, in *FetchPartition) {
+// recordFollowerFetch records a follower's fetch position. As in Apache Kafka, the response to this fetch still carries the previous high watermark.
+func (p *Partition) recordFollowerFetch(o *FetchOptions, in *FetchPartition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.leader == nil {
@@ -370,6 +356,6 @@ func (p *Partition) followed(o *FetchOptions, in *FetchPartition) {
 		ID: o.Replica, BrokerEpoch: o.BrokerEpoch, Offset: in.Offset, LogStart: in.LogStart, Full: in.MaxBytes == 0, NowMs: o.nowMs,
 	})
 	if p.leader.LowWatermark(start) != low {
-		p.commits.all() // a DeleteRecords may wait for it
+		p.commits.all() // a DeleteRecords request may be waiting for the low watermark
 	}
 }

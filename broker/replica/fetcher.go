@@ -17,79 +17,74 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// fetcher fetches the partitions that one other broker leads (Kafka's
-// ReplicaFetcherThread): one loop, one connection, one fetch session (KIP-227),
-// so that a fetch names only the partitions whose position has changed. What is
-// asked for and what an answer means is decided by each partition's core.
+// fetcher replicates the partitions that one other broker leads (ReplicaFetcherThread in Apache Kafka). It has one loop, one connection and one fetch
+// session (KIP-227), so a request lists only the partitions whose position has changed. Each partition's core decides what to request and how to
+// interpret the response.
 type fetcher struct {
 	ps     *Partitions
 	source kafka.BrokerID
 	logger *slog.Logger
 
-	wake chan struct{} // one slot: posted has something
+	wake chan struct{} // capacity 1; signals that posted is not empty
 
 	mu     sync.Mutex
-	posted map[*Partition]bool // true: to be fetched, false: no more
-	// hurried ends the fetch under way, because it does not have what was posted.
-	hurried context.CancelFunc
-	hurry   clock.Timer // pending call of hurried
-	hurryAt time.Time   // before which the fetch under way is not ended
+	posted map[*Partition]bool // true adds the partition, false removes it
+	// cancelFetch cancels the in-flight fetch, which does not include the newly posted partitions.
+	cancelFetch     context.CancelFunc
+	cancelTimer     clock.Timer // pending call of cancelFetch
+	cancelNotBefore time.Time   // earliest time at which the in-flight fetch may be canceled
 
-	// What follows belongs to the loop.
-	link     Link
-	session  session
-	lanes    map[partitionKey]*lane
-	resting  map[*lane]struct{} // lanes with a time before which they are not fetched
-	failures int                // of the source, in a row
-	briskTo  time.Time          // until when more partitions are expected
-	sweepAt  time.Time          // when all lanes are looked at again
+	// The loop owns the remaining fields.
+	link          Link
+	session       session
+	states        map[partitionKey]*fetchState
+	delayed       map[*fetchState]struct{} // partitions that are not fetched until their delay expires
+	failures      int                      // consecutive failures of the source broker
+	fastPollUntil time.Time                // more partitions are expected until this time
+	sweepAt       time.Time                // next time at which all partitions are checked
 }
 
-// lane is one partition at a fetcher.
-type lane struct {
+// fetchState is a fetcher's state for one partition.
+type fetchState struct {
 	partition *Partition
-	// asked is what the session holds, where it does.
-	asked     question
+	// sent is the position that the session holds. It is valid only if inSession is true.
+	sent      fetchPosition
 	inSession bool
-	// changed says that the session may hold something else than the partition
-	// wants.
-	changed  bool
-	restTo   time.Time // zero: it is fetched
-	failures int       // in a row
+	// changed is true if the partition's position may differ from the one in the session.
+	changed      bool
+	delayedUntil time.Time // zero unless the partition is delayed
+	failures     int       // consecutive failures
 }
 
-func (l *lane) key() partitionKey {
+func (l *fetchState) key() partitionKey {
 	return partitionKey{l.partition.topicID, l.partition.name.Partition}
 }
 
 const (
-	// To end a fetch for a new partition ends the session, too, and the next one names every
-	// partition, while images may come by the hundred each second. So for briskFor after one
-	// has come, fetches wait for briskWait at most, and are not ended before hurryPause.
-	briskFor   = 500 * time.Millisecond
-	briskWait  = 20 * time.Millisecond
-	hurryPause = 100 * time.Millisecond
-	// sweepPause is how often the fetcher looks for partitions whose log start has
-	// moved without a fetch, by retention.
-	sweepPause = time.Second
+	// Canceling a fetch to add a partition also ends the session, so the next fetch lists every partition, and hundreds of images can arrive per second.
+	// For fastPollPeriod after a partition is added, fetches therefore wait at most fastPollWait and are not canceled before minInterruptDelay.
+	fastPollPeriod    = 500 * time.Millisecond
+	fastPollWait      = 20 * time.Millisecond
+	minInterruptDelay = 100 * time.Millisecond
+	// sweepInterval is the interval at which the fetcher checks for partitions whose log start offset was moved by retention rather than by a fetch.
+	sweepInterval = time.Second
 )
 
 func newFetcher(ps *Partitions, key fetcherKey) *fetcher {
 	return &fetcher{
 		ps: ps, source: key.source, logger: ps.logger.With("source", key.source),
-		wake: make(chan struct{}, 1), posted: map[*Partition]bool{}, session: newSession(), lanes: map[partitionKey]*lane{},
-		resting: map[*lane]struct{}{},
+		wake: make(chan struct{}, 1), posted: map[*Partition]bool{}, session: newSession(), states: map[partitionKey]*fetchState{},
+		delayed: map[*fetchState]struct{}{},
 	}
 }
 
-// post tells the loop to fetch a partition from now on, or not to. A fetch that
-// waits at the leader is ended for a new one.
+// post tells the loop to start or stop fetching a partition. Adding a partition interrupts a fetch that is waiting at the leader.
 func (f *fetcher) post(p *Partition, fetch bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.posted[p] = fetch
 	if fetch {
-		f.hurryUp()
+		f.interrupt()
 	}
 	select {
 	case f.wake <- struct{}{}:
@@ -97,38 +92,37 @@ func (f *fetcher) post(p *Partition, fetch bool) {
 	}
 }
 
-// hurryUp ends the fetch under way, if there is one, now or after a pause; under
-// mu.
-func (f *fetcher) hurryUp() {
-	if f.hurried != nil && f.hurry == nil {
-		f.hurry = f.ps.clock.AfterFunc(max(0, f.hurryAt.Sub(f.ps.clock.Now())), f.hurried)
+// interrupt cancels the in-flight fetch, if there is one, immediately or after a delay. The caller must hold mu.
+func (f *fetcher) interrupt() {
+	if f.cancelFetch != nil && f.cancelTimer == nil {
+		f.cancelTimer = f.ps.clock.AfterFunc(max(0, f.cancelNotBefore.Sub(f.ps.clock.Now())), f.cancelFetch)
 	}
 }
 
-// run fetches until ctx ends.
+// run fetches until ctx is done.
 func (f *fetcher) run(ctx context.Context) {
 	defer f.disconnect()
 	for ctx.Err() == nil {
 		f.receive()
-		if len(f.lanes) == 0 {
+		if len(f.states) == 0 {
 			f.disconnect()
 			f.sleep(ctx, -1)
 			continue
 		}
-		f.awaken()
-		pause, err := f.turn(ctx)
+		f.resumeDue()
+		pause, err := f.fetchOnce(ctx)
 		switch {
 		case err == nil:
 			f.failures = 0
-		case stderrors.Is(err, errHurried):
+		case stderrors.Is(err, errInterrupted):
 			f.disconnect()
 			continue
 		case ctx.Err() != nil:
 			return
 		default:
 			f.disconnect()
-			if f.failures++; f.failures&(f.failures-1) == 0 { // 1, 2, 4, 8 ...
-				f.logger.Warn("replicas cannot be fetched from their leader", "partitions", len(f.lanes), "failures", f.failures, "error", err)
+			if f.failures++; f.failures&(f.failures-1) == 0 { // log at 1, 2, 4, 8, ... failures
+				f.logger.Warn("cannot fetch from leader", "partitions", len(f.states), "failures", f.failures, "error", err)
 			}
 			pause = f.backoff(f.failures)
 		}
@@ -138,12 +132,12 @@ func (f *fetcher) run(ctx context.Context) {
 	}
 }
 
-// receive takes what was posted.
+// receive applies the posted additions and removals.
 func (f *fetcher) receive() {
 	f.mu.Lock()
 	posted := f.posted
 	if len(posted) == 0 {
-		f.mu.Unlock() // the map stays with who posts
+		f.mu.Unlock() // post keeps using the same map
 		return
 	}
 	f.posted = map[*Partition]bool{}
@@ -151,17 +145,17 @@ func (f *fetcher) receive() {
 	now := f.ps.clock.Now()
 	for p, fetch := range posted {
 		if fetch {
-			f.briskTo = now.Add(briskFor)
+			f.fastPollUntil = now.Add(fastPollPeriod)
 		}
 		key := partitionKey{p.topicID, p.name.Partition}
-		l := f.lanes[key]
+		l := f.states[key]
 		switch {
 		case fetch && l == nil:
-			f.lanes[key] = &lane{partition: p}
-			f.session.touch(f.lanes[key])
+			f.states[key] = &fetchState{partition: p}
+			f.session.touch(f.states[key])
 		case fetch:
 			l.partition = p
-			f.rouse(l)
+			f.resume(l)
 			l.failures = 0
 		case l != nil && l.partition == p:
 			f.drop(key, l)
@@ -170,36 +164,35 @@ func (f *fetcher) receive() {
 }
 
 // drop stops fetching a partition.
-func (f *fetcher) drop(key partitionKey, l *lane) {
-	delete(f.lanes, key)
-	delete(f.resting, l)
+func (f *fetcher) drop(key partitionKey, l *fetchState) {
+	delete(f.states, key)
+	delete(f.delayed, l)
 	f.session.forget(key, l)
 }
 
-// rouse lets a partition be asked about at the next fetch.
-func (f *fetcher) rouse(l *lane) {
-	l.restTo = time.Time{}
-	delete(f.resting, l)
+// resume ends a partition's delay, so that the next fetch includes it.
+func (f *fetcher) resume(l *fetchState) {
+	l.delayedUntil = time.Time{}
+	delete(f.delayed, l)
 	f.session.touch(l)
 }
 
-// rest keeps a partition out of the fetches for a while.
-func (f *fetcher) rest(l *lane) {
+// backOff counts a failure and excludes the partition from fetches for a backoff period.
+func (f *fetcher) backOff(l *fetchState) {
 	l.failures++
-	f.restFor(l, f.backoff(l.failures))
+	f.delayFor(l, f.backoff(l.failures))
 }
 
-func (f *fetcher) restFor(l *lane, d time.Duration) {
-	l.restTo = f.ps.clock.Now().Add(d)
-	f.resting[l] = struct{}{}
+func (f *fetcher) delayFor(l *fetchState, d time.Duration) {
+	l.delayedUntil = f.ps.clock.Now().Add(d)
+	f.delayed[l] = struct{}{}
 	f.session.forget(l.key(), l)
 }
 
-// heldBack is for how long a partition is not fetched because enough was fetched
-// for throttled replicas: not one in sync (ReplicaFetcherThread.
-// shouldFollowerThrottle).
-func (f *fetcher) heldBack(l *lane) time.Duration {
-	wait := f.ps.fetching.exceeded(l.partition.name)
+// throttleDelay returns how long to delay a partition because the follower replication quota is exceeded. An in-sync replica is never throttled
+// (ReplicaFetcherThread.shouldFollowerThrottle in Apache Kafka).
+func (f *fetcher) throttleDelay(l *fetchState) time.Duration {
+	wait := f.ps.followerThrottle.exceeded(l.partition.name)
 	if wait == 0 {
 		return 0
 	}
@@ -209,44 +202,42 @@ func (f *fetcher) heldBack(l *lane) time.Duration {
 	return wait
 }
 
-// awaken ends the rest of the partitions whose time has come, and now and then
-// looks at all.
-func (f *fetcher) awaken() {
+// resumeDue resumes the partitions whose delay has expired, and periodically marks all partitions for a position check.
+func (f *fetcher) resumeDue() {
 	now := f.ps.clock.Now()
-	for l := range f.resting {
-		if !now.Before(l.restTo) {
-			f.rouse(l)
+	for l := range f.delayed {
+		if !now.Before(l.delayedUntil) {
+			f.resume(l)
 		}
 	}
 	if now.Before(f.sweepAt) {
 		return
 	}
-	f.sweepAt = now.Add(sweepPause)
-	for _, l := range f.lanes {
-		if l.restTo.IsZero() {
+	f.sweepAt = now.Add(sweepInterval)
+	for _, l := range f.states {
+		if l.delayedUntil.IsZero() {
 			f.session.touch(l)
 		}
 	}
 }
 
-// nextRest is how long the first of the resting partitions still rests, at most
-// limit.
-func (f *fetcher) nextRest(limit time.Duration) time.Duration {
+// nextDelay returns the time until the first delayed partition is due, capped at limit.
+func (f *fetcher) nextDelay(limit time.Duration) time.Duration {
 	now := f.ps.clock.Now()
-	for l := range f.resting {
-		limit = min(limit, l.restTo.Sub(now))
+	for l := range f.delayed {
+		limit = min(limit, l.delayedUntil.Sub(now))
 	}
 	return max(0, limit)
 }
 
-// backoff is how long to rest after some failures in a row.
+// backoff returns the delay after the given number of consecutive failures.
 func (f *fetcher) backoff(failures int) time.Duration {
 	most := max(f.ps.rules.Backoff, time.Millisecond)
 	d := min(most, max(most/50, time.Millisecond)<<min(failures-1, 20))
 	return d/2 + rand.N(d/2+1)
 }
 
-// sleep waits until something is posted; at most d, unless that is negative.
+// sleep waits until a change is posted or, unless d is negative, until d has elapsed.
 func (f *fetcher) sleep(ctx context.Context, d time.Duration) {
 	var after <-chan time.Time
 	if d >= 0 {
@@ -261,19 +252,19 @@ func (f *fetcher) sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// disconnect ends the connection and with it the session.
+// disconnect closes the connection and resets the session.
 func (f *fetcher) disconnect() {
 	if f.link != nil {
 		f.link.Close()
 		f.link = nil
 	}
-	f.session.reset(f.lanes)
+	f.session.reset(f.states)
 }
 
-// errUnknown says that the image has no address of the source.
-var errUnknown = stderrors.New("the metadata has no address of the broker")
+// errNoEndpoint means that the image has no endpoint for the source broker.
+var errNoEndpoint = stderrors.New("broker address not found in the metadata")
 
-// connect makes the connection if there is none.
+// connect opens the connection if there is none.
 func (f *fetcher) connect(ctx context.Context) error {
 	if f.link != nil {
 		return nil
@@ -283,62 +274,59 @@ func (f *fetcher) connect(ctx context.Context) error {
 	return err
 }
 
-// dial connects to a broker, where others reach it.
+// dial connects to a broker's inter-broker listener.
 func (ps *Partitions) dial(ctx context.Context, id kafka.BrokerID) (Link, error) {
 	to, ok := ps.image.Load().Broker(id).Endpoint(ps.peers.Endpoint())
 	if !ok {
-		return nil, errUnknown
+		return nil, errNoEndpoint
 	}
 	ctx, cancel := context.WithTimeout(ctx, ps.rules.Timeout)
 	defer cancel()
 	return ps.peers.Dial(ctx, to)
 }
 
-// errHurried says that a fetch was ended because of what was posted.
-var errHurried = stderrors.New("there is more to be fetched")
+// errInterrupted means that a fetch was canceled because a partition was added.
+var errInterrupted = stderrors.New("fetch interrupted to add partitions")
 
-// ask sends a request; hurry lets post end it.
-func (f *fetcher) ask(ctx context.Context, req kmsg.Request, hurry bool) (kmsg.Response, error) {
+// send sends a request. If interruptible is true, post can cancel it.
+func (f *fetcher) send(ctx context.Context, req kmsg.Request, interruptible bool) (kmsg.Response, error) {
 	ctx, cancel := clock.WithPatience(ctx, f.ps.rules.Timeout)
 	defer cancel()
-	if !hurry {
+	if !interruptible {
 		return f.link.Do(ctx, req)
 	}
-	asking, stop := context.WithCancel(ctx)
+	fetchCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	f.mu.Lock()
-	if f.hurried, f.hurryAt = stop, f.ps.clock.Now(); f.hurryAt.Before(f.briskTo) {
-		f.hurryAt = f.hurryAt.Add(hurryPause)
+	if f.cancelFetch, f.cancelNotBefore = stop, f.ps.clock.Now(); f.cancelNotBefore.Before(f.fastPollUntil) {
+		f.cancelNotBefore = f.cancelNotBefore.Add(minInterruptDelay)
 	}
-	for _, fetch := range f.posted { // since the request was made
+	for _, fetch := range f.posted { // posted since the request was built
 		if fetch {
-			f.hurryUp()
+			f.interrupt()
 			break
 		}
 	}
 	f.mu.Unlock()
-	resp, err := f.link.Do(asking, req)
+	resp, err := f.link.Do(fetchCtx, req)
 	f.mu.Lock()
-	f.hurried = nil
-	if f.hurry != nil {
-		f.hurry.Stop()
-		f.hurry = nil
+	f.cancelFetch = nil
+	if f.cancelTimer != nil {
+		f.cancelTimer.Stop()
+		f.cancelTimer = nil
 	}
-	if err != nil && asking.Err() != nil && ctx.Err() == nil {
-		err = errHurried
+	if err != nil && fetchCtx.Err() != nil && ctx.Err() == nil {
+		err = errInterrupted
 	}
 	f.mu.Unlock()
 	return resp, err
 }
 
-// turn makes one fetch and does what its answer asks for. The pause is how long
-// there is nothing to do, 0 for none.
-func (f *fetcher) turn(ctx context.Context) (pause time.Duration, err error) {
+// fetchOnce sends one fetch and processes the response. pause is how long the fetcher has nothing to do, or 0 to continue immediately.
+func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error) {
 	epoch := f.ps.brokerEpoch()
 	if epoch == kafka.NoBrokerEpoch {
-		// A fetch that does not say which incarnation it is of could move the high
-		// watermark for a seat in the ISR that an earlier one lost its records of
-		// (KIP-903).
+		// A fetch without a broker epoch could advance the high watermark on behalf of an ISR member whose earlier incarnation lost its records (KIP-903).
 		return f.backoff(1), nil
 	}
 	if err := f.connect(ctx); err != nil {
@@ -346,29 +334,28 @@ func (f *fetcher) turn(ctx context.Context) (pause time.Duration, err error) {
 	}
 	req, parked := f.request(epoch)
 	if req == nil {
-		return f.nextRest(parked), nil
+		return f.nextDelay(parked), nil
 	}
-	resp, err := f.ask(ctx, req, true)
+	resp, err := f.send(ctx, req, true)
 	if err != nil {
 		return 0, err
 	}
 	answer, ok := resp.(*kmsg.FetchResponse)
 	if !ok {
-		return 0, fmt.Errorf("a %T in answer to a Fetch", resp)
+		return 0, fmt.Errorf("unexpected %T in response to a Fetch request", resp)
 	}
 	switch code := errors.Code(answer.ErrorCode); code {
 	case errors.None:
 	case errors.FetchSessionIDNotFound, errors.InvalidFetchSessionEpoch, errors.FetchSessionTopicIDError:
-		f.session.reset(f.lanes)
+		f.session.reset(f.states)
 		return 0, nil
 	default:
-		return 0, fmt.Errorf("the fetch is refused: %w", code.Err())
+		return 0, fmt.Errorf("fetch rejected: %w", code.Err())
 	}
-	// First what it says, then what the leader remembers: a leader without room for
-	// a session answers all the same.
-	if err := f.takeAll(ctx, answer); err != nil {
+	// Process the partitions before updating the session, because a leader that cannot create a session still returns data.
+	if err := f.processResponse(ctx, answer); err != nil {
 		return 0, err
 	}
-	f.session.answered(answer.SessionID, f.lanes)
+	f.session.advance(answer.SessionID, f.states)
 	return 0, nil
 }

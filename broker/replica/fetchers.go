@@ -11,59 +11,51 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// FetchRules say how followers fetch; times and sizes are Kafka's keys.
+// FetchRules configures follower fetches. The fields correspond to Apache Kafka configs.
 type FetchRules struct {
-	// Fetchers is num.replica.fetchers: how many fetchers, each with a connection
-	// of its own, share the partitions that one broker leads, until SetFetchers.
-	// One is enough but for machines with more cores than a leader and its
-	// followers can use.
+	// Fetchers is the initial num.replica.fetchers (see SetFetchers): the number of fetchers, each with its own connection, that share the partitions of
+	// one leader. One is enough unless the machines have more cores than a leader and its followers can otherwise use.
 	Fetchers int
-	// MaxBytes bounds the records of one partition in an answer
-	// (replica.fetch.max.bytes), AnswerBytes those of all
-	// (replica.fetch.response.max.bytes); a batch that is larger comes whole.
+	// MaxBytes limits the records of one partition in a response (replica.fetch.max.bytes), and AnswerBytes limits the records of all partitions
+	// (replica.fetch.response.max.bytes). A larger batch is still returned in full.
 	MaxBytes, AnswerBytes int32
-	// MinBytes is what the leader waits for, MaxWait how long (replica.fetch.min.
-	// bytes, replica.fetch.wait.max.ms).
+	// The leader waits up to MaxWait (replica.fetch.wait.max.ms) for MinBytes (replica.fetch.min.bytes).
 	MinBytes int32
 	MaxWait  time.Duration
-	// Backoff is the longest rest after a failure (replica.fetch.backoff.ms); it
-	// begins at a fiftieth of it and doubles, with a random part.
+	// Backoff is the maximum delay after a failure (replica.fetch.backoff.ms). The delay starts at one fiftieth of Backoff and doubles, with jitter.
 	Backoff time.Duration
-	// Timeout bounds one exchange with the leader (replica.socket.timeout.ms).
+	// Timeout limits one request to the leader (replica.socket.timeout.ms).
 	Timeout time.Duration
 }
 
-// Peers reaches the other brokers.
+// Peers connects to other brokers.
 type Peers interface {
-	// Dial connects to the listener of a broker at which other brokers are
-	// expected.
+	// Dial connects to a broker's inter-broker listener.
 	Dial(ctx context.Context, to kafka.Endpoint) (Link, error)
-	// Endpoint is the name of that listener.
+	// Endpoint returns the name of the inter-broker listener.
 	Endpoint() string
 }
 
-// Link is a connection to another broker with one request on it at a time.
+// Link is a connection to another broker that carries one request at a time.
 type Link interface {
-	// Do sends req at the newest version that both sides know, and returns its
-	// answer, whose byte slices are good until the next Do. After an error, ctx's
-	// too, the link is of no more use.
+	// Do sends req at the highest version that both sides support and returns the response, whose byte slices are valid until the next Do. After any
+	// error, including ctx's, the link is unusable.
 	Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 	Close()
 }
 
-// fetchers are what followers fetch with: for each broker that leads partitions
-// of ours one fetcher, or num.replica.fetchers of them. They are as many as there
-// have been brokers in the image.
+// fetchers is the set of replica fetchers: num.replica.fetchers for each broker that leads partitions hosted here. The size of the set is bounded by
+// the number of brokers that have appeared in the image.
 type fetchers struct {
 	ps *Partitions
 
 	mu sync.Mutex
-	// each is how many fetchers share the partitions of one source.
-	each int
-	all  map[fetcherKey]*fetcher
-	// of is who fetches a partition.
-	of map[*Partition]*fetcher
-	// start runs a fetcher; nil before run and after it.
+	// perSource is the number of fetchers that share the partitions of one source broker.
+	perSource int
+	all       map[fetcherKey]*fetcher
+	// byPartition maps each followed partition to its fetcher.
+	byPartition map[*Partition]*fetcher
+	// start starts a fetcher. It is nil except while run is running.
 	start func(*fetcher)
 }
 
@@ -73,10 +65,10 @@ type fetcherKey struct {
 }
 
 func newFetchers(ps *Partitions) *fetchers {
-	return &fetchers{ps: ps, each: ps.rules.Fetchers, all: map[fetcherKey]*fetcher{}, of: map[*Partition]*fetcher{}}
+	return &fetchers{ps: ps, perSource: ps.rules.Fetchers, all: map[fetcherKey]*fetcher{}, byPartition: map[*Partition]*fetcher{}}
 }
 
-// run lets the fetchers work until ctx ends, and waits for them.
+// run runs the fetchers until ctx is done, and waits for them to exit.
 func (fs *fetchers) run(ctx context.Context) {
 	var running sync.WaitGroup
 	fs.mu.Lock()
@@ -92,8 +84,8 @@ func (fs *fetchers) run(ctx context.Context) {
 	running.Wait()
 }
 
-// assign makes a partition fetch from a broker, or from none (kafka.NoLeader). It
-// begins at once, also where it has rested after an error: the image has changed.
+// assign makes a partition fetch from source, or stop fetching if source is kafka.NoLeader. Fetching starts immediately even if the partition was
+// backing off after an error, because the image has changed.
 func (fs *fetchers) assign(p *Partition, source kafka.BrokerID) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -101,42 +93,41 @@ func (fs *fetchers) assign(p *Partition, source kafka.BrokerID) {
 	if source >= 0 {
 		next = fs.fetcher(fetcherKey{source, fs.index(p)})
 	}
-	if was := fs.of[p]; was != nil && was != next {
+	if was := fs.byPartition[p]; was != nil && was != next {
 		was.post(p, false)
 	}
 	if next == nil {
-		delete(fs.of, p)
+		delete(fs.byPartition, p)
 		return
 	}
-	fs.of[p] = next
+	fs.byPartition[p] = next
 	next.post(p, true)
 }
 
-// SetFetchers changes num.replica.fetchers. Partitions that come to another fetcher
-// go on there; an answer that the first one still waits for is judged by the
-// partition's core, as after a change of the leader.
+// SetFetchers changes num.replica.fetchers. A partition that moves to another fetcher continues there. If the old fetcher still receives a response
+// for it, the partition's core validates that response as it would after a leader change.
 func (ps *Partitions) SetFetchers(n int) {
 	fs := ps.fetchers
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if n == fs.each {
+	if n == fs.perSource {
 		return
 	}
-	fs.each = n
-	for p, was := range fs.of {
+	fs.perSource = n
+	for p, was := range fs.byPartition {
 		next := fs.fetcher(fetcherKey{was.source, fs.index(p)})
 		if next == was {
 			continue
 		}
 		was.post(p, false)
-		fs.of[p] = next
+		fs.byPartition[p] = next
 		next.post(p, true)
 	}
 }
 
-// index spreads the partitions of a source, under mu.
+// index hashes a partition to one of its source's fetchers. The caller must hold mu.
 func (fs *fetchers) index(p *Partition) int {
-	n := fs.each
+	n := fs.perSource
 	if n <= 1 {
 		return 0
 	}
@@ -145,7 +136,7 @@ func (fs *fetchers) index(p *Partition) int {
 	return int((h.Sum32() + uint32(p.name.Partition)) % uint32(n))
 }
 
-// fetcher finds or makes a fetcher, under mu.
+// fetcher returns the fetcher for key, creating it if necessary. The caller must hold mu.
 func (fs *fetchers) fetcher(key fetcherKey) *fetcher {
 	f := fs.all[key]
 	if f == nil {

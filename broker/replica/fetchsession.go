@@ -9,19 +9,18 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// session is a fetcher's side of a fetch session (FetchSessionHandler): what the
-// leader remembers of the partitions, so that a fetch names only those that want
-// something else, and an idle one none. It belongs to the fetcher's loop.
+// session is the follower's side of a fetch session (FetchSessionHandler in Apache Kafka). It mirrors the partition state that the leader has cached,
+// so that a fetch lists only the partitions that changed, and an idle fetch lists none. The fetcher's loop owns it.
 type session struct {
 	id    int32
-	epoch int32 // of the next fetch; 0 begins a session in place of id
-	size  int   // lanes that the leader is to remember
-	// changed are the lanes that may want something else than the session holds.
-	changed []*lane
-	// forgotten are partitions that the leader remembers and shall not.
+	epoch int32 // epoch of the next fetch; 0 creates a session that replaces id
+	size  int   // number of partitions in the session
+	// changed lists the partitions whose position may differ from the one in the session.
+	changed []*fetchState
+	// forgotten holds the partitions that the leader must remove from the session.
 	forgotten map[partitionKey]struct{}
 
-	// req and topics are of the request that is being made, and are used again.
+	// req and topics belong to the request being built, and are reused.
 	req    kmsg.FetchRequest
 	topics map[kafka.TopicID]int
 }
@@ -30,16 +29,16 @@ func newSession() session {
 	return session{forgotten: map[partitionKey]struct{}{}, topics: map[kafka.TopicID]int{}}
 }
 
-// touch notes that a lane may want something else.
-func (s *session) touch(l *lane) {
+// touch marks a partition whose position may have changed.
+func (s *session) touch(l *fetchState) {
 	if !l.changed {
 		l.changed = true
 		s.changed = append(s.changed, l)
 	}
 }
 
-// forget takes a lane out of the session.
-func (s *session) forget(key partitionKey, l *lane) {
+// forget removes a partition from the session.
+func (s *session) forget(key partitionKey, l *fetchState) {
 	if l.inSession {
 		l.inSession = false
 		s.size--
@@ -47,22 +46,22 @@ func (s *session) forget(key partitionKey, l *lane) {
 	}
 }
 
-// reset begins another session with the next fetch.
-func (s *session) reset(lanes map[partitionKey]*lane) {
+// reset makes the next fetch create a new session.
+func (s *session) reset(states map[partitionKey]*fetchState) {
 	s.epoch, s.size = 0, 0
 	clear(s.forgotten)
-	for _, l := range lanes {
+	for _, l := range states {
 		l.inSession = false
 		s.touch(l)
 	}
 }
 
-// answered notes that the leader has taken a fetch; 0 is no session.
-func (s *session) answered(id int32, lanes map[partitionKey]*lane) {
+// advance advances the session after the leader has accepted a fetch. An id of 0 means that the leader created no session.
+func (s *session) advance(id int32, states map[partitionKey]*fetchState) {
 	switch {
-	case id == 0: // it has no room for a session
+	case id == 0: // the leader's session cache is full
 		s.id = 0
-		s.reset(lanes)
+		s.reset(states)
 	case s.epoch == math.MaxInt32:
 		s.epoch = 1
 	default:
@@ -71,9 +70,8 @@ func (s *session) answered(id int32, lanes map[partitionKey]*lane) {
 	}
 }
 
-// request makes the next fetch; nil if there is nothing to ask for. wait is how
-// long the leader may keep it, or how long there is nothing to ask for: until
-// the first resting partition may be asked about again.
+// request builds the next fetch, or returns nil if there is nothing to fetch. wait is how long the leader may hold the request or, if req is nil, how
+// long the fetcher can sleep. It ends no later than when the first delayed partition is due.
 func (f *fetcher) request(epoch kafka.BrokerEpoch) (req *kmsg.FetchRequest, wait time.Duration) {
 	s, rules := &f.session, &f.ps.rules
 	req = &s.req
@@ -83,10 +81,10 @@ func (f *fetcher) request(epoch kafka.BrokerEpoch) (req *kmsg.FetchRequest, wait
 	clear(s.topics)
 	for _, l := range s.changed {
 		l.changed = false
-		f.nameIn(req, l)
+		f.addToRequest(req, l)
 	}
 	s.changed = s.changed[:0]
-	if wait = f.nextRest(rules.MaxWait); s.size == 0 {
+	if wait = f.nextDelay(rules.MaxWait); s.size == 0 {
 		s.reset(nil)
 		return nil, wait
 	}
@@ -95,41 +93,41 @@ func (f *fetcher) request(epoch kafka.BrokerEpoch) (req *kmsg.FetchRequest, wait
 		t.TopicID, t.Partitions = key.topic, []int32{int32(key.partition)}
 		req.ForgottenTopics = append(req.ForgottenTopics, t)
 	}
-	clear(s.forgotten) // a fetch that fails ends the session
+	clear(s.forgotten) // safe, because a failed fetch ends the session
 	if s.epoch == 0 {
 		req.ForgottenTopics = nil
 	}
-	if f.ps.clock.Now().Before(f.briskTo) {
-		wait = min(wait, briskWait)
+	if f.ps.clock.Now().Before(f.fastPollUntil) {
+		wait = min(wait, fastPollWait)
 	}
 	req.SessionID, req.SessionEpoch = s.id, s.epoch
 	req.MaxWaitMillis = int32(wait.Milliseconds())
 	return req, wait
 }
 
-// nameIn puts a lane into a fetch if it wants something else than the session
-// holds, and takes it out of the session if it wants nothing.
-func (f *fetcher) nameIn(req *kmsg.FetchRequest, l *lane) {
+// addToRequest adds a partition to req if its position differs from the one in the session. It removes the partition from the session if the partition has
+// nothing to fetch.
+func (f *fetcher) addToRequest(req *kmsg.FetchRequest, l *fetchState) {
 	s, key := &f.session, l.key()
-	if f.lanes[key] != l || !l.restTo.IsZero() {
+	if f.states[key] != l || !l.delayedUntil.IsZero() {
 		return
 	}
-	q, ok := l.partition.asks()
+	q, ok := l.partition.nextFetch()
 	if !ok {
 		s.forget(key, l)
 		return
 	}
-	if wait := f.heldBack(l); wait > 0 {
-		f.restFor(l, wait)
+	if wait := f.throttleDelay(l); wait > 0 {
+		f.delayFor(l, wait)
 		return
 	}
-	if l.inSession && q == l.asked {
+	if l.inSession && q == l.sent {
 		return
 	}
 	if !l.inSession {
 		s.size++
 	}
-	l.asked, l.inSession = q, true
+	l.sent, l.inSession = q, true
 	delete(s.forgotten, key)
 	at, ok := s.topics[key.topic]
 	if !ok {

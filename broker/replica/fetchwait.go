@@ -5,14 +5,13 @@ import (
 	"runtime"
 )
 
-// awaitBytes sleeps until the partitions may have MinBytes, reads again what has changed, and
-// so on until they have.
+// awaitBytes waits until the partitions may have MinBytes and rereads the ones that changed. It repeats this until they do or the wait ends.
 func (ps *Partitions) awaitBytes(ctx context.Context, o *FetchOptions, in []FetchPartition, out []FetchResult, bytes int) {
 	w := newWait(len(in), int64(o.MinBytes))
 	defer w.release()
 	w.got.Store(int64(bytes))
 	for i := range out {
-		w.watchFetch(&out[i], o.sees())
+		w.watchFetch(&out[i], o.readLimit())
 	}
 	timer := ps.clock.NewTimer(o.MaxWait)
 	defer timer.Stop()
@@ -20,8 +19,8 @@ func (ps *Partitions) awaitBytes(ctx context.Context, o *FetchOptions, in []Fetc
 		began := ps.clock.Now()
 		select {
 		case <-w.wake:
-			runtime.Gosched() // appends that are about to be made travel with the one that was
-		case <-o.Sleepers.stirred():
+			runtime.Gosched() // let imminent appends join the same response
+		case <-o.Sleepers.wakeChan():
 			runtime.Gosched()
 			last = true
 		case <-timer.C():
@@ -33,44 +32,43 @@ func (ps *Partitions) awaitBytes(ctx context.Context, o *FetchOptions, in []Fetc
 			o.Waited(ps.clock.Now().Sub(began))
 		}
 		w.got.Store(0)
-		pass := ps.reread(o, in, out) // also where no records have come: a follower waits for the high watermark, too
+		pass := ps.reread(o, in, out) // even without new records, because a follower also waits for the high watermark
 		last = last || pass.urgent || w.got.Add(int64(pass.bytes)) >= int64(o.MinBytes) || behind(out, pass.bytes)
 	}
 }
 
-// behind reports whether an answer of so many bytes leaves out records that are there: a read ends with its
-// segment, and with the last whole batch that has room. No wait adds those. An answer without bytes would be asked
-// for again at once, in a circle.
+// behind reports whether a response of the given size omits records that already exist. A read stops at the end of its segment and at the last
+// complete batch that fits, and waiting would not add the omitted records. It returns false for an empty response, which would otherwise cause a busy
+// loop of fetches.
 func behind(out []FetchResult, bytes int) bool {
 	for i := 0; i < len(out) && bytes > 0; i++ {
 		r := &out[i]
-		if r.from < r.upTo && r.leavesOut() {
+		if r.from < r.upTo && r.omitsLastBatch() {
 			return true
 		}
-		r.from = r.upTo // it is looked up once for each read
+		r.from = r.upTo // check only once per read
 	}
 	return false
 }
 
-// leavesOut reports whether the last batch that the reader may have is not among Records.
-func (r *FetchResult) leavesOut() bool {
+// omitsLastBatch reports whether Records omits the last batch that the reader may read.
+func (r *FetchResult) omitsLastBatch() bool {
 	log := r.partition.Log()
 	first, err := log.Locate(r.from)
 	if err != nil {
-		return false // the next read tells what is wrong
+		return false // the next read reports the error
 	}
 	last, err := log.Locate(r.upTo - 1)
 	return err == nil && (last.Segment != first.Segment || last.Position+last.Size-first.Position > int64(r.Records.Len()))
 }
 
-// watchFetch puts the wait into the list of a partition that was read. If that
-// has changed since, the wait is over.
-func (w *wait) watchFetch(r *FetchResult, sees visibility) {
+// watchFetch registers the wait with a partition that was read. If the partition has changed since the read, the wait fires immediately.
+func (w *wait) watchFetch(r *FetchResult, readLimit visibility) {
 	if r.partition == nil {
 		return
 	}
 	entry := w.add(r.partition)
-	entry.sees = sees
+	entry.readLimit = readLimit
 	r.partition.mu.Lock()
 	defer r.partition.mu.Unlock()
 	if r.partition.changes != r.changes {

@@ -11,42 +11,40 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// question is what a fetcher asks for of one partition.
-type question struct {
+// fetchPosition is what a fetcher requests for one partition.
+type fetchPosition struct {
 	core.Ask
 	logStart kafka.Offset
-	full     bool // there is no room for records
+	full     bool // the disk has no space for records
 }
 
-// position is where the log ends.
+// position returns the log end offset, the high watermark and the last epoch of the log.
 func (p *Partition) position() core.Position { return positionOf(p.Log()) }
 
 func positionOf(l *storage.Log) core.Position {
 	return core.Position{End: l.LogEnd(), HighWatermark: l.HighWatermark(), LastEpoch: l.LatestEpoch()}
 }
 
-// asks says what this follower wants of its leader next; false: nothing until the
-// image has moved on, because the partition is led here or by nobody, is gone, or
-// its leader knows a newer epoch.
-func (p *Partition) asks() (question, bool) {
+// nextFetch returns what this follower requests from its leader next. It returns false if there is nothing to fetch until the image changes, because this
+// broker is the leader, the partition has no leader or is offline, or the leader knows a newer epoch.
+func (p *Partition) nextFetch() (fetchPosition, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.follower == nil || p.gone != nil {
-		return question{}, false
+		return fetchPosition{}, false
 	}
 	ask, ok := p.follower.Ask(p.position())
-	return question{Ask: ask, logStart: p.Log().LogStart(), full: !p.Log().RoomFor(storage.Followers, 0)}, ok
+	return fetchPosition{Ask: ask, logStart: p.Log().LogStart(), full: !p.Log().RoomFor(storage.Followers, 0)}, ok
 }
 
-// take does with its log what an answer to an Ask asks for. records may be cut
-// short, and are the caller's again when it returns: by then they are in the
-// file system's cache, and the next Ask tells the leader so. false: the answer is
-// to an older question and nothing was done. The error is a wire error.
-func (p *Partition) take(asked core.Ask, a core.Answer, records []byte) (bool, error) {
-	// A cut waits for every reader of the log; an append does not.
+// applyResponse applies the response to an Ask to the log. records may end with a partial batch, and is not retained. On return the records are in
+// the page cache, and the next Ask reports them to the leader. It returns false, and does nothing, if the response belongs to an outdated request.
+// The error is a protocol error.
+func (p *Partition) applyResponse(asked core.Ask, a core.Answer, records []byte) (bool, error) {
+	// A truncation waits for all readers of the log, but an append does not.
 	if a.OutOfRange || a.Diverging.Epoch != kafka.NoEpoch {
-		// A copy can take long, so it is made before the role lock is taken. Only this fetcher changes the log during
-		// the epoch, and the second decision below rejects the response if the epoch has changed meanwhile.
+		// Setting records aside can take a long time, so it happens before the role lock is acquired. Only this fetcher changes the log during the epoch,
+		// and the second decision below rejects the response if the epoch has changed in between.
 		deed, ok := p.decide(asked, a)
 		if !ok {
 			return false, nil
@@ -95,18 +93,18 @@ func epochEndsOf(l *storage.Log) core.EpochEnd {
 	}
 }
 
-// do carries out what the core decided; role is held.
+// do carries out the core's decision. The caller must hold role.
 func (p *Partition) do(d core.Deed, records []byte) error {
 	l := p.Log()
 	before := l.LogEnd()
-	if err := change(l, d, records, p.owner.clock.Now().UnixMilli()); err != nil {
+	if err := changeLog(l, d, records, p.owner.clock.Now().UnixMilli()); err != nil {
 		return err
 	}
 	if d.Restart || d.Truncate {
-		p.owner.moves.cut(p)
-		p.owner.logger.Info("follower cut its log to agree with its leader", "partition", p.name, "from", before, "to", l.LogEnd())
+		p.owner.moves.markTruncated(p)
+		p.owner.logger.Info("follower truncated its log to match the leader", "partition", p.name, "from", before, "to", l.LogEnd())
 	}
-	p.grown(len(records), d.HighWatermark, d.Restart || d.Truncate)
+	p.followerLogChanged(len(records), d.HighWatermark, d.Restart || d.Truncate)
 	if d.LogStart > l.LogStart() && d.LogStart <= l.HighWatermark() {
 		_, err := l.DeleteRecordsTo(d.LogStart)
 		return err
@@ -114,24 +112,23 @@ func (p *Partition) do(d core.Deed, records []byte) error {
 	return nil
 }
 
-// change cuts a log or appends to it.
-func change(l *storage.Log, d core.Deed, records []byte, nowMs int64) error {
+// changeLog truncates the log or appends to it, as d specifies.
+func changeLog(l *storage.Log, d core.Deed, records []byte, nowMs int64) error {
 	switch {
 	case d.Restart:
 		return l.TruncateFullyAndStartAt(d.To)
 	case d.Truncate:
 		return l.TruncateTo(d.To)
 	case d.Append:
-		return appendTo(l, whole(records, d.UpToEpoch), nowMs)
+		return appendTo(l, appendablePrefix(records, d.UpToEpoch), nowMs)
 	default:
 		return nil
 	}
 }
 
-// appendTo appends what a leader sent. Its first batch may begin before an
-// empty log does, which begins inside that batch where the leader's log begins:
-// then the log begins with the batch, and the leader's log start follows
-// (Partition.doAppendRecordsToFollowerOrFutureReplica).
+// appendTo appends batches fetched from a leader. The first batch may start before the start of an empty log, if the leader's log start offset is
+// inside that batch. The log is then restarted at the batch's base offset, and the leader's log start offset is applied afterward
+// (Partition.doAppendRecordsToFollowerOrFutureReplica in Apache Kafka).
 func appendTo(l *storage.Log, records []byte, nowMs int64) error {
 	if v, _, err := batch.Next(records); err == nil && v.BaseOffset() < l.LogEnd() && v.EndOffset() > l.LogEnd() &&
 		l.LogStart() == l.LogEnd() {
@@ -140,7 +137,7 @@ func appendTo(l *storage.Log, records []byte, nowMs int64) error {
 		}
 	}
 	for len(records) > 0 {
-		n := within(records, int(l.Config().SegmentBytes))
+		n := fittingPrefix(records, int(l.Config().SegmentBytes))
 		if _, err := l.AppendFollower(records[:n], nowMs); err != nil {
 			return err
 		}
@@ -149,46 +146,43 @@ func appendTo(l *storage.Log, records []byte, nowMs int64) error {
 	return nil
 }
 
-// within is the length of the first batches that have at most so many bytes
-// together, of one batch at least: an append goes into one segment, and segments
-// here may have become smaller than those of the leader.
-func within(records []byte, most int) int {
-	if len(records) <= most {
+// fittingPrefix returns the length of the longest prefix of batches that fits in limit bytes, but at least one batch. One append goes into one segment, and
+// the local segment size may have become smaller than the leader's.
+func fittingPrefix(records []byte, limit int) int {
+	if len(records) <= limit {
 		return len(records)
 	}
 	n := 0
 	for rest := records; ; {
 		v, after, err := batch.Next(rest)
 		if err != nil {
-			return len(records) // the append says what is wrong
+			return len(records) // the append reports the error
 		}
-		if n > 0 && n+v.Size() > most {
+		if n > 0 && n+v.Size() > limit {
 			return n
 		}
 		n, rest = n+v.Size(), after
 	}
 }
 
-// grown tells who reads from this follower that there is more. The high watermark
-// goes back only with the log.
-func (p *Partition) grown(bytes int, highWatermark kafka.Offset, cut bool) {
+// followerLogChanged notifies the readers of this follower that the log has changed. The high watermark decreases only if the log was truncated.
+func (p *Partition) followerLogChanged(bytes int, highWatermark kafka.Offset, truncated bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.unseen += int64(bytes)
-	if highWatermark > p.Log().HighWatermark() || cut {
-		p.raise(highWatermark)
+	p.uncommittedBytes += int64(bytes)
+	if highWatermark > p.Log().HighWatermark() || truncated {
+		p.setHighWatermark(highWatermark)
 	}
 }
 
-// whole is the part of a fetch's records that may be appended: whole batches, for
-// a leader cuts its answer at a number of bytes, and of leader epochs up to one
-// (core.Deed.UpToEpoch).
-func whole(records []byte, upTo kafka.LeaderEpoch) []byte {
+// appendablePrefix returns the prefix of fetched records that may be appended. The prefix contains only complete batches, because a leader cuts its response at
+// a byte limit, and only batches with a leader epoch up to upTo (core.Deed.UpToEpoch).
+func appendablePrefix(records []byte, upTo kafka.LeaderEpoch) []byte {
 	for rest := records; ; {
 		v, after, err := batch.Next(rest)
 		switch {
 		case err != nil && !stderrors.Is(err, batch.ErrShort):
-			return records // it is damaged, and the append says how
+			return records // corrupt; the append reports the details
 		case err != nil || v.Epoch() > upTo:
 			return records[:len(records)-len(rest)]
 		}

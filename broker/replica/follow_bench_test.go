@@ -8,10 +8,10 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// BenchmarkWokenFetch appends to one of a thousand partitions that somebody waits for.
+// BenchmarkWokenFetch appends to one of a thousand partitions on which a fetch is waiting.
 func BenchmarkWokenFetch(b *testing.B) {
 	w := newDiskWorld(b)
-	w.alone("orders", 1000)
+	w.createLocalTopic("orders", 1000)
 	records := []ProducePartition{{TopicPartition: tp("orders", 0), Records: someRecords(100)}}
 	var in []FetchPartition
 	for i := range 1000 {

@@ -5,8 +5,8 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Guard is what a transactional batch has to be appended with (storage.Log.Guard). An error
-// is what Produce says of the batch.
+// Guard returns the verification guard with which a transactional batch must be appended (storage.Log.Guard). An error becomes the Produce error for
+// the batch.
 func (ps *Partitions) Guard(tp kafka.TopicPartition, id kafka.TopicID, b producer.Beginning) (kafka.Guard, error) {
 	p, err := ps.find(tp, id)
 	if err != nil {
@@ -20,9 +20,8 @@ func (ps *Partitions) Guard(tp kafka.TopicPartition, id kafka.TopicID, b produce
 	return p.Log().Guard(b, ps.clock.Now().UnixMilli())
 }
 
-// Leader is who leads a partition by the newest image, kafka.NoLeader if nobody does; false
-// where there is no such partition. An image that no controller has confirmed may be older
-// than a partition: then nothing is known to be deleted.
+// Leader returns the leader of a partition in the latest image, or kafka.NoLeader if it has none. It returns false if the partition does not exist.
+// An unconfirmed image may predate the partition, so no partition counts as deleted while the image is unconfirmed.
 func (ps *Partitions) Leader(tp kafka.TopicPartition) (kafka.BrokerID, bool) {
 	if topic := ps.image.Load().TopicByName(tp.Topic); topic != nil {
 		if p := topic.Partition(tp.Partition); p != nil {

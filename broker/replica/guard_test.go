@@ -10,10 +10,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// A transaction begins with the guard that the leader gave, and goes on without one.
+// The first batch of a transaction needs a verification guard from the leader. Later batches do not.
 func TestGuardedProduce(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	w.publish(topic("far"), partition("far", 0, other))
 	produce := func(g kafka.Guard, sequence int32) errors.Code {
 		b := batch.NewBuilder(batch.Compression{})
@@ -36,11 +36,11 @@ func TestGuardedProduce(t *testing.T) {
 		t.Errorf("with the guard: %v", code)
 	}
 	if g := guard(); g != kafka.OpenTransaction || produce(g, 1) != errors.None {
-		t.Errorf("it does not go on with the guard %d", g)
+		t.Errorf("cannot continue the transaction with guard %d", g)
 	}
 	w.end("orders", 7, true)
 	if code := produce(kafka.OpenTransaction, 2); code != errors.InvalidTxnState {
-		t.Errorf("after its end: %v", code)
+		t.Errorf("after the transaction ended: %v", code)
 	}
 	_, err := w.ps.Guard(tp("far", 0), kafka.ZeroUUID, producer.Beginning{Producer: 7})
 	wantCode(t, err, errors.NotLeaderOrFollower)

@@ -12,48 +12,43 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// journal keeps on disk which ISR expansions leaders of this broker have proposed
-// and the image has not decided yet. An expansion that the controllers have
-// committed counts from then on, whether its leader has heard of it or not: the
-// new member may be elected and acknowledge records. So a leader that was killed,
-// and leads on in the same epoch from an image without it, must go on to wait for
-// the proposed members too, or it would acknowledge other records at the same
-// offsets.
+// journal persists the ISR expansions that this broker's leaders have proposed and that the image has not decided yet. An expansion takes effect when
+// the controllers commit it, whether or not the leader has learned of it. From then on, the new member may be elected and acknowledge records. A
+// leader that is killed, and resumes in the same epoch from an image without the expansion, must therefore keep waiting for the proposed members too.
+// Otherwise it could acknowledge different records at the same offsets.
 //
-// There is one file in each log directory, for the partitions that are in it. It
-// is durable before the proposal is sent. Entries that an image has decided mean
-// nothing; they are removed when the file is written next, or by tidy. One that was
-// refused is removed, durably, before its leader goes on without it (forget).
+// Each log directory has one file for its partitions. An entry is durable before the AlterPartition request is sent. Entries that an image has
+// decided have no effect, and are removed by the next write or by prune. The entry of a rejected proposal is durably removed before the leader stops
+// waiting for the proposed members (see forget).
 type journal struct {
 	ps *Partitions
 	fs vfs.FS
 
-	// writing is held while files are written, mu while the maps are looked at.
-	// Neither is held while a partition's lock is taken; mu may be taken under one.
+	// writing is held while files are written, and mu guards the maps. Neither is held while a partition's lock is acquired. mu may be acquired under a
+	// partition's lock.
 	writing sync.Mutex
 	mu      sync.Mutex
-	entries map[string]map[partitionKey]journaled // by log directory, once read
-	written map[string][]byte                     // what each file holds
+	entries map[string]map[partitionKey]journaled // by log directory, once its file has been read
+	written map[string][]byte                     // current content of each file
 }
 
-// journaled is one proposal. It has no partition as long as it was only read from
-// the file.
+// journaled is one journal entry. partition is nil for an entry that was read from the file and has not been adopted yet.
 type journaled struct {
 	partition *Partition
 	change    *core.Proposal
 }
 
-// journalName is the name of a log directory's file.
+// journalName is the name of the journal file in each log directory.
 const journalName = "kvorum-isr-journal"
 
 func newJournal(ps *Partitions, fs vfs.FS) *journal {
 	return &journal{ps: ps, fs: fs, entries: map[string]map[partitionKey]journaled{}, written: map[string][]byte{}}
 }
 
-// logDirectory is the log directory that holds a partition.
+// logDirectory returns the log directory that holds the partition.
 func (p *Partition) logDirectory() string { return filepath.Dir(p.Log().Dir()) }
 
-// logDirectories are logDirectory and, during a move, the one that will be it.
+// logDirectories returns logDirectory and, during a move, the target directory.
 func (p *Partition) logDirectories() []string {
 	dirs := []string{p.logDirectory()}
 	if to, moving := p.owner.dirs.FutureIn(p.name); moving {
@@ -62,10 +57,9 @@ func (p *Partition) logDirectories() []string {
 	return dirs
 }
 
-// follow notes what is undecided of a partition in the file of the directory that
-// it is about to be moved to, durably. That file has been read; what is proposed
-// after the call is in both anyway (record).
-func (j *journal) follow(p *Partition, to string) error {
+// copyEntry durably copies a partition's undecided proposal to the journal of the directory that the partition is about to move to. That journal must
+// already have been read. record writes later proposals to both journals.
+func (j *journal) copyEntry(p *Partition, to string) error {
 	key := partitionKey{p.topicID, p.name.Partition}
 	j.mu.Lock()
 	e, ok := j.entries[p.logDirectory()][key]
@@ -79,9 +73,8 @@ func (j *journal) follow(p *Partition, to string) error {
 	return j.write(to)
 }
 
-// read reads the file of a log directory, once. One that is damaged counts as
-// empty: vfs.Replace leaves the old content or the new, so somebody else has
-// written to it.
+// read loads the journal of a log directory, once. A corrupt file is treated as empty. vfs.Replace leaves either the old or the new content, so
+// corruption means that something else wrote to the file.
 func (j *journal) read(dir string) {
 	j.writing.Lock()
 	defer j.writing.Unlock()
@@ -102,16 +95,15 @@ func (j *journal) read(dir string) {
 		}
 	}
 	if err != nil {
-		j.ps.logger.Error("the journal of in-sync replicas cannot be read and counts as empty", "path", path, "error", err)
+		j.ps.logger.Error("cannot read the ISR journal, treating it as empty", "path", path, "error", err)
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.entries[dir], j.written[dir] = read, data
 }
 
-// adopt returns the proposal of a partition that state does not decide, nil if
-// there is none. It is called under the partition's mu, when its log directory's
-// file has been read.
+// adopt returns the partition's journaled proposal if s does not decide it, and otherwise nil. The caller must hold the partition's mu, and the
+// journal of the partition's log directory must have been read.
 func (j *journal) adopt(p *Partition, s core.State) *core.Proposal {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -125,23 +117,21 @@ func (j *journal) adopt(p *Partition, s core.State) *core.Proposal {
 	return e.change
 }
 
-// record makes the expansions among proposals durable; they are not sent before.
-// It returns those that could not be.
+// record makes the ISR expansions in batch durable. They must not be sent before that. It returns the partitions for which this failed.
 func (j *journal) record(batch map[*Partition]*core.Proposal) (failed map[*Partition]error) {
 	return j.change(batch, func(in map[partitionKey]journaled, key partitionKey, e journaled) { in[key] = e })
 }
 
-// forget removes the expansions among proposals, durably. It returns those that could
-// not be.
+// forget durably removes the ISR expansions in batch. It returns the partitions for which this failed.
 func (j *journal) forget(batch map[*Partition]*core.Proposal) (failed map[*Partition]error) {
 	failed = j.change(batch, func(in map[partitionKey]journaled, key partitionKey, _ journaled) { delete(in, key) })
-	if failed != nil { // the files may have them still
+	if failed != nil { // the files may still contain the entries
 		j.change(batch, func(in map[partitionKey]journaled, key partitionKey, e journaled) { in[key] = e })
 	}
 	return failed
 }
 
-// change changes the entries of the expansions among proposals, and writes the files.
+// change applies f to the entry of each ISR expansion in batch and writes the affected files.
 func (j *journal) change(
 	batch map[*Partition]*core.Proposal, f func(map[partitionKey]journaled, partitionKey, journaled),
 ) (failed map[*Partition]error) {
@@ -173,19 +163,19 @@ func (j *journal) change(
 	return failed
 }
 
-// tidy removes what images have decided.
-func (j *journal) tidy() {
+// prune removes the entries that an image has decided.
+func (j *journal) prune() {
 	j.mu.Lock()
 	dirs := slices.Collect(maps.Keys(j.entries))
 	j.mu.Unlock()
 	for _, dir := range dirs {
 		if err := j.write(dir); err != nil {
-			j.ps.logger.Error("the journal of in-sync replicas cannot be written", "directory", dir, "error", err)
+			j.ps.logger.Error("cannot write the ISR journal", "directory", dir, "error", err)
 		}
 	}
 }
 
-// write writes the undecided entries of a log directory, if the file holds others.
+// write writes the undecided entries of a log directory if they differ from the file's content.
 func (j *journal) write(dir string) error {
 	j.writing.Lock()
 	defer j.writing.Unlock()
@@ -205,7 +195,7 @@ func (j *journal) write(dir string) error {
 		return nil
 	}
 	if err := vfs.Replace(j.fs, j.fs.PathJoin(dir, journalName), data); err != nil {
-		return fmt.Errorf("write the journal of in-sync replicas: %w", err)
+		return fmt.Errorf("write the ISR journal: %w", err)
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -218,7 +208,7 @@ func (j *journal) write(dir string) error {
 	return nil
 }
 
-// decided reports whether a proposal is in the image, or can never be.
+// decided reports whether a proposal is in the image or can no longer be committed.
 func (j *journal) decided(key partitionKey, e journaled) bool {
 	if e.partition != nil {
 		return !e.partition.proposes(e.change)

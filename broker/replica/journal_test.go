@@ -17,18 +17,16 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// A leader is killed after the controllers have taken a follower into its ISR and
-// before it has heard of it. It leads on from the image that it has, in the same
-// epoch: nothing is committed without that follower (the bug class of a zombie
-// that acknowledges what its successor has not).
-func TestAKilledLeaderWaitsForWhomItHadProposed(t *testing.T) {
+// A leader is killed after the controllers have added a follower to the ISR, but before it learns of that. It resumes from its old image in the same
+// epoch, and must commit nothing without that follower. Otherwise a zombie leader could acknowledge records that its successor lacks.
+func TestRestartedLeaderWaitsForProposedISRMember(t *testing.T) {
 	w := newWorld(t)
 	w.run()
-	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self), setting1("orders", "min.insync.replicas", "1"))
+	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self), topicConfig("orders", "min.insync.replicas", "1"))
 	end := w.mustProduce("orders", 3) + 3
 	w.follow(other, from("orders", 0, end))
 	if asked := w.answer(errors.UnknownServerError); !slices.Equal(asked.NewISR, []int32{1, 2}) {
-		t.Fatalf("asked %+v", asked)
+		t.Fatalf("unexpected AlterPartition %+v", asked)
 	}
 	w.restart(w.image)
 	w.mustProduce("orders", 2)
@@ -37,30 +35,29 @@ func TestAKilledLeaderWaitsForWhomItHadProposed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if hw := p.HighWatermark(); hw > end {
-		t.Fatalf("the high watermark is %d without the follower that may be in the ISR, which has %d", hw, end)
+		t.Fatalf("high watermark advanced to %d, but the follower that may be in the ISR is at %d", hw, end)
 	}
 	if change := w.ps.isrs.proposals[p]; change == nil || !change.Has(other) {
-		t.Fatalf("%+v is proposed again", change)
+		t.Fatalf("got proposal %+v after the restart, want the same expansion", change)
 	}
-	// The image says that it was not taken in and can no longer be.
+	// The image shows that the follower was not added and that the proposal can no longer be committed.
 	w.publish(elect("orders", 0, self))
 	if hw := p.HighWatermark(); hw != end+2 {
-		t.Fatalf("the high watermark is %d of %d", hw, end+2)
+		t.Fatalf("got high watermark %d, want %d", hw, end+2)
 	}
-	w.ps.journal.tidy()
+	w.ps.journal.prune()
 	data, err := readJournal(w.fs, "/logs/"+journalName)
 	if err != nil || string(data) != "0\n0\n" {
-		t.Fatalf("the journal holds %q, %v", data, err)
+		t.Fatalf("got journal %q, %v; want no entries", data, err)
 	}
 }
 
-// A leader is killed after its proposal was refused and more was committed without the
-// follower in it. It leads on in the same epoch: a proposal that it finds again would
-// put somebody into the ISR who does not have what is committed.
-func TestAKilledLeaderForgetsWhoWasRefused(t *testing.T) {
+// A leader is killed after its proposal was rejected and it committed more records without the proposed follower. It resumes in the same epoch. If it
+// found the proposal again, it would add a replica to the ISR that lacks committed records.
+func TestRestartedLeaderDropsRejectedProposal(t *testing.T) {
 	w := newWorld(t)
 	w.run()
-	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self), setting1("orders", "min.insync.replicas", "1"))
+	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self), topicConfig("orders", "min.insync.replicas", "1"))
 	end := w.mustProduce("orders", 3) + 3
 	w.follow(other, from("orders", 0, end))
 	w.answer(errors.IneligibleReplica)
@@ -70,22 +67,21 @@ func TestAKilledLeaderForgetsWhoWasRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.mustProduce("orders", 2)
-	w.eventually("the leader goes on without it", func() bool { return p.HighWatermark() == end+2 })
+	w.eventually("the high watermark advances without the follower", func() bool { return p.HighWatermark() == end+2 })
 	w.restart(w.image)
 	if p, err = w.ps.Lookup(tp("orders", 0)); err != nil {
 		t.Fatal(err)
 	}
 	if change := w.ps.isrs.proposals[p]; change != nil {
-		t.Fatalf("%+v is proposed again", change)
+		t.Fatalf("rejected proposal %+v was proposed again", change)
 	}
 	if hw := p.HighWatermark(); hw != end+2 {
-		t.Fatalf("the high watermark is %d of %d", hw, end+2)
+		t.Fatalf("got high watermark %d, want %d", hw, end+2)
 	}
 }
 
-// A refusal that the journal cannot note is none: the leader waits for the follower
-// and asks again.
-func TestNoRefusalWithoutTheJournal(t *testing.T) {
+// A rejection takes effect only once it is in the journal. Until then, the leader keeps waiting for the follower and resends the proposal.
+func TestRejectionRequiresJournalWrite(t *testing.T) {
 	w := newWorld(t)
 	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self))
 	w.follow(other, from("orders", 0, 0))
@@ -100,49 +96,49 @@ func TestNoRefusalWithoutTheJournal(t *testing.T) {
 		t.Fatal(failed)
 	}
 	refused := map[partitionKey]core.Answered{{p.topicID, 0}: {Outcome: core.Refused}}
-	whole := w.ps.journal.fs
-	w.ps.journal.fs = refusingFS{w.fs}
-	if w.ps.answer(batch, refused) || !p.proposes(batch[p]) {
-		t.Fatal("the proposal is over, and the journal has it still")
+	working := w.ps.journal.fs
+	w.ps.journal.fs = failingFS{w.fs}
+	if w.ps.deliverResults(batch, refused) || !p.proposes(batch[p]) {
+		t.Fatal("the proposal ended although it is still in the journal")
 	}
-	w.ps.journal.fs = whole
-	if !w.ps.answer(batch, refused) || p.proposes(batch[p]) {
-		t.Fatal("the proposal is not over")
+	w.ps.journal.fs = working
+	if !w.ps.deliverResults(batch, refused) || p.proposes(batch[p]) {
+		t.Fatal("the proposal is still pending")
 	}
 	if data, err := readJournal(w.fs, "/logs/"+journalName); err != nil || string(data) != "0\n0\n" {
-		t.Fatalf("the journal holds %q, %v", data, err)
+		t.Fatalf("got journal %q, %v; want no entries", data, err)
 	}
 }
 
-// What is not journaled is not sent.
-func TestNoProposalWithoutItsJournal(t *testing.T) {
+// A proposal that is not in the journal is not sent.
+func TestProposalRequiresJournalWrite(t *testing.T) {
 	w := newWorld(t)
 	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self))
-	w.ps.journal.fs, w.ps.controller = refusingFS{w.fs}, refusingController{t}
+	w.ps.journal.fs, w.ps.controller = failingFS{w.fs}, forbiddenController{t}
 	w.follow(other, from("orders", 0, 0))
 	w.ps.isrs.mu.Lock()
 	batch := maps.Clone(w.ps.isrs.proposals)
 	w.ps.isrs.mu.Unlock()
 	if len(batch) != 1 {
-		t.Fatalf("%d partitions propose", len(batch))
+		t.Fatalf("got %d proposals, want 1", len(batch))
 	}
 	if w.ps.sendISRs(t.Context(), batch) {
-		t.Fatal("nothing is to be sent again")
+		t.Fatal("sendISRs reports nothing to resend")
 	}
 }
 
-// refusingFS makes no files.
-type refusingFS struct{ vfs.FS }
+// failingFS fails to create files.
+type failingFS struct{ vfs.FS }
 
-func (refusingFS) Create(string, vfs.DiskWriteCategory) (vfs.File, error) {
+func (failingFS) Create(string, vfs.DiskWriteCategory) (vfs.File, error) {
 	return nil, os.ErrPermission
 }
 
-// refusingController must not be asked.
-type refusingController struct{ t *testing.T }
+// forbiddenController fails the test if it receives a request.
+type forbiddenController struct{ t *testing.T }
 
-func (c refusingController) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
-	c.t.Errorf("asked %+v", req)
+func (c forbiddenController) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	c.t.Errorf("unexpected request %+v", req)
 	return nil, os.ErrPermission
 }
 
@@ -177,16 +173,16 @@ func TestJournalReadsWhatItWrites(t *testing.T) {
 	})
 }
 
-func TestDamagedJournals(t *testing.T) {
+func TestCorruptJournalsAreRejected(t *testing.T) {
 	for _, text := range []string{"1\n0\n", "0\n", "0\n1\n", "0\nx\n", "0\n1\nAAAAAAAAAAAAAAAAAAAAAA 0 0 0 1\n",
 		"0\n1\nnotauuid 0 0 0 1 1:1\n", "0\n1\nAAAAAAAAAAAAAAAAAAAAAA 0 0 0 1 1:\n", "0\n1\nAAAAAAAAAAAAAAAAAAAAAA 0 0 0 99999999999 1:1\n"} {
 		if got, err := parseJournal([]byte(text)); err == nil {
-			t.Errorf("%q is read as %v", text, got)
+			t.Errorf("%q was parsed as %v, want an error", text, got)
 		}
 	}
 }
 
-// FuzzJournal: bytes are refused, or read and written alike.
+// FuzzJournal checks that any input is either rejected or survives a round trip.
 func FuzzJournal(f *testing.F) {
 	f.Add([]byte("0\n1\n3Xq0FQ6xQ4qk1YfEHk2Fog 4 12 31 1 101:5021,102:5077\n"))
 	f.Add([]byte("0\n0\n"))
@@ -198,7 +194,7 @@ func FuzzJournal(f *testing.F) {
 		}
 		again, err := parseJournal(appendJournal(nil, first))
 		if err != nil || !reflect.DeepEqual(first, again) {
-			t.Fatalf("%v, then %v, %v", first, again, err)
+			t.Fatalf("round trip of %v returned %v, %v", first, again, err)
 		}
 	})
 }

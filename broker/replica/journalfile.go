@@ -15,23 +15,22 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// The journal's file is text, like Kafka's checkpoints: a version, the number of
-// entries, and a line for each with the topic's id, the partition, the leader
-// epoch, the partition epoch that the proposal changes, the size of the ISR that
-// it changes, and the proposed members with their broker epochs.
+// The journal is a text file, like Apache Kafka's checkpoint files. It has a version, the number of entries, and one line per entry. A line holds the
+// topic ID, the partition, the leader epoch, the partition epoch and ISR size on which the proposal is based, and the proposed members with their
+// broker epochs.
 //
 //	0
 //	1
 //	3Xq0FQ6xQ4qk1YfEHk2Fog 4 12 31 1 101:5021,102:5077
 const journalVersion = "0"
 
-// maxJournal bounds what is read: 200,000 partitions with an ISR of 5.
+// maxJournal limits the file size. It allows for 200,000 partitions with an ISR of 5.
 const maxJournal = 64 << 20
 
-// errJournal is in the chain of every error about the file's content.
-var errJournal = errors.New("the file is damaged")
+// errCorruptJournal is wrapped by every error about the content of the file.
+var errCorruptJournal = errors.New("corrupt file")
 
-// readJournal returns the file's bytes, nil where there is no file.
+// readJournal returns the content of the file, or nil if the file does not exist.
 func readJournal(fs vfs.FS, path string) ([]byte, error) {
 	data, err := vfs.ReadStart(fs, path, maxJournal+1)
 	if errors.Is(err, iofs.ErrNotExist) {
@@ -41,14 +40,13 @@ func readJournal(fs vfs.FS, path string) ([]byte, error) {
 		return nil, err
 	}
 	if len(data) > maxJournal {
-		return nil, fmt.Errorf("%w: it is longer than %d bytes", errJournal, maxJournal)
+		return nil, fmt.Errorf("%w: size exceeds the limit of %d bytes", errCorruptJournal, maxJournal)
 	}
 	return data, nil
 }
 
-// CheckJournal reports what is wrong with the journal of a log directory, nil where
-// it is in order or not there. A broker whose journal is damaged does not know whom
-// it has to wait for.
+// CheckJournal returns an error if the journal of a log directory is unreadable or corrupt. A missing journal is not an error. A broker with a
+// corrupt journal does not know which replicas it must wait for.
 func CheckJournal(fs vfs.FS, dir string) error {
 	data, err := readJournal(fs, fs.PathJoin(dir, journalName))
 	if err == nil {
@@ -89,15 +87,15 @@ func parseJournal(data []byte) (map[partitionKey]*core.Proposal, error) {
 	}
 	lines := strings.Split(strings.TrimSuffix(string(data), "\n"), "\n")
 	if lines[0] != journalVersion || len(lines) < 2 {
-		return nil, fmt.Errorf("%w: version %.40q is not known, %s is", errJournal, lines[0], journalVersion)
+		return nil, fmt.Errorf("%w: unsupported version %.40q, expected %s", errCorruptJournal, lines[0], journalVersion)
 	}
 	if n, err := strconv.Atoi(lines[1]); err != nil || n != len(lines)-2 {
-		return nil, fmt.Errorf("%w: it declares %.40q entries and has %d", errJournal, lines[1], len(lines)-2)
+		return nil, fmt.Errorf("%w: header declares %.40q entries, found %d", errCorruptJournal, lines[1], len(lines)-2)
 	}
 	for i, line := range lines[2:] {
 		key, change, err := parseProposal(line)
 		if err != nil {
-			return nil, fmt.Errorf("%w: line %d: %w", errJournal, i+3, err)
+			return nil, fmt.Errorf("%w: line %d: %w", errCorruptJournal, i+3, err)
 		}
 		out[key] = change
 	}
@@ -107,7 +105,7 @@ func parseJournal(data []byte) (map[partitionKey]*core.Proposal, error) {
 func parseProposal(line string) (partitionKey, *core.Proposal, error) {
 	fields := strings.Fields(line)
 	if len(fields) != 6 {
-		return partitionKey{}, nil, fmt.Errorf("it has %d fields and not 6", len(fields))
+		return partitionKey{}, nil, fmt.Errorf("found %d fields, expected 6", len(fields))
 	}
 	topic, err := kafka.ParseUUID(fields[0])
 	numbers := [4]int64{}
@@ -119,8 +117,8 @@ func parseProposal(line string) (partitionKey, *core.Proposal, error) {
 	for member := range strings.SplitSeq(fields[5], ",") {
 		id, epoch, _ := strings.Cut(member, ":")
 		i, bad := strconv.ParseInt(id, 10, 32)
-		e, worse := strconv.ParseInt(epoch, 10, 64)
-		err = errors.Join(err, bad, worse)
+		e, badEpoch := strconv.ParseInt(epoch, 10, 64)
+		err = errors.Join(err, bad, badEpoch)
 		c.ISR = append(c.ISR, core.Member{ID: kafka.BrokerID(i), Epoch: kafka.BrokerEpoch(e)})
 	}
 	return partitionKey{topic, kafka.PartitionID(numbers[0])}, c, err

@@ -2,22 +2,22 @@ package replica
 
 import "kvorum/internal/kafka"
 
-// LogEnd is where a replica's log ends, and in which leader epoch that is certain.
+// LogEnd describes the end of a replica's log, and the leader epoch as of which that is certain.
 type LogEnd struct {
-	// Current is the newest leader epoch that this broker knows. Nothing of an older one
-	// comes into the log any more: while the partition has no leader, this is its end.
+	// Current is the latest leader epoch that this broker knows. The log accepts no more appends under an older epoch, so its end is final while the
+	// partition has no leader.
 	Current kafka.LeaderEpoch
 	// Last is the end of the log's intact prefix, with the epoch of its last record or the epoch that a leader has started.
 	Last kafka.EpochOffset
-	// Epochs are where the newest ones begin, ascending.
+	// Epochs holds the start offsets of the latest epochs, in ascending order.
 	Epochs []kafka.EpochStart
 	// HighWatermark proves that the records below it are committed.
 	HighWatermark kafka.Offset
 }
 
-// LogEnd tells it whoever leads.
+// LogEnd returns the end of the replica's log, regardless of which broker is the leader.
 func (p *Partition) LogEnd() (LogEnd, error) {
-	// Who takes records of an epoch holds role until they are in the log.
+	// An append holds role until its records are in the log.
 	p.role.RLock()
 	defer p.role.RUnlock()
 	p.mu.Lock()

@@ -29,19 +29,19 @@ type Incarnations interface {
 	Registered(*image.Image) bool
 }
 
-// lossStage is how far a replica has recovered from a loss.
+// lossStage is the stage that a replica has reached in recovering from a loss.
 type lossStage uint8
 
 const (
-	// lossReported: the loss was found while the replica was serving, and runLosses has not recorded it yet.
+	// lossReported means that the loss was found while the replica was serving, and runLosses has not recorded it yet.
 	lossReported lossStage = iota
-	// lossHeld: the replica is offline until the broker's new registration is in the image.
+	// lossHeld means that the replica is offline until the broker's new registration is in the image.
 	lossHeld
-	// lossRecovering: the replica waits for a leader or fetches from one. The entry is removed when it rejoins the ISR.
+	// lossRecovering means that the replica is waiting for a leader or fetching from one. The entry is removed when the replica rejoins the ISR.
 	lossRecovering
-	// lossRetained: the replica's incomplete log was renamed to a stray, which may have records that the leader lacks.
+	// lossRetained means that the replica's incomplete log was renamed to a stray, which may have records that the leader lacks.
 	lossRetained
-	// lossPermanent: the replica was elected, so no other replica restores the records.
+	// lossPermanent means that the replica was elected, so no other replica can restore the records.
 	lossPermanent
 )
 
@@ -57,7 +57,7 @@ type lostReplica struct {
 // losses are the replicas that have lost records, at most one entry per hosted partition. mu is never held during a call
 // that takes another lock.
 type losses struct {
-	wake chan struct{} // one slot: runLosses has work
+	wake chan struct{} // capacity 1; signals that runLosses has work
 
 	mu       sync.Mutex
 	replicas map[*Partition]lostReplica
@@ -81,7 +81,7 @@ func (ls *losses) put(p *Partition, r lostReplica) {
 	if r.stage == lossReported || r.inSync {
 		select {
 		case ls.wake <- struct{}{}:
-		default: // runLosses is about to look.
+		default: // a wakeup is already pending
 		}
 	}
 }
@@ -126,25 +126,25 @@ func (p *Partition) missing(loss *storage.Loss) {
 
 // Vanished takes a replica offline whose directory was removed while the broker was running (storage.DirsOptions.Vanished).
 func (ps *Partitions) Vanished(tp kafka.TopicPartition) {
-	if p := ps.hostedAs(tp); p != nil {
+	if p := ps.getOpen(tp); p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.reportLoss("the partition directory was removed while the broker was running")
 	}
 }
 
-// reportLoss stops serving a replica immediately and leaves the disk writes to runLosses; mu is held.
+// reportLoss stops serving a replica immediately and leaves the disk writes to runLosses. The caller must hold mu.
 func (p *Partition) reportLoss(reason string) {
 	if p.gone != nil {
 		return
 	}
 	p.gone = p.errHeld()
-	p.upset()
+	p.wakeAll()
 	p.owner.losses.set(p, storage.Loss{Reason: reason, Running: true}, lossReported)
 }
 
-// switchLog replaces the log of a running replica with one that was just opened; role and mu are held. If the new log has
-// lost records, the replica goes offline first, so that followers never receive its log start offset.
+// switchLog replaces the log of a running replica with one that was just opened. If the new log has lost records, the replica goes offline first, so
+// that followers never receive its log start offset. The caller must hold role and mu.
 func (p *Partition) switchLog(l *storage.Log) {
 	if loss := l.Loss(); loss != nil {
 		p.reportLoss(loss.Reason)
@@ -152,7 +152,7 @@ func (p *Partition) switchLog(l *storage.Log) {
 	p.log.Store(l)
 }
 
-// checkFollower returns an error if a follower's fetch proves that this leader has lost records; mu is held.
+// checkFollower returns an error if a follower's fetch proves that this leader has lost records. The caller must hold mu.
 func (p *Partition) checkFollower(id kafka.BrokerID, in *FetchPartition) error {
 	if !p.leader.ProvesLoss(id, in.LastEpoch, in.Offset, p.Log().LogEnd()) {
 		return nil
@@ -162,7 +162,7 @@ func (p *Partition) checkFollower(id kafka.BrokerID, in *FetchPartition) error {
 	return p.gone
 }
 
-// runLosses records the losses that reportLoss found and examines retained logs, until ctx ends.
+// runLosses records the losses that reportLoss found and examines retained logs, until ctx is done.
 func (ps *Partitions) runLosses(ctx context.Context) {
 	for stopping := false; !stopping; {
 		select {
@@ -183,8 +183,8 @@ func (ps *Partitions) runLosses(ctx context.Context) {
 // hold ends the role of a replica that lost records while it was serving, and records the loss.
 func (p *Partition) hold(loss storage.Loss) {
 	p.end(p.errHeld())
-	p.warming.Lock()
-	defer p.warming.Unlock()
+	p.openMu.Lock()
+	defer p.openMu.Unlock()
 	if p.owner.known(p.name) != p {
 		p.owner.losses.remove(p)
 		return
@@ -204,8 +204,8 @@ func (p *Partition) hold(loss storage.Loss) {
 	p.owner.losses.set(p, loss, lossHeld)
 }
 
-// checkHeld takes a replica offline that has lost records, or brings it back if the image allows that; warming is held.
-func (p *Partition) checkHeld(c *cold) {
+// checkHeld takes a replica that has lost records offline, or brings it back if the image allows that. The caller must hold openMu.
+func (p *Partition) checkHeld(c *pendingState) {
 	r, ok := p.owner.losses.get(p)
 	if !ok || r.stage != lossHeld {
 		return
@@ -233,7 +233,7 @@ func (p *Partition) replaceLog(a assignment, removed error) error {
 		var l *storage.Log
 		if l, err = ps.dirs.Create(p.name, p.topicID, p.Log().Config(), usable(a.state.Directory(ps.self))); err == nil {
 			p.log.Store(l)
-			ps.reportHome(p, a, ps.image.Load())
+			ps.reportDirectory(p, a, ps.image.Load())
 			return nil
 		}
 	}
@@ -250,14 +250,14 @@ func (ps *Partitions) releaseHeld(before, im *image.Image, set *settings) {
 	ps.dropVanished()
 	for _, p := range ps.Hosted() {
 		// A log that is opened later must be checked against this image.
-		if c := p.cold.Load(); c != nil && p.chill(&cold{c.assignment, im, set}) {
+		if c := p.cold.Load(); c != nil && p.updatePending(&pendingState{c.assignment, im, set}) {
 			continue
 		}
-		p.warming.Lock()
+		p.openMu.Lock()
 		if r, ok := ps.losses.get(p); ok && r.stage == lossHeld && p.Log() != nil {
-			p.become(p.coldIn(im, set))
+			p.openAndApply(p.pendingIn(im, set))
 		}
-		p.warming.Unlock()
+		p.openMu.Unlock()
 	}
 }
 
@@ -293,9 +293,9 @@ func (p *Partition) trackLoss(state *image.Partition) {
 	}
 }
 
-// closeGap prepares a log with a gap for its new role, and reports whether the replica can take the role; role is held.
-// A leader serves what remains. A follower can only append, so it fetches the whole partition again. Its old directory
-// is retained as a stray, because it may contain records that no other replica has.
+// closeGap prepares a log with a gap for its new role, and reports whether the replica can take the role. A leader serves what remains. A follower
+// can only append, so it fetches the whole partition again. Its old directory is retained as a stray, because it may contain records that no other
+// replica has. The caller must hold role.
 func (p *Partition) closeGap(a assignment) bool {
 	gap, ok := p.Log().Gap()
 	var fault error
@@ -322,8 +322,8 @@ func (p *Partition) closeGap(a assignment) bool {
 	return fault == nil
 }
 
-// setAsideUnique hands the records to the backstop that only the incomplete log has, so that health reports them and an
-// operator can export them. The replica must be in sync, because its new log stands for the leader's.
+// setAsideUnique sets aside the records that only the incomplete log has, so that the health check reports them and an operator can export them. The
+// replica must be in sync, because its new log is used in place of the leader's for the comparison.
 func (p *Partition) setAsideUnique(retained *storage.Retained) {
 	old, err := retained.Open()
 	if err == nil {

@@ -29,7 +29,7 @@ func (*renewals) Registered(im *image.Image) bool { return im.Broker(self).Incar
 
 func TestRecordsThatOnlyAnIncompleteLogHasAreSetAside(t *testing.T) {
 	w := newWorld(t)
-	w.alone("a", 1)
+	w.createLocalTopic("a", 1)
 	for range 3 {
 		w.mustProduce("a", 2)
 	}
@@ -57,7 +57,7 @@ func TestRecordsThatOnlyAnIncompleteLogHasAreSetAside(t *testing.T) {
 	}
 }
 
-func TestALeaderThatLacksItsFollowersRecordsGivesUp(t *testing.T) {
+func TestLeaderMissingFollowerRecordsGoesOffline(t *testing.T) {
 	w, lifecycle := newWorld(t), new(renewals)
 	w.ps.incarnations = lifecycle
 	w.publish(topic("a"), partition("a", 0, self, other))
@@ -79,12 +79,12 @@ func TestALeaderThatLacksItsFollowersRecordsGivesUp(t *testing.T) {
 
 	p := w.ps.known(tp("a", 0))
 	w.publish(isr("a", 0, other), elect("a", 0, other))
-	if _, follows := p.asks(); follows || w.ps.LossProblems()[0].Warning {
+	if _, follows := p.nextFetch(); follows || w.ps.LossProblems()[0].Warning {
 		t.Fatal("the replica is online before the broker has registered again")
 	}
 
 	w.publish(&record.RegisterBrokerRecord{BrokerID: self, BrokerEpoch: 50, IncarnationID: renewedID})
-	if q, follows := p.asks(); !follows || q.Offset != 0 {
+	if q, follows := p.nextFetch(); !follows || q.Offset != 0 {
 		t.Fatalf("follows %t from offset %d, want a fetch of the whole partition", follows, q.Offset)
 	}
 	w.publish(isr("a", 0, other, self))
@@ -103,7 +103,7 @@ func (w *world) recordLosses() {
 func TestAReopenedLogThatLostRecordsIsNotServed(t *testing.T) {
 	w, lifecycle := newWorld(t), new(renewals)
 	w.ps.incarnations = lifecycle
-	w.alone("a", 1)
+	w.createLocalTopic("a", 1)
 	w.mustProduce("a", 3)
 	old := w.led("a").Log()
 	if err := w.fs.Remove(w.fs.PathJoin(old.Dir(), "00000000000000000000.log")); err != nil {
@@ -127,8 +127,8 @@ func TestAReopenedLogThatLostRecordsIsNotServed(t *testing.T) {
 
 func TestAnIncompleteFutureLogEndsTheMove(t *testing.T) {
 	target := storage.Directory{Path: "/more", ID: kafka.DirectoryID{9}}
-	w := newWideWorld(t, target)
-	w.alone("a", 1)
+	w := newMultiDirWorld(t, target)
+	w.createLocalTopic("a", 1)
 	w.mustProduce("a", 3)
 	p := w.led("a")
 	if err := w.dirs.BeginMove(p.name, target.ID); err != nil {
@@ -143,23 +143,23 @@ func TestAnIncompleteFutureLogEndsTheMove(t *testing.T) {
 	}
 	_, done, err := p.finishMove(&move{to: target.ID})
 	if _, moving := w.dirs.FutureIn(p.name); done || moving || !stderrors.Is(err, storage.ErrNoLog) {
-		t.Errorf("done %t, still moving %t, error %v; want the move to end without success", done, moving, err)
+		t.Errorf("done %t, still moving %t, error %v; want the move to fail", done, moving, err)
 	}
 }
 
 func TestAStoppedPartitionTakesNoRole(t *testing.T) {
 	w := newWorld(t)
-	w.alone("a", 1)
+	w.createLocalTopic("a", 1)
 	p := w.led("a")
-	a := p.coldIn(w.image, nil).assignment
+	a := p.pendingIn(w.image, nil).assignment
 	next := *a.state
 	next.LeaderEpoch++
 	a.state = &next
 	var stopping sync.WaitGroup
 	stopping.Go(func() { p.end(p.errHeld()) })
-	p.assume(a, coreState(a, w.image, 1)) // The race detector checks this call.
+	p.applyRole(a, coreState(a, w.image, 1)) // The race detector checks this call.
 	stopping.Wait()
-	p.assume(a, coreState(a, w.image, 1))
+	p.applyRole(a, coreState(a, w.image, 1))
 	if epoch, leads := p.LeaderEpoch(); leads || epoch != kafka.NoEpoch {
 		t.Errorf("the stopped partition has leader epoch %d, leads %t", epoch, leads)
 	}
@@ -170,7 +170,7 @@ func TestAStoppedPartitionTakesNoRole(t *testing.T) {
 func newCheckpointWorld(t *testing.T) (*world, *atomic.Int32) {
 	w, writes := newWorld(t), new(atomic.Int32)
 	w.lost = func(p kafka.TopicPartition, loss storage.Loss) { t.Errorf("%s: %s", p, loss.Reason) }
-	w.alone("a", 5)
+	w.createLocalTopic("a", 5)
 	for _, p := range w.ps.Hosted() {
 		if _, err := p.Log().AppendLeader(someRecords(1), 0, storage.AppendOptions{}); err != nil {
 			t.Fatal(err)
@@ -189,7 +189,7 @@ func newCheckpointWorld(t *testing.T) (*world, *atomic.Int32) {
 
 func (w *world) openAll() {
 	for _, p := range w.ps.Hosted() {
-		p.warm()
+		p.ensureOpen()
 	}
 }
 

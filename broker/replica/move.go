@@ -13,55 +13,49 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// A replica is moved between log directories of its broker while it serves
-// (KIP-113, KIP-858). One goroutine copies its log into a future log in the other
-// directory, a chunk at a time and in turn with other moves. When that has all
-// records, the controllers are told the new directory; when the image says it, the
-// future log takes the place of the current one (storage.Dirs.FinishMove). In this
-// order, because a broker that starts in between goes by the image, Apache's too.
+// A replica can move between the log directories of its broker while it serves (KIP-113, KIP-858). One goroutine copies the log to a future log in
+// the target directory, one chunk at a time and round-robin with other moves. When the future log has caught up, the broker reports the new directory
+// to the controllers. When the image shows that directory, the future log replaces the current one (storage.Dirs.FinishMove). The order matters
+// because a broker that restarts in between, kvorum or Apache Kafka, relies on the image.
 //
-// A chunk is copied with role held shared, so that the log is not cut meanwhile;
-// the last of it, and the renames, with role held exclusively.
+// Each chunk is copied with role held shared, so the log cannot be truncated during the copy. The final chunk and the renames hold role exclusively.
 
-// moves are the replicas on their way. There is at most one for each partition
-// that is hosted.
+// moves tracks the log directory moves in progress, at most one per hosted partition.
 type moves struct {
-	wake chan struct{} // one slot
+	wake chan struct{} // capacity 1
 
 	mu  sync.Mutex
 	all map[*Partition]*move
 }
 
-// move is one replica on its way. moves.mu guards what several goroutines write.
+// move is one log directory move. moves.mu guards the fields that several goroutines write.
 type move struct {
 	to kafka.DirectoryID
-	// aligned says that the future log is a beginning of the current one: not after
-	// a start, and not after the current one was cut. Guarded.
+	// aligned is true if the future log is known to be a prefix of the current log. It is false after a restart and after the current log was truncated.
+	// Guarded by moves.mu.
 	aligned bool
-	// asked says that the controllers were told the directory, or may have been.
-	// Guarded.
-	asked bool
+	// reported is true if the target directory may have been reported to the controllers. Guarded by moves.mu.
+	reported bool
 
-	// Of the goroutine that copies.
-	retryMs, backoffMs int64 // after an error
-	askMs              int64 // when the controllers are told again
+	// The copying goroutine owns the remaining fields.
+	retryMs, backoffMs int64 // retry time and backoff after an error
+	nextReportMs       int64 // when to report the directory to the controllers again
 }
 
 const (
-	// moveChunk is how much is copied at a time: what a follower fetches of one
-	// partition (replica.fetch.max.bytes), so appends wait for no more than that.
+	// moveChunk is the number of bytes copied at a time. It equals a follower's fetch size for one partition (replica.fetch.max.bytes), and bounds how
+	// long appends wait.
 	moveChunk = 1 << 20
-	// movePause is the rest of the goroutine when no move has anything to copy.
-	movePause = 50 * time.Millisecond
-	// maxMoveRest is how long a rate that was changed may still be kept to.
-	maxMoveRest = time.Second
-	// moveAskMs is how long the image may take to say the new directory before the
-	// controllers are told again.
-	moveAskMs                         = 10_000
+	// moveIdleInterval is how long the goroutine sleeps when no move has anything to copy.
+	moveIdleInterval = 50 * time.Millisecond
+	// maxMoveSleep bounds how long a changed rate takes to apply.
+	maxMoveSleep = time.Second
+	// moveReportRetryMs is how long to wait for the image to show the new directory before reporting it to the controllers again.
+	moveReportRetryMs                 = 10_000
 	firstMoveRetryMs, lastMoveRetryMs = 1_000, 60_000
 )
 
-// moveRateKey is the key of the bytes per second of all moves together.
+// moveRateKey is the config that limits the combined throughput of all moves, in bytes per second.
 const moveRateKey = "replica.alter.log.dirs.io.max.bytes.per.second"
 
 func newMoves() *moves {
@@ -82,18 +76,17 @@ func (ms *moves) begin(p *Partition, m *move) {
 	ms.signal()
 }
 
-// drop forgets a move; told says that the controllers may take its directory for
-// the replica's.
-func (ms *moves) drop(p *Partition) (told bool) {
+// drop removes a move. reported is true if the controllers may have recorded the target as the replica's directory.
+func (ms *moves) drop(p *Partition) (reported bool) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	m := ms.all[p]
 	delete(ms.all, p)
-	return m != nil && m.asked
+	return m != nil && m.reported
 }
 
-// cut says that the current log of a partition was cut; role is held exclusively.
-func (ms *moves) cut(p *Partition) {
+// markTruncated records that a partition's current log was truncated. The caller must hold role exclusively.
+func (ms *moves) markTruncated(p *Partition) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	if m := ms.all[p]; m != nil {
@@ -111,14 +104,12 @@ func (ms *moves) list() map[*Partition]*move {
 	return all
 }
 
-// AlterLogDir moves a replica of this broker to the log directory of a path, while
-// it serves (ReplicaManager.alterReplicaLogDirs). It returns when the move has
-// begun. A move to another directory that is under way is given up, which is all
-// that a move to where the replica is does. The errors are INVALID_TOPIC_EXCEPTION
-// for a name that is too long (storage.CanMove), LOG_DIR_NOT_FOUND,
-// KAFKA_STORAGE_ERROR, REPLICA_NOT_AVAILABLE where this broker has no replica of
-// the partition, and UNKNOWN_TOPIC_OR_PARTITION; after these two the directory is
-// remembered for a replica that may come.
+// AlterLogDir moves a replica to the log directory at path while the replica keeps serving (ReplicaManager.alterReplicaLogDirs in Apache Kafka). It
+// returns once the move has started. It cancels any move to a different directory, and a move to the replica's current directory does nothing else.
+//
+// The errors are INVALID_TOPIC_EXCEPTION if the name is too long (storage.CanMove), LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, REPLICA_NOT_AVAILABLE if
+// this broker has no replica of the partition, and UNKNOWN_TOPIC_OR_PARTITION. After the last two, the directory is remembered in case the replica is
+// created later.
 func (ps *Partitions) AlterLogDir(tp kafka.TopicPartition, path string) error {
 	if err := storage.CanMove(tp); err != nil {
 		return err
@@ -138,7 +129,7 @@ func (ps *Partitions) AlterLogDir(tp kafka.TopicPartition, path string) error {
 		return err
 	}
 	if !ps.dirs.Prefer(tp, to) {
-		return fmt.Errorf("%w; nor is the directory remembered for later, there are too many such", err)
+		return fmt.Errorf("%w; the preferred log directory was not saved because too many are already pending", err)
 	}
 	return err
 }
@@ -156,9 +147,9 @@ func (p *Partition) moveTo(to kafka.DirectoryID) error {
 			return nil
 		}
 		if ps.moves.drop(p) {
-			ps.homes.assign(p, at)
+			ps.dirAssignments.assign(p, at)
 		}
-		ps.logger.Info("move between log directories is given up", "partition", p.name, "to", future.Path)
+		ps.logger.Info("log directory move canceled", "partition", p.name, "to", future.Path)
 		if err := ps.dirs.CancelMove(p.name); err != nil {
 			return ps.failed(p, err)
 		}
@@ -171,27 +162,26 @@ func (p *Partition) moveTo(to kafka.DirectoryID) error {
 	}
 	future, _ := ps.dirs.FutureIn(p.name)
 	ps.journal.read(future.Path)
-	ps.logger.Info("move between log directories begins", "partition", p.name, "to", future.Path)
+	ps.logger.Info("log directory move started", "partition", p.name, "to", future.Path)
 	ps.moves.begin(p, &move{to: to, aligned: true})
 	return nil
 }
 
-// resumeMove goes on with a move that was under way when the broker stopped, and
-// says where it goes, if there is one.
+// resumeMove resumes a move that was in progress when the broker stopped, if there is one, and returns its target directory.
 func (ps *Partitions) resumeMove(p *Partition) (to kafka.DirectoryID, moving bool) {
 	future, moving := ps.dirs.FutureIn(p.name)
 	if !moving || ps.dirs.Repairing(p.name) {
 		return kafka.DirectoryUnassigned, false
 	}
 	ps.journal.read(future.Path)
-	ps.logger.Info("move between log directories goes on", "partition", p.name, "to", future.Path)
-	ps.moves.begin(p, &move{to: future.ID, asked: true})
+	ps.logger.Info("log directory move resumed", "partition", p.name, "to", future.Path)
+	ps.moves.begin(p, &move{to: future.ID, reported: true})
 	return future.ID, true
 }
 
-// runMoves copies what is on its way until ctx ends.
+// runMoves copies the moving replicas until ctx is done.
 func (ps *Partitions) runMoves(ctx context.Context) {
-	timer := ps.clock.NewTimer(movePause)
+	timer := ps.clock.NewTimer(moveIdleInterval)
 	defer timer.Stop()
 	for {
 		all := ps.moves.list()
@@ -208,7 +198,7 @@ func (ps *Partitions) runMoves(ctx context.Context) {
 		if copied > 0 {
 			continue
 		}
-		timer.Reset(movePause)
+		timer.Reset(moveIdleInterval)
 		var pause <-chan time.Time
 		if len(all) > 0 {
 			pause = timer.C()
@@ -222,7 +212,7 @@ func (ps *Partitions) runMoves(ctx context.Context) {
 	}
 }
 
-// advance takes one step of a move and returns how many bytes it copied.
+// advance performs one step of a move and returns the number of bytes copied.
 func (ps *Partitions) advance(p *Partition, m *move) int {
 	if ps.nowMs() < m.retryMs {
 		return 0
@@ -230,31 +220,31 @@ func (ps *Partitions) advance(p *Partition, m *move) int {
 	n, done, err := ps.step(p, m)
 	switch {
 	case stderrors.Is(err, storage.ErrNoLog):
-		// The future log's directory has failed, or the partition is taken away.
+		// The future log's directory has failed, or the partition was removed from this broker.
 		if ps.moves.drop(p) {
 			if at, ok := ps.dirs.Where(p.name); ok {
-				ps.homes.assign(p, at)
+				ps.dirAssignments.assign(p, at)
 			}
 		}
-		ps.logger.Warn("move between log directories has ended without success", "partition", p.name, "error", err)
+		ps.logger.Warn("log directory move failed", "partition", p.name, "error", err)
 	case err != nil:
 		m.backoffMs = min(max(2*m.backoffMs, firstMoveRetryMs), lastMoveRetryMs)
 		m.retryMs = ps.nowMs() + m.backoffMs
-		ps.logger.Error("move between log directories rests", "partition", p.name, "for_ms", m.backoffMs, "error", err)
+		ps.logger.Error("log directory move paused after an error", "partition", p.name, "for_ms", m.backoffMs, "error", err)
 	case done:
 		ps.moves.drop(p)
-		ps.logger.Info("move between log directories is complete", "partition", p.name, "path", p.logDirectory())
+		ps.logger.Info("log directory move completed", "partition", p.name, "path", p.logDirectory())
 	default:
 		m.backoffMs = 0
 	}
 	return n
 }
 
-// step copies a chunk; when there is nothing to be copied it tells the controllers,
-// and when they know it finishes.
+// step copies one chunk. If there is nothing to copy, it reports the target directory to the controllers. Once the image shows that directory, it
+// finishes the move.
 func (ps *Partitions) step(p *Partition, m *move) (n int, done bool, err error) {
 	if p.cold.Load() != nil || ps.unconfirmed.Load() {
-		return 0, false, nil // until it is opened, and the image is known to be right
+		return 0, false, nil // wait until the log is open and the image is confirmed
 	}
 	n, err = p.copyShared(m)
 	if err != nil || n > 0 {
@@ -266,48 +256,47 @@ func (ps *Partitions) step(p *Partition, m *move) (n int, done bool, err error) 
 	im := ps.image.Load()
 	if state := im.Partition(p.topicID, p.name.Partition); !im.MetadataVersion().Before(image.MV37IV2) && state != nil &&
 		state.Directory(ps.self) != m.to {
-		ps.tellHome(p, m)
+		ps.reportMoveTarget(p, m)
 		return 0, false, nil
 	}
 	future, err := ps.dirs.Future(p.name)
 	if err != nil {
 		return 0, false, err
 	}
-	if err := future.Flush(); err != nil { // so that little is left for when appends wait
+	if err := future.Flush(); err != nil { // so that little remains to flush while appends are blocked
 		return 0, false, err
 	}
 	return p.finishMove(m)
 }
 
-// tellHome tells the controllers in which directory the replica is about to be.
-func (ps *Partitions) tellHome(p *Partition, m *move) {
-	if m.askMs > ps.nowMs() {
+// reportMoveTarget reports the move's target directory to the controllers.
+func (ps *Partitions) reportMoveTarget(p *Partition, m *move) {
+	if m.nextReportMs > ps.nowMs() {
 		return
 	}
-	m.askMs = ps.nowMs() + moveAskMs
+	m.nextReportMs = ps.nowMs() + moveReportRetryMs
 	ps.moves.mu.Lock()
 	defer ps.moves.mu.Unlock()
-	if ps.moves.all[p] == m { // not given up meanwhile
-		m.asked = true
-		ps.homes.assign(p, m.to)
+	if ps.moves.all[p] == m { // the move has not been canceled
+		m.reported = true
+		ps.dirAssignments.assign(p, m.to)
 	}
 }
 
-// paceMoves keeps the moves within their bytes per second
-// (replica.alter.log.dirs.io.max.bytes.per.second), by a rest after each chunk. Nothing
-// is copied at a rate of 0. A new rate ends the rest, at once for who has wake.
+// paceMoves enforces replica.alter.log.dirs.io.max.bytes.per.second by sleeping after each chunk of n bytes. At a rate of 0, nothing is copied. A
+// rate change takes effect during the sleep, and immediately if the caller passes wake.
 func (ps *Partitions) paceMoves(ctx context.Context, n int, wake <-chan struct{}) {
 	from := ps.nowMs()
 	for {
 		rate := ps.moveRate.Load()
-		var rest int64 // of the rest of n bytes at this rate
+		var rest int64 // remaining delay in milliseconds for n bytes at this rate
 		if rate > 0 {
 			rest = int64(float64(n)/float64(rate)*1000) - (ps.nowMs() - from)
 		}
 		if rest <= 0 && rate > 0 {
 			return
 		}
-		timer := ps.clock.NewTimer(min(max(time.Duration(rest)*time.Millisecond, movePause), maxMoveRest))
+		timer := ps.clock.NewTimer(min(max(time.Duration(rest)*time.Millisecond, moveIdleInterval), maxMoveSleep))
 		select {
 		case <-ctx.Done():
 			timer.Stop()

@@ -21,19 +21,19 @@ var second = storage.Directory{Path: "/second", ID: kafka.DirectoryID{9}}
 // eventually waits for a condition.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testTimeout); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%s did not come", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
 
-// told takes the next AssignReplicasToDirs, answers it, and returns the directory.
-func (w *world) told() kafka.DirectoryID {
+// nextAssignment responds to the next AssignReplicasToDirs request and returns the directory in it.
+func (w *world) nextAssignment() kafka.DirectoryID {
 	w.t.Helper()
 	req := (<-w.requests).(*kmsg.AssignReplicasToDirsRequest)
 	if len(req.Directories) != 1 || len(req.Directories[0].Topics) != 1 || len(req.Directories[0].Topics[0].Partitions) != 1 {
-		w.t.Fatalf("told %+v", req)
+		w.t.Fatalf("unexpected request %+v", req)
 	}
 	resp := kmsg.NewPtrAssignReplicasToDirsResponse()
 	d := kmsg.NewAssignReplicasToDirsResponseDirectory()
@@ -49,7 +49,7 @@ func (w *world) told() kafka.DirectoryID {
 	return d.ID
 }
 
-// in is what the controllers write when they are told where a replica is.
+// in returns the record that the controllers write for a directory assignment.
 func in(name string, p int, dirs ...kafka.DirectoryID) record.Record {
 	return &record.PartitionChangeRecord{TopicID: topicID(name), PartitionID: kafka.PartitionID(p), Leader: -2, LeaderRecoveryState: -1,
 		Directories: dirs}
@@ -72,12 +72,12 @@ func (w *world) move(name, path string) {
 	}
 }
 
-// TestAReplicaMovesWhileItServes: records are produced all the time; the
-// controllers are told before the logs are exchanged, and nothing is lost.
+// TestAReplicaMovesWhileItServes produces records throughout a move. The controllers must learn the new directory before the logs are swapped, and no
+// record may be lost.
 func TestAReplicaMovesWhileItServes(t *testing.T) {
-	w := newWideWorld(t, second)
+	w := newMultiDirWorld(t, second)
 	w.run()
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	for range 100 {
 		w.mustProduce("orders", 10)
 	}
@@ -86,7 +86,7 @@ func TestAReplicaMovesWhileItServes(t *testing.T) {
 	go func() {
 		n := 1000
 		for !stop.Load() {
-			if r := w.produce(ProduceOptions{Acks: -1, Timeout: patience}, "orders", 10); r.Err != nil || r.First != kafka.Offset(n) {
+			if r := w.produce(ProduceOptions{Acks: -1, Timeout: testTimeout}, "orders", 10); r.Err != nil || r.First != kafka.Offset(n) {
 				t.Errorf("produced %+v", r)
 				break
 			}
@@ -95,14 +95,14 @@ func TestAReplicaMovesWhileItServes(t *testing.T) {
 		produced <- n
 	}()
 	w.move("orders", second.Path)
-	w.move("orders", second.Path) // the same again changes nothing
-	if got := w.told(); got != second.ID || w.home("orders") != directory {
-		t.Errorf("told %v while the replica is in %v", got, w.home("orders"))
+	w.move("orders", second.Path) // repeating the request has no effect
+	if got := w.nextAssignment(); got != second.ID || w.home("orders") != directory {
+		t.Errorf("reported directory %v while the replica is in %v", got, w.home("orders"))
 	}
 	w.publish(in("orders", 0, second.ID))
-	eventually(t, "the exchange", func() bool { return w.home("orders") == second.ID })
+	eventually(t, "the swap", func() bool { return w.home("orders") == second.ID })
 	before := w.ps.known(tp("orders", 0)).Log().LogEnd()
-	eventually(t, "a record after the exchange", func() bool { return w.ps.known(tp("orders", 0)).Log().LogEnd() > before })
+	eventually(t, "a record after the swap", func() bool { return w.ps.known(tp("orders", 0)).Log().LogEnd() > before })
 	stop.Store(true)
 	want, got := <-produced, 0
 	for got < want {
@@ -112,19 +112,19 @@ func TestAReplicaMovesWhileItServes(t *testing.T) {
 			n = count(t, r.Records)
 		}
 		if n == 0 {
-			t.Fatalf("%d of %d records, then %+v", got, want, r)
+			t.Fatalf("read %d of %d records, then got %+v", got, want, r)
 		}
 		got += n
 	}
 	if _, ok := w.dirs.FutureIn(tp("orders", 0)); ok {
-		t.Error("there is a future log still")
+		t.Error("the future log still exists")
 	}
 }
 
 func TestMoveErrors(t *testing.T) {
-	w := newWideWorld(t, second)
+	w := newMultiDirWorld(t, second)
 	w.publish(topic("elsewhere"), partition("elsewhere", 0, other))
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	for _, c := range []struct {
 		topic, path string
 		want        errors.Code
@@ -137,72 +137,70 @@ func TestMoveErrors(t *testing.T) {
 		wantCode(t, w.ps.AlterLogDir(tp(c.topic, 0), c.path), c.want)
 	}
 	if _, moving := w.dirs.FutureIn(tp("orders", 0)); moving {
-		t.Error("a move to where the replica is has made a future log")
+		t.Error("a move to the replica's current directory created a future log")
 	}
 }
 
-// TestADirectoryForAReplicaToCome: it is refused as Apache's broker refuses it, and
-// remembered once.
-func TestADirectoryForAReplicaToCome(t *testing.T) {
-	w := newWideWorld(t, second)
+// TestPreferredDirectoryForFutureReplica checks that AlterLogDir for a replica that does not exist yet fails as in Apache Kafka, and that the last
+// requested directory is remembered.
+func TestPreferredDirectoryForFutureReplica(t *testing.T) {
+	w := newMultiDirWorld(t, second)
 	w.run()
 	for range 2 {
 		wantCode(t, w.ps.AlterLogDir(tp("orders", 0), "/logs"), errors.UnknownTopicOrPartition)
 		wantCode(t, w.ps.AlterLogDir(tp("orders", 0), second.Path), errors.UnknownTopicOrPartition)
 	}
-	w.alone("orders", 1) // in the first directory, as the controllers say
-	if got := w.told(); got != second.ID {
-		t.Errorf("the controllers are told %s", got)
+	w.createLocalTopic("orders", 1) // the controllers assign the first directory
+	if got := w.nextAssignment(); got != second.ID {
+		t.Errorf("reported directory %s, want the second", got)
 	}
 	if got := w.home("orders"); got != second.ID {
-		t.Errorf("it is in %s, and the last word was %s", got, second.ID)
+		t.Errorf("replica is in %s, want the last requested directory %s", got, second.ID)
 	}
 }
 
-// TestAMoveIsGivenUp by a request to go back: the controllers, who were told of the
-// other directory, are told the old one.
-func TestAMoveIsGivenUp(t *testing.T) {
-	w := newWideWorld(t, second)
+// TestMoveIsCanceled cancels a move by requesting the original directory. The controllers, which already know the target directory, must be sent the
+// original one.
+func TestMoveIsCanceled(t *testing.T) {
+	w := newMultiDirWorld(t, second)
 	w.run()
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	w.mustProduce("orders", 3)
 	w.move("orders", second.Path)
-	if got := w.told(); got != second.ID {
+	if got := w.nextAssignment(); got != second.ID {
 		t.Fatal(got)
 	}
 	w.move("orders", "/logs")
-	if got := w.told(); got != directory {
+	if got := w.nextAssignment(); got != directory {
 		t.Fatal(got)
 	}
 	if _, moving := w.dirs.FutureIn(tp("orders", 0)); moving || w.home("orders") != directory {
-		t.Error("the move goes on")
+		t.Error("the move was not canceled")
 	}
 	w.mustProduce("orders", 1)
 }
 
-// TestAMoveGoesOnAfterARestart: where the image has the new directory already the
-// controllers are told nothing, and what came in since is copied before the
-// exchange.
-func TestAMoveGoesOnAfterARestart(t *testing.T) {
-	w := newWideWorld(t, second)
-	w.alone("orders", 1)
+// TestMoveResumesAfterRestart checks that nothing is reported to the controllers if the image already has the new directory, and that newer records
+// are copied before the swap.
+func TestMoveResumesAfterRestart(t *testing.T) {
+	w := newMultiDirWorld(t, second)
+	w.createLocalTopic("orders", 1)
 	w.mustProduce("orders", 3)
-	w.move("orders", second.Path) // nothing runs: nothing is copied
+	w.move("orders", second.Path) // Run is not running, so nothing is copied
 	w.publish(in("orders", 0, second.ID))
 	w.mustProduce("orders", 4)
 	w.restart(w.image)
 	w.run()
-	eventually(t, "the exchange", func() bool { return w.home("orders") == second.ID })
+	eventually(t, "the swap", func() bool { return w.home("orders") == second.ID })
 	if got := w.fetch(consume(0), from("orders", 0, 0))[0]; got.Err != nil || count(t, got.Records) != 7 {
 		t.Fatalf("%+v", got)
 	}
 }
 
-// TestAnInterruptedExchangeIsCompleted: only the future log is left of a crash
-// between the renames.
-func TestAnInterruptedExchangeIsCompleted(t *testing.T) {
-	w := newWideWorld(t, second)
-	w.alone("orders", 1)
+// TestInterruptedSwapIsCompleted simulates a crash between the two renames, which leaves only the future log.
+func TestInterruptedSwapIsCompleted(t *testing.T) {
+	w := newMultiDirWorld(t, second)
+	w.createLocalTopic("orders", 1)
 	w.mustProduce("orders", 3)
 	if err := w.dirs.Close(epochOf(self)); err != nil {
 		t.Fatal(err)
@@ -219,10 +217,10 @@ func TestAnInterruptedExchangeIsCompleted(t *testing.T) {
 	}
 }
 
-// TestATopicIsDeletedWhileItMoves: nothing of it is left but what is to be removed.
+// TestATopicIsDeletedWhileItMoves checks that no log and no move remain.
 func TestATopicIsDeletedWhileItMoves(t *testing.T) {
-	w := newWideWorld(t, second)
-	w.alone("orders", 1)
+	w := newMultiDirWorld(t, second)
+	w.createLocalTopic("orders", 1)
 	w.mustProduce("orders", 3)
 	w.move("orders", second.Path)
 	w.publish(&record.RemoveTopicRecord{TopicID: topicID("orders")})
@@ -231,10 +229,10 @@ func TestATopicIsDeletedWhileItMoves(t *testing.T) {
 	}
 }
 
-// TestALogIsCutWhileItMoves: the future log of a follower is cut where the current
-// one was, and copies on from there.
-func TestALogIsCutWhileItMoves(t *testing.T) {
-	w := newWideWorld(t, second)
+// TestLogIsTruncatedDuringMove checks that a follower's future log is truncated to the same offset as the current log, and that copying continues
+// from there.
+func TestLogIsTruncatedDuringMove(t *testing.T) {
+	w := newMultiDirWorld(t, second)
 	w.publish(topic("orders"), partition("orders", 0, self, other))
 	w.mustProduce("orders", 5)
 	w.mustProduce("orders", 5)
@@ -258,7 +256,7 @@ func TestALogIsCutWhileItMoves(t *testing.T) {
 	}
 	w.advance()
 	if future, err := w.dirs.Future(tp("orders", 0)); err != nil || future.LogEnd() != 6 || future.LatestEpoch() != 1 {
-		t.Fatal("the future log was not cut", err)
+		t.Fatal("the future log was not truncated", err)
 	}
 	if a, _ := w.onlyCopy(); a.Committed || a.StartOffset != 5 || a.EndOffset != 10 {
 		t.Fatalf("the future log's tail was set aside as %+v", a)
@@ -266,11 +264,11 @@ func TestALogIsCutWhileItMoves(t *testing.T) {
 	w.publish(in("orders", 0, second.ID, kafka.DirectoryID{0: 8, 1: byte(other)}))
 	w.advance()
 	if w.home("orders") != second.ID || p.Log().LogEnd() != 6 || p.Log().LatestEpoch() != 1 {
-		t.Fatal("not exchanged", w.home("orders"), p.Log().LogEnd())
+		t.Fatal("the logs were not swapped", w.home("orders"), p.Log().LogEnd())
 	}
 }
 
-// advance takes every move a step further.
+// advance performs one step of every move.
 func (w *world) advance() {
 	for p, m := range w.ps.moves.list() {
 		w.ps.advance(p, m)

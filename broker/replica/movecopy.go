@@ -9,10 +9,10 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// errMoveFull lets a move rest.
-var errMoveFull = stderrors.New("the disk of the log directory that the replica moves to has hardly any room left")
+// errMoveFull pauses a move.
+var errMoveFull = stderrors.New("the disk of the target log directory is almost full")
 
-// copyShared copies at most a chunk while the partition serves.
+// copyShared copies at most one chunk while the partition keeps serving.
 func (p *Partition) copyShared(m *move) (int, error) {
 	p.role.RLock()
 	defer p.role.RUnlock()
@@ -22,7 +22,7 @@ func (p *Partition) copyShared(m *move) (int, error) {
 	return p.copyChunk(m)
 }
 
-// copyChunk makes the future log grow by at most a chunk; role is held.
+// copyChunk appends at most one chunk to the future log. The caller must hold role.
 func (p *Partition) copyChunk(m *move) (int, error) {
 	l := p.Log()
 	future, err := p.owner.dirs.Future(p.name)
@@ -37,7 +37,7 @@ func (p *Partition) copyChunk(m *move) (int, error) {
 		return 0, err
 	}
 	start := l.LogStart()
-	if future.LogEnd() < start { // retention was faster
+	if future.LogEnd() < start { // retention has overtaken the copy
 		if err := future.TruncateFullyAndStartAt(start); err != nil {
 			return 0, err
 		}
@@ -59,7 +59,7 @@ func (p *Partition) copyChunk(m *move) (int, error) {
 	return len(records), err
 }
 
-// readChunk reads whole batches from an offset on, committed or not.
+// readChunk reads complete batches starting at from, whether or not they are committed.
 func readChunk(l *storage.Log, from kafka.Offset) ([]byte, error) {
 	s, err := l.Read(from, moveChunk, l.LogEnd(), true)
 	if err != nil {
@@ -69,9 +69,9 @@ func readChunk(l *storage.Log, from kafka.Offset) ([]byte, error) {
 	return s.AppendTo(nil)
 }
 
-// align cuts the future log, once after a start and after each cut of the current
-// one, to where the two agree: by leader epochs, as a follower finds it (KIP-101,
-// KIP-279). One that is of an earlier topic is kept aside. role is held.
+// align truncates the future log to the prefix that it shares with the current log. It does so once after a restart and once after each truncation of
+// the current log, and uses leader epochs as a follower does (KIP-101, KIP-279). A future log that belongs to an earlier topic of the same name
+// becomes a stray. The caller must hold role.
 func (p *Partition) align(m *move, l, future *storage.Log) error {
 	ms := p.owner.moves
 	ms.mu.Lock()
@@ -83,18 +83,18 @@ func (p *Partition) align(m *move, l, future *storage.Log) error {
 	if future.TopicID() != p.topicID {
 		return stderrors.Join(storage.ErrNoLog, p.owner.dirs.StrayFuture(p.name))
 	}
-	if err := p.owner.backstop.cutToAgree(l, future); err != nil {
+	if err := p.owner.backstop.truncateFutureLog(l, future); err != nil {
 		return err
 	}
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	m.aligned = true // role is held, so that nobody has cut the log meanwhile
+	m.aligned = true // role is held, so the log was not truncated in between
 	return nil
 }
 
-// cutToAgree truncates a future log to the prefix that it shares with the current log. After a crash the future log may
+// truncateFutureLog truncates a future log to the prefix that it shares with the current log. After a crash the future log may
 // hold records that the current log has lost, so they are set aside. They raise no alarm, because the leader usually has them.
-func (b *Backstop) cutToAgree(l, future *storage.Log) error {
+func (b *Backstop) truncateFutureLog(l, future *storage.Log) error {
 	truncate := func(to kafka.Offset) error {
 		if err := b.preserve(future, to, core.PossiblyCommitted); err != nil {
 			return err
@@ -109,10 +109,10 @@ func (b *Backstop) cutToAgree(l, future *storage.Log) error {
 	}
 	for {
 		latest := future.LatestEpoch()
-		known := min(latest, l.LatestEpoch()) // a crash may have taken more from the current log
+		known := min(latest, l.LatestEpoch()) // the current log may have lost more in a crash
 		if known == kafka.NoEpoch {
 			if future.LogEnd() == future.LogStart() && future.LogEnd() <= l.LogEnd() {
-				return nil // it is empty
+				return nil // the future log is empty
 			}
 			return restart()
 		}
@@ -130,9 +130,8 @@ func (b *Backstop) cutToAgree(l, future *storage.Log) error {
 	}
 }
 
-// finishMove copies what is left while appends wait, and exchanges the logs. It is
-// not done where more than a chunk was appended meanwhile, or where the move was
-// given up.
+// finishMove copies the remaining records while appends are blocked, and then swaps the logs. done is false if more than one chunk was appended in
+// the meantime or if the move was canceled.
 func (p *Partition) finishMove(m *move) (copied int, done bool, err error) {
 	p.role.Lock()
 	defer p.role.Unlock()
@@ -152,7 +151,7 @@ func (p *Partition) finishMove(m *move) (copied int, done bool, err error) {
 	if err != nil || future.LogEnd() != p.Log().LogEnd() {
 		return copied, false, err
 	}
-	if err := ps.journal.follow(p, to.Path); err != nil {
+	if err := ps.journal.copyEntry(p, to.Path); err != nil {
 		return copied, false, err
 	}
 	l, err := ps.dirs.FinishMove(p.name)
@@ -162,7 +161,7 @@ func (p *Partition) finishMove(m *move) (copied int, done bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.leader != nil {
-		l.AssignEpochStart(p.epoch, l.LogEnd()) // where the epoch has no record yet
+		l.AssignEpochStart(p.epoch, l.LogEnd()) // in case the epoch has no records yet
 	}
 	p.switchLog(l)
 	return copied, err == nil, err

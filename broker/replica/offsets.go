@@ -7,7 +7,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The timestamps that ask for something else than a time (ListOffsetsRequest).
+// Special timestamps in a ListOffsets request (ListOffsetsRequest in Apache Kafka).
 const (
 	Latest        int64 = -1
 	Earliest      int64 = -2
@@ -16,42 +16,38 @@ const (
 	LatestTiered  int64 = -5
 )
 
-// noTimestamp is what an answer has where there is none.
+// noTimestamp is the timestamp of a result that has none.
 const noTimestamp int64 = -1
 
-// OffsetQuery asks for the offset of a time.
+// OffsetQuery is a lookup of an offset by timestamp.
 type OffsetQuery struct {
-	// TimestampMs is a time, or one of the constants above.
+	// TimestampMs is a timestamp or one of the special values above.
 	TimestampMs int64
-	// Consumer says that a client asks, who may see no further than Isolation
-	// allows; brokers see up to the log end.
+	// Consumer is true if the query comes from a client, which sees only what Isolation allows. Brokers see up to the log end offset.
 	Consumer  bool
 	Isolation Isolation
-	// Anywhere lets a follower answer, for whoever compares replicas
-	// (ListOffsetsRequest.DEBUGGING_REPLICA_ID).
+	// Anywhere allows a follower to respond, for tools that compare replicas (ListOffsetsRequest.DEBUGGING_REPLICA_ID).
 	Anywhere bool
-	// LeaderEpoch is what the client knows, kafka.NoEpoch if it did not say.
+	// LeaderEpoch is the leader epoch known to the client, or kafka.NoEpoch if the request omits it.
 	LeaderEpoch kafka.LeaderEpoch
 }
 
-// OffsetAnswer is an offset with its record's timestamp and leader epoch, -1 for
-// each that is not known. All are -1 when there is no such record.
+// OffsetAnswer is an offset with the timestamp and leader epoch of its record. An unknown value is -1, and all values are -1 if no record matches.
 type OffsetAnswer struct {
 	Offset      kafka.Offset
 	TimestampMs int64
 	Epoch       kafka.LeaderEpoch
 }
 
-var noAnswer = OffsetAnswer{Offset: kafka.NoOffset, TimestampMs: noTimestamp, Epoch: kafka.NoEpoch}
+var noOffsetResult = OffsetAnswer{Offset: kafka.NoOffset, TimestampMs: noTimestamp, Epoch: kafka.NoEpoch}
 
-// ListOffset finds an offset by time (Partition.fetchOffsetForTimestamp). After
-// an election, until the new leader's high watermark has passed its first offset,
-// what was told before may lie above it: then the answer is
-// OFFSET_NOT_AVAILABLE rather than an offset that goes back (KIP-207).
+// ListOffset looks up an offset by timestamp (Partition.fetchOffsetForTimestamp in Apache Kafka). After an election, the previous leader may have
+// returned offsets above the new leader's high watermark, until that reaches the start of the new epoch. During that time ListOffset returns
+// OFFSET_NOT_AVAILABLE rather than an offset that moves backward (KIP-207).
 func (p *Partition) ListOffset(q OffsetQuery) (OffsetAnswer, error) {
-	epoch, epochStart, err := p.tells(q)
+	epoch, epochStart, err := p.listOffsetEpoch(q)
 	if err != nil {
-		return noAnswer, err
+		return noOffsetResult, err
 	}
 	highWatermark, end := p.Log().HighWatermark(), p.Log().LogEnd()
 	if q.Consumer {
@@ -61,40 +57,39 @@ func (p *Partition) ListOffset(q OffsetQuery) (OffsetAnswer, error) {
 	}
 	unsettled := q.Consumer && !core.EndKnown(epochStart, highWatermark)
 	unavailable := func() error {
-		return errors.New(errors.OffsetNotAvailable, "partition %s has been led anew from offset %d and is committed up to %d only", p.name,
+		return errors.New(errors.OffsetNotAvailable, "partition %s has a new leader whose epoch starts at offset %d, but the high watermark is only %d", p.name,
 			epochStart, highWatermark)
 	}
 	switch q.TimestampMs {
 	case Latest:
 		if unsettled {
-			return noAnswer, unavailable()
+			return noOffsetResult, unavailable()
 		}
 		return OffsetAnswer{Offset: end, TimestampMs: noTimestamp, Epoch: epoch}, nil
 	case Earliest, EarliestLocal:
 		start := p.Log().LogStart()
 		return OffsetAnswer{Offset: start, TimestampMs: noTimestamp, Epoch: p.Log().EpochAt(start)}, nil
 	case LatestTiered:
-		return noAnswer, nil // nothing is in remote storage
+		return noOffsetResult, nil // nothing is in remote storage
 	}
 	found, err := search(p.Log(), q.TimestampMs)
 	switch {
 	case err != nil:
-		return noAnswer, p.owner.failed(p, err)
+		return noOffsetResult, p.owner.failed(p, err)
 	case found.Offset != kafka.NoOffset && found.Offset < end:
 		return found, nil
 	case unsettled:
-		return noAnswer, unavailable()
+		return noOffsetResult, unavailable()
 	default:
-		return noAnswer, nil
+		return noOffsetResult, nil
 	}
 }
 
-// tells is the leader epoch in which the partition answers q, and the log end at which it
-// began where this replica leads.
-func (p *Partition) tells(q OffsetQuery) (kafka.LeaderEpoch, kafka.Offset, error) {
+// listOffsetEpoch returns the leader epoch in which the partition serves q and, if this replica is the leader, the start offset of that epoch.
+func (p *Partition) listOffsetEpoch(q OffsetQuery) (kafka.LeaderEpoch, kafka.Offset, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l, err := p.led(q.LeaderEpoch)
+	l, err := p.leaderCore(q.LeaderEpoch)
 	switch {
 	case err == nil:
 		return l.Epoch(), l.EpochStart(), nil
@@ -104,14 +99,13 @@ func (p *Partition) tells(q OffsetQuery) (kafka.LeaderEpoch, kafka.Offset, error
 	return p.epoch, kafka.NoOffset, p.checkEpoch(q.LeaderEpoch)
 }
 
-// EpochEnd is the largest leader epoch of the log that is not above wanted, and
-// the offset at which it ends; kafka.NoEpoch and kafka.NoOffset if the log does
-// not reach back to it (OffsetForLeaderEpoch, KIP-101, KIP-279).
+// EpochEnd returns the largest leader epoch in the log that is not greater than wanted, and its end offset. It returns kafka.NoEpoch and
+// kafka.NoOffset if the log does not reach back that far (OffsetForLeaderEpoch, KIP-101, KIP-279).
 func (p *Partition) EpochEnd(current, wanted kafka.LeaderEpoch) (kafka.EpochOffset, error) {
 	p.mu.Lock()
-	_, err := p.led(current)
-	if err == nil && wanted > p.epoch && p.mayBePassed() {
-		err = p.passedBy()
+	_, err := p.leaderCore(current)
+	if err == nil && wanted > p.epoch && p.mayBeStaleLeader() {
+		err = p.staleLeaderError()
 	}
 	p.mu.Unlock()
 	if err != nil {
@@ -121,7 +115,7 @@ func (p *Partition) EpochEnd(current, wanted kafka.LeaderEpoch) (kafka.EpochOffs
 	return kafka.EpochOffset{Epoch: epoch, Offset: end}, nil
 }
 
-// search finds a record by time.
+// search looks up a record by timestamp.
 func search(l *storage.Log, timestampMs int64) (OffsetAnswer, error) {
 	find := l.OffsetForTimestamp
 	if timestampMs == MaxTimestamp {

@@ -28,13 +28,13 @@ func TestListOffset(t *testing.T) {
 		query OffsetQuery
 		want  OffsetAnswer
 	}{
-		"latest, to a consumer":   {OffsetQuery{TimestampMs: Latest, Consumer: true}, OffsetAnswer{2, -1, 0}},
-		"latest, to a broker":     {OffsetQuery{TimestampMs: Latest}, OffsetAnswer{3, -1, 0}},
-		"earliest":                {OffsetQuery{TimestampMs: Earliest, Consumer: true}, OffsetAnswer{0, -1, 0}},
-		"of a time":               {OffsetQuery{TimestampMs: 1000, Consumer: true}, OffsetAnswer{0, 1000, 0}},
-		"of a time that is ahead": {OffsetQuery{TimestampMs: 1001, Consumer: true}, noAnswer},
-		"of the largest time":     {OffsetQuery{TimestampMs: MaxTimestamp, Consumer: true}, OffsetAnswer{0, 1000, 0}},
-		"in remote storage":       {OffsetQuery{TimestampMs: LatestTiered, Consumer: true}, noAnswer},
+		"latest, for a consumer": {OffsetQuery{TimestampMs: Latest, Consumer: true}, OffsetAnswer{2, -1, 0}},
+		"latest, for a broker":   {OffsetQuery{TimestampMs: Latest}, OffsetAnswer{3, -1, 0}},
+		"earliest":               {OffsetQuery{TimestampMs: Earliest, Consumer: true}, OffsetAnswer{0, -1, 0}},
+		"by timestamp":           {OffsetQuery{TimestampMs: 1000, Consumer: true}, OffsetAnswer{0, 1000, 0}},
+		"future timestamp":       {OffsetQuery{TimestampMs: 1001, Consumer: true}, noOffsetResult},
+		"max timestamp":          {OffsetQuery{TimestampMs: MaxTimestamp, Consumer: true}, OffsetAnswer{0, 1000, 0}},
+		"latest tiered":          {OffsetQuery{TimestampMs: LatestTiered, Consumer: true}, noOffsetResult},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.query.LeaderEpoch = kafka.NoEpoch
@@ -46,7 +46,7 @@ func TestListOffset(t *testing.T) {
 	}
 }
 
-func TestAfterAnElectionTheEndIsNotKnown(t *testing.T) {
+func TestLatestOffsetUnavailableAfterElection(t *testing.T) {
 	w := newWorld(t)
 	w.publish(topic("orders"), partition("orders", 0, self, other))
 	w.mustProduce("orders", 3)
@@ -61,11 +61,10 @@ func TestAfterAnElectionTheEndIsNotKnown(t *testing.T) {
 	}
 }
 
-// A transaction that was open before the election keeps back what is stable, not the
-// answer.
-func TestTheLastStableOffsetIsToldWhileAnOlderTransactionIsOpen(t *testing.T) {
+// A transaction that was open before the election holds back the last stable offset, but does not make the offset unavailable.
+func TestLastStableOffsetAvailableWithOlderOpenTransaction(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	w.mustProduce("orders", 1)
 	w.transactional("orders", 7, 0)
 	w.publish(elect("orders", 0, self))
@@ -75,15 +74,15 @@ func TestTheLastStableOffsetIsToldWhileAnOlderTransactionIsOpen(t *testing.T) {
 			t.Errorf("isolation %d: %+v, %v; want %d", isolation, got, err, want)
 		}
 		q.TimestampMs = 2000
-		if got, err := w.partition("orders").ListOffset(q); err != nil || got != noAnswer {
-			t.Errorf("isolation %d, of a time ahead: %+v, %v", isolation, got, err)
+		if got, err := w.partition("orders").ListOffset(q); err != nil || got != noOffsetResult {
+			t.Errorf("isolation %d, future timestamp: %+v, %v", isolation, got, err)
 		}
 	}
 }
 
 func TestEpochEnds(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	w.mustProduce("orders", 3)
 	w.publish(elect("orders", 0, self))
 	w.publish(elect("orders", 0, self))
@@ -98,7 +97,7 @@ func TestEpochEnds(t *testing.T) {
 		}
 	}
 	in := from("orders", 0, 5)
-	in.LastEpoch = 1 // a reader with records 3 and 4 of an epoch that was never led here
+	in.LastEpoch = 1 // a reader whose records 3 and 4 have an epoch that is not in this log
 	if r := w.follow(other, in); errors.CodeOf(r.Err) != errors.NotLeaderOrFollower {
 		t.Fatalf("a broker without a replica got %+v", r)
 	}
@@ -111,9 +110,9 @@ func TestEpochEnds(t *testing.T) {
 func TestDeleteRecords(t *testing.T) {
 	w := newWorld(t)
 	w.publish(topic("orders"), partition("orders", 0, self, other), topic("compacted"), partition("compacted", 0, self),
-		setting1("compacted", "cleanup.policy", "compact"), topic("both"), partition("both", 0, self),
-		setting1("both", "cleanup.policy", "compact,delete"),
-		topic("kept"), partition("kept", 0, self), setting1("kept", "cleanup.policy", ""))
+		topicConfig("compacted", "cleanup.policy", "compact"), topic("both"), partition("both", 0, self),
+		topicConfig("both", "cleanup.policy", "compact,delete"),
+		topic("kept"), partition("kept", 0, self), topicConfig("kept", "cleanup.policy", ""))
 	w.mustProduce("orders", 3)
 	w.mustProduce("kept", 3)
 	w.follow(other, from("orders", 0, 3))
@@ -124,15 +123,15 @@ func TestDeleteRecords(t *testing.T) {
 	wantCode(t, remove("compacted", 0, 0).Err, errors.PolicyViolation)
 	wantCode(t, remove("both", 0, 0).Err, errors.None)
 	if r := remove("kept", 2, 0); r.Err != nil || r.LowWatermark != 2 {
-		t.Errorf("of a topic without a cleanup policy: %+v", r)
+		t.Errorf("topic with an empty cleanup.policy: %+v", r)
 	}
 	wantCode(t, remove("__consumer_offsets", 0, 0).Err, errors.InvalidTopicException)
-	wantCode(t, remove("nobody's", 0, 0).Err, errors.UnknownTopicOrPartition)
+	wantCode(t, remove("missing", 0, 0).Err, errors.UnknownTopicOrPartition)
 	wantCode(t, remove("orders", 1, time.Millisecond).Err, errors.RequestTimedOut)
 
 	done := make(chan DeleteRecordsResult)
-	go func() { done <- remove("orders", ToHighWatermark, patience) }()
-	w.whenAsleep("orders", 0)
+	go func() { done <- remove("orders", ToHighWatermark, testTimeout) }()
+	w.awaitWaiter("orders", 0)
 	in := from("orders", 0, 3)
 	in.LogStart = 3
 	w.follow(other, in)

@@ -9,29 +9,25 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// A broker that starts has thousands of logs on its disks, and its clients want a
-// few of them first. So Publish hosts a partition whose log is on the disk without
-// opening it: it is cold. Who asks for it first opens it, and becomes what the
-// image says; one goroutine opens the rest. What a start takes does not grow with
-// the logs, or with what a crash left to be recovered.
+// A starting broker may have thousands of logs on disk, and clients need only a few of them first. Publish therefore hosts a partition whose log is
+// on disk without opening it. Such a partition is cold. The first request for it opens the log and applies the role from the image, and a background
+// goroutine opens the rest. Startup time thus does not grow with the number of logs or with the recovery work after a crash.
 
-// cold is what a partition that is not open is to become: the newest word of the
-// image about it. Publish replaces it, warm uses it up.
-type cold struct {
+// pendingState is the latest state that the image assigns to a partition that is not open yet. Publish replaces it, and ensureOpen consumes it.
+type pendingState struct {
 	assignment
 	image    *image.Image
 	settings *settings
 }
 
-// coldIn returns what a partition must become according to an image that contains it.
-func (p *Partition) coldIn(im *image.Image, set *settings) *cold {
+// pendingIn returns the state that im assigns to the partition. im must contain the partition.
+func (p *Partition) pendingIn(im *image.Image, set *settings) *pendingState {
 	topic := im.Topic(p.topicID)
-	return &cold{assignment{topic, p.name.Partition, topic.Partition(p.name.Partition)}, im, set}
+	return &pendingState{assignment{topic, p.name.Partition, topic.Partition(p.name.Partition)}, im, set}
 }
 
-// chill gives a cold partition a newer word to become; false where it is not cold
-// any more.
-func (p *Partition) chill(c *cold) bool {
+// updatePending replaces the pending state of a cold partition. It returns false if the partition is no longer cold.
+func (p *Partition) updatePending(c *pendingState) bool {
 	for old := p.cold.Load(); old != nil; old = p.cold.Load() {
 		if p.cold.CompareAndSwap(old, c) {
 			return true
@@ -40,19 +36,18 @@ func (p *Partition) chill(c *cold) bool {
 	return false
 }
 
-// warm opens a partition that is cold and returns when it is open, or has failed.
-func (p *Partition) warm() {
-	p.warming.Lock()
-	defer p.warming.Unlock()
+// ensureOpen opens a cold partition. It returns when the partition is open or has failed.
+func (p *Partition) ensureOpen() {
+	p.openMu.Lock()
+	defer p.openMu.Unlock()
 	for c := p.cold.Load(); c != nil; c = p.cold.Load() {
-		p.become(c)
-		p.cold.CompareAndSwap(c, nil) // else Publish knows better meanwhile
+		p.openAndApply(c)
+		p.cold.CompareAndSwap(c, nil) // fails if Publish has stored a newer state
 	}
 }
 
-// become opens the partition's log and makes the partition what the image says;
-// warming is held.
-func (p *Partition) become(c *cold) {
+// openAndApply opens the partition's log and applies the state from the image. The caller must hold openMu.
+func (p *Partition) openAndApply(c *pendingState) {
 	setting := c.settings.of(p.name.Topic)
 	l := p.log.Load()
 	if l != nil {
@@ -70,23 +65,23 @@ func (p *Partition) become(c *cold) {
 		}
 	}
 	if p.checkHeld(c); p.fault() == nil {
-		p.assume(c.assignment, coreState(c.assignment, c.image, setting.minISR))
+		p.applyRole(c.assignment, coreState(c.assignment, c.image, setting.minISR))
 	}
 }
 
-// openFailed takes a partition offline whose log could not be opened.
+// openFailed takes a partition offline because its log could not be opened.
 func (p *Partition) openFailed(err error) {
 	if stderrors.Is(err, errUnconfirmed) {
-		p.owner.logger.Warn("a log is not made before a controller confirms the partition", "partition", p.name)
+		p.owner.logger.Warn("not creating a log until a controller confirms the partition", "partition", p.name)
 	} else {
-		p.owner.logger.Error("log could not be opened", "partition", p.name, "error", err)
+		p.owner.logger.Error("cannot open log", "partition", p.name, "error", err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.gone = errors.KafkaStorageError.Err()
 }
 
-// AwaitPublished blocks until the first image has been published or ctx ends (storage.DirsOptions.AwaitConfig).
+// AwaitPublished blocks until the first image has been published or ctx is done (storage.DirsOptions.AwaitConfig).
 func (ps *Partitions) AwaitPublished(ctx context.Context) {
 	select {
 	case <-ps.published:
@@ -94,12 +89,11 @@ func (ps *Partitions) AwaitPublished(ctx context.Context) {
 	}
 }
 
-// openCold opens what is cold, one partition after the other so that clients have
-// the processors, whenever Publish has hosted some.
+// openCold opens the cold partitions whenever Publish has added some. It opens one at a time to leave CPU time for clients.
 func (ps *Partitions) openCold(ctx context.Context) {
 	for {
 		select {
-		case <-ps.chilled:
+		case <-ps.coldAdded:
 		case <-ctx.Done():
 			return
 		}
@@ -108,44 +102,43 @@ func (ps *Partitions) openCold(ctx context.Context) {
 				return
 			}
 			if p.cold.Load() != nil {
-				p.warm()
+				p.ensureOpen()
 			}
 		}
 	}
 }
 
-// known is the partition of a name as it is, nil if it is not hosted.
+// known returns the hosted partition tp without opening it, or nil if it is not hosted.
 func (ps *Partitions) known(tp kafka.TopicPartition) *Partition {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
 	return ps.hosted[tp]
 }
 
-// hostedAs is the partition of a name, open; nil if it is not hosted.
-func (ps *Partitions) hostedAs(tp kafka.TopicPartition) *Partition {
+// getOpen returns the hosted partition tp and opens it if necessary. It returns nil if tp is not hosted.
+func (ps *Partitions) getOpen(tp kafka.TopicPartition) *Partition {
 	p := ps.known(tp)
 	if p != nil && p.cold.Load() != nil {
-		p.warm()
+		p.ensureOpen()
 	}
 	return p
 }
 
-// coldLeader reports whether the partition is to be led here when it is open.
+// coldLeader reports whether the partition is cold and this broker will lead it once it is open.
 func (p *Partition) coldLeader() bool {
 	c := p.cold.Load()
 	return c != nil && c.state.Leader == p.owner.self
 }
 
-// revive opens a partition whose log could not be opened before and now is;
-// warming is held.
-func (ps *Partitions) revive(p *Partition) {
+// retryOpen retries opening a partition whose log could not be opened before. The caller must hold openMu.
+func (ps *Partitions) retryOpen(p *Partition) {
 	im := ps.image.Load()
 	topic := im.Topic(p.topicID)
 	if topic == nil || topic.Partition(p.name.Partition) == nil || !hosts(topic.Partition(p.name.Partition), ps.self) {
-		return // the next Publish takes it away
+		return // the next Publish removes the partition
 	}
 	p.mu.Lock()
 	p.gone = nil
 	p.mu.Unlock()
-	p.become(p.coldIn(im, ps.newSettings(im)))
+	p.openAndApply(p.pendingIn(im, ps.newSettings(im)))
 }

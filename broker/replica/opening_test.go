@@ -17,13 +17,12 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// stopped is a world with logs on its disk and a broker that has read nothing of
-// them.
+// stopped returns a world with logs on disk and a restarted broker that has not opened any of them.
 func stopped(t *testing.T, topics ...string) (w *world, next *image.Image) {
 	t.Helper()
 	w = newWorld(t)
 	for _, name := range topics {
-		w.alone(name, 1)
+		w.createLocalTopic(name, 1)
 		w.mustProduce(name, 3)
 	}
 	if err := w.dirs.Close(epochOf(self)); err != nil {
@@ -42,9 +41,8 @@ func (w *world) cold(name string) bool {
 	return p.cold.Load() != nil
 }
 
-// TestLogsAreOpenedWhenWanted: an image opens no log that is on the disk; a
-// request for a partition opens its log, and only that.
-func TestLogsAreOpenedWhenWanted(t *testing.T) {
+// TestLogsAreOpenedOnDemand checks that publishing an image opens no existing log, and that a request opens only the log of its partition.
+func TestLogsAreOpenedOnDemand(t *testing.T) {
 	w, next := stopped(t, "wanted", "other")
 	w.ps.Publish(image.Diff(image.Empty(), next), next)
 	if !w.cold("wanted") || !w.cold("other") || w.ps.Counts().Leaders != 2 {
@@ -62,8 +60,8 @@ func TestLogsAreOpenedWhenWanted(t *testing.T) {
 	if w.cold("wanted") || !w.cold("other") {
 		t.Error("the wrong log was opened")
 	}
-	// What comes before a partition is opened is what it becomes.
-	w.publish(setting1("other", "retention.ms", "4711"), elect("other", 0, self), elect("other", 0, self))
+	// Changes that arrive before a partition is opened apply when it is opened.
+	w.publish(topicConfig("other", "retention.ms", "4711"), elect("other", 0, self), elect("other", 0, self))
 	if !w.cold("other") {
 		t.Error("an image opened a log")
 	}
@@ -76,10 +74,9 @@ func TestLogsAreOpenedWhenWanted(t *testing.T) {
 	}
 }
 
-// TestTheRestIsOpenedInTheBackground.
-func TestTheRestIsOpenedInTheBackground(t *testing.T) {
+func TestColdLogsAreOpenedInBackground(t *testing.T) {
 	w, next := stopped(t, "a", "b", "c")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	var running sync.WaitGroup
 	running.Go(func() { w.ps.openCold(ctx) })
 	w.ps.Publish(image.Diff(image.Empty(), next), next)
@@ -95,13 +92,13 @@ func TestTheRestIsOpenedInTheBackground(t *testing.T) {
 	running.Wait()
 }
 
-// TestColdPartitionsGo: what is deleted is not opened for it.
-func TestColdPartitionsGo(t *testing.T) {
+// TestDeletedColdPartitionIsNotOpened checks that deleting a topic does not open its logs.
+func TestDeletedColdPartitionIsNotOpened(t *testing.T) {
 	w, next := stopped(t, "orders")
 	w.ps.Publish(image.Diff(image.Empty(), next), next)
 	p := w.ps.known(tp("orders", 0))
 	w.publish(&record.RemoveTopicRecord{TopicID: topicID("orders")})
-	p.warm()
+	p.ensureOpen()
 	if p.Log() != nil {
 		t.Error("a deleted partition has a log")
 	}
@@ -109,9 +106,7 @@ func TestColdPartitionsGo(t *testing.T) {
 	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "orders", 1).Err, errors.UnknownTopicOrPartition)
 }
 
-// TestAnEarlierTopicsLogIsSetAside: while the broker was down its topic was
-// deleted and another one got the name. The old records are neither served nor
-// lost.
+// In TestAnEarlierTopicsLogIsSetAside, a topic is deleted and recreated while the broker is down. The old records must be neither served nor lost.
 func TestAnEarlierTopicsLogIsSetAside(t *testing.T) {
 	w, _ := stopped(t, "orders")
 	d := image.NewDelta(w.image)
@@ -134,11 +129,11 @@ func TestAnEarlierTopicsLogIsSetAside(t *testing.T) {
 		t.Fatal(err)
 	}
 	if all := strings.Join(names, " "); !strings.Contains(all, "-stray") {
-		t.Errorf("the old log is not kept: %s", all)
+		t.Errorf("the old log was not kept as a stray: %s", all)
 	}
 }
 
-// unreadable is a file system that opens no segment.
+// unreadable is a file system that fails to open segments.
 type unreadable struct {
 	vfs.FS
 	on atomic.Bool
@@ -151,11 +146,10 @@ func (f *unreadable) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vf
 	return f.FS.OpenReadWrite(name, c, o...)
 }
 
-// TestARefusedPartitionComesBack: its log could not be opened, and is led as soon
-// as it can.
-func TestARefusedPartitionComesBack(t *testing.T) {
+// TestPartitionRecoversAfterOpenFailure checks that the broker leads a partition as soon as its log can be opened again.
+func TestPartitionRecoversAfterOpenFailure(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	w.mustProduce("orders", 3)
 	if err := w.dirs.Close(epochOf(self)); err != nil {
 		t.Fatal(err)
@@ -170,14 +164,14 @@ func TestARefusedPartitionComesBack(t *testing.T) {
 	running.Go(func() { w.dirs.Run(ctx) })
 	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "orders", 1).Err, errors.KafkaStorageError)
 	disk.on.Store(false)
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for r := w.produce(ProduceOptions{Acks: 1}, "orders", 1); r.Err != nil; r = w.produce(ProduceOptions{Acks: 1}, "orders", 1) {
-		// Between its opening and its leading the partition is one that is not led here.
+		// The broker is not the leader between opening the log and taking the role.
 		if code := errors.CodeOf(r.Err); code != errors.KafkaStorageError && code != errors.NotLeaderOrFollower {
-			t.Fatalf("a producer is told %v, which its client does not try again", r.Err)
+			t.Fatalf("producer got the non-retriable error %v", r.Err)
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("the partition does not come back")
+			t.Fatal("the partition did not recover")
 		}
 		time.Sleep(time.Millisecond)
 	}
@@ -188,8 +182,8 @@ func TestARefusedPartitionComesBack(t *testing.T) {
 	running.Wait()
 }
 
-// TestNothingIsDeletedBeforeTheFirstImage: a broker that waits for a controller applies
-// retention to its logs, and does not know yet what their topics keep.
+// TestNothingIsDeletedBeforeTheFirstImage covers a broker that runs retention while it waits for a controller and does not know the topic configs
+// yet.
 func TestNothingIsDeletedBeforeTheFirstImage(t *testing.T) {
 	w, next := stopped(t, "a")
 	if c := w.ps.TopicConfig("a"); c.Delete || c.Compact {
@@ -200,6 +194,6 @@ func TestNothingIsDeletedBeforeTheFirstImage(t *testing.T) {
 	}
 	w.ps.Publish(image.Diff(image.Empty(), next), next)
 	if c := w.led("a").Log().Config(); !c.Delete {
-		t.Error("the topic's own cleanup.policy does not hold after the first image")
+		t.Error("the topic's cleanup.policy does not apply after the first image")
 	}
 }

@@ -10,108 +10,97 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Partition is one replica of this broker: its log, and what the broker is to
-// it. It is safe for concurrent use.
+// Partition is one replica on this broker: its log and the broker's role for it. It is safe for concurrent use.
 type Partition struct {
 	name    kafka.TopicPartition
 	topicID kafka.TopicID
 	owner   *Partitions
-	// log is nil if the log could not be opened, and replaced when storage has
-	// opened it again.
+	// log is nil if the log could not be opened. It is replaced when storage reopens the log.
 	log atomic.Pointer[storage.Log]
 
-	// cold is not nil until the log was opened; warming is held to open it, outside
-	// of role.
-	warming sync.Mutex
-	cold    atomic.Pointer[cold]
-	// wasRefused is true if this process assigned the replica to the lost directory because its topic was tiered. warming guards it.
+	// cold is non-nil until the log has been opened. openMu is held while the log is opened, and is acquired before role.
+	openMu sync.Mutex
+	cold   atomic.Pointer[pendingState]
+	// wasRefused is true if this process assigned the replica to the lost directory because its topic was tiered. openMu guards it.
 	wasRefused bool
 
-	// role is held shared during an append or a read and exclusively while the
-	// role changes: what began under one leader epoch has ended before the next
-	// one begins.
+	// role is held shared during an append or a read, and exclusively during a role change. An operation that started in one leader epoch therefore
+	// completes before the next epoch begins.
 	role sync.RWMutex
 
-	// mu guards what follows. It is never held during I/O.
+	// mu guards the remaining fields. It is never held during I/O.
 	mu sync.Mutex
-	// leader is nil unless this broker leads.
+	// leader is nil unless this broker is the leader.
 	leader *core.Leader
-	// follower is nil unless another broker leads.
+	// follower is nil unless another broker is the leader.
 	follower *core.Follower
-	// tenure counts how often this broker has begun to lead. Within one tenure the
-	// log is never cut, whatever the leader epoch.
-	tenure uint64
-	// epoch and leaderID are the image's, whoever leads.
+	// leaderGen is the leader generation, which counts how often this broker has become the leader. The log is never truncated within one generation, even
+	// if the leader epoch changes.
+	leaderGen uint64
+	// epoch and leaderID are the leader epoch and the leader in the image.
 	epoch    kafka.LeaderEpoch
 	leaderID kafka.BrokerID
-	// gone is what requests are told after the partition was taken away from here
-	// or its directory failed; nil while it is well.
+	// gone is the error that requests receive after the partition was removed from this broker or went offline. It is nil while the partition is usable.
 	gone error
 	// forkedAt is where the log may diverge from a follower's within one leader epoch, until hold has recorded that.
 	forkedAt *kafka.Offset
-	// stable is the last stable offset that watchers have been told of.
+	// stable is the last stable offset of which waiting requests have been notified.
 	stable kafka.Offset
-	// unseen counts the bytes that were appended and lie above the high watermark.
-	unseen int64
-	// unstable counts the bytes that the high watermark has passed and the last stable offset has not.
-	unstable int64
-	// changes counts what watchers would have been told: a request that read the
-	// partition knows by it whether it may sleep.
-	changes  uint64
-	fetches  watchList
-	commits  watchList
-	sleepers []sleeper // one for each follower at most
+	// uncommittedBytes counts the appended bytes above the high watermark.
+	uncommittedBytes int64
+	// unstableBytes counts the bytes between the last stable offset and the high watermark.
+	unstableBytes int64
+	// changes counts the events that would wake a waiting request. A request that has read the partition compares it to decide whether it may wait.
+	changes uint64
+	fetches watchList
+	commits watchList
+	idleIn  []idleEntry // at most one per follower
 }
 
-// Name is the topic and partition.
+// Name returns the topic name and partition number.
 func (p *Partition) Name() kafka.TopicPartition { return p.name }
 
-// TopicID is the topic's id.
+// TopicID returns the topic ID.
 func (p *Partition) TopicID() kafka.TopicID { return p.topicID }
 
-// Log is the partition's log on disk.
+// Log returns the partition's log.
 func (p *Partition) Log() *storage.Log { return p.log.Load() }
 
-// ReadLog reads from the log as storage.Log.Read does, up to its end. It waits
-// while the log is exchanged for another (AlterLogDir).
+// ReadLog reads up to the log end offset, like storage.Log.Read. It blocks while a log directory move swaps the log (AlterLogDir).
 func (p *Partition) ReadLog(from kafka.Offset, maxBytes int) (storage.Slice, error) {
 	p.role.RLock()
 	defer p.role.RUnlock()
 	return p.Log().Read(from, maxBytes, p.Log().LogEnd(), true)
 }
 
-// LeaderEpoch is the newest leader epoch that the image has given, and whether
-// this broker leads in it.
+// LeaderEpoch returns the latest leader epoch from the image, and whether this broker is the leader in that epoch.
 func (p *Partition) LeaderEpoch() (epoch kafka.LeaderEpoch, leads bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.epoch, p.leader != nil
 }
 
-// HighWatermark is the offset below which records are committed, as far as this
-// replica knows.
+// HighWatermark returns the offset below which this replica knows the records to be committed.
 func (p *Partition) HighWatermark() kafka.Offset { return p.Log().HighWatermark() }
 
-// led returns the leader core under mu, or why there is none. wanted is the
-// leader epoch that the client knows, kafka.NoEpoch if it did not say
-// (Partition.getLocalLog).
-func (p *Partition) led(wanted kafka.LeaderEpoch) (*core.Leader, error) {
+// leaderCore returns the leader core, or an error if this broker is not the leader (Partition.getLocalLog in Apache Kafka). wanted is the leader epoch known
+// to the client, or kafka.NoEpoch if the request omits it. The caller must hold mu.
+func (p *Partition) leaderCore(wanted kafka.LeaderEpoch) (*core.Leader, error) {
 	if err := p.checkEpoch(wanted); err != nil {
 		return nil, err
 	}
 	if p.leader == nil {
-		return nil, p.notLed()
+		return nil, p.notLeaderError()
 	}
 	return p.leader, nil
 }
 
-// notLed is what requests are told that only a leader answers.
-func (p *Partition) notLed() error {
+// notLeaderError returns the error for a request that only the leader can serve.
+func (p *Partition) notLeaderError() error {
 	return errors.New(errors.NotLeaderOrFollower, "leader not local for partition %s on broker %d", p.name, p.owner.self)
 }
 
-// checkEpoch compares the leader epoch that a request names with the current
-// one, under mu.
+// checkEpoch compares a request's leader epoch with the current one. The caller must hold mu.
 func (p *Partition) checkEpoch(wanted kafka.LeaderEpoch) error {
 	if p.gone != nil {
 		return p.gone
@@ -120,44 +109,43 @@ func (p *Partition) checkEpoch(wanted kafka.LeaderEpoch) error {
 	case errors.None:
 		return nil
 	case errors.FencedLeaderEpoch:
-		return errors.New(code, "leader epoch %d of the request for %s is older than %d", wanted, p.name, p.epoch)
+		return errors.New(code, "leader epoch %d in the request for %s is older than the current epoch %d", wanted, p.name, p.epoch)
 	default:
-		return errors.New(code, "leader epoch %d of the request for %s is newer than %d", wanted, p.name, p.epoch)
+		return errors.New(code, "leader epoch %d in the request for %s is newer than the current epoch %d", wanted, p.name, p.epoch)
 	}
 }
 
-// step gives the leader core an event under mu and carries out its effects.
+// step passes an event to the leader core and carries out the effects. The caller must hold mu.
 func (p *Partition) step(e core.Event) {
 	if p.leader == nil {
 		return
 	}
-	p.carryOut(p.leader.Step(e))
+	p.applyEffects(p.leader.Step(e))
 }
 
-// imageChanged tells the leader core under mu what the image says now.
+// imageChanged passes the partition's state in a new image to the leader core. The caller must hold mu.
 func (p *Partition) imageChanged(s core.State, nowMs int64) {
 	p.changed()
 	p.step(core.ImageChanged{State: s, NowMs: nowMs})
 }
 
-func (p *Partition) carryOut(e core.Effects) {
+func (p *Partition) applyEffects(e core.Effects) {
 	if e.HighWatermarkMoved {
-		p.raise(p.leader.HighWatermark())
+		p.setHighWatermark(p.leader.HighWatermark())
 	}
 	if e.Propose != nil {
 		p.owner.isrs.propose(p, e.Propose)
 	}
 }
 
-// raise gives the log a new high watermark and wakes up who waits for it, under
-// mu.
-func (p *Partition) raise(to kafka.Offset) {
+// setHighWatermark sets the log's high watermark and wakes the requests that wait for it. The caller must hold mu.
+func (p *Partition) setHighWatermark(to kafka.Offset) {
 	hw := p.Log().SetHighWatermark(to)
 	p.changed()
-	bytes := max(p.unseen, 1) // what an earlier run has appended is not counted
-	held := p.unstable + bytes
+	bytes := max(p.uncommittedBytes, 1) // records appended by an earlier process are not counted
+	held := p.unstableBytes + bytes
 	if hw >= p.Log().LogEnd() {
-		p.unseen, p.unstable = 0, held
+		p.uncommittedBytes, p.unstableBytes = 0, held
 	}
 	p.fetches.moved(toHighWatermark, bytes)
 	p.commits.reached(hw)
@@ -166,28 +154,26 @@ func (p *Partition) raise(to kafka.Offset) {
 		p.fetches.moved(toLastStable, held)
 	}
 	if p.stable >= hw {
-		p.unstable = 0
+		p.unstableBytes = 0
 	}
 }
 
-// appended tells the core and the followers that wait of new records, under mu.
+// appended notifies the core and the waiting follower fetches of new records. The caller must hold mu.
 func (p *Partition) appended(end kafka.Offset, bytes int, nowMs int64) {
-	p.unseen += int64(bytes)
+	p.uncommittedBytes += int64(bytes)
 	p.changed()
 	p.fetches.moved(toLogEnd, int64(bytes))
 	p.step(core.Appended{End: end, NowMs: nowMs})
 }
 
-// upset wakes everybody up under mu: who leads, or whether the partition is
-// here, has changed.
-func (p *Partition) upset() {
+// wakeAll wakes all waiting requests, because the leader has changed or the partition was removed. The caller must hold mu.
+func (p *Partition) wakeAll() {
 	p.changed()
 	p.fetches.all()
 	p.commits.all()
 }
 
-// ISR is the in-sync set of the image while this broker leads, else nil. It must
-// not be changed.
+// ISR returns the ISR from the image if this broker is the leader, and otherwise nil. The caller must not modify it.
 func (p *Partition) ISR() []kafka.BrokerID {
 	p.mu.Lock()
 	defer p.mu.Unlock()

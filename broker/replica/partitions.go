@@ -17,46 +17,41 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Config is what Partitions are made of.
+// Config configures Partitions.
 type Config struct {
 	Self kafka.BrokerID
-	// Dirs are the log directories, in FS; they outlive Partitions.
+	// Dirs are the log directories, on the file system FS. They outlive Partitions.
 	Dirs *storage.Dirs
 	FS   vfs.FS
-	// Static is server.properties: the defaults of topics' configs come from it.
+	// Static holds server.properties, which provides the defaults for topic configs.
 	Static map[string]string
 	Clock  clock.Clock
 	Log    *slog.Logger
 	// LagMax is replica.lag.time.max.ms.
 	LagMax time.Duration
-	// Controller is how the active controller is reached, and BrokerEpoch this
-	// broker's registration at the time.
+	// Controller sends requests to the active controller. BrokerEpoch returns this broker's current epoch.
 	Controller  Controller
 	BrokerEpoch func() kafka.BrokerEpoch
-	// Incarnations is told when a replica has lost records. It must be set if Dirs detects losses.
+	// Incarnations is notified when a replica has lost records. It must be set if Dirs detects losses.
 	Incarnations Incarnations
-	// Peers reaches the leaders of what this broker follows, and Fetch says how it
-	// is fetched from them.
+	// Peers connects to the leaders of the partitions that this broker follows, and Fetch configures the fetches.
 	Peers Peers
 	Fetch FetchRules
-	// RackAware says that consumers are sent to a replica in their rack
-	// (replica.selector.class is RackAwareReplicaSelector).
+	// RackAware redirects consumers to a replica in their rack (replica.selector.class is RackAwareReplicaSelector).
 	RackAware bool
-	// AcksAllWhileUnconfirmed says that nothing is taken with acks=0 or 1 while
-	// Unconfirmed (kvorum.serve.without.quorum.acks.all).
+	// AcksAllWhileUnconfirmed rejects records with acks=0 or acks=1 while the image is unconfirmed (kvorum.serve.without.quorum.acks.all).
 	AcksAllWhileUnconfirmed bool
-	// CatchUp is called after a pause of this process. It returns when what the controllers have
-	// decided meanwhile is published, or none answers. Nil: pauses are not looked for.
+	// CatchUp is called after this process has stalled. It returns when the changes that the controllers made during the stall have been published, or
+	// when no controller responds. If it is nil, stall detection is disabled.
 	CatchUp func(context.Context)
-	// KeepDeleted is for how long the logs of deleted topics are kept (kvorum.topic.restore.window.ms).
+	// KeepDeleted is how long the logs of deleted topics are retained (kvorum.topic.restore.window.ms).
 	KeepDeleted time.Duration
-	// ThrottleWindow is over what time the rates of throttled replicas are measured
-	// (replication.quota.window.num, .size.seconds).
+	// ThrottleWindow is the window over which the rates of throttled replicas are measured (replication.quota.window.num and
+	// replication.quota.window.size.seconds).
 	ThrottleWindow quota.Window
 }
 
-// Partitions are all replicas of this broker. Publish and Close have one caller
-// at a time; everything else is safe for concurrent use.
+// Partitions holds all replicas of this broker. Publish and Close must not be called concurrently. All other methods are safe for concurrent use.
 type Partitions struct {
 	self       kafka.BrokerID
 	dirs       *storage.Dirs
@@ -70,50 +65,50 @@ type Partitions struct {
 	incarnations Incarnations
 	losses       losses
 
-	brokerEpoch func() kafka.BrokerEpoch
-	isrs, homes *reports
-	peers       Peers
-	rules       FetchRules
-	rackAware   bool
-	// sending and fetching bound what throttled replicas cost.
-	sending, fetching *throttle
-	fetchers          *fetchers
-	journal           *journal
-	backstop          *Backstop
-	keepDeleted       time.Duration
-	moves             *moves
-	moveRate          atomic.Int64 // bytes per second
+	brokerEpoch          func() kafka.BrokerEpoch
+	isrs, dirAssignments *reports
+	peers                Peers
+	rules                FetchRules
+	rackAware            bool
+	// leaderThrottle and followerThrottle are the leader-side and follower-side replication throttles.
+	leaderThrottle, followerThrottle *throttle
+	fetchers                         *fetchers
+	journal                          *journal
+	backstop                         *Backstop
+	keepDeleted                      time.Duration
+	moves                            *moves
+	moveRate                         atomic.Int64 // bytes per second
 
-	image  atomic.Pointer[image.Image] // the last one that was published
-	layers atomic.Pointer[nodeLayers]  // the last ones, which most images share
-	// lastSettings spares TopicConfig from parsing the configs of a topic again for each of its partitions.
-	lastSettings atomic.Pointer[settings]
-	judged       bool // strays were looked for
-	// unconfirmed says that no live quorum stands behind the image: see Distrust.
+	image  atomic.Pointer[image.Image] // last published image
+	layers atomic.Pointer[nodeLayers]  // cached, because most images share the same layers
+	// lastSettings is a cache that saves TopicConfig from parsing a topic's configs again for each of its partitions.
+	lastSettings  atomic.Pointer[settings]
+	straysScanned bool // the scan for stray logs has run
+	// unconfirmed is true while no live quorum has confirmed the image. See Distrust.
 	unconfirmed atomic.Bool
-	acksAll     bool                  // while unconfirmed
-	lease       atomic.Pointer[lease] // nil while pauses are not looked for
+	acksAll     bool                  // require acks=all while unconfirmed
+	lease       atomic.Pointer[lease] // nil if stall detection is not running
 	catchUp     func(context.Context)
 	counters    counters
 	published   chan struct{} // closed by the first Publish
-	chilled     chan struct{} // one slot: some partitions are cold
+	coldAdded   chan struct{} // capacity 1; signals that there are cold partitions
 
 	mu     sync.RWMutex
 	hosted map[kafka.TopicPartition]*Partition
 }
 
-// New returns Partitions that host nothing until the first Publish.
+// New returns a Partitions that hosts nothing until the first Publish.
 func New(c Config) *Partitions {
 	ps := &Partitions{
 		self: c.Self, dirs: c.Dirs, static: c.Static, clock: c.Clock, steady: clock.SteadyFrom(c.Clock.Now()), logger: c.Log,
 		lagMaxMs: c.LagMax.Milliseconds(), controller: c.Controller, brokerEpoch: c.BrokerEpoch,
-		isrs: newReports(), homes: newReports(), moves: newMoves(), peers: c.Peers, rules: c.Fetch, rackAware: c.RackAware,
+		isrs: newReports(), dirAssignments: newReports(), moves: newMoves(), peers: c.Peers, rules: c.Fetch, rackAware: c.RackAware,
 		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted, catchUp: c.CatchUp,
-		hosted: map[kafka.TopicPartition]*Partition{}, chilled: make(chan struct{}, 1), published: make(chan struct{}),
+		hosted: map[kafka.TopicPartition]*Partition{}, coldAdded: make(chan struct{}, 1), published: make(chan struct{}),
 		incarnations: c.Incarnations, losses: losses{wake: make(chan struct{}, 1), replicas: map[*Partition]lostReplica{}},
 	}
-	ps.sending = newThrottle(c.Clock, "leader.replication.throttled.rate", "leader.replication.throttled.replicas", c.ThrottleWindow)
-	ps.fetching = newThrottle(c.Clock, "follower.replication.throttled.rate", "follower.replication.throttled.replicas", c.ThrottleWindow)
+	ps.leaderThrottle = newThrottle(c.Clock, "leader.replication.throttled.rate", "leader.replication.throttled.replicas", c.ThrottleWindow)
+	ps.followerThrottle = newThrottle(c.Clock, "follower.replication.throttled.rate", "follower.replication.throttled.replicas", c.ThrottleWindow)
 	ps.fetchers = newFetchers(ps)
 	ps.journal = newJournal(ps, c.FS)
 	ps.backstop = newBackstop(ps, c.FS)
@@ -122,15 +117,13 @@ func New(c Config) *Partitions {
 	return ps
 }
 
-// nowMs is what lag is measured by. It does not jump with the wall clock: after a step
-// forward every follower would seem to lag at once.
+// nowMs returns the monotonic time by which follower lag is measured. With the wall clock, a forward step would make all followers appear to lag
+// simultaneously.
 func (ps *Partitions) nowMs() int64 { return ps.steady.Ms(ps.clock.Now()) }
 
-// Lookup returns a partition that this broker hosts. Otherwise the wire error
-// says why there is none (ReplicaManager.getPartitionOrError):
-// NOT_LEADER_OR_FOLLOWER when the image has the partition elsewhere,
-// UNKNOWN_TOPIC_OR_PARTITION when it has none, KAFKA_STORAGE_ERROR when its
-// directory has failed.
+// Lookup returns a partition that this broker hosts, or a protocol error (ReplicaManager.getPartitionOrError in Apache Kafka). The error is
+// NOT_LEADER_OR_FOLLOWER if the image assigns the partition to other brokers, UNKNOWN_TOPIC_OR_PARTITION if the partition does not exist, and
+// KAFKA_STORAGE_ERROR if its directory has failed.
 func (ps *Partitions) Lookup(tp kafka.TopicPartition) (*Partition, error) {
 	p, err := ps.find(tp, kafka.ZeroUUID)
 	if err != nil {
@@ -139,36 +132,36 @@ func (ps *Partitions) Lookup(tp kafka.TopicPartition) (*Partition, error) {
 	return p, p.fault()
 }
 
-// find is Lookup for a request that may name the topic's id as well. A partition
-// whose directory has failed is found: whoever asks it something is told.
+// find is like Lookup, for a request that may also specify the topic ID. It does return a partition whose directory has failed. Any operation on that
+// partition reports the failure.
 func (ps *Partitions) find(tp kafka.TopicPartition, id kafka.TopicID) (*Partition, error) {
-	p := ps.hostedAs(tp)
+	p := ps.getOpen(tp)
 	if p == nil {
 		return nil, ps.absent(tp)
 	}
 	if !id.IsZero() && id != p.topicID {
-		return nil, errors.New(errors.InconsistentTopicID, "the topic id of %s is %s here, and %s in the request", tp, p.topicID, id)
+		return nil, errors.New(errors.InconsistentTopicID, "topic ID mismatch for %s: the broker has %s, but the request has %s", tp, p.topicID, id)
 	}
 	return p, nil
 }
 
-// absent says why a partition is not here.
+// absent returns the error for a partition that this broker does not host.
 func (ps *Partitions) absent(tp kafka.TopicPartition) error {
 	if topic := ps.image.Load().TopicByName(tp.Topic); topic != nil && topic.Partition(tp.Partition) != nil {
 		return errors.New(errors.NotLeaderOrFollower, "broker %d has no replica of partition %s", ps.self, tp)
 	}
-	return errors.New(errors.UnknownTopicOrPartition, "there is no partition %s", tp)
+	return errors.New(errors.UnknownTopicOrPartition, "partition %s does not exist", tp)
 }
 
-// fault is why a partition that is hosted cannot be used, nil if it can.
+// fault returns the reason a hosted partition is unusable, or nil if it is usable.
 func (p *Partition) fault() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.gone
 }
 
-// Hosted returns all partitions of this broker, in no order, also those whose log
-// is not open yet or could not be opened: their Log is nil.
+// Hosted returns all partitions of this broker in no particular order. That includes partitions whose log is not open yet or could not be opened, for
+// which Log returns nil.
 func (ps *Partitions) Hosted() []*Partition {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
@@ -179,7 +172,7 @@ func (ps *Partitions) Hosted() []*Partition {
 	return all
 }
 
-// hint is the leader that a client is pointed to along with an error.
+// hint returns the current leader to include in an error response.
 func (ps *Partitions) hint(err error, tp kafka.TopicPartition) CurrentLeader {
 	none := CurrentLeader{ID: kafka.NoLeader, Epoch: kafka.NoEpoch}
 	switch errors.CodeOf(err) {
@@ -198,13 +191,12 @@ func (ps *Partitions) hint(err error, tp kafka.TopicPartition) CurrentLeader {
 	return CurrentLeader{ID: p.Leader, Epoch: p.LeaderEpoch}
 }
 
-// failed turns an error of the log into what a client is told. An operating
-// error has been reported to the log's directory by storage, which takes the
-// directory offline; it is logged here, since the client is not told the text.
+// failed converts a log error into the error for the client. Storage has already reported an I/O error to the log's directory, which takes the
+// directory offline. failed logs such an error because the client does not receive its text.
 func (ps *Partitions) failed(p *Partition, err error) error {
 	var wire *errors.Error
 	if stderrors.As(err, &wire) {
-		return err // which may say more, as a *batch.Refusal does of single records
+		return err // keep err itself, which may have details such as the record errors of a *batch.Refusal
 	}
 	ps.logger.Error("partition failed", "partition", p.name, "error", err)
 	return errors.KafkaStorageError.Err()

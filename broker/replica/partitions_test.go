@@ -13,15 +13,15 @@ import (
 	"kvorum/protocol/errors"
 )
 
-func TestProduceAndFetchAlone(t *testing.T) {
+func TestProduceAndFetchSingleReplica(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 1)
-	r := w.produce(ProduceOptions{Acks: -1, Timeout: patience}, "orders", 3)
+	w.createLocalTopic("orders", 1)
+	r := w.produce(ProduceOptions{Acks: -1, Timeout: testTimeout}, "orders", 3)
 	if r.Err != nil || r.First != 0 || r.Last != 2 {
 		t.Fatalf("produced %+v", r)
 	}
 	if at := w.mustProduce("orders", 2); at != 3 {
-		t.Fatalf("the second batch is at %d", at)
+		t.Fatalf("the second batch is at offset %d, want 3", at)
 	}
 	got := w.fetch(consume(0), from("orders", 0, 0))[0]
 	if got.Err != nil || got.HighWatermark != 5 || got.LastStable != 5 || got.LogStart != 0 {
@@ -32,9 +32,9 @@ func TestProduceAndFetchAlone(t *testing.T) {
 	}
 }
 
-func TestWhoIsToldWhat(t *testing.T) {
-	w := newWideWorld(t, storage.Directory{Path: "/gone", ID: kafka.UUID{9}, Err: io.ErrUnexpectedEOF})
-	w.alone("orders", 1)
+func TestProduceAndFetchErrorCodes(t *testing.T) {
+	w := newMultiDirWorld(t, storage.Directory{Path: "/gone", ID: kafka.UUID{9}, Err: io.ErrUnexpectedEOF})
+	w.createLocalTopic("orders", 1)
 	w.publish(topic("elsewhere"), partition("elsewhere", 0, other),
 		topic("followed"), partition("followed", 0, other, self))
 	broken := partition("broken", 0, self)
@@ -46,7 +46,7 @@ func TestWhoIsToldWhat(t *testing.T) {
 	}
 	for name, want := range map[string]errors.Code{
 		"orders":             errors.None,
-		"nobody's":           errors.UnknownTopicOrPartition,
+		"missing":            errors.UnknownTopicOrPartition,
 		"elsewhere":          errors.NotLeaderOrFollower,
 		"followed":           errors.NotLeaderOrFollower,
 		"broken":             errors.KafkaStorageError,
@@ -57,7 +57,7 @@ func TestWhoIsToldWhat(t *testing.T) {
 	wantCode(t, w.produce(ProduceOptions{Acks: 2}, "orders", 1).Err, errors.InvalidRequiredAcks)
 	hint := w.produce(ProduceOptions{Acks: 1}, "followed", 1).Leader
 	if hint != (CurrentLeader{ID: other, Epoch: 0}) {
-		t.Fatalf("the client is pointed to %+v", hint)
+		t.Fatalf("unexpected leader hint %+v", hint)
 	}
 	wrong := from("orders", 0, 0)
 	wrong.TopicID = topicID("elsewhere")
@@ -66,7 +66,7 @@ func TestWhoIsToldWhat(t *testing.T) {
 
 func TestLeaderEpochsAreFenced(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	w.publish(elect("orders", 0, self), elect("orders", 0, self))
 	for epoch, want := range map[kafka.LeaderEpoch]errors.Code{
 		kafka.NoEpoch: errors.None, 0: errors.FencedLeaderEpoch, 1: errors.FencedLeaderEpoch, 2: errors.None, 3: errors.UnknownLeaderEpoch,
@@ -77,18 +77,18 @@ func TestLeaderEpochsAreFenced(t *testing.T) {
 	}
 }
 
-func TestOffsetsOutOfTheLog(t *testing.T) {
+func TestFetchOffsetOutOfRange(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	w.mustProduce("orders", 4)
 	wantCode(t, w.fetch(consume(0), from("orders", 0, 4))[0].Err, errors.None)
 	wantCode(t, w.fetch(consume(0), from("orders", 0, 5))[0].Err, errors.OffsetOutOfRange)
 	wantCode(t, w.fetch(consume(0), from("orders", 0, -1))[0].Err, errors.OffsetOutOfRange)
 }
 
-func TestTheFirstBatchComesWhateverItsSize(t *testing.T) {
+func TestFirstBatchIgnoresMaxBytes(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 2)
+	w.createLocalTopic("orders", 2)
 	w.mustProduce("orders", 5)
 	o := consume(0)
 	o.MaxBytes = 1
@@ -98,16 +98,16 @@ func TestTheFirstBatchComesWhateverItsSize(t *testing.T) {
 	}
 	o.HardMaxBytes = true
 	if got := w.fetch(o, from("orders", 0, 0)); got[0].Records.Len() != 0 {
-		t.Fatalf("got %d bytes where 1 is allowed", got[0].Records.Len())
+		t.Fatalf("got %d bytes with a hard limit of 1", got[0].Records.Len())
 	}
 }
 
 func TestALongPollIsWokenByAnAppend(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 2)
+	w.createLocalTopic("orders", 2)
 	done := make(chan []FetchResult)
-	go func() { done <- w.fetch(consume(patience), from("orders", 1, 0), from("orders", 0, 0)) }()
-	w.whenAsleep("orders", 0)
+	go func() { done <- w.fetch(consume(testTimeout), from("orders", 1, 0), from("orders", 0, 0)) }()
+	w.awaitWaiter("orders", 0)
 	w.mustProduce("orders", 2)
 	got := <-done
 	if n := count(t, got[1].Records); n != 2 {
@@ -120,13 +120,13 @@ func TestALongPollIsWokenByAnAppend(t *testing.T) {
 
 func TestALongPollWaitsForMinBytes(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	one := len(someRecords(1))
 	done := make(chan []FetchResult)
-	o := consume(patience)
+	o := consume(testTimeout)
 	o.MinBytes = 3 * one
 	go func() { done <- w.fetch(o, from("orders", 0, 0)) }()
-	w.whenAsleep("orders", 0)
+	w.awaitWaiter("orders", 0)
 	for range 3 {
 		w.mustProduce("orders", 1)
 	}
@@ -136,28 +136,28 @@ func TestALongPollWaitsForMinBytes(t *testing.T) {
 	o.MaxWait = time.Millisecond
 	o.MinBytes = 100 * one
 	if n := count(t, w.fetch(o, from("orders", 0, 0))[0].Records); n != 3 {
-		t.Fatalf("timed out with %d records, want the 3 that are there", n)
+		t.Fatalf("timed out with %d records, want all 3", n)
 	}
 }
 
 func TestALongPollEndsWithThePartition(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	done := make(chan []FetchResult)
-	go func() { done <- w.fetch(consume(patience), from("orders", 0, 0)) }()
-	w.whenAsleep("orders", 0)
+	go func() { done <- w.fetch(consume(testTimeout), from("orders", 0, 0)) }()
+	w.awaitWaiter("orders", 0)
 	w.publish(&record.RemoveTopicRecord{TopicID: topicID("orders")})
 	wantCode(t, (<-done)[0].Err, errors.UnknownTopicOrPartition)
 }
 
-// whenAsleep returns when somebody sleeps on a partition.
-func (w *world) whenAsleep(name string, p int) {
+// awaitWaiter blocks until a request is waiting on a partition.
+func (w *world) awaitWaiter(name string, p int) {
 	w.t.Helper()
 	part, err := w.ps.Lookup(tp(name, p))
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	w.eventually("somebody sleeps on "+name, func() bool {
+	w.eventually("a request waits on "+name, func() bool {
 		part.mu.Lock()
 		defer part.mu.Unlock()
 		return part.fetches.head != nil || part.commits.head != nil
@@ -166,9 +166,9 @@ func (w *world) whenAsleep(name string, p int) {
 
 func (w *world) eventually(what string, ok func() bool) {
 	w.t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			w.t.Fatalf("it never came that %s", what)
+			w.t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
@@ -177,10 +177,10 @@ func TestAcksAllWaitsForTheFollower(t *testing.T) {
 	w := newWorld(t)
 	w.publish(topic("orders"), partition("orders", 0, self, other))
 	done := make(chan ProduceResult)
-	go func() { done <- w.produce(ProduceOptions{Acks: -1, Timeout: patience}, "orders", 2) }()
-	w.whenAsleep("orders", 0)
+	go func() { done <- w.produce(ProduceOptions{Acks: -1, Timeout: testTimeout}, "orders", 2) }()
+	w.awaitWaiter("orders", 0)
 	if got := w.fetch(consume(0), from("orders", 0, 0))[0]; got.HighWatermark != 0 || got.Records.Len() != 0 {
-		t.Fatalf("a consumer sees %+v before the follower has it", got)
+		t.Fatalf("a consumer sees %+v before the follower has replicated it", got)
 	}
 	if got := w.follow(other, from("orders", 0, 0)); got.Err != nil || count(t, got.Records) != 2 {
 		t.Fatalf("the follower got %+v", got)
@@ -196,25 +196,25 @@ func TestAcksAllWaitsForTheFollower(t *testing.T) {
 	}
 	r := w.produce(ProduceOptions{Acks: -1, Timeout: time.Millisecond}, "orders", 1)
 	wantCode(t, r.Err, errors.RequestTimedOut)
-	stranger := w.follow(third, from("orders", 0, 2))
-	wantCode(t, stranger.Err, errors.NotLeaderOrFollower)
+	nonReplica := w.follow(third, from("orders", 0, 2))
+	wantCode(t, nonReplica.Err, errors.NotLeaderOrFollower)
 }
 
 func TestADeposedLeaderAcknowledgesNothing(t *testing.T) {
 	w := newWorld(t)
 	w.publish(topic("orders"), partition("orders", 0, self, other))
 	done := make(chan ProduceResult)
-	go func() { done <- w.produce(ProduceOptions{Acks: -1, Timeout: patience}, "orders", 2) }()
-	w.whenAsleep("orders", 0)
+	go func() { done <- w.produce(ProduceOptions{Acks: -1, Timeout: testTimeout}, "orders", 2) }()
+	w.awaitWaiter("orders", 0)
 	w.publish(elect("orders", 0, other))
 	w.publish(elect("orders", 0, self))
 	r := <-done
 	wantCode(t, r.Err, errors.NotLeaderOrFollower)
 }
 
-// TestTheHighWatermarkOfAnEpoch: who has appended as a leader does not take for its own
-// what is committed after it has followed.
-func TestTheHighWatermarkOfAnEpoch(t *testing.T) {
+// TestCommittedUpToRequiresLeaderEpoch checks that a former leader does not mistake records that were committed after it became a follower for its
+// own appends.
+func TestCommittedUpToRequiresLeaderEpoch(t *testing.T) {
 	w := newWorld(t)
 	w.publish(topic("orders"), partition("orders", 0, self, other))
 	w.mustProduce("orders", 1)
@@ -225,7 +225,7 @@ func TestTheHighWatermarkOfAnEpoch(t *testing.T) {
 	}
 	epoch, _ := p.LeaderEpoch()
 	if hw, err := p.CommittedUpTo(epoch); hw != 1 || err != nil {
-		t.Errorf("committed up to %d, %v", hw, err)
+		t.Errorf("got high watermark %d, %v; want 1", hw, err)
 	}
 	w.publish(elect("orders", 0, other))
 	_, err = p.CommittedUpTo(epoch)
@@ -236,42 +236,42 @@ func TestTheHighWatermarkOfAnEpoch(t *testing.T) {
 
 func TestMinISR(t *testing.T) {
 	w := newWorld(t)
-	w.publish(topic("orders"), partition("orders", 0, self, other), setting1("orders", "min.insync.replicas", "2"))
+	w.publish(topic("orders"), partition("orders", 0, self, other), topicConfig("orders", "min.insync.replicas", "2"))
 	w.publish(isr("orders", 0, self))
-	wantCode(t, w.produce(ProduceOptions{Acks: -1, Timeout: patience}, "orders", 1).Err, errors.NotEnoughReplicas)
+	wantCode(t, w.produce(ProduceOptions{Acks: -1, Timeout: testTimeout}, "orders", 1).Err, errors.NotEnoughReplicas)
 	w.mustProduce("orders", 1)
 	if got := w.fetch(consume(0), from("orders", 0, 0))[0]; got.HighWatermark != 0 {
-		t.Fatalf("committed to %d under min.insync.replicas", got.HighWatermark)
+		t.Fatalf("high watermark advanced to %d below min.insync.replicas", got.HighWatermark)
 	}
-	w.publish(setting1("orders", "min.insync.replicas", "1"))
+	w.publish(topicConfig("orders", "min.insync.replicas", "1"))
 	if got := w.fetch(consume(0), from("orders", 0, 0))[0]; got.HighWatermark != 1 {
-		t.Fatalf("committed to %d, want 1", got.HighWatermark)
+		t.Fatalf("got high watermark %d, want 1", got.HighWatermark)
 	}
 }
 
 func TestAnISRThatShrinksAfterTheAppend(t *testing.T) {
 	w := newWorld(t)
-	w.publish(topic("orders"), partition("orders", 0, self, other, third), setting1("orders", "min.insync.replicas", "2"))
+	w.publish(topic("orders"), partition("orders", 0, self, other, third), topicConfig("orders", "min.insync.replicas", "2"))
 	done := make(chan ProduceResult)
-	go func() { done <- w.produce(ProduceOptions{Acks: -1, Timeout: patience}, "orders", 2) }()
-	w.whenAsleep("orders", 0)
+	go func() { done <- w.produce(ProduceOptions{Acks: -1, Timeout: testTimeout}, "orders", 2) }()
+	w.awaitWaiter("orders", 0)
 	p, err := w.ps.Lookup(tp("orders", 0))
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Both at once, as far as the sleeper can see: committed, then shrunk.
+	// The ISR shrinks below min.insync.replicas while the request waits, so it is not acknowledged until the ISR expands again.
 	w.follow(other, from("orders", 0, 2))
 	p.mu.Lock()
 	hw := p.leader.HighWatermark()
 	p.mu.Unlock()
 	if hw != 0 {
-		t.Fatalf("committed to %d without the third", hw)
+		t.Fatalf("high watermark advanced to %d without the third replica", hw)
 	}
 	w.publish(isr("orders", 0, self))
 	w.follow(third, from("orders", 0, 2))
 	select {
 	case r := <-done:
-		t.Fatalf("acknowledged under min.insync.replicas: %+v", r)
+		t.Fatalf("acknowledged below min.insync.replicas: %+v", r)
 	default:
 	}
 	w.publish(isr("orders", 0, self, other))
@@ -280,12 +280,11 @@ func TestAnISRThatShrinksAfterTheAppend(t *testing.T) {
 	}
 }
 
-// TestFetchOfManyFiles: a fetch of more partitions than files may be open reads as many
-// as there may, and the next ones the rest.
+// TestFetchOfManyFiles fetches more partitions than the open file limit allows. Each fetch reads up to the limit, and later fetches read the rest.
 func TestFetchOfManyFiles(t *testing.T) {
 	const partitions = 3 * openFiles
 	w := newWorld(t)
-	w.alone("orders", partitions)
+	w.createLocalTopic("orders", partitions)
 	left := map[kafka.PartitionID]bool{}
 	for p := range partitions {
 		in := []ProducePartition{{TopicPartition: tp("orders", p), Records: someRecords(1)}}
@@ -316,25 +315,25 @@ func TestFetchOfManyFiles(t *testing.T) {
 			}
 		}
 		if held > openFiles+1 {
-			t.Errorf("a fetch holds %d files, of which %d may be open", held, openFiles)
+			t.Errorf("a fetch holds %d files, but the limit is %d", held, openFiles)
 		}
 		ReleaseAll(results)
 	}
 }
 
-// Apache's controllers store any key for brokers, and a broker follows only what is
-// dynamic: records of three hours stay where log.retention.hours=1 is stored for all.
-func TestStoredConfigsThatNoBrokerTakes(t *testing.T) {
+// Apache Kafka controllers store any broker config, but a broker applies only the dynamic ones. Storing log.retention.hours=1 as the cluster default
+// must not delete records that are three hours old.
+func TestNonDynamicStoredConfigsAreIgnored(t *testing.T) {
 	w := newWorld(t)
 	store := func(broker, key, value string) record.Record {
 		return &record.ConfigRecord{ResourceType: int8(image.ResourceBroker), ResourceName: broker, Name: key, Value: &value}
 	}
 	w.publish(store("", "log.retention.hours", "1"), store("1", "log.retention.ms", "soon"), store("", "log.retention.bytes", "4000000"))
 	if c := w.ps.TopicConfig("orders"); c.RetentionMs != 168*3_600_000 || c.RetentionBytes != 4_000_000 {
-		t.Errorf("retention is %d ms and %d bytes", c.RetentionMs, c.RetentionBytes)
+		t.Errorf("got retention of %d ms and %d bytes", c.RetentionMs, c.RetentionBytes)
 	}
 	w.publish(store("", "log.retention.ms", "5000"))
 	if c := w.ps.TopicConfig("orders"); c.RetentionMs != 5000 {
-		t.Errorf("after a change retention is %d ms", c.RetentionMs)
+		t.Errorf("got retention of %d ms after the change, want 5000", c.RetentionMs)
 	}
 }

@@ -10,66 +10,59 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ProduceOptions are what one Produce says for all its partitions.
+// ProduceOptions holds the fields of a Produce request that apply to all its partitions.
 type ProduceOptions struct {
-	// Acks is -1 (the in-sync replicas), 0 or 1; anything else is
-	// INVALID_REQUIRED_ACKS for each partition.
+	// Acks is -1 (all in-sync replicas), 0 or 1. Any other value fails each partition with INVALID_REQUIRED_ACKS.
 	Acks int16
-	// Timeout bounds the wait for the in-sync replicas.
+	// Timeout limits the wait for the in-sync replicas.
 	Timeout time.Duration
-	// InternalTopics lets a client write to __consumer_offsets and its like, as
-	// Apache lets the client id __admin_client.
+	// InternalTopics allows writes to internal topics such as __consumer_offsets, as Apache Kafka does for the client ID __admin_client.
 	InternalTopics bool
-	// NowMs is the time of the request, for timestamps and producer state.
+	// NowMs is the time of the request, used for timestamps and producer state.
 	NowMs int64
-	// Appended is called when Records are read no more, before the wait for the
-	// in-sync replicas, if there is one; nil: nobody wants to know.
+	// Appended, if not nil, is called before any wait for the in-sync replicas. Records are no longer read from then on.
 	Appended func()
 }
 
-// ProducePartition is what is appended to one partition.
+// ProducePartition holds the records to append to one partition.
 type ProducePartition struct {
 	kafka.TopicPartition
-	// TopicID is checked where it is not zero.
+	// TopicID is checked unless it is zero.
 	TopicID kafka.TopicID
-	// Records are whole batches. Offsets and epochs are written into them; they
-	// may be used again when Produce has returned, or said so (Appended).
+	// Records holds complete batches, into which offsets and epochs are written in place. The buffer may be reused once Produce has returned or has
+	// called Appended.
 	Records []byte
-	// Refusal is why this broker takes none of them, nil if it may. Where another
-	// leads, that is said instead: its answer is the one that counts.
+	// Refusal, if not nil, is the error with which this broker rejects the records. If this broker is not the leader, that error is returned instead,
+	// because only the leader's decision counts.
 	Refusal error
-	// Guard is that of records of a transaction: Partitions.Guard. 0: none is asked for.
+	// Guard is the verification guard for transactional records (Partitions.Guard), or 0 if none is required.
 	Guard kafka.Guard
 }
 
-// ProduceResult is what became of one partition's records.
+// ProduceResult is the result of Produce for one partition.
 type ProduceResult struct {
-	// Err is a wire error; nil: appended, and committed if that was asked for.
-	// After REQUEST_TIMED_OUT and NOT_ENOUGH_REPLICAS_AFTER_APPEND the records
-	// are in the log all the same.
+	// Err is a protocol error. If it is nil, the records were appended, and committed if acks required that. After REQUEST_TIMED_OUT or
+	// NOT_ENOUGH_REPLICAS_AFTER_APPEND, the records are in the log despite the error.
 	Err error
 	storage.Appended
-	// Leader is who leads now, when Err says that it is not this broker.
+	// Leader is the current leader. It is set if Err indicates that this broker is not the leader.
 	Leader CurrentLeader
-	// Waited is how long the Produce, with all its partitions, waited for other
-	// replicas.
+	// Waited is how long the whole request waited for other replicas.
 	Waited time.Duration
 
 	partition *Partition
-	tenure    uint64
+	leaderGen uint64
 	bytes     int
 }
 
-// CurrentLeader tells a client where to go; Epoch is kafka.NoEpoch if there is
-// nothing to tell.
+// CurrentLeader is the leader hint in an error response. Epoch is kafka.NoEpoch if there is no hint.
 type CurrentLeader struct {
 	ID    kafka.BrokerID
 	Epoch kafka.LeaderEpoch
 }
 
-// Produce appends to each partition and, with acks -1, waits until the high
-// watermarks have passed or time or ctx has run out. It appends one result per
-// partition to out, in order. With acks 1 it waits only after a pause of this broker.
+// Produce appends records to each partition. With acks=-1, it then waits until the high watermarks have passed the records, the timeout expires, or
+// ctx is done. With acks=1, it waits only after this broker has stalled. It appends one result per partition to out, in order.
 func (ps *Partitions) Produce(ctx context.Context, o ProduceOptions, in []ProducePartition, out []ProduceResult) []ProduceResult {
 	first := len(out)
 	for i := range in {
@@ -79,7 +72,7 @@ func (ps *Partitions) Produce(ctx context.Context, o ProduceOptions, in []Produc
 	case acksAll:
 		ps.awaitAcks(ctx, o, nil, out[first:])
 	case 1:
-		ps.awaitAuthority(ctx, o, out[first:]) // after the append: a pause may come at any time before
+		ps.awaitLease(ctx, o, out[first:]) // checked after the append, because a stall can happen at any time before it
 	}
 	for i := range out[first:] {
 		r := &out[first+i]
@@ -100,8 +93,7 @@ func (ps *Partitions) produce(o ProduceOptions, in *ProducePartition) ProduceRes
 	}
 	if o.Acks != acksAll && ps.acksAll && ps.unconfirmed.Load() {
 		return ProduceResult{
-			Err: errors.New(errors.NotEnoughReplicas, "no controller has confirmed that this broker leads %s: until then it takes records with "+
-				"acks=all only", in.TopicPartition),
+			Err: errors.New(errors.NotEnoughReplicas, "this broker accepts only acks=all for %s until a controller confirms that it is the leader", in.TopicPartition),
 		}
 	}
 	p, err := ps.find(in.TopicPartition, in.TopicID)
@@ -116,21 +108,20 @@ func (ps *Partitions) produce(o ProduceOptions, in *ProducePartition) ProduceRes
 	}
 	a := AppendOptions{Acks: o.Acks, LeaderEpoch: kafka.NoEpoch}
 	a.Origin, a.NowMs, a.Guard = producer.Client, o.NowMs, in.Guard
-	done, tenure, err := p.append(in.Records, a)
-	return ProduceResult{Err: err, Appended: done, partition: p, tenure: tenure, bytes: len(in.Records)}
+	done, leaderGen, err := p.append(in.Records, a)
+	return ProduceResult{Err: err, Appended: done, partition: p, leaderGen: leaderGen, bytes: len(in.Records)}
 }
 
-// leads says why this broker cannot answer for the partition; nil: it leads.
+// leads returns nil if this broker is the partition's leader, and otherwise the error for the client.
 func (p *Partition) leads() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, err := p.led(kafka.NoEpoch)
+	_, err := p.leaderCore(kafka.NoEpoch)
 	return err
 }
 
-// awaitAcks sets the errors of what is not committed in time. Where this broker
-// is the whole ISR, nothing waits and nothing is allocated. With renewed, which is
-// what lapsed gave, a valid lease ends the wait as well.
+// awaitAcks waits until the records are committed, and sets an error in each result that is not committed in time. If this broker is the only ISR
+// member, it neither waits nor allocates. If renewed, the channel from leaseLapsed, is not nil, a valid lease also ends the wait.
 func (ps *Partitions) awaitAcks(ctx context.Context, o ProduceOptions, renewed <-chan struct{}, out []ProduceResult) {
 	if !unacknowledged(out) {
 		return
@@ -143,12 +134,12 @@ func (ps *Partitions) awaitAcks(ctx context.Context, o ProduceOptions, renewed <
 	defer w.release()
 	timer := ps.clock.NewTimer(o.Timeout)
 	defer timer.Stop()
-	// The partitions are looked at once more with a valid lease: they may be another's by then.
+	// Check the partitions once more after the lease becomes valid, because leadership may have moved by then.
 	for leased := false; unacknowledged(out) && !leased; {
 		select {
 		case <-w.wake:
 		case <-renewed:
-			renewed = ps.lapsed()
+			renewed = ps.leaseLapsed()
 			leased = renewed == nil
 		case <-timer.C():
 			expire(out)
@@ -162,7 +153,7 @@ func (ps *Partitions) awaitAcks(ctx context.Context, o ProduceOptions, renewed <
 	}
 }
 
-// watchCommits returns a wait that is woken when the records of a result are committed.
+// watchCommits returns a wait that fires when the records of any result are committed.
 func watchCommits(out []ProduceResult) *wait {
 	w := newWait(len(out), 0)
 	for i := range out {
@@ -177,8 +168,7 @@ func watchCommits(out []ProduceResult) *wait {
 	return w
 }
 
-// unacknowledged reports whether a result has to wait. A result that has not is
-// marked as done by its partition.
+// unacknowledged reports whether any result still has to wait. It marks a committed result as done by clearing its partition.
 func unacknowledged(out []ProduceResult) bool {
 	waiting := false
 	for i := range out {
@@ -187,7 +177,7 @@ func unacknowledged(out []ProduceResult) bool {
 			continue
 		}
 		r.partition.mu.Lock()
-		done, err := r.partition.committed(r.Last+1, r.tenure)
+		done, err := r.partition.committed(r.Last+1, r.leaderGen)
 		r.partition.mu.Unlock()
 		switch {
 		case err != nil:
@@ -201,7 +191,7 @@ func unacknowledged(out []ProduceResult) bool {
 	return waiting
 }
 
-// expire ends the wait of all that are not done.
+// expire fails all pending results with REQUEST_TIMED_OUT.
 func expire(out []ProduceResult) {
 	for i := range out {
 		if r := &out[i]; r.partition != nil && r.Err == nil {

@@ -11,7 +11,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// assignment is a partition that this broker has a replica of.
+// assignment is a partition of which this broker has a replica.
 type assignment struct {
 	topic *image.Topic
 	id    kafka.PartitionID
@@ -22,22 +22,17 @@ func (a assignment) name() kafka.TopicPartition {
 	return kafka.TopicPartition{Topic: a.topic.Name, Partition: a.id}
 }
 
-// Publish makes the replicas what the image says: it takes away what was deleted
-// or moved, makes logs for what is new, and leads and follows (ReplicaManager.
-// applyDelta). When it returns, every partition that this broker leads takes
-// records; who asks first for one that is on the disk opens it (cold). Partitions
-// that did not change go on undisturbed meanwhile.
+// Publish applies a metadata image to the replicas (ReplicaManager.applyDelta in Apache Kafka). It removes deleted and reassigned replicas, creates
+// logs for new ones, and makes each a leader or a follower. On return, every partition that this broker leads accepts records. A log that is already
+// on disk is opened on first use (see pendingState). Unchanged partitions keep serving during the call.
 //
-// The first call compares the names of all logs on disk with the image: those of
-// topics that it does not know, or does not have on this broker, are renamed and
-// kept aside (stray). One that turns out to be of an earlier topic of that name is
-// when it is opened. So the image must be one that a live quorum has confirmed; for
-// one that is not see Distrust.
+// The first call compares the names of all logs on disk with the image. A log whose topic is unknown, or that is not assigned to this broker, is
+// renamed to a stray. A log that turns out to belong to an earlier topic of the same name becomes a stray when it is opened. The image must therefore
+// have been confirmed by a live quorum. For unconfirmed images, see Distrust.
 //
-// The logs of deleted topics may be kept for a while, and are given back when the same topic is
-// there again.
+// The logs of deleted topics may be retained for a while, and are restored if the same topic reappears.
 func (ps *Partitions) Publish(c *image.Changes, im *image.Image) {
-	ps.publish(c, im, func(gone []goneLog) error {
+	ps.publish(c, im, func(gone []removedLog) error {
 		var deleted []kafka.TopicPartition
 		var kept []storage.Kept
 		for _, g := range gone {
@@ -51,12 +46,11 @@ func (ps *Partitions) Publish(c *image.Changes, im *image.Image) {
 	})
 }
 
-// PublishSnapshot is Publish for an image that came with a snapshot. It does not tell why
-// a partition is missing in it: it was deleted or moved while this broker heard of
-// nothing, or the controllers have lost the records that made it. Its log may be the only
-// one, and so it is kept aside, as those are that the first image lacks.
+// PublishSnapshot is like Publish, for an image that was loaded from a snapshot. A snapshot does not show why a partition is missing. The partition
+// may have been deleted or reassigned while this broker was disconnected, or the controllers may have lost the records that created it. Its log may
+// be the only copy, so it becomes a stray, like a log that is missing from the first image.
 func (ps *Partitions) PublishSnapshot(c *image.Changes, im *image.Image) {
-	ps.publish(c, im, func(gone []goneLog) error {
+	ps.publish(c, im, func(gone []removedLog) error {
 		var aside []kafka.TopicPartition
 		for _, g := range gone {
 			aside = append(aside, g.TopicPartition)
@@ -65,22 +59,21 @@ func (ps *Partitions) PublishSnapshot(c *image.Changes, im *image.Image) {
 	})
 }
 
-// goneLog is a log that was here and is not by a new image; kept is set if its topic was deleted and
-// it is to be kept for a while.
-type goneLog struct {
+// removedLog is a log that a new image no longer assigns to this broker. kept is set if its topic was deleted and the log must be retained for a while.
+type removedLog struct {
 	kafka.TopicPartition
 	kept *storage.Kept
 }
 
-// publish takes the logs away that were here, and are not by the new image, with takeOut.
-func (ps *Partitions) publish(c *image.Changes, im *image.Image, takeOut func([]goneLog) error) {
+// publish applies an image. It calls removeLogs with the logs that the image no longer assigns to this broker.
+func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func([]removedLog) error) {
 	before := ps.image.Swap(im)
-	if !ps.judged && !ps.unconfirmed.Load() {
-		ps.judged = true
+	if !ps.straysScanned && !ps.unconfirmed.Load() {
+		ps.straysScanned = true
 		ps.setStraysAside(im)
 	}
 	var changed []assignment
-	var gone []goneLog
+	var gone []removedLog
 	for t := range c.Topics() {
 		for p := range t.Partitions() {
 			had := p.Old != nil && hosts(p.Old, ps.self)
@@ -89,9 +82,9 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, takeOut func([]
 			case has:
 				changed = append(changed, assignment{t.New, p.ID, p.New})
 			case had:
-				g := goneLog{TopicPartition: kafka.TopicPartition{Topic: t.Old.Name, Partition: p.ID}}
+				g := removedLog{TopicPartition: kafka.TopicPartition{Topic: t.Old.Name, Partition: p.ID}}
 				if t.New == nil && ps.keepDeleted > 0 {
-					g.kept = keptOf(before, t.Old, p.ID, p.Old)
+					g.kept = retainedInfo(before, t.Old, p.ID, p.Old)
 				}
 				if ps.remove(g.TopicPartition, t.Old.ID, t.New == nil) {
 					gone = append(gone, g)
@@ -100,19 +93,19 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, takeOut func([]
 		}
 	}
 	if ps.unconfirmed.Load() {
-		gone = nil // strays, when the image is confirmed
+		gone = nil // they become strays when the image is confirmed
 	}
-	if err := takeOut(gone); err != nil {
-		ps.logger.Error("logs could not be taken away", "partitions", len(gone), "error", err)
+	if err := removeLogs(gone); err != nil {
+		ps.logger.Error("cannot remove logs", "partitions", len(gone), "error", err)
 	}
 	set := ps.newSettings(im)
-	ps.throttle(c, set)
+	ps.updateThrottles(c, set)
 	for _, a := range changed {
 		set.of(a.topic.Name)
 	}
 	inParallel(changed, func(a assignment) { ps.apply(a, im, set) })
 	ps.releaseHeld(before, im, set)
-	ps.tellHomes(c, im)
+	ps.reportDirsAfterUpgrade(c, im)
 	ps.reconfigure(c, im, set)
 	ps.moveRate.Store(set.layers.Number(moveRateKey))
 	ps.moves.signal()
@@ -123,8 +116,8 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, takeOut func([]
 	}
 }
 
-// keptOf is what has to be known of a partition to give it back.
-func keptOf(im *image.Image, t *image.Topic, id kafka.PartitionID, p *image.Partition) *storage.Kept {
+// retainedInfo returns the metadata needed to restore a partition of a deleted topic.
+func retainedInfo(im *image.Image, t *image.Topic, id kafka.PartitionID, p *image.Partition) *storage.Kept {
 	k := &storage.Kept{
 		Topic: t.Name, TopicID: t.ID, Partition: id, Partitions: t.PartitionCount(),
 		Replicas: p.Replicas, ISR: p.ISR, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch,
@@ -144,9 +137,8 @@ func hosts(p *image.Partition, broker kafka.BrokerID) bool {
 	return false
 }
 
-// appliers is how many partitions are changed at a time. A new log is made in
-// memory; one that is on the disk takes a handful of system calls to be opened, and
-// more than a few at a time only queue there.
+// appliers is the number of partitions that are updated concurrently. A new log is created in memory. Opening a log on disk takes a handful of system
+// calls, and higher concurrency would only make those queue.
 const appliers = 8
 
 // inParallel calls f for every element and waits for all calls.
@@ -171,9 +163,8 @@ func inParallel[T any](all []T, f func(T)) {
 	wg.Wait()
 }
 
-// setStraysAside renames the logs that the image does not have here: of a topic
-// that it does not know, or of a partition whose replicas are elsewhere. It also renames the logs
-// that are known to belong to an earlier topic of the same name, which openLog would rename one at a time.
+// setStraysAside renames the logs that the image does not assign to this broker, because the topic is unknown or the partition's replicas are on
+// other brokers. It also renames the logs that are known to belong to an earlier topic of the same name, which openLog would rename one at a time.
 func (ps *Partitions) setStraysAside(im *image.Image) {
 	assigned := func(tp kafka.TopicPartition) bool {
 		topic := im.TopicByName(tp.Topic)
@@ -186,23 +177,23 @@ func (ps *Partitions) setStraysAside(im *image.Image) {
 		if assigned(l.Partition) && (ps.known(l.Partition) != nil || !ps.dirs.OfAnotherTopic(l, im.TopicByName(l.Partition.Topic).ID)) {
 			continue
 		}
-		ps.logger.Warn("log is of no partition of this broker and is kept aside", "path", l.Path)
+		ps.logger.Warn("log is not assigned to this broker, renaming it to a stray", "path", l.Path)
 		strays = append(strays, l.Partition)
 	}
 	// One call renames current and future logs, and writes the checkpoints once for all of them.
 	if err := ps.dirs.SetAside(strays...); err != nil {
-		ps.logger.Error("stray log could not be renamed", "error", err)
+		ps.logger.Error("cannot rename stray log", "error", err)
 	}
 }
 
-// remove ends a partition here: its topic was deleted, or its replica moved to
-// other brokers. It reports whether its log is to be taken away.
+// remove stops hosting a partition whose topic was deleted or whose replica was reassigned to other brokers. It reports whether the partition's log
+// should be removed.
 func (ps *Partitions) remove(tp kafka.TopicPartition, id kafka.TopicID, deleted bool) bool {
 	p := ps.known(tp)
 	if p == nil || p.topicID != id {
 		return false
 	}
-	why := errors.New(errors.NotLeaderOrFollower, "partition %s has left broker %d", tp, ps.self)
+	why := errors.New(errors.NotLeaderOrFollower, "partition %s is no longer assigned to broker %d", tp, ps.self)
 	if deleted {
 		why = errors.New(errors.UnknownTopicOrPartition, "the topic of partition %s was deleted", tp)
 	}
@@ -214,16 +205,15 @@ func (ps *Partitions) remove(tp kafka.TopicPartition, id kafka.TopicID, deleted 
 	return true
 }
 
-// end makes a partition answer everybody with why, for good, once no append is
-// under way. Who is opening it comes to the end before.
+// end permanently stops a partition, which then fails every request with why. It first waits for any append or open in progress.
 func (p *Partition) end(why error) {
-	p.warming.Lock()
-	defer p.warming.Unlock()
+	p.openMu.Lock()
+	defer p.openMu.Unlock()
 	p.cold.Store(nil)
 	p.stop(why)
 }
 
-// stop ends the partition's role and makes it respond to every request with why; warming is held.
+// stop ends the partition's role and makes it fail every request with why. The caller must hold openMu.
 func (p *Partition) stop(why error) {
 	p.owner.fetchers.assign(p, kafka.NoLeader)
 	p.role.Lock()
@@ -233,32 +223,31 @@ func (p *Partition) stop(why error) {
 	defer p.mu.Unlock()
 	p.gone, p.leader, p.follower = why, nil, nil
 	p.epoch = kafka.NoEpoch // If the partition comes back, it must take its role again even in the same leader epoch.
-	p.upset()
+	p.wakeAll()
 }
 
-// apply makes one partition what the image says. It is called for several
-// partitions at a time, but not for the same one.
+// apply applies the image to one partition. It is called concurrently for different partitions, but never for the same one.
 func (ps *Partitions) apply(a assignment, im *image.Image, set *settings) {
-	tp, c := a.name(), &cold{a, im, set}
+	tp, c := a.name(), &pendingState{a, im, set}
 	p := ps.known(tp)
 	if p == nil {
 		p = &Partition{name: tp, topicID: a.topic.ID, owner: ps, epoch: kafka.NoEpoch, leaderID: kafka.NoLeader}
 		p.cold.Store(c)
 		if !ps.unconfirmed.Load() {
-			_ = ps.takeBack(p) // openLog will not go on without it
+			_ = ps.restoreRetained(p) // openLog retries, and fails if the log cannot be restored
 		}
 		if !ps.dirs.Unopened(tp) {
-			p.warm() // a new log costs nothing
+			p.ensureOpen() // creating a new log is cheap
 		}
 		ps.host(p)
 		return
 	}
-	if !p.chill(c) && p.fault() == nil {
-		p.assume(a, coreState(a, im, set.of(tp.Topic).minISR))
+	if !p.updatePending(c) && p.fault() == nil {
+		p.applyRole(a, coreState(a, im, set.of(tp.Topic).minISR))
 	}
 }
 
-// host adds a partition to those that are here, and has it opened if it is cold.
+// host adds a partition to the hosted set and, if it is cold, schedules it to be opened.
 func (ps *Partitions) host(p *Partition) {
 	ps.mu.Lock()
 	ps.hosted[p.name] = p
@@ -267,13 +256,13 @@ func (ps *Partitions) host(p *Partition) {
 		return
 	}
 	select {
-	case ps.chilled <- struct{}{}:
-	default: // openCold is about to look
+	case ps.coldAdded <- struct{}{}:
+	default: // a wakeup for openCold is already pending
 	}
 }
 
-// openLog finds the partition's log or makes it, in the directory that the image
-// names if that is online here. The controllers are told when it is another one.
+// openLog opens the partition's log or creates it, in the directory that the image specifies if that directory is online. If the log is in another
+// directory, openLog reports that to the controllers.
 func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *settings) error {
 	wanted := a.state.Directory(ps.self)
 	where := usable(wanted)
@@ -283,7 +272,7 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 		if !core.MayMake(unconfirmed) {
 			return errUnconfirmed
 		}
-		if err := ps.takeBack(p); err != nil {
+		if err := ps.restoreRetained(p); err != nil {
 			return err
 		}
 	}
@@ -301,8 +290,8 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 	l, err := ps.dirs.Create(p.name, p.topicID, config, where)
 	if errors.CodeOf(err) == errors.InconsistentTopicID && !unconfirmed {
 		p.missing(expected)
-		ps.logger.Warn("log is of an earlier topic, or of none, and is kept aside", "partition", p.name, "error", err)
-		if err := stderrors.Join(ps.dirs.Stray(p.name), ps.takeBack(p)); err != nil {
+		ps.logger.Warn("log has a different topic ID or none, renaming it to a stray", "partition", p.name, "error", err)
+		if err := stderrors.Join(ps.dirs.Stray(p.name), ps.restoreRetained(p)); err != nil {
 			return err
 		}
 		l, err = ps.dirs.Create(p.name, p.topicID, config, where)
@@ -315,8 +304,8 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 	}
 	p.log.Store(l)
 	ps.journal.read(p.logDirectory())
-	if to, moving := ps.resumeMove(p); !moving || to != wanted { // else the controllers know where it is going to be
-		ps.reportHome(p, a, im)
+	if to, moving := ps.resumeMove(p); !moving || to != wanted { // otherwise the controllers already know the move's target
+		ps.reportDirectory(p, a, im)
 	}
 	return nil
 }
@@ -329,19 +318,19 @@ func usable(assigned kafka.DirectoryID) kafka.DirectoryID {
 	return assigned
 }
 
-// reportHome tells the controllers which log directory holds a replica, if the image has a different one.
-func (ps *Partitions) reportHome(p *Partition, a assignment, im *image.Image) {
+// reportDirectory reports the log directory that holds a replica to the controllers, if the image has a different one.
+func (ps *Partitions) reportDirectory(p *Partition, a assignment, im *image.Image) {
 	if dir, ok := ps.dirs.Where(p.name); ok && dir != a.state.Directory(ps.self) && !im.MetadataVersion().Before(image.MV37IV2) {
-		ps.homes.assign(p, dir)
+		ps.dirAssignments.assign(p, dir)
 	}
 }
 
-// takeBack gives a partition the log back that was kept when its topic was deleted, if there is one. Others may count
-// on what is in it: in its place no new one is made.
-func (ps *Partitions) takeBack(p *Partition) error {
+// restoreRetained restores the log that was retained when the partition's topic was deleted, if there is one. Other replicas may rely on its records, so no
+// new log is created in its place if the restore fails.
+func (ps *Partitions) restoreRetained(p *Partition) error {
 	_, err := ps.dirs.Revive(p.name, p.topicID)
 	if err != nil {
-		ps.logger.Error("the log of a deleted topic could not be given back", "partition", p.name, "error", err)
+		ps.logger.Error("cannot restore the retained log of a deleted topic", "partition", p.name, "error", err)
 	}
 	return err
 }

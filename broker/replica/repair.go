@@ -12,39 +12,36 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// A replica with damaged records is repaired while this broker follows: one goroutine
-// fetches a whole copy of the leader's log beside its own (storage.Dirs.BeginRepair), one
-// replica at a time and within the rate of moves, and exchanges the two when the copy is
-// whole. When that is so is decided in core; until then the damaged log is all that
-// anybody sees, and keeps what can be read of it. Its files are deleted after the exchange,
-// as those of a moved replica are: every record in them is in the copy or was set aside.
+// A replica with corrupt records is repaired while this broker is a follower. One goroutine fetches a full copy of the leader's log alongside the
+// local log (storage.Dirs.BeginRepair), one replica at a time and within the rate limit for log directory moves. It swaps the two logs when core
+// decides that the copy is complete. Until then only the corrupt log is visible, and it keeps its readable records. Its files are deleted after the
+// swap, like the files of a moved replica, because every record in them is in the copy or was set aside.
 
-// repairs are the replicas that could not be repaired yet. They belong to the goroutine.
+// repairs tracks the replicas that have not been repaired yet. The repair goroutine owns it.
 type repairs struct {
-	ps    *Partitions
-	rests map[*Partition]*repairRest
+	ps       *Partitions
+	backoffs map[*Partition]*repairBackoff
 }
 
-// repairRest is how long a replica is not tried again.
-type repairRest struct {
+// repairBackoff is the retry backoff of one replica.
+type repairBackoff struct {
 	untilMs, backoffMs int64
-	why                string // as it was logged
+	why                string // last logged error
 }
 
 const (
-	// repairPause is how often damaged replicas are looked for.
-	repairPause                           = time.Second
+	// repairScanInterval is the interval between scans for corrupt replicas.
+	repairScanInterval                    = time.Second
 	firstRepairRetryMs, lastRepairRetryMs = 1_000, 300_000
 )
 
-// errElected ends a copy's fetches from a leader that has a successor, or may have; they
-// go on with that.
-var errElected = stderrors.New("the partition has another leader")
+// errLeaderChanged stops a copy from fetching because the leader has changed or may have changed. The copy continues with the new leader.
+var errLeaderChanged = stderrors.New("the partition leader has changed")
 
-// runRepairs repairs what is damaged until ctx ends.
+// runRepairs repairs corrupt replicas until ctx is done.
 func (ps *Partitions) runRepairs(ctx context.Context) {
-	r := &repairs{ps: ps, rests: map[*Partition]*repairRest{}}
-	timer := ps.clock.NewTimer(repairPause)
+	r := &repairs{ps: ps, backoffs: map[*Partition]*repairBackoff{}}
+	timer := ps.clock.NewTimer(repairScanInterval)
 	defer timer.Stop()
 	for {
 		select {
@@ -53,63 +50,62 @@ func (ps *Partitions) runRepairs(ctx context.Context) {
 		case <-timer.C():
 		}
 		if ps.dirs.EverDamaged() {
-			r.attendAll(ctx)
+			r.repairAll(ctx)
 		}
-		timer.Reset(repairPause)
+		timer.Reset(repairScanInterval)
 	}
 }
 
-func (r *repairs) attendAll(ctx context.Context) {
+func (r *repairs) repairAll(ctx context.Context) {
 	for _, p := range r.ps.Hosted() {
 		if ctx.Err() == nil {
-			r.ps.comeHome(p)
-			r.attend(ctx, p)
+			r.ps.restoreDirAssignment(p)
+			r.maybeRepair(ctx, p)
 		}
 	}
-	maps.DeleteFunc(r.rests, func(p *Partition, _ *repairRest) bool { return r.ps.known(p.name) != p })
+	maps.DeleteFunc(r.backoffs, func(p *Partition, _ *repairBackoff) bool { return r.ps.known(p.name) != p })
 }
 
-// attend repairs a partition if it is damaged, can be repaired, and does not rest.
-func (r *repairs) attend(ctx context.Context, p *Partition) {
-	a := r.ps.ailment(p)
+// maybeRepair repairs a partition if it is corrupt, can be repaired, and is not backing off.
+func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
+	a := r.ps.repairState(p)
 	remedy := a.Remedy()
 	if remedy == core.NoRemedy {
 		if a.Begun && a.Leader == a.Self && !a.Closed {
-			r.ps.dropCopy(p) // the log is not compacted beside it
+			r.ps.dropCopy(p) // the log is not compacted while a copy exists
 		}
 		return
 	}
-	rest := r.rests[p]
+	rest := r.backoffs[p]
 	if rest != nil && r.ps.nowMs() < rest.untilMs {
 		return
 	}
 	if rest == nil {
-		rest = new(repairRest)
-		r.rests[p] = rest
-		r.ps.logger.Info("a damaged replica is fetched anew from its leader", "partition", p.name, "leader", a.Leader)
+		rest = new(repairBackoff)
+		r.backoffs[p] = rest
+		r.ps.logger.Info("repairing a corrupt replica by fetching it from the leader", "partition", p.name, "leader", a.Leader)
 	}
 	err := r.ps.repair(ctx, p, remedy)
 	switch {
 	case err == nil:
-		delete(r.rests, p)
-		r.ps.logger.Info("a damaged replica is repaired", "partition", p.name)
-	case ctx.Err() != nil, stderrors.Is(err, errElected):
+		delete(r.backoffs, p)
+		r.ps.logger.Info("repaired a corrupt replica", "partition", p.name)
+	case ctx.Err() != nil, stderrors.Is(err, errLeaderChanged):
 	default:
 		if stderrors.Is(err, errRepairFull) {
-			r.ps.dropCopy(p) // others need the room
+			r.ps.dropCopy(p) // free the disk space for other partitions
 		}
 		rest.backoffMs = min(max(2*rest.backoffMs, firstRepairRetryMs), lastRepairRetryMs)
 		rest.untilMs = r.ps.nowMs() + rest.backoffMs
 		if why := err.Error(); why != rest.why {
 			rest.why = why
-			r.ps.logger.Warn("a damaged replica cannot be repaired now; it is tried again", "partition", p.name, "error", err)
+			r.ps.logger.Warn("cannot repair a corrupt replica, will retry", "partition", p.name, "error", err)
 		}
 	}
 }
 
-// ailment looks at a partition. One that is moved to another log directory is left to
-// the move.
-func (ps *Partitions) ailment(p *Partition) core.Ailment {
+// repairState returns the state that decides whether a partition needs repair. A partition that is moving to another log directory is not repaired.
+func (ps *Partitions) repairState(p *Partition) core.Ailment {
 	none := core.Ailment{Self: ps.self, Leader: kafka.NoLeader}
 	state := ps.image.Load().Partition(p.topicID, p.name.Partition)
 	damage, begun := ps.dirs.DamageIn(p.name), ps.dirs.Repairing(p.name)
@@ -121,7 +117,7 @@ func (ps *Partitions) ailment(p *Partition) core.Ailment {
 	l := p.Log()
 	switch {
 	case l == nil && damage == nil, l != nil && p.fault() != nil:
-		return none // it is being opened, or its directory has failed
+		return none // the log is being opened, or its directory has failed
 	case l == nil:
 		a.Closed = true
 	default:
@@ -133,7 +129,7 @@ func (ps *Partitions) ailment(p *Partition) core.Ailment {
 	return a
 }
 
-// dropCopy gives a repair up.
+// dropCopy abandons a repair and removes its copy.
 func (ps *Partitions) dropCopy(p *Partition) {
 	p.role.Lock()
 	defer p.role.Unlock()
@@ -141,19 +137,19 @@ func (ps *Partitions) dropCopy(p *Partition) {
 		return
 	}
 	if err := ps.dirs.CancelMove(p.name); err != nil {
-		ps.logger.Error("the copy of a replica cannot be removed", "partition", p.name, "error", err)
+		ps.logger.Error("cannot remove the repair copy of a replica", "partition", p.name, "error", err)
 	}
 }
 
-// repair fetches what a copy lacks, and puts it in the place of the damaged log.
+// repair fetches the records that the copy lacks, and replaces the corrupt log with the copy.
 func (ps *Partitions) repair(ctx context.Context, p *Partition, remedy core.Remedy) error {
-	c, err := ps.newCopying(ctx, p, remedy)
+	c, err := ps.newRepairCopy(ctx, p, remedy)
 	if err != nil {
 		return err
 	}
 	defer c.link.Close()
-	for refused := 0; refused < maxRefusals; {
-		ps.paceMoves(ctx, 0, nil) // a rate of 0 stops repairs, too
+	for attempts := 0; attempts < maxSwapAttempts; {
+		ps.paceMoves(ctx, 0, nil) // a rate of 0 also stops repairs
 		if err := c.wait(ctx); err != nil {
 			return err
 		}
@@ -161,31 +157,30 @@ func (ps *Partitions) repair(ctx context.Context, p *Partition, remedy core.Reme
 		if err != nil {
 			return err
 		}
-		ps.fetching.count(p.name, n)
-		if c.whole() {
-			if done, err := c.exchange(); done || err != nil {
+		ps.followerThrottle.count(p.name, n)
+		if c.readyToSwap() {
+			if done, err := c.swap(); done || err != nil {
 				return err
 			}
-			refused++
+			attempts++
 		}
 		ps.paceMoves(ctx, n, nil)
 	}
-	return fmt.Errorf("the copy has all that is committed, and the log of %s goes on after that", p.name)
+	return fmt.Errorf("the repair copy of %s has all committed records, but the local log extends beyond them", p.name)
 }
 
-// maxRefusals is how often an exchange is tried before other replicas have their turn:
-// each time after a fetch, which waits for new records.
-const maxRefusals = 20
+// maxSwapAttempts is the number of swap attempts before the goroutine moves on to other replicas. Each attempt follows a fetch, which waits for new
+// records.
+const maxSwapAttempts = 20
 
-// wait lets the leader's epoch and the throttle of followers decide whether the next
-// fetch is sent.
-func (c *copying) wait(ctx context.Context) error {
+// wait blocks until the follower throttle allows the next fetch. It returns errLeaderChanged if the leader or its epoch has changed.
+func (c *repairCopy) wait(ctx context.Context) error {
 	for {
 		state := c.ps.image.Load().Partition(c.p.topicID, c.p.name.Partition)
 		if state == nil || state.Leader != c.source || state.LeaderEpoch != c.follower.Epoch() {
-			return errElected
+			return errLeaderChanged
 		}
-		pause := c.ps.fetching.exceeded(c.p.name)
+		pause := c.ps.followerThrottle.exceeded(c.p.name)
 		if ctx.Err() != nil || pause == 0 {
 			return ctx.Err()
 		}
@@ -198,7 +193,7 @@ func (c *copying) wait(ctx context.Context) error {
 	}
 }
 
-// lost reports whether a partition is here and has no log that can be used.
+// lost reports whether a hosted partition has no usable log.
 func (p *Partition) lost() bool {
 	return p.Log() == nil && errors.CodeOf(p.fault()) == errors.KafkaStorageError
 }

@@ -19,26 +19,25 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// beeline lets one world's replicas fetch from another's. It is not safe for concurrent use,
-// as Links are.
-type beeline struct{ leader *world }
+// directPeer lets one world's replicas fetch directly from another world. Like any Link, it is not safe for concurrent use.
+type directPeer struct{ leader *world }
 
-func (r beeline) Endpoint() string                                   { return "INTERNAL" }
-func (r beeline) Dial(context.Context, kafka.Endpoint) (Link, error) { return r, nil }
-func (r beeline) Close()                                             {}
+func (r directPeer) Endpoint() string                                   { return "INTERNAL" }
+func (r directPeer) Dial(context.Context, kafka.Endpoint) (Link, error) { return r, nil }
+func (r directPeer) Close()                                             {}
 
-func (r beeline) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+func (r directPeer) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	switch req := sent(req).(type) {
 	case *kmsg.FetchRequest:
 		return r.fetch(ctx, req), nil
 	case *kmsg.ListOffsetsRequest:
 		return r.listOffsets(req), nil
 	default:
-		return nil, fmt.Errorf("a %T is not served", req)
+		return nil, fmt.Errorf("unsupported request %T", req)
 	}
 }
 
-func (r beeline) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchResponse {
+func (r directPeer) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchResponse {
 	o := FetchOptions{
 		Replica: kafka.BrokerID(req.ReplicaState.ID), BrokerEpoch: kafka.BrokerEpoch(req.ReplicaState.Epoch), MinBytes: 1,
 		MaxBytes: int(req.MaxBytes), Anywhere: true,
@@ -69,10 +68,10 @@ func (r beeline) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchR
 	return resp
 }
 
-func (r beeline) listOffsets(req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsResponse {
+func (r directPeer) listOffsets(req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsResponse {
 	asked := req.Topics[0].Partitions[0]
 	p, err := r.leader.ps.Lookup(tp(req.Topics[0].Topic, int(asked.Partition)))
-	found := noAnswer
+	found := noOffsetResult
 	if err == nil {
 		found, err = p.ListOffset(OffsetQuery{TimestampMs: asked.Timestamp, LeaderEpoch: kafka.LeaderEpoch(asked.CurrentLeaderEpoch)})
 	}
@@ -82,18 +81,16 @@ func (r beeline) listOffsets(req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsResp
 	return resp
 }
 
-// pair is a leader and a follower of one partition, each with its own disk. Nothing runs
-// in either: the test takes every step.
+// pair is a leader and a follower of one partition, each with its own disk. Neither runs background work, so the test drives every step.
 type pair struct {
 	leader, follower *world
 	repairs          *repairs
 }
 
-// newPair has a partition with 60 records in three segments on both brokers and on a third
-// one, all of them committed.
+// newPair returns a pair whose partition has 60 committed records in three segments, on both brokers and on a simulated third one.
 func newPair(t *testing.T) *pair {
-	w := &pair{leader: newWorldOf(t, other, nil), follower: newWideWorld(t, second)}
-	w.publish(topic("orders"), setting1("orders", "segment.bytes", "1000"), partition("orders", 0, other, self, third))
+	w := &pair{leader: newWorldOf(t, other, nil), follower: newMultiDirWorld(t, second)}
+	w.publish(topic("orders"), topicConfig("orders", "segment.bytes", "1000"), partition("orders", 0, other, self, third))
 	w.connect()
 	for range 6 {
 		w.leader.mustProduce("orders", 10)
@@ -104,7 +101,7 @@ func newPair(t *testing.T) *pair {
 	return w
 }
 
-// third is the third replica, which has fetched everything before an offset.
+// third simulates a fetch by the third replica, which has all records below end.
 func (w *pair) third(end kafka.Offset) {
 	got := w.leader.follow(third, from("orders", 0, end))
 	got.Records.Release()
@@ -115,32 +112,32 @@ func (w *pair) publish(records ...record.Record) {
 	w.follower.publish(records...)
 }
 
-// connect is called after each start of the follower.
+// connect must be called after each start of the follower.
 func (w *pair) connect() {
-	w.follower.ps.peers = beeline{w.leader}
-	w.follower.ps.rules = FetchRules{Fetchers: 1, MaxBytes: 500, AnswerBytes: 10 << 20, MinBytes: 1, Timeout: patience}
-	w.repairs = &repairs{ps: w.follower.ps, rests: map[*Partition]*repairRest{}}
+	w.follower.ps.peers = directPeer{w.leader}
+	w.follower.ps.rules = FetchRules{Fetchers: 1, MaxBytes: 500, AnswerBytes: 10 << 20, MinBytes: 1, Timeout: testTimeout}
+	w.repairs = &repairs{ps: w.follower.ps, backoffs: map[*Partition]*repairBackoff{}}
 	w.publish(&record.RegisterBrokerRecord{BrokerID: other, BrokerEpoch: epochOf(other), IncarnationID: kafka.UUID{2},
 		EndPoints: []record.Endpoint{{Name: "INTERNAL", Host: "broker2", Port: 9092}}})
 }
 
 func (w *pair) replica(t *testing.T) *Partition {
 	t.Helper()
-	p := w.follower.ps.hostedAs(tp("orders", 0))
+	p := w.follower.ps.getOpen(tp("orders", 0))
 	if p == nil {
 		t.Fatal("the follower has no replica")
 	}
 	return p
 }
 
-// sync lets the follower fetch what it lacks, as its fetcher does.
+// sync makes the follower catch up, as its fetcher would.
 func (w *pair) sync(t *testing.T) {
 	t.Helper()
 	p := w.replica(t)
 	for {
-		q, ok := p.asks()
+		q, ok := p.nextFetch()
 		if !ok {
-			t.Fatal("the follower fetches nothing")
+			t.Fatal("the follower has nothing to fetch")
 		}
 		in := from("orders", 0, q.Offset)
 		in.LeaderEpoch, in.LastEpoch = q.LeaderEpoch, q.LastEpoch
@@ -150,7 +147,7 @@ func (w *pair) sync(t *testing.T) {
 		if err != nil || got.Err != nil {
 			t.Fatal(err, got.Err)
 		}
-		if _, err := p.take(q.Ask, core.Answer{HighWatermark: got.HighWatermark, LogStart: got.LogStart, Diverging: got.Diverging,
+		if _, err := p.applyResponse(q.Ask, core.Answer{HighWatermark: got.HighWatermark, LogStart: got.LogStart, Diverging: got.Diverging,
 			Records: len(data) > 0}, data); err != nil {
 			t.Fatal(err)
 		}
@@ -160,8 +157,8 @@ func (w *pair) sync(t *testing.T) {
 	}
 }
 
-// spoil overwrites bytes of the follower's segment with an offset, from a position on.
-func (w *pair) spoil(t *testing.T, at kafka.Offset, within int64, data ...byte) {
+// corruptBatch overwrites bytes in the follower's batch that contains offset at, starting at the given position in the batch.
+func (w *pair) corruptBatch(t *testing.T, at kafka.Offset, within int64, data ...byte) {
 	t.Helper()
 	where, err := w.replica(t).Log().Locate(at)
 	if err != nil {
@@ -187,24 +184,24 @@ func (w *pair) overwriteIn(t *testing.T, of *world, file string, at int64, data 
 	}
 }
 
-func (w *pair) attend(t *testing.T) { w.repairs.attend(t.Context(), w.replica(t)) }
+func (w *pair) maybeRepair(t *testing.T) { w.repairs.maybeRepair(t.Context(), w.replica(t)) }
 
-// same checks that the follower's log is the leader's, byte for byte, and not damaged.
-func (w *pair) same(t *testing.T) {
+// checkLogsMatch checks that the follower's log is intact and matches the leader's byte for byte.
+func (w *pair) checkLogsMatch(t *testing.T) {
 	t.Helper()
 	want, got := w.leader.ps.known(tp("orders", 0)).Log(), w.replica(t).Log()
 	if got == nil || got.LogEnd() != want.LogEnd() || got.Damage() != nil {
-		t.Fatalf("the follower's log is not the leader's, which ends at %d: %+v", want.LogEnd(), got)
+		t.Fatalf("the follower's log does not match the leader's, which ends at %d: %+v", want.LogEnd(), got)
 	}
 	if a, b := content(t, want), content(t, got); !bytes.Equal(a, b) {
-		t.Fatalf("the leader has %d bytes, the follower %d others", len(a), len(b))
+		t.Fatalf("logs differ: the leader has %d bytes, the follower %d", len(a), len(b))
 	}
 	if w.follower.dirs.Repairing(tp("orders", 0)) {
-		t.Error("the copy is there still")
+		t.Error("the repair copy still exists")
 	}
 }
 
-// content is a log of batches of ten records each.
+// content returns the bytes of a log whose batches have ten records each.
 func content(t *testing.T, l *storage.Log) (all []byte) {
 	t.Helper()
 	for at := l.LogStart(); at < l.LogEnd(); at += 10 {
@@ -220,36 +217,35 @@ func content(t *testing.T, l *storage.Log) (all []byte) {
 	return all
 }
 
-// TestADamagedFollowerIsRepaired: readers met a damaged batch. The log follows and is read
-// until the copy is whole; what the copy cannot have, for it is not committed, it gets from
-// the log.
-func TestADamagedFollowerIsRepaired(t *testing.T) {
+// TestCorruptFollowerIsRepaired starts with a read that finds a corrupt batch. The log keeps following and serving until the copy is complete. The
+// copy cannot fetch uncommitted records, so it takes them from the log.
+func TestCorruptFollowerIsRepaired(t *testing.T) {
 	w := newPair(t)
 	p := w.replica(t)
-	w.attend(t)
+	w.maybeRepair(t)
 	if w.follower.dirs.Repairing(p.name) {
-		t.Fatal("a log that is well is repaired")
+		t.Fatal("an intact log is being repaired")
 	}
-	w.spoil(t, 15, 8, 0xff, 0xff, 0xff, 0xff)
+	w.corruptBatch(t, 15, 8, 0xff, 0xff, 0xff, 0xff)
 	if _, err := p.ReadLog(15, 100); errors.CodeOf(err) != errors.CorruptMessage {
-		t.Fatal("the damage is not found", err)
+		t.Fatal("corruption was not detected", err)
 	}
 	w.leader.mustProduce("orders", 10)
-	w.sync(t) // and the third replica does not: this is not committed
+	w.sync(t) // the third replica does not fetch, so these records are not committed
 	old := p.Log()
-	w.attend(t)
+	w.maybeRepair(t)
 	if p.Log() == old || p.Log().LogEnd() != 70 {
-		t.Fatal("the log was not exchanged, or has lost what it had acknowledged", p.Log().LogEnd())
+		t.Fatal("the log was not swapped, or lost records that it had acknowledged", p.Log().LogEnd())
 	}
 	w.sync(t)
-	w.same(t)
+	w.checkLogsMatch(t)
 }
 
-// TestARepairWaits where it could take something away, or costs what others need.
+// TestARepairWaits covers the cases in which a repair must wait, because it could lose records or use resources that are needed elsewhere.
 func TestARepairWaits(t *testing.T) {
-	for name, hinder := range map[string]struct {
+	for name, obstacle := range map[string]struct {
 		begin, end func(*testing.T, *pair)
-		begun      bool // a copy is there
+		begun      bool // a repair copy exists
 	}{
 		"for a leader that the metadata knows": {
 			func(_ *testing.T, w *pair) { w.leader.publish(elect("orders", 0, self)) },
@@ -257,7 +253,7 @@ func TestARepairWaits(t *testing.T) {
 				w.leader.publish(elect("orders", 0, other))
 				w.follower.publish(elect("orders", 0, self), elect("orders", 0, other))
 			}, true},
-		"while it leads": {
+		"while the replica is the leader": {
 			func(_ *testing.T, w *pair) { w.publish(elect("orders", 0, self)) },
 			func(_ *testing.T, w *pair) { w.publish(elect("orders", 0, other)) }, false},
 		"for a move to another directory": {
@@ -274,45 +270,45 @@ func TestARepairWaits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newPair(t)
-			w.spoil(t, 15, 8, 0xff, 0xff, 0xff, 0xff)
+			w.corruptBatch(t, 15, 8, 0xff, 0xff, 0xff, 0xff)
 			old := w.replica(t).Log()
 			if _, err := old.Read(15, 100, 60, true); errors.CodeOf(err) != errors.CorruptMessage {
-				t.Fatal("the damage is not found", err)
+				t.Fatal("corruption was not detected", err)
 			}
-			hinder.begin(t, w)
-			w.attend(t)
-			if p := w.replica(t); p.Log() != old || w.follower.dirs.Repairing(p.name) != hinder.begun {
-				t.Fatal("it was repaired")
+			obstacle.begin(t, w)
+			w.maybeRepair(t)
+			if p := w.replica(t); p.Log() != old || w.follower.dirs.Repairing(p.name) != obstacle.begun {
+				t.Fatal("the repair did not wait")
 			}
-			hinder.end(t, w)
+			obstacle.end(t, w)
 			w.sync(t)
-			w.attend(t)
-			w.same(t)
+			w.maybeRepair(t)
+			w.checkLogsMatch(t)
 		})
 	}
 }
 
-// TestACopyIsGivenUpByALeader: its log is not compacted beside one.
-func TestACopyIsGivenUpByALeader(t *testing.T) {
+// TestLeaderDropsRepairCopy checks that a leader drops its repair copy, which would prevent compaction of its log.
+func TestLeaderDropsRepairCopy(t *testing.T) {
 	w := newPair(t)
 	p := w.replica(t)
 	if _, err := w.follower.ps.copyOf(p); err != nil || !w.follower.dirs.Repairing(p.name) {
 		t.Fatal(err)
 	}
 	w.publish(elect("orders", 0, self))
-	w.attend(t)
+	w.maybeRepair(t)
 	if w.follower.dirs.Repairing(p.name) {
-		t.Error("the copy is there still")
+		t.Error("the repair copy still exists")
 	}
 }
 
-// TestACopyThatWasCutIsNotShown before the leader has answered a fetch from its new end: it
-// may have records still that the leader does not have.
-func TestACopyThatWasCutIsNotShown(t *testing.T) {
+// TestTruncatedCopyIsNotSwappedIn checks that a truncated copy is not used until the leader has responded to a fetch from its new end. It may still
+// have records that the leader lacks.
+func TestTruncatedCopyIsNotSwappedIn(t *testing.T) {
 	w := newPair(t)
 	w.publish(elect("orders", 0, other)) // epoch 1 has no records
 	w.publish(elect("orders", 0, other))
-	c, err := w.follower.ps.newCopying(t.Context(), w.replica(t), core.Beside)
+	c, err := w.follower.ps.newRepairCopy(t.Context(), w.replica(t), core.Beside)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -322,7 +318,7 @@ func TestACopyThatWasCutIsNotShown(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for !c.whole() {
+	for !c.readyToSwap() {
 		fetch()
 	}
 	stale := batch.NewBuilder(batch.Compression{})
@@ -330,38 +326,37 @@ func TestACopyThatWasCutIsNotShown(t *testing.T) {
 	if _, err := c.log.AppendFollower(stale.AppendTo(nil, 60, 1), 1000); err != nil {
 		t.Fatal(err)
 	}
-	if fetch(); c.log.LogEnd() != 60 || c.whole() {
-		t.Errorf("a copy that was cut to offset %d is shown", c.log.LogEnd())
+	if fetch(); c.log.LogEnd() != 60 || c.readyToSwap() {
+		t.Errorf("a copy that was just truncated to offset %d is ready to swap", c.log.LogEnd())
 	}
-	if fetch(); !c.whole() {
-		t.Error("a copy that has everything is not shown")
+	if fetch(); !c.readyToSwap() {
+		t.Error("a complete copy is not ready to swap")
 	}
 }
 
-// TestAnUnreadableFollowerIsRepaired: its log cannot be opened after a start, for nothing
-// says of which topic it is. Before that
-// is known to be the metadata's last word, nothing is done.
+// In TestAnUnreadableFollowerIsRepaired, the log cannot be opened after a restart because its topic ID is unreadable. The repair must not start until
+// the image is confirmed.
 func TestAnUnreadableFollowerIsRepaired(t *testing.T) {
 	w := newPair(t)
 	w.overwrite(t, w.follower.fs.PathJoin(w.replica(t).Log().Dir(), "partition.metadata"), 0, 0xff)
 	w.restart(t, true)
 	if p := w.replica(t); !p.lost() {
-		t.Fatal("the log can be opened", p.fault())
+		t.Fatal("the log was opened despite the corruption", p.fault())
 	}
-	w.attend(t)
+	w.maybeRepair(t)
 	if w.follower.dirs.Repairing(tp("orders", 0)) {
-		t.Fatal("it is repaired by metadata that may be old")
+		t.Fatal("the repair started from an unconfirmed image")
 	}
 	w.follower.ps.Confirm()
 	w.leader.mustProduce("orders", 10)
-	w.attend(t)
+	w.maybeRepair(t)
 	w.sync(t)
-	w.same(t)
+	w.checkLogsMatch(t)
 }
 
-// TestALowDiskKeepsACopyThatCounts: the leader has committed records because the copy has
-// them. One that is far behind makes room for others.
-func TestALowDiskKeepsACopyThatCounts(t *testing.T) {
+// TestLowDiskKeepsInSyncCopy checks that a copy is kept if the leader has committed records because the copy has them. A copy that is far behind is
+// dropped to free disk space.
+func TestLowDiskKeepsInSyncCopy(t *testing.T) {
 	for _, counts := range []bool{true, false} {
 		w := newPair(t)
 		w.overwrite(t, w.follower.fs.PathJoin(w.replica(t).Log().Dir(), "partition.metadata"), 0, 0xff)
@@ -369,25 +364,25 @@ func TestALowDiskKeepsACopyThatCounts(t *testing.T) {
 		w.follower.disks = map[string]*diskspace.Disk{"/logs": d.Disk}
 		w.restart(t, false)
 		p := w.replica(t)
-		c, err := w.follower.ps.newCopying(t.Context(), p, core.Instead)
+		c, err := w.follower.ps.newRepairCopy(t.Context(), p, core.Instead)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for more := true; more; more = counts && !c.whole() {
+		for more := true; more; more = counts && !c.readyToSwap() {
 			if _, err := c.fetch(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
 		w.leader.mustProduce("orders", 10)
 		d.set(low)
-		if w.attend(t); w.follower.dirs.Repairing(p.name) != counts {
-			t.Errorf("a copy up to offset %d is there: %v", c.log.LogEnd(), !counts)
+		if w.maybeRepair(t); w.follower.dirs.Repairing(p.name) != counts {
+			t.Errorf("copy up to offset %d: exists = %v, want the opposite", c.log.LogEnd(), !counts)
 		}
 		d.set(enough)
-		clear(w.repairs.rests)
-		w.attend(t)
+		clear(w.repairs.backoffs)
+		w.maybeRepair(t)
 		w.sync(t)
-		w.same(t)
+		w.checkLogsMatch(t)
 	}
 }
 

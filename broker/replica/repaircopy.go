@@ -14,8 +14,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// copying fills the copy of a damaged log from the leader of one epoch.
-type copying struct {
+// repairCopy fills the repair copy of a corrupt log from the leader of one epoch.
+type repairCopy struct {
 	ps       *Partitions
 	p        *Partition
 	remedy   core.Remedy
@@ -23,23 +23,23 @@ type copying struct {
 	link     Link
 	log      *storage.Log // the copy
 	follower *core.Follower
-	mending  core.Mending // of core.Instead
-	// committed says that the copy had all that the last answer said to be committed.
+	progress core.Mending // used only with core.Instead
+	// committed is true if the copy has reached the high watermark of the last response.
 	committed bool
 }
 
-// errRepairFull gives a copy up.
-var errRepairFull = stderrors.New("its log directory has too little room left for a copy")
+// errRepairFull abandons a copy.
+var errRepairFull = stderrors.New("not enough disk space in the log directory for a repair copy")
 
-// errRepairWaits is errRepairFull for a copy that was fetched as the replica and has all
-// that is committed: the replica may be in sync by it, and have those records nowhere else.
-var errRepairWaits = stderrors.New("its log directory has too little room left; the copy waits for some")
+// errRepairWaits replaces errRepairFull for a copy that was fetched as the replica and has all committed records. Such a copy must not be dropped,
+// because the replica may be in the ISR on the strength of it and has those records nowhere else.
+var errRepairWaits = stderrors.New("not enough disk space in the log directory; the repair copy is kept until space is freed")
 
-// newCopying connects to the leader of a partition. The caller closes the link.
-func (ps *Partitions) newCopying(ctx context.Context, p *Partition, remedy core.Remedy) (*copying, error) {
+// newRepairCopy connects to the leader of a partition. The caller must close the link.
+func (ps *Partitions) newRepairCopy(ctx context.Context, p *Partition, remedy core.Remedy) (*repairCopy, error) {
 	state := ps.image.Load().Partition(p.topicID, p.name.Partition)
 	if state == nil || state.Leader < 0 || state.Leader == ps.self {
-		return nil, errElected
+		return nil, errLeaderChanged
 	}
 	l, err := ps.copyOf(p)
 	if err != nil {
@@ -49,14 +49,13 @@ func (ps *Partitions) newCopying(ctx context.Context, p *Partition, remedy core.
 	if err != nil {
 		return nil, err
 	}
-	return &copying{ps: ps, p: p, remedy: remedy, source: state.Leader, link: link, log: l, follower: core.NewFollower(state.LeaderEpoch)}, nil
+	return &repairCopy{ps: ps, p: p, remedy: remedy, source: state.Leader, link: link, log: l, follower: core.NewFollower(state.LeaderEpoch)}, nil
 }
 
-// copyOf is the copy beside a partition's log, which is made if there is none that can be
-// used.
+// copyOf returns a partition's repair copy. It creates one if no usable copy exists.
 func (ps *Partitions) copyOf(p *Partition) (*storage.Log, error) {
 	if ps.dirs.Repairing(p.name) {
-		l, err := ps.dirs.Future(p.name) // reads it after a start: nobody waits for that
+		l, err := ps.dirs.Future(p.name) // loads the copy after a restart, without holding role
 		if err == nil && l.Err() == nil && l.TopicID() == p.topicID {
 			return l, nil
 		}
@@ -65,7 +64,7 @@ func (ps *Partitions) copyOf(p *Partition) (*storage.Log, error) {
 	p.role.Lock()
 	defer p.role.Unlock()
 	if _, other := ps.dirs.FutureIn(p.name); other || p.fault() != nil && !p.lost() {
-		return nil, fmt.Errorf("partition %s is moved, or has left", p.name)
+		return nil, fmt.Errorf("partition %s is being moved or was removed from this broker", p.name)
 	}
 	if err := ps.dirs.BeginRepair(p.name, p.topicID); err != nil {
 		return nil, err
@@ -73,23 +72,23 @@ func (ps *Partitions) copyOf(p *Partition) (*storage.Log, error) {
 	return ps.dirs.Future(p.name)
 }
 
-func (c *copying) ask(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+func (c *repairCopy) send(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := clock.WithPatience(ctx, c.ps.rules.Timeout)
 	defer cancel()
 	return c.link.Do(ctx, req)
 }
 
-// fetch takes one answer of the leader and returns how many bytes of records it had.
-func (c *copying) fetch(ctx context.Context) (int, error) {
+// fetch sends one fetch, applies the response, and returns the number of record bytes received.
+func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 	asked, ok := c.follower.Ask(positionOf(c.log))
 	if !ok {
-		return 0, errElected
+		return 0, errLeaderChanged
 	}
 	req, err := c.request(asked)
 	if err != nil {
 		return 0, err
 	}
-	resp, err := c.ask(ctx, req)
+	resp, err := c.send(ctx, req)
 	if err != nil {
 		return 0, err
 	}
@@ -99,7 +98,7 @@ func (c *copying) fetch(ctx context.Context) (int, error) {
 	}
 	d, ok := c.follower.Take(asked, a, positionOf(c.log), epochEndsOf(c.log))
 	if !ok {
-		return 0, errElected
+		return 0, errLeaderChanged
 	}
 	if !c.log.RoomFor(storage.Moves, len(records)) {
 		if c.remedy == core.Instead && c.log.LogEnd() >= a.HighWatermark {
@@ -111,16 +110,16 @@ func (c *copying) fetch(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	if a.OutOfRange || a.Diverging.Epoch != kafka.NoEpoch {
-		c.committed = false // it was cut, perhaps not far enough yet
+		c.committed = false // the copy was truncated, and may need to be truncated further
 		return 0, nil
 	}
 	c.committed = c.log.LogEnd() >= a.HighWatermark
-	return len(records), c.mend(ctx)
+	return len(records), c.updateTarget(ctx)
 }
 
-// request asks for what follows the copy: as a consumer while the log beside it follows,
-// as the replica if there is none that does.
-func (c *copying) request(asked core.Ask) (*kmsg.FetchRequest, error) {
+// request builds a fetch from the end of the copy. It fetches as a consumer while the corrupt log is still following the leader, and as the replica
+// if there is no such log.
+func (c *repairCopy) request(asked core.Ask) (*kmsg.FetchRequest, error) {
 	req, rules := kmsg.NewPtrFetchRequest(), &c.ps.rules
 	req.ReplicaID = int32(Consumer)
 	if c.remedy == core.Instead {
@@ -143,38 +142,38 @@ func (c *copying) request(asked core.Ask) (*kmsg.FetchRequest, error) {
 	return req, nil
 }
 
-// read takes the answer for one partition.
-func (c *copying) read(ctx context.Context, resp kmsg.Response) (core.Answer, []byte, error) {
+// read extracts the single partition from a Fetch response.
+func (c *repairCopy) read(ctx context.Context, resp kmsg.Response) (core.Answer, []byte, error) {
 	answer, ok := resp.(*kmsg.FetchResponse)
-	if !ok || answer.Version < byTopicID || answer.ErrorCode == 0 && (len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) != 1) {
-		return core.Answer{}, nil, fmt.Errorf("the answer to a Fetch of one partition is not one of version %d for one partition", byTopicID)
+	if !ok || answer.Version < minFetchVersion || answer.ErrorCode == 0 && (len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) != 1) {
+		return core.Answer{}, nil, fmt.Errorf("invalid Fetch response: expected version %d or later and exactly one partition", minFetchVersion)
 	}
 	if err := errors.Code(answer.ErrorCode).Err(); err != nil {
-		return core.Answer{}, nil, fmt.Errorf("the fetch is refused: %w", err)
+		return core.Answer{}, nil, fmt.Errorf("fetch rejected: %w", err)
 	}
 	p := &answer.Topics[0].Partitions[0]
 	switch code := errors.Code(p.ErrorCode); code {
 	case errors.None:
-		return answerOf(p), p.RecordBatches, nil
+		return toCoreResponse(p), p.RecordBatches, nil
 	case errors.OffsetOutOfRange:
-		a, err := c.ps.bounds(c.p.name, c.follower.Epoch(), func(req kmsg.Request) (kmsg.Response, error) { return c.ask(ctx, req) })
+		a, err := c.ps.leaderOffsets(c.p.name, c.follower.Epoch(), func(req kmsg.Request) (kmsg.Response, error) { return c.send(ctx, req) })
 		if err == nil && !a.OutOfRange {
-			err = fmt.Errorf("the leader, broker %d, does not say where its log begins", c.source)
+			err = fmt.Errorf("leader %d did not report its log start offset", c.source)
 		}
 		return a, nil, err
 	case errors.FencedLeaderEpoch, errors.UnknownLeaderEpoch, errors.NotLeaderOrFollower:
-		return core.Answer{}, nil, errElected
+		return core.Answer{}, nil, errLeaderChanged
 	default:
-		return core.Answer{}, nil, fmt.Errorf("broker %d, the leader, refuses the fetch: %w", c.source, code.Err())
+		return core.Answer{}, nil, fmt.Errorf("leader %d rejected the fetch: %w", c.source, code.Err())
 	}
 }
 
-// do changes the copy.
-func (c *copying) do(d core.Deed, records []byte) error {
+// do applies the core's decision to the copy.
+func (c *repairCopy) do(d core.Deed, records []byte) error {
 	if err := c.ps.backstop.preserve(c.log, d.To, d.Discards); err != nil {
 		return err
 	}
-	if err := change(c.log, d, records, c.ps.clock.Now().UnixMilli()); err != nil {
+	if err := changeLog(c.log, d, records, c.ps.clock.Now().UnixMilli()); err != nil {
 		return err
 	}
 	c.log.SetHighWatermark(d.HighWatermark)
@@ -185,44 +184,44 @@ func (c *copying) do(d core.Deed, records []byte) error {
 	return nil
 }
 
-// mend finds out to where a copy must reach that is fetched instead of a log.
-func (c *copying) mend(ctx context.Context) error {
+// updateTarget determines the offset that the copy must reach, if it is fetched in place of a log that cannot be opened.
+func (c *repairCopy) updateTarget(ctx context.Context) error {
 	if c.remedy != core.Instead {
 		return nil
 	}
-	if c.mending.Fetched(); !c.mending.Asks() {
+	if c.progress.Fetched(); !c.progress.Asks() {
 		return nil
 	}
 	end, ok, err := c.ps.listOffset(c.p.name, c.follower.Epoch(), Latest,
-		func(req kmsg.Request) (kmsg.Response, error) { return c.ask(ctx, req) })
+		func(req kmsg.Request) (kmsg.Response, error) { return c.send(ctx, req) })
 	if err == nil && ok {
-		c.mending.LeaderEnd(end)
+		c.progress.LeaderEnd(end)
 	}
 	return err
 }
 
-// whole reports whether the exchange may be tried.
-func (c *copying) whole() bool {
+// readyToSwap reports whether the swap may be attempted.
+func (c *repairCopy) readyToSwap() bool {
 	if c.remedy == core.Instead {
-		return c.mending.Whole(c.log.LogEnd())
+		return c.progress.Whole(c.log.LogEnd())
 	}
 	return c.committed && !c.ps.dirs.BeingCleaned(c.p.Log())
 }
 
-// exchange puts the copy in its log's place. It is not done where the partition has
-// changed its role, or its log has more after the copy's end than can be added now.
-func (c *copying) exchange() (bool, error) {
-	if err := c.log.Flush(); err != nil { // so that little is left for when others wait
+// swap replaces the log with the copy. It returns false if the partition's role has changed, or if the log has more records beyond the copy than
+// can be added now.
+func (c *repairCopy) swap() (bool, error) {
+	if err := c.log.Flush(); err != nil { // so that little remains to flush while requests are blocked
 		return false, err
 	}
 	if c.remedy == core.Instead {
-		return c.exchangeLost()
+		return c.swapUnopenable()
 	}
 	p, dirs := c.p, c.ps.dirs
 	p.role.Lock()
 	defer p.role.Unlock()
 	if epoch, leads := p.LeaderEpoch(); leads || epoch != c.follower.Epoch() || p.fault() != nil || !dirs.Repairing(p.name) {
-		return false, errElected
+		return false, errLeaderChanged
 	}
 	if ends, err := c.addTail(p.Log()); !ends || err != nil {
 		return false, err
@@ -236,8 +235,8 @@ func (c *copying) exchange() (bool, error) {
 	return err == nil, err
 }
 
-// exchangeLost is exchange where no log could be opened.
-func (c *copying) exchangeLost() (bool, error) {
+// swapUnopenable implements swap for a partition whose log could not be opened.
+func (c *repairCopy) swapUnopenable() (bool, error) {
 	p := c.p
 	tail, err := c.ps.dirs.UnreadableTail(c.log)
 	if err == nil {
@@ -249,10 +248,10 @@ func (c *copying) exchangeLost() (bool, error) {
 	p.role.Lock()
 	if !p.lost() || !c.ps.dirs.Repairing(p.name) {
 		p.role.Unlock()
-		return false, errElected
+		return false, errLeaderChanged
 	}
 	l, err := c.ps.dirs.FinishRepair(p.name)
-	p.role.Unlock() // so that no request waits while the partition takes up its role
+	p.role.Unlock() // so that no request is blocked while the partition takes its role
 	if err != nil {
 		return false, err
 	}
@@ -260,11 +259,11 @@ func (c *copying) exchangeLost() (bool, error) {
 	return true, nil
 }
 
-// maxTail is how much is copied from the damaged log while its fetches wait, in bytes.
+// maxTail limits the bytes that are copied from the corrupt log while its fetches are blocked.
 const maxTail = 8 * moveChunk
 
-// addTail gives the copy what the log has after it, and reports whether both end there.
-func (c *copying) addTail(l *storage.Log) (bool, error) {
+// addTail appends the records that l has beyond the end of the copy, and reports whether the copy then reaches the end of l.
+func (c *repairCopy) addTail(l *storage.Log) (bool, error) {
 	// A log that has diverged is not replaced. Its fetcher truncates it first, and sets the records aside.
 	if end := l.LogEnd(); end > max(l.LogStart(), c.log.LogStart()) && end <= c.log.LogEnd() &&
 		!core.TailFits(core.Position{LastEpoch: c.log.EpochAt(end - 1)}, l.EpochAt(end-1)) {

@@ -12,33 +12,29 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Controller sends one request to the active controller and waits for its
-// answer; it looks for the controller by itself until ctx ends.
+// Controller sends one request to the active controller and waits for the response. It keeps looking for the active controller until ctx is done.
 type Controller interface {
 	Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 }
 
-// reports are what the controllers have to be told of this broker's replicas:
-// the ISRs that leaders propose and the directories that replicas are in. Both
-// are bounded by the partitions of the broker: each has at most one of a kind.
+// reports holds the pending updates for the controllers: the ISR changes that leaders propose, and the directory assignments of replicas. Each
+// partition has at most one of each kind, which bounds the size.
 type reports struct {
-	wake chan struct{} // one slot
+	wake chan struct{} // capacity 1
 
 	mu          sync.Mutex
 	proposals   map[*Partition]*core.Proposal
 	directories map[*Partition]kafka.DirectoryID
 
-	refused string // why the last request failed, as it was logged; of the loop that sends
+	lastError string // last logged error; owned by the sending loop
 }
 
 const (
-	// reportTimeout is how long one request looks for a controller. What it says
-	// may be out of date by then, so it is made anew.
+	// reportTimeout is how long one request waits for a controller. Its content may be outdated by then, so it is rebuilt.
 	reportTimeout = 10 * time.Second
-	// reportPause is the rest after a request that failed.
-	reportPause = 100 * time.Millisecond
-	// maxDirectories is how many replicas one AssignReplicasToDirs names
-	// (AssignmentsManager.MAX_ASSIGNMENTS_PER_REQUEST).
+	// reportBackoff is the delay after a failed request.
+	reportBackoff = 100 * time.Millisecond
+	// maxDirectories is the maximum number of replicas in one AssignReplicasToDirs request (AssignmentsManager.MAX_ASSIGNMENTS_PER_REQUEST).
 	maxDirectories = 2250
 )
 
@@ -53,7 +49,7 @@ func (r *reports) signal() {
 	}
 }
 
-// propose takes note of an ISR; it is called under the partition's mu.
+// propose queues an ISR change. The caller must hold the partition's mu.
 func (r *reports) propose(p *Partition, change *core.Proposal) {
 	r.mu.Lock()
 	r.proposals[p] = change
@@ -68,8 +64,7 @@ func (r *reports) assign(p *Partition, dir kafka.DirectoryID) {
 	r.signal()
 }
 
-// reportISRs sends what leaders propose, one request at a time
-// (AlterPartitionManager), until ctx ends.
+// reportISRs sends the leaders' ISR changes, one AlterPartition request at a time, until ctx is done (AlterPartitionManager in Apache Kafka).
 func (ps *Partitions) reportISRs(ctx context.Context) {
 	ps.report(ctx, ps.isrs.wake, func(ctx context.Context) bool {
 		ps.isrs.mu.Lock()
@@ -80,12 +75,12 @@ func (ps *Partitions) reportISRs(ctx context.Context) {
 	})
 }
 
-// reportDirectories sends where replicas are, until the controllers know it.
+// reportDirectories sends directory assignments until the controllers have accepted them.
 func (ps *Partitions) reportDirectories(ctx context.Context) {
-	ps.report(ctx, ps.homes.wake, func(ctx context.Context) bool { return ps.sendDirectories(ctx) })
+	ps.report(ctx, ps.dirAssignments.wake, func(ctx context.Context) bool { return ps.sendDirectories(ctx) })
 }
 
-// report calls send when it is woken, again after a pause where it failed.
+// report calls send on every wakeup, and retries after a delay if send fails.
 func (ps *Partitions) report(ctx context.Context, wake chan struct{}, send func(context.Context) bool) {
 	for {
 		select {
@@ -103,7 +98,7 @@ func (ps *Partitions) report(ctx context.Context, wake chan struct{}, send func(
 		case wake <- struct{}{}:
 		default:
 		}
-		timer := ps.clock.NewTimer(reportPause)
+		timer := ps.clock.NewTimer(reportBackoff)
 		select {
 		case <-timer.C():
 		case <-ctx.Done():
@@ -112,12 +107,12 @@ func (ps *Partitions) report(ctx context.Context, wake chan struct{}, send func(
 	}
 }
 
-// sendISRs sends proposals and gives each partition its answer. It is false when
-// some have to be sent again: their leaders have put them back by then.
+// sendISRs sends a batch of proposals and delivers the result to each partition. It returns false if some must be resent, in which case their leaders
+// have already queued them again.
 func (ps *Partitions) sendISRs(ctx context.Context, batch map[*Partition]*core.Proposal) bool {
 	failed := ps.journal.record(batch)
 	for p, err := range failed {
-		ps.logger.Error("a change of in-sync replicas cannot be noted and is not proposed", "partition", p.name, "error", err)
+		ps.logger.Error("cannot write an ISR change to the journal, not sending it", "partition", p.name, "error", err)
 	}
 	req := ps.alterPartition(batch, failed)
 	answers := map[partitionKey]core.Answered{}
@@ -129,15 +124,15 @@ func (ps *Partitions) sendISRs(ctx context.Context, batch map[*Partition]*core.P
 			err = errors.Code(alter.ErrorCode).Err()
 		}
 		if err != nil {
-			ps.logger.Warn("the controllers did not take changes of in-sync replicas", "partitions", len(batch), "error", err)
+			ps.logger.Warn("AlterPartition request failed", "partitions", len(batch), "error", err)
 		}
 	}
-	return ps.answer(batch, answers)
+	return ps.deliverResults(batch, answers)
 }
 
-// answer gives each partition its answer, after the journal has forgotten what is
-// withdrawn. It is false when some have to be sent again.
-func (ps *Partitions) answer(batch map[*Partition]*core.Proposal, answers map[partitionKey]core.Answered) bool {
+// deliverResults removes the withdrawn proposals from the journal and then delivers the result to each partition. It returns false if some proposals
+// must be resent.
+func (ps *Partitions) deliverResults(batch map[*Partition]*core.Proposal, answers map[partitionKey]core.Answered) bool {
 	all, withdrawn := make(map[*Partition]core.Answered, len(batch)), map[*Partition]*core.Proposal{}
 	for p, change := range batch {
 		a, ok := answers[partitionKey{p.topicID, p.name.Partition}]
@@ -153,7 +148,7 @@ func (ps *Partitions) answer(batch map[*Partition]*core.Proposal, answers map[pa
 	done := true
 	for p, a := range all {
 		if err := failed[p]; err != nil {
-			ps.logger.Error("a change of in-sync replicas was refused, which cannot be noted; it is proposed again", "partition", p.name,
+			ps.logger.Error("cannot remove a rejected ISR change from the journal, sending it again", "partition", p.name,
 				"error", err)
 			a.Outcome = core.Failed
 		}
@@ -165,8 +160,8 @@ func (ps *Partitions) answer(batch map[*Partition]*core.Proposal, answers map[pa
 	return done
 }
 
-// alterPartition is the request for a batch, without those that could not be
-// noted in the journal. What an image has decided meanwhile is taken out of batch.
+// alterPartition builds the request for a batch, omitting the proposals that could not be written to the journal. It deletes from batch the proposals
+// that an image has decided in the meantime.
 func (ps *Partitions) alterPartition(batch map[*Partition]*core.Proposal, failed map[*Partition]error) *kmsg.AlterPartitionRequest {
 	req := kmsg.NewPtrAlterPartitionRequest()
 	req.BrokerID, req.BrokerEpoch = int32(ps.self), int64(ps.brokerEpoch())
@@ -185,7 +180,7 @@ func (ps *Partitions) alterPartition(batch map[*Partition]*core.Proposal, failed
 			t.TopicID, at = p.topicID, len(req.Topics)
 			topics[p.topicID], req.Topics = at, append(req.Topics, t)
 		}
-		req.Topics[at].Partitions = append(req.Topics[at].Partitions, ps.asked(p, change))
+		req.Topics[at].Partitions = append(req.Topics[at].Partitions, ps.encodeProposal(p, change))
 	}
 	return req
 }
@@ -195,9 +190,8 @@ type partitionKey struct {
 	partition kafka.PartitionID
 }
 
-// asked is a proposal on the wire. Versions of AlterPartition before 3 have no
-// broker epochs in the ISR.
-func (ps *Partitions) asked(p *Partition, change *core.Proposal) kmsg.AlterPartitionRequestTopicPartition {
+// encodeProposal converts a proposal to its wire format. AlterPartition versions before 3 carry no broker epochs in the ISR.
+func (ps *Partitions) encodeProposal(p *Partition, change *core.Proposal) kmsg.AlterPartitionRequestTopicPartition {
 	out := kmsg.NewAlterPartitionRequestTopicPartition()
 	out.Partition = int32(p.name.Partition)
 	out.LeaderEpoch, out.PartitionEpoch = int32(change.LeaderEpoch), int32(change.PartitionEpoch)
@@ -224,7 +218,7 @@ func answersOf(resp *kmsg.AlterPartitionResponse) map[partitionKey]core.Answered
 	return out
 }
 
-// proposes reports whether a proposal is still what the leader wants.
+// proposes reports whether change is still the leader's pending proposal.
 func (p *Partition) proposes(change *core.Proposal) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

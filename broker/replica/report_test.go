@@ -15,7 +15,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// run runs the partitions' loops until the test ends.
+// run runs the background loops of Partitions until the test ends.
 func (w *world) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -26,12 +26,12 @@ func (w *world) run() {
 	w.t.Cleanup(func() { cancel(); <-done })
 }
 
-// answer takes the next ISR that the broker asks for and answers with a code.
+// answer responds to the next AlterPartition request with code, and returns the requested change.
 func (w *world) answer(code errors.Code) kmsg.AlterPartitionRequestTopicPartition {
 	w.t.Helper()
 	req := (<-w.requests).(*kmsg.AlterPartitionRequest)
 	if req.BrokerID != int32(self) || req.BrokerEpoch != int64(epochOf(self)) || len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 {
-		w.t.Fatalf("asked %+v", req)
+		w.t.Fatalf("unexpected request %+v", req)
 	}
 	asked := req.Topics[0].Partitions[0]
 	resp := kmsg.NewPtrAlterPartitionResponse()
@@ -54,10 +54,10 @@ func TestAFollowerJoinsTheISR(t *testing.T) {
 	for _, code := range []errors.Code{errors.NotController, errors.None} {
 		asked := w.answer(code)
 		if !slices.Equal(asked.NewISR, []int32{1, 2}) || asked.LeaderEpoch != 0 || asked.PartitionEpoch != 1 {
-			t.Fatalf("asked %+v", asked)
+			t.Fatalf("unexpected ISR change %+v", asked)
 		}
 		if e := asked.NewEpochISR; e[0].BrokerEpoch != int64(epochOf(self)) || e[1].BrokerEpoch != int64(epochOf(other)) {
-			t.Fatalf("the registrations are %+v", e)
+			t.Fatalf("unexpected broker epochs %+v", e)
 		}
 	}
 	w.publish(isr("orders", 0, self, other))
@@ -69,7 +69,7 @@ func TestAFollowerJoinsTheISR(t *testing.T) {
 	pending := p.leader.Proposed()
 	p.mu.Unlock()
 	if pending != nil || !slices.Equal(p.ISR(), []kafka.BrokerID{self, other}) {
-		t.Fatalf("ISR %v, and %+v is proposed", p.ISR(), pending)
+		t.Fatalf("got ISR %v with pending proposal %+v", p.ISR(), pending)
 	}
 	w.eventually("the expansion is counted", func() bool { return w.ps.Counts().ISRExpands == 1 })
 }
@@ -87,7 +87,7 @@ func TestTheControllersLearnTheDirectory(t *testing.T) {
 		req := (<-w.requests).(*kmsg.AssignReplicasToDirsRequest)
 		if len(req.Directories) != 1 || req.Directories[0].ID != directory || len(req.Directories[0].Topics) != 1 ||
 			req.Directories[0].Topics[0].TopicID != topicID("new") {
-			t.Fatalf("said %+v", req)
+			t.Fatalf("unexpected request %+v", req)
 		}
 		resp := kmsg.NewPtrAssignReplicasToDirsResponse()
 		resp.ErrorCode = int16(code)
@@ -102,24 +102,24 @@ func TestTheControllersLearnTheDirectory(t *testing.T) {
 		}
 		w.answers <- resp
 	}
-	w.eventually("nothing is left to say", func() bool {
-		w.ps.homes.mu.Lock()
-		defer w.ps.homes.mu.Unlock()
-		return len(w.ps.homes.directories) == 0
+	w.eventually("no assignment is pending", func() bool {
+		w.ps.dirAssignments.mu.Lock()
+		defer w.ps.dirAssignments.mu.Unlock()
+		return len(w.ps.dirAssignments.directories) == 0
 	})
-	if lines := strings.Count(log.String(), "do not know yet"); lines != 2 {
-		t.Errorf("two reasons are logged %d times:\n%s", lines, &log)
+	if lines := strings.Count(log.String(), "cannot report log directory assignments"); lines != 2 {
+		t.Errorf("two distinct errors were logged %d times, want 2:\n%s", lines, &log)
 	}
 }
 
 func TestRestart(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 1)
-	w.alone("gone", 1)
+	w.createLocalTopic("orders", 1)
+	w.createLocalTopic("gone", 1)
 	w.mustProduce("orders", 3)
 	w.publish(&record.RemoveTopicRecord{TopicID: topicID("gone")})
 	gone := w.image
-	w.alone("gone", 1)
+	w.createLocalTopic("gone", 1)
 	w.restart(gone)
 	names, err := w.fs.List("/logs")
 	if err != nil {
@@ -131,42 +131,41 @@ func TestRestart(t *testing.T) {
 			strays++
 		}
 		if n == "gone-0" {
-			t.Error("the log of a topic that is not there was left in its place")
+			t.Error("the log of an unknown topic was not renamed")
 		}
 	}
 	if strays != 1 {
-		t.Fatalf("%d strays in %v", strays, names)
+		t.Fatalf("got %d strays in %v, want 1", strays, names)
 	}
 	got := w.fetch(consume(0), from("orders", 0, 0))[0]
 	if got.Err != nil || count(t, got.Records) != 3 || got.HighWatermark != 3 {
 		t.Fatalf("after the restart: %+v", got)
 	}
 	if at := w.mustProduce("orders", 1); at != 3 {
-		t.Fatalf("goes on at %d", at)
+		t.Fatalf("produced at offset %d, want 3", at)
 	}
 }
 
 func TestAFailedDirectory(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	done := make(chan []FetchResult)
-	go func() { done <- w.fetch(consume(patience), from("orders", 0, 0)) }()
-	w.whenAsleep("orders", 0)
+	go func() { done <- w.fetch(consume(testTimeout), from("orders", 0, 0)) }()
+	w.awaitWaiter("orders", 0)
 	w.ps.DirectoryFailed(directory)
 	wantCode(t, (<-done)[0].Err, errors.KafkaStorageError)
 	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "orders", 1).Err, errors.KafkaStorageError)
 	if _, err := w.ps.Lookup(tp("orders", 0)); errors.CodeOf(err) != errors.KafkaStorageError {
-		t.Fatalf("lookup gives %v", err)
+		t.Fatalf("Lookup returned %v, want KAFKA_STORAGE_ERROR", err)
 	}
 	if c := w.ps.Counts(); c.Offline != 1 || c.Leaders != 0 {
 		t.Fatalf("counts %+v", c)
 	}
 }
 
-// After a restart in the same leader epoch the high watermark is one of before.
-// Until it has reached the end that the log had, a consumer is not told where the
-// log ends, and what it asks for above is not out of range: it would start over.
-func TestARestartedLeaderSettlesFirst(t *testing.T) {
+// After a restart in the same leader epoch, the high watermark is stale. Until it reaches the previous log end offset, a consumer cannot get the
+// latest offset. A fetch above the high watermark must not be out of range, because the consumer would reset its offset.
+func TestRestartedLeaderWithholdsLatestOffset(t *testing.T) {
 	w := newWorld(t)
 	w.publish(topic("orders"), partition("orders", 0, self, other))
 	w.mustProduce("orders", 3)
@@ -183,6 +182,6 @@ func TestARestartedLeaderSettlesFirst(t *testing.T) {
 	}
 	w.follow(other, from("orders", 0, 3))
 	if got, err := p.ListOffset(latest); err != nil || got.Offset != 3 {
-		t.Fatalf("the log ends at %d, %v", got.Offset, err)
+		t.Fatalf("got latest offset %d, %v; want 3", got.Offset, err)
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// tellHomes has the controllers told where all replicas are, if a change raises the
-// metadata.version to one that has room for it. Otherwise that is told of each when its log is
-// opened, which may have been long before.
-func (ps *Partitions) tellHomes(c *image.Changes, im *image.Image) {
+// reportDirsAfterUpgrade reports the directories of all replicas if c raises the metadata.version to one that supports directory assignments.
+// Normally a replica's
+// directory is reported when its log is opened, which may have been long before the upgrade.
+func (ps *Partitions) reportDirsAfterUpgrade(c *image.Changes, im *image.Image) {
 	first := c.Old.At().Offset < 0
 	if first || !c.Old.MetadataVersion().Before(image.MV37IV2) || im.MetadataVersion().Before(image.MV37IV2) {
 		return
@@ -22,16 +22,15 @@ func (ps *Partitions) tellHomes(c *image.Changes, im *image.Image) {
 	for _, p := range ps.Hosted() {
 		state := im.Partition(p.topicID, p.name.Partition)
 		if dir, ok := ps.dirs.Where(p.name); ok && state != nil && state.Directory(ps.self) != dir {
-			ps.homes.assign(p, dir)
+			ps.dirAssignments.assign(p, dir)
 		}
 	}
 }
 
-// sendDirectories tells the controllers in which directories replicas are
-// (AssignReplicasToDirs, AssignmentsManager). What they took is forgotten; the
-// rest is sent again. False: some is left.
+// sendDirectories sends the pending directory assignments in an AssignReplicasToDirs request (AssignmentsManager in Apache Kafka). Accepted
+// assignments are removed from the queue. It returns false if some remain to be sent.
 func (ps *Partitions) sendDirectories(ctx context.Context) bool {
-	batch := ps.homes.someDirectories()
+	batch := ps.dirAssignments.someDirectories()
 	if len(batch) == 0 {
 		return true
 	}
@@ -42,15 +41,15 @@ func (ps *Partitions) sendDirectories(ctx context.Context) bool {
 		err = errors.Code(answer.ErrorCode).Err()
 	}
 	if err != nil || !ok {
-		// A broker that waits for its registration is refused ten times a second.
-		if why := fmt.Sprint(err); why != ps.homes.refused {
-			ps.homes.refused = why
-			ps.logger.Warn("the controllers do not know yet in which log directories replicas are; they are told again", "partitions", len(batch),
+		// Log each error only once, because a broker that is not registered yet is rejected ten times per second.
+		if why := fmt.Sprint(err); why != ps.dirAssignments.lastError {
+			ps.dirAssignments.lastError = why
+			ps.logger.Warn("cannot report log directory assignments to the controllers, retrying", "partitions", len(batch),
 				"error", err)
 		}
 		return false
 	}
-	ps.homes.refused = ""
+	ps.dirAssignments.lastError = ""
 	taken := map[partitionKey]errors.Code{}
 	for _, d := range answer.Directories {
 		for _, t := range d.Topics {
@@ -59,17 +58,17 @@ func (ps *Partitions) sendDirectories(ctx context.Context) bool {
 			}
 		}
 	}
-	ps.homes.mu.Lock()
-	defer ps.homes.mu.Unlock()
+	ps.dirAssignments.mu.Lock()
+	defer ps.dirAssignments.mu.Unlock()
 	for p, dir := range batch {
 		code, ok := taken[partitionKey{p.topicID, p.name.Partition}]
 		switch {
-		case !ok || ps.homes.directories[p] != dir:
+		case !ok || ps.dirAssignments.directories[p] != dir:
 		case code == errors.None, code == errors.UnknownTopicID, code == errors.UnknownTopicOrPartition, code == errors.NotLeaderOrFollower:
-			delete(ps.homes.directories, p) // known, or of no interest any more
+			delete(ps.dirAssignments.directories, p) // accepted, or no longer relevant
 		}
 	}
-	return len(ps.homes.directories) == 0
+	return len(ps.dirAssignments.directories) == 0
 }
 
 func (r *reports) someDirectories() map[*Partition]kafka.DirectoryID {

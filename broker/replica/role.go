@@ -6,7 +6,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// coreState is what an image says about a partition, for the leader core.
+// coreState converts a partition's state in an image into the input for the leader core.
 func coreState(a assignment, im *image.Image, minISR int) core.State {
 	s := core.State{
 		LeaderEpoch: a.state.LeaderEpoch, PartitionEpoch: a.state.PartitionEpoch, ISR: a.state.ISR, Adding: len(a.state.Adding), MinISR: minISR,
@@ -22,8 +22,8 @@ func coreState(a assignment, im *image.Image, minISR int) core.State {
 	return s
 }
 
-// assume makes the partition lead or follow as the image says.
-func (p *Partition) assume(a assignment, s core.State) {
+// applyRole makes the partition a leader or a follower, as the image specifies.
+func (p *Partition) applyRole(a assignment, s core.State) {
 	p.trackLoss(a.state)
 	leads := a.state.Leader == p.owner.self
 	p.mu.Lock()
@@ -38,7 +38,7 @@ func (p *Partition) assume(a assignment, s core.State) {
 	if outdated {
 		return
 	}
-	// Appends of the old epoch end before the new one begins.
+	// Appends in the old epoch must complete before the new epoch begins.
 	p.role.Lock()
 	defer p.role.Unlock()
 	// A loss or a directory failure may have stopped the partition since the caller checked.
@@ -47,16 +47,16 @@ func (p *Partition) assume(a assignment, s core.State) {
 	}
 	if leads {
 		p.owner.fetchers.assign(p, kafka.NoLeader)
-		p.lead(s)
+		p.makeLeader(s)
 		return
 	}
-	p.follow(a.state)
+	p.makeFollower(a.state)
 	p.owner.fetchers.assign(p, a.state.Leader)
 }
 
-// follow begins to follow a leader (Partition.makeFollower). Its log stays as it
-// is: where it parts from the leader's is found by the first fetch.
-func (p *Partition) follow(state *image.Partition) {
+// makeFollower makes the partition a follower (Partition.makeFollower in Apache Kafka). It does not truncate the log. The first fetch finds the diverging
+// epoch.
+func (p *Partition) makeFollower(state *image.Partition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.follower == nil {
@@ -67,13 +67,12 @@ func (p *Partition) follow(state *image.Partition) {
 	}
 	p.leader, p.epoch, p.leaderID = nil, state.LeaderEpoch, state.Leader
 	p.follower.Elected(state.LeaderEpoch)
-	p.upset()
+	p.wakeAll()
 }
 
-// lead begins a leader epoch (Partition.makeLeader). The epoch gets its start in
-// the log's epoch cache before anything is served, so that followers find where
-// their logs part from this one.
-func (p *Partition) lead(s core.State) {
+// makeLeader starts a leader epoch (Partition.makeLeader in Apache Kafka). It adds the epoch's start offset to the log's leader epoch cache before anything
+// is served, so that followers can find where their logs diverge from this one.
+func (p *Partition) makeLeader(s core.State) {
 	end := p.Log().LogEnd()
 	p.Log().AssignEpochStart(s.LeaderEpoch, end)
 	nowMs := p.owner.nowMs()
@@ -85,5 +84,5 @@ func (p *Partition) lead(s core.State) {
 	} else {
 		p.begin(s, end)
 	}
-	p.upset()
+	p.wakeAll()
 }

@@ -8,9 +8,8 @@ import (
 	"kvorum/broker/replica/core"
 )
 
-// Run does what replicas need done as time goes by: it looks for followers that
-// lag and tells the controllers what they have to know. It returns when ctx has
-// ended and everything that it began has ended too.
+// Run performs the replicas' background work, such as fetching, checking for lagging followers and sending updates to the controllers. It returns
+// when ctx is done and all its goroutines have exited.
 func (ps *Partitions) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	work.Go(func() { ps.reportISRs(ctx) })
@@ -23,13 +22,13 @@ func (ps *Partitions) Run(ctx context.Context) {
 	work.Go(func() { ps.backstop.run(ctx) })
 	work.Go(func() { ps.runLosses(ctx) })
 	if ps.catchUp != nil {
-		work.Go(func() { ps.watchPauses(ctx) })
+		work.Go(func() { ps.watchStalls(ctx) })
 	}
 	work.Wait()
 }
 
-// watchLag looks for followers to be taken out of ISRs, every half of the
-// allowed lag (ReplicaManager's isr-expiration).
+// watchLag checks for lagging followers to remove from the ISRs, at an interval of half the maximum lag (the isr-expiration task of Apache Kafka's
+// ReplicaManager).
 func (ps *Partitions) watchLag(ctx context.Context) {
 	interval := time.Duration(ps.lagMaxMs) * time.Millisecond / 2
 	timer := ps.clock.NewTimer(interval)
@@ -41,12 +40,12 @@ func (ps *Partitions) watchLag(ctx context.Context) {
 			return
 		}
 		ps.tick()
-		ps.journal.tidy()
+		ps.journal.prune()
 		timer.Reset(interval)
 	}
 }
 
-// tick tells every leader with followers what time it is.
+// tick sends the current time to every leader core.
 func (ps *Partitions) tick() {
 	now := ps.nowMs()
 	for _, p := range ps.Hosted() {

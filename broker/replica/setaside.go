@@ -31,7 +31,7 @@ type Backstop struct {
 	blocked map[*Partition]blockage
 }
 
-// blockage is why a follower cannot make the truncation that the leader of an epoch requires.
+// blockage records why a follower cannot perform the truncation that the leader of an epoch requires.
 type blockage struct {
 	epoch kafka.LeaderEpoch
 	cause error
@@ -113,7 +113,7 @@ func (b *Backstop) blockages() map[*Partition]blockage {
 	return maps.Clone(b.blocked)
 }
 
-// run removes expired copies until ctx ends.
+// run removes expired copies until ctx is done.
 func (b *Backstop) run(ctx context.Context) {
 	timer := b.ps.clock.NewTimer(expiryInterval)
 	defer timer.Stop()

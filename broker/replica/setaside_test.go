@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/problem"
 )
 
-// loseFrom makes the leader lose its records from an offset on, and begin a new epoch.
+// loseFrom makes the leader lose its records starting at offset, and starts a new epoch.
 func (w *pair) loseFrom(t *testing.T, offset kafka.Offset) {
 	t.Helper()
 	w.publish(elect("orders", 0, third))
@@ -39,7 +39,7 @@ func (w *world) wantProblem(kinds ...problem.Kind) {
 	w.t.Helper()
 	got := w.ps.backstop.Problems()
 	if len(got) != len(kinds) || len(got) == 1 && (got[0].Kind != kinds[0] || got[0].Partitions[0] != "orders-0") {
-		w.t.Fatalf("the problems are %+v, want %v", got, kinds)
+		w.t.Fatalf("got problems %+v, want %v", got, kinds)
 	}
 }
 
@@ -48,14 +48,14 @@ func TestCommittedRecordsAreSetAsideAndReportedUntilDeleted(t *testing.T) {
 	before := content(t, w.replica(t).Log())
 	w.loseFrom(t, 20)
 	w.sync(t)
-	w.same(t)
+	w.checkLogsMatch(t)
 	if c := w.follower.ps.backstop.Counts().Committed; c.Made != 1 || c.Copies != 1 {
-		t.Fatalf("the metrics are %+v", c)
+		t.Fatalf("unexpected metrics %+v", c)
 	}
 	w.restart(t, false)
 	a, data := w.follower.onlyCopy()
 	if !a.Committed || a.StartOffset != 20 || a.EndOffset != 60 || !bytes.Equal(data, before[len(before)/3:]) {
-		t.Fatalf("the copy is %+v", a)
+		t.Fatalf("unexpected copy %+v", a)
 	}
 	w.follower.wantProblem(problem.RecordsSetAside)
 	if err := w.follower.ps.backstop.Delete(a); err != nil {
@@ -72,7 +72,7 @@ func TestRecordsAboveAStaleHighWatermarkAreSetAsideWithoutAnAlarm(t *testing.T) 
 	w.loseFrom(t, 60)
 	w.sync(t)
 	if a, _ := w.follower.onlyCopy(); a.Committed || a.StartOffset != 60 || a.EndOffset != 70 {
-		t.Fatalf("the copy is %+v", a)
+		t.Fatalf("unexpected copy %+v", a)
 	}
 	w.follower.wantProblem()
 }
@@ -80,8 +80,8 @@ func TestRecordsAboveAStaleHighWatermarkAreSetAsideWithoutAnAlarm(t *testing.T) 
 // diverge tells the follower of a partition that the leader's epoch 0 ends at an offset.
 func (w *world) diverge(name string, offset kafka.Offset) error {
 	p := w.led(name)
-	q, _ := p.asks()
-	_, err := p.take(q.Ask, core.Answer{Diverging: kafka.EpochOffset{Epoch: 0, Offset: offset}}, nil)
+	q, _ := p.nextFetch()
+	_, err := p.applyResponse(q.Ask, core.Answer{Diverging: kafka.EpochOffset{Epoch: 0, Offset: offset}}, nil)
 	return err
 }
 
@@ -100,7 +100,7 @@ func TestRoutineTruncationSetsNothingAside(t *testing.T) {
 
 func TestAFollowerDoesNotTruncateWithoutSpaceForTheCopy(t *testing.T) {
 	d := newDisk(t)
-	w := newWatchedWorld(t, map[string]*diskspace.Disk{"/logs": d.Disk})
+	w := newDiskMonitoredWorld(t, map[string]*diskspace.Disk{"/logs": d.Disk})
 	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self))
 	w.mustProduce("orders", 10)
 	w.publish(elect("orders", 0, other), isr("orders", 0, other))
@@ -125,10 +125,10 @@ func TestRepairSetsAsideWhatOnlyTheUnreadableLogHas(t *testing.T) {
 	for range 5 { // The leader's log grows past the lost records.
 		w.leader.mustProduce("orders", 10)
 	}
-	w.attend(t)
-	w.same(t)
+	w.maybeRepair(t)
+	w.checkLogsMatch(t)
 	if a, data := w.follower.onlyCopy(); !a.Committed || a.StartOffset != 20 || a.EndOffset != 60 || !bytes.Equal(data, before[len(before)/3:]) {
-		t.Fatalf("the copy is %+v", a)
+		t.Fatalf("unexpected copy %+v", a)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestRepairDoesNotReplaceALogThatStillHasToBeTruncated(t *testing.T) {
 	for range 5 {
 		w.leader.mustProduce("orders", 10)
 	}
-	w.attend(t)
+	w.maybeRepair(t)
 	if end := w.replica(t).Log().LogEnd(); end != 60 {
 		t.Fatalf("the diverged log was replaced by one that ends at %d", end)
 	}

@@ -10,24 +10,24 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// setting is what a topic's configuration means to its partitions here.
+// setting is a topic's effective configuration on this broker.
 type setting struct {
 	log     storage.LogConfig
 	minISR  int
 	support config.TopicSupport
 }
 
-// settings are the effective configurations of topics in one image.
+// settings holds the effective topic configurations in one image.
 type settings struct {
 	image  *image.Image
 	layers config.Layers
-	plain  func() *setting // of topics that have no configs of their own
+	plain  func() *setting // for topics without config overrides
 
 	mu     sync.Mutex
 	topics map[string]*setting
 }
 
-// nodeLayers are the layers of the node keys, and the stored configs that they are of.
+// nodeLayers caches the broker-level config layers, together with the stored configs from which they were built.
 type nodeLayers struct {
 	own, cluster *image.ResourceConfig
 	layers       config.Layers
@@ -39,14 +39,14 @@ func (ps *Partitions) newSettings(im *image.Image) *settings {
 	cluster := im.Config(image.Resource{Type: image.ResourceBroker})
 	known := ps.layers.Load()
 	if known == nil || known.own != own || known.cluster != cluster {
-		layers, _ := im.Layers(kafka.NodeID(ps.self), ps.static) // the broker says what is ignored
+		layers, _ := im.Layers(kafka.NodeID(ps.self), ps.static) // the broker reports ignored configs elsewhere
 		known = &nodeLayers{own, cluster, layers, sync.OnceValue(func() *setting { return newSetting(layers, nil) })}
 		ps.layers.Store(known)
 	}
 	return &settings{image: im, layers: known.layers, plain: known.plain, topics: map[string]*setting{}}
 }
 
-// of works out a topic's configuration, once.
+// of returns a topic's effective configuration, which it computes only once.
 func (s *settings) of(topic string) *setting {
 	stored := s.image.Config(image.Resource{Type: image.ResourceTopic, Name: topic})
 	if stored == nil {
@@ -62,18 +62,16 @@ func (s *settings) of(topic string) *setting {
 	return known
 }
 
-// newSetting works out the configuration of a topic with its own configs.
+// newSetting computes the effective configuration of a topic with the overrides in own.
 func newSetting(layers config.Layers, own map[string]string) *setting {
-	// min.insync.replicas decides what is committed, so all replicas must agree
-	// on it: a value of this broker alone has no say in it. server.properties has
-	// one only where the image has none.
+	// min.insync.replicas decides what is committed, so all replicas must agree on it. A per-broker dynamic value is therefore ignored, and
+	// server.properties applies only if the image has no value.
 	shared := config.Layers{Cluster: layers.Cluster, Static: layers.Static}
 	min, _ := shared.Topic(own, "min.insync.replicas")
 	return &setting{log: storage.NewLogConfig(layers, own), minISR: int(min.Int), support: config.CheckTopicSupport(own)}
 }
 
-// reconfigure gives the partitions of topics whose configuration changed the new
-// one, and leaders the new state of their followers' brokers.
+// reconfigure applies changed topic configs to the partitions, and passes changes in the followers' broker state to the leaders.
 func (ps *Partitions) reconfigure(c *image.Changes, im *image.Image, set *settings) {
 	topics, all := map[string]bool{}, false
 	for r := range c.Configs() {
@@ -96,7 +94,7 @@ func (ps *Partitions) reconfigure(c *image.Changes, im *image.Image, set *settin
 	}
 	for _, p := range ps.Hosted() {
 		configs := all || topics[p.name.Topic]
-		if c := p.cold.Load(); c != nil && p.chill(&cold{c.assignment, im, set}) {
+		if c := p.cold.Load(); c != nil && p.updatePending(&pendingState{c.assignment, im, set}) {
 			continue
 		}
 		if topics[p.name.Topic] {
@@ -109,8 +107,7 @@ func (ps *Partitions) reconfigure(c *image.Changes, im *image.Image, set *settin
 	}
 }
 
-// refresh tells one partition of another configuration, or of a change of a
-// broker that has a replica of it.
+// refresh updates one partition after its configuration changed, or after a broker that hosts one of its replicas changed.
 func (ps *Partitions) refresh(p *Partition, im *image.Image, set *settings, configs bool, brokers map[kafka.BrokerID]bool) {
 	topic := im.Topic(p.topicID)
 	if topic == nil {

@@ -10,12 +10,12 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// TestSnapshotSetsLogsAside: a record says that a topic was deleted. A snapshot does not say
-// why it lacks one: the controllers may have lost it.
+// TestSnapshotSetsLogsAside checks that a log that is missing from a snapshot becomes a stray. A record states that a topic was deleted, but a
+// snapshot does not show why a topic is missing, and the controllers may have lost it.
 func TestSnapshotSetsLogsAside(t *testing.T) {
 	w := newWorld(t)
 	for _, name := range []string{"kept", "deleted", "missing", "moved"} {
-		w.alone(name, 1)
+		w.createLocalTopic(name, 1)
 		w.mustProduce(name, 2)
 	}
 	w.publish(removed("deleted"))
@@ -40,7 +40,7 @@ func TestSnapshotSetsLogsAside(t *testing.T) {
 	}
 	for topic, kind := range map[string]string{"deleted": "-delete", "missing": "-stray", "moved": "-stray"} {
 		if !slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, topic+"-0.") && strings.HasSuffix(n, kind) }) {
-			t.Errorf("%s has no directory with %s: %v", topic, kind, names)
+			t.Errorf("%s has no directory with suffix %s: %v", topic, kind, names)
 		}
 	}
 	w.mustProduce("kept", 1)

@@ -14,25 +14,22 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// throttle bounds the bytes a second that this broker sends to, or fetches for,
-// replicas that are not in sync and are named by their topic's config (KIP-73,
-// ReplicationQuotaManager). Replicas in the ISR are counted and never held back:
-// a throttle must not cost a partition its replicas.
+// throttle limits the bytes per second that this broker sends to, or fetches for, replicas that are out of sync and listed in their topic's config
+// (KIP-73, ReplicationQuotaManager in Apache Kafka). Traffic of in-sync replicas is counted but never delayed, because throttling must not shrink the
+// ISR.
 type throttle struct {
 	clock clock.Clock
-	// rateKey is the broker's config with the bound, listKey the topic's one with
-	// the replicas.
+	// rateKey is the broker config that holds the limit, and listKey is the topic config that lists the throttled replicas.
 	rateKey, listKey string
-	// named is how many topics name replicas of this broker: without any, a read
-	// costs one look at it, and not even the time is asked for.
-	named atomic.Int32
+	// topicCount is the number of topics that list replicas of this broker. If it is zero, a read costs one atomic load and does not even read the clock.
+	topicCount atomic.Int32
 
 	mu     sync.Mutex
-	topics map[string]throttled // only those that name some of this broker
+	topics map[string]throttled // only topics that list replicas of this broker
 	meter  quota.Meter
 }
 
-// throttled are the partitions of a topic whose replicas here are throttled.
+// throttled is the set of a topic's partitions whose replicas on this broker are throttled.
 type throttled struct {
 	all        bool
 	partitions []kafka.PartitionID // ascending
@@ -42,19 +39,19 @@ func newThrottle(c clock.Clock, rateKey, listKey string, w quota.Window) *thrott
 	return &throttle{clock: c, rateKey: rateKey, listKey: listKey, topics: map[string]throttled{}, meter: quota.SimpleMeter(w)}
 }
 
-// bound takes the broker's configs.
-func (t *throttle) bound(set *settings) {
+// updateRate updates the rate limit from the broker's configs.
+func (t *throttle) updateRate(set *settings) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.meter.Bound = float64(set.layers.Number(t.rateKey))
 }
 
-// take takes a topic's configs, nil where it has none any more.
-func (t *throttle) take(topic string, c *image.ResourceConfig, self kafka.BrokerID) {
+// updateTopic updates a topic's throttled replicas from its configs. c is nil if the topic no longer has any configs.
+func (t *throttle) updateTopic(topic string, c *image.ResourceConfig, self kafka.BrokerID) {
 	var list throttled
 	if c != nil {
 		text, _ := c.Get(t.listKey)
-		list = throttledHere(text, self)
+		list = parseThrottledReplicas(text, self)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -63,12 +60,12 @@ func (t *throttle) take(topic string, c *image.ResourceConfig, self kafka.Broker
 	} else {
 		delete(t.topics, topic)
 	}
-	t.named.Store(int32(len(t.topics)))
+	t.topicCount.Store(int32(len(t.topics)))
 }
 
-// throttledHere reads the value of a list of throttled replicas, which was checked
-// when it was set (TopicConfigHandler.parseThrottledPartitions).
-func throttledHere(text string, self kafka.BrokerID) (list throttled) {
+// parseThrottledReplicas parses a list of throttled replicas and returns the partitions of broker self. The list was validated when it was set
+// (TopicConfigHandler.parseThrottledPartitions in Apache Kafka).
+func parseThrottledReplicas(text string, self kafka.BrokerID) (list throttled) {
 	for entry := range strings.SplitSeq(text, ",") {
 		entry = strings.TrimSpace(entry)
 		if entry == "*" {
@@ -86,8 +83,8 @@ func throttledHere(text string, self kafka.BrokerID) (list throttled) {
 	return list
 }
 
-// names reports whether the replica of a partition here is throttled, under mu.
-func (t *throttle) names(tp kafka.TopicPartition) bool {
+// isThrottled reports whether this broker's replica of tp is throttled. The caller must hold mu.
+func (t *throttle) isThrottled(tp kafka.TopicPartition) bool {
 	list, ok := t.topics[tp.Topic]
 	if !ok {
 		return false
@@ -96,39 +93,39 @@ func (t *throttle) names(tp kafka.TopicPartition) bool {
 	return list.all || found
 }
 
-// count counts bytes of a partition, if it is throttled; in sync or not.
+// count records the bytes of a throttled partition, whether or not the replica is in sync.
 func (t *throttle) count(tp kafka.TopicPartition, bytes int) {
-	if t.named.Load() == 0 || bytes == 0 {
+	if t.topicCount.Load() == 0 || bytes == 0 {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.names(tp) {
+	if t.isThrottled(tp) {
 		t.meter.Record(float64(bytes), t.clock.Now())
 	}
 }
 
-// exceeded is how long a replica that is not in sync must wait, 0 if it need not:
-// until the rate is within its bound again, at most the length of a sample.
+// exceeded returns how long an out-of-sync replica must wait for the rate to fall within the limit, or 0 if it need not wait. The wait is at most one
+// sample window.
 func (t *throttle) exceeded(tp kafka.TopicPartition) time.Duration {
-	if t.named.Load() == 0 {
+	if t.topicCount.Load() == 0 {
 		return 0
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.names(tp) {
+	if !t.isThrottled(tp) {
 		return 0
 	}
 	return t.meter.Wait(t.clock.Now())
 }
 
-// throttle takes what an image changes.
-func (ps *Partitions) throttle(c *image.Changes, set *settings) {
-	for _, t := range []*throttle{ps.sending, ps.fetching} {
-		t.bound(set)
+// updateThrottles applies the config changes of an image to both throttles.
+func (ps *Partitions) updateThrottles(c *image.Changes, set *settings) {
+	for _, t := range []*throttle{ps.leaderThrottle, ps.followerThrottle} {
+		t.updateRate(set)
 		for r := range c.Configs() {
 			if resource := r.Either().Resource; resource.Type == image.ResourceTopic {
-				t.take(resource.Name, r.New, ps.self)
+				t.updateTopic(resource.Name, r.New, ps.self)
 			}
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-func TestThrottledHere(t *testing.T) {
+func TestParseThrottledReplicas(t *testing.T) {
 	for _, c := range []struct {
 		text string
 		in   []kafka.PartitionID
@@ -25,36 +25,36 @@ func TestThrottledHere(t *testing.T) {
 	} {
 		th := throttleOf(c.text, 100)
 		for _, id := range c.in {
-			if !th.names(kafka.TopicPartition{Topic: "t", Partition: id}) {
-				t.Errorf("%q does not name partition %d of broker 1", c.text, id)
+			if !th.isThrottled(kafka.TopicPartition{Topic: "t", Partition: id}) {
+				t.Errorf("%q should throttle partition %d of broker 1", c.text, id)
 			}
 		}
 		for _, id := range c.out {
-			if th.names(kafka.TopicPartition{Topic: "t", Partition: id}) {
-				t.Errorf("%q names partition %d of broker 1", c.text, id)
+			if th.isThrottled(kafka.TopicPartition{Topic: "t", Partition: id}) {
+				t.Errorf("%q should not throttle partition %d of broker 1", c.text, id)
 			}
 		}
 	}
 }
 
-// throttleOf is broker 1's throttle of topic t.
+// throttleOf returns broker 1's throttle for topic t.
 func throttleOf(list string, bound float64) *throttle {
 	th := newThrottle(clock.System, "leader.replication.throttled.rate", "leader.replication.throttled.replicas", quota.DefaultWindow)
 	th.meter.Bound = bound
-	th.take("t", resourceConfig("t", th.listKey, list), 1)
+	th.updateTopic("t", resourceConfig("t", th.listKey, list), 1)
 	return th
 }
 
 func resourceConfig(topic, key, value string) *image.ResourceConfig {
 	d := image.NewDelta(image.Empty())
-	if err := d.Replay(setting1(topic, key, value)); err != nil {
+	if err := d.Replay(topicConfig(topic, key, value)); err != nil {
 		panic(err)
 	}
 	return d.Apply(image.Position{}).Config(image.Resource{Type: image.ResourceTopic, Name: topic})
 }
 
-// TestThrottle: bytes of throttled replicas count, those of others do not, and who
-// is above the rate waits until it is within it again.
+// TestThrottle checks that only the bytes of throttled replicas count, and that a replica above the limit waits until the rate is within the limit
+// again.
 func TestThrottle(t *testing.T) { synctest.Test(t, testThrottle) }
 
 func testThrottle(t *testing.T) {
@@ -64,21 +64,21 @@ func testThrottle(t *testing.T) {
 	th.count(two, 1<<30)
 	th.count(other, 1<<30)
 	if w := th.exceeded(one); w != 0 {
-		t.Fatalf("what others cost holds it back for %v", w)
+		t.Fatalf("traffic of unthrottled replicas caused a wait of %v", w)
 	}
 	th.count(one, 1_000) // a second's worth: there is no burst
 	if w := th.exceeded(one); w != 0 {
-		t.Fatalf("within the rate it waits %v", w)
+		t.Fatalf("got a wait of %v within the limit, want none", w)
 	}
 	th.count(one, 1_000)
 	w := th.exceeded(one)
 	if w <= 0 || w > time.Second {
-		t.Fatalf("above the rate it waits %v", w)
+		t.Fatalf("got a wait of %v above the limit, want up to 1s", w)
 	}
 	if w := th.exceeded(two); w != 0 {
-		t.Fatalf("a replica that is not throttled waits %v", w)
+		t.Fatalf("an unthrottled replica waits %v", w)
 	}
-	// Whoever always sends when it may gets the rate, and no more.
+	// A sender that sends whenever it is allowed to achieves the configured rate and no more.
 	began, sent := time.Now(), 2_000
 	for time.Since(began) < time.Minute {
 		if wait := th.exceeded(one); wait > 0 {
@@ -89,11 +89,11 @@ func testThrottle(t *testing.T) {
 		sent += 500
 	}
 	if sent < 55_000 || sent > 65_000 {
-		t.Fatalf("%d bytes in a minute at 1000 a second", sent)
+		t.Fatalf("sent %d bytes in a minute at a limit of 1000 bytes per second", sent)
 	}
 	th.count(one, 1<<30)
-	th.take("t", nil, 1)
+	th.updateTopic("t", nil, 1)
 	if w := th.exceeded(one); w != 0 {
-		t.Fatalf("the topic throttles nothing any more, and it waits %v", w)
+		t.Fatalf("got a wait of %v after the throttle was removed", w)
 	}
 }

@@ -33,7 +33,7 @@ func (w *world) end(name string, id kafka.ProducerID, commit bool) {
 
 func TestReadCommitted(t *testing.T) {
 	w := newWorld(t)
-	w.alone("orders", 1)
+	w.createLocalTopic("orders", 1)
 	w.transactional("orders", 7, 0) // 0, aborted at 1
 	w.end("orders", 7, false)
 	w.mustProduce("orders", 1)      // 2
@@ -50,7 +50,7 @@ func TestReadCommitted(t *testing.T) {
 	if n := count(t, got.Records); n != 5 {
 		t.Fatalf("fetched %d records, want the 5 below the open transaction", n)
 	}
-	// Of a part of the log, the transactions of that part.
+	// A partial read returns only the aborted transactions in that range.
 	in := from("orders", 0, 0)
 	in.MaxBytes = 1
 	got = w.fetch(o, in)[0]
@@ -58,10 +58,10 @@ func TestReadCommitted(t *testing.T) {
 		t.Fatalf("fetched %+v", got)
 	}
 	done := make(chan []FetchResult)
-	o.MaxWait = patience
+	o.MaxWait = testTimeout
 	go func() { done <- w.fetch(o, from("orders", 0, 5)) }()
-	w.whenAsleep("orders", 0)
-	w.mustProduce("orders", 1) // 7: nothing that it may see
+	w.awaitWaiter("orders", 0)
+	w.mustProduce("orders", 1) // 7: not visible to the consumer yet
 	w.end("orders", 9, true)   // 8
 	if got := (<-done)[0]; count(t, got.Records) != 4 || got.LastStable != 9 {
 		t.Fatalf("woken with %+v", got)

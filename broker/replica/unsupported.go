@@ -13,8 +13,8 @@ import (
 // errTiered is the response to every request for a replica of a tiered topic (config.TopicSupport).
 var errTiered = errors.New(errors.KafkaStorageError, "the topic has remote.storage.enable=true, and kvorum does not support tiered storage")
 
-// refuseTiered takes a replica of a tiered topic offline without changing its files; warming is held. It assigns the replica
-// to the lost directory, so that the controllers remove it from the ISR and elect another leader immediately.
+// refuseTiered takes a replica of a tiered topic offline without changing its files. It assigns the replica to the lost directory, so that the
+// controllers remove it from the ISR and elect another leader immediately. The caller must hold openMu.
 func (p *Partition) refuseTiered(a assignment, im *image.Image) {
 	if p.refused() {
 		return
@@ -23,14 +23,14 @@ func (p *Partition) refuseTiered(a assignment, im *image.Image) {
 	p.wasRefused = true
 	p.owner.logger.Error("replica is offline; reassign it to an Apache Kafka broker", "partition", p.name, "error", errTiered)
 	if a.state.Directory(p.owner.self) != kafka.DirectoryLost && !im.MetadataVersion().Before(image.MV37IV2) {
-		p.owner.homes.assign(p, kafka.DirectoryLost)
+		p.owner.dirAssignments.assign(p, kafka.DirectoryLost)
 	}
 }
 
 // refused reports whether the replica is offline because its topic is tiered.
 func (p *Partition) refused() bool { return p.fault() == error(errTiered) }
 
-// endRefusal allows a refused replica to take a role again; warming is held.
+// endRefusal allows a replica that refuseTiered took offline to take a role again. The caller must hold openMu.
 func (p *Partition) endRefusal() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -46,11 +46,11 @@ func (ps *Partitions) applyTiering(p *Partition, im *image.Image, set *settings)
 	if tiered == p.refused() {
 		return
 	}
-	p.warming.Lock()
-	defer p.warming.Unlock()
-	p.become(p.coldIn(im, set))
+	p.openMu.Lock()
+	defer p.openMu.Unlock()
+	p.openAndApply(p.pendingIn(im, set))
 	if dir, ok := ps.dirs.Where(p.name); ok && !tiered && !im.MetadataVersion().Before(image.MV37IV2) {
-		ps.homes.assign(p, dir) // The image may not show the assignment to the lost directory yet.
+		ps.dirAssignments.assign(p, dir) // The image may not show the assignment to the lost directory yet.
 	}
 }
 
@@ -75,7 +75,7 @@ func (ps *Partitions) SupportProblems() []problem.Problem {
 				"Retention and compaction are suspended on this broker, so these partitions continue to grow.",
 				"Set a valid value, or reassign the replicas to Apache Kafka brokers.")
 		case len(s.Ignored) > 0:
-			report(true, fmt.Sprintf("kvorum does not know the topic config %s, or cannot parse its value", strings.Join(s.Ignored, ", ")),
+			report(true, fmt.Sprintf("kvorum does not recognize the topic config %s, or cannot parse its value", strings.Join(s.Ignored, ", ")),
 				"This broker ignores the config, so it may behave differently from Apache Kafka brokers.",
 				"Delete or correct the config, or reassign the replicas to Apache Kafka brokers.")
 		}

@@ -12,18 +12,18 @@ import (
 )
 
 func (w *world) assignedDirectory(name string) kafka.DirectoryID {
-	return w.ps.homes.someDirectories()[w.ps.known(tp(name, 0))]
+	return w.ps.dirAssignments.someDirectories()[w.ps.known(tp(name, 0))]
 }
 
 func (w *world) wantRefused(name string) {
 	w.t.Helper()
-	p := w.ps.hostedAs(tp(name, 0))
+	p := w.ps.getOpen(tp(name, 0))
 	wantCode(w.t, w.produce(ProduceOptions{Acks: 1}, name, 1).Err, errors.KafkaStorageError)
-	if _, fetches := p.asks(); fetches || w.ps.fetchers.of[p] != nil {
+	if _, fetches := p.nextFetch(); fetches || w.ps.fetchers.byPartition[p] != nil {
 		w.t.Error("the replica still follows its leader")
 	}
 	if dir := w.assignedDirectory(name); dir != kafka.DirectoryLost {
-		w.t.Errorf("the controllers are told that the replica is in directory %s", dir)
+		w.t.Errorf("reported directory %s, want the lost directory", dir)
 	}
 	if found := w.ps.SupportProblems(); len(found) != 1 || found[0].Kind != problem.UnsupportedPartition || found[0].Warning {
 		w.t.Errorf("problems: %+v", found)
@@ -32,7 +32,7 @@ func (w *world) wantRefused(name string) {
 
 func TestATieredTopicGetsNoLog(t *testing.T) {
 	w := newWorld(t)
-	w.publish(topic("a"), setting1("a", "remote.storage.enable", "true"), partition("a", 0, other, self))
+	w.publish(topic("a"), topicConfig("a", "remote.storage.enable", "true"), partition("a", 0, other, self))
 	w.wantRefused("a")
 	if stored := w.dirs.All(); len(stored) != 0 {
 		t.Errorf("logs were created: %v", stored)
@@ -45,27 +45,27 @@ func TestAReplicaIsOfflineWhileItsTopicIsTiered(t *testing.T) {
 		w.publish(topic("a"), partition("a", 0, self, other))
 		w.mustProduce("a", 3)
 		w.publish(elect("a", 0, leader))
-		w.publish(setting1("a", "remote.storage.enable", "true"))
+		w.publish(topicConfig("a", "remote.storage.enable", "true"))
 		w.wantRefused("a")
 		if c := w.ps.known(tp("a", 0)).Log().Config(); c.Delete || c.Compact {
 			t.Error("retention continues")
 		}
 
-		w.publish(setting1("a", "remote.storage.enable", "false"))
+		w.publish(topicConfig("a", "remote.storage.enable", "false"))
 		p := w.ps.known(tp("a", 0))
-		_, follows := p.asks()
+		_, follows := p.nextFetch()
 		if _, leads := p.LeaderEpoch(); leads != (leader == self) || follows == leads || w.assignedDirectory("a") != directory {
 			t.Errorf("leader %d: leads %t, follows %t, directory %s", leader, leads, follows, w.assignedDirectory("a"))
 		}
 
-		w.publish(setting1("a", "remote.storage.enable", "true"))
+		w.publish(topicConfig("a", "remote.storage.enable", "true"))
 		w.restart(w.image)
 		w.wantRefused("a")
 		if _, err := w.dirs.Get(tp("a", 0)); err == nil || !w.dirs.Unopened(tp("a", 0)) {
 			t.Error("the log was opened")
 		}
-		w.publish(setting1("a", "remote.storage.enable", "false"))
-		if end := w.ps.hostedAs(tp("a", 0)).Log().LogEnd(); end != 3 || len(w.ps.SupportProblems()) != 0 {
+		w.publish(topicConfig("a", "remote.storage.enable", "false"))
+		if end := w.ps.getOpen(tp("a", 0)).Log().LogEnd(); end != 3 || len(w.ps.SupportProblems()) != 0 {
 			t.Errorf("the log ends at %d, problems %v", end, w.ps.SupportProblems())
 		}
 	}
@@ -84,7 +84,7 @@ func TestConfigsThatCannotBeAppliedAreReported(t *testing.T) {
 		{"segment.bytes", "100000", true, false},
 	} {
 		w := newWorld(t)
-		w.publish(topic("a"), setting1("a", c.name, c.value), partition("a", 0, self))
+		w.publish(topic("a"), topicConfig("a", c.name, c.value), partition("a", 0, self))
 		w.mustProduce("a", 1)
 		found := w.ps.SupportProblems()
 		if deletes := w.ps.TopicConfig("a").Delete; deletes != c.deletes || (len(found) == 1 && found[0].Warning) != c.warn {
@@ -99,7 +99,7 @@ type verdict int
 const (
 	applied   verdict = iota // the config changes the replica's settings
 	elsewhere                // another component implements the config
-	harmless                 // the config has no effect, which changes no result
+	harmless                 // the config is ignored, which does not affect results
 	refused                  // the broker takes the replica offline
 )
 

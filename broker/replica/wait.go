@@ -7,24 +7,22 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// wait is one request that sleeps until its partitions have moved on (Kafka's
-// purgatory). It costs a goroutine that is parked and one watch in each of its
-// partitions: partitions where nothing happens do nothing, and a change touches
-// only who watches that partition. Waits are pooled.
+// wait is a delayed request that sleeps until its partitions advance (the purgatory in Apache Kafka). It costs one parked goroutine and one watch in
+// each of its partitions. Idle partitions do no work, and a change touches only the watches of that partition. Waits are pooled.
 //
-// How many there are is bounded by the connections, each of which has some dozens
-// of requests under way at most, and how many watches one has by the size of its request.
+// The number of waits is bounded by the connections, each of which has at most a few dozen requests in flight. The number of watches in a wait is
+// bounded by the size of its request.
 type wait struct {
-	// wake has one slot, so that any number of changes wake the sleeper once.
+	// wake has capacity 1, so any number of changes wakes the request once.
 	wake chan struct{}
-	// min is how many bytes the request wants, got how many may have come: more
-	// than there are at worst, and then the sleeper looks in vain.
+	// min is the number of bytes that the request needs, and got is the number that may have arrived. got can be too high, which at worst causes a
+	// needless wakeup.
 	min     int64
 	got     atomic.Int64
 	watches []watch
 }
 
-// visibility is which end of a log a request looks up to.
+// visibility is the offset up to which a request may read.
 type visibility uint8
 
 const (
@@ -33,19 +31,18 @@ const (
 	toLogEnd                          // followers
 )
 
-// watch is a wait's entry in the list of one partition. It must not be moved
-// while it is linked.
+// watch is a wait's entry in the list of one partition. It must not be moved while it is linked.
 type watch struct {
 	partition  *Partition
 	wait       *wait
 	list       *watchList
 	prev, next *watch
 
-	sees   visibility   // in the list of fetches
-	offset kafka.Offset // in the list of commits: wakes at this high watermark
+	readLimit visibility   // used in the fetches list
+	offset    kafka.Offset // used in the commits list; the high watermark at which to wake
 }
 
-// watchList is a list of watches under the lock of its partition.
+// watchList is a linked list of watches, guarded by its partition's mu.
 type watchList struct{ head *watch }
 
 func (l *watchList) push(w *watch) {
@@ -71,17 +68,16 @@ func (w *watch) unlink() {
 	w.list, w.prev, w.next = nil, nil, nil
 }
 
-// moved tells those who look up to an end that it has moved by about so many
-// bytes.
-func (l *watchList) moved(sees visibility, bytes int64) {
+// moved notifies the watches with the given visibility that their readable range has grown by approximately the given number of bytes.
+func (l *watchList) moved(readLimit visibility, bytes int64) {
 	for w := l.head; w != nil; w = w.next {
-		if w.sees == sees && w.wait.got.Add(bytes) >= w.wait.min {
+		if w.readLimit == readLimit && w.wait.got.Add(bytes) >= w.wait.min {
 			w.wait.fire()
 		}
 	}
 }
 
-// reached tells those who wait for a high watermark at or below hw.
+// reached wakes the watches that wait for a high watermark at or below hw.
 func (l *watchList) reached(hw kafka.Offset) {
 	for w := l.head; w != nil; w = w.next {
 		if hw >= w.offset {
@@ -90,7 +86,7 @@ func (l *watchList) reached(hw kafka.Offset) {
 	}
 }
 
-// all wakes everybody: the partition is not what it was.
+// all wakes every watch, because the partition's state has changed.
 func (l *watchList) all() {
 	for w := l.head; w != nil; w = w.next {
 		w.wait.fire()
@@ -106,7 +102,7 @@ func (w *wait) fire() {
 
 var waits = sync.Pool{New: func() any { return &wait{wake: make(chan struct{}, 1)} }}
 
-// newWait returns a wait with room for n watches.
+// newWait returns a wait with capacity for n watches.
 func newWait(n int, minBytes int64) *wait {
 	w := waits.Get().(*wait)
 	w.min = minBytes
@@ -117,17 +113,16 @@ func newWait(n int, minBytes int64) *wait {
 	return w
 }
 
-// add gives out the next watch; there is room for it.
+// add returns the next watch. The wait must have capacity for it.
 func (w *wait) add(p *Partition) *watch {
 	w.watches = append(w.watches, watch{partition: p, wait: w})
 	return &w.watches[len(w.watches)-1]
 }
 
-// maxPooledWatches keeps one request over thousands of partitions from leaving
-// its memory in the pool.
+// maxPooledWatches prevents a request for thousands of partitions from leaving its memory in the pool.
 const maxPooledWatches = 1024
 
-// release takes the wait out of all lists and back into the pool.
+// release unlinks the wait from all lists and returns it to the pool.
 func (w *wait) release() {
 	for i := range w.watches {
 		p := w.watches[i].partition
@@ -136,7 +131,7 @@ func (w *wait) release() {
 		p.mu.Unlock()
 	}
 	select {
-	case <-w.wake: // nobody can fire any more; the next user begins asleep
+	case <-w.wake: // nothing can fire now; drain the channel for the next user
 	default:
 	}
 	clear(w.watches)

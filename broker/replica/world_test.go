@@ -30,22 +30,21 @@ const (
 
 func TestMain(m *testing.M) { testleak.Main(m) }
 
-// openFiles is how many files of logs a world may have open.
+// openFiles is a world's limit on open log files.
 const openFiles = 64
 
-// patience is how long a test waits for what has to come.
-const patience = time.Minute
+// testTimeout is how long a test waits for an expected event.
+const testTimeout = time.Minute
 
-// world is a broker's replicas in memory, with a metadata log that the test
-// writes.
+// world is one broker's replicas on an in-memory file system, with a metadata log that the test writes.
 type world struct {
 	t     testing.TB
 	fs    vfs.FS
 	dirs  *storage.Dirs
 	ps    *Partitions
 	image *image.Image
-	id    kafka.BrokerID // self unless a test says something else
-	// more are log directories beside /logs, and disks are watched.
+	id    kafka.BrokerID // self unless the test overrides it
+	// more lists log directories in addition to /logs, and disks holds their disk space monitors.
 	more  []storage.Directory
 	disks map[string]*diskspace.Disk
 	// lost enables loss detection at the next start.
@@ -55,15 +54,15 @@ type world struct {
 	answers  chan kmsg.Response
 }
 
-func newWorld(t testing.TB) *world { return newWideWorld(t) }
+func newWorld(t testing.TB) *world { return newMultiDirWorld(t) }
 
-// newWideWorld has more log directories than one.
-func newWideWorld(t testing.TB, more ...storage.Directory) *world {
-	return newWatchedWorld(t, nil, more...)
+// newMultiDirWorld returns a world with additional log directories.
+func newMultiDirWorld(t testing.TB, more ...storage.Directory) *world {
+	return newDiskMonitoredWorld(t, nil, more...)
 }
 
-// newWatchedWorld has somebody watch the disks of some log directories.
-func newWatchedWorld(t testing.TB, disks map[string]*diskspace.Disk, more ...storage.Directory) *world {
+// newDiskMonitoredWorld returns a world that monitors the disk space of some log directories.
+func newDiskMonitoredWorld(t testing.TB, disks map[string]*diskspace.Disk, more ...storage.Directory) *world {
 	return newWorldOf(t, self, disks, more...)
 }
 
@@ -86,7 +85,7 @@ func newWorldOf(t testing.TB, id kafka.BrokerID, disks map[string]*diskspace.Dis
 
 var directory = kafka.DirectoryID{7}
 
-// start begins with the logs that are on disk and has seen no image.
+// start starts the broker with the logs on disk, before any image is published.
 func (w *world) start(static map[string]string) {
 	w.t.Helper()
 	directories := append([]storage.Directory{{Path: "/logs", ID: directoryOf(w.id)}}, w.more...)
@@ -111,7 +110,7 @@ func (w *world) start(static map[string]string) {
 	w.dirs, w.ps = c.Dirs, New(c)
 }
 
-// restart stops in order, begins anew, and publishes the image.
+// restart shuts down cleanly, starts again, and publishes next.
 func (w *world) restart(next *image.Image) {
 	w.t.Helper()
 	if err := w.dirs.Close(epochOf(self)); err != nil {
@@ -122,7 +121,7 @@ func (w *world) restart(next *image.Image) {
 	w.ps.Publish(image.Diff(image.Empty(), next), next)
 }
 
-// Do is the active controller: it does what the test has prepared.
+// Do acts as the active controller. It passes the request to the test and returns the test's response.
 func (w *world) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	select {
 	case w.requests <- req:
@@ -167,8 +166,7 @@ func topic(name string) record.Record {
 	return &record.TopicRecord{Name: name, TopicID: topicID(name)}
 }
 
-// partition is led by its first replica; the controllers know in which directory
-// each is.
+// partition returns the record of a partition that is led by its first replica and has a directory assigned to each replica.
 func partition(name string, p int, replicas ...kafka.BrokerID) *record.PartitionRecord {
 	r := &record.PartitionRecord{TopicID: topicID(name), PartitionID: kafka.PartitionID(p),
 		Replicas: replicas, ISR: slices.Clone(replicas), Leader: replicas[0]}
@@ -178,7 +176,7 @@ func partition(name string, p int, replicas ...kafka.BrokerID) *record.Partition
 	return r
 }
 
-// directoryOf is the first log directory of a broker.
+// directoryOf returns the first log directory of a broker.
 func directoryOf(id kafka.BrokerID) kafka.DirectoryID {
 	if id == self {
 		return directory
@@ -186,8 +184,8 @@ func directoryOf(id kafka.BrokerID) kafka.DirectoryID {
 	return kafka.DirectoryID{0: 8, 1: byte(id)}
 }
 
-// alone makes a topic of n partitions whose only replica is here.
-func (w *world) alone(name string, n int) {
+// createLocalTopic creates a topic of n partitions whose only replica is on this broker.
+func (w *world) createLocalTopic(name string, n int) {
 	records := []record.Record{topic(name)}
 	for p := range n {
 		records = append(records, partition(name, p, self))
@@ -205,7 +203,7 @@ func isr(name string, p int, members ...kafka.BrokerID) record.Record {
 	}
 }
 
-func setting1(name, key, value string) record.Record {
+func topicConfig(name, key, value string) record.Record {
 	return &record.ConfigRecord{ResourceType: int8(image.ResourceTopic), ResourceName: name, Name: key, Value: &value}
 }
 
@@ -213,7 +211,7 @@ func tp(name string, p int) kafka.TopicPartition {
 	return kafka.TopicPartition{Topic: name, Partition: kafka.PartitionID(p)}
 }
 
-// someRecords is one batch of n records.
+// someRecords returns one batch of n records.
 func someRecords(n int) []byte {
 	b := batch.NewBuilder(batch.Compression{})
 	for range n {
@@ -228,7 +226,7 @@ func (w *world) produce(o ProduceOptions, name string, n int) ProduceResult {
 	return w.ps.Produce(context.Background(), o, []ProducePartition{{TopicPartition: tp(name, 0), Records: someRecords(n)}}, nil)[0]
 }
 
-// mustProduce appends n records with acks 1 and returns their first offset.
+// mustProduce appends n records with acks=1 and returns the first offset.
 func (w *world) mustProduce(name string, n int) kafka.Offset {
 	w.t.Helper()
 	r := w.produce(ProduceOptions{Acks: 1}, name, n)

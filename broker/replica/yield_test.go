@@ -10,77 +10,78 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// home is the directory that the controllers are to be told for the replica.
+// home returns the replica's pending directory assignment.
 func (w *pair) home(t *testing.T) kafka.DirectoryID {
-	p, r := w.replica(t), w.follower.ps.homes
+	p, r := w.replica(t), w.follower.ps.dirAssignments
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.directories[p]
 }
 
-// placed says where the replica of this broker is, and who leads.
+// placed returns a record that sets the directory of this broker's replica and the leader.
 func placed(dir kafka.DirectoryID, leader kafka.BrokerID) record.Record {
 	return &record.PartitionChangeRecord{TopicID: topicID("orders"), Leader: leader, LeaderRecoveryState: -1,
 		Directories: []kafka.DirectoryID{directoryOf(other), dir, directoryOf(third)}}
 }
 
-// TestADamagedLeaderYields to a replica that can read everything, and is repaired by it.
-func TestADamagedLeaderYields(t *testing.T) {
+// TestCorruptLeaderYields checks that a leader with a corrupt log transfers leadership to a replica that can read everything, and is then repaired
+// from that replica.
+func TestCorruptLeaderYields(t *testing.T) {
 	w := newPair(t)
 	p := w.replica(t)
 	w.publish(elect("orders", 0, self))
-	w.spoil(t, 15, 70, 0xff, 0xff) // no header says so
+	w.corruptBatch(t, 15, 70, 0xff, 0xff) // not detectable from the batch header
 	ctx, deposed := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
 		_, err := p.Yield(ctx, 15)
 		ended <- err
 	}()
-	for deadline := time.Now().Add(patience); w.home(t) != kafka.DirectoryLost; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); w.home(t) != kafka.DirectoryLost; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("the replica is not given up")
+			t.Fatal("the replica was not assigned to the lost directory")
 		}
 	}
 	w.publish(placed(kafka.DirectoryLost, other))
 	deposed()
 	if err := <-ended; err == nil {
-		t.Error("nobody else leads")
+		t.Error("Yield returned no error although leadership moved")
 	}
-	w.repairs.attendAll(t.Context())
-	w.same(t)
-	w.repairs.attendAll(t.Context())
+	w.repairs.repairAll(t.Context())
+	w.checkLogsMatch(t)
+	w.repairs.repairAll(t.Context())
 	if dir := w.home(t); dir != directory {
-		t.Errorf("the controllers take the repaired replica to be in %s", dir)
+		t.Errorf("the repaired replica is assigned to directory %s", dir)
 	}
 }
 
-// TestADamagedLeaderThatIsNeeded: no other replica can read the records, or the others are gone.
-func TestADamagedLeaderThatIsNeeded(t *testing.T) {
+// TestCorruptLeaderWithoutReplacement covers the cases in which no other replica can read the records or the other replicas are gone.
+func TestCorruptLeaderWithoutReplacement(t *testing.T) {
 	w := newPair(t)
 	p := w.replica(t)
 	w.publish(elect("orders", 0, self))
 	if _, err := p.Yield(t.Context(), 15); err == nil {
-		t.Error("a log that is well is given up")
+		t.Error("Yield succeeded for an intact log")
 	}
-	w.spoil(t, 15, 70, 0xff, 0xff)
+	w.corruptBatch(t, 15, 70, 0xff, 0xff)
 	where, err := w.leader.ps.known(p.name).Log().Locate(35)
 	if err != nil {
 		t.Fatal(err)
 	}
 	w.overwriteIn(t, w.leader, where.File, where.Position+70, 0xff, 0xff)
 	if _, err := p.Yield(t.Context(), 15); err == nil {
-		t.Error("the third replica, which cannot be asked, is not waited for")
+		t.Error("Yield did not wait for the unreachable third replica")
 	}
 	w.publish(isr("orders", 0, other, self))
 	if next, err := p.Yield(t.Context(), 15); next != 20 || err != nil {
-		t.Errorf("it is read on from %d, %v", next, err)
+		t.Errorf("got next readable offset %d, %v; want 20", next, err)
 	}
 	w.publish(placed(kafka.DirectoryLost, kafka.NoLeader))
-	w.repairs.attendAll(t.Context())
+	w.repairs.repairAll(t.Context())
 	if dir := w.home(t); dir != directory {
-		t.Errorf("nobody leads, and the controllers take the replica to be in %s", dir)
+		t.Errorf("the partition has no leader, but the replica is assigned to directory %s", dir)
 	}
 	if _, err := p.Yield(t.Context(), 15); errors.CodeOf(err) != errors.NotLeaderOrFollower {
-		t.Errorf("who does not lead yields: %v", err)
+		t.Errorf("Yield on a non-leader returned %v, want NOT_LEADER_OR_FOLLOWER", err)
 	}
 }

@@ -53,8 +53,8 @@ func (f *Follower) Resigned(former *Leader) {
 	f.handover.source, f.handover.led = former.self, kafka.EpochOffset{Epoch: former.epoch, Offset: former.epochStart}
 }
 
-// Observe tells the follower who leads an epoch and whether the follower is in the ISR, according to the image.
-// A follower that is never told sets aside everything that it truncates.
+// Observe records the leader of an epoch and whether the follower is in the ISR, according to the image. If Observe is never called, the follower
+// sets aside everything that it truncates.
 func (f *Follower) Observe(epoch kafka.LeaderEpoch, leader kafka.BrokerID, inSync bool) {
 	if epoch == f.epoch {
 		f.handover.leader, f.handover.inSync = leader, inSync

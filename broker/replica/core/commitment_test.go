@@ -30,7 +30,7 @@ func TestTruncatedRecordsAreClassified(t *testing.T) {
 			return f
 		}
 	}
-	// led was the leader of epoch 4 from an offset on, and is out of the ISR now.
+	// led was the leader of epoch 4 starting at offset from, and is now out of the ISR.
 	led := func(from kafka.Offset, next kafka.LeaderEpoch) func() *Follower {
 		return func() *Follower {
 			former, _ := NewLeader(LeaderOptions{Self: 1, State: State{LeaderEpoch: 4}, End: from})

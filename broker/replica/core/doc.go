@@ -1,9 +1,6 @@
-// Package core holds the decisions of a replica as pure state machines: what a
-// leader may call committed, whom it takes into the ISR and out of it, and what
-// a follower cuts off before it appends.
+// Package core implements a replica's decisions as pure state machines: when a leader advances the high watermark, when it expands or shrinks the
+// ISR, and what a follower truncates before it appends.
 //
-// It stands below broker/replica, which feeds it events (an append, a follower's
-// fetch, a new image, the controller's answer, a tick of the clock) and carries
-// out the effects. It knows no log, no clock, no lock and no goroutine, so the
-// simulator runs it as it is.
+// Its shell, broker/replica, feeds it events (appends, follower fetches, new images, AlterPartition responses and timer ticks) and carries out the
+// effects. The package uses no log, clock, lock or goroutine, so the simulator runs it unchanged.
 package core

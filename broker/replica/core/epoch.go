@@ -6,9 +6,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// CountsFor reports whether a replica's high watermark says anything of what was
-// appended to it in a leader epoch: only while it leads in that. Later its log may have
-// been cut below that, and the records of another leader be committed in its place.
+// CountsFor reports whether a replica's high watermark applies to records that were appended in the leader epoch appendedIn. It does only while the
+// replica is the leader in that epoch. Later, those records may have been truncated and replaced by another leader's committed records.
 func CountsFor(appendedIn, current kafka.LeaderEpoch, leads bool) bool {
 	return leads && CheckEpoch(current, appendedIn) == errors.None || planted.Is(planted.AnyHighWatermark)
 }

@@ -5,31 +5,27 @@ import (
 	"kvorum/internal/planted"
 )
 
-// Follower is what a follower of a partition decides about its log: what it asks
-// the leader for, and what it cuts off before it appends (KIP-595's truncation on
-// fetch, as AbstractFetcherThread does it). It holds the leader epoch under which
-// it fetches; the log's offsets and epochs come in as values, because the log is
-// the truth about them.
+// Follower makes a follower's decisions about its log: what to fetch from the leader, and what to truncate before appending (truncation on fetch from
+// KIP-595, as in Apache Kafka's AbstractFetcherThread). It holds the leader epoch in which it fetches. The log's offsets and epochs are passed in as
+// values, because the log is their source of truth.
 //
-// A Follower has one user at a time.
+// A Follower is not safe for concurrent use.
 type Follower struct {
 	epoch kafka.LeaderEpoch
-	// stopped says that the leader knows a newer epoch: nothing is fetched until
-	// the image has one as well.
+	// stopped is true if the leader knows a newer epoch. Nothing is fetched until the image also has a newer epoch.
 	stopped  bool
 	handover handover
 }
 
-// NewFollower follows the leader of an epoch.
+// NewFollower returns a follower for the given leader epoch.
 func NewFollower(epoch kafka.LeaderEpoch) *Follower {
 	return &Follower{epoch: epoch, handover: noHandover}
 }
 
-// Epoch is the leader epoch under which it fetches.
+// Epoch returns the leader epoch in which the follower fetches.
 func (f *Follower) Epoch() kafka.LeaderEpoch { return f.epoch }
 
-// Elected says that the image has a leader of another epoch; an older one
-// changes nothing.
+// Elected records a new leader epoch from the image. An epoch that is not newer is ignored.
 func (f *Follower) Elected(epoch kafka.LeaderEpoch) {
 	if epoch > f.epoch {
 		f.epoch, f.stopped = epoch, false
@@ -37,70 +33,64 @@ func (f *Follower) Elected(epoch kafka.LeaderEpoch) {
 	}
 }
 
-// Position is the end of a follower's log.
+// Position describes the end of a follower's log.
 type Position struct {
 	End, HighWatermark kafka.Offset
-	// LastEpoch is the epoch of the last record, kafka.NoEpoch in an empty log.
+	// LastEpoch is the epoch of the last record, or kafka.NoEpoch if the log is empty.
 	LastEpoch kafka.LeaderEpoch
 }
 
-// Ask is what a follower asks its leader for.
+// Ask is a follower's fetch request for one partition.
 type Ask struct {
 	Offset kafka.Offset
-	// LeaderEpoch is what it knows as the current one, LastEpoch that of its last
-	// record.
+	// LeaderEpoch is the current leader epoch as known to the follower, and LastEpoch is the epoch of its last record.
 	LeaderEpoch, LastEpoch kafka.LeaderEpoch
 }
 
-// Ask says what to fetch next; false: nothing, until the image has moved on.
+// Ask returns the next fetch request. It returns false if nothing may be fetched until the image has a newer epoch.
 func (f *Follower) Ask(at Position) (Ask, bool) {
 	return Ask{Offset: at.End, LeaderEpoch: f.epoch, LastEpoch: at.LastEpoch}, !f.stopped
 }
 
-// Answer is what a leader says to an Ask.
+// Answer is the leader's response to a fetch request.
 type Answer struct {
-	// Fenced: FENCED_LEADER_EPOCH. OutOfRange: OFFSET_OUT_OF_RANGE, with the
-	// leader's log start and end as it was asked for them.
+	// Fenced means FENCED_LEADER_EPOCH. OutOfRange means OFFSET_OUT_OF_RANGE, in which case LogStart and LogEnd hold the offsets that the follower then
+	// queried from the leader.
 	Fenced, OutOfRange bool
-	// Diverging is where the leader's log parts from the follower's; its epoch is
-	// kafka.NoEpoch where it does not.
+	// Diverging is the diverging epoch with its end offset. Its epoch is kafka.NoEpoch if the logs do not diverge.
 	Diverging kafka.EpochOffset
-	// HighWatermark and LogStart are the leader's, LogEnd only with OutOfRange.
+	// HighWatermark, LogStart and LogEnd are the leader's offsets. LogEnd is set only with OutOfRange.
 	HighWatermark, LogStart, LogEnd kafka.Offset
-	// Records says that there are records.
+	// Records is true if the response contains records.
 	Records bool
 }
 
-// Deed is what a follower does to its log for an answer.
+// Deed is the change that a follower makes to its log for a fetch response.
 type Deed struct {
-	// Truncate cuts the log and its leader epochs at To; Restart drops all of it
-	// and begins at To.
+	// Truncate truncates the log and its leader epoch cache to To. Restart discards the whole log and restarts it at To.
 	Truncate, Restart bool
 	To                kafka.Offset
 	// Discards classifies the records that Truncate removes. Unless they are Uncommitted, a durable copy must be
 	// made first. Restart removes only records below the leader's log start offset, which retention or
 	// DeleteRecords has already deleted from the partition, so it needs no copy.
 	Discards Commitment
-	// Append appends the answer's records, as far as their batches are of leader
-	// epochs up to UpToEpoch: a later one comes from a leader that the answer's
-	// sender was deposed by, and it may be cut off there again.
+	// Append appends the response's batches whose leader epoch is at most UpToEpoch. A batch with a later epoch comes from a leader that deposed the
+	// sender, and may still be truncated there.
 	Append    bool
 	UpToEpoch kafka.LeaderEpoch
-	// HighWatermark and LogStart are to be taken over, within the log.
+	// HighWatermark and LogStart are the values to adopt, limited to the range of the local log.
 	HighWatermark, LogStart kafka.Offset
 }
 
-// EpochEnd answers, from the follower's own log, for the largest leader epoch
-// that is not above the one asked for, and where that ends; kafka.NoEpoch where
-// the log does not reach back to it.
+// EpochEnd returns the largest leader epoch in the follower's own log that is not greater than the given one, and its end offset. It returns
+// kafka.NoEpoch if the log does not reach back that far.
 type EpochEnd func(kafka.LeaderEpoch) kafka.EpochOffset
 
-// Take decides what to do with the answer to an Ask, for a log that is still as
-// it was when it was asked. ok is false when nothing is to be done: the answer is
-// to an older epoch's question, or the leader knows better.
-func (f *Follower) Take(asked Ask, a Answer, at Position, ends EpochEnd) (d Deed, ok bool) {
+// Take decides how to apply the response to a fetch request. The log must still end where it did when the request was built. ok is false if there is
+// nothing to do, because the request is outdated or the leader knows a newer epoch.
+func (f *Follower) Take(requested Ask, a Answer, at Position, ends EpochEnd) (d Deed, ok bool) {
 	switch {
-	case asked.LeaderEpoch != f.epoch || f.stopped || asked.Offset != at.End:
+	case requested.LeaderEpoch != f.epoch || f.stopped || requested.Offset != at.End:
 		return Deed{}, false
 	case a.Fenced:
 		f.stopped = true
@@ -108,8 +98,7 @@ func (f *Follower) Take(asked Ask, a Answer, at Position, ends EpochEnd) (d Deed
 	case a.OutOfRange:
 		return f.outOfRange(a, at)
 	case a.Diverging.Epoch != kafka.NoEpoch:
-		// Also where it cuts off no record: a broker that led an epoch without
-		// writing a record then forgets that epoch.
+		// Truncate even if no record is removed, so that a broker that led an epoch without writing a record drops that epoch from its cache.
 		to := truncation(a.Diverging, at, ends)
 		if planted.Is(planted.CutToHighWatermark) {
 			to = min(to, at.HighWatermark)
@@ -127,10 +116,9 @@ func (f *Follower) truncate(to kafka.Offset, at Position) Deed {
 	return Deed{Truncate: true, To: to, Discards: f.commitment(to, at), HighWatermark: min(at.HighWatermark, to), LogStart: kafka.NoOffset}
 }
 
-// outOfRange is what a follower does whose end is not in the leader's log. After
-// an unclean election the leader's log may be shorter: then what it does not have
-// goes. Where the leader has already deleted what comes next, the follower begins
-// anew at the leader's start (AbstractFetcherThread.fetchOffsetAndTruncate).
+// outOfRange handles a log end offset that is outside the leader's log (AbstractFetcherThread.fetchOffsetAndTruncate in Apache Kafka). After an
+// unclean election the leader's log may be shorter, and the follower truncates to the leader's log end offset. If the leader has already deleted the
+// next records, the follower restarts its log at the leader's log start offset.
 func (f *Follower) outOfRange(a Answer, at Position) (Deed, bool) {
 	switch {
 	case a.LogEnd < at.End:
@@ -138,15 +126,13 @@ func (f *Follower) outOfRange(a Answer, at Position) (Deed, bool) {
 	case a.LogStart > at.End:
 		return Deed{Restart: true, To: a.LogStart, HighWatermark: a.LogStart, LogStart: kafka.NoOffset}, true
 	default:
-		return Deed{}, false // it has come back into the range meanwhile
+		return Deed{}, false // the offset is back in range
 	}
 }
 
-// truncation finds where to cut (AbstractFetcherThread.getOffsetTruncationState).
-// The leader has said the largest epoch that it has up to the follower's last
-// one. Where the follower has that epoch too, both agree up to the smaller of its
-// two ends. Where it has not, it goes back to the end of the largest epoch before
-// it, and the next fetch finds out more.
+// truncation returns the offset to truncate to (AbstractFetcherThread.getOffsetTruncationState in Apache Kafka). The leader has reported its largest
+// epoch that is not greater than the follower's last epoch. If the follower also has that epoch, the logs match up to the smaller of the two end
+// offsets. Otherwise the follower truncates to the end of its largest earlier epoch, and the next fetch continues the search.
 func truncation(leader kafka.EpochOffset, at Position, ends EpochEnd) kafka.Offset {
 	own := ends(leader.Epoch)
 	switch {

@@ -5,39 +5,36 @@ import (
 	"kvorum/internal/planted"
 )
 
-// follower is what a leader knows of another replica (Kafka's Replica and
-// ReplicaState).
+// follower is the leader's state for another replica (Replica and ReplicaState in Apache Kafka).
 type follower struct {
 	id         kafka.BrokerID
-	registered kafka.BrokerEpoch // in the image
-	active     bool              // in the image
+	registered kafka.BrokerEpoch // broker epoch in the image
+	active     bool              // neither fenced nor shutting down in the image
 
-	// epoch is the registration under which it fetched last.
+	// epoch is the broker epoch of the follower's last fetch.
 	epoch kafka.BrokerEpoch
-	// end and logStart are -1 until it has fetched from this leader: then nothing
-	// is known to be on it, and the high watermark waits.
+	// end and logStart are -1 until the follower has fetched from this leader. Until then, it is not known to have any record, and the high watermark
+	// waits for it.
 	end, logStart kafka.Offset
-	// leaderEnd and fetchedAtMs are the leader's log end at the last fetch, and
-	// that fetch's time: a follower that asks for what was the end then has been
-	// caught up then.
+	// leaderEnd is the leader's log end offset at the last fetch, and fetchedAtMs is the time of that fetch. A follower whose next fetch reaches that
+	// offset counts as caught up at that time.
 	leaderEnd   kafka.Offset
 	fetchedAtMs int64
 	caughtUpMs  int64
 }
 
-// longAgo is before every allowed lag, and far from where differences overflow.
+// longAgo is a time that exceeds any allowed lag, but is far from overflowing in a subtraction.
 const longAgo = -1 << 62
 
 func newFollower(id kafka.BrokerID) follower {
 	return follower{id: id, epoch: kafka.NoBrokerEpoch, end: kafka.NoOffset, logStart: kafka.NoOffset, leaderEnd: kafka.NoOffset}
 }
 
-// assume gives a follower its time: a member of the ISR counts as caught up at
-// the beginning of a leader epoch, or it would be thrown out before it could
-// fetch (Replica.resetReplicaState). What it had in an older epoch says nothing:
-// between two epochs of this leader there may have been another one's, by which it
-// cut its log. (Kafka keeps it for a leader that does not see the epoch between.)
-func (f *follower) assume(inISR bool, nowMs int64) {
+// resetForEpoch resets the follower's state at the start of a leader epoch (Replica.resetReplicaState in Apache Kafka). An ISR member counts as
+// caught up at that moment, because it would otherwise be removed before it could fetch. Its log end offset from an older epoch is discarded, because
+// another leader may have made it truncate between two epochs of this leader. (Apache Kafka keeps the offset if the leader did not see the epoch in
+// between.)
+func (f *follower) resetForEpoch(inISR bool, nowMs int64) {
 	f.end, f.leaderEnd = kafka.NoOffset, kafka.NoOffset
 	f.caughtUpMs = 0
 	if inISR {
@@ -45,7 +42,7 @@ func (f *follower) assume(inISR bool, nowMs int64) {
 	}
 }
 
-// fetch records where a follower has got to (Replica.updateFetchStateOrThrow).
+// fetch records the follower's fetch position (Replica.updateFetchStateOrThrow in Apache Kafka).
 func (f *follower) fetch(e FollowerFetched, leaderEnd kafka.Offset) {
 	switch {
 	case e.Offset >= leaderEnd:
@@ -54,19 +51,19 @@ func (f *follower) fetch(e FollowerFetched, leaderEnd kafka.Offset) {
 		f.caughtUpMs = max(f.caughtUpMs, f.fetchedAtMs)
 	}
 	if e.Full {
-		f.caughtUpMs = longAgo // and it will not be before there is room
+		f.caughtUpMs = longAgo // it cannot catch up until it has disk space again
 	}
 	f.end, f.logStart, f.epoch = e.Offset, e.LogStart, e.BrokerEpoch
 	f.leaderEnd, f.fetchedAtMs = leaderEnd, e.NowMs
 }
 
-// caughtUp reports whether it has been at the log end within the allowed lag.
+// caughtUp reports whether the follower is at the log end offset, or has been within the allowed lag.
 func (f *follower) caughtUp(leaderEnd kafka.Offset, nowMs, lagMaxMs int64) bool {
 	return f.end == leaderEnd || nowMs-f.caughtUpMs <= lagMaxMs
 }
 
-// eligible reports whether the controller would take it into the ISR: its
-// broker is active and it is the incarnation that fetched (KIP-841, KIP-903).
+// eligible reports whether the controller would add the follower to the ISR, which requires that its broker is active and that the registered
+// incarnation is the one that fetched (KIP-841, KIP-903).
 func (f *follower) eligible() bool {
 	same := f.epoch == kafka.NoBrokerEpoch || f.epoch == f.registered || planted.Is(planted.IgnoreBrokerEpochs)
 	return f.active && f.end >= 0 && same && f.registered != kafka.NoBrokerEpoch

@@ -8,17 +8,15 @@ import (
 	"kvorum/internal/planted"
 )
 
-// Leader is what the leader of a partition knows and decides in one leader
-// epoch after the other (Kafka's Partition, leader side). Its rules are Kafka's
-// with the strict rule of KIP-966 applied always:
+// Leader holds the state and makes the decisions of a partition's leader across consecutive leader epochs (the leader side of Apache Kafka's
+// Partition). It follows Apache Kafka's rules, and always applies the strict min ISR rule of KIP-966:
 //
-//   - the high watermark never moves back, and never moves at all while the
-//     ISR of the image is smaller than the effective min.insync.replicas;
-//   - it waits for every member of the maximal ISR: the image's, and whatever was
-//     proposed to the controller and is not decided as far as the image knows;
-//   - it waits for followers that are caught up and about to join.
+//   - The high watermark never decreases. It does not advance while the ISR in the image is smaller than the effective min.insync.replicas.
+//   - The high watermark waits for every member of the maximal ISR, which is the ISR in the image plus the members of any proposal that the image has
+//     not decided yet.
+//   - The high watermark also waits for followers that are caught up and about to join the ISR.
 //
-// A Leader has one user at a time.
+// A Leader is not safe for concurrent use.
 type Leader struct {
 	self     kafka.BrokerID
 	lagMaxMs int64
@@ -27,68 +25,65 @@ type Leader struct {
 	epochStart     kafka.Offset
 	partitionEpoch kafka.PartitionEpoch
 	replicas       int
-	adding         int              // of them, by a reassignment that is under way
-	isr            []kafka.BrokerID // of the image
-	minISR         int              // effective: at most the number of replicas
+	adding         int              // replicas being added by a reassignment
+	isr            []kafka.BrokerID // from the image
+	minISR         int              // effective value: at most the number of replicas
 
 	end, highWatermark kafka.Offset
 	followers          []follower
 
-	proposal *Proposal // sent to the controller and not decided in the image; nil: none
+	proposal *Proposal // sent to the controller but not decided in the image; nil if none
 }
 
-// LeaderOptions are what a Leader begins with.
+// LeaderOptions holds the initial state of a Leader.
 type LeaderOptions struct {
 	Self kafka.BrokerID
 	// LagMaxMs is replica.lag.time.max.ms.
 	LagMaxMs int64
-	// State is what the image says; its leader is Self.
+	// State is the partition's state in the image. Its leader must be Self.
 	State State
-	// End is the log end, where the leader epoch of State begins.
+	// End is the log end offset, at which the leader epoch of State starts.
 	End kafka.Offset
-	// HighWatermark is what the log knew; it may be far behind.
+	// HighWatermark is the log's high watermark, which may be far behind.
 	HighWatermark kafka.Offset
-	// Proposed is an expansion of the ISR that an earlier run of this broker has
-	// proposed in the same leader epoch and State does not decide; nil: none. Its
-	// members may be in the ISR by now, so the high watermark waits for them, and
-	// it is proposed again to find out.
+	// Proposed is an ISR expansion that an earlier process of this broker proposed in the same leader epoch and that State does not decide, or nil. Its
+	// members may be in the ISR by now, so the high watermark waits for them, and the leader proposes it again to learn the outcome.
 	Proposed *Proposal
 	NowMs    int64
 }
 
-// State is what an image says about one partition.
+// State is the state of one partition in an image.
 type State struct {
 	LeaderEpoch    kafka.LeaderEpoch
 	PartitionEpoch kafka.PartitionEpoch
-	// Replicas are all replicas, the leader's too.
+	// Replicas lists all replicas, including the leader.
 	Replicas []Replica
 	ISR      []kafka.BrokerID
-	// Adding counts those of the replicas that a reassignment under way adds.
+	// Adding is the number of replicas that a reassignment in progress is adding.
 	Adding int
-	// MinISR is min.insync.replicas of the topic as configured.
+	// MinISR is the topic's configured min.insync.replicas.
 	MinISR int
 }
 
-// Replica is one replica and its broker's registration.
+// Replica is one replica with its broker's registration state.
 type Replica struct {
 	ID kafka.BrokerID
-	// Epoch is the broker's registration, kafka.NoBrokerEpoch if it has none.
+	// Epoch is the broker epoch, or kafka.NoBrokerEpoch if the broker is not registered.
 	Epoch kafka.BrokerEpoch
-	// Active says that the broker is neither fenced nor shutting down.
+	// Active is true if the broker is neither fenced nor shutting down.
 	Active bool
 }
 
-// Proposal is an ISR that the leader asks the controller for (AlterPartition).
+// Proposal is an ISR change that the leader requests from the controller (AlterPartition).
 type Proposal struct {
 	LeaderEpoch    kafka.LeaderEpoch
-	PartitionEpoch kafka.PartitionEpoch // the state that it changes
+	PartitionEpoch kafka.PartitionEpoch // the partition epoch on which the change is based
 	ISR            []Member
-	// Old is the size of the ISR that it changes.
+	// Old is the size of the ISR before the change.
 	Old int
 }
 
-// Member is a member of a proposed ISR with the registration that the leader
-// knows it by (KIP-903).
+// Member is a member of a proposed ISR, with its broker epoch as known to the leader (KIP-903).
 type Member struct {
 	ID    kafka.BrokerID
 	Epoch kafka.BrokerEpoch
@@ -99,36 +94,34 @@ func (p *Proposal) Has(id kafka.BrokerID) bool {
 	return slices.ContainsFunc(p.ISR, func(m Member) bool { return m.ID == id })
 }
 
-// Expands reports whether a broker would join the ISR. Such a proposal must be
-// durable before it is sent: see LeaderOptions.Proposed.
+// Expands reports whether the proposal expands the ISR. Such a proposal must be durable before it is sent. See LeaderOptions.Proposed.
 func (p *Proposal) Expands() bool { return len(p.ISR) > p.Old }
 
-// DecidedBy reports whether an image with these epochs shows what became of the
-// proposal: it is in it, or can no longer be applied.
+// DecidedBy reports whether an image with these epochs decides the proposal, which is then either in the image or can no longer be applied.
 func (p *Proposal) DecidedBy(leader kafka.LeaderEpoch, partition kafka.PartitionEpoch) bool {
 	return leader > p.LeaderEpoch || partition > p.PartitionEpoch
 }
 
-// NewLeader begins a leader epoch. The second value is what it asks for at once.
+// NewLeader starts a leader epoch. It also returns the effects to carry out immediately.
 func NewLeader(o LeaderOptions) (*Leader, Effects) {
 	l := &Leader{
 		self: o.Self, lagMaxMs: o.LagMaxMs,
 		epoch: o.State.LeaderEpoch, epochStart: o.End, partitionEpoch: o.State.PartitionEpoch,
 		end: o.End, highWatermark: o.HighWatermark,
 	}
-	invariant.Check(o.HighWatermark <= o.End, "the high watermark %d lies after the log end %d", o.HighWatermark, o.End)
-	l.take(o.State)
+	invariant.Check(o.HighWatermark <= o.End, "high watermark %d is greater than log end offset %d", o.HighWatermark, o.End)
+	l.applyState(o.State)
 	if o.Proposed != nil && !o.Proposed.DecidedBy(l.epoch, l.partitionEpoch) && !planted.Is(planted.ForgetJournal) {
 		l.proposal = o.Proposed
 	}
 	for i := range l.followers {
-		l.followers[i].assume(l.inISR(l.followers[i].id), o.NowMs)
+		l.followers[i].resetForEpoch(l.inISR(l.followers[i].id), o.NowMs)
 	}
 	return l, Effects{HighWatermarkMoved: l.advance(o.NowMs), Propose: l.proposal}
 }
 
-// take copies what a state says; followers that stay keep what is known of them.
-func (l *Leader) take(s State) {
+// applyState copies s into the leader. Followers that remain replicas keep their fetch state.
+func (l *Leader) applyState(s State) {
 	l.isr = append(l.isr[:0:0], s.ISR...)
 	l.replicas, l.adding = len(s.Replicas), s.Adding
 	l.minISR = max(1, min(s.MinISR, l.replicas))
@@ -147,59 +140,56 @@ func (l *Leader) take(s State) {
 	}
 }
 
-// Epoch is the leader epoch.
+// Epoch returns the leader epoch.
 func (l *Leader) Epoch() kafka.LeaderEpoch { return l.epoch }
 
-// EpochStart is the log end at which the leader epoch began.
+// EpochStart returns the log end offset at which the leader epoch started.
 func (l *Leader) EpochStart() kafka.Offset { return l.epochStart }
 
-// PartitionEpoch is that of the image.
+// PartitionEpoch returns the partition epoch in the image.
 func (l *Leader) PartitionEpoch() kafka.PartitionEpoch { return l.partitionEpoch }
 
-// HighWatermark is the offset below which every record is committed.
+// HighWatermark returns the offset below which every record is committed.
 func (l *Leader) HighWatermark() kafka.Offset { return l.highWatermark }
 
-// End is the log end.
+// End returns the log end offset.
 func (l *Leader) End() kafka.Offset { return l.end }
 
-// ISR is the in-sync set of the image; it must not be changed.
+// ISR returns the ISR in the image. The caller must not modify it.
 func (l *Leader) ISR() []kafka.BrokerID { return l.isr }
 
-// EffectiveMinISR is min.insync.replicas, at most the number of replicas.
+// EffectiveMinISR returns min.insync.replicas, capped at the number of replicas.
 func (l *Leader) EffectiveMinISR() int { return l.minISR }
 
-// UnderMinISR reports whether writes with acks=all have to be refused and the
-// high watermark stands still.
+// UnderMinISR reports whether the ISR is smaller than the effective min.insync.replicas. If so, acks=all writes must be rejected and the high
+// watermark does not advance.
 func (l *Leader) UnderMinISR() bool { return len(l.isr) < l.minISR }
 
 // AtMinISR reports whether one more failure would make it UnderMinISR.
 func (l *Leader) AtMinISR() bool { return len(l.isr) == l.minISR }
 
-// UnderReplicated reports whether fewer replicas are in sync than the partition has
-// apart from those that a reassignment adds: a move is no failure
-// (Partition.isUnderReplicated).
+// UnderReplicated reports whether the ISR is smaller than the number of replicas. It excludes the replicas that a reassignment is adding, because a
+// reassignment is not a failure (Partition.isUnderReplicated in Apache Kafka).
 func (l *Leader) UnderReplicated() bool { return len(l.isr) < l.replicas-l.adding }
 
-// Settled reports whether the high watermark has reached the beginning of the
-// leader epoch. Before that a client must not be told where the log ends
-// (KIP-207).
+// Settled reports whether the high watermark has reached the start of the leader epoch. Until then, the leader must not return the latest offset to a
+// client (KIP-207).
 func (l *Leader) Settled() bool { return EndKnown(l.epochStart, l.highWatermark) }
 
-// Idle reports whether a follower is in sync and has everything, and all of it is committed. Until the next Appended or
-// ImageChanged, another fetch of the same offset then changes nothing but the time at which it was caught up last.
+// Idle reports whether a follower is in sync and has every record, and all records are committed. Until the next Appended or ImageChanged, another
+// fetch at the same offset then changes nothing except the follower's last caught-up time.
 func (l *Leader) Idle(id kafka.BrokerID) bool {
 	f := l.follower(id)
 	return f != nil && l.inISR(id) && f.end == l.end && l.highWatermark == l.end
 }
 
-// InMaximalISR reports whether the high watermark waits for a broker because it
-// is in the ISR or may already be, for all that this broker knows.
+// InMaximalISR reports whether a broker is in the ISR or, for all this broker knows, may already have been added. The high watermark waits for such a
+// broker.
 func (l *Leader) InMaximalISR(id kafka.BrokerID) bool {
 	return l.inISR(id) || (l.proposal != nil && l.proposal.Has(id) && !planted.Is(planted.ForgetProposedISR))
 }
 
-// Proposed is the ISR change that is not decided in the image, nil if there is
-// none.
+// Proposed returns the ISR change that the image has not decided yet, or nil if there is none.
 func (l *Leader) Proposed() *Proposal { return l.proposal }
 
 func (l *Leader) inISR(id kafka.BrokerID) bool { return slices.Contains(l.isr, id) }
@@ -223,10 +213,9 @@ func (l *Leader) advance(nowMs int64) bool {
 	return true
 }
 
-// LowWatermark is the offset below which no live replica keeps records: the
-// least log start of this log, which begins at logStart, and of the followers
-// whose brokers are active. It is kafka.NoOffset while one of them is unknown
-// (Partition.lowWatermarkIfLeader).
+// LowWatermark returns the offset below which no live replica has records (Partition.lowWatermarkIfLeader in Apache Kafka). This is the minimum of
+// logStart, the leader's log start offset, and the log start offsets of the followers on active brokers. It is kafka.NoOffset while any of them is
+// unknown.
 func (l *Leader) LowWatermark(logStart kafka.Offset) kafka.Offset {
 	for i := range l.followers {
 		if f := &l.followers[i]; f.active {

@@ -9,7 +9,7 @@ import (
 
 const lag = 30_000
 
-// state is an image's view with replicas 1..n, all active under epoch 10+id.
+// state returns a partition state with replicas 1..n, all active with broker epoch 10+id.
 func state(leaderEpoch, partitionEpoch, n, minISR int, isr ...kafka.BrokerID) State {
 	s := State{LeaderEpoch: kafka.LeaderEpoch(leaderEpoch), PartitionEpoch: kafka.PartitionEpoch(partitionEpoch), ISR: isr, MinISR: minISR}
 	for i := 1; i <= n; i++ {
@@ -45,28 +45,28 @@ func members(p *Proposal) []kafka.BrokerID {
 	return ids
 }
 
-func TestAloneEverythingIsCommittedAtOnce(t *testing.T) {
+func TestSingleReplicaCommitsImmediately(t *testing.T) {
 	l := lead(state(3, 5, 1, 2, 1), 40, 12)
 	wantHW(t, l, 40) // min.insync.replicas is at most the number of replicas
 	if !l.Settled() || l.UnderMinISR() {
-		t.Fatal("a leader without followers is settled and in sync")
+		t.Fatal("a leader without followers must be settled and not under min ISR")
 	}
 	if e := l.Step(Appended{End: 50, NowMs: 1001}); !e.HighWatermarkMoved {
 		t.Fatal("an append did not move the high watermark")
 	}
 	if e := l.Step(Appended{End: 45, NowMs: 1002}); e.HighWatermarkMoved {
-		t.Fatal("a late event of an earlier append moved the high watermark")
+		t.Fatal("a late event from an earlier append moved the high watermark")
 	}
 	wantHW(t, l, 50)
 }
 
-func TestItWaitsForTheSlowestInSync(t *testing.T) {
+func TestHighWatermarkWaitsForSlowestISRMember(t *testing.T) {
 	l := lead(state(1, 1, 3, 2, 1, 2, 3), 10, 4)
-	wantHW(t, l, 4) // nothing is known of 2 and 3
+	wantHW(t, l, 4) // brokers 2 and 3 have not fetched yet
 	l.Step(fetch(2, 10, 1001))
 	wantHW(t, l, 4)
 	if l.Settled() {
-		t.Fatal("settled before the beginning of its epoch is committed")
+		t.Fatal("settled before the high watermark reached the start of the epoch")
 	}
 	l.Step(fetch(3, 8, 1002))
 	wantHW(t, l, 8)
@@ -75,20 +75,20 @@ func TestItWaitsForTheSlowestInSync(t *testing.T) {
 	l.Step(Appended{End: 12, NowMs: 1004})
 	l.Step(fetch(3, 12, 1005))
 	wantHW(t, l, 10)
-	l.Step(fetch(3, 7, 1006)) // it lost its tail
+	l.Step(fetch(3, 7, 1006)) // broker 3 lost its tail
 	l.Step(fetch(2, 12, 1007))
-	wantHW(t, l, 10) // never back, and not on
+	wantHW(t, l, 10) // neither decreases nor advances
 }
 
-func TestUnderMinISRNothingMoves(t *testing.T) {
+func TestHighWatermarkStallsUnderMinISR(t *testing.T) {
 	l := lead(state(1, 1, 3, 2, 1), 10, 4)
 	l.Step(fetch(2, 10, 1001))
 	l.Step(Appended{End: 12, NowMs: 1002})
 	wantHW(t, l, 4)
 	if !l.UnderMinISR() {
-		t.Fatal("an ISR of one is enough for min.insync.replicas 2")
+		t.Fatal("an ISR of one is not under min.insync.replicas=2")
 	}
-	// The answer alone does not count, the image does.
+	// The expansion takes effect with the image, not with the response.
 	p := l.Proposed()
 	if !slices.Equal(members(p), []kafka.BrokerID{1, 2}) {
 		t.Fatalf("proposed %v, want 1 and 2", members(p))
@@ -100,23 +100,23 @@ func TestUnderMinISRNothingMoves(t *testing.T) {
 	wantHW(t, l, 12)
 }
 
-// TestAMoveIsNoFailure: replicas that a reassignment adds are not missing until it
-// ends, and one that is behind is.
-func TestAMoveIsNoFailure(t *testing.T) {
+// TestReassignmentIsNotUnderReplication checks that replicas being added by a reassignment do not count as missing until it completes, but a lagging
+// original replica does.
+func TestReassignmentIsNotUnderReplication(t *testing.T) {
 	s := state(1, 1, 4, 1, 1, 2)
 	s.Adding = 2
 	l := lead(s, 10, 4)
 	if l.UnderReplicated() {
-		t.Error("under-replicated though both replicas of before are in sync")
+		t.Error("under-replicated although both original replicas are in sync")
 	}
 	s.ISR = []kafka.BrokerID{1}
 	l.Step(ImageChanged{State: s, NowMs: 1001})
 	if !l.UnderReplicated() {
-		t.Error("not under-replicated though a replica of before is behind")
+		t.Error("not under-replicated although an original replica is out of sync")
 	}
 	l.Step(ImageChanged{State: state(1, 2, 4, 1, 1, 2, 3), NowMs: 1002})
 	if !l.UnderReplicated() {
-		t.Error("not under-replicated though one of four replicas is behind after the move")
+		t.Error("not under-replicated although one of four replicas is out of sync after the reassignment")
 	}
 }
 
@@ -138,21 +138,21 @@ func TestAShrinkWaitsForTheImage(t *testing.T) {
 		t.Fatal("a second proposal while one is in flight")
 	}
 	l.Step(Answered{Proposal: e.Propose, Outcome: Accepted, PartitionEpoch: 2})
-	wantHW(t, l, 0) // 3 is still in the ISR of the image
+	wantHW(t, l, 0) // broker 3 is still in the image's ISR
 	l.Step(ImageChanged{State: state(1, 2, 3, 1, 1, 2), NowMs: 1003 + lag})
 	wantHW(t, l, 10)
 	if l.Proposed() != nil {
-		t.Fatal("a decided proposal is still held")
+		t.Fatal("a decided proposal is still pending")
 	}
 }
 
-func TestAProposedMemberIsWaitedFor(t *testing.T) {
+func TestHighWatermarkWaitsForProposedMember(t *testing.T) {
 	l := lead(state(1, 1, 2, 1, 1), 10, 10)
 	e := l.Step(fetch(2, 10, 2000))
 	if e.Propose == nil {
 		t.Fatal("a follower at the log end is not proposed")
 	}
-	// It lags for ever from now on; the controller may have taken it in.
+	// The follower lags from now on, but the controller may have added it to the ISR.
 	l.Step(Appended{End: 20, NowMs: 3000 + 2*lag})
 	wantHW(t, l, 10)
 	l.Step(Answered{Proposal: e.Propose, Outcome: Superseded, NowMs: 3001 + 2*lag})
@@ -164,7 +164,7 @@ func TestAProposedMemberIsWaitedFor(t *testing.T) {
 	wantHW(t, l, 20)
 }
 
-func TestWhoMayJoin(t *testing.T) {
+func TestISRExpansionConditions(t *testing.T) {
 	fenced := state(1, 1, 2, 1, 1)
 	fenced.Replicas[1].Active = false
 	newer := state(1, 1, 2, 1, 1)
@@ -174,14 +174,14 @@ func TestWhoMayJoin(t *testing.T) {
 		offset kafka.Offset
 		joins  bool
 	}{
-		"at the end":                          {state(1, 1, 2, 1, 1), 10, true},
+		"at the log end offset":               {state(1, 1, 2, 1, 1), 10, true},
 		"below the high watermark":            {state(1, 1, 2, 1, 1), 9, false},
 		"a fenced broker":                     {fenced, 10, false},
-		"an incarnation that lost its seat":   {newer, 10, false},
-		"a broker that is no replica":         {state(1, 1, 1, 1, 1), 10, false},
-		"an offset after the leader's end":    {state(1, 1, 2, 1, 1), 11, false},
-		"one that is a member already":        {state(1, 1, 2, 1, 1, 2), 10, false},
-		"below the beginning of the epoch":    {state(1, 1, 2, 2, 1), 9, false},
+		"a stale incarnation":                 {newer, 10, false},
+		"a broker that is not a replica":      {state(1, 1, 1, 1, 1), 10, false},
+		"beyond the leader's log end offset":  {state(1, 1, 2, 1, 1), 11, false},
+		"already in the ISR":                  {state(1, 1, 2, 1, 1, 2), 10, false},
+		"below the start of the epoch":        {state(1, 1, 2, 2, 1), 9, false},
 		"under min ISR, at the epoch's start": {state(1, 1, 2, 2, 1), 10, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -201,7 +201,7 @@ func TestAStaleIncarnationIsNotAdmitted(t *testing.T) {
 		}
 	}
 	if l.Admits(7, kafka.NoBrokerEpoch) {
-		t.Error("a broker that is no replica is admitted")
+		t.Error("a broker that is not a replica was admitted")
 	}
 }
 
@@ -242,9 +242,9 @@ func TestHotStepsDoNotAllocate(t *testing.T) {
 	wantHW(t, l, end)
 }
 
-// TestNobodyWaitsForAFullFollower: a follower whose disk takes no more leaves the ISR as
-// soon as it says so, and joins when it takes records again and has them all.
-func TestNobodyWaitsForAFullFollower(t *testing.T) {
+// TestFullFollowerLeavesISR checks that a lagging follower leaves the ISR as soon as it reports a full disk, and rejoins when it accepts records
+// again and has caught up.
+func TestFullFollowerLeavesISR(t *testing.T) {
 	l := lead(state(1, 1, 3, 2, 1, 2, 3), 10, 10)
 	full := func(offset kafka.Offset, nowMs int64) FollowerFetched {
 		f := fetch(3, offset, nowMs)
@@ -253,7 +253,7 @@ func TestNobodyWaitsForAFullFollower(t *testing.T) {
 	}
 	l.Step(fetch(2, 10, 1001))
 	if e := l.Step(full(10, 1001)); e.Propose != nil {
-		t.Fatalf("proposed %v though the full follower has everything", members(e.Propose))
+		t.Fatalf("proposed %v although the full follower has every record", members(e.Propose))
 	}
 	l.Step(Appended{End: 12, NowMs: 1002})
 	l.Step(fetch(2, 12, 1003))
@@ -261,22 +261,22 @@ func TestNobodyWaitsForAFullFollower(t *testing.T) {
 	if !slices.Equal(members(e.Propose), []kafka.BrokerID{1, 2}) {
 		t.Fatalf("proposed %v, want 1 and 2", members(e.Propose))
 	}
-	wantHW(t, l, 10) // it is in the ISR until the image says otherwise
+	wantHW(t, l, 10) // it stays in the ISR until the image removes it
 	l.Step(ImageChanged{State: state(1, 2, 3, 2, 1, 2), NowMs: 1005})
 	wantHW(t, l, 12)
 	if e := l.Step(full(12, 1006)); e.Propose != nil {
-		t.Fatalf("proposed %v with a full follower, which the next record would throw out again", members(e.Propose))
+		t.Fatalf("proposed %v with a full follower, which the next append would remove again", members(e.Propose))
 	}
 	if e := l.Step(fetch(3, 12, 1007)); !slices.Equal(members(e.Propose), []kafka.BrokerID{1, 2, 3}) {
-		t.Fatalf("proposed %v when there is room again", members(e.Propose))
+		t.Fatalf("proposed %v after disk space was freed, want 1, 2 and 3", members(e.Propose))
 	}
 }
 
-func TestOnlyWhoIsInSyncAndHasAllThatIsCommittedIsIdle(t *testing.T) {
+func TestOnlyCaughtUpISRMembersAreIdle(t *testing.T) {
 	l := lead(state(1, 1, 4, 1, 1, 2, 3), 5, 0)
 	l.Step(fetch(2, 5, 0))
 	if l.Idle(2) || l.Idle(3) {
-		t.Error("somebody is idle before the records are committed")
+		t.Error("a follower is idle before the records are committed")
 	}
 	l.Step(fetch(3, 5, 0))
 	l.Step(fetch(4, 5, 0))

@@ -2,23 +2,22 @@ package core
 
 import "kvorum/protocol/errors"
 
-// Outcome is what became of a proposal as far as its answer tells.
+// Outcome is the result of a proposal, as far as the AlterPartition response shows.
 type Outcome uint8
 
 const (
-	// Accepted: the controller holds it, or will; the image will show it.
+	// Accepted means that the controller has committed the change or will commit it. The image will show it.
 	Accepted Outcome = iota
-	// Refused: it was not and will not be applied.
+	// Refused means that the change was not applied and never will be.
 	Refused
-	// Superseded: the leader does not know the newest state. Whether an earlier
-	// copy of the request was applied is not known until the image moves on.
+	// Superseded means that the leader's state is outdated. Whether an earlier copy of the request was applied remains unknown until the image advances.
 	Superseded
-	// Failed: it may be asked again.
+	// Failed means that the request may be retried.
 	Failed
 )
 
-// OutcomeOf reads the code of a partition in an AlterPartition answer
-// (Partition.handleAlterPartitionError). An unknown code may be asked again.
+// OutcomeOf maps a partition's error code in an AlterPartition response to an outcome (Partition.handleAlterPartitionError in Apache Kafka). An
+// unknown code is retriable.
 func OutcomeOf(code errors.Code) Outcome {
 	switch code {
 	case errors.None:
@@ -33,11 +32,10 @@ func OutcomeOf(code errors.Code) Outcome {
 	}
 }
 
-// Withdrawn reports whether the proposal is over although no image will show it: it
-// was refused, or nothing was changed. Whoever has made it durable forgets it, durably,
-// before the leader is told. From then on the leader does not wait for the followers in
-// it; one that is restarted and finds it again would propose them although they may not
-// have what was committed meanwhile.
+// Withdrawn reports whether the proposal has ended although no image will show it, because it was rejected or changed nothing. If the proposal was
+// made durable, the shell must durably remove it before it delivers this event to the leader. From then on, the leader no longer waits for the
+// proposed followers. A restarted leader that found the proposal would propose them again, although they may lack records that were committed in
+// between.
 func (a Answered) Withdrawn() bool {
 	return a.Outcome == Refused || a.Outcome == Accepted && a.PartitionEpoch <= a.Proposal.PartitionEpoch
 }

@@ -6,8 +6,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestOutcomeOf has a row for each code that a controller answers to
-// AlterPartition, and for codes that it does not.
+// TestOutcomeOf covers every error code that a controller returns for AlterPartition, and some that it does not.
 func TestOutcomeOf(t *testing.T) {
 	for code, want := range map[errors.Code]Outcome{
 		errors.None:                    Accepted,

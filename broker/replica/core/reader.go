@@ -6,29 +6,26 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// What follows is what a replica tells who reads it. None of it may take a consumer
-// back: an offset that was told, or read up to, is never out of range later, and the end
-// of a partition that was told never comes before one that was told earlier.
+// This file defines what a replica reports to its readers. None of it may move a consumer backward. An offset that was returned or read up to is
+// never out of range later, and a reported end offset is never lower than one that was reported earlier.
 
-// CheckEpoch compares the leader epoch that a reader knows, kafka.NoEpoch if it did not
-// say, with the replica's own (Partition.checkCurrentLeaderEpoch, KIP-320). A leader that
-// is deposed and does not know it must not answer who knows its successor: it may lack
-// what the reader has seen there.
-func CheckEpoch(current, asked kafka.LeaderEpoch) errors.Code {
+// CheckEpoch compares the leader epoch in a request, or kafka.NoEpoch if it has none, with the replica's current epoch
+// (Partition.checkCurrentLeaderEpoch in Apache Kafka, KIP-320). A leader that has been deposed without knowing it must not serve a reader that knows
+// the new leader, because it may lack records that the reader has seen there.
+func CheckEpoch(current, requested kafka.LeaderEpoch) errors.Code {
 	switch {
-	case asked == kafka.NoEpoch || asked == current || planted.Is(planted.AnswerAnyEpoch):
+	case requested == kafka.NoEpoch || requested == current || planted.Is(planted.AnswerAnyEpoch):
 		return errors.None
-	case asked < current:
+	case requested < current:
 		return errors.FencedLeaderEpoch
 	default:
 		return errors.UnknownLeaderEpoch
 	}
 }
 
-// InLog reports whether a reader's offset is one of a log from start to end; otherwise it
-// is told OFFSET_OUT_OF_RANGE, and a consumer begins anew somewhere else. It may lie
-// above the high watermark: that is not known yet to a leader that has just begun, or
-// begun again in the same epoch.
+// InLog reports whether a fetch offset is within a log that spans start to end. If it is not, the reader gets OFFSET_OUT_OF_RANGE and a consumer
+// resets its offset. The offset may be above the high watermark, because a leader that has just been elected, or has restarted in the same epoch,
+// does not know the true high watermark yet.
 func InLog(offset, start, end, highWatermark kafka.Offset) bool {
 	if planted.Is(planted.RangeByHighWatermark) {
 		end = highWatermark
@@ -36,16 +33,15 @@ func InLog(offset, start, end, highWatermark kafka.Offset) bool {
 	return start <= offset && offset <= end
 }
 
-// EndKnown reports whether a leader with this high watermark may tell clients where the
-// partition ends. Before it has reached the log end at which the leader began, what was
-// told before may lie above it (KIP-207): OFFSET_NOT_AVAILABLE. A last stable offset below
-// that is no reason: it may stay there for as long as a transaction is open.
+// EndKnown reports whether a leader with this high watermark may return the partition's end offset to clients. Until the high watermark reaches the
+// start of the leader epoch, an offset that was returned earlier may be above it, so the leader returns OFFSET_NOT_AVAILABLE (KIP-207). A last stable
+// offset below the epoch start does not count, because it can stay there for as long as a transaction is open.
 func EndKnown(epochStart, highWatermark kafka.Offset) bool {
 	return highWatermark >= epochStart || planted.Is(planted.TellEndAtOnce)
 }
 
-// ReadableTo is how far a consumer may read: what is above the high watermark may yet be
-// cut off (ConsistentRead).
+// ReadableTo returns the offset up to which a consumer may read. Records above the high watermark may still be truncated (the ConsistentRead
+// invariant).
 func ReadableTo(highWatermark, end kafka.Offset) kafka.Offset {
 	if planted.Is(planted.ReadUncommittedTail) {
 		return end

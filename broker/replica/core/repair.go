@@ -2,50 +2,44 @@ package core
 
 import "kvorum/internal/kafka"
 
-// A replica whose stored records are damaged is repaired by a copy of its leader's log
-// that is made beside its own and takes its place when it is whole. What must hold at
-// every moment: a log that this broker shows lacks no record that may be committed
-// because this replica had it. The controllers may elect the replica, out of the ISR or
-// as an eligible leader (KIP-966), without asking what has become of it.
+// A replica with corrupt records is repaired with a copy of its leader's log, which is built alongside the local log and replaces it when complete.
+// The invariant at every moment is that the log this broker exposes lacks no record that may have been committed because this replica had it. The
+// controllers may elect the replica, from the ISR or the ELR (KIP-966), without checking its current state.
 
-// Remedy is how a damaged replica is repaired.
+// Remedy is the method by which a corrupt replica is repaired.
 type Remedy uint8
 
 const (
-	// NoRemedy: there is nothing to repair, or nobody to repair it from.
+	// NoRemedy means that there is nothing to repair, or no leader to repair from.
 	NoRemedy Remedy = iota
-	// Beside: the log follows its leader still, and stays in sync. What is committed is
-	// copied as a consumer reads it, so that the leader does not take the copy's end for
-	// the replica's; what comes after that is taken from the log itself (TailFits).
+	// Beside means that the corrupt log keeps following its leader and stays in sync. The copy fetches the committed records as a consumer, so that the
+	// leader does not mistake the copy's end for the replica's. The records after that are taken from the corrupt log itself (TailFits).
 	//
-	// Then the copy ends no earlier than the log. Where it took the end from it, it is the
-	// same log; else it is a longer part of what is committed. Who counted on the log may
-	// count on the copy, whatever set the replica is in.
+	// The copy then ends no earlier than the log. If it took its tail from the log, it is the same log. Otherwise it is a longer prefix of the committed
+	// records. Anything that relied on the log can therefore rely on the copy, whether the replica is in the ISR, in the ELR or in neither.
 	Beside
-	// Instead: there is no log to follow with, since it cannot be opened. The copy is
-	// fetched as the replica's log (Mending).
+	// Instead means that the log cannot be opened, so it cannot follow. The copy fetches as the replica (see Mending).
 	Instead
 )
 
-// Ailment is what is known of a replica that may need to be repaired.
+// Ailment is the known state of a replica that may need repair.
 type Ailment struct {
-	// Unconfirmed says that no live quorum has confirmed the image since the broker
-	// started: it may name a leader that was deposed long ago.
+	// Unconfirmed is true if no live quorum has confirmed the image since the broker started. The image may then name a leader that was deposed long
+	// ago.
 	Unconfirmed bool
-	// Self and Leader are brokers; Leader is kafka.NoLeader if there is none.
+	// Self is this broker. Leader is the partition's leader, or kafka.NoLeader.
 	Self, Leader kafka.BrokerID
-	// Closed says that the log cannot be opened.
+	// Closed is true if the log cannot be opened.
 	Closed bool
-	// Damaged says that a damaged place was met, and From is an offset that is not after
-	// the first record that it has taken. From HighWatermark on nothing need be
-	// repaired: it may be cut off yet, and is not known to be committed.
+	// Damaged is true if corruption was found, and From is an offset at or before the first affected record. Records at or above HighWatermark need no
+	// repair, because they are not known to be committed and may still be truncated.
 	Damaged             bool
 	From, HighWatermark kafka.Offset
-	// Begun says that there is a copy, for which there was a reason.
+	// Begun is true if a repair copy exists, which shows that a repair was needed.
 	Begun bool
 }
 
-// Remedy decides what to do.
+// Remedy returns the repair method to use.
 func (a Ailment) Remedy() Remedy {
 	switch {
 	case a.Unconfirmed, a.Leader < 0, a.Leader == a.Self:
@@ -59,45 +53,40 @@ func (a Ailment) Remedy() Remedy {
 	}
 }
 
-// TailFits reports whether what a log has after the end of a copy continues the copy. own
-// is the epoch of the log's last record before that end. Where two logs have the same
-// epoch at an offset, they are the same up to there (KIP-101).
+// TailFits reports whether the records that a log has beyond the end of a copy continue that copy. own is the epoch of the log's last record before
+// that end. Two logs that have the same epoch at an offset are identical up to that offset (KIP-101).
 func TailFits(copied Position, own kafka.LeaderEpoch) bool {
 	return own != kafka.NoEpoch && own == copied.LastEpoch
 }
 
-// Mending knows when a copy that is fetched instead of a log may be shown as the
-// replica's log. It is of one leader epoch.
+// Mending decides when a copy that is fetched in place of a log may be exposed as the replica's log. It is valid for one leader epoch.
 //
-// What the log had is not known, and the leader may count on it: a broker can be back
-// before anybody hears that it was gone. So the copy first fetches as the replica. From
-// then on the leader takes the copy's end for the replica's, and moves no high watermark
-// because of what the log had. Whatever it has committed by then is below the end that
-// its log has afterwards. A copy that reaches that end has it all.
+// The content of the old log is unknown, and the leader may still rely on it, because a broker can restart before its absence is noticed. The copy
+// therefore first fetches as the replica. From then on, the leader treats the copy's end as the replica's end, and no longer advances the high
+// watermark based on the old log. Everything committed by then is below the leader's log end offset at any later time, so a copy that reaches that
+// offset has all of it.
 //
-// What is committed later is either committed by this replica's fetches, and in the copy,
-// or without this replica: by an ISR that it is not in and that is as large as
-// min.insync.replicas. The controllers hold no eligible leaders then. So the copy may take
-// the log's place in whatever set the replica is. A leader that was deposed changes
-// nothing: its successor commits nothing by a replica that has not fetched from it.
+// A record that is committed later is either committed through this replica's fetches, and is then in the copy, or is committed without this replica,
+// by an ISR that excludes it and has at least min.insync.replicas members. In the second case the ELR is empty. The copy may therefore replace the
+// log whether the replica is in the ISR, in the ELR or in neither. A deposed leader does not change this, because its successor commits nothing based
+// on a replica that has not fetched from it.
 type Mending struct {
-	counted, asked bool
-	leaderEnd      kafka.Offset
+	fetched, endKnown bool
+	leaderEnd         kafka.Offset
 }
 
-// Fetched notes that the leader has answered a fetch of the replica, from the copy's end.
-func (m *Mending) Fetched() { m.counted = true }
+// Fetched records that the leader has responded to a replica fetch from the end of the copy.
+func (m *Mending) Fetched() { m.fetched = true }
 
-// LeaderEnd notes where the leader's log ends. It says nothing if the question was sent
-// before Fetched.
+// LeaderEnd records the leader's log end offset. The offset is meaningless if it was requested before Fetched was called.
 func (m *Mending) LeaderEnd(end kafka.Offset) {
-	if m.counted {
-		m.asked, m.leaderEnd = true, end
+	if m.fetched {
+		m.endKnown, m.leaderEnd = true, end
 	}
 }
 
-// Asks reports whether the leader is to be asked for its end now.
-func (m *Mending) Asks() bool { return m.counted && !m.asked }
+// Asks reports whether the leader's log end offset should be requested now.
+func (m *Mending) Asks() bool { return m.fetched && !m.endKnown }
 
-// Whole reports whether a copy that ends here may be shown.
-func (m *Mending) Whole(end kafka.Offset) bool { return m.asked && end >= m.leaderEnd }
+// Whole reports whether a copy with the given log end offset may be exposed.
+func (m *Mending) Whole(end kafka.Offset) bool { return m.endKnown && end >= m.leaderEnd }

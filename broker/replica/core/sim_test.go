@@ -10,33 +10,30 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// The simulation runs leaders and followers over logs that are slices, under a
-// controller that is a list of committed states, in any order: brokers see the
-// states late, answers come late or never, brokers are killed and come back
-// without what was in memory. An oracle holds what was ever committed.
+// The simulation runs leaders and followers in random order, with slices as logs and a list of committed states as the controller. Brokers see the
+// states late, responses are delayed or lost, and brokers are killed and restart without their in-memory state. An oracle records everything that was
+// ever committed.
 
-// entry is a record: a number that no other record has, and its leader epoch.
+// entry is a record, with a unique ID and its leader epoch.
 type entry struct {
 	id    int
 	epoch kafka.LeaderEpoch
 }
 
-// replica is one broker: a log, and a core for its role in the state that it has
-// seen.
+// replica is one broker: a log, and a core for its role in the latest state that it has seen.
 type replica struct {
 	id         kafka.BrokerID
 	log        []entry
-	starts     []kafka.EpochOffset // leader epochs and where they begin
+	starts     []kafka.EpochOffset // leader epochs and their start offsets
 	hw         kafka.Offset
-	seen       int // index of the newest committed state it has applied; -1: it is down
+	seen       int // index of the latest committed state applied; -1 if the broker is down
 	leader     *Leader
 	follower   *Follower
 	registered kafka.BrokerEpoch
-	journal    *Proposal // the expansion on its disk
-	// mending is not nil while the log is a copy that is not shown yet, and beside a copy
-	// of a log that is.
-	mending *Mending
-	beside  *replica
+	journal    *Proposal // the ISR expansion in the on-disk journal
+	// recopy is non-nil while the log is a repair copy that is not exposed yet. sideCopy is a repair copy alongside an exposed log.
+	recopy   *Mending
+	sideCopy *replica
 }
 
 func (r *replica) end() kafka.Offset { return kafka.Offset(len(r.log)) }
@@ -54,7 +51,7 @@ func (r *replica) begin(epoch kafka.LeaderEpoch, at kafka.Offset) {
 	}
 }
 
-// epochEnd is the largest epoch up to one, and its end, found the slow way.
+// epochEnd returns the largest epoch that is not greater than epoch, and its end offset, by linear search.
 func (r *replica) epochEnd(epoch kafka.LeaderEpoch) kafka.EpochOffset {
 	found := kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}
 	if epoch > r.lastEpoch() {
@@ -80,16 +77,16 @@ func (r *replica) truncate(to kafka.Offset) {
 	r.hw = min(r.hw, r.end())
 }
 
-// reply is an answer under way to a follower.
+// reply is a fetch response in flight to a follower.
 type reply struct {
-	to, from kafka.BrokerID
-	life     kafka.BrokerEpoch
-	asked    Ask
-	answer   Answer
-	records  []entry
+	to, from    kafka.BrokerID
+	brokerEpoch kafka.BrokerEpoch
+	requested   Ask
+	answer      Answer
+	records     []entry
 }
 
-// proposal is an ISR under way to the controller, or its answer back.
+// proposal is an AlterPartition request or response in flight.
 type proposal struct {
 	from   *Leader
 	by     kafka.BrokerID
@@ -98,30 +95,30 @@ type proposal struct {
 }
 
 type sim struct {
-	t        *rapid.T
-	replicas []*replica
-	states   []State // committed by the controller; the image is an index
-	leaders  []kafka.BrokerID
-	replies  []reply
-	asks     []proposal
-	nowMs    int64
-	nextID   int
-	nextLife kafka.BrokerEpoch
-	minISR   int
+	t               *rapid.T
+	replicas        []*replica
+	states          []State // committed by the controller; an image is an index into this list
+	leaders         []kafka.BrokerID
+	replies         []reply
+	proposals       []proposal
+	nowMs           int64
+	nextID          int
+	nextBrokerEpoch kafka.BrokerEpoch
+	minISR          int
 
 	committed []entry // the oracle
-	mended    int
+	repaired  int
 }
 
 const simLag = 10
 
 func newSim(t *rapid.T) *sim {
-	s := &sim{t: t, nowMs: 1_000_000, nextLife: 100, minISR: rapid.IntRange(1, 3).Draw(t, "min ISR")}
+	s := &sim{t: t, nowMs: 1_000_000, nextBrokerEpoch: 100, minISR: rapid.IntRange(1, 3).Draw(t, "min ISR")}
 	first := State{LeaderEpoch: 0, PartitionEpoch: 0, MinISR: s.minISR}
 	for id := kafka.BrokerID(1); id <= 3; id++ {
-		s.nextLife++
-		s.replicas = append(s.replicas, &replica{id: id, seen: -1, registered: s.nextLife})
-		first.Replicas = append(first.Replicas, Replica{ID: id, Epoch: s.nextLife, Active: true})
+		s.nextBrokerEpoch++
+		s.replicas = append(s.replicas, &replica{id: id, seen: -1, registered: s.nextBrokerEpoch})
+		first.Replicas = append(first.Replicas, Replica{ID: id, Epoch: s.nextBrokerEpoch, Active: true})
 		first.ISR = append(first.ISR, id)
 	}
 	s.states, s.leaders = []State{first}, []kafka.BrokerID{1}
@@ -135,7 +132,7 @@ func (s *sim) now() (State, kafka.BrokerID) {
 	return s.states[len(s.states)-1], s.leaders[len(s.leaders)-1]
 }
 
-// commit is a decision of the controller: a copy of the state with a change.
+// commit applies a controller decision by appending a modified copy of the current state.
 func (s *sim) commit(leader kafka.BrokerID, change func(*State)) {
 	old, was := s.now()
 	next := old
@@ -149,29 +146,29 @@ func (s *sim) commit(leader kafka.BrokerID, change func(*State)) {
 	}
 	s.states, s.leaders = append(s.states, next), append(s.leaders, leader)
 	if leader != was && leader != kafka.NoLeader {
-		s.complete(s.replicas[leader-1])
+		s.checkComplete(s.replicas[leader-1])
 	}
 }
 
-// complete checks LeaderCompleteness: whoever is elected has what is committed.
-func (s *sim) complete(r *replica) {
-	if r.mending != nil {
-		return // it shows no log
+// checkComplete checks the LeaderCompleteness invariant: an elected replica has every committed record.
+func (s *sim) checkComplete(r *replica) {
+	if r.recopy != nil {
+		return // the replica exposes no log
 	}
 	if len(r.log) < len(s.committed) || !slices.Equal(r.log[:len(s.committed)], s.committed) {
-		s.t.Fatalf("broker %d is elected with %v, and %v is committed", r.id, r.log, s.committed)
+		s.t.Fatalf("broker %d was elected with log %v, but %v is committed", r.id, r.log, s.committed)
 	}
 }
 
-// see lets a broker apply a committed state.
+// see makes a broker apply a committed state.
 func (s *sim) see(r *replica, index int) {
 	r.seen = index
 	state, leader := s.states[index], s.leaders[index]
-	if r.mending != nil && (r.follower == nil || state.LeaderEpoch > r.follower.Epoch()) {
-		r.mending = new(Mending)
+	if r.recopy != nil && (r.follower == nil || state.LeaderEpoch > r.follower.Epoch()) {
+		r.recopy = new(Mending)
 	}
 	switch {
-	case leader == r.id && r.mending != nil: // it has no log to lead with
+	case leader == r.id && r.recopy != nil: // a replica without a log cannot lead
 		r.leader, r.follower = nil, nil
 	case leader != r.id:
 		if r.follower == nil {
@@ -202,23 +199,22 @@ func (s *sim) effects(r *replica, e Effects) {
 		if e.Propose.Expands() {
 			r.journal = e.Propose
 		}
-		s.asks = append(s.asks, proposal{from: r.leader, by: r.id, change: e.Propose})
+		s.proposals = append(s.proposals, proposal{from: r.leader, by: r.id, change: e.Propose})
 	}
 	if !e.HighWatermarkMoved {
 		return
 	}
 	if hw := r.leader.HighWatermark(); hw < r.hw || hw > r.end() {
-		s.t.Fatalf("broker %d moves its high watermark from %d to %d of %d", r.id, r.hw, hw, r.end())
+		s.t.Fatalf("broker %d moved its high watermark from %d to %d with log end offset %d", r.id, r.hw, hw, r.end())
 	}
 	r.hw = r.leader.HighWatermark()
-	// ConsistentRead: whatever is below a leader's high watermark stays there for
-	// everybody and ever.
+	// Check the ConsistentRead invariant: a record below a leader's high watermark never changes, on any broker.
 	for i, e := range r.log[:r.hw] {
 		switch {
 		case i == len(s.committed):
 			s.committed = append(s.committed, e)
 		case s.committed[i] != e:
-			s.t.Fatalf("broker %d shows %v at offset %d, where %v was committed", r.id, e, i, s.committed[i])
+			s.t.Fatalf("broker %d exposes %v at offset %d, but %v was committed there", r.id, e, i, s.committed[i])
 		}
 	}
 }
@@ -231,7 +227,7 @@ func (s *sim) pick(label string, ok func(*replica) bool) *replica {
 		}
 	}
 	if len(of) == 0 {
-		s.t.Skip("nobody")
+		s.t.Skip("no matching broker")
 	}
 	return rapid.SampledFrom(of).Draw(s.t, label)
 }
@@ -240,7 +236,7 @@ func up(r *replica) bool       { return r.seen >= 0 }
 func leading(r *replica) bool  { return up(r) && r.leader != nil }
 func followed(r *replica) bool { return up(r) && r.follower != nil }
 
-// Append writes records as any broker that believes that it leads.
+// Append writes records on any broker that considers itself the leader.
 func (s *sim) Append(t *rapid.T) {
 	s.t = t
 	r := s.pick("leader", leading)
@@ -251,7 +247,7 @@ func (s *sim) Append(t *rapid.T) {
 	s.step(r, Appended{End: r.end(), NowMs: s.nowMs})
 }
 
-// Fetch lets a follower ask the leader that it knows; the answer is under way.
+// Fetch makes a follower fetch from the leader that it knows, and puts the response in flight.
 func (s *sim) Fetch(t *rapid.T) {
 	s.t = t
 	f := s.pick("follower", followed)
@@ -265,11 +261,11 @@ func (s *sim) fetch(f *replica, some func(most int) int) {
 		return
 	}
 	l := s.replicas[leader-1]
-	re := reply{to: f.id, from: l.id, life: f.registered, asked: ask}
+	re := reply{to: f.id, from: l.id, brokerEpoch: f.registered, requested: ask}
 	re.answer.Diverging = kafka.EpochOffset{Epoch: kafka.NoEpoch}
 	switch {
 	case l.leader == nil || ask.LeaderEpoch > l.leader.Epoch() || !l.leader.Admits(f.id, f.registered):
-		return // NOT_LEADER_OR_FOLLOWER, UNKNOWN_LEADER_EPOCH: it asks again
+		return // NOT_LEADER_OR_FOLLOWER or UNKNOWN_LEADER_EPOCH; the follower retries
 	case ask.LeaderEpoch < l.leader.Epoch():
 		re.answer.Fenced = true
 	case ask.LastEpoch != kafka.NoEpoch:
@@ -293,11 +289,11 @@ func (s *sim) fetch(f *replica, some func(most int) int) {
 	s.replies = append(s.replies, re)
 }
 
-// Deliver brings one answer of a fetch to its follower.
+// Deliver delivers one fetch response to its follower.
 func (s *sim) Deliver(t *rapid.T) {
 	s.t = t
 	if len(s.replies) == 0 {
-		t.Skip("nothing under way")
+		t.Skip("no response in flight")
 	}
 	s.deliver(rapid.IntRange(0, len(s.replies)-1).Draw(t, "reply"))
 }
@@ -306,11 +302,11 @@ func (s *sim) deliver(i int) {
 	re := s.replies[i]
 	s.replies = slices.Delete(s.replies, i, i+1)
 	f := s.replicas[re.to-1]
-	if !followed(f) || f.registered != re.life {
-		return // it was killed meanwhile
+	if !followed(f) || f.registered != re.brokerEpoch {
+		return // the follower was killed after it sent the request
 	}
 	at := Position{End: f.end(), HighWatermark: f.hw, LastEpoch: f.lastEpoch()}
-	d, ok := f.follower.Take(re.asked, re.answer, at, f.epochEnd)
+	d, ok := f.follower.Take(re.requested, re.answer, at, f.epochEnd)
 	if !ok {
 		return
 	}
@@ -327,22 +323,22 @@ func (s *sim) deliver(i int) {
 		}
 	}
 	f.hw = min(max(f.hw, d.HighWatermark), f.end())
-	if f.mending != nil {
-		s.mend(f)
+	if f.recopy != nil {
+		s.advanceRepair(f)
 	}
 }
 
-// heal ends all faults: everybody is up, sees the newest state, and every message
-// arrives. Then the logs become one, all of it is committed, and all are in sync.
+// heal ends all faults: every broker is up and sees the latest state, and every message arrives. The logs must then converge, with all records
+// committed and all replicas in sync.
 func (s *sim) heal(t *rapid.T) {
-	s.t, s.replies, s.asks = t, nil, nil
+	s.t, s.replies, s.proposals = t, nil, nil
 	for _, r := range s.replicas {
 		if state, _ := s.now(); !state.Replicas[r.id-1].Active {
 			s.restart(r)
 		}
 	}
-	if _, leader := s.now(); leader != kafka.NoLeader && s.replicas[leader-1].mending != nil {
-		return // the only one in sync has lost its log while it was away: that is for people to mend
+	if _, leader := s.now(); leader != kafka.NoLeader && s.replicas[leader-1].recopy != nil {
+		return // the only in-sync replica lost its log while it was down, which requires an operator
 	}
 	for range 100 {
 		for _, r := range s.replicas {
@@ -368,7 +364,7 @@ func (s *sim) heal(t *rapid.T) {
 	for _, r := range s.replicas {
 		t.Logf("broker %d: %v, epochs %v, high watermark %d", r.id, r.log, r.starts, r.hw)
 	}
-	t.Fatalf("the replicas do not become one, with leader %d in %+v", leader, state)
+	t.Fatalf("replicas did not converge, with leader %d in %+v", leader, state)
 }
 
 func (s *sim) healed() bool {
@@ -381,22 +377,22 @@ func (s *sim) healed() bool {
 	return len(state.ISR) == len(s.replicas)
 }
 
-// Publish lets a broker see the next committed states.
+// Publish makes a broker apply a later committed state.
 func (s *sim) Publish(t *rapid.T) {
 	s.t = t
 	r := s.pick("broker", func(r *replica) bool { return up(r) && r.seen < len(s.states)-1 })
 	s.see(r, rapid.IntRange(r.seen+1, len(s.states)-1).Draw(t, "state"))
 }
 
-// Alter takes a proposal to the controller, or its answer to the leader.
+// Alter delivers a proposal to the controller, or its response to the leader.
 func (s *sim) Alter(t *rapid.T) {
 	s.t = t
-	if len(s.asks) == 0 {
+	if len(s.proposals) == 0 {
 		t.Skip("nothing is proposed")
 	}
-	i := rapid.IntRange(0, len(s.asks)-1).Draw(t, "proposal")
-	p := s.asks[i]
-	s.asks = slices.Delete(s.asks, i, i+1)
+	i := rapid.IntRange(0, len(s.proposals)-1).Draw(t, "proposal")
+	p := s.proposals[i]
+	s.proposals = slices.Delete(s.proposals, i, i+1)
 	if p.answer != nil || rapid.IntRange(0, 4).Draw(t, "lost") == 0 {
 		a := Answered{Proposal: p.change, Outcome: Failed}
 		if p.answer != nil {
@@ -410,10 +406,10 @@ func (s *sim) Alter(t *rapid.T) {
 	}
 	a := s.decide(p)
 	p.answer = &a
-	s.asks = append(s.asks, p)
+	s.proposals = append(s.proposals, p)
 }
 
-// decide is the controller's AlterPartition.
+// decide simulates the controller's handling of AlterPartition.
 func (s *sim) decide(p proposal) Answered {
 	state, leader := s.now()
 	a := Answered{Proposal: p.change, Outcome: Superseded}
@@ -435,8 +431,8 @@ func (s *sim) decide(p proposal) Answered {
 	return a
 }
 
-// Kill ends a process: the controller fences it, elects another leader from the
-// ISR if it can, and the broker's memory is gone. Its log stays.
+// Kill kills a process. The controller fences the broker and elects another leader from the ISR if it can. The broker loses its in-memory state and
+// keeps its log.
 func (s *sim) Kill(t *rapid.T) {
 	s.t = t
 	r := s.pick("broker", up)
@@ -447,9 +443,8 @@ func (s *sim) Kill(t *rapid.T) {
 	}
 }
 
-// Resume kills a process that comes back at once as the same incarnation, before
-// any controller hears of it: what was in memory is gone, the image, the log and
-// the journal are there.
+// Resume kills a process and restarts it as the same incarnation before any controller notices. The in-memory state is lost, but the image, the log
+// and the journal remain.
 func (s *sim) Resume(t *rapid.T) {
 	s.t = t
 	r := s.pick("broker", up)
@@ -460,7 +455,7 @@ func (s *sim) Resume(t *rapid.T) {
 	s.see(r, r.seen)
 }
 
-// MinISR changes min.insync.replicas; brokers learn of it with the image.
+// MinISR changes min.insync.replicas. Brokers learn of the change from the image.
 func (s *sim) MinISR(t *rapid.T) {
 	s.t = t
 	_, leader := s.now()
@@ -468,7 +463,7 @@ func (s *sim) MinISR(t *rapid.T) {
 	s.commit(leader, func(st *State) { st.MinISR = min })
 }
 
-// Fence takes a broker out that lives: it goes on as a zombie.
+// Fence fences a live broker, which keeps running as a zombie.
 func (s *sim) Fence(t *rapid.T) {
 	s.t = t
 	state, _ := s.now()
@@ -494,7 +489,7 @@ func (s *sim) fence(id kafka.BrokerID) {
 	s.commit(leader, func(st *State) { st.ISR, st.Replicas[id-1].Active = isr, false })
 }
 
-// Restart brings a broker back as a new incarnation, or unfences one that lives.
+// Restart restarts a broker as a new incarnation, or unfences a live one.
 func (s *sim) Restart(t *rapid.T) {
 	s.t = t
 	state, _ := s.now()
@@ -505,8 +500,8 @@ func (s *sim) restart(r *replica) {
 	state, leader := s.now()
 	down := !up(r)
 	if down {
-		s.nextLife++
-		r.registered = s.nextLife
+		s.nextBrokerEpoch++
+		r.registered = s.nextBrokerEpoch
 	}
 	if leader == kafka.NoLeader && slices.Contains(state.ISR, r.id) {
 		leader = r.id
@@ -517,7 +512,7 @@ func (s *sim) restart(r *replica) {
 	}
 }
 
-// Wait lets time go by and leaders look for followers that lag.
+// Wait advances time and makes the leaders check for lagging followers.
 func (s *sim) Wait(t *rapid.T) {
 	s.t = t
 	s.nowMs += int64(rapid.IntRange(1, simLag).Draw(t, "ms"))
@@ -528,8 +523,7 @@ func (s *sim) Wait(t *rapid.T) {
 	}
 }
 
-// check is called after each action: LogMatching, and the cores agree with the
-// logs.
+// check runs after each action. It checks the LogMatching invariant and that the cores agree with the logs.
 func (s *sim) check(t *rapid.T) {
 	for i, a := range s.replicas {
 		for _, b := range s.replicas[i+1:] {
@@ -541,7 +535,7 @@ func (s *sim) check(t *rapid.T) {
 				}
 			}
 			if !same {
-				t.Fatalf("the logs of %d and %d differ below an offset where they have the same epoch: %v and %v", a.id, b.id, a.log, b.log)
+				t.Fatalf("the logs of brokers %d and %d differ below an offset at which they have the same epoch: %v and %v", a.id, b.id, a.log, b.log)
 			}
 		}
 		if a.leader != nil && (a.leader.End() != a.end() || a.leader.HighWatermark() > a.end()) {
@@ -550,8 +544,8 @@ func (s *sim) check(t *rapid.T) {
 	}
 }
 
-func TestReplicasKeepWhatIsCommitted(t *testing.T) {
-	most, moved, mended := 0, 0, 0
+func TestReplicasKeepCommittedRecords(t *testing.T) {
+	most, moved, repaired := 0, 0, 0
 	rapid.Check(t, func(t *rapid.T) {
 		s := newSim(t)
 		t.Repeat(map[string]func(*rapid.T){
@@ -561,13 +555,13 @@ func TestReplicasKeepWhatIsCommitted(t *testing.T) {
 			"damage": s.Damage, "copy": s.Copy, "exchange": s.Exchange,
 		})
 		s.heal(t)
-		most, mended = max(most, len(s.committed)), mended+s.mended
+		most, repaired = max(most, len(s.committed)), repaired+s.repaired
 		if len(s.committed) > 0 && s.leaders[len(s.leaders)-1] != s.leaders[0] {
 			moved++
 		}
 	})
-	if most < 5 || moved == 0 || mended == 0 {
-		t.Fatalf("at most %d records were committed, %d runs changed the leader and %d logs were mended: the simulation does nothing", most,
-			moved, mended)
+	if most < 5 || moved == 0 || repaired == 0 {
+		t.Fatalf("simulation is too weak: at most %d records were committed, %d runs changed the leader and %d logs were repaired", most,
+			moved, repaired)
 	}
 }

@@ -9,49 +9,44 @@ import (
 	"kvorum/internal/planted"
 )
 
-// Event is what can happen to a leader.
+// Event is an input to a Leader.
 type Event interface{ leaderEvent() }
 
-// Appended says that the log reaches to End (exclusive) in the file system.
-// Events of concurrent appends may come in any order.
+// Appended reports that the log has been written to the file system up to End (exclusive). The events of concurrent appends may arrive in any order.
 type Appended struct {
 	End   kafka.Offset
 	NowMs int64
 }
 
-// FollowerFetched says that a replica asked for Offset and so has everything
-// below it. Its log matched: no divergence was found.
+// FollowerFetched reports that a replica fetched at Offset, and therefore has all records below it. No diverging epoch was found.
 type FollowerFetched struct {
 	ID kafka.BrokerID
-	// BrokerEpoch is what it said it is, kafka.NoBrokerEpoch from an older one.
+	// BrokerEpoch is the broker epoch in the request, or kafka.NoBrokerEpoch for an older request version.
 	BrokerEpoch kafka.BrokerEpoch
 	Offset      kafka.Offset
-	// LogStart is the follower's, kafka.NoOffset if it did not say.
+	// LogStart is the follower's log start offset, or kafka.NoOffset if the request omits it.
 	LogStart kafka.Offset
-	// Full says that the follower takes no records now: its disk is full. Nobody is to
-	// wait for it.
+	// Full is true if the follower accepts no records because its disk is full. The leader should stop waiting for it.
 	Full  bool
 	NowMs int64
 }
 
-// ImageChanged says that a new image says something else about the partition or
-// the brokers of its replicas. Self is still the leader.
+// ImageChanged reports that a new image changed the partition or the brokers of its replicas. Self is still the leader.
 type ImageChanged struct {
 	State State
 	NowMs int64
 }
 
-// Answered is the controller's answer to a proposal. See Withdrawn for what comes
-// before.
+// Answered is the controller's response to a proposal. See Withdrawn for what the shell must do before it delivers the event.
 type Answered struct {
 	Proposal *Proposal
 	Outcome  Outcome
-	// PartitionEpoch is that of an Accepted answer.
+	// PartitionEpoch is the partition epoch in an Accepted response.
 	PartitionEpoch kafka.PartitionEpoch
 	NowMs          int64
 }
 
-// Tick says what time it is; it is due every half of LagMaxMs or more often.
+// Tick reports the current time. It must be sent at least once per half of LagMaxMs.
 type Tick struct{ NowMs int64 }
 
 func (Appended) leaderEvent()        {}
@@ -60,17 +55,15 @@ func (ImageChanged) leaderEvent()    {}
 func (Answered) leaderEvent()        {}
 func (Tick) leaderEvent()            {}
 
-// Effects are what the shell has to do after a step, in the order of the fields.
+// Effects lists what the shell must do after a step, in field order.
 type Effects struct {
-	// HighWatermarkMoved asks to give HighWatermark to the log and to wake up who
-	// waits for it.
+	// HighWatermarkMoved tells the shell to apply HighWatermark to the log and to wake the requests that wait for it.
 	HighWatermarkMoved bool
-	// Propose is to be sent to the controller; nil: nothing.
+	// Propose is a proposal to send to the controller, or nil.
 	Propose *Proposal
 }
 
-// Step applies one event. It does not keep the event and does not allocate for
-// Appended and for FollowerFetched without a change of the ISR.
+// Step applies one event. It does not retain the event. It does not allocate for Appended, or for a FollowerFetched that causes no ISR change.
 func (l *Leader) Step(e Event) Effects {
 	switch e := e.(type) {
 	case Appended:
@@ -85,26 +78,23 @@ func (l *Leader) Step(e Event) Effects {
 	case Tick:
 		return Effects{Propose: l.shrink(e.NowMs)}
 	default:
-		invariant.Broken("a leader was given an event that it does not know") // naming it would move every event to the heap
+		invariant.Broken("leader received an unknown event") // formatting the event would make every event escape to the heap
 		return Effects{}
 	}
 }
 
-// Admits reports whether a fetch comes from a replica of the partition, and
-// from the incarnation of its broker that the image knows (KIP-903): an older
-// one has lost its seat.
+// Admits reports whether a fetch comes from a replica of the partition, and not from an older incarnation of its broker than the one in the image
+// (KIP-903). An older incarnation no longer counts as the replica.
 func (l *Leader) Admits(id kafka.BrokerID, epoch kafka.BrokerEpoch) bool {
 	f := l.follower(id)
 	return f != nil && (epoch == kafka.NoBrokerEpoch || f.registered == kafka.NoBrokerEpoch || epoch >= f.registered ||
 		planted.Is(planted.IgnoreBrokerEpochs))
 }
 
-// Nearest is the replica from which a consumer reads on at offset rather than from
-// the leader: of those near it that are in sync and have that offset the one that has
-// the most records, then the one that was caught up last, then the one with the highest
-// id (RackAwareReplicaSelector, ReplicaManager.findPreferredReadReplica). One that is
-// not in sync may lag for as long as it likes, and its consumers would with it.
-// kafka.NoLeader: there is none.
+// Nearest returns the preferred read replica for a consumer at offset, or kafka.NoLeader if there is none (RackAwareReplicaSelector and
+// ReplicaManager.findPreferredReadReplica in Apache Kafka). The candidates are the nearby in-sync followers that have the offset. Nearest prefers the
+// highest log end offset, then the latest caught-up time, then the highest broker ID. An out-of-sync replica is excluded because it may lag without
+// limit, and its consumers would lag with it.
 func (l *Leader) Nearest(offset kafka.Offset, near func(kafka.BrokerID) bool) kafka.BrokerID {
 	best := newFollower(kafka.NoLeader)
 	for _, f := range l.followers {
@@ -118,8 +108,7 @@ func (l *Leader) Nearest(offset kafka.Offset, near func(kafka.BrokerID) bool) ka
 	return best.id
 }
 
-// Knows reports whether a broker has a replica of the partition, beside the
-// leader.
+// Knows reports whether a broker is a follower of the partition.
 func (l *Leader) Knows(id kafka.BrokerID) bool { return l.follower(id) != nil }
 
 func (l *Leader) follower(id kafka.BrokerID) *follower {
@@ -146,8 +135,8 @@ func (l *Leader) fetched(e FollowerFetched) Effects {
 	return Effects{HighWatermarkMoved: l.advance(e.NowMs), Propose: propose}
 }
 
-// expand asks for a follower in the ISR when it has reached the high watermark
-// and the beginning of the leader epoch (Partition.maybeExpandIsr).
+// expand proposes adding a follower to the ISR once it has reached both the high watermark and the start of the leader epoch
+// (Partition.maybeExpandIsr in Apache Kafka).
 func (l *Leader) expand(f *follower) *Proposal {
 	if l.proposal != nil || l.inISR(f.id) || !f.eligible() || f.end < l.highWatermark || f.end < l.epochStart {
 		return nil
@@ -155,8 +144,7 @@ func (l *Leader) expand(f *follower) *Proposal {
 	return l.propose(append(slices.Clone(l.isr), f.id))
 }
 
-// shrink asks for the ISR without the followers that lag (Partition.
-// maybeShrinkIsr).
+// shrink proposes removing lagging followers from the ISR (Partition.maybeShrinkIsr in Apache Kafka).
 func (l *Leader) shrink(nowMs int64) *Proposal {
 	if l.proposal != nil || len(l.isr) < 2 {
 		return nil
@@ -179,8 +167,8 @@ func (l *Leader) propose(isr []kafka.BrokerID) *Proposal {
 	for _, id := range isr {
 		m := Member{ID: id, Epoch: kafka.NoBrokerEpoch}
 		if f := l.follower(id); f != nil {
-			// The incarnation that fetched; one that has not fetched since the
-			// election is the one that the image has in the ISR.
+			// Use the broker epoch of the incarnation that fetched. For a follower that has not fetched since the election, use the epoch of the incarnation
+			// that the image has in the ISR.
 			if m.Epoch = f.epoch; m.Epoch == kafka.NoBrokerEpoch {
 				m.Epoch = f.registered
 			}
@@ -193,14 +181,13 @@ func (l *Leader) propose(isr []kafka.BrokerID) *Proposal {
 
 func (l *Leader) answered(e Answered) Effects {
 	if e.Proposal != l.proposal {
-		return Effects{} // decided by an image meanwhile
+		return Effects{} // an image has already decided the proposal
 	}
 	switch {
 	case e.Withdrawn():
 		l.proposal = nil
 	case e.Outcome == Accepted:
-		// An answer alone moves nothing: others may not know what it says. The
-		// image settles it.
+		// The response alone changes nothing, because other brokers may not know the new ISR yet. Only the image decides the proposal.
 		if planted.Is(planted.CommitByAnswer) {
 			l.isr = l.isr[:0:0]
 			for _, m := range l.proposal.ISR {
@@ -217,13 +204,13 @@ func (l *Leader) answered(e Answered) Effects {
 func (l *Leader) changed(e ImageChanged) Effects {
 	s := e.State
 	if s.LeaderEpoch < l.epoch || s.PartitionEpoch < l.partitionEpoch {
-		return Effects{} // an older state says nothing new
+		return Effects{} // ignore an outdated state
 	}
-	l.take(s)
+	l.applyState(s)
 	if s.LeaderEpoch > l.epoch {
 		l.epoch, l.epochStart = s.LeaderEpoch, l.end
 		for i := range l.followers {
-			l.followers[i].assume(l.inISR(l.followers[i].id), e.NowMs)
+			l.followers[i].resetForEpoch(l.inISR(l.followers[i].id), e.NowMs)
 		}
 	}
 	if l.proposal != nil && l.proposal.DecidedBy(s.LeaderEpoch, s.PartitionEpoch) {

@@ -12,29 +12,29 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// pausing is the clock of a process that has stood still: time has passed, and no timer has fired.
-type pausing struct {
+// stalledClock is the clock of a process that has stalled: time has passed, but no timer has fired.
+type stalledClock struct {
 	clock.Clock
-	stood atomic.Int64
+	stalled atomic.Int64
 }
 
-func (c *pausing) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.stood.Load())) }
+func (c *stalledClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.stalled.Load())) }
 
-// resumed is a leader that has just stood still, and has appended a record with acks=1 since.
+// resumed is a leader that has just stalled and has since appended a record with acks=1.
 type resumed struct {
 	*world
-	clock    *pausing
-	caughtUp chan struct{} // ends one catching up
+	clock    *stalledClock
+	caughtUp chan struct{} // completes one catch-up
 	answer   chan error
 }
 
 func afterPause(t *testing.T, then func(*testing.T, *resumed)) {
-	// The channels of pooled waits must neither enter the bubble nor leave it.
+	// The channels of pooled waits must not cross the boundary of the synctest bubble.
 	forgetWaits := func() { waits = sync.Pool{New: waits.New} }
 	forgetWaits()
 	defer forgetWaits()
 	synctest.Test(t, func(t *testing.T) {
-		w := &resumed{world: newWorld(t), clock: &pausing{Clock: clock.System}, caughtUp: make(chan struct{}), answer: make(chan error, 1)}
+		w := &resumed{world: newWorld(t), clock: &stalledClock{Clock: clock.System}, caughtUp: make(chan struct{}), answer: make(chan error, 1)}
 		w.ps.clock = w.clock
 		w.ps.catchUp = func(ctx context.Context) {
 			select {
@@ -43,9 +43,9 @@ func afterPause(t *testing.T, then func(*testing.T, *resumed)) {
 			}
 		}
 		w.publish(topic("orders"), partition("orders", 0, self, other))
-		go w.ps.watchPauses(t.Context())
+		go w.ps.watchStalls(t.Context())
 		time.Sleep(10 * time.Second)
-		w.mustProduce("orders", 1) // no follower fetches, and nothing waits for one
+		w.mustProduce("orders", 1) // completes although no follower fetches
 		synctest.Wait()
 		w.pause()
 		go func() { w.answer <- w.produce(ProduceOptions{Acks: 1, Timeout: time.Hour}, "orders", 1).Err }()
@@ -54,14 +54,14 @@ func afterPause(t *testing.T, then func(*testing.T, *resumed)) {
 	})
 }
 
-func (w *resumed) pause() { w.clock.stood.Add(int64(pauseMs * time.Millisecond)) }
+func (w *resumed) pause() { w.clock.stalled.Add(int64(minStallMs * time.Millisecond)) }
 
 func (w *resumed) wantHeld() {
 	w.t.Helper()
-	time.Sleep(2 * pulse)
+	time.Sleep(2 * leaseRenewInterval)
 	synctest.Wait()
 	if len(w.answer) > 0 {
-		w.t.Fatalf("a leader that may have a successor has answered: %v", <-w.answer)
+		w.t.Fatalf("a leader that may have been replaced responded: %v", <-w.answer)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestAResumedLeaderThatHasCaughtUpWaitsForNoFollower(t *testing.T) {
 	})
 }
 
-func TestWhatWasHeardBeforeASecondPauseDoesNotCount(t *testing.T) {
+func TestSecondStallInvalidatesCatchUp(t *testing.T) {
 	afterPause(t, func(t *testing.T, w *resumed) {
 		w.pause()
 		w.caughtUp <- struct{}{}

@@ -14,7 +14,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// disk is one whose free room a test sets; MinFree is 64 MiB.
+// disk is a disk whose free space the test controls. MinFree is 64 MiB.
 type disk struct {
 	*diskspace.Disk
 	free atomic.Int64
@@ -43,12 +43,12 @@ func (d *disk) set(free int64) {
 	d.Look()
 }
 
-// TestRecordsAreRefusedBeforeTheDiskIsFull: clients' first, coordinators' last; reads
-// and deletions go on, and so does everything when there is room.
-func TestRecordsAreRefusedBeforeTheDiskIsFull(t *testing.T) {
+// TestRecordsAreRejectedBeforeDiskIsFull checks that records from clients are rejected first and records from coordinators last. Reads and deletions
+// keep working, and everything resumes when space is freed.
+func TestRecordsAreRejectedBeforeDiskIsFull(t *testing.T) {
 	d := newDisk(t)
-	w := newWatchedWorld(t, map[string]*diskspace.Disk{"/logs": d.Disk})
-	w.alone("a", 1)
+	w := newDiskMonitoredWorld(t, map[string]*diskspace.Disk{"/logs": d.Disk})
+	w.createLocalTopic("a", 1)
 	w.mustProduce("a", 3)
 	coordinate := func() error {
 		o := AppendOptions{Acks: acksAll, LeaderEpoch: kafka.NoEpoch, AppendOptions: storage.AppendOptions{Origin: producer.Coordinator}}
@@ -70,27 +70,26 @@ func TestRecordsAreRefusedBeforeTheDiskIsFull(t *testing.T) {
 		}
 		wantCode(t, coordinate(), c.coordinators)
 		if r := w.fetch(consume(0), from("a", 0, 0))[0]; r.Err != nil || count(t, r.Records) < 3 {
-			t.Fatalf("with %d bytes free a fetch gives %v", c.free, r.Err)
+			t.Fatalf("fetch with %d bytes free returned %v", c.free, r.Err)
 		}
 		if err := w.led("a").Log().Err(); err != nil {
 			t.Fatalf("with %d bytes free the log is offline: %v", c.free, err)
 		}
 	}
 	d.set(full)
-	gone := w.ps.DeleteRecords(t.Context(), patience, []DeleteRecordsPartition{{TopicPartition: tp("a", 0), Offset: 2}}, nil)[0]
+	gone := w.ps.DeleteRecords(t.Context(), testTimeout, []DeleteRecordsPartition{{TopicPartition: tp("a", 0), Offset: 2}}, nil)[0]
 	if gone.Err != nil || gone.LowWatermark != 2 {
 		t.Fatalf("deleted up to %d, %v", gone.LowWatermark, gone.Err)
 	}
-	w.alone("b", 1)
+	w.createLocalTopic("b", 1)
 	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "b", 1).Err, errors.KafkaStorageError)
 }
 
-// TestAFollowerOnAFullDisk takes the high watermark and the log start from its leader,
-// and no records. It asks for none, by which the leader knows, and goes on from where it
-// was as soon as there is room.
+// TestAFollowerOnAFullDisk checks that the follower accepts the high watermark and the log start offset from its leader, but no records. It signals
+// this by requesting zero bytes, and resumes at its old position as soon as there is disk space.
 func TestAFollowerOnAFullDisk(t *testing.T) {
 	d := newDisk(t)
-	w := newWatchedWorld(t, map[string]*diskspace.Disk{"/logs": d.Disk})
+	w := newDiskMonitoredWorld(t, map[string]*diskspace.Disk{"/logs": d.Disk})
 	s := w.follows(t)
 	w.publish(topic("a"), partition("a", 0, other, self))
 	records := func(offset kafka.Offset, start int64) func(p *kmsg.FetchResponseTopicPartition) {
@@ -98,33 +97,33 @@ func TestAFollowerOnAFullDisk(t *testing.T) {
 			p.HighWatermark, p.LogStartOffset, p.RecordBatches = int64(offset)+3, start, batchAt(offset, 0, 3)
 		}
 	}
-	ask := func(offset int64, most int32) {
+	wantFetch := func(offset int64, maxBytes int32) {
 		t.Helper()
-		if _, p := s.asks(); p.FetchOffset != offset || p.PartitionMaxBytes != most {
-			t.Fatalf("asked for %+v, want offset %d and at most %d bytes", p, offset, most)
+		if _, p := s.nextFetch(); p.FetchOffset != offset || p.PartitionMaxBytes != maxBytes {
+			t.Fatalf("got fetch position %+v, want offset %d and at most %d bytes", p, offset, maxBytes)
 		}
 	}
-	ask(0, 1<<20)
-	s.tell("a", records(0, 0))
-	ask(3, 1<<20)
-	d.set(low) // its leader takes clients' records still, and it keeps up
-	s.tell("a", records(3, 0))
-	ask(6, 1<<20)
+	wantFetch(0, 1<<20)
+	s.respond("a", records(0, 0))
+	wantFetch(3, 1<<20)
+	d.set(low) // the leader may still accept records from clients, so the follower keeps up
+	s.respond("a", records(3, 0))
+	wantFetch(6, 1<<20)
 	d.set(full)
-	s.tell("a", records(6, 2))
-	ask(6, 0)
+	s.respond("a", records(6, 2))
+	wantFetch(6, 0)
 	if l := w.led("a").Log(); l.LogEnd() != 6 || l.HighWatermark() != 6 || l.LogStart() != 2 || l.Err() != nil {
-		t.Fatalf("the log has %d to %d, committed up to %d; %v", l.LogStart(), l.LogEnd(), l.HighWatermark(), l.Err())
+		t.Fatalf("got offsets %d to %d with high watermark %d; %v", l.LogStart(), l.LogEnd(), l.HighWatermark(), l.Err())
 	}
-	s.tell("a", records(6, 4))
-	ask(6, 0) // after a pause
+	s.respond("a", records(6, 4))
+	wantFetch(6, 0) // after a pause
 	if start := w.led("a").Log().LogStart(); start != 4 {
-		t.Fatalf("the log begins at %d, the leader's at 4", start)
+		t.Fatalf("got log start offset %d, want 4", start)
 	}
 	d.set(enough)
-	s.tell("a", records(6, 4))
-	ask(9, 1<<20)
+	s.respond("a", records(6, 4))
+	wantFetch(9, 1<<20)
 	if end := w.led("a").Log().LogEnd(); end != 9 {
-		t.Fatalf("the log ends at %d", end)
+		t.Fatalf("got log end offset %d, want 9", end)
 	}
 }

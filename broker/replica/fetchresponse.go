@@ -1,0 +1,160 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/replica/core"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errors"
+)
+
+// minFetchVersion is the first Fetch version that identifies topics by ID. Every release that can share a cluster with this one supports it.
+const minFetchVersion = 13
+
+// processResponse passes each partition of a response to its replica. An error applies to the whole connection.
+func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchResponse) error {
+	if response.Version < minFetchVersion {
+		return fmt.Errorf("the leader supports Fetch only up to version %d, but version %d is required", response.Version, minFetchVersion)
+	}
+	var outside []*fetchState
+	for i := range response.Topics {
+		t := &response.Topics[i]
+		for j := range t.Partitions {
+			p := &t.Partitions[j]
+			l := f.states[partitionKey{t.TopicID, kafka.PartitionID(p.Partition)}]
+			switch {
+			case l == nil || !l.inSession: // not requested, or removed from the session since
+			case errors.Code(p.ErrorCode) == errors.OffsetOutOfRange:
+				outside = append(outside, l)
+			default:
+				f.processPartition(l, p)
+			}
+		}
+	}
+	for _, l := range outside { // handled last, because another request reuses the response buffer
+		if err := f.handleOutOfRange(ctx, l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// processPartition passes one partition's response to its replica (AbstractFetcherThread.processFetchRequest in Apache Kafka). An error delays only
+// that partition.
+func (f *fetcher) processPartition(l *fetchState, p *kmsg.FetchResponseTopicPartition) {
+	a := toCoreResponse(p)
+	switch code := errors.Code(p.ErrorCode); code {
+	case errors.None:
+	case errors.FencedLeaderEpoch:
+		a.Fenced = true
+	default:
+		// The leader may not know of its election or of this replica yet, or it may have lost its leadership or dropped this replica. In the latter case, a
+		// later image tells this broker too.
+		f.logger.Debug("partition fetch failed", "partition", l.partition.name, "error", code.Err())
+		f.backOff(l)
+		return
+	}
+	f.ps.followerThrottle.count(l.partition.name, len(p.RecordBatches))
+	if a.Records && !l.partition.Log().RoomFor(storage.Followers, len(p.RecordBatches)) {
+		f.applyWithoutRecords(l, a)
+		return
+	}
+	if f.applyToReplica(l, a, p.RecordBatches) {
+		f.ps.counters.replicationBytesIn.Add(int64(len(p.RecordBatches)))
+	}
+}
+
+func toCoreResponse(p *kmsg.FetchResponseTopicPartition) core.Answer {
+	return core.Answer{
+		HighWatermark: kafka.Offset(p.HighWatermark), LogStart: kafka.Offset(p.LogStartOffset), Records: len(p.RecordBatches) > 0,
+		Diverging: kafka.EpochOffset{Epoch: kafka.LeaderEpoch(p.DivergingEpoch.Epoch), Offset: kafka.Offset(p.DivergingEpoch.EndOffset)},
+	}
+}
+
+// diskFullBackoff is how long a replica on a full disk pauses after it had to discard fetched records. The leader sends one batch however few bytes are
+// requested. The pause also delays the deletion of records that the leader has deleted.
+const diskFullBackoff = time.Second
+
+// applyWithoutRecords applies a response without its records, for which there is no disk space. The replica stays at its offset and requests the records again
+// until there is space. After the first such response it fetches again immediately, so that the leader learns not to wait for this replica.
+func (f *fetcher) applyWithoutRecords(l *fetchState, a core.Answer) {
+	a.Records = false
+	if f.applyToReplica(l, a, nil) && l.sent.full {
+		f.delayFor(l, diskFullBackoff)
+	}
+}
+
+// applyToReplica applies a response to the replica and reports whether that succeeded.
+func (f *fetcher) applyToReplica(l *fetchState, a core.Answer, records []byte) bool {
+	if _, err := l.partition.applyResponse(l.sent.Ask, a, records); err != nil {
+		f.backOff(l)
+		return false
+	}
+	l.failures = 0
+	f.session.touch(l)
+	return true
+}
+
+// handleOutOfRange handles OFFSET_OUT_OF_RANGE for a replica whose log end offset is outside the leader's log.
+func (f *fetcher) handleOutOfRange(ctx context.Context, l *fetchState) error {
+	a, err := f.leaderOffsets(ctx, l)
+	if err != nil {
+		return err
+	}
+	if !a.OutOfRange || !f.applyToReplica(l, a, nil) {
+		f.backOff(l)
+	}
+	return nil
+}
+
+// leaderOffsets queries the leader's log start offset and log end offset. If the result does not have OutOfRange set, the leader did not report them.
+func (f *fetcher) leaderOffsets(ctx context.Context, l *fetchState) (core.Answer, error) {
+	return f.ps.leaderOffsets(l.partition.name, l.sent.LeaderEpoch, func(req kmsg.Request) (kmsg.Response, error) { return f.send(ctx, req, false) })
+}
+
+// leaderOffsets queries, as a follower, a leader's log start offset and log end offset.
+func (ps *Partitions) leaderOffsets(tp kafka.TopicPartition, epoch kafka.LeaderEpoch, send sendFunc) (core.Answer, error) {
+	a := core.Answer{Diverging: noDivergence}
+	end, ok, err := ps.listOffset(tp, epoch, Latest, send)
+	if err != nil || !ok {
+		return a, err
+	}
+	// The local start of a tiered log is not its log start offset. Adopting it would make Apache Kafka delete the remote segments.
+	start, ok, err := ps.listOffset(tp, epoch, Earliest, send)
+	if err != nil || !ok {
+		return a, err
+	}
+	a.OutOfRange, a.LogStart, a.LogEnd = true, start, end
+	return a, nil
+}
+
+// sendFunc sends a request to a leader.
+type sendFunc func(kmsg.Request) (kmsg.Response, error)
+
+func (ps *Partitions) listOffset(
+	tp kafka.TopicPartition, epoch kafka.LeaderEpoch, timestamp int64, send sendFunc,
+) (kafka.Offset, bool, error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.ReplicaID = int32(ps.self)
+	t := kmsg.NewListOffsetsRequestTopic()
+	t.Topic = tp.Topic
+	p := kmsg.NewListOffsetsRequestTopicPartition()
+	p.Partition, p.CurrentLeaderEpoch, p.Timestamp = int32(tp.Partition), int32(epoch), timestamp
+	t.Partitions = append(t.Partitions, p)
+	req.Topics = append(req.Topics, t)
+	resp, err := send(req)
+	if err != nil {
+		return 0, false, err
+	}
+	response, ok := resp.(*kmsg.ListOffsetsResponse)
+	if !ok || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
+		return 0, false, fmt.Errorf("the ListOffsets response does not contain exactly one partition")
+	}
+	found := &response.Topics[0].Partitions[0]
+	return kafka.Offset(found.Offset), found.ErrorCode == 0 && found.Offset >= 0, nil
+}

@@ -1,0 +1,96 @@
+package replica
+
+import (
+	"sync"
+
+	"kvorum/internal/kafka"
+)
+
+// Sleepers tracks the idle partitions of a follower's fetch session. Fetches skip an idle partition until it changes, so replicating a record costs
+// the same with ten thousand idle partitions as with none. (An Apache Kafka leader reads every partition of a session on every fetch.)
+//
+// Create it with NewSleepers. It is safe for concurrent use and need not be closed, because a partition references at most one set per follower, and
+// only until the partition changes.
+type Sleepers struct {
+	wake chan struct{} // capacity 1; signals that changed is not empty
+
+	mu      sync.Mutex // acquired under a partition's mu
+	changed []*Partition
+}
+
+// idleEntry records a partition's membership in one follower's idle set.
+type idleEntry struct {
+	follower kafka.BrokerID
+	set      *Sleepers
+}
+
+// NewSleepers returns an empty set.
+func NewSleepers() *Sleepers { return &Sleepers{wake: make(chan struct{}, 1)} }
+
+// Add marks the partition of r as idle, and reports whether it did. The follower must have received everything in r. Add fails if the follower is out
+// of sync or not fully caught up, or if the partition has changed since it was read.
+func (s *Sleepers) Add(follower kafka.BrokerID, r *FetchResult) bool {
+	p := r.partition
+	if p == nil {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.changes != r.changes || p.leader == nil || !p.leader.Idle(follower) {
+		return false
+	}
+	for i := range p.idleIn {
+		if before := &p.idleIn[i]; before.follower == follower {
+			if before.set != s { // usually the set of an earlier session
+				before.set.markChanged(p)
+			}
+			before.set = s
+			return true
+		}
+	}
+	p.idleIn = append(p.idleIn, idleEntry{follower, s})
+	return true
+}
+
+// Roused calls take for each partition that has changed since it was added. These partitions are no longer idle.
+func (s *Sleepers) Roused(take func(*Partition)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.changed {
+		take(p)
+	}
+	clear(s.changed)
+	s.changed = s.changed[:0]
+	select {
+	case <-s.wake:
+	default:
+	}
+}
+
+func (s *Sleepers) markChanged(p *Partition) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.changed = append(s.changed, p)
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// wakeChan returns a channel that receives when an idle partition changes. If s is nil, the channel never receives.
+func (s *Sleepers) wakeChan() <-chan struct{} {
+	if s == nil {
+		return nil
+	}
+	return s.wake
+}
+
+// changed records that the result or the effect of a fetch from the partition may now be different. The caller must hold mu.
+func (p *Partition) changed() {
+	p.changes++
+	for _, s := range p.idleIn {
+		s.set.markChanged(p)
+	}
+	clear(p.idleIn)
+	p.idleIn = p.idleIn[:0]
+}
