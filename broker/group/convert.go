@@ -43,7 +43,7 @@ func (t *step) upgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error {
 	t.stopTimer(JoinTimer, g, "")
 	t.stopTimer(SyncTimer, g, "")
 	rebalance := g.phase != Stable
-	t.addCause(g.id, past.Cause{Why: past.Protocol, Detail: "a consumer of the new protocol wants to join"})
+	t.addCause(g.id, past.Cause{Why: past.Protocol, Detail: "a consumer protocol member is joining"})
 	t.dropGroup(g)
 	o := t.createModern(g.id, consumers)
 	t.turn(o, Request{}, func(turn *kind.Turn) {
@@ -115,7 +115,7 @@ func (t *step) downgrade(turn *kind.Turn, c *consumer.Classical) {
 		}
 		t.resetSession(g, m)
 	}
-	t.addCause(g.id, past.Cause{Why: past.Protocol, Detail: "all its consumers speak the classic one"})
+	t.addCause(g.id, past.Cause{Why: past.Protocol, Detail: "all remaining members use the classic protocol"})
 	if !c.Rebalance {
 		t.recordRebalance(g.id, g.generation, g.members.Len())
 		t.save(g)

@@ -29,7 +29,7 @@ func (t *step) addCause(id string, c past.Cause) {
 // them.
 func (t *step) recordRebalance(id string, epoch int32, members int) {
 	if p, _ := t.histories.Get(id); !p.Pending() {
-		t.addCause(id, past.Cause{Why: past.Coordinator, Detail: "it goes on with what was begun"})
+		t.addCause(id, past.Cause{Why: past.Coordinator, Detail: "resumed a pending rebalance"})
 	}
 	p, _ := t.histories.Get(id)
 	p, done := p.Done(t.env.WallMs, epoch, members)

@@ -78,13 +78,13 @@ func TestReasonsOfConsumerGroups(t *testing.T) {
 		{"topic gains partitions", func() []Effects {
 			c.grow("t", 2)
 			return []Effects{beat("m1", epochOf("m1"), nil)}
-		}, "topics have changed: t has 6 partitions now"},
+		}, "topics changed: t now has 6 partitions"},
 		{"member changes its subscription", func() []Effects {
 			return []Effects{beat("m1", epochOf("m1"), func(q *kmsg.ConsumerGroupHeartbeatRequest) { q.SubscribedTopicNames = []string{"t", "u"} })}
-		}, "billing at 127.0.0.1 has changed what it reads"},
+		}, "billing at 127.0.0.1 changed its subscription"},
 		{"member requests another assignor", func() []Effects {
 			return []Effects{beat("m1", epochOf("m1"), func(q *kmsg.ConsumerGroupHeartbeatRequest) { q.ServerAssignor = &byRange })}
-		}, "the assignor has changed: most members ask for range"},
+		}, "assignor changed: most members request range"},
 		{"second member joins", func() []Effects { return []Effects{beat("m2", 0, nil)} }, "billing at 127.0.0.1 joined"},
 		{"member does not revoke its partitions", func() []Effects {
 			var all []Effects
@@ -95,7 +95,7 @@ func TestReasonsOfConsumerGroups(t *testing.T) {
 				}
 			}
 			return all
-		}, "billing at 127.0.0.1 was removed: it did not give up its partitions within 60000 ms (max.poll.interval.ms)"},
+		}, "billing at 127.0.0.1 was removed: it did not revoke its partitions within 60000 ms (max.poll.interval.ms)"},
 		{"second member stops sending heartbeats", func() []Effects { return w.advance(45_000) },
 			"billing at 127.0.0.1 timed out: no heartbeat for 45000 ms"},
 		{"third member joins", func() []Effects { return []Effects{beat("m3", 0, nil)} }, "billing at 127.0.0.1 joined"},
@@ -168,8 +168,8 @@ func TestReasonsOfStreamsGroups(t *testing.T) {
 		want string
 	}{
 		{func() []Effects { return []Effects{beat()} }, "app at 127.0.0.1 joined"},
-		{func() []Effects { c.grow("t", 1); return []Effects{beat()} }, "topics have changed: t has 5 partitions now"},
-		{func() []Effects { w.config.Streams.Standbys = 1; return []Effects{beat()} }, "the group's configs have changed: num.standby.replicas=1"},
+		{func() []Effects { c.grow("t", 1); return []Effects{beat()} }, "topics changed: t now has 5 partitions"},
+		{func() []Effects { w.config.Streams.Standbys = 1; return []Effects{beat()} }, "group configs changed: num.standby.replicas=1"},
 		{func() []Effects { return w.advance(45_000) }, "app at 127.0.0.1 timed out: no heartbeat for 45000 ms"},
 	} {
 		if got := lastReason(t, w.state, "g", c.do()...); got != c.want {

@@ -289,7 +289,7 @@ func (t *step) replaceStatic(g *group, j *joinAttempt, old *member, id string) {
 		t.respondStatic(g, j, n, previousLeader)
 	case wasSyncing:
 		// The leader may already be computing an assignment for the old member ID.
-		t.addCause(g.id, n.cause(past.Joined, "it has started anew"))
+		t.addCause(g.id, n.cause(past.Joined, "static member restarted"))
 		t.prepareRebalance(g)
 	default:
 		t.maybeCompleteJoin(g)

@@ -84,7 +84,7 @@ func (t *step) completeJoin(g *group) {
 	t.stopTimer(JoinTimer, g, "")
 	for _, m := range g.all() {
 		if m.join == 0 && m.instance == nil {
-			t.addCause(g.id, m.cause(past.TooSlow, fmt.Sprintf("it did not join again within %d ms (max.poll.interval.ms)", g.rebalanceTimeoutMs())))
+			t.addCause(g.id, m.cause(past.TooSlow, fmt.Sprintf("it did not rejoin within %d ms (max.poll.interval.ms)", g.rebalanceTimeoutMs())))
 			g.remove(m.id)
 			t.stopTimer(SessionTimer, g, m.id)
 		}
@@ -172,7 +172,7 @@ func (t *step) syncTimeout(g *group) {
 	}
 	for _, id := range g.pendingSync.Keys() {
 		if m := g.member(id); m != nil {
-			t.addCause(g.id, m.cause(past.TooSlow, "it did not fetch its assignment"))
+			t.addCause(g.id, m.cause(past.TooSlow, "it did not send SyncGroup in time"))
 			t.removeMember(g, m)
 		}
 		t.stopTimer(SessionTimer, g, id)
@@ -191,7 +191,7 @@ func (t *step) loaded() {
 			t.resetSession(g, m)
 		}
 		if g.members.Len() > t.env.Config.MaxSize || g.leaderless {
-			t.addCause(g.id, past.Cause{Why: past.Coordinator, Detail: "it was rebalancing, or has more members than group.max.size"})
+			t.addCause(g.id, past.Cause{Why: past.Coordinator, Detail: "a rebalance was pending, or the group exceeds group.max.size"})
 			t.prepareRebalance(t.edit(g.id))
 		}
 	}

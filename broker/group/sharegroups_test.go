@@ -221,7 +221,7 @@ func TestReasonsOfShareGroups(t *testing.T) {
 	beat()
 	s.topic("orders", id, 2, 3)
 	beat()
-	if want := "topics have changed: orders has 3 partitions now"; !strings.Contains(s.reasons("g"), want) {
+	if want := "topics changed: orders now has 3 partitions"; !strings.Contains(s.reasons("g"), want) {
 		t.Errorf("got reasons\n%s\nwant them to contain %s", s.reasons("g"), want)
 	}
 }

@@ -19,7 +19,7 @@ func (t *step) staticRejoinCause(g *group, before, m *member, wasLeader bool) *p
 	changed := m.cause(past.Changed, "")
 	switch {
 	case !equal(g.selectProtocol(), g.protocol):
-		changed.Detail = "it has started anew"
+		changed.Detail = "static member restarted"
 		return &changed
 	case g.protocolType != consumerType:
 		return nil
@@ -27,7 +27,7 @@ func (t *step) staticRejoinCause(g *group, before, m *member, wasLeader bool) *p
 		return &changed
 	}
 	if topic := g.unassigned(t.env.Config.Topics); wasLeader && topic != "" {
-		return &past.Cause{Why: past.Topics, Detail: topic + " has partitions that nobody reads"}
+		return &past.Cause{Why: past.Topics, Detail: topic + " has unassigned partitions"}
 	}
 	return nil
 }

@@ -167,7 +167,7 @@ func (g *Group) Hear(t *kind.Turn, e any) {
 		}
 		old, _ := g.resolved.Get(expression)
 		if old == nil && len(topics) > 0 || old != nil && !slices.Equal(old.Topics, topics) {
-			t.Because(past.Cause{Why: past.Topics, Detail: fmt.Sprintf("%.100s stands for %d topics now", expression, len(topics))})
+			t.Because(past.Cause{Why: past.Topics, Detail: fmt.Sprintf("%.100s now matches %d topics", expression, len(topics))})
 			bump = true
 		}
 		now := Resolved{Topics: topics, Offset: int64(found.Offset), AtMs: found.AtMs}

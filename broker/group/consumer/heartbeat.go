@@ -214,7 +214,7 @@ func (g *Group) subscribe(t *kind.Turn, before, next *Member) (changed, bump boo
 		}
 		t.Write(kind.Key{Type: typeMember, Group: g.id, Part: next.ID}, next.metadata())
 		if votes && g.assignor(t) != chosen {
-			t.Because(past.Cause{Why: past.Assignor, Detail: "most members ask for " + g.assignor(t)})
+			t.Because(past.Cause{Why: past.Assignor, Detail: "most members request " + g.assignor(t)})
 			bump = true
 		}
 	}

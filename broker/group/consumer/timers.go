@@ -47,12 +47,12 @@ func (g *Group) Fired(t *kind.Turn, timer core.Timer) {
 	if m == nil || timer.Kind == RebalanceTimer && (m.State != Unrevoked || m.Epoch < 0) {
 		return
 	}
-	why, detail := past.TooSlow, fmt.Sprintf("it did not give up its partitions within %d ms (max.poll.interval.ms)", m.RebalanceTimeoutMs)
+	why, detail := past.TooSlow, fmt.Sprintf("it did not revoke its partitions within %d ms (max.poll.interval.ms)", m.RebalanceTimeoutMs)
 	switch timer.Kind {
 	case SessionTimer:
 		why, detail = past.TimedOut, fmt.Sprintf("no heartbeat for %d ms", g.sessionMs(t, m))
 	case JoinTimer, SyncTimer:
-		detail = fmt.Sprintf("it did not join again within %d ms (max.poll.interval.ms)", m.RebalanceTimeoutMs)
+		detail = fmt.Sprintf("it did not rejoin within %d ms (max.poll.interval.ms)", m.RebalanceTimeoutMs)
 	}
 	g.fenceMembers(t, why, detail, m)
 }

@@ -79,11 +79,11 @@ func TestTopicsChange(t *testing.T) {
 			t.Errorf("%s: unexpected hash-changed result %v", c.what, got)
 		}
 	}
-	const wantChanges = "b is new, a has 2 partitions now, b was deleted and more"
+	const wantChanges = "b was created, a now has 2 partitions, b was deleted and more"
 	if got := topics.News(10, func(string) bool { return true }); got != wantChanges {
 		t.Errorf("got changes %q, want %q", got, wantChanges)
 	}
-	if got := topics.News(13, func(name string) bool { return name == "a" }); got != "brokers are in other racks" {
+	if got := topics.News(13, func(name string) bool { return name == "a" }); got != "broker racks changed" {
 		t.Errorf("got changes %q for topic a, want only the rack change", got)
 	}
 	if got := topics.News(kafka.NoOffset, func(string) bool { return true }); got != "" {

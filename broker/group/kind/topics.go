@@ -63,7 +63,7 @@ func (t *Topics) Next(c *image.Changes) *Topics {
 	if t != nil && t.image == c.Old {
 		next.changes = slices.Clip(t.changes)
 		if all = movedRacks(c); all {
-			next.recordChange("", "brokers are in other racks")
+			next.recordChange("", "broker racks changed")
 		} else {
 			next.Changed, next.Created, next.hashes = t.Changed, t.Created, t.hashes.Copied()
 		}
@@ -99,11 +99,11 @@ func (t *Topics) describeChange(c image.TopicChange) {
 	case c.New == nil:
 		t.recordChange(c.Old.Name, "was deleted")
 	case c.Old == nil:
-		t.recordChange(c.New.Name, "is new")
+		t.recordChange(c.New.Name, "was created")
 	case c.Old.PartitionCount() != c.New.PartitionCount():
-		t.recordChange(c.New.Name, "has "+strconv.Itoa(c.New.PartitionCount())+" partitions now")
+		t.recordChange(c.New.Name, "now has "+strconv.Itoa(c.New.PartitionCount())+" partitions")
 	case replicasChanged(c):
-		t.recordChange(c.New.Name, "has replicas on other brokers")
+		t.recordChange(c.New.Name, "was reassigned")
 	}
 }
 

@@ -71,8 +71,8 @@ func (c *Cause) Who() string {
 
 var descriptions = map[Why]string{
 	Joined: "joined", Left: "left", TimedOut: "timed out", TooSlow: "was removed",
-	Changed: "has changed what it reads", Asked: "asked for it", Topics: "topics have changed", Assignor: "the assignor has changed",
-	Setting: "the group's configs have changed", Protocol: "the group's protocol has changed", Coordinator: "another broker coordinates the group",
+	Changed: "changed its subscription", Asked: "requested a rebalance", Topics: "topics changed", Assignor: "assignor changed",
+	Setting: "group configs changed", Protocol: "group protocol changed", Coordinator: "coordinator changed",
 	WriteFailed: "the coordinator could not store the assignment",
 }
 

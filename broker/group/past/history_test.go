@@ -44,9 +44,9 @@ func TestHistoriesAreIndependent(t *testing.T) {
 
 func TestReason(t *testing.T) {
 	var p *Past
-	p = p.With(memberCause(Joined, "m", "billing")).With(Cause{Why: Topics, Detail: "orders has 12 partitions now"}).With(Cause{Why: "future_cause"})
+	p = p.With(memberCause(Joined, "m", "billing")).With(Cause{Why: Topics, Detail: "orders now has 12 partitions"}).With(Cause{Why: "future_cause"})
 	_, r := p.Done(1, 1, 1)
-	want := "billing at 10.0.0.7 joined; topics have changed: orders has 12 partitions now; future_cause"
+	want := "billing at 10.0.0.7 joined; topics changed: orders now has 12 partitions; future_cause"
 	if got := r.Reason(); got != want {
 		t.Errorf("got %q\nwant %q", got, want)
 	}

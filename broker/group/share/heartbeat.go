@@ -67,7 +67,7 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest) *kms
 	}
 	more := g.target.Epoch >= g.epoch && g.hasUnassigned(t.Topics)
 	if more && !changed {
-		t.Because(past.Cause{Why: past.Topics, Detail: "more of their partitions can be read"})
+		t.Because(past.Cause{Why: past.Topics, Detail: "more partitions were initialized"})
 	}
 	bumped := g.refresh(t, changed || more)
 	g.assign(t)

@@ -228,7 +228,7 @@ func (b *heartbeatStep) recordCauses(s *summary, joins, changed bool) {
 	case joins:
 		b.t.Because(b.next.Cause(past.Joined, ""))
 	case changed:
-		b.t.Because(b.next.Cause(past.Changed, "its process, topology, rack or tags"))
+		b.t.Because(b.next.Cause(past.Changed, "process ID, topology, rack or client tags changed"))
 	}
 	if b.summary.hash == 0 {
 		return // the group is new

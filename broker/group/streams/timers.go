@@ -55,7 +55,7 @@ func (g *Group) Fired(t *kind.Turn, timer core.Timer) {
 	if timer.Kind == SessionTimer {
 		g.fenceMember(t, m, past.TimedOut, fmt.Sprintf("no heartbeat for %d ms", t.Int("streams.session.timeout.ms", rules(t).SessionTimeoutMs)))
 	} else {
-		g.fenceMember(t, m, past.TooSlow, fmt.Sprintf("it did not give up its tasks within %d ms (max.poll.interval.ms)", m.RebalanceTimeoutMs))
+		g.fenceMember(t, m, past.TooSlow, fmt.Sprintf("it did not revoke its tasks within %d ms (max.poll.interval.ms)", m.RebalanceTimeoutMs))
 	}
 }
 
