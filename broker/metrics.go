@@ -267,7 +267,7 @@ var lifecycleMetrics = []metric[lifecycleStats]{
 
 var certificateMetrics = []metric[*secure.Server]{
 	gauge("kvorum_listener_certificate_expiration_timestamp_seconds",
-		"Expiration time of the listener's certificate, in seconds since the Unix epoch. With several certificates, the first one is reported.",
+		"Expiration time of the listener's certificate, in seconds since the Unix epoch. With several certificates, the earliest time is reported.",
 		func(c *secure.Server) int64 { return c.Ends().Unix() }, "listener"),
 }
 

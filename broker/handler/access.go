@@ -12,57 +12,55 @@ import (
 	"kvorum/security"
 )
 
-// Authorizer decides who may do what, by the access control entries of an image.
+// Authorizer authorizes operations using the ACLs in an image.
 type Authorizer interface {
 	Allowed(*image.Image, security.Question) bool
-	// AllowedSome decides whether there is any resource of the question's type on which the
-	// principal may do the operation.
+	// AllowedSome reports whether the principal may perform the operation on at least one resource of the given type.
 	AllowedSome(*image.Image, security.Question) bool
 }
 
-// asker is who sent a request, as the authorizer is asked about it. What was asked last is
-// remembered: a Fetch names a topic once for each of its partitions.
-type asker struct {
-	who     security.Question // without an operation and a resource
+// requester identifies the sender of a request to the authorizer. It caches the last decision, because a Fetch checks a topic once for each of its
+// partitions.
+type requester struct {
+	subject security.Question // principal and host, without operation and resource
 	last    security.Question
-	allowed bool // the answer to last
+	allowed bool // the decision for last
 }
 
-// asker is nil where everybody may do everything.
-func (h *Handlers) asker(r *listener.Request) *asker {
+// requester returns the sender of r, or nil if no authorizer is configured.
+func (h *Handlers) requester(r *listener.Request) *requester {
 	if h.cfg.Authorizer == nil {
 		return nil
 	}
-	a := &asker{who: security.Question{Principal: r.Principal.String(), Host: kafka.HostText(r.Client.Addr())}}
+	a := &requester{subject: security.Question{Principal: r.Principal.String(), Host: kafka.HostText(r.Client.Addr())}}
 	for i := range h.cfg.Broker.Listeners {
 		if l := &h.cfg.Broker.Listeners[i]; l.Name == r.Listener {
-			a.who.Secured = l.Security != kafka.Plaintext
+			a.subject.Secured = l.Security != kafka.Plaintext
 		}
 	}
 	return a
 }
 
-func (a *asker) question(operation kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) security.Question {
-	q := a.who
+func (a *requester) action(operation kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) security.Question {
+	q := a.subject
 	q.Operation, q.ResourceType, q.Resource = int8(operation), int8(resource), name
 	return q
 }
 
-// may reports whether the client may do the operation. Every check of every API
-// goes through here.
+// may reports whether the client is authorized for the operation. The authorization checks of all APIs use it.
 func (c *call) may(operation kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) bool {
-	a := c.asker
+	a := c.requester
 	if a == nil {
 		return true
 	}
-	if q := a.question(operation, resource, name); q != a.last {
+	if q := a.action(operation, resource, name); q != a.last {
 		a.last, a.allowed = q, c.cfg.Authorizer.Allowed(c.image, q)
 	}
 	return a.allowed
 }
 
-func (c *call) maySome(operation kmsg.ACLOperation, resource kmsg.ACLResourceType) bool {
-	return c.asker == nil || c.cfg.Authorizer.AllowedSome(c.image, c.asker.question(operation, resource, ""))
+func (c *call) mayAny(operation kmsg.ACLOperation, resource kmsg.ACLResourceType) bool {
+	return c.requester == nil || c.cfg.Authorizer.AllowedSome(c.image, c.requester.action(operation, resource, ""))
 }
 
 func (c *call) mayTopic(operation kmsg.ACLOperation, name string) bool {
@@ -77,39 +75,40 @@ func (c *call) mayCluster(operation kmsg.ACLOperation) bool {
 	return c.may(operation, kmsg.ACLResourceTypeCluster, kafka.ClusterResource)
 }
 
-// mayReplicate reports whether the client may fetch as a replica: its fetches move
-// high watermarks, so that whoever claims a replica's id without being it has records
-// acknowledged that are nowhere else. Apache asks for CLUSTER_ACTION alone, which
-// everybody has where there is no authorizer; here it takes the brokers' own listener,
-// too (CVE-2018-1288), or a super user or an entry, whatever allow.everyone.if.no.acl.found
-// says. Brokers that move to another listener, one after the other, reach each other so: at
-// the new one, which is not yet the others' own, and at the old one, which is theirs no more.
+// mayReplicate reports whether the client may fetch as a replica. Replica fetches advance the high watermark, so a client that impersonates a replica
+// could cause records to be acknowledged that were never replicated (CVE-2018-1288).
+//
+// Apache Kafka requires only CLUSTER_ACTION, which every client has if no authorizer is configured. kvorum also requires one of the following: the
+// request arrived on the inter-broker listener, the principal is a super user, or an ACL grants the operation explicitly, regardless of
+// allow.everyone.if.no.acl.found.
+//
+// The last two cases let brokers replicate during a rolling change of the inter-broker listener. A broker may then connect to the new listener of a
+// peer that has not switched yet, or to the old listener of a peer that has.
 func (c *call) mayReplicate() bool {
 	switch {
 	case c.interBroker:
 		return c.mayCluster(kmsg.ACLOperationClusterAction)
-	case c.asker == nil:
+	case c.requester == nil:
 		return false
 	}
-	q := c.asker.question(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, kafka.ClusterResource)
+	q := c.requester.action(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, kafka.ClusterResource)
 	q.Secured = true
 	return c.cfg.Authorizer.Allowed(c.image, q)
 }
 
-// noOperations stands for "was not asked for" in a field of authorized
-// operations.
+// noOperations is the value of an authorized operations field that the client did not request.
 const noOperations = math.MinInt32
 
-// operations is what the client may do with a resource.
+// operations returns the bit field of operations that the client may perform on a resource.
 func (c *call) operations(resource kmsg.ACLResourceType, name string) int32 {
 	return protocol.AuthorizedOperations(resource, func(o kmsg.ACLOperation) bool { return c.may(o, resource, name) })
 }
 
-// clusterOperations is operations on the cluster for who may describe it, and
-// none for who may not; noOperations where it was not asked for.
-func (c *call) clusterOperations(asked bool) int32 {
+// clusterOperations returns the client's authorized operations on the cluster. It returns 0 if the client may not describe the cluster, and
+// noOperations if the client did not request them.
+func (c *call) clusterOperations(requested bool) int32 {
 	switch {
-	case !asked:
+	case !requested:
 		return noOperations
 	case !c.mayCluster(kmsg.ACLOperationDescribe):
 		return 0

@@ -21,7 +21,7 @@ import (
 	"kvorum/security"
 )
 
-// rights is an authorizer that allows what is listed, as "READ TOPIC a".
+// rights is an authorizer that allows the listed permissions, each written like "READ TOPIC a".
 type rights struct{ listed atomic.Pointer[[]string] }
 
 func (r *rights) set(listed ...string) { r.listed.Store(&listed) }
@@ -34,14 +34,14 @@ func (r *rights) AllowedSome(_ *image.Image, q security.Question) bool {
 	return slices.ContainsFunc(*r.listed.Load(), func(one string) bool { return strings.HasPrefix(one, written(q)+" ") })
 }
 
-// nodesOnly lets everybody be a node of the cluster, and do nothing else.
+// nodesOnly returns an authorizer that grants only CLUSTER_ACTION, to every principal.
 func nodesOnly() *rights {
 	r := new(rights)
 	r.set("CLUSTER_ACTION CLUSTER " + kafka.ClusterResource)
 	return r
 }
 
-// openToAll is what allow.everyone.if.no.acl.found=true makes of an authorizer without entries.
+// openToAll behaves like an authorizer without ACLs and with allow.everyone.if.no.acl.found=true.
 type openToAll struct{}
 
 func (openToAll) Allowed(_ *image.Image, q security.Question) bool {
@@ -54,18 +54,17 @@ func written(q security.Question) string {
 	return kmsg.ACLOperation(q.Operation).String() + " " + kmsg.ACLResourceType(q.ResourceType).String()
 }
 
-// access is what it takes to be answered, and what everybody else is told.
+// access is a test case with the permissions that a request needs and the error for clients that lack them.
 type access struct {
-	what    string // in the request, where an API has several rows
+	what    string // distinguishes the cases of an API that has several
 	version int16
 	request kmsg.Request
 	needs   []string
-	// denied is the only error of an answer to who has no right at all, whether or not a
-	// thing exists that was asked for.
+	// denied is the only error that a client without permissions gets, whether or not the requested resource exists.
 	denied errors.Code
 }
 
-// accesses are the rows of all APIs but those of controllersRefuse. Topic a exists, and none does not.
+// accesses returns the test cases for all APIs except controllerAuthorized and openAPIs. Topic "a" exists, and topic "none" does not.
 func accesses() []access {
 	const cluster = " CLUSTER kafka-cluster"
 	topics := func(operation string) []string { return []string{operation + " TOPIC a", operation + " TOPIC none"} }
@@ -74,15 +73,15 @@ func accesses() []access {
 	}
 	return slices.Concat([]access{
 		{"", 9, produceBoth(nil, records("x")), topics("WRITE"), errors.TopicAuthorizationFailed},
-		{"of a transaction", 9, produceBoth(ref("x"), transactional()), append(topics("WRITE"), "WRITE TRANSACTIONAL_ID x"),
+		{"transactional", 9, produceBoth(ref("x"), transactional()), append(topics("WRITE"), "WRITE TRANSACTIONAL_ID x"),
 			errors.TransactionalIDAuthorizationFailed},
 		{"", 12, fetchBoth(-1), topics("READ"), errors.TopicAuthorizationFailed},
-		{"of a replica", 12, fetchBoth(int32(other)), []string{"CLUSTER_ACTION" + cluster}, errors.TopicAuthorizationFailed},
-		{"of a replica, by id", 14, fetchBoth(int32(other)), []string{"CLUSTER_ACTION" + cluster}, errors.TopicAuthorizationFailed},
+		{"replica", 12, fetchBoth(int32(other)), []string{"CLUSTER_ACTION" + cluster}, errors.TopicAuthorizationFailed},
+		{"replica with topic IDs", 14, fetchBoth(int32(other)), []string{"CLUSTER_ACTION" + cluster}, errors.TopicAuthorizationFailed},
 		{"", 5, listBoth(-1), topics("DESCRIBE"), errors.TopicAuthorizationFailed},
-		{"of a replica", 5, listBoth(int32(other)), []string{"CLUSTER_ACTION" + cluster}, errors.TopicAuthorizationFailed},
+		{"replica", 5, listBoth(int32(other)), []string{"CLUSTER_ACTION" + cluster}, errors.TopicAuthorizationFailed},
 		{"", 4, epochsOfBoth(), topics("DESCRIBE"), errors.TopicAuthorizationFailed},
-		{"of a replica", 4, epochsOfBoth(), []string{"CLUSTER_ACTION" + cluster}, errors.TopicAuthorizationFailed},
+		{"replica", 4, epochsOfBoth(), []string{"CLUSTER_ACTION" + cluster}, errors.TopicAuthorizationFailed},
 		{"", 12, named("a", "none"), topics("DESCRIBE"), errors.TopicAuthorizationFailed},
 		{"", 0, &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 9,
 			Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "a"}, {Topic: "none"}}}, topics("DESCRIBE"), errors.TopicAuthorizationFailed},
@@ -93,12 +92,12 @@ func accesses() []access {
 		{"", 0, &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{
 			{Topic: "a", Partitions: []int32{0}}, {Topic: "none", Partitions: []int32{0}}}}, topics("READ"), errors.TopicAuthorizationFailed},
 		{"", 4, initProducer(nil), []string{"IDEMPOTENT_WRITE" + cluster}, errors.ClusterAuthorizationFailed},
-		{"who may write somewhere", 4, initProducer(nil), []string{"WRITE TOPIC other"}, errors.ClusterAuthorizationFailed},
-		{"of a transaction", 4, initProducer(ref("x")), []string{"WRITE TRANSACTIONAL_ID x"}, errors.TransactionalIDAuthorizationFailed},
+		{"WRITE on any topic", 4, initProducer(nil), []string{"WRITE TOPIC other"}, errors.ClusterAuthorizationFailed},
+		{"transactional", 4, initProducer(ref("x")), []string{"WRITE TRANSACTIONAL_ID x"}, errors.TransactionalIDAuthorizationFailed},
 		{"", 3, &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", Topics: []kmsg.AddPartitionsToTxnRequestTopic{
 			{Topic: "a", Partitions: []int32{0}}, {Topic: "none", Partitions: []int32{0}}}}, append(topics("WRITE"), "WRITE TRANSACTIONAL_ID x"),
 			errors.TransactionalIDAuthorizationFailed},
-		{"of a broker", 4, &kmsg.AddPartitionsToTxnRequest{}, []string{"CLUSTER_ACTION" + cluster}, errors.ClusterAuthorizationFailed},
+		{"broker", 4, &kmsg.AddPartitionsToTxnRequest{}, []string{"CLUSTER_ACTION" + cluster}, errors.ClusterAuthorizationFailed},
 		{"", 3, &kmsg.AddOffsetsToTxnRequest{TransactionalID: "x", Group: "g"}, group("READ", "WRITE TRANSACTIONAL_ID x"),
 			errors.TransactionalIDAuthorizationFailed},
 		{"", 3, &kmsg.EndTxnRequest{TransactionalID: "x"}, []string{"WRITE TRANSACTIONAL_ID x"}, errors.TransactionalIDAuthorizationFailed},
@@ -106,11 +105,11 @@ func accesses() []access {
 		{"", 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"x"}}, []string{"DESCRIBE TRANSACTIONAL_ID x"},
 			errors.TransactionalIDAuthorizationFailed},
 		{"", 1, endTransaction(), []string{"ALTER" + cluster}, errors.ClusterAuthorizationFailed},
-		{"of a broker", 1, endTransaction(), []string{"CLUSTER_ACTION" + cluster}, errors.ClusterAuthorizationFailed},
-		{"of a group", 4, coordinatorOf(coordinatorGroup, "g"), group("DESCRIBE"), errors.GroupAuthorizationFailed},
-		{"of a transaction", 4, coordinatorOf(coordinatorTransaction, "x"), []string{"DESCRIBE TRANSACTIONAL_ID x"},
+		{"broker", 1, endTransaction(), []string{"CLUSTER_ACTION" + cluster}, errors.ClusterAuthorizationFailed},
+		{"group", 4, coordinatorOf(coordinatorGroup, "g"), group("DESCRIBE"), errors.GroupAuthorizationFailed},
+		{"transaction", 4, coordinatorOf(coordinatorTransaction, "x"), []string{"DESCRIBE TRANSACTIONAL_ID x"},
 			errors.TransactionalIDAuthorizationFailed},
-		{"of a share group", 6, coordinatorOf(coordinatorShare, "g:id:0"), []string{"CLUSTER_ACTION" + cluster},
+		{"share group", 6, coordinatorOf(coordinatorShare, "g:id:0"), []string{"CLUSTER_ACTION" + cluster},
 			errors.ClusterAuthorizationFailed},
 		{"", 7, &kmsg.JoinGroupRequest{Group: "g"}, group("READ"), errors.GroupAuthorizationFailed},
 		{"", 3, &kmsg.SyncGroupRequest{Group: "g"}, group("READ"), errors.GroupAuthorizationFailed},
@@ -131,16 +130,16 @@ func accesses() []access {
 		{"", 1, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g", "h"}}, group("DESCRIBE", "DESCRIBE GROUP h"), errors.GroupAuthorizationFailed},
 		{"", 0, streamsHeartbeat("a", "none"), append(topics("DESCRIBE"), "READ GROUP app"), errors.GroupAuthorizationFailed},
 		{"", 0, &kmsg.StreamsGroupDescribeRequest{Groups: []string{"g", "h"}}, group("DESCRIBE", "DESCRIBE GROUP h"), errors.GroupAuthorizationFailed},
-		{"of topics", 4, configsOf(2, "a", "none"), topics("DESCRIBE_CONFIGS"), errors.TopicAuthorizationFailed},
-		{"of groups", 4, configsOf(32, "g"), group("DESCRIBE_CONFIGS"), errors.GroupAuthorizationFailed},
-		{"of brokers", 4, configsOf(4, "1", "9", ""), []string{"DESCRIBE_CONFIGS" + cluster}, errors.ClusterAuthorizationFailed},
-		{"of loggers", 1, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{
+		{"topics", 4, configsOf(2, "a", "none"), topics("DESCRIBE_CONFIGS"), errors.TopicAuthorizationFailed},
+		{"groups", 4, configsOf(32, "g"), group("DESCRIBE_CONFIGS"), errors.GroupAuthorizationFailed},
+		{"brokers", 4, configsOf(4, "1", "9", ""), []string{"DESCRIBE_CONFIGS" + cluster}, errors.ClusterAuthorizationFailed},
+		{"loggers", 1, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{
 			change(kmsg.ConfigResourceTypeBrokerLogger, "1", "kafka", "INFO")}}, []string{"ALTER_CONFIGS" + cluster},
 			errors.ClusterAuthorizationFailed},
 	}, shareAccesses(), clusterAccesses())
 }
 
-// clusterAccesses are the rows that the API table alone decides.
+// clusterAccesses returns the cases that are authorized by the API table alone.
 func clusterAccesses() (rows []access) {
 	for _, req := range []kmsg.Request{
 		&kmsg.DescribeACLsRequest{}, &kmsg.DescribeClientQuotasRequest{}, &kmsg.DescribeUserSCRAMCredentialsRequest{},
@@ -165,22 +164,22 @@ func clusterAccesses() (rows []access) {
 	return rows
 }
 
-// controllersRefuse are the APIs whose requests go on as they are, for the controllers to
-// decide, and those that ask who somebody is and not what he may.
-var controllersRefuse = []kmsg.Key{
+// controllerAuthorized lists the APIs that are forwarded unchanged for the controller to authorize, and the APIs that depend on authentication
+// instead of ACLs.
+var controllerAuthorized = []kmsg.Key{
 	kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions, kmsg.AlterConfigs,
 	kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken,
 }
 
-// everybodys are the APIs that are open to all, and leave out what one may not see.
-var everybodys = []kmsg.Key{kmsg.DescribeCluster, kmsg.ListGroups, kmsg.ListTransactions}
+// openAPIs lists the APIs that any client may call. They omit the items that the client may not describe.
+var openAPIs = []kmsg.Key{kmsg.DescribeCluster, kmsg.ListGroups, kmsg.ListTransactions}
 
-// TestEveryAPIAsks: who has no right at all is told so, and nothing of what exists; who has
-// all that an API asks for is denied nothing; and each of them is needed.
-func TestEveryAPIAsks(t *testing.T) {
+// TestEveryAPIIsAuthorized checks that a client without permissions is denied and learns nothing about which resources exist, that the listed
+// permissions are sufficient, and that each of them is necessary.
+func TestEveryAPIIsAuthorized(t *testing.T) {
 	allowed := new(rights)
 	allowed.set()
-	w := newWorld(t, func(cfg *Config) {
+	w := newFixture(t, func(cfg *Config) {
 		cfg.Authorizer, cfg.Groups, cfg.Streams, cfg.ProducerIDs = allowed, idleGroups{}, streamsGroups{}, idsFrom(7)
 		cfg.Broker.Group.Consumers, cfg.Broker.Group.Streams.Served = true, true
 		withIdleShares(t, cfg)
@@ -189,70 +188,70 @@ func TestEveryAPIAsks(t *testing.T) {
 		&record.FeatureLevelRecord{Name: image.FeatureStreamsVersion, FeatureLevel: 1},
 		&record.FeatureLevelRecord{Name: image.FeatureShareVersion, FeatureLevel: 1})
 	w.forward = func(req kmsg.Request) (kmsg.Response, error) { return req.ResponseKind(), nil }
-	unasked := w.handlers.apis()
+	untested := w.handlers.apis()
 	for _, row := range accesses() {
-		delete(unasked, kmsg.Key(row.request.Key()))
+		delete(untested, kmsg.Key(row.request.Key()))
 		t.Run(kmsg.NameForKey(row.request.Key())+" "+row.what, func(t *testing.T) {
 			codes := func(listed ...string) []errors.Code {
 				allowed.set(listed...)
-				return codesOf(ask[kmsg.Response](w, row.version, row.request))
+				return codesOf(send[kmsg.Response](w, row.version, row.request))
 			}
 			if got := codes(); !slices.Equal(got, []errors.Code{row.denied}) {
-				t.Errorf("without a right: %v, want %v", got, row.denied)
+				t.Errorf("without permissions: got %v, want %v", got, row.denied)
 			}
 			if got := codes(row.needs...); slices.ContainsFunc(got, isDenial) {
-				t.Errorf("with %q: %v", row.needs, got)
+				t.Errorf("with %q: got %v, want no authorization error", row.needs, got)
 			}
 			for i := range row.needs {
 				if got := codes(slices.Delete(slices.Clone(row.needs), i, i+1)...); !slices.ContainsFunc(got, isDenial) {
-					t.Errorf("without %q: %v", row.needs[i], got)
+					t.Errorf("without %q: got %v, want an authorization error", row.needs[i], got)
 				}
 			}
 		})
 	}
-	for _, key := range append(controllersRefuse, everybodys...) {
-		delete(unasked, key)
+	for _, key := range append(controllerAuthorized, openAPIs...) {
+		delete(untested, key)
 	}
-	for key := range unasked {
-		t.Errorf("%s has no row", kmsg.NameForKey(key.Int16()))
+	for key := range untested {
+		t.Errorf("%s has no test case", kmsg.NameForKey(key.Int16()))
 	}
 }
 
-// TestWhatOneMayNotSeeIsLeftOut of answers that list everything.
-func TestWhatOneMayNotSeeIsLeftOut(t *testing.T) {
+// TestListingsOmitUnauthorizedResources checks the responses that list all resources.
+func TestListingsOmitUnauthorizedResources(t *testing.T) {
 	allowed := new(rights)
-	w := newWorld(t, func(cfg *Config) { cfg.Authorizer, cfg.Groups = allowed, idleGroups{} })
+	w := newFixture(t, func(cfg *Config) { cfg.Authorizer, cfg.Groups = allowed, idleGroups{} })
 	w.publish(topic("a"), partition("a", 0, self), topic("b"), partition("b", 0, self))
 	allowed.set("DESCRIBE TOPIC a", "READ TOPIC a", "DESCRIBE GROUP g")
 	everything := kmsg.NewPtrMetadataRequest()
 	everything.IncludeTopicAuthorizedOperations, everything.IncludeClusterAuthorizedOperations = true, true
-	metadata := ask[*kmsg.MetadataResponse](w, 9, everything)
+	metadata := send[*kmsg.MetadataResponse](w, 9, everything)
 	if got := topicNames(metadata); !slices.Equal(got, []string{"a"}) || metadata.AuthorizedOperations != 0 ||
 		metadata.Topics[0].AuthorizedOperations != 1<<kmsg.ACLOperationRead|1<<kmsg.ACLOperationDescribe {
 		t.Errorf("Metadata: %+v", metadata)
 	}
-	described := ask[*kmsg.DescribeTopicPartitionsResponse](w, 0, &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 9})
+	described := send[*kmsg.DescribeTopicPartitionsResponse](w, 0, &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 9})
 	if len(described.Topics) != 1 || *described.Topics[0].Topic != "a" {
 		t.Errorf("DescribeTopicPartitions: %+v", described)
 	}
-	if listed := ask[*kmsg.ListGroupsResponse](w, 4, &kmsg.ListGroupsRequest{}); len(listed.Groups) != 1 || listed.Groups[0].Group != "g" {
+	if listed := send[*kmsg.ListGroupsResponse](w, 4, &kmsg.ListGroupsRequest{}); len(listed.Groups) != 1 || listed.Groups[0].Group != "g" {
 		t.Errorf("ListGroups: %+v", listed)
 	}
-	offsets := ask[*kmsg.OffsetFetchResponse](w, 8, &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g"}}})
+	offsets := send[*kmsg.OffsetFetchResponse](w, 8, &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g"}}})
 	if found := offsets.Groups[0]; found.ErrorCode != 0 || len(found.Topics) != 1 || found.Topics[0].Topic != "a" {
-		t.Errorf("OffsetFetch of all: %+v", found)
+		t.Errorf("OffsetFetch of all topics: %+v", found)
 	}
 	allowed.set("DESCRIBE CLUSTER kafka-cluster")
-	if listed := ask[*kmsg.ListGroupsResponse](w, 4, &kmsg.ListGroupsRequest{}); len(listed.Groups) != 2 {
-		t.Errorf("ListGroups of who may describe the cluster: %+v", listed)
+	if listed := send[*kmsg.ListGroupsResponse](w, 4, &kmsg.ListGroupsRequest{}); len(listed.Groups) != 2 {
+		t.Errorf("ListGroups with DESCRIBE on the cluster: %+v", listed)
 	}
 }
 
-// TestUsingATopicMakesItForWhoMayCreate it, by name or in the whole cluster.
-func TestUsingATopicMakesItForWhoMayCreate(t *testing.T) {
+// TestAutoCreateRequiresCreatePermission checks that auto-creation needs CREATE on the topic or on the cluster.
+func TestAutoCreateRequiresCreatePermission(t *testing.T) {
 	allowed := new(rights)
-	w := newWorld(t, func(cfg *Config) { cfg.Authorizer = allowed })
-	w.makes = true
+	w := newFixture(t, func(cfg *Config) { cfg.Authorizer = allowed })
+	w.autoCreates = true
 	for name, c := range map[string]struct {
 		right string
 		code  errors.Code
@@ -263,17 +262,17 @@ func TestUsingATopicMakesItForWhoMayCreate(t *testing.T) {
 		allowed.set("DESCRIBE TOPIC "+name, c.right)
 		req := named(name)
 		req.AllowAutoTopicCreation = true
-		if got := code(ask[*kmsg.MetadataResponse](w, 12, req).Topics[0].ErrorCode); got != c.code {
+		if got := code(send[*kmsg.MetadataResponse](w, 12, req).Topics[0].ErrorCode); got != c.code {
 			t.Errorf("with %s: %v", c.right, got)
 		}
 	}
 	slices.Sort(w.created)
 	if !slices.Equal(w.created, []string{"y", "z"}) {
-		t.Errorf("made: %q", w.created)
+		t.Errorf("created %q, want y and z", w.created)
 	}
 }
 
-// secured allows what came by a listener with TLS or logins.
+// secured is an authorizer that allows requests from listeners with TLS or SASL.
 type secured struct{}
 
 func (secured) Allowed(_ *image.Image, q security.Question) bool {
@@ -282,21 +281,21 @@ func (secured) Allowed(_ *image.Image, q security.Question) bool {
 
 func (secured) AllowedSome(*image.Image, security.Question) bool { return false }
 
-// TestTheAuthorizerKnowsWhoAsks: by name and address, and whether the listener is secured.
-func TestTheAuthorizerKnowsWhoAsks(t *testing.T) {
-	w := newWorld(t, func(cfg *Config) {
+// TestAuthorizerReceivesClientIdentity checks that the authorizer gets the principal, the host, and whether the listener is secured.
+func TestAuthorizerReceivesClientIdentity(t *testing.T) {
+	w := newFixture(t, func(cfg *Config) {
 		cfg.Authorizer = secured{}
 		cfg.Broker.Listeners = []config.Listener{{Name: "CLIENTS", Security: kafka.SASLPlaintext}, {Name: "INSIDE", Security: kafka.Plaintext}}
 	})
 	for listener, want := range map[string]errors.Code{"CLIENTS": errors.None, "INSIDE": errors.ClusterAuthorizationFailed} {
-		res := askAs[*kmsg.DescribeClientQuotasResponse](w, listener, "c", 1, &kmsg.DescribeClientQuotasRequest{})
+		res := sendAs[*kmsg.DescribeClientQuotasResponse](w, listener, "c", 1, &kmsg.DescribeClientQuotasRequest{})
 		if code(res.ErrorCode) != want {
-			t.Errorf("by %s: %+v", listener, res)
+			t.Errorf("listener %s: %+v", listener, res)
 		}
 	}
 }
 
-// codesOf are the errors of an answer, each once.
+// codesOf returns the distinct error codes in a response.
 func codesOf(resp kmsg.Response) []errors.Code {
 	found := map[errors.Code]bool{}
 	protocol.CodesOf(reflect.TypeOf(resp).Elem()).Each(reflect.ValueOf(resp).Elem(), func(code int64) { found[errors.Code(code)] = true })
@@ -313,7 +312,7 @@ func isDenial(code errors.Code) bool {
 	return false
 }
 
-// idleGroups has the groups g and h, which nobody is in and which have offsets in a and b.
+// idleGroups is a coordinator with the empty groups g and h, which have offsets for topics a and b.
 type idleGroups struct{ Groups }
 
 func (idleGroups) JoinGroup(_ context.Context, _ group.Client, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {

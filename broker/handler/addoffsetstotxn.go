@@ -10,9 +10,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// AddOffsetsToTxn (key 25, versions 0 to 4; KafkaApis.handleAddOffsetsToTxnRequest): the
-// partition that has a group's offsets is added to a transaction. Producers since KIP-890 do
-// not ask for it.
+// addOffsetsToTxn handles AddOffsetsToTxn (key 25, versions 0 to 4; KafkaApis.handleAddOffsetsToTxnRequest). It adds the __consumer_offsets partition
+// of a group to a transaction. Producers that implement KIP-890 do not send this request.
 func (h *Handlers) addOffsetsToTxn(ctx context.Context, c *call, req *kmsg.AddOffsetsToTxnRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.AddOffsetsToTxnResponse)
 	code := errors.None
@@ -31,7 +30,7 @@ func (h *Handlers) addOffsetsToTxn(ctx context.Context, c *call, req *kmsg.AddOf
 }
 
 func (h *Handlers) addOffsets(ctx context.Context, c *call, req *kmsg.AddOffsetsToTxnRequest) errors.Code {
-	defer c.awaiting()()
+	defer c.beginWait()()
 	p, ok := c.offsetsPartition(ctx, req.Group)
 	if !ok {
 		return errors.CoordinatorNotAvailable

@@ -12,15 +12,14 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// transactionsAtOnce bounds the transactions of one request that are looked at together:
-// each waits until what the coordinator says is committed.
-const transactionsAtOnce = 1024
+// maxConcurrentTransactions limits how many transactions of one request are processed concurrently. Each one waits until the coordinator's result is
+// committed.
+const maxConcurrentTransactions = 1024
 
-// AddPartitionsToTxn (key 24, versions 0 to 5; KafkaApis.handleAddPartitionsToTxnRequest).
+// addPartitionsToTxn handles AddPartitionsToTxn (key 24, versions 0 to 5; KafkaApis.handleAddPartitionsToTxnRequest).
 //
-// Up to v3 a producer adds partitions to its transaction, all of them or none. From v4 on it
-// comes from the leaders of partitions, for many transactions at once: they verify what a
-// producer has added, or add it for producers that leave it to them (KIP-890).
+// Up to v3, a producer sends the request to add partitions to its transaction atomically. From v4, partition leaders send it for many transactions in
+// one batch. They either verify partitions that a producer has added, or add the partitions on the producer's behalf (KIP-890).
 func (h *Handlers) addPartitionsToTxn(ctx context.Context, c *call, req *kmsg.AddPartitionsToTxnRequest) kmsg.Response {
 	if req.Version >= 4 {
 		return h.joinTransactions(ctx, c, req)
@@ -31,7 +30,7 @@ func (h *Handlers) addPartitionsToTxn(ctx context.Context, c *call, req *kmsg.Ad
 	for _, topic := range req.Topics {
 		t.Topics = append(t.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: topic.Topic, Partitions: topic.Partitions})
 	}
-	defer c.awaiting()()
+	defer c.beginWait()()
 	codes := h.addPartitions(ctx, c, req.Version, &t)
 	for _, topic := range req.Topics {
 		out := kmsg.AddPartitionsToTxnResponseTopic{Topic: topic.Topic}
@@ -44,7 +43,7 @@ func (h *Handlers) addPartitionsToTxn(ctx context.Context, c *call, req *kmsg.Ad
 	return res
 }
 
-// joinTransactions answers other brokers.
+// joinTransactions handles the batched versions, which other brokers send.
 func (h *Handlers) joinTransactions(ctx context.Context, c *call, req *kmsg.AddPartitionsToTxnRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
 	if !c.mayCluster(kmsg.ACLOperationClusterAction) {
@@ -52,12 +51,12 @@ func (h *Handlers) joinTransactions(ctx context.Context, c *call, req *kmsg.AddP
 		return res
 	}
 	c.Exempt()
-	defer c.awaiting()()
+	defer c.beginWait()()
 	res.Transactions = make([]kmsg.AddPartitionsToTxnResponseTransaction, len(req.Transactions))
-	var asking errgroup.Group
-	asking.SetLimit(transactionsAtOnce)
+	var g errgroup.Group
+	g.SetLimit(maxConcurrentTransactions)
 	for i := range req.Transactions {
-		asking.Go(func() error {
+		g.Go(func() error {
 			t, out := &req.Transactions[i], &res.Transactions[i]
 			out.TransactionalID = t.TransactionalID
 			codes := h.addPartitions(ctx, c, req.Version, t)
@@ -72,12 +71,12 @@ func (h *Handlers) joinTransactions(ctx context.Context, c *call, req *kmsg.AddP
 			return nil
 		})
 	}
-	_ = asking.Wait() // none fails
+	_ = g.Wait() // the goroutines never return an error
 	return res
 }
 
-// addPartitions adds partitions to one transaction, or verifies them; there is a code for
-// each. What other brokers ask for they have authorized, so that nothing of c is changed.
+// addPartitions adds partitions to one transaction, or verifies them, and returns an error code for each partition. A broker has already authorized
+// the partitions that it sends, so for such requests addPartitions does not modify c and can run concurrently.
 func (h *Handlers) addPartitions(ctx context.Context, c *call, version int16, t *kmsg.AddPartitionsToTxnRequestTransaction) []errors.Code {
 	client := version < 4
 	q := txn.Add{
@@ -113,7 +112,7 @@ func (h *Handlers) addPartitions(ctx context.Context, c *call, version int16, t 
 	}
 }
 
-// addable says why a partition cannot be in a transaction; NONE if it can.
+// addable returns the reason why a partition cannot be added to a transaction, or NONE if it can.
 func (c *call) addable(p kafka.TopicPartition, client bool) errors.Code {
 	if client && (kafka.InternalTopic(p.Topic) || !c.mayTopic(kmsg.ACLOperationWrite, p.Topic)) {
 		return errors.TopicAuthorizationFailed

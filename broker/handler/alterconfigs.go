@@ -15,25 +15,23 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// AlterConfigs (key 33, versions 0 to 2) and IncrementalAlterConfigs (44, 0 to 1;
-// ConfigAdminManager).
+// This file handles AlterConfigs (key 33, versions 0 to 2) and IncrementalAlterConfigs (key 44, versions 0 to 1; ConfigAdminManager).
 //
-// What this broker alone can judge it judges first: whether the values for
-// itself or for all brokers could be taken here, and the levels of its loggers,
-// of which it has none. The rest goes to the active controller in one piece, and
-// the answers are put together in the order of the request.
+// The broker first validates what only it can validate: whether it could apply the values for itself or for all brokers, and changes to logger
+// levels, which always fail because it has no named loggers. It forwards the remaining resources to the active controller in one request and merges
+// the results in request order.
 
-// alteration is what either request wants of one resource.
+// alteration is the change that either request type makes to one resource.
 type alteration struct {
 	resource image.Resource
 	keys     []string
-	nulls    []string // those of them that lack the value that they need
-	loggers  bool     // the request may change the levels of loggers
-	// change does to the resource's values what is wanted. The nulls were refused before.
+	nulls    []string // the keys that lack a required value
+	loggers  bool     // whether the request type may change logger levels
+	// change applies the alteration to the resource's values. Null values must have been rejected already.
 	change func(values map[string]string) *errors.Error
 }
 
-// altered is the answer for one resource, which both requests have alike.
+// altered is the result for one resource. It has the same layout in both responses.
 type altered = kmsg.AlterConfigsResponseResource
 
 func (h *Handlers) incrementalAlterConfigs(ctx context.Context, c *call, req *kmsg.IncrementalAlterConfigsRequest) kmsg.Response {
@@ -42,11 +40,11 @@ func (h *Handlers) incrementalAlterConfigs(ctx context.Context, c *call, req *km
 		wanted[i] = changesOf(&req.Resources[i])
 	}
 	res := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
-	for _, a := range h.alter(c, wanted, func(open []int) []altered {
+	for _, a := range h.alter(c, wanted, func(pending []int) []altered {
 		rest := *req
-		rest.Resources = pick(req.Resources, open)
+		rest.Resources = pick(req.Resources, pending)
 		var all []altered
-		for _, a := range h.ask(ctx, c, &rest, len(open) == len(wanted)).(*kmsg.IncrementalAlterConfigsResponse).Resources {
+		for _, a := range h.forwardBody(ctx, c, &rest, len(pending) == len(wanted)).(*kmsg.IncrementalAlterConfigsResponse).Resources {
 			all = append(all, altered(a))
 		}
 		return all
@@ -62,15 +60,15 @@ func (h *Handlers) alterConfigs(ctx context.Context, c *call, req *kmsg.AlterCon
 		wanted[i] = replacementOf(&req.Resources[i])
 	}
 	res := req.ResponseKind().(*kmsg.AlterConfigsResponse)
-	res.Resources = h.alter(c, wanted, func(open []int) []altered {
+	res.Resources = h.alter(c, wanted, func(pending []int) []altered {
 		rest := *req
-		rest.Resources = pick(req.Resources, open)
-		return h.ask(ctx, c, &rest, len(open) == len(wanted)).(*kmsg.AlterConfigsResponse).Resources
+		rest.Resources = pick(req.Resources, pending)
+		return h.forwardBody(ctx, c, &rest, len(pending) == len(wanted)).(*kmsg.AlterConfigsResponse).Resources
 	})
 	return res
 }
 
-// pick returns the elements at some indexes.
+// pick returns the elements of all at the given indexes.
 func pick[T any](all []T, at []int) []T {
 	picked := make([]T, len(at))
 	for n, i := range at {
@@ -79,34 +77,34 @@ func pick[T any](all []T, at []int) []T {
 	return picked
 }
 
-// alter answers for each resource: by itself where this broker refuses it, and by what
-// ask says of all others together.
-func (h *Handlers) alter(c *call, wanted []alteration, ask func(open []int) []altered) []altered {
+// alter returns a result for each resource. It reports the resources that this broker rejects itself, and passes the indexes of all others to
+// forwardBody in one call.
+func (h *Handlers) alter(c *call, wanted []alteration, forwardBody func(pending []int) []altered) []altered {
 	times := map[image.Resource]int{}
 	for i := range wanted {
 		times[wanted[i].resource]++
 	}
-	all, open := make([]altered, len(wanted)), []int(nil)
+	all, pending := make([]altered, len(wanted)), []int(nil)
 	for i := range wanted {
 		r, out := wanted[i].resource, &all[i]
 		out.ResourceType, out.ResourceName = kmsg.ConfigResourceType(r.Type), r.Name
-		err := errResourceTwice
+		err := errDuplicateResource
 		if times[r] == 1 {
-			err = h.judge(c, &wanted[i])
+			err = h.validateLocally(c, &wanted[i])
 		}
 		if err != nil {
 			out.ErrorCode, out.ErrorMessage = describe.Outcome(err)
 		} else {
-			open = append(open, i)
+			pending = append(pending, i)
 		}
 	}
-	if len(open) == 0 {
+	if len(pending) == 0 {
 		return all
 	}
-	answers := ask(open)
-	for n, i := range open {
-		if n < len(answers) {
-			all[i] = answers[n]
+	results := forwardBody(pending)
+	for n, i := range pending {
+		if n < len(results) {
+			all[i] = results[n]
 		} else {
 			all[i].ErrorCode = int16(errors.UnknownServerError)
 		}
@@ -115,13 +113,13 @@ func (h *Handlers) alter(c *call, wanted []alteration, ask func(open []int) []al
 }
 
 var (
-	errResourceTwice = errors.New(errors.InvalidRequest, "Each resource must appear at most once.")
-	errKeyTwice      = errors.New(errors.InvalidRequest, "Error due to duplicate config keys")
+	errDuplicateResource = errors.New(errors.InvalidRequest, "Each resource must appear at most once.")
+	errDuplicateKey      = errors.New(errors.InvalidRequest, "Error due to duplicate config keys")
 )
 
-// judge says why this broker refuses an alteration, nil if the controllers decide: so
-// they do where the client may not change the broker, and learns nothing of its values.
-func (h *Handlers) judge(c *call, a *alteration) *errors.Error {
+// validateLocally returns an error if this broker rejects an alteration, or nil if the controller must decide. A client that may not alter broker
+// configs is left to the controller, so that validation errors reveal nothing about this broker's values.
+func (h *Handlers) validateLocally(c *call, a *alteration) *errors.Error {
 	if err := checkKeys(a.keys, a.nulls); err != nil {
 		return err
 	}
@@ -141,46 +139,48 @@ func resourceOf(t kmsg.ConfigResourceType, name string) image.Resource {
 	return image.Resource{Type: image.ResourceType(t), Name: name}
 }
 
-// changesOf is what an incremental request wants of a resource: some keys change.
-func changesOf(asked *kmsg.IncrementalAlterConfigsRequestResource) alteration {
-	a := alteration{resource: resourceOf(asked.ResourceType, asked.ResourceName), loggers: true}
-	for i := range asked.Configs {
-		ch := &asked.Configs[i]
+// changesOf returns the alteration for an IncrementalAlterConfigs resource, which changes individual configs.
+func changesOf(requested *kmsg.IncrementalAlterConfigsRequestResource) alteration {
+	a := alteration{resource: resourceOf(requested.ResourceType, requested.ResourceName), loggers: true}
+	for i := range requested.Configs {
+		ch := &requested.Configs[i]
 		a.keys = append(a.keys, ch.Name)
 		if ch.Value == nil && ch.Op != kmsg.IncrementalAlterConfigOpDelete {
 			a.nulls = append(a.nulls, ch.Name)
 		}
 	}
-	a.change = func(values map[string]string) *errors.Error { return applyChanges(a.resource, values, asked.Configs) }
+	a.change = func(values map[string]string) *errors.Error {
+		return applyChanges(a.resource, values, requested.Configs)
+	}
 	return a
 }
 
-// replacementOf is what the older request wants: these values, and no others.
-func replacementOf(asked *kmsg.AlterConfigsRequestResource) alteration {
-	a := alteration{resource: resourceOf(asked.ResourceType, asked.ResourceName)}
-	for i := range asked.Configs {
-		a.keys = append(a.keys, asked.Configs[i].Name)
-		if asked.Configs[i].Value == nil {
-			a.nulls = append(a.nulls, asked.Configs[i].Name)
+// replacementOf returns the alteration for an AlterConfigs resource, which replaces all configs.
+func replacementOf(requested *kmsg.AlterConfigsRequestResource) alteration {
+	a := alteration{resource: resourceOf(requested.ResourceType, requested.ResourceName)}
+	for i := range requested.Configs {
+		a.keys = append(a.keys, requested.Configs[i].Name)
+		if requested.Configs[i].Value == nil {
+			a.nulls = append(a.nulls, requested.Configs[i].Name)
 		}
 	}
 	a.change = func(values map[string]string) *errors.Error {
 		clear(values)
-		for i := range asked.Configs {
-			values[asked.Configs[i].Name] = *asked.Configs[i].Value
+		for i := range requested.Configs {
+			values[requested.Configs[i].Name] = *requested.Configs[i].Value
 		}
 		return nil
 	}
 	return a
 }
 
-// checkKeys refuses a key that comes twice, and keys without a value.
+// checkKeys rejects duplicate keys and keys without a value.
 func checkKeys(names, nulls []string) *errors.Error {
 	sorted := slices.Clone(names)
 	slices.Sort(sorted)
 	switch {
 	case len(slices.Compact(sorted)) < len(names):
-		return errKeyTwice
+		return errDuplicateKey
 	case len(nulls) > 0:
 		return errors.New(errors.InvalidRequest, "Null value not supported for : %s", strings.Join(nulls, ", "))
 	}
@@ -195,12 +195,12 @@ func checkType(r image.Resource) *errors.Error {
 	return errors.New(errors.InvalidRequest, "Unknown resource type %d", int8(r.Type))
 }
 
-// checkLoggers: a node of kvorum has no loggers by Java's names.
+// checkLoggers validates a change of logger levels. Every logger name is rejected, because a kvorum node has none of Apache Kafka's Java loggers.
 func (h *Handlers) checkLoggers(c *call, r image.Resource, names []string) *errors.Error {
 	if !c.mayCluster(kmsg.ACLOperationAlterConfigs) {
 		return &errors.Error{Code: errors.ClusterAuthorizationFailed}
 	}
-	if err := h.ownName(r.Name); err != nil {
+	if err := h.checkNodeID(r.Name); err != nil {
 		return err
 	}
 	for _, name := range names {
@@ -209,8 +209,8 @@ func (h *Handlers) checkLoggers(c *call, r image.Resource, names []string) *erro
 	return nil
 }
 
-// ownName checks that a resource is this node.
-func (h *Handlers) ownName(name string) *errors.Error {
+// checkNodeID checks that a resource name is this node's ID.
+func (h *Handlers) checkNodeID(name string) *errors.Error {
 	id, err := strconv.ParseInt(name, 10, 32)
 	switch {
 	case err != nil:
@@ -221,19 +221,18 @@ func (h *Handlers) ownName(name string) *errors.Error {
 	return nil
 }
 
-// checkBroker checks the dynamic configs that a broker, or all of them, would
-// have. Apache calls every value that does not fit an invalid request
-// (KAFKA-13609).
+// checkBroker validates the dynamic configs that this broker, or all brokers, would have after the change. Like Apache Kafka, it reports every
+// invalid value as INVALID_REQUEST (KAFKA-13609).
 func (h *Handlers) checkBroker(r image.Resource, change func(map[string]string) *errors.Error) *errors.Error {
 	scope := config.ScopeCluster
 	if r.Name != "" {
 		scope = config.ScopeBroker
-		if err := h.ownName(r.Name); err != nil {
+		if err := h.checkNodeID(r.Name); err != nil {
 			return err
 		}
 	}
 	now := h.cfg.Layers()
-	values := map[string]string{} // what is stored and ignored does not stand in the way of a change
+	values := map[string]string{} // omits stored but ignored values, so that they cannot block a change
 	if scope == config.ScopeBroker {
 		maps.Copy(values, now.Broker)
 	} else {
@@ -261,8 +260,7 @@ func (h *Handlers) checkBroker(r image.Resource, change func(map[string]string) 
 	return nil
 }
 
-// applyChanges does to values what an incremental request says
-// (ConfigAdminManager.prepareIncrementalConfigs).
+// applyChanges applies the operations of an incremental request to values (ConfigAdminManager.prepareIncrementalConfigs).
 func applyChanges(r image.Resource, values map[string]string, changes []kmsg.IncrementalAlterConfigsRequestResourceConfig) *errors.Error {
 	scope := config.ScopeCluster
 	if r.Name != "" {
@@ -291,7 +289,7 @@ func applyChanges(r image.Resource, values map[string]string, changes []kmsg.Inc
 	return nil
 }
 
-// changeList adds the items of a list to another, or takes them out.
+// changeList adds the items of the comma-separated list change to the list have, or removes them from it.
 func changeList(have, change string, add bool) string {
 	var items []string
 	if have != "" {

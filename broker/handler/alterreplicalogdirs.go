@@ -9,11 +9,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// AlterReplicaLogDirs (key 34, versions 1 and 2; KIP-113,
-// KafkaApis.handleAlterReplicaLogDirsRequest): begins to move replicas of this
-// broker between its log directories. The answer says that the moves have begun;
-// DescribeLogDirs shows how far they are. Of a partition that is named twice the
-// last directory counts, as in Apache's.
+// alterReplicaLogDirs handles AlterReplicaLogDirs (key 34, versions 1 and 2; KIP-113, KafkaApis.handleAlterReplicaLogDirsRequest). It starts to move
+// replicas between this broker's log directories. The response confirms only that the moves have started, and DescribeLogDirs shows their progress.
+// As in Apache Kafka, the last directory wins if a partition is listed twice.
 func (h *Handlers) alterReplicaLogDirs(_ context.Context, c *call, req *kmsg.AlterReplicaLogDirsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
 	wanted := map[kafka.TopicPartition]string{}
@@ -40,7 +38,7 @@ func (h *Handlers) alterReplicaLogDirs(_ context.Context, c *call, req *kmsg.Alt
 		out := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
 		out.Partition = int32(p.Partition)
 		if err := h.cfg.Replicas.AlterLogDir(p, wanted[p]); err != nil {
-			c.cfg.Log.Warn("a replica is not moved to another log directory", "partition", p.String(), "path", wanted[p], "error", err)
+			c.cfg.Log.Warn("cannot move replica to another log directory", "partition", p.String(), "path", wanted[p], "error", err)
 			out.ErrorCode = int16(errors.CodeOf(err))
 		}
 		res.Topics[i].Partitions = append(res.Topics[i].Partitions, out)

@@ -8,20 +8,20 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// AlterShareGroupOffsets (key 91, version 0; KafkaApis.handleAlterShareGroupOffsetsRequest): a share
-// group that nobody is in is to begin at other offsets.
+// alterShareGroupOffsets handles AlterShareGroupOffsets (key 91, version 0; KafkaApis.handleAlterShareGroupOffsetsRequest). It resets the start
+// offsets of an empty share group.
 func (h *Handlers) alterShareGroupOffsets(ctx context.Context, c *call, req *kmsg.AlterShareGroupOffsetsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
-	if res.ErrorCode, res.ErrorMessage = c.refusedShareGroup(kmsg.ACLOperationRead, req.GroupID); res.ErrorCode != 0 {
+	if res.ErrorCode, res.ErrorMessage = c.checkShareGroupAccess(kmsg.ACLOperationRead, req.GroupID); res.ErrorCode != 0 {
 		return res
 	}
-	if !c.servedEverywhere(ctx, c.cfg.SharesEverywhere) { // it may make the group
-		res.ErrorCode, res.ErrorMessage = repeated(errors.CoordinatorNotAvailable)
+	if !c.allBrokersSupport(ctx, c.cfg.SharesEverywhere) { // the request may create the group
+		res.ErrorCode, res.ErrorMessage = withMessage(errors.CoordinatorNotAvailable)
 		return res
 	}
 	allowed := *req
 	allowed.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{}
-	var refused []kmsg.AlterShareGroupOffsetsResponseTopic
+	var rejected []kmsg.AlterShareGroupOffsetsResponseTopic
 	for _, t := range req.Topics {
 		if c.mayTopic(kmsg.ACLOperationRead, t.Topic) {
 			allowed.Topics = append(allowed.Topics, t)
@@ -34,32 +34,32 @@ func (h *Handlers) alterShareGroupOffsets(ctx context.Context, c *call, req *kms
 		for _, p := range t.Partitions {
 			rp := kmsg.NewAlterShareGroupOffsetsResponseTopicPartition()
 			rp.Partition = p.Partition
-			rp.ErrorCode, rp.ErrorMessage = repeated(errors.TopicAuthorizationFailed)
+			rp.ErrorCode, rp.ErrorMessage = withMessage(errors.TopicAuthorizationFailed)
 			r.Partitions = append(r.Partitions, rp)
 		}
-		refused = append(refused, r)
+		rejected = append(rejected, r)
 	}
-	defer c.awaiting()()
+	defer c.beginWait()()
 	res = h.cfg.ShareGroups.AlterShareGroupOffsets(ctx, c.client(), &allowed)
 	if res.ErrorCode == 0 {
-		res.Topics = append(res.Topics, refused...)
+		res.Topics = append(res.Topics, rejected...)
 	}
 	return res
 }
 
-// refusedShareGroup says why a client may not change a share group; 0: it may.
-func (c *call) refusedShareGroup(operation kmsg.ACLOperation, id string) (int16, *string) {
+// checkShareGroupAccess returns the error code and message if the client may not modify a share group, or 0 if it may.
+func (c *call) checkShareGroupAccess(operation kmsg.ACLOperation, id string) (int16, *string) {
 	switch {
 	case !c.servesShares():
-		return repeated(errors.UnsupportedVersion)
+		return withMessage(errors.UnsupportedVersion)
 	case !c.mayGroup(operation, id):
-		return repeated(errors.GroupAuthorizationFailed)
+		return withMessage(errors.GroupAuthorizationFailed)
 	}
 	return 0, nil
 }
 
-// repeated is an error with its default text, as Apache's answers about share groups have it.
-func repeated(code errors.Code) (int16, *string) {
+// withMessage returns an error code with its default message, as Apache Kafka does in share group responses.
+func withMessage(code errors.Code) (int16, *string) {
 	text := code.Message()
 	return int16(code), &text
 }

@@ -8,14 +8,13 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// endpoint is where a broker listens under the name of the listener that the
-// client is connected to; false for a broker that is not registered or has no
-// listener of that name.
+// endpoint returns a broker's endpoint for the listener name that the client is connected to. It returns false if the broker is not registered or has
+// no listener with that name.
 func (c *call) endpoint(id kafka.BrokerID) (image.Endpoint, bool) {
 	return endpointOf(c.image.Broker(id), c.Listener)
 }
 
-// alive is a broker that is not fenced, and where the client finds it.
+// alive returns a broker and its endpoint for this client. It returns false if the broker is fenced or has no such endpoint.
 func (c *call) alive(id kafka.BrokerID) (*image.Broker, image.Endpoint, bool) {
 	b := c.image.Broker(id)
 	e, ok := endpointOf(b, c.Listener)
@@ -34,8 +33,7 @@ func endpointOf(b *image.Broker, listener string) (image.Endpoint, bool) {
 	return image.Endpoint{}, false
 }
 
-// reachable iterates over the brokers that the client can connect to, by id;
-// fenced ones only if they are wanted.
+// reachable iterates over the brokers that the client can connect to, in ID order. It includes fenced brokers only if fenced is true.
 func (c *call) reachable(fenced bool) iter.Seq2[*image.Broker, image.Endpoint] {
 	return func(yield func(*image.Broker, image.Endpoint) bool) {
 		for b := range c.image.Brokers() {
@@ -46,10 +44,10 @@ func (c *call) reachable(fenced bool) iter.Seq2[*image.Broker, image.Endpoint] {
 	}
 }
 
-// aController is the broker that clients are told is the controller: any that is
-// alive, as every broker forwards to the real one (KIP-590). -1 if none is. Who is alone
-// names itself: of the others it does not know.
-func (c *call) aController() int32 {
+// advertisedController returns the broker ID that clients are given as the controller, or -1 if all brokers are fenced. It picks a random unfenced
+// broker, because every broker forwards requests to the active controller (KIP-590). A broker that cannot reach a controller returns its own ID,
+// because it does not know which other brokers are alive.
+func (c *call) advertisedController() int32 {
 	if own := c.image.Broker(c.cfg.Self); own != nil && !own.Fenced && c.cfg.Alone != nil && c.cfg.Alone() {
 		return int32(own.ID)
 	}
@@ -65,8 +63,7 @@ func (c *call) aController() int32 {
 	return int32(chosen)
 }
 
-// offline are the replicas that cannot be read from this client's listener
-// (KRaftMetadataCache.isReplicaOffline).
+// offline returns the replicas that are unavailable from this client's listener (KRaftMetadataCache.isReplicaOffline).
 func (c *call) offline(p *image.Partition) []int32 {
 	out := []int32{}
 	for _, id := range p.Replicas {

@@ -8,11 +8,11 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ConsumerGroupDescribe (key 69, versions 0 and 1; KafkaApis.handleConsumerGroupDescribe).
-// A group in which one member reads a topic that the client may not see is hidden from it.
+// consumerGroupDescribe handles ConsumerGroupDescribe (key 69, versions 0 and 1; KafkaApis.handleConsumerGroupDescribe). It hides a group if any
+// member is assigned a topic that the client may not describe.
 func (h *Handlers) consumerGroupDescribe(ctx context.Context, c *call, req *kmsg.ConsumerGroupDescribeRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ConsumerGroupDescribeResponse)
-	refuse := func(id string, code errors.Code) {
+	reject := func(id string, code errors.Code) {
 		g := kmsg.NewConsumerGroupDescribeResponseGroup()
 		g.Group, g.ErrorCode = id, int16(code)
 		res.Groups = append(res.Groups, g)
@@ -22,16 +22,16 @@ func (h *Handlers) consumerGroupDescribe(ctx context.Context, c *call, req *kmsg
 	for _, id := range req.Groups {
 		switch {
 		case !c.servesConsumers():
-			refuse(id, errors.UnsupportedVersion)
+			reject(id, errors.UnsupportedVersion)
 		case !c.mayGroup(kmsg.ACLOperationDescribe, id):
-			refuse(id, errors.GroupAuthorizationFailed)
+			reject(id, errors.GroupAuthorizationFailed)
 		default:
 			allowed.Groups = append(allowed.Groups, id)
 		}
 	}
 	for _, g := range h.cfg.Groups.ConsumerGroupDescribe(ctx, &allowed).Groups {
-		if !c.seesAssignments(&g) {
-			refuse(g.Group, errors.TopicAuthorizationFailed)
+		if !c.mayDescribeAssignments(&g) {
+			reject(g.Group, errors.TopicAuthorizationFailed)
 			message := "The group has described topic(s) that the client is not authorized to describe."
 			res.Groups[len(res.Groups)-1].ErrorMessage = &message
 			continue
@@ -45,8 +45,8 @@ func (h *Handlers) consumerGroupDescribe(ctx context.Context, c *call, req *kmsg
 	return res
 }
 
-// seesAssignments reports whether the client may see all topics that members read.
-func (c *call) seesAssignments(g *kmsg.ConsumerGroupDescribeResponseGroup) bool {
+// mayDescribeAssignments reports whether the client may describe every topic that is assigned to the group's members.
+func (c *call) mayDescribeAssignments(g *kmsg.ConsumerGroupDescribeResponseGroup) bool {
 	for i := range g.Members {
 		for _, a := range []*kmsg.Assignment{&g.Members[i].Assignment, &g.Members[i].TargetAssignment} {
 			for _, t := range a.TopicPartitions {

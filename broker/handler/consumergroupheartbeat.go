@@ -9,22 +9,21 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// servesConsumers reports whether groups of consumers are switched on, here and in the
-// cluster (KafkaApis.isConsumerGroupProtocolEnabled).
+// servesConsumers reports whether the consumer group protocol is enabled both on this broker and in the cluster
+// (KafkaApis.isConsumerGroupProtocolEnabled).
 func (c *call) servesConsumers() bool {
 	return c.cfg.Broker.Group.Consumers && c.image.FeatureLevel(image.FeatureGroupVersion) >= 1
 }
 
-// servedEverywhere reports whether members may join a group of a newer protocol: whichever
-// broker coordinates it next has to serve it, too.
-func (c *call) servedEverywhere(ctx context.Context, by Everywhere) bool {
-	defer c.awaiting()()
-	return by.Served(ctx, c.mayLead())
+// allBrokersSupport reports whether members may join a group that uses one of the newer protocols. All brokers must support the protocol, because any
+// of them may become the group's coordinator.
+func (c *call) allBrokersSupport(ctx context.Context, by Everywhere) bool {
+	defer c.beginWait()()
+	return by.Served(ctx, c.unfencedBrokers())
 }
 
-// ConsumerGroupHeartbeat (key 68, versions 0 and 1;
-// KafkaApis.handleConsumerGroupHeartbeat): v1 adds regular expressions, and members choose
-// their ids.
+// consumerGroupHeartbeat handles ConsumerGroupHeartbeat (key 68, versions 0 and 1; KafkaApis.handleConsumerGroupHeartbeat). v1 adds regular
+// expression subscriptions and client-generated member IDs.
 func (h *Handlers) consumerGroupHeartbeat(ctx context.Context, c *call, req *kmsg.ConsumerGroupHeartbeatRequest) kmsg.Response {
 	code := errors.None
 	switch {
@@ -32,7 +31,7 @@ func (h *Handlers) consumerGroupHeartbeat(ctx context.Context, c *call, req *kms
 		code = errors.UnsupportedVersion
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
 		code = errors.GroupAuthorizationFailed
-	case req.MemberEpoch == 0 && !c.servedEverywhere(ctx, c.cfg.ConsumersEverywhere):
+	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.ConsumersEverywhere):
 		code = errors.CoordinatorNotAvailable
 	}
 	for _, topic := range req.SubscribedTopicNames {
@@ -45,19 +44,19 @@ func (h *Handlers) consumerGroupHeartbeat(ctx context.Context, c *call, req *kms
 		res.ErrorCode = int16(code)
 		return res
 	}
-	who := c.client()
-	who.Describes = h.describes(c)
-	return h.cfg.Groups.ConsumerGroupHeartbeat(ctx, who, req)
+	sender := c.client()
+	sender.Describes = h.topicAuthorizer(c)
+	return h.cfg.Groups.ConsumerGroupHeartbeat(ctx, sender, req)
 }
 
-// describes asks for a client after its request was answered: which topics it may see, by
-// the image of then.
-func (h *Handlers) describes(c *call) func(topic string) bool {
-	if c.asker == nil {
+// topicAuthorizer returns a function that reports whether the client may describe a topic. The function remains valid after the request has
+// completed, and uses the latest image at the time of each call.
+func (h *Handlers) topicAuthorizer(c *call) func(topic string) bool {
+	if c.requester == nil {
 		return nil
 	}
-	who := *c.asker
+	sender := *c.requester
 	return func(topic string) bool {
-		return h.cfg.Authorizer.Allowed(h.cfg.Image(), who.question(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic))
+		return h.cfg.Authorizer.Allowed(h.cfg.Image(), sender.action(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic))
 	}
 }

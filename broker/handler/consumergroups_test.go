@@ -12,22 +12,21 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// everywhere says whether all brokers serve groups of the newer protocols.
+// everywhere is a fake that reports whether all brokers support the newer group protocols.
 type everywhere struct{ old bool }
 
 func (e *everywhere) Served(_ context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
 	return !e.old && len(brokers) == 2
 }
 
-// Members join by the new protocol once no broker is left that would refuse them. Who is in a
-// group by then goes on.
+// Members can join with the consumer protocol only when all brokers support it. Existing members are not affected.
 func TestConsumersWaitForOldBrokers(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.Groups, c.Broker.Group.Consumers = idleGroups{}, true })
+	w := newFixture(t, func(c *Config) { c.Groups, c.Broker.Group.Consumers = idleGroups{}, true })
 	w.publish(&record.FeatureLevelRecord{Name: image.FeatureGroupVersion, FeatureLevel: 1})
 	heartbeat := func(epoch int32) errors.Code {
 		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 		req.Group, req.MemberID, req.MemberEpoch = "g", "m", epoch
-		return errors.Code(ask[*kmsg.ConsumerGroupHeartbeatResponse](w, 1, req).ErrorCode)
+		return errors.Code(send[*kmsg.ConsumerGroupHeartbeatResponse](w, 1, req).ErrorCode)
 	}
 	for _, c := range []struct {
 		old   bool
@@ -36,7 +35,7 @@ func TestConsumersWaitForOldBrokers(t *testing.T) {
 	}{{true, 0, errors.CoordinatorNotAvailable}, {true, 3, errors.None}, {true, -1, errors.None}, {false, 0, errors.None}} {
 		w.everywhere.old = c.old
 		if got := heartbeat(c.epoch); got != c.want {
-			t.Errorf("with an old broker: %t, epoch %d: %v, want %v", c.old, c.epoch, got, c.want)
+			t.Errorf("old broker %t, epoch %d: got %v, want %v", c.old, c.epoch, got, c.want)
 		}
 	}
 }

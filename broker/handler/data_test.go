@@ -14,7 +14,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// records is one batch of values.
+// records returns one batch with the given values.
 func records(values ...string) []byte {
 	var b batch.Builder
 	b.Reset()
@@ -24,7 +24,7 @@ func records(values ...string) []byte {
 	return b.AppendTo(nil, 0, kafka.NoEpoch)
 }
 
-// produceTo is a Produce of one batch.
+// produceTo returns a Produce request with one batch.
 func produceTo(topic string, p int32, data []byte) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis = -1, 10_000
@@ -34,13 +34,13 @@ func produceTo(topic string, p int32, data []byte) *kmsg.ProduceRequest {
 	return req
 }
 
-func (w *world) produce(version int16, req *kmsg.ProduceRequest) kmsg.ProduceResponseTopicPartition {
+func (w *fixture) produce(version int16, req *kmsg.ProduceRequest) kmsg.ProduceResponseTopicPartition {
 	w.t.Helper()
-	return ask[*kmsg.ProduceResponse](w, version, req).Topics[0].Partitions[0]
+	return send[*kmsg.ProduceResponse](w, version, req).Topics[0].Partitions[0]
 }
 
 func TestProduceAndFetch(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self))
 	for version := int16(3); version <= 13; version++ {
 		p := w.produce(version, produceTo("a", 0, records("x", "y")))
@@ -49,23 +49,23 @@ func TestProduceAndFetch(t *testing.T) {
 		}
 	}
 	for version := int16(4); version <= 18; version++ {
-		res := ask[*kmsg.FetchResponse](w, version, fetchOf("a", 5))
+		res := send[*kmsg.FetchResponse](w, version, fetchOf("a", 5))
 		p := res.Topics[0].Partitions[0]
 		if p.ErrorCode != 0 || p.HighWatermark != 22 || p.LastStableOffset != 22 || p.AbortedTransactions != nil {
 			t.Fatalf("v%d: %+v", version, p)
 		}
 		v, _, err := batch.Next(p.RecordBatches)
 		if err != nil || v.BaseOffset() != 4 || v.Count() != 2 {
-			t.Fatalf("v%d: the first batch: %v %v", version, v, err)
+			t.Fatalf("v%d: unexpected first batch %v, error %v", version, v, err)
 		}
 		if version >= 5 && p.LogStartOffset != 0 {
-			t.Errorf("v%d: log start %d", version, p.LogStartOffset)
+			t.Errorf("v%d: got log start offset %d, want 0", version, p.LogStartOffset)
 		}
 	}
 	committed := fetchOf("a", 0)
 	committed.IsolationLevel = 1
-	if p := ask[*kmsg.FetchResponse](w, 12, committed).Topics[0].Partitions[0]; p.AbortedTransactions == nil {
-		t.Errorf("read_committed has null for aborted transactions")
+	if p := send[*kmsg.FetchResponse](w, 12, committed).Topics[0].Partitions[0]; p.AbortedTransactions == nil {
+		t.Errorf("read_committed fetch has a null list of aborted transactions")
 	}
 }
 
@@ -79,12 +79,12 @@ func fetchOf(topic string, offset int64) *kmsg.FetchRequest {
 }
 
 func TestProduceErrors(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self), topic("far"), partition("far", 0, other), topic("__consumer_offsets"),
 		partition("__consumer_offsets", 0, self))
 	w.transactions.code = errors.TransactionAbortable
-	damaged := records("x")
-	damaged[len(damaged)-1] ^= 1
+	corrupt := records("x")
+	corrupt[len(corrupt)-1] ^= 1
 	var txn batch.Builder
 	txn.Reset()
 	txn.Add(0, nil, []byte("x"))
@@ -95,13 +95,13 @@ func TestProduceErrors(t *testing.T) {
 		data  []byte
 		code  errors.Code
 	}{
-		{"no topic", "none", records("x"), errors.UnknownTopicOrPartition},
-		{"elsewhere", "far", records("x"), errors.NotLeaderOrFollower},
-		{"damaged", "a", damaged, errors.CorruptMessage},
+		{"unknown topic", "none", records("x"), errors.UnknownTopicOrPartition},
+		{"not the leader", "far", records("x"), errors.NotLeaderOrFollower},
+		{"corrupt", "a", corrupt, errors.CorruptMessage},
 		{"two batches", "a", append(records("x"), records("y")...), errors.InvalidRecord},
-		{"nothing", "a", []byte{}, errors.InvalidRecord},
-		{"of a transaction", "a", txn.AppendTo(nil, 0, 0), errors.InvalidTxnState},
-		{"of a transaction, elsewhere", "far", txn.AppendTo(nil, 0, 0), errors.NotLeaderOrFollower},
+		{"no batch", "a", []byte{}, errors.InvalidRecord},
+		{"transactional", "a", txn.AppendTo(nil, 0, 0), errors.InvalidTxnState},
+		{"transactional, not the leader", "far", txn.AppendTo(nil, 0, 0), errors.NotLeaderOrFollower},
 		{"internal", "__consumer_offsets", records("x"), errors.InvalidTopicException},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -112,8 +112,8 @@ func TestProduceErrors(t *testing.T) {
 				t.Errorf("%v: %+v", code(p.ErrorCode), p)
 			}
 			req.Acks = 0
-			if _, err := w.send("CLIENTS", "c", 9, req); !stderrors.Is(err, io.EOF) {
-				t.Errorf("acks=0: %v instead of a closed connection", err)
+			if _, err := w.roundTrip("CLIENTS", "c", 9, req); !stderrors.Is(err, io.EOF) {
+				t.Errorf("acks=0: got %v, want a closed connection", err)
 			}
 		})
 	}
@@ -125,21 +125,21 @@ func TestProduceErrors(t *testing.T) {
 	if p := w.produce(9, req); code(p.ErrorCode) != errors.InvalidRequiredAcks {
 		t.Errorf("%+v", p)
 	}
-	if p := ask[*kmsg.FetchResponse](w, 12, fetchOf("a", 0)).Topics[0].Partitions[0]; p.HighWatermark != 0 {
-		t.Errorf("something was written: %+v", p)
+	if p := send[*kmsg.FetchResponse](w, 12, fetchOf("a", 0)).Topics[0].Partitions[0]; p.HighWatermark != 0 {
+		t.Errorf("rejected records were appended: %+v", p)
 	}
 }
 
-// From v10 on a client is told who leads instead, and where.
-func TestProduceTellsLeader(t *testing.T) {
-	w := newWorld(t)
+// From v10, the response contains the current leader and its endpoint.
+func TestResponsesIncludeCurrentLeader(t *testing.T) {
+	w := newFixture(t)
 	w.publish(topic("far"), partition("far", 0, other))
-	res := ask[*kmsg.ProduceResponse](w, 10, produceTo("far", 0, records("x")))
+	res := send[*kmsg.ProduceResponse](w, 10, produceTo("far", 0, records("x")))
 	p := res.Topics[0].Partitions[0]
 	if p.CurrentLeader.LeaderID != 2 || len(res.Brokers) != 1 || res.Brokers[0].Host != "b2" {
 		t.Errorf("%+v %+v", p, res.Brokers)
 	}
-	fetch := ask[*kmsg.FetchResponse](w, 16, fetchOf("far", 0))
+	fetch := send[*kmsg.FetchResponse](w, 16, fetchOf("far", 0))
 	f := fetch.Topics[0].Partitions[0]
 	if code(f.ErrorCode) != errors.NotLeaderOrFollower || f.CurrentLeader.LeaderID != 2 || len(fetch.Brokers) != 1 {
 		t.Errorf("%+v %+v", f, fetch.Brokers)
@@ -147,7 +147,7 @@ func TestProduceTellsLeader(t *testing.T) {
 }
 
 func TestListOffsets(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self))
 	w.produce(9, produceTo("a", 0, records("x", "y", "z")))
 	for _, c := range []struct {
@@ -161,17 +161,17 @@ func TestListOffsets(t *testing.T) {
 		{9, -5, -1, errors.None}, {8, -5, -1, errors.UnsupportedVersion}, {11, -6, -1, errors.None}, {10, -6, -1, errors.UnsupportedVersion},
 		{11, -7, -1, errors.UnsupportedVersion}, {5, 1_700_000_000_000, 0, errors.None}, {5, 1_700_000_000_001, -1, errors.None},
 	} {
-		res := ask[*kmsg.ListOffsetsResponse](w, c.version, listOf("a", c.timestamp))
+		res := send[*kmsg.ListOffsetsResponse](w, c.version, listOf("a", c.timestamp))
 		if p := res.Topics[0].Partitions[0]; code(p.ErrorCode) != c.code || p.Offset != c.offset {
-			t.Errorf("v%d of %d: %+v", c.version, c.timestamp, p)
+			t.Errorf("v%d, timestamp %d: %+v", c.version, c.timestamp, p)
 		}
 	}
 	twice := listOf("a", -1)
 	twice.Topics = append(twice.Topics, twice.Topics[0])
-	if res := ask[*kmsg.ListOffsetsResponse](w, 5, twice); code(res.Topics[0].Partitions[0].ErrorCode) != errors.InvalidRequest {
+	if res := send[*kmsg.ListOffsetsResponse](w, 5, twice); code(res.Topics[0].Partitions[0].ErrorCode) != errors.InvalidRequest {
 		t.Errorf("%+v", res)
 	}
-	if res := ask[*kmsg.ListOffsetsResponse](w, 5, listOf("none", -1)).Topics[0]; code(res.Partitions[0].ErrorCode) !=
+	if res := send[*kmsg.ListOffsetsResponse](w, 5, listOf("none", -1)).Topics[0]; code(res.Partitions[0].ErrorCode) !=
 		errors.UnknownTopicOrPartition {
 		t.Errorf("%+v", res)
 	}
@@ -186,9 +186,9 @@ func listOf(topic string, timestamp int64) *kmsg.ListOffsetsRequest {
 	return req
 }
 
-// Whoever fetches as a replica moves the high watermark: only who comes over the
-// brokers' listener may, and with CLUSTER_ACTION.
-func TestAClaimedReplicaIsRefused(t *testing.T) {
+// A replica fetch advances the high watermark, so it requires CLUSTER_ACTION. Outside the inter-broker listener, the permission must be granted
+// explicitly.
+func TestUnauthorizedReplicaFetchIsRejected(t *testing.T) {
 	for _, c := range []struct {
 		listener   string
 		authorizer Authorizer
@@ -201,7 +201,7 @@ func TestAClaimedReplicaIsRefused(t *testing.T) {
 		{"INSIDE", denyAll{}, errors.TopicAuthorizationFailed, 0},
 		{"INSIDE", nil, errors.None, 1},
 	} {
-		w := newWorld(t, func(cfg *Config) { cfg.Authorizer = c.authorizer })
+		w := newFixture(t, func(cfg *Config) { cfg.Authorizer = c.authorizer })
 		w.publish(topic("a"), partition("a", 0, self, other))
 		p, err := w.replicas.Lookup(kafka.TopicPartition{Topic: "a"})
 		if err != nil {
@@ -214,23 +214,22 @@ func TestAClaimedReplicaIsRefused(t *testing.T) {
 		}
 		req := fetchOf("a", 1)
 		req.ReplicaState.ID, req.ReplicaState.Epoch = int32(other), int64(epochOf(other))
-		res := askAs[*kmsg.FetchResponse](w, c.listener, "broker", 17, req)
+		res := sendAs[*kmsg.FetchResponse](w, c.listener, "broker", 17, req)
 		if got := code(res.Topics[0].Partitions[0].ErrorCode); got != c.code || p.HighWatermark() != c.committed {
-			t.Errorf("%+v: %v, and %d records are committed", c, got, p.HighWatermark())
+			t.Errorf("%+v: got %v and high watermark %d", c, got, p.HighWatermark())
 		}
 	}
 }
 
-// A session goes on without naming its partitions, says only what is new, adds
-// and forgets.
+// An incremental fetch need not list its partitions, returns only changes, and can add and remove partitions.
 func TestFetchSession(t *testing.T) {
 	for _, version := range []int16{7, 12, 13, 18} {
-		w := newWorld(t)
+		w := newFixture(t)
 		w.publish(topic("a"), partition("a", 0, self), topic("b"), partition("b", 0, self))
 		w.produce(9, produceTo("a", 0, records("x")))
 		first := fetchOf("a", 1)
 		first.SessionEpoch = 0
-		res := ask[*kmsg.FetchResponse](w, version, first)
+		res := send[*kmsg.FetchResponse](w, version, first)
 		if res.SessionID == 0 || len(res.Topics) != 1 {
 			t.Fatalf("v%d: %+v", version, res)
 		}
@@ -240,10 +239,10 @@ func TestFetchSession(t *testing.T) {
 			for _, f := range change {
 				f(req)
 			}
-			return ask[*kmsg.FetchResponse](w, version, req)
+			return send[*kmsg.FetchResponse](w, version, req)
 		}
 		if got := next(1); got.ErrorCode != 0 || len(got.Topics) != 0 || got.SessionID != res.SessionID {
-			t.Fatalf("v%d: nothing is new: %+v", version, got)
+			t.Fatalf("v%d: want an empty incremental response, got %+v", version, got)
 		}
 		w.produce(9, produceTo("a", 0, records("y")))
 		if got := next(2); len(got.Topics) != 1 || len(got.Topics[0].Partitions[0].RecordBatches) == 0 {
@@ -254,25 +253,25 @@ func TestFetchSession(t *testing.T) {
 			t.Fatalf("v%d: %+v", version, got)
 		}
 		if got := next(3); code(got.ErrorCode) != errors.InvalidFetchSessionEpoch {
-			t.Errorf("v%d: an epoch twice: %+v", version, got)
+			t.Errorf("v%d: reused epoch: %+v", version, got)
 		}
 		if got := next(4, func(r *kmsg.FetchRequest) {
 			r.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "a", TopicID: topicID("a"), Partitions: []int32{0}}}
 		}); got.ErrorCode != 0 {
-			t.Fatalf("v%d: a partition is forgotten: %+v", version, got)
+			t.Fatalf("v%d: forgetting a partition failed: %+v", version, got)
 		}
 		w.produce(9, produceTo("a", 0, records("z")))
 		if got := next(5); got.ErrorCode != 0 || len(got.Topics) != 0 {
-			t.Errorf("v%d: a partition that was forgotten: %+v", version, got)
+			t.Errorf("v%d: forgotten partition was returned: %+v", version, got)
 		}
 		w.publish(&record.RemoveTopicRecord{TopicID: topicID("b")})
 		want := errors.UnknownTopicOrPartition
 		if version >= 13 {
 			want = errors.UnknownTopicID
 		}
-		for epoch := int32(6); epoch < 8; epoch++ { // an error is told again and again
+		for epoch := int32(6); epoch < 8; epoch++ { // an error is repeated in every response
 			if got := next(epoch); len(got.Topics) != 1 || code(got.Topics[0].Partitions[0].ErrorCode) != want {
-				t.Errorf("v%d: a topic that was deleted: %+v", version, got)
+				t.Errorf("v%d: deleted topic: %+v", version, got)
 			}
 		}
 		if got := next(-1); got.SessionID != 0 || w.handlers.sessions.len() != 0 {
@@ -285,32 +284,32 @@ func TestFetchSession(t *testing.T) {
 }
 
 func TestFetchSessionNamesOrIDs(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self))
 	first := fetchOf("a", 0)
 	first.SessionEpoch = 0
-	id := ask[*kmsg.FetchResponse](w, 12, first).SessionID
+	id := send[*kmsg.FetchResponse](w, 12, first).SessionID
 	req := fetchOf("a", 0)
 	req.SessionID, req.SessionEpoch = id, 1
-	if res := ask[*kmsg.FetchResponse](w, 13, req); code(res.ErrorCode) != errors.FetchSessionTopicIDError {
+	if res := send[*kmsg.FetchResponse](w, 13, req); code(res.ErrorCode) != errors.FetchSessionTopicIDError {
 		t.Errorf("%+v", res)
 	}
 }
 
-// TestProducersAreToldOfAFullDisk: the code alone means a disk that has failed.
-func TestProducersAreToldOfAFullDisk(t *testing.T) {
+// TestFullDiskErrorHasMessage checks that a full disk gets an error message, because KAFKA_STORAGE_ERROR alone suggests a failed disk.
+func TestFullDiskErrorHasMessage(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want string
 	}{{replica.ErrFull, replica.ErrFull.Message}, {errors.KafkaStorageError.Err(), ""}} {
 		var out kmsg.ProduceResponseTopicPartition
-		(&producing{}).fail(&out, c.err)
+		(&produceOp{}).fail(&out, c.err)
 		text := ""
 		if out.ErrorMessage != nil {
 			text = *out.ErrorMessage
 		}
 		if out.ErrorCode != int16(errors.KafkaStorageError) || text != c.want {
-			t.Errorf("%v is told as %d %q", c.err, out.ErrorCode, text)
+			t.Errorf("%v is reported as code %d with message %q", c.err, out.ErrorCode, text)
 		}
 	}
 }

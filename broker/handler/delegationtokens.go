@@ -12,24 +12,23 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// CreateDelegationToken (key 38, versions 1 to 3), RenewDelegationToken (39, 1 to
-// 2), ExpireDelegationToken (40, 1 to 2) and DescribeDelegationToken (41, 1 to 3;
-// KIP-48, KafkaApis.allowTokenRequests).
+// tokenRequest handles CreateDelegationToken (key 38, versions 1 to 3), RenewDelegationToken (key 39, versions 1 to 2) and ExpireDelegationToken (key
+// 40, versions 1 to 2) by forwarding them to the active controller. describeTokens serves DescribeDelegationToken (key 41, versions 1 to 3) from the
+// image.
 //
-// Only who has logged in, and not with a token, may ask for tokens; all others
-// are told DELEGATION_TOKEN_REQUEST_NOT_ALLOWED. Those who may are answered by the
-// active controller, except for descriptions, which are read from the image.
+// Only a client that has authenticated, and not with a token, may send these requests. Other clients get DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
+// (KIP-48, KafkaApis.allowTokenRequests).
 func (h *Handlers) tokenRequest(ctx context.Context, c *call) (listener.Response, error) {
 	if !c.mayUseTokens() {
-		return listener.Reply(c.refuseToken()), nil
+		return listener.Reply(c.rejectToken()), nil
 	}
 	return h.forward(ctx, c)
 }
 
-// refuseToken says who asked and for whom, and -1 for all times.
-func (c *call) refuseToken() kmsg.Response {
-	answer := protocol.Failure(c.Request.Request, errors.DelegationTokenRequestNotAllowed.Err())
-	switch a := answer.(type) {
+// rejectToken returns the DELEGATION_TOKEN_REQUEST_NOT_ALLOWED response. It contains the requester and the owner, and -1 for all timestamps.
+func (c *call) rejectToken() kmsg.Response {
+	resp := protocol.Failure(c.Request.Request, errors.DelegationTokenRequestNotAllowed.Err())
+	switch a := resp.(type) {
 	case *kmsg.CreateDelegationTokenResponse:
 		a.PrincipalType, a.PrincipalName, _ = strings.Cut(describe.TokenOwner(c.Principal.String(), c.Body.(*kmsg.CreateDelegationTokenRequest)), ":")
 		a.TokenRequesterPrincipalType, a.TokenRequesterPrincipalName = c.Principal.Type, c.Principal.Name
@@ -39,15 +38,15 @@ func (c *call) refuseToken() kmsg.Response {
 	case *kmsg.ExpireDelegationTokenResponse:
 		a.ExpiryTimestamp = -1
 	}
-	return answer
+	return resp
 }
 
 func (h *Handlers) describeTokens(_ context.Context, c *call) (listener.Response, error) {
 	if !c.mayUseTokens() {
 		return listener.Reply(protocol.Failure(c.Request.Request, errors.DelegationTokenRequestNotAllowed.Err())), nil
 	}
-	who := describe.TokenReader{Principal: c.Principal.String(), May: c.may}
-	return listener.Reply(describe.DelegationTokens(c.image, h.cfg.TokenSecret, who, c.Body.(*kmsg.DescribeDelegationTokenRequest))), nil
+	reader := describe.TokenReader{Principal: c.Principal.String(), May: c.may}
+	return listener.Reply(describe.DelegationTokens(c.image, h.cfg.TokenSecret, reader, c.Body.(*kmsg.DescribeDelegationTokenRequest))), nil
 }
 
 func (c *call) mayUseTokens() bool {

@@ -10,13 +10,13 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// deletedTopics (kvorum's own) lists the logs of deleted topics that this broker has kept, and keeps
-// or removes those of one.
+// deletedTopics handles a kvorum-specific request. It lists the logs of retained topics (deleted but restorable) on this broker, and can hold or
+// purge the logs of one topic.
 func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q protocol.DeletedQuestion
 	err := json.Unmarshal(req.Document, &q)
 	if err == nil && (q.Do == protocol.PurgeDeleted) != (req.Subject != "") {
-		err = errors.New(errors.InvalidRequest, "the subject %q is not that of %q", req.Subject, q.Do)
+		err = errors.New(errors.InvalidRequest, "invalid subject %q for action %q", req.Subject, q.Do)
 	}
 	if err == nil {
 		switch q.Do {
@@ -26,7 +26,7 @@ func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.Docum
 		case protocol.PurgeDeleted:
 			h.cfg.LogDirs.Purge(q.TopicID)
 		default:
-			err = errors.New(errors.InvalidRequest, "nobody knows what %q is", q.Do)
+			err = errors.New(errors.InvalidRequest, "unknown action %q", q.Do)
 		}
 	}
 	res := req.ResponseKind().(*protocol.DocumentResponse)

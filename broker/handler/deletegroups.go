@@ -8,26 +8,26 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// DeleteGroups (key 42, versions 0 to 3; KafkaApis.handleDeleteGroupsRequest).
+// deleteGroups handles DeleteGroups (key 42, versions 0 to 3; KafkaApis.handleDeleteGroupsRequest).
 func (h *Handlers) deleteGroups(ctx context.Context, c *call, req *kmsg.DeleteGroupsRequest) kmsg.Response {
 	allowed := *req
 	allowed.Groups = nil
-	var refused []kmsg.DeleteGroupsResponseGroup
+	var rejected []kmsg.DeleteGroupsResponseGroup
 	seen := make(map[string]bool, len(req.Groups))
 	for _, id := range req.Groups {
 		if seen[id] {
-			continue // it is answered once
+			continue // each group appears once in the response
 		}
 		seen[id] = true
 		if c.mayGroup(kmsg.ACLOperationDelete, id) {
 			allowed.Groups = append(allowed.Groups, id)
 		} else {
-			refused = append(refused, kmsg.DeleteGroupsResponseGroup{Group: id, ErrorCode: int16(errors.GroupAuthorizationFailed)})
+			rejected = append(rejected, kmsg.DeleteGroupsResponseGroup{Group: id, ErrorCode: int16(errors.GroupAuthorizationFailed)})
 		}
 	}
-	answered := c.awaiting()
+	endWait := c.beginWait()
 	res := h.cfg.Groups.DeleteGroups(ctx, c.client(), &allowed)
-	answered()
-	res.Groups = append(res.Groups, refused...)
+	endWait()
+	res.Groups = append(res.Groups, rejected...)
 	return res
 }

@@ -8,16 +8,16 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// DeleteShareGroupOffsets (key 92, version 0; KafkaApis.handleDeleteShareGroupOffsetsRequest): a
-// share group that nobody is in forgets what it has read of topics.
+// deleteShareGroupOffsets handles DeleteShareGroupOffsets (key 92, version 0; KafkaApis.handleDeleteShareGroupOffsetsRequest). It deletes the offsets
+// that an empty share group has for the given topics.
 func (h *Handlers) deleteShareGroupOffsets(ctx context.Context, c *call, req *kmsg.DeleteShareGroupOffsetsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.DeleteShareGroupOffsetsResponse)
-	if res.ErrorCode, res.ErrorMessage = c.refusedShareGroup(kmsg.ACLOperationDelete, req.GroupID); res.ErrorCode != 0 {
+	if res.ErrorCode, res.ErrorMessage = c.checkShareGroupAccess(kmsg.ACLOperationDelete, req.GroupID); res.ErrorCode != 0 {
 		return res
 	}
 	allowed := *req
-	allowed.Topics = []kmsg.DeleteShareGroupOffsetsRequestTopic{} // nil would stand for all
-	var refused []kmsg.DeleteShareGroupOffsetsResponseTopic
+	allowed.Topics = []kmsg.DeleteShareGroupOffsetsRequestTopic{} // nil would mean all topics
+	var rejected []kmsg.DeleteShareGroupOffsetsResponseTopic
 	for _, t := range req.Topics {
 		if c.mayTopic(kmsg.ACLOperationRead, t.Topic) {
 			allowed.Topics = append(allowed.Topics, t)
@@ -25,13 +25,13 @@ func (h *Handlers) deleteShareGroupOffsets(ctx context.Context, c *call, req *km
 		}
 		r := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
 		r.Topic = t.Topic
-		r.ErrorCode, r.ErrorMessage = repeated(errors.TopicAuthorizationFailed)
-		refused = append(refused, r)
+		r.ErrorCode, r.ErrorMessage = withMessage(errors.TopicAuthorizationFailed)
+		rejected = append(rejected, r)
 	}
-	defer c.awaiting()()
+	defer c.beginWait()()
 	res = h.cfg.ShareGroups.DeleteShareGroupOffsets(ctx, c.client(), &allowed)
 	if res.ErrorCode == 0 {
-		res.Topics = append(refused, res.Topics...)
+		res.Topics = append(rejected, res.Topics...)
 	}
 	return res
 }

@@ -8,10 +8,9 @@ import (
 	"kvorum/metadatalog/describe"
 )
 
-// DescribeCluster (key 60, versions 0 to 2; KafkaApis.handleDescribeCluster).
+// describeCluster handles DescribeCluster (key 60, versions 0 to 2; KafkaApis.handleDescribeCluster).
 //
-// v1 adds the endpoint type, of which a broker knows only its own; v2 adds
-// fenced brokers, for who asks.
+// v1 adds the endpoint type, and a broker accepts only the broker type. v2 includes fenced brokers on request.
 func (h *Handlers) describeCluster(_ context.Context, c *call, req *kmsg.DescribeClusterRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 	res.ControllerID, res.ClusterAuthorizedOperations = -1, noOperations
@@ -21,7 +20,7 @@ func (h *Handlers) describeCluster(_ context.Context, c *call, req *kmsg.Describ
 		return res
 	}
 	res.EndpointType = describe.EndpointBrokers
-	res.ClusterID, res.ControllerID = h.cfg.ClusterID, c.aController()
+	res.ClusterID, res.ControllerID = h.cfg.ClusterID, c.advertisedController()
 	res.ClusterAuthorizedOperations = c.clusterOperations(req.IncludeClusterAuthorizedOperations)
 	for b, e := range c.reachable(req.Version >= 2 && req.IncludeFencedBrokers) {
 		out := kmsg.NewDescribeClusterResponseBroker()

@@ -11,18 +11,17 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// DescribeConfigs (key 32, versions 1 to 4; ConfigHelper.describeConfigs): topics,
-// groups and client metrics from the image with what they fall back to on this
-// broker; of brokers this one, and the default for all. v3 adds types and
-// documentation.
+// describeConfigs handles DescribeConfigs (key 32, versions 1 to 4; ConfigHelper.describeConfigs). Topic, group and client metrics configs come from
+// the image, with this broker's defaults as the fallback. For broker resources, it describes only this broker and the cluster-wide default. v3 adds
+// config types and documentation.
 //
-// A resource of a type that nobody knows fails the whole request.
+// An unknown resource type fails the whole request.
 func (h *Handlers) describeConfigs(_ context.Context, c *call, req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	for i := range req.Resources {
 		switch image.ResourceType(req.Resources[i].ResourceType) {
 		case image.ResourceTopic, image.ResourceBroker, image.ResourceBrokerLogger, image.ResourceClientMetrics, image.ResourceGroup:
 		default:
-			return refuseConfigs(c, errors.InvalidRequest)
+			return rejectConfigs(c, errors.InvalidRequest)
 		}
 	}
 	return describe.Configs(c.image, describe.Node{
@@ -33,12 +32,12 @@ func (h *Handlers) describeConfigs(_ context.Context, c *call, req *kmsg.Describ
 	}, req)
 }
 
-// refuseConfigs fails all resources, with the code's own text.
-func refuseConfigs(c *call, code errors.Code) kmsg.Response {
-	answer := protocol.Failure(c.Request.Request, code.Err())
+// rejectConfigs fails all resources with code and its default message.
+func rejectConfigs(c *call, code errors.Code) kmsg.Response {
+	resp := protocol.Failure(c.Request.Request, code.Err())
 	text := code.Message()
-	for i := range answer.(*kmsg.DescribeConfigsResponse).Resources {
-		answer.(*kmsg.DescribeConfigsResponse).Resources[i].ErrorMessage = &text
+	for i := range resp.(*kmsg.DescribeConfigsResponse).Resources {
+		resp.(*kmsg.DescribeConfigsResponse).Resources[i].ErrorMessage = &text
 	}
-	return answer
+	return resp
 }

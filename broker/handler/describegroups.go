@@ -10,21 +10,20 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// tag puts a list into an answer for kvorum's own commands, unless it is empty.
-func tag[T any](tags *kmsg.Tags, list []T) {
+// setRebalancesTag adds list to a response as a JSON tagged field for kvorum's own commands. It does nothing if list is empty.
+func setRebalancesTag[T any](tags *kmsg.Tags, list []T) {
 	if len(list) == 0 {
 		return
 	}
 	text, err := json.Marshal(list)
 	if err != nil {
-		panic("handler: a list of texts and numbers cannot be JSON: " + err.Error())
+		panic("handler: cannot encode the rebalances tag as JSON: " + err.Error())
 	}
 	tags.Set(protocol.TagRebalances, text)
 }
 
-// DescribeGroups (key 15, versions 0 to 6; KafkaApis.handleDescribeGroupsRequest):
-// v3 adds authorized operations, v4 static members; from v6 on a group that is
-// not there is GROUP_ID_NOT_FOUND, before it is Dead.
+// describeGroups handles DescribeGroups (key 15, versions 0 to 6; KafkaApis.handleDescribeGroupsRequest). v3 adds authorized operations and v4 adds
+// static members. An unknown group gets GROUP_ID_NOT_FOUND from v6, and the state Dead in earlier versions.
 func (h *Handlers) describeGroups(ctx context.Context, c *call, req *kmsg.DescribeGroupsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.DescribeGroupsResponse)
 	allowed := *req
@@ -38,10 +37,10 @@ func (h *Handlers) describeGroups(ctx context.Context, c *call, req *kmsg.Descri
 		g.Group, g.ErrorCode = id, int16(errors.GroupAuthorizationFailed)
 		res.Groups = append(res.Groups, g)
 	}
-	_, why := protocol.Tagged(&req.UnknownTags, protocol.TagRebalances)
+	_, wantsRebalances := protocol.Tagged(&req.UnknownTags, protocol.TagRebalances)
 	for _, g := range h.cfg.Groups.DescribeGroups(ctx, &allowed).Groups {
-		if why {
-			tag(&g.UnknownTags, h.cfg.Groups.Rebalances(ctx, g.Group))
+		if wantsRebalances {
+			setRebalancesTag(&g.UnknownTags, h.cfg.Groups.Rebalances(ctx, g.Group))
 		}
 		g.AuthorizedOperations = noOperations
 		if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {

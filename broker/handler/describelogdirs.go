@@ -11,21 +11,19 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// LogDirs are the log directories of this broker (storage.Dirs).
+// LogDirs provides access to this broker's log directories. It is implemented by storage.Dirs.
 type LogDirs interface {
 	Describe() []storage.DirectoryState
-	// Kept are the logs of deleted topics that can be given back; Hold keeps those of a topic for some
-	// minutes in any case, and Purge removes them.
+	// Kept returns the logs of deleted topics that can be restored. Hold protects a topic's retained logs from removal for a few minutes, and Purge
+	// removes them.
 	Kept() []storage.Kept
 	Hold(kafka.TopicID)
 	Purge(kafka.TopicID)
 }
 
-// DescribeLogDirs (key 35, versions 1 to 5; KIP-113,
-// KafkaApis.handleDescribeLogDirsRequest): what each log directory holds of the
-// partitions that are asked for, null for all. A directory that has failed is
-// KAFKA_STORAGE_ERROR and tells nothing else. v4 adds the size of the disk, v5
-// says whether the directory is cordoned.
+// describeLogDirs handles DescribeLogDirs (key 35, versions 1 to 5; KIP-113, KafkaApis.handleDescribeLogDirsRequest). It lists the replicas of the
+// requested partitions in each log directory. A null topic list means all partitions. A failed directory reports only KAFKA_STORAGE_ERROR. v4 adds
+// the disk size, and v5 adds whether the directory is cordoned.
 func (h *Handlers) describeLogDirs(_ context.Context, c *call, req *kmsg.DescribeLogDirsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
 	wanted := map[kafka.TopicPartition]bool{}
@@ -61,8 +59,7 @@ func (h *Handlers) describeLogDirs(_ context.Context, c *call, req *kmsg.Describ
 	return res
 }
 
-// cordoned reports whether this broker has said that a directory takes no new
-// partitions (KIP-1066).
+// cordoned reports whether this broker's registration marks a directory as closed to new partitions (KIP-1066).
 func (c *call) cordoned(dir kafka.DirectoryID) bool {
 	b := c.image.Broker(c.cfg.Self)
 	return b != nil && slices.Contains(b.CordonedDirectories, dir)

@@ -7,7 +7,7 @@ import (
 	"kvorum/protocol"
 )
 
-// describeProblems (kvorum's own) reports the problems of this node, or forwards the request to the active controller.
+// describeProblems handles a kvorum-specific request. It reports the problems of this node, or forwards the request to the active controller.
 func (h *Handlers) describeProblems(ctx context.Context, c *call) (listener.Response, error) {
 	q, err := protocol.ReadProblemsQuery(c.Request.Request)
 	switch {

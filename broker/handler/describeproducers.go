@@ -10,34 +10,32 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// DescribeProducers (key 61, version 0; KIP-664,
-// KafkaApis.handleDescribeProducersRequest): the producers that this broker's
-// replica of a partition remembers, leader or follower, and the transactions that they
-// have open.
+// describeProducers handles DescribeProducers (key 61, version 0; KIP-664, KafkaApis.handleDescribeProducersRequest). It returns the producer state,
+// including open transactions, of this broker's replica of each partition. The replica may be the leader or a follower.
 func (h *Handlers) describeProducers(_ context.Context, c *call, req *kmsg.DescribeProducersRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.DescribeProducersResponse)
 	res.Topics = make([]kmsg.DescribeProducersResponseTopic, len(req.Topics))
 	for i := range req.Topics {
-		asked, out := &req.Topics[i], &res.Topics[i]
-		out.Topic, out.Partitions = asked.Topic, make([]kmsg.DescribeProducersResponseTopicPartition, len(asked.Partitions))
-		refusal := describe.TopicName(asked.Topic)
-		if refusal == nil && !c.mayTopic(kmsg.ACLOperationRead, asked.Topic) {
-			refusal = &errors.Error{Code: errors.TopicAuthorizationFailed, Message: errors.TopicAuthorizationFailed.Message()}
+		requested, out := &req.Topics[i], &res.Topics[i]
+		out.Topic, out.Partitions = requested.Topic, make([]kmsg.DescribeProducersResponseTopicPartition, len(requested.Partitions))
+		rejection := describe.TopicName(requested.Topic)
+		if rejection == nil && !c.mayTopic(kmsg.ACLOperationRead, requested.Topic) {
+			rejection = &errors.Error{Code: errors.TopicAuthorizationFailed, Message: errors.TopicAuthorizationFailed.Message()}
 		}
-		for j, id := range asked.Partitions {
+		for j, id := range requested.Partitions {
 			to := &out.Partitions[j]
 			to.Partition, to.ActiveProducers = id, []kmsg.DescribeProducersResponseTopicPartitionActiveProducer{}
-			tp := kafka.TopicPartition{Topic: asked.Topic, Partition: kafka.PartitionID(id)}
-			if refusal != nil {
-				to.ErrorCode, to.ErrorMessage = describe.Outcome(refusal)
+			tp := kafka.TopicPartition{Topic: requested.Topic, Partition: kafka.PartitionID(id)}
+			if rejection != nil {
+				to.ErrorCode, to.ErrorMessage = describe.Outcome(rejection)
 				continue
 			}
 			active, err := h.producersOf(tp)
 			if err != nil {
 				code := errors.CodeOf(err)
 				to.ErrorCode = int16(code)
-				if text := code.Message(); c.image.TopicByName(asked.Topic) == nil {
-					to.ErrorMessage = &text // for the topic alone, as Apache
+				if text := code.Message(); c.image.TopicByName(requested.Topic) == nil {
+					to.ErrorMessage = &text // as in Apache Kafka, only an unknown topic gets a message
 				}
 				continue
 			}
@@ -55,7 +53,7 @@ func (h *Handlers) producersOf(tp kafka.TopicPartition) ([]kmsg.DescribeProducer
 	}
 	log := p.Log()
 	if log == nil {
-		return out, errors.New(errors.NotLeaderOrFollower, "broker %d has no log of partition %s yet", h.cfg.Self, tp)
+		return out, errors.New(errors.NotLeaderOrFollower, "broker %d has no log for partition %s yet", h.cfg.Self, tp)
 	}
 	for _, e := range log.Producers() {
 		a := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()

@@ -8,9 +8,8 @@ import (
 	"kvorum/metadatalog/describe"
 )
 
-// DescribeUserScramCredentials (key 50, version 0;
-// KafkaApis.handleDescribeUserScramCredentialsRequest): from the image, without
-// keys and salts.
+// describeScram handles DescribeUserScramCredentials (key 50, version 0; KafkaApis.handleDescribeUserScramCredentialsRequest) from the image. The
+// response contains no keys or salts.
 func (h *Handlers) describeScram(_ context.Context, c *call, req *kmsg.DescribeUserSCRAMCredentialsRequest) kmsg.Response {
 	return describe.UserScramCredentials(c.image, req)
 }

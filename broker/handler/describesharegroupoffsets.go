@@ -10,19 +10,18 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// EndOffsets says where partitions end, whoever leads them.
+// EndOffsets looks up the end offsets of partitions on whichever brokers lead them.
 type EndOffsets interface {
-	// EndOffsets returns the high watermark of each partition, or a wire error.
+	// EndOffsets returns the high watermark of each partition, or a protocol error.
 	EndOffsets(context.Context, []kafka.TopicPartition) ([]kafka.Offset, []error)
 }
 
-// DescribeShareGroupOffsets (key 90, versions 0 and 1;
-// KafkaApis.handleDescribeShareGroupOffsetsRequest): how far share groups are, with v1 also how many
-// records are left. Without a list of topics it is about all that a group has begun to read.
+// describeShareGroupOffsets handles DescribeShareGroupOffsets (key 90, versions 0 and 1; KafkaApis.handleDescribeShareGroupOffsetsRequest). It
+// returns the start offsets of share groups, and from v1 their lag. A null topic list means all partitions that the group has started to consume.
 func (h *Handlers) describeShareGroupOffsets(ctx context.Context, c *call, req *kmsg.DescribeShareGroupOffsetsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.DescribeShareGroupOffsetsResponse)
 	res.Groups = []kmsg.DescribeShareGroupOffsetsResponseGroup{}
-	defer c.awaiting()()
+	defer c.beginWait()()
 	for i := range req.Groups {
 		g := kmsg.NewDescribeShareGroupOffsetsResponseGroup()
 		switch g.GroupID = req.Groups[i].GroupID; {
@@ -33,7 +32,7 @@ func (h *Handlers) describeShareGroupOffsets(ctx context.Context, c *call, req *
 		default:
 			var code errors.Code
 			if g.Topics, code = c.sharedOffsets(ctx, &req.Groups[i]); code != errors.None {
-				g.ErrorCode, g.ErrorMessage = repeated(code)
+				g.ErrorCode, g.ErrorMessage = withMessage(code)
 			}
 		}
 		res.Groups = append(res.Groups, g)
@@ -41,55 +40,55 @@ func (h *Handlers) describeShareGroupOffsets(ctx context.Context, c *call, req *
 	return res
 }
 
-// sharedOffsets is how far one group is.
+// sharedOffsets returns the offsets of one share group.
 func (c *call) sharedOffsets(ctx context.Context, q *kmsg.DescribeShareGroupOffsetsRequestGroup) (
 	topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic, _ errors.Code,
 ) {
-	asked := q.Topics
-	if asked == nil {
+	requested := q.Topics
+	if requested == nil {
 		parts, code := c.cfg.ShareGroups.SharedParts(ctx, q.GroupID)
 		if code != errors.None {
 			return nil, code
 		}
 		for _, t := range parts {
 			if topic := c.image.Topic(t.ID); topic != nil && c.mayTopic(kmsg.ACLOperationDescribe, topic.Name) {
-				asked = append(asked, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: topic.Name, Partitions: t.Partitions})
+				requested = append(requested, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: topic.Name, Partitions: t.Partitions})
 			}
 		}
 	}
-	var questions []sharestate.Question
-	var answered []*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition // of each question
-	topics = make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, len(asked))
-	for i := range asked {
-		t, is := &topics[i], c.image.TopicByName(asked[i].Topic)
-		t.Topic, t.Partitions = asked[i].Topic, make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, len(asked[i].Partitions))
+	var queries []sharestate.Question
+	var slots []*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition // the result slot of each query
+	topics = make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, len(requested))
+	for i := range requested {
+		t, is := &topics[i], c.image.TopicByName(requested[i].Topic)
+		t.Topic, t.Partitions = requested[i].Topic, make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, len(requested[i].Partitions))
 		hidden := !c.mayTopic(kmsg.ACLOperationDescribe, t.Topic)
-		for j, n := range asked[i].Partitions {
+		for j, n := range requested[i].Partitions {
 			p := &t.Partitions[j]
 			p.Partition, p.StartOffset, p.Lag = n, -1, -1
 			switch {
 			case hidden:
-				p.ErrorCode, p.ErrorMessage = repeated(errors.TopicAuthorizationFailed)
+				p.ErrorCode, p.ErrorMessage = withMessage(errors.TopicAuthorizationFailed)
 			case is != nil:
-				t.TopicID, answered = is.ID, append(answered, p)
-				questions = append(questions, sharestate.Question{
+				t.TopicID, slots = is.ID, append(slots, p)
+				queries = append(queries, sharestate.Question{
 					Verb: sharestate.Summarize, Part: sharestate.Part{Group: q.GroupID, Topic: is.ID, Partition: n},
 				})
 			}
 		}
 	}
-	if len(questions) > 0 {
-		c.summarize(ctx, questions, answered)
+	if len(queries) > 0 {
+		c.summarize(ctx, queries, slots)
 	}
 	return topics, errors.None
 }
 
-// summarize notes where the group is in partitions, and how many records it has left there. What
-// the share coordinator does not know the group has not read.
-func (c *call) summarize(ctx context.Context, questions []sharestate.Question, out []*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) {
+// summarize fills in the group's start offset and lag for each partition. A partition for which the share coordinator returns no state is reported as
+// not consumed.
+func (c *call) summarize(ctx context.Context, queries []sharestate.Question, out []*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) {
 	var read []kafka.TopicPartition
 	var lags []func(end kafka.Offset, err error)
-	for i, a := range c.cfg.ShareSummaries.Ask(ctx, questions) {
+	for i, a := range c.cfg.ShareSummaries.Ask(ctx, queries) {
 		p := out[i]
 		if a.Err != nil {
 			continue
@@ -98,11 +97,11 @@ func (c *call) summarize(ctx context.Context, questions []sharestate.Question, o
 		if a.Start < 0 || a.Complete < 0 {
 			continue
 		}
-		read = append(read, kafka.TopicPartition{Topic: c.image.Topic(questions[i].Topic).Name, Partition: kafka.PartitionID(p.Partition)})
+		read = append(read, kafka.TopicPartition{Topic: c.image.Topic(queries[i].Topic).Name, Partition: kafka.PartitionID(p.Partition)})
 		lags = append(lags, func(end kafka.Offset, err error) {
 			if p.Lag = int64(end-a.Start) - int64(a.Complete); err != nil {
-				p.StartOffset, p.LeaderEpoch, p.Lag = 0, 0, -1 // as Apache's answer has it
-				p.ErrorCode, p.ErrorMessage = repeated(errors.CodeOf(err))
+				p.StartOffset, p.LeaderEpoch, p.Lag = 0, 0, -1 // matches Apache Kafka's response
+				p.ErrorCode, p.ErrorMessage = withMessage(errors.CodeOf(err))
 			}
 		})
 	}

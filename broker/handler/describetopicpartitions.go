@@ -13,13 +13,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// DescribeTopicPartitions (key 75, version 0; KIP-966,
-// DescribeTopicPartitionsRequestHandler).
+// describeTopicPartitions handles DescribeTopicPartitions (key 75, version 0; KIP-966, DescribeTopicPartitionsRequestHandler).
 //
-// Topics come by name, all if none is named, and at most
-// max.request.partition.size.limit partitions in one answer; then a cursor says
-// where the next question goes on. A topic that is not there is an error where
-// it was named, and passed over otherwise.
+// Topics are returned in name order, and an empty list means all topics. A response contains at most max.request.partition.size.limit partitions. If
+// more remain, a cursor tells the client where to continue. An unknown topic is an error if the request names it, and is skipped otherwise.
 func (h *Handlers) describeTopicPartitions(_ context.Context, c *call, req *kmsg.DescribeTopicPartitionsRequest) kmsg.Response {
 	names, err := c.topicsFromCursor(req)
 	if err != nil {
@@ -67,7 +64,7 @@ func (h *Handlers) describeTopicPartitions(_ context.Context, c *call, req *kmsg
 	return res
 }
 
-// topicsFromCursor are the names to describe in their order, from the cursor's.
+// topicsFromCursor returns the topic names to describe in sorted order, starting at the cursor's topic.
 func (c *call) topicsFromCursor(req *kmsg.DescribeTopicPartitionsRequest) (iter.Seq[string], *errors.Error) {
 	from := ""
 	if req.Cursor != nil {
@@ -106,8 +103,7 @@ func describedTopic(name string, code errors.Code) kmsg.DescribeTopicPartitionsR
 	return t
 }
 
-// describePartitions describes up to limit partitions from start; next is where
-// to go on, -1 at the end.
+// describePartitions describes up to limit partitions, beginning with partition start. next is the partition to continue with, or -1 if none remain.
 func (c *call) describePartitions(topic *image.Topic, start, limit int) (t kmsg.DescribeTopicPartitionsResponseTopic, next int) {
 	t = describedTopic(topic.Name, errors.None)
 	t.TopicID, t.AuthorizedOperations = topic.ID, c.operations(kmsg.ACLResourceTypeTopic, topic.Name)

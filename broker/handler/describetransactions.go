@@ -9,8 +9,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// DescribeTransactions (key 65, version 0; KafkaApis.handleDescribeTransactionsRequest): what
-// this broker coordinates. Topics that the client may not see are left out.
+// describeTransactions handles DescribeTransactions (key 65, version 0; KafkaApis.handleDescribeTransactionsRequest) for the transactions that this
+// broker coordinates. It omits topics that the client may not describe.
 func (h *Handlers) describeTransactions(ctx context.Context, c *call, req *kmsg.DescribeTransactionsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
 	for _, id := range req.TransactionalIDs {

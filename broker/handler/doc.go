@@ -1,10 +1,7 @@
-// Package handler is what a broker answers: one file per Kafka API, each of
-// which opens with the versions it serves and how it behaves.
+// Package handler implements the Kafka APIs that a broker serves. Each API has its own file, which documents the supported versions and the API's
+// behavior.
 //
-// It stands between package listener, which hands in decoded requests one at a
-// time per connection, and what a broker is made of: the image of the metadata
-// log, the replicas, the group coordinators, and the way to the active
-// controller. A handler keeps nothing of its own but fetch sessions; it looks
-// everything up, asks for what must be done, and says item by item what became
-// of it, in the order and with the codes of Apache's KafkaApis.
+// Package listener passes decoded requests to the handlers, one at a time per connection. The handlers call the broker's components: the metadata
+// image, the replicas, the coordinators and the client for the active controller. Apart from fetch sessions, the handlers keep almost no state. They
+// look up what they need, delegate the work, and report a result for each item, with the same order and error codes as KafkaApis in Apache Kafka.
 package handler

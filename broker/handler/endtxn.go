@@ -10,11 +10,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// EndTxn (key 26, versions 0 to 5; KafkaApis.handleEndTxnRequest).
+// endTxn handles EndTxn (key 26, versions 0 to 5; KafkaApis.handleEndTxnRequest).
 //
-// A producer commits or aborts its transaction. It is answered when that is decided and
-// cannot change any more; the partitions get their markers after that. From v5 on the answer
-// says with which id and epoch the producer goes on (KIP-890).
+// A producer sends it to commit or abort its transaction. The broker responds once the outcome is final, and the markers are written to the
+// partitions afterwards. From v5, the response contains the producer ID and epoch to use next (KIP-890).
 func (h *Handlers) endTxn(ctx context.Context, c *call, req *kmsg.EndTxnRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.EndTxnResponse)
 	res.ProducerID, res.ProducerEpoch = -1, -1
@@ -32,9 +31,9 @@ func (h *Handlers) endTxn(ctx context.Context, c *call, req *kmsg.EndTxnRequest)
 	if req.Version >= 5 {
 		q.Version = 2
 	}
-	answered := c.awaiting()
+	endWait := c.beginWait()
 	a := h.cfg.Transactions.EndTransaction(ctx, q)
-	answered()
+	endWait()
 	res.ErrorCode = int16(fencedSince(2, req.Version, a.Code))
 	res.ProducerID, res.ProducerEpoch = int64(a.Producer.ID), a.Producer.Epoch
 	return res

@@ -15,19 +15,22 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Fetch (key 1, versions 4 to 18; KafkaApis.handleFetchRequest).
+// fetch handles Fetch (key 1, versions 4 to 18; KafkaApis.handleFetchRequest).
 //
-// It waits until there are MinBytes, an error to tell, or the request's time is
-// up. v5 adds log starts, v7 sessions (KIP-227: fetchsession.go), v9 leader
-// epochs, v11 racks: a consumer may
-// be sent to a replica in its own (KIP-392), and read from any, v12 tells a reader
-// where its log diverges, v13 names topics by id, v15 followers say their
-// broker epoch, v16 says who leads instead and where (KIP-951). Brokers see up
-// to the log end, read_committed consumers up to the last stable offset, others
-// up to the high watermark.
+// It waits until MinBytes are available, a partition has an error, or the maximum wait time expires. Followers read up to the log end offset,
+// read_committed consumers up to the last stable offset, and other consumers up to the high watermark.
+//
+//   - v5 adds the log start offset.
+//   - v7 adds fetch sessions (KIP-227, see fetchsession.go).
+//   - v9 adds leader epochs.
+//   - v11 adds racks. A consumer may read from any replica, and may be redirected to one in its own rack (KIP-392).
+//   - v12 reports where the fetcher's log diverges.
+//   - v13 identifies topics by ID.
+//   - v15 adds the follower's broker epoch.
+//   - v16 reports the current leader and its endpoint (KIP-951).
 func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error) {
 	req := c.Body.(*kmsg.FetchRequest)
-	c.ReleaseFrame() // a Fetch has no byte strings, and may wait
+	c.ReleaseFrame() // the decoded Fetch does not reference the frame, and it may wait a long time
 	replicates := follower(req) >= 0 && c.mayReplicate()
 	plan, code := h.sessions.begin(req, replicates, h.steady.Ms(h.cfg.Clock.Now()))
 	if code != errors.None {
@@ -35,23 +38,23 @@ func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error
 		res.ErrorCode, res.Topics = int16(code), []kmsg.FetchResponseTopic{}
 		return listener.Reply(res), nil
 	}
-	f := fetching{
+	f := fetchOp{
 		call: c, req: req, replicates: replicates, plan: plan, res: req.ResponseKind().(*kmsg.FetchResponse),
 		fetchLists: fetchListPool.Get().(*fetchLists),
 	}
 	f.read(ctx)
 	if f.throttled() {
 		f.drop()
-		f.answerNothing()
+		f.buildEmptyResponse()
 	} else {
-		f.answer()
+		f.buildResponse()
 	}
 	body := new(protocol.Body)
 	protocol.AppendFetch(body, f.res, f.records)
-	return listener.RawReply(body, f.giveBack).Of(f.res), nil
+	return listener.RawReply(body, f.release).Of(f.res), nil
 }
 
-// follower is the broker that says it fetches, negative for a client.
+// follower returns the replica ID in the request. It is negative for a consumer.
 func follower(req *kmsg.FetchRequest) int32 {
 	if req.Version >= 15 {
 		return req.ReplicaState.ID
@@ -59,32 +62,31 @@ func follower(req *kmsg.FetchRequest) int32 {
 	return req.ReplicaID
 }
 
-// fetching is one Fetch under way.
-type fetching struct {
+// fetchOp is the state of one Fetch in progress.
+type fetchOp struct {
 	*call
 	req        *kmsg.FetchRequest
-	replicates bool // as a broker, and it may
+	replicates bool // the sender is an authorized follower
 	plan       fetchContext
 	res        *kmsg.FetchResponse
-	// records are those of the response's partitions, in their order; they stay in
-	// their files until the listener sends them.
+	// records holds the records of each response partition, in response order. The data stays in the segment files until the listener sends it.
 	records []protocol.Source
 	*fetchLists
-	refused []refusal
+	rejected []rejection
 }
 
-// refusal is a partition that is not even read.
-type refusal struct {
-	of   *fetched
+// rejection is a partition that is rejected without being read.
+type rejection struct {
+	of   *cachedPartition
 	code errors.Code
 }
 
-func (f *fetching) options() replica.FetchOptions {
+func (f *fetchOp) options() replica.FetchOptions {
 	o := replica.FetchOptions{
 		Replica: replica.Consumer, BrokerEpoch: kafka.NoBrokerEpoch, Isolation: replica.Isolation(f.req.IsolationLevel),
 		MaxBytes: min(int(f.req.MaxBytes), f.cfg.Broker.FetchMaxBytes),
 		MaxWait:  time.Duration(max(0, f.req.MaxWaitMillis)) * time.Millisecond,
-		Waited:   f.Parked, Sleepers: f.plan.sleepers,
+		Waited:   f.Parked, Sleepers: f.plan.idleSet,
 	}
 	if id := follower(f.req); id >= 0 {
 		o.Replica, o.BrokerEpoch = kafka.BrokerID(id), kafka.BrokerEpoch(f.req.ReplicaState.Epoch)
@@ -97,10 +99,9 @@ func (f *fetching) options() replica.FetchOptions {
 	return o
 }
 
-// throttled charges a consumer for what it is about to get. If it has had too much
-// it gets nothing now, is told for how long to be silent, and asks again. Other
-// brokers are not held up, neither by this nor by the request quota.
-func (f *fetching) throttled() bool {
+// throttled charges the bytes read to a consumer's quota and reports whether the quota is exceeded. A throttled consumer gets an empty response with
+// a throttle time and must fetch again. Followers are exempt from both this quota and the request quota.
+func (f *fetchOp) throttled() bool {
 	if f.replicates {
 		f.Exempt()
 		return false
@@ -108,18 +109,17 @@ func (f *fetching) throttled() bool {
 	return f.ThrottleFetch(f.bytes()) > 0
 }
 
-// bytes counts the records that were read.
-func (f *fetching) bytes() (n int) {
+// bytes returns the total size of the records that were read.
+func (f *fetchOp) bytes() (n int) {
 	for i := range f.results {
 		n += f.results[i].Records.Len()
 	}
 	return n
 }
 
-// answerNothing is the response without partitions; the session stays as it is,
-// and one that was just begun is not told of, so that the next request begins
-// another (FetchContext.getThrottledResponse).
-func (f *fetching) answerNothing() {
+// buildEmptyResponse builds a response without partitions and leaves the session unchanged. It omits the ID of a newly created session, so the next
+// request creates another one (FetchContext.getThrottledResponse).
+func (f *fetchOp) buildEmptyResponse() {
 	f.res.Topics = []kmsg.FetchResponseTopic{}
 	s := f.plan.session
 	if s == nil || !f.plan.incremental {
@@ -134,29 +134,29 @@ func (f *fetching) answerNothing() {
 	f.res.SessionID = s.id
 }
 
-// read reads the partitions, and waits for them. Those that are roused meanwhile are read for the same answer.
-func (f *fetching) read(ctx context.Context) {
+// read reads the partitions, waiting for data if necessary. Idle partitions that change during the wait are read for the same response.
+func (f *fetchOp) read(ctx context.Context) {
 	f.collect(f.plan.parts)
 	o := f.options()
-	if len(f.in) > 0 || o.Sleepers != nil && len(f.refused) == 0 {
+	if len(f.in) > 0 || o.Sleepers != nil && len(f.rejected) == 0 {
 		f.results = f.cfg.Replicas.Fetch(f.Briefly(ctx, o.MaxWait), o, f.in, f.results)
 	}
-	if f.collect(f.plan.roused()); len(f.in) > len(f.results) {
+	if f.collect(f.plan.changedPartitions()); len(f.in) > len(f.results) {
 		bytes := f.bytes()
 		o.MaxWait, o.MaxBytes, o.HardMaxBytes = 0, max(0, o.MaxBytes-bytes), bytes > 0
 		f.results = f.cfg.Replicas.Fetch(ctx, o, f.in[len(f.results):], f.results)
 	}
 }
 
-// collect finds what is to be read of some partitions, and refuses the rest.
-func (f *fetching) collect(parts []*fetched) {
+// collect adds the readable partitions in parts to the read list and rejects the others.
+func (f *fetchOp) collect(parts []*cachedPartition) {
 	f.grow(len(parts))
 	denied := follower(f.req) >= 0 && !f.replicates
-	var t *image.Topic // of the partition before, and most often of this one
+	var t *image.Topic // the previous partition's topic, which is usually this one's too
 	for _, p := range parts {
 		in := p.want
 		if denied {
-			f.refused = append(f.refused, refusal{p, errors.TopicAuthorizationFailed})
+			f.rejected = append(f.rejected, rejection{p, errors.TopicAuthorizationFailed})
 			continue
 		}
 		if !p.key.id.IsZero() {
@@ -164,22 +164,22 @@ func (f *fetching) collect(parts []*fetched) {
 				t = f.image.Topic(p.key.id)
 			}
 			if t == nil {
-				f.refused = append(f.refused, refusal{p, errors.UnknownTopicID})
+				f.rejected = append(f.rejected, rejection{p, errors.UnknownTopicID})
 				continue
 			}
 			in.Topic = t.Name
 		}
 		if !f.replicates && !f.mayTopic(kmsg.ACLOperationRead, in.Topic) {
-			f.refused = append(f.refused, refusal{p, errors.TopicAuthorizationFailed})
+			f.rejected = append(f.rejected, rejection{p, errors.TopicAuthorizationFailed})
 			continue
 		}
 		f.in, f.of = append(f.in, in), append(f.of, p)
 	}
 }
 
-// answer writes the response. Where the session has been used by another request
-// meanwhile, it says so and nothing else.
-func (f *fetching) answer() {
+// buildResponse fills in the response. If another request has used the session in the meantime, the response contains only
+// INVALID_FETCH_SESSION_EPOCH.
+func (f *fetchOp) buildResponse() {
 	f.res.Topics = []kmsg.FetchResponseTopic{}
 	s := f.plan.session
 	if s != nil {
@@ -193,20 +193,19 @@ func (f *fetching) answer() {
 	}
 	for i := range f.results {
 		f.count(&f.in[i], &f.results[i])
-		if f.plan.incremental && s.knows(f.of[i], &f.results[i]) {
-			s.sleep(f.of[i], kafka.BrokerID(follower(f.req)), &f.results[i])
+		if f.plan.incremental && s.upToDate(f.of[i], &f.results[i]) {
+			s.markIdle(f.of[i], kafka.BrokerID(follower(f.req)), &f.results[i])
 			continue
 		}
 		f.put(f.of[i], f.partition(&f.in[i], &f.results[i]), &f.results[i].Records)
 	}
-	for _, r := range f.refused {
+	for _, r := range f.rejected {
 		f.put(r.of, emptyPartition(r.of.key.partition, r.code), nil)
 	}
 }
 
-// count counts a partition's read for its topic. Bytes that followers get are
-// counted by replica, for all topics together.
-func (f *fetching) count(in *replica.FetchPartition, r *replica.FetchResult) {
+// count updates the topic metrics for one partition read. Bytes sent to followers are counted in package replica, as one total for all topics.
+func (f *fetchOp) count(in *replica.FetchPartition, r *replica.FetchResult) {
 	if r.Err != nil {
 		if code := errors.CodeOf(r.Err); code == errors.UnknownTopicOrPartition || code == errors.UnknownTopicID {
 			return
@@ -222,13 +221,13 @@ func (f *fetching) count(in *replica.FetchPartition, r *replica.FetchResult) {
 	}
 }
 
-// put adds a partition to the response, unless it is no news to the session.
-func (f *fetching) put(of *fetched, p kmsg.FetchResponseTopicPartition, records *storage.Slice) {
+// put adds a partition to the response, unless the fetch is incremental and the partition is unchanged.
+func (f *fetchOp) put(of *cachedPartition, p kmsg.FetchResponseTopicPartition, records *storage.Slice) {
 	bytes := 0
 	if records != nil {
 		bytes = records.Len()
 	}
-	if s := f.plan.session; s != nil && !s.news(of, &p, bytes) && f.plan.incremental {
+	if s := f.plan.session; s != nil && !s.recordResponse(of, &p, bytes) && f.plan.incremental {
 		return
 	}
 	var source protocol.Source
@@ -251,17 +250,17 @@ func emptyPartition(id kafka.PartitionID, code errors.Code) kmsg.FetchResponseTo
 	p.HighWatermark, p.LastStableOffset, p.LogStartOffset, p.PreferredReadReplica = -1, -1, -1, -1
 	switch code {
 	case errors.UnknownTopicID, errors.UnknownTopicOrPartition, errors.TopicAuthorizationFailed:
-		// What Apache's handler refuses itself has no transactions rather than null.
+		// For errors that KafkaApis raises itself, Apache Kafka returns an empty list of aborted transactions instead of null.
 		p.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 	}
 	return p
 }
 
-// partition is what was read of one partition, without the records.
-func (f *fetching) partition(in *replica.FetchPartition, r *replica.FetchResult) kmsg.FetchResponseTopicPartition {
+// partition converts the result of one read to a response partition, without the records.
+func (f *fetchOp) partition(in *replica.FetchPartition, r *replica.FetchResult) kmsg.FetchResponseTopicPartition {
 	if r.Err != nil {
 		p := emptyPartition(in.Partition, errors.CodeOf(r.Err))
-		f.pointTo(&p, r.Leader)
+		f.setLeaderHint(&p, r.Leader)
 		return p
 	}
 	p := emptyPartition(in.Partition, errors.None)
@@ -281,8 +280,8 @@ func (f *fetching) partition(in *replica.FetchPartition, r *replica.FetchResult)
 	return p
 }
 
-// pointTo says who leads, from v16 on.
-func (f *fetching) pointTo(p *kmsg.FetchResponseTopicPartition, leader replica.CurrentLeader) {
+// setLeaderHint adds the current leader and its endpoint to the response, from v16.
+func (f *fetchOp) setLeaderHint(p *kmsg.FetchResponseTopicPartition, leader replica.CurrentLeader) {
 	code := errors.Code(p.ErrorCode)
 	if f.req.Version < 16 || code != errors.NotLeaderOrFollower && code != errors.FencedLeaderEpoch {
 		return

@@ -7,33 +7,33 @@ import (
 	"kvorum/broker/replica"
 )
 
-// fetchLists are what one Fetch needs memory for, by partitions: a follower names all that it
-// has of a leader, and asks some thousand times a second.
+// fetchLists holds the per-partition slices of one Fetch. They are pooled, because a follower fetches all partitions that it shares with a leader, up
+// to several thousand times a second.
 type fetchLists struct {
 	in      []replica.FetchPartition
-	of      []*fetched // aligned with in
+	of      []*cachedPartition // aligned with in
 	results []replica.FetchResult
 }
 
 var fetchListPool = sync.Pool{New: func() any { return new(fetchLists) }}
 
-// maxPooledLists keeps a Fetch of very many partitions from leaving its memory in the pool.
+// maxPooledLists is the largest capacity that is pooled, so that a Fetch of very many partitions does not pin its memory.
 const maxPooledLists = 4096
 
-// grow makes room for so many partitions.
+// grow reserves capacity for n more partitions.
 func (l *fetchLists) grow(n int) {
 	l.in, l.of, l.results = slices.Grow(l.in, n), slices.Grow(l.of, n), slices.Grow(l.results, n)
 }
 
-// drop gives back what was read, and holds of files.
+// drop discards the results and releases their file references.
 func (l *fetchLists) drop() {
 	replica.ReleaseAll(l.results)
 	clear(l.results)
 	l.results = l.results[:0]
 }
 
-// giveBack ends the use of the lists.
-func (l *fetchLists) giveBack() {
+// release drops the results and returns the lists to the pool.
+func (l *fetchLists) release() {
 	l.drop()
 	clear(l.in)
 	clear(l.of)

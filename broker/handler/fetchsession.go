@@ -13,104 +13,97 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The session epochs that are not of an incremental fetch
-// (FetchMetadata.INITIAL_EPOCH, FINAL_EPOCH).
+// These session epochs mark a full fetch (FetchMetadata.INITIAL_EPOCH, FINAL_EPOCH).
 const (
 	initialEpoch int32 = 0
 	finalEpoch   int32 = -1
 )
 
 const (
-	// sessionStaleMs is for how long a session is safe from another one that wants
-	// its place (FetchSession.NUM_INCREMENTAL_FETCH_SESSIONS_EVICTED's constant:
-	// min.incremental.fetch.session.eviction.ms).
+	// sessionStaleMs is how long a session is protected from eviction by a new session (min.incremental.fetch.session.eviction.ms, a constant in Apache
+	// Kafka).
 	sessionStaleMs = 120_000
-	// maxSessionPartitions bounds the partitions of all clients' sessions together,
-	// about 200 bytes each. It is 500 for each session of the default
-	// max.incremental.fetch.session.cache.slots; a fetch that finds no room is
-	// answered without a session. Followers' partitions are as many as the metadata
-	// has, and find room whatever clients do.
+	// maxSessionPartitions limits the total number of partitions in consumer sessions. Each takes about 200 bytes. The limit allows 500 partitions per
+	// session at the default max.incremental.fetch.session.cache.slots. A fetch that would exceed the limit is served without a session. Follower
+	// sessions are exempt, so consumers cannot crowd them out. Their size is bounded by the partitions in the metadata.
 	maxSessionPartitions = 500_000
 )
 
-// partitionKey names a partition as the request does: by name up to v12, by the
-// topic's id after that.
+// partitionKey identifies a partition in the same way as the request: by topic name up to v12, and by topic ID from v13.
 type partitionKey struct {
 	topic     string
 	id        kafka.TopicID
 	partition kafka.PartitionID
 }
 
-// fetched is one partition of a fetch: what the client wants of it and, in a
-// session, what it was told last (CachedPartition).
-type fetched struct {
+// cachedPartition is one partition of a fetch. It holds the client's fetch parameters and, in a session, the offsets that were last sent to the
+// client (CachedPartition).
+type cachedPartition struct {
 	key  partitionKey
-	want replica.FetchPartition // without the topic's name, for a key by id
+	want replica.FetchPartition // has no topic name if key uses the topic ID
 
 	highWatermark, logStart kafka.Offset
-	prev, next              *fetched // in the session's order, or among those that are asleep
-	asleep                  bool
+	prev, next              *cachedPartition // links in the session's active ring or idle ring
+	idle                    bool
 }
 
-// session is a fetch session (KIP-227): the partitions that a client fetches
-// again and again, so that it need not name them, nor we those without news.
+// session is a fetch session (KIP-227). It stores the partitions that a client fetches repeatedly, so that requests and responses can omit unchanged
+// partitions.
 type session struct {
 	id         int32
-	privileged bool // a follower's
+	privileged bool // belongs to a follower
 	byID       bool
 	createdMs  int64
 
 	// Guarded by sessions.mu.
 	lastUsedMs int64
-	size       int // partitions
+	size       int // number of partitions
 
 	mu    sync.Mutex
-	epoch int32 // the one that the next request must have
-	parts map[partitionKey]*fetched
-	order fetched // sentinel of the ring: partitions in the order to be read
+	epoch int32 // the epoch that the next request must have
+	parts map[partitionKey]*cachedPartition
+	order cachedPartition // sentinel of the active ring, which is in read order
 
-	// Of a follower's session (fetchsleep.go), guarded by mu.
-	sleepers *replica.Sleepers // nil in that of a consumer
-	asleep   fetched           // sentinel of the ring: partitions that are not read, from the one that was read first
-	turnMs   int64             // when some were last woken for their turn
+	// These fields are used only by follower sessions (see fetchidle.go) and are guarded by mu.
+	idleSet       *replica.Sleepers // nil in a consumer's session
+	idle          cachedPartition   // sentinel of the idle ring, least recently read first
+	lastRefreshMs int64             // when idle partitions were last activated for a refresh
 }
 
-// sessions are the fetch sessions of a broker (FetchSessionCache).
+// sessions is a broker's fetch session cache (FetchSessionCache).
 type sessions struct {
-	limit   int   // max.incremental.fetch.session.cache.slots
-	roundMs int64 // in which all sleeping partitions of a session are read
+	limit     int   // max.incremental.fetch.session.cache.slots
+	refreshMs int64 // every idle partition is read once per interval
 
 	mu         sync.Mutex
 	byID       map[int32]*session
-	partitions int // of all clients' sessions
+	partitions int // total in all consumer sessions
 }
 
 func newSessions(limit int, lagMax time.Duration) *sessions {
-	return &sessions{limit: limit, roundMs: roundOf(lagMax), byID: map[int32]*session{}}
+	return &sessions{limit: limit, refreshMs: refreshIntervalOf(lagMax), byID: map[int32]*session{}}
 }
 
-// fetchContext is what one Fetch reads, and how it is answered.
+// fetchContext describes which partitions one Fetch reads and how its response is built.
 type fetchContext struct {
-	session *session // nil: an answer without a session
-	// incremental answers leave out what has not changed; epoch is the session's
-	// after this request.
+	session *session // nil for a sessionless fetch
+	// incremental is true if the response omits unchanged partitions. epoch is the session's epoch after this request.
 	incremental bool
 	epoch       int32
-	closed      bool // the session has ended with this fetch: the client begins another
-	parts       []*fetched
-	sleepers    *replica.Sleepers // the session's partitions that are not among parts; nil: none
+	closed      bool // this fetch closed the session, and the client must create another
+	parts       []*cachedPartition
+	idleSet     *replica.Sleepers // the session's idle partitions, which are not in parts; nil if it has none
 }
 
-// begin finds or ends the session of a request and says what to read
-// (FetchManager.newContext). privileged is one of a follower. The code is that of a
-// session which cannot be used.
+// begin creates, continues or closes the session of a request and returns the partitions to read (FetchManager.newContext). privileged is true for a
+// follower. The error code is set if the session cannot be used.
 func (s *sessions) begin(req *kmsg.FetchRequest, privileged bool, nowMs int64) (fetchContext, errors.Code) {
 	byID := req.Version >= 13
 	if req.SessionEpoch == initialEpoch || req.SessionEpoch == finalEpoch || req.Version < 7 {
 		if req.SessionID != 0 {
 			s.remove(req.SessionID)
 		}
-		ctx := fetchContext{parts: wanted(req)}
+		ctx := fetchContext{parts: requestedPartitions(req)}
 		if req.SessionEpoch == initialEpoch && req.Version >= 7 {
 			ctx.session = s.create(ctx.parts, privileged, byID, nowMs)
 		}
@@ -132,19 +125,19 @@ func (s *sessions) begin(req *kmsg.FetchRequest, privileged bool, nowMs int64) (
 	return s.proceed(found, nowMs), errors.None
 }
 
-// proceed says what the next fetch of a session reads, under the session's mu.
+// proceed advances a session and returns the partitions that its next fetch reads. The caller must hold e.mu.
 func (s *sessions) proceed(e *session, nowMs int64) fetchContext {
 	if len(e.parts) == 0 || !s.touch(e, len(e.parts), nowMs) {
 		s.remove(e.id)
-		e.wakeOldest(int64(len(e.parts)))
-		return fetchContext{parts: e.awake(), closed: true}
+		e.activateOldest(int64(len(e.parts)))
+		return fetchContext{parts: e.active(), closed: true}
 	}
 	e.epoch = nextEpoch(e.epoch)
-	e.wakeRoused()
-	e.wakeInTurn(nowMs, s.roundMs)
-	ctx := fetchContext{session: e, incremental: true, epoch: e.epoch, parts: e.awake()}
-	if e.sleeps() {
-		ctx.sleepers = e.sleepers
+	e.activateChanged()
+	e.activateDue(nowMs, s.refreshMs)
+	ctx := fetchContext{session: e, incremental: true, epoch: e.epoch, parts: e.active()}
+	if e.hasIdle() {
+		ctx.idleSet = e.idleSet
 	}
 	return ctx
 }
@@ -156,26 +149,26 @@ func nextEpoch(epoch int32) int32 {
 	return epoch + 1
 }
 
-// wanted are the partitions of a request, each once: the last mention counts.
-func wanted(req *kmsg.FetchRequest) []*fetched {
+// requestedPartitions returns the partitions of a request without duplicates. The last entry for a partition wins.
+func requestedPartitions(req *kmsg.FetchRequest) []*cachedPartition {
 	n := 0
 	for i := range req.Topics {
 		n += len(req.Topics[i].Partitions)
 	}
-	list, seen := make([]*fetched, 0, n), make(map[partitionKey]*fetched, n)
-	eachWanted(req, func(key partitionKey, want replica.FetchPartition) {
+	list, seen := make([]*cachedPartition, 0, n), make(map[partitionKey]*cachedPartition, n)
+	eachRequested(req, func(key partitionKey, want replica.FetchPartition) {
 		if f := seen[key]; f != nil {
 			f.want = want
 			return
 		}
-		f := &fetched{key: key, want: want, highWatermark: kafka.NoOffset, logStart: kafka.NoOffset}
+		f := &cachedPartition{key: key, want: want, highWatermark: kafka.NoOffset, logStart: kafka.NoOffset}
 		seen[key] = f
 		list = append(list, f)
 	})
 	return list
 }
 
-func eachWanted(req *kmsg.FetchRequest, take func(partitionKey, replica.FetchPartition)) {
+func eachRequested(req *kmsg.FetchRequest, take func(partitionKey, replica.FetchPartition)) {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
@@ -199,16 +192,15 @@ func eachWanted(req *kmsg.FetchRequest, take func(partitionKey, replica.FetchPar
 	}
 }
 
-// update adds and changes what the request names and forgets what it wants
-// forgotten, under mu.
+// update adds or updates the partitions in the request and removes its forgotten partitions. The caller must hold s.mu.
 func (s *session) update(req *kmsg.FetchRequest) {
-	eachWanted(req, func(key partitionKey, want replica.FetchPartition) {
+	eachRequested(req, func(key partitionKey, want replica.FetchPartition) {
 		if f := s.parts[key]; f != nil {
 			f.want = want
-			s.wake(f)
+			s.activate(f)
 			return
 		}
-		s.add(&fetched{key: key, want: want, highWatermark: kafka.NoOffset, logStart: kafka.NoOffset})
+		s.add(&cachedPartition{key: key, want: want, highWatermark: kafka.NoOffset, logStart: kafka.NoOffset})
 	})
 	for i := range req.ForgottenTopics {
 		t := &req.ForgottenTopics[i]
@@ -222,26 +214,26 @@ func (s *session) update(req *kmsg.FetchRequest) {
 	}
 }
 
-func (s *session) add(f *fetched) {
+func (s *session) add(f *cachedPartition) {
 	s.parts[f.key] = f
 	s.order.before(f)
 }
 
-// before puts f before e in the ring; before the sentinel means last.
-func (e *fetched) before(f *fetched) {
+// before inserts f before e in the ring. Inserting before the sentinel appends f.
+func (e *cachedPartition) before(f *cachedPartition) {
 	f.prev, f.next = e.prev, e
 	e.prev.next, e.prev = f, f
 }
 
-func (e *fetched) unlink() {
+func (e *cachedPartition) unlink() {
 	e.prev.next, e.next.prev = e.next, e.prev
 	e.prev, e.next = nil, nil
 }
 
-// awake are the partitions that are read, in their order, under mu.
-func (s *session) awake() (list []*fetched) {
-	if !s.sleeps() {
-		list = make([]*fetched, 0, len(s.parts))
+// active returns the partitions that are not idle, in read order. The caller must hold s.mu.
+func (s *session) active() (list []*cachedPartition) {
+	if !s.hasIdle() {
+		list = make([]*cachedPartition, 0, len(s.parts))
 	}
 	for f := s.order.next; f != &s.order; f = f.next {
 		list = append(list, f)
@@ -249,15 +241,14 @@ func (s *session) awake() (list []*fetched) {
 	return list
 }
 
-// news reports whether the client must hear of a partition, and notes what it
-// is told; one with records goes to the end of the order, so that none starves
-// (CachedPartition.maybeUpdateResponseData).
-func (s *session) news(f *fetched, p *kmsg.FetchResponseTopicPartition, bytes int) bool {
+// recordResponse stores the offsets that are sent for a partition and reports whether an incremental response must include it. A partition that
+// returned records moves to the end of the read order, so that no partition starves (CachedPartition.maybeUpdateResponseData).
+func (s *session) recordResponse(f *cachedPartition, p *kmsg.FetchResponseTopicPartition, bytes int) bool {
 	mark, start := kafka.Offset(p.HighWatermark), kafka.Offset(p.LogStartOffset)
 	changed := bytes > 0 || mark != f.highWatermark || start != f.logStart || p.PreferredReadReplica >= 0
 	f.highWatermark, f.logStart = mark, start
 	if p.ErrorCode != 0 || p.DivergingEpoch.Epoch >= 0 {
-		f.highWatermark, changed = kafka.NoOffset, true // again when it is over
+		f.highWatermark, changed = kafka.NoOffset, true // report the partition again once the condition clears
 	}
 	if bytes > 0 && f.next != nil {
 		f.unlink()
@@ -266,14 +257,14 @@ func (s *session) news(f *fetched, p *kmsg.FetchResponseTopicPartition, bytes in
 	return changed
 }
 
-// knows reports whether a client has been told all that there is to say of a partition.
-func (s *session) knows(f *fetched, r *replica.FetchResult) bool {
+// upToDate reports whether the client already has all information in r.
+func (s *session) upToDate(f *cachedPartition, r *replica.FetchResult) bool {
 	return r.Err == nil && r.Records.Len() == 0 && r.Diverging.Epoch == kafka.NoEpoch && r.Preferred == kafka.NoLeader &&
 		r.HighWatermark == f.highWatermark && r.LogStart == f.logStart
 }
 
-// create makes a session, or none if there is no room.
-func (s *sessions) create(parts []*fetched, privileged, byID bool, nowMs int64) *session {
+// create creates a session. It returns nil if the cache is full.
+func (s *sessions) create(parts []*cachedPartition, privileged, byID bool, nowMs int64) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !privileged && s.partitions+len(parts) > maxSessionPartitions {
@@ -284,12 +275,12 @@ func (s *sessions) create(parts []*fetched, privileged, byID bool, nowMs int64) 
 	}
 	n := &session{
 		id: s.newID(), privileged: privileged, byID: byID, createdMs: nowMs, lastUsedMs: nowMs,
-		size: len(parts), epoch: nextEpoch(initialEpoch), parts: make(map[partitionKey]*fetched, len(parts)),
+		size: len(parts), epoch: nextEpoch(initialEpoch), parts: make(map[partitionKey]*cachedPartition, len(parts)),
 	}
 	n.order.prev, n.order.next = &n.order, &n.order
-	n.asleep.prev, n.asleep.next = &n.asleep, &n.asleep
+	n.idle.prev, n.idle.next = &n.idle, &n.idle
 	if privileged {
-		n.sleepers, n.turnMs = replica.NewSleepers(), nowMs
+		n.idleSet, n.lastRefreshMs = replica.NewSleepers(), nowMs
 	}
 	for _, f := range parts {
 		n.add(f)
@@ -307,10 +298,8 @@ func (s *sessions) newID() int32 {
 	}
 }
 
-// evict makes room for a session: it takes one that was not used for a while,
-// or else the least valuable one, if that is worth less than the new one
-// (FetchSessionCache.tryEvict). It looks at all sessions, of which there are a
-// thousand at most by default.
+// evict tries to free a slot for a new session. It evicts a stale session if one exists. Otherwise it evicts the lowest-priority session, provided
+// that the new session has a higher priority (FetchSessionCache.tryEvict). It scans all sessions, of which there are at most 1,000 by default.
 func (s *sessions) evict(privileged bool, size int, nowMs int64) bool {
 	var stale, least *session
 	for _, e := range s.byID {
@@ -333,7 +322,8 @@ func (s *sessions) evict(privileged bool, size int, nowMs int64) bool {
 	return true
 }
 
-// lessThan compares the worth of sessions: followers' first, then size.
+// lessThan reports whether s has a lower priority than a session with the given properties. Follower sessions rank above consumer sessions, and
+// larger sessions above smaller ones.
 func (s *session) lessThan(privileged bool, size int) bool {
 	if s.privileged != privileged {
 		return privileged
@@ -341,7 +331,7 @@ func (s *session) lessThan(privileged bool, size int) bool {
 	return s.size < size
 }
 
-// counted is how many of its partitions count against maxSessionPartitions.
+// counted returns how many of the session's partitions count toward maxSessionPartitions.
 func (s *session) counted() int {
 	if s.privileged {
 		return 0
@@ -349,7 +339,7 @@ func (s *session) counted() int {
 	return s.size
 }
 
-// drop forgets a session, under mu.
+// drop removes a session. The caller must hold s.mu.
 func (s *sessions) drop(e *session) {
 	delete(s.byID, e.id)
 	s.partitions -= e.counted()
@@ -369,8 +359,7 @@ func (s *sessions) find(id int32) *session {
 	return s.byID[id]
 }
 
-// touch notes that a session is used and how large it is; false if there is no
-// room for it any more, or it has been evicted meanwhile.
+// touch records the use and the new size of a session. It returns false if the session would exceed the partition limit or has been evicted.
 func (s *sessions) touch(e *session, size int, nowMs int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -383,7 +372,7 @@ func (s *sessions) touch(e *session, size int, nowMs int64) bool {
 	return true
 }
 
-// len is the number of sessions.
+// len returns the number of sessions.
 func (s *sessions) len() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

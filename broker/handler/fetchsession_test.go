@@ -10,8 +10,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// begins is a Fetch of n partitions that wants a session.
-func begins(n int, replica int32) *kmsg.FetchRequest {
+// initialFetch returns a Fetch for n partitions that requests a new session.
+func initialFetch(n int, replica int32) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.SessionEpoch, req.ReplicaID = 12, 0, replica
 	t := kmsg.NewFetchRequestTopic()
@@ -25,23 +25,23 @@ func begins(n int, replica int32) *kmsg.FetchRequest {
 	return req
 }
 
-// Who gets a place when all are taken (FetchSessionCache.tryEvict).
+// TestSessionEviction checks which session keeps the slot when the cache is full (FetchSessionCache.tryEvict).
 func TestSessionEviction(t *testing.T) {
 	const later = sessionStaleMs + 1
 	for _, c := range []struct {
 		name     string
 		existing *kmsg.FetchRequest
-		usedMs   int64 // when the existing one was used last
+		usedMs   int64 // when the existing session was last used
 		fresh    *kmsg.FetchRequest
 		nowMs    int64
 		evicted  bool
 	}{
-		{"a young one stays", begins(1, -1), 0, begins(9, -1), 1, false},
-		{"a follower takes a consumer's place at once", begins(9, -1), 0, begins(1, 5), 1, true},
-		{"a consumer does not take a follower's", begins(1, 5), later, begins(9, -1), later, false},
-		{"one that was not used goes", begins(9, -1), 0, begins(1, -1), later, true},
-		{"an old one in use goes for a larger", begins(2, -1), later, begins(3, -1), later, true},
-		{"an old one in use stays for a smaller", begins(2, -1), later, begins(1, -1), later, false},
+		{"recent session is kept", initialFetch(1, -1), 0, initialFetch(9, -1), 1, false},
+		{"follower evicts a consumer immediately", initialFetch(9, -1), 0, initialFetch(1, 5), 1, true},
+		{"consumer does not evict a follower", initialFetch(1, 5), later, initialFetch(9, -1), later, false},
+		{"stale session is evicted", initialFetch(9, -1), 0, initialFetch(1, -1), later, true},
+		{"old active session is evicted for a larger one", initialFetch(2, -1), later, initialFetch(3, -1), later, true},
+		{"old active session is kept for a smaller one", initialFetch(2, -1), later, initialFetch(1, -1), later, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newSessions(1, time.Minute)
@@ -49,66 +49,64 @@ func TestSessionEviction(t *testing.T) {
 			first.session.lastUsedMs = c.usedMs
 			second, code := s.begin(c.fresh, c.fresh.ReplicaID >= 0, c.nowMs)
 			if code != errors.None || (second.session != nil) != c.evicted || s.len() != 1 {
-				t.Errorf("session %v, %v", second.session != nil, code)
+				t.Errorf("new session created: %v, error %v", second.session != nil, code)
 			}
 			if (s.find(first.session.id) == nil) != c.evicted {
-				t.Errorf("the first session is there: %v", s.find(first.session.id) != nil)
+				t.Errorf("first session exists: %v", s.find(first.session.id) != nil)
 			}
 		})
 	}
 }
 
-// Whatever clients do, the partitions of all sessions stay within the limit, and
-// are counted right.
+// The total number of partitions in consumer sessions stays within the limit and is counted correctly.
 func TestSessionPartitionsAreBounded(t *testing.T) {
 	s := newSessions(10, time.Minute)
 	var first fetchContext
 	for i := range 10 {
-		ctx, _ := s.begin(begins(60_000, -1), false, int64(i))
+		ctx, _ := s.begin(initialFetch(60_000, -1), false, int64(i))
 		if i == 0 {
 			first = ctx
 		}
 		if wants := i < maxSessionPartitions/60_000; (ctx.session != nil) != wants || len(ctx.parts) != 60_000 {
-			t.Fatalf("session %d: %v", i, ctx.session != nil)
+			t.Fatalf("session %d: created %v", i, ctx.session != nil)
 		}
 	}
-	grow := begins(100_000, -1)
+	grow := initialFetch(100_000, -1)
 	grow.SessionID, grow.SessionEpoch = first.session.id, 1
 	ctx, code := s.begin(grow, false, 11)
 	if code != errors.None || ctx.session != nil || len(ctx.parts) != 100_000 {
-		t.Errorf("one that grows beyond the limit goes on: %v %v", ctx.session != nil, code)
+		t.Errorf("session that grows beyond the limit: kept %v, error %v", ctx.session != nil, code)
 	}
 	held := 0
 	for _, e := range s.byID {
 		held += len(e.parts)
 	}
 	if held != s.partitions || held > maxSessionPartitions {
-		t.Errorf("%d partitions are held, %d counted", held, s.partitions)
+		t.Errorf("sessions hold %d partitions, counted %d", held, s.partitions)
 	}
 }
 
-// Clients that take all partitions of all sessions leave followers theirs, however
-// many they have.
-func TestFollowersFindRoomForASession(t *testing.T) {
+// Followers get sessions of any size, even if consumers have exhausted the partition limit.
+func TestFollowersAreExemptFromSessionPartitionLimit(t *testing.T) {
 	s := newSessions(10, time.Minute)
-	if ctx, _ := s.begin(begins(maxSessionPartitions, -1), false, 0); ctx.session == nil {
-		t.Fatal("the first client has no session")
+	if ctx, _ := s.begin(initialFetch(maxSessionPartitions, -1), false, 0); ctx.session == nil {
+		t.Fatal("the first consumer got no session")
 	}
-	if ctx, _ := s.begin(begins(1, -1), false, 0); ctx.session != nil {
-		t.Fatal("there is room for another client")
+	if ctx, _ := s.begin(initialFetch(1, -1), false, 0); ctx.session != nil {
+		t.Fatal("a second consumer got a session beyond the limit")
 	}
-	ctx, _ := s.begin(begins(1, 5), true, 0)
+	ctx, _ := s.begin(initialFetch(1, 5), true, 0)
 	if ctx.session == nil {
-		t.Fatal("a follower has no session")
+		t.Fatal("the follower got no session")
 	}
-	grow := begins(maxSessionPartitions, 5)
+	grow := initialFetch(maxSessionPartitions, 5)
 	grow.SessionID, grow.SessionEpoch = ctx.session.id, 1
 	if ctx, code := s.begin(grow, true, 1); code != errors.None || ctx.session == nil {
-		t.Fatalf("a follower with more partitions loses its session: %v", code)
+		t.Fatalf("the follower lost its session after adding partitions: %v", code)
 	}
 	s.remove(ctx.session.id)
 	if s.partitions != maxSessionPartitions {
-		t.Errorf("%d partitions are counted", s.partitions)
+		t.Errorf("got %d counted partitions, want maxSessionPartitions", s.partitions)
 	}
 }
 
@@ -116,7 +114,7 @@ func BenchmarkIncrementalFetch(b *testing.B) {
 	for _, n := range []int{1, 1000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			s := newSessions(1, time.Minute)
-			ctx, _ := s.begin(begins(n, -1), false, 0)
+			ctx, _ := s.begin(initialFetch(n, -1), false, 0)
 			req := kmsg.NewPtrFetchRequest()
 			req.Version, req.SessionID = 12, ctx.session.id
 			b.ReportAllocs()

@@ -12,22 +12,19 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The kinds of coordinator (FindCoordinatorRequest.CoordinatorType).
+// These are the coordinator types (FindCoordinatorRequest.CoordinatorType).
 const (
 	coordinatorGroup       = 0
 	coordinatorTransaction = 1
 	coordinatorShare       = 2
 )
 
-// FindCoordinator (key 10, versions 0 to 6; KafkaApis.handleFindCoordinatorRequest).
+// findCoordinator handles FindCoordinator (key 10, versions 0 to 6; KafkaApis.handleFindCoordinatorRequest). v1 adds transactions, v4 adds batched
+// keys, and v6 adds share groups.
 //
-// v1 adds transactions, v4 several keys at once, v6 share groups. The
-// coordinator of a group is the leader of its partition of __consumer_offsets, and
-// that of a transactional id the one of its partition of __transaction_state. What a
-// share group has read of a partition is with a leader of __share_group_state. The
-// topics are made when they are first asked for; until then the answer is
-// COORDINATOR_NOT_AVAILABLE. So it is for transactional ids while a broker is there that does
-// not serve transactions.
+// The coordinator is the leader of the key's partition in a state topic: __consumer_offsets for a group, __transaction_state for a transactional ID,
+// and __share_group_state for a share-partition. Each topic is created on first use, and the response is COORDINATOR_NOT_AVAILABLE until it exists.
+// Transactional IDs also get that error while any broker does not support transactions.
 func (h *Handlers) findCoordinator(ctx context.Context, c *call, req *kmsg.FindCoordinatorRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
 	res.NodeID, res.Port = -1, -1
@@ -56,7 +53,7 @@ func (c *call) coordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest
 	if code != errors.None {
 		out.ErrorCode = int16(code)
 		if req.CoordinatorType < coordinatorGroup || req.CoordinatorType > coordinatorShare || code == errors.ClusterAuthorizationFailed {
-			text = code.Message() // Apache fails the whole request
+			text = code.Message() // Apache Kafka fails the whole request in these cases
 		}
 		return out
 	}
@@ -89,7 +86,7 @@ func (c *call) findCoordinator(
 	name := kafka.OffsetsTopic
 	switch req.CoordinatorType {
 	case coordinatorTransaction:
-		if name = kafka.TransactionsTopic; !c.transactionsBegin(ctx) {
+		if name = kafka.TransactionsTopic; !c.transactionsSupported(ctx) {
 			return none(errors.CoordinatorNotAvailable)
 		}
 	case coordinatorShare:
@@ -106,8 +103,8 @@ func (c *call) findCoordinator(
 	return none(errors.CoordinatorNotAvailable)
 }
 
-// stateTopic is the topic that coordinators keep their state in. Where it is not there it is
-// made, and waited for for a moment; nil: there is none yet.
+// stateTopic returns a coordinator state topic. If the topic does not exist, stateTopic creates it and waits briefly. It returns nil if the topic
+// still does not exist.
 func (c *call) stateTopic(ctx context.Context, name string) *image.Topic {
 	if t := c.image.TopicByName(name); t != nil {
 		return t
@@ -119,7 +116,7 @@ func (c *call) stateTopic(ctx context.Context, name string) *image.Topic {
 	return c.image.TopicByName(name)
 }
 
-// offsetsPartition is where the offsets of a group are; false: nowhere yet.
+// offsetsPartition returns the __consumer_offsets partition of a group. It returns false if the topic does not exist yet.
 func (c *call) offsetsPartition(ctx context.Context, group string) (kafka.TopicPartition, bool) {
 	t := c.stateTopic(ctx, kafka.OffsetsTopic)
 	if t == nil {

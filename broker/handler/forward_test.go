@@ -9,7 +9,7 @@ import (
 	"kvorum/protocol"
 )
 
-// TestCreatesOthers: a creation lets only those begin that create other topics.
+// TestCreatesOthers checks that only CreateTopics requests for other topics may be pipelined after a CreateTopics request.
 func TestCreatesOthers(t *testing.T) {
 	create := func(names ...string) *kmsg.CreateTopicsRequest {
 		req := kmsg.NewPtrCreateTopicsRequest()
@@ -31,7 +31,7 @@ func TestCreatesOthers(t *testing.T) {
 		{kmsg.NewPtrMetadataRequest(), false},
 	} {
 		if got := others(&listener.Request{Request: &protocol.Request{Body: c.next}}); got != c.want {
-			t.Errorf("%s %+v may begin: %t, want %t", kmsg.NameForKey(c.next.Key()), c.next, got, c.want)
+			t.Errorf("%s %+v may be pipelined: got %t, want %t", kmsg.NameForKey(c.next.Key()), c.next, got, c.want)
 		}
 	}
 }

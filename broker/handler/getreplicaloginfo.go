@@ -11,21 +11,21 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// GetReplicaLogInfo (kvorum's own; KIP-966): the active controller asks where the logs
-// of this broker's replicas end, to elect the longest one where no replica is left that
-// has all that was committed. Whoever may replicate may ask.
+// getReplicaLogInfo handles GetReplicaLogInfo (specific to kvorum; KIP-966). The active controller requests the log end offsets of this broker's
+// replicas, so that it can elect the longest log if no remaining replica is known to have all committed records. The sender needs permission to
+// replicate.
 func (h *Handlers) getReplicaLogInfo(_ context.Context, c *call, req *protocol.GetReplicaLogInfoRequest) kmsg.Response {
 	if !c.mayReplicate() {
 		return protocol.Failure(c.Request.Request, errors.ClusterAuthorizationFailed.Err())
 	}
-	// The epoch comes first: what was read after it is of this process.
+	// Read the broker epoch first, so that all offsets read afterwards belong to this process.
 	res := &protocol.GetReplicaLogInfoResponse{BrokerEpoch: int64(h.cfg.BrokerEpoch())}
 	res.Topics = make([]protocol.GetReplicaLogInfoResponseTopic, len(req.Topics))
 	for i := range req.Topics {
-		asked, out := &req.Topics[i], &res.Topics[i]
-		out.TopicID, out.Partitions = asked.TopicID, make([]protocol.GetReplicaLogInfoResponseTopicPartition, len(asked.Partitions))
-		for j, id := range asked.Partitions {
-			end, err := h.logEnd(c, asked.TopicID, kafka.PartitionID(id))
+		requested, out := &req.Topics[i], &res.Topics[i]
+		out.TopicID, out.Partitions = requested.TopicID, make([]protocol.GetReplicaLogInfoResponseTopicPartition, len(requested.Partitions))
+		for j, id := range requested.Partitions {
+			end, err := h.logEnd(c, requested.TopicID, kafka.PartitionID(id))
 			out.Partitions[j] = protocol.GetReplicaLogInfoResponseTopicPartition{
 				Partition: id, LastWrittenLeaderEpoch: int32(end.Last.Epoch), CurrentLeaderEpoch: int32(end.Current),
 				LogEndOffset: int64(end.Last.Offset), ErrorCode: int16(errors.CodeOf(err)), Epochs: end.Epochs,

@@ -10,10 +10,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Where a log ends is told whoever leads, with the newest leader epoch that the broker
-// knows.
+// The broker reports its log end offset regardless of which broker leads, along with the latest leader epoch that it knows.
 func TestGetReplicaLogInfo(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self, other), partition("a", 1, other))
 	written := produceTo("a", 0, records("x", "y"))
 	written.Acks = 1
@@ -31,29 +30,29 @@ func TestGetReplicaLogInfo(t *testing.T) {
 		}},
 		{TopicID: topicID("b"), Partitions: partitions{{ErrorCode: int16(errors.UnknownTopicID)}}},
 	}
-	got := ask[*protocol.GetReplicaLogInfoResponse](w, 0, req)
+	got := send[*protocol.GetReplicaLogInfoResponse](w, 0, req)
 	if got.BrokerEpoch != int64(epochOf(self)) || !reflect.DeepEqual(got.Topics, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	denied := newWorld(t, func(c *Config) { c.Authorizer = denyAll{} })
-	if got := ask[*protocol.GetReplicaLogInfoResponse](denied, 0, req).Topics[0].Partitions[0]; code(got.ErrorCode) !=
+	denied := newFixture(t, func(c *Config) { c.Authorizer = denyAll{} })
+	if got := send[*protocol.GetReplicaLogInfoResponse](denied, 0, req).Topics[0].Partitions[0]; code(got.ErrorCode) !=
 		errors.ClusterAuthorizationFailed {
 		t.Errorf("without CLUSTER_ACTION: %+v", got)
 	}
 }
 
-// TestOnlyNodesAskForLogs: at a listener of clients, only who may replicate.
-func TestOnlyNodesAskForLogs(t *testing.T) {
+// TestGetReplicaLogInfoRequiresReplicaPermission checks that a client listener serves the request only to principals that may replicate.
+func TestGetReplicaLogInfoRequiresReplicaPermission(t *testing.T) {
 	for _, c := range []struct {
 		authorizer Authorizer
 		code       errors.Code
 	}{{nil, errors.ClusterAuthorizationFailed}, {openToAll{}, errors.ClusterAuthorizationFailed}, {nodesOnly(), errors.None}} {
-		w := newWorld(t, func(cfg *Config) { cfg.Authorizer = c.authorizer })
+		w := newFixture(t, func(cfg *Config) { cfg.Authorizer = c.authorizer })
 		w.publish(topic("a"), partition("a", 0, self))
 		req := &protocol.GetReplicaLogInfoRequest{Topics: []protocol.GetReplicaLogInfoRequestTopic{{TopicID: topicID("a"), Partitions: []int32{0}}}}
-		res := askAs[*protocol.GetReplicaLogInfoResponse](w, "OUTSIDE", "controller", 0, req)
+		res := sendAs[*protocol.GetReplicaLogInfoResponse](w, "OUTSIDE", "controller", 0, req)
 		if got := code(res.Topics[0].Partitions[0].ErrorCode); got != c.code {
-			t.Errorf("%T: %v, want %v", c.authorizer, got, c.code)
+			t.Errorf("%T: got %v, want %v", c.authorizer, got, c.code)
 		}
 	}
 }

@@ -11,32 +11,30 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Groups is the group coordinator (coordinator.Groups). Its answers are at the
-// version of the request.
+// Groups is the group coordinator, implemented by coordinator.Groups. Each response has the version of its request.
 type Groups interface {
 	JoinGroup(context.Context, group.Client, *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse
 	SyncGroup(context.Context, group.Client, *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse
 	Heartbeat(context.Context, group.Client, *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse
 	LeaveGroup(context.Context, group.Client, *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse
 	OffsetCommit(context.Context, group.Client, *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse
-	// TxnOffsetCommit takes the leave of the group's partition: Replicas.Guard.
+	// TxnOffsetCommit requires the verification guard of the group's partition, which Replicas.Guard returns.
 	TxnOffsetCommit(context.Context, group.Client, *kmsg.TxnOffsetCommitRequest, kafka.Guard) *kmsg.TxnOffsetCommitResponse
 	OffsetFetch(context.Context, group.Client, *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse
 	OffsetDelete(context.Context, group.Client, *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse
 	ListGroups(context.Context, *kmsg.ListGroupsRequest) *kmsg.ListGroupsResponse
 	DescribeGroups(context.Context, *kmsg.DescribeGroupsRequest) *kmsg.DescribeGroupsResponse
-	// Rebalances are the last ones of a group, Circles the groups that have them again and again.
+	// Rebalances returns the recent rebalances of a group. Circles returns the groups that rebalance repeatedly.
 	Rebalances(ctx context.Context, id string) []past.Rebalance
 	Circles(context.Context) []past.Circle
 	DeleteGroups(context.Context, group.Client, *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse
 	ConsumerGroupHeartbeat(context.Context, group.Client, *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse
 	ConsumerGroupDescribe(context.Context, *kmsg.ConsumerGroupDescribeRequest) *kmsg.ConsumerGroupDescribeResponse
-	// EndTransaction writes the marker that ends a producer's transaction into a
-	// partition of __consumer_offsets; errors are wire errors.
+	// EndTransaction writes the marker that ends a producer's transaction to a partition of __consumer_offsets. It returns protocol errors.
 	EndTransaction(ctx context.Context, p kafka.PartitionID, marker batch.EndTxn, transactionVersion int16) error
 }
 
-// client is who asks, as groups remember their members.
+// client returns the sender's client ID and host, in the form that groups store for their members.
 func (c *call) client() group.Client {
 	out := group.Client{Host: "/" + kafka.HostText(c.Client.Addr())}
 	if c.ClientID != nil {

@@ -23,74 +23,73 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Config is what the handlers of one broker work with.
+// Config holds the configuration and dependencies of one broker's handlers.
 type Config struct {
 	Self      kafka.BrokerID
 	ClusterID string
-	// BrokerEpoch is that of this process, kafka.NoBrokerEpoch before it is registered.
+	// BrokerEpoch returns the broker epoch of this process, or kafka.NoBrokerEpoch before registration.
 	BrokerEpoch func() kafka.BrokerEpoch
-	// Broker are the settings of the broker that do not change while it runs.
+	// Broker holds the broker's static configs.
 	Broker *config.Broker
 
-	// Image is the newest published image. It must be safe for concurrent use.
+	// Image returns the latest published image. It must be safe for concurrent use.
 	Image func() *image.Image
-	// Layers are the node keys in effect on this broker, without the topic's own.
+	// Layers returns the node configs in effect on this broker, without topic overrides.
 	Layers func() config.Layers
-	// CheckEntrances says why this broker cannot go over to what next has for its listeners, so that
-	// nobody is locked out; nil checks nothing.
+	// CheckEntrances returns an error if this broker cannot switch to the listener security configs in next. This prevents a change from locking clients
+	// out. If it is nil, no check is made.
 	CheckEntrances func(now, next config.Layers) error
 
 	Replicas Replicas
 	LogDirs  LogDirs
 	Groups   Groups
 	Streams  StreamsGroups
-	// ShareGroups are coordinated by this broker; what they have read is with the ShareStates of this
-	// broker and of others, which ShareSummaries asks.
+	// ShareGroups coordinates share groups on this broker. Their progress is stored by the share coordinators. ShareStates is this broker's share
+	// coordinator, and ShareSummaries queries the share coordinators of all brokers.
 	ShareGroups    ShareGroups
 	ShareStates    ShareStates
 	ShareSummaries ShareSummaries
 	EndOffsets     EndOffsets
-	// Transactions are coordinated by this broker, or by others that it asks.
+	// Transactions is this broker's transaction coordinator. It also contacts the coordinators on other brokers.
 	Transactions Transactions
-	// Nobody joins groups of the newer protocols before all brokers serve them.
+	// These checks keep members from joining groups of the newer protocols until all brokers support them.
 	ConsumersEverywhere, StreamsEverywhere, SharesEverywhere Everywhere
 	Controllers                                              Controllers
 	AutoCreate                                               AutoCreate
 	ProducerIDs                                              ProducerIDs
-	// Shares are the share-partitions that this broker leads, and ShareSessions the members that read them.
+	// Shares holds the share-partitions that this broker leads. ShareSessions holds the sessions of the members that consume them.
 	Shares        *share.Shares
 	ShareSessions *share.Sessions
-	// Alone says that no controller answers this broker, so that nobody tells which others
-	// are gone; nil: one always does.
+	// Alone reports whether this broker cannot reach any controller and therefore does not learn of failed brokers. If it is nil, a controller is
+	// assumed to be reachable.
 	Alone func() bool
-	// MetadataLog is served to brokers that reach no controller; nil serves nobody.
+	// MetadataLog is served to brokers that cannot reach a controller. If it is nil, the log is not served.
 	MetadataLog MetadataLog
-	// Recover answers whoever begins a new quorum; data is the piece of a snapshot that was asked for.
+	// Recover handles a quorum recovery request. data is the requested chunk of a snapshot.
 	Recover func(recovery.Question) (a recovery.Answer, data []byte, err error)
 	// Problems returns what this node reports to health checks.
 	Problems func() []problem.Problem
 
-	// Authorizer decides what clients may do; nil: everything.
+	// Authorizer authorizes client requests. If it is nil, all requests are allowed.
 	Authorizer Authorizer
-	// TokenSecret is what delegation tokens are made from; empty: there are none.
+	// TokenSecret is the secret from which delegation tokens are derived. If it is empty, tokens are disabled.
 	TokenSecret []byte
 
 	Clock clock.Clock
 	Log   *slog.Logger
 }
 
-// Everywhere knows whether all of some brokers serve what those of older releases do not
-// (courier.Everywhere).
+// Everywhere checks whether all of the given brokers support a feature that older releases lack. It is implemented by courier.Everywhere.
 type Everywhere interface {
 	Served(context.Context, map[kafka.BrokerID]kafka.BrokerEpoch) bool
 }
 
-// Replicas are the partitions of this broker (replica.Partitions).
+// Replicas provides access to this broker's partitions. It is implemented by replica.Partitions.
 type Replicas interface {
 	Lookup(kafka.TopicPartition) (*replica.Partition, error)
 	Produce(context.Context, replica.ProduceOptions, []replica.ProducePartition, []replica.ProduceResult) []replica.ProduceResult
 	Fetch(context.Context, replica.FetchOptions, []replica.FetchPartition, []replica.FetchResult) []replica.FetchResult
-	// Guard is what a transactional batch has to be produced with.
+	// Guard returns the verification guard that is required to append a transactional batch.
 	Guard(kafka.TopicPartition, kafka.TopicID, producer.Beginning) (kafka.Guard, error)
 	Backstop() *replica.Backstop
 	AlterLogDir(tp kafka.TopicPartition, path string) error
@@ -98,39 +97,34 @@ type Replicas interface {
 		[]replica.DeleteRecordsResult) []replica.DeleteRecordsResult
 }
 
-// Controllers is the way to the active controller. Both methods try until they
-// have an answer of it or ctx ends.
+// Controllers is a client for the active controller. Both methods retry until the active controller responds or ctx is canceled.
 type Controllers interface {
-	// Do sends a request of the broker's own.
+	// Do sends a request on the broker's own behalf.
 	Do(context.Context, kmsg.Request) (kmsg.Response, error)
-	// Forward sends a client's request in an Envelope and returns the answer at
-	// the request's version. The error is a wire error for the client.
-	Forward(ctx context.Context, who protocol.Principal, from netip.Addr, r *protocol.Request) (kmsg.Response, error)
+	// Forward sends a client's request in an Envelope and returns the response at the request's version. The error is a protocol error for the client.
+	Forward(ctx context.Context, principal protocol.Principal, from netip.Addr, r *protocol.Request) (kmsg.Response, error)
 }
 
-// AutoCreate makes topics that clients asked for by using them.
+// AutoCreate creates topics when clients first use them.
 type AutoCreate interface {
-	// Create asks the active controller for the topics, each as its name and the
-	// broker's defaults want it, and returns when the image has those that could
-	// be made, or when ctx ends. Topics that are being made already are not asked
-	// for twice. The controllers are asked in the name of the client whose request
-	// by is; nil is the broker itself.
+	// Create requests the topics from the active controller, each with the settings for its name and the broker's defaults. It returns when the image
+	// contains the topics that were created, or when ctx is canceled. It sends no second request for a topic whose creation is in progress. The request
+	// is sent on behalf of the client that sent by, or of the broker itself if by is nil.
 	Create(ctx context.Context, by *listener.Request, names []string)
 }
 
-// ProducerIDs hands out ids for idempotent producers, none of them twice in the
-// life of the cluster.
+// ProducerIDs allocates IDs for idempotent producers. No ID is allocated twice in the lifetime of the cluster.
 type ProducerIDs interface {
 	Next(context.Context) (kafka.ProducerID, error)
 }
 
-// Handlers answer for one broker. They are safe for concurrent use.
+// Handlers serves the requests of one broker. It is safe for concurrent use.
 type Handlers struct {
-	cfg      Config
-	sessions *sessions
-	steady   clock.Steady // what their age is reckoned by
-	topics   *topicCounters
-	own      ownTopics
+	cfg           Config
+	sessions      *sessions
+	steady        clock.Steady // monotonic clock for the age of fetch sessions
+	topics        *topicCounters
+	streamsTopics streamsTopicTracker
 }
 
 // New returns the handlers of a broker.
@@ -141,26 +135,24 @@ func New(cfg Config) *Handlers {
 	}
 }
 
-// call is one request while it is answered: everything it looks at is of one
-// image.
+// call is the context of one request while it is handled. All lookups use the same image.
 type call struct {
 	*listener.Request
 	image       *image.Image
 	cfg         *Config
 	topics      *topicCounters
-	interBroker bool   // it came over the listener that brokers use among themselves
-	asker       *asker // nil: it may do everything
+	interBroker bool       // the request arrived on the inter-broker listener
+	requester   *requester // nil if no authorizer is configured
 }
 
-// awaiting begins a wait for others, which is not the client's time: other members of its
-// group, the replicas of a log. What it returns ends it.
-func (c *call) awaiting() (answered func()) {
+// beginWait starts to measure remote time, such as a wait for other group members or for replicas. Remote time does not count toward the client's
+// request quota. The returned function ends the measurement.
+func (c *call) beginWait() (endWait func()) {
 	began := c.cfg.Clock.Now()
 	return func() { c.Waited(c.cfg.Clock.Now().Sub(began)) }
 }
 
-// Bind binds everything that a broker serves (KafkaApis) on a listener of this
-// kind.
+// Bind returns the handler table with all broker APIs (KafkaApis) for a listener of the given kind.
 func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.Handler] {
 	out := protocol.NewHandlers[listener.Handler](kind)
 	for key, serve := range h.apis() {
@@ -182,7 +174,7 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	return out
 }
 
-// apis is every API that is served here, by key.
+// apis returns the handlers of all supported Kafka APIs, by key.
 func (h *Handlers) apis() map[kmsg.Key]serve {
 	served := map[kmsg.Key]serve{
 		kmsg.Produce:                      h.produce,
@@ -238,22 +230,22 @@ func (h *Handlers) apis() map[kmsg.Key]serve {
 	return served
 }
 
-// serve answers one request.
+// serve handles one request.
 type serve func(context.Context, *call) (listener.Response, error)
 
-// reply gives a function that always has an answer the shape of the table.
-func reply[Q kmsg.Request](answer func(context.Context, *call, Q) kmsg.Response) serve {
+// reply adapts a handler that always returns a response to the serve signature.
+func reply[Q kmsg.Request](handle func(context.Context, *call, Q) kmsg.Response) serve {
 	return func(ctx context.Context, c *call) (listener.Response, error) {
-		return listener.Reply(answer(ctx, c, c.Body.(Q))), nil
+		return listener.Reply(handle(ctx, c, c.Body.(Q))), nil
 	}
 }
 
-// guard checks the rule of the API table, where it is one that does not need to
-// look into the request, and takes the image that the request is answered from.
+// guard wraps next. It captures the image for the request, and checks the authorization rule from the API table if that rule does not depend on the
+// request body.
 func (h *Handlers) guard(kind protocol.ListenerSet, next serve) listener.Handler {
 	return func(ctx context.Context, r *listener.Request) (listener.Response, error) {
 		c := &call{
-			Request: r, image: h.cfg.Image(), cfg: &h.cfg, topics: h.topics, interBroker: kind&protocol.InterBroker != 0, asker: h.asker(r),
+			Request: r, image: h.cfg.Image(), cfg: &h.cfg, topics: h.topics, interBroker: kind&protocol.InterBroker != 0, requester: h.requester(r),
 		}
 		rule := r.API.Rule(protocol.Broker)
 		if rule.Reason == "" && !c.may(rule.Operation, rule.Resource, kafka.ClusterResource) {

@@ -8,8 +8,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Heartbeat (key 12, versions 0 to 4; KafkaApis.handleHeartbeatRequest): v3 adds
-// static members.
+// heartbeat handles Heartbeat (key 12, versions 0 to 4; KafkaApis.handleHeartbeatRequest). v3 adds static members.
 func (h *Handlers) heartbeat(ctx context.Context, c *call, req *kmsg.HeartbeatRequest) kmsg.Response {
 	if !c.mayGroup(kmsg.ACLOperationRead, req.Group) {
 		res := req.ResponseKind().(*kmsg.HeartbeatResponse)

@@ -10,11 +10,11 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// InitProducerId (key 22, versions 0 to 5; KafkaApis.handleInitProducerIdRequest).
+// initProducerID handles InitProducerId (key 22, versions 0 to 5; KafkaApis.handleInitProducerIdRequest).
 //
-// An idempotent producer gets an id that nobody had before, whatever it says of
-// an older one. One with a transactional id gets that id's producer with its next epoch, from
-// the coordinator, and fences who had it; v3 lets it say who it was (KIP-360).
+// An idempotent producer always gets a new producer ID, even if the request contains a previous one. A transactional producer gets the producer ID of
+// its transactional ID and the next epoch from the coordinator, which fences the previous instance. From v3, the producer can send its current ID and
+// epoch (KIP-360).
 func (h *Handlers) initProducerID(ctx context.Context, c *call, req *kmsg.InitProducerIDRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	res.ProducerID, res.ProducerEpoch = -1, -1
@@ -22,7 +22,7 @@ func (h *Handlers) initProducerID(ctx context.Context, c *call, req *kmsg.InitPr
 	case req.TransactionalID != nil && !c.mayTransaction(kmsg.ACLOperationWrite, *req.TransactionalID):
 		res.ErrorCode = int16(errors.TransactionalIDAuthorizationFailed)
 	case req.TransactionalID == nil && !c.mayCluster(kmsg.ACLOperationIdempotentWrite) &&
-		!c.maySome(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic):
+		!c.mayAny(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic):
 		res.ErrorCode = int16(errors.ClusterAuthorizationFailed)
 	case req.Version >= 3 && (req.ProducerID == -1) != (req.ProducerEpoch == -1), req.TransactionalID != nil && *req.TransactionalID == "":
 		res.ErrorCode = int16(errors.InvalidRequest)
@@ -42,13 +42,13 @@ func (h *Handlers) initProducerID(ctx context.Context, c *call, req *kmsg.InitPr
 }
 
 func (h *Handlers) initTransactional(ctx context.Context, c *call, req *kmsg.InitProducerIDRequest) txn.Answer {
-	if most := h.cfg.Broker.Transactions.MaxTimeout.Milliseconds(); req.TransactionTimeoutMillis <= 0 || int64(req.TransactionTimeoutMillis) > most {
+	if limit := h.cfg.Broker.Transactions.MaxTimeout.Milliseconds(); req.TransactionTimeoutMillis <= 0 || int64(req.TransactionTimeoutMillis) > limit {
 		return txn.Answer{Code: errors.InvalidTransactionTimeout, Producer: txn.Nobody}
 	}
 	q := txn.Init{TransactionalID: *req.TransactionalID, TimeoutMs: req.TransactionTimeoutMillis, Expected: txn.Nobody}
 	if req.Version >= 3 {
 		q.Expected = txn.Producer{ID: kafka.ProducerID(req.ProducerID), Epoch: req.ProducerEpoch}
 	}
-	defer c.awaiting()()
+	defer c.beginWait()()
 	return h.cfg.Transactions.InitProducerID(ctx, q)
 }

@@ -8,11 +8,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// JoinGroup (key 11, versions 0 to 9; KafkaApis.handleJoinGroupRequest).
+// joinGroup handles JoinGroup (key 11, versions 0 to 9; KafkaApis.handleJoinGroupRequest).
 //
-// It answers when the rebalance is through. v1 adds the time a rebalance may
-// take, v4 the member id that is asked for first (KIP-394), v5 static members
-// (KIP-345), v7 the protocol type, v9 assignments that are skipped (KIP-814).
+// It responds when the join phase of the rebalance is complete. v1 adds the rebalance timeout, v4 requires a member to obtain its ID first (KIP-394),
+// v5 adds static members (KIP-345), v7 adds the protocol type, and v9 lets the leader skip the assignment (KIP-814).
 func (h *Handlers) joinGroup(ctx context.Context, c *call, req *kmsg.JoinGroupRequest) kmsg.Response {
 	if !c.mayGroup(kmsg.ACLOperationRead, req.Group) {
 		res := req.ResponseKind().(*kmsg.JoinGroupResponse)
@@ -20,6 +19,6 @@ func (h *Handlers) joinGroup(ctx context.Context, c *call, req *kmsg.JoinGroupRe
 		res.Members = []kmsg.JoinGroupResponseMember{}
 		return res
 	}
-	defer c.awaiting()()
+	defer c.beginWait()()
 	return h.cfg.Groups.JoinGroup(ctx, c.client(), req)
 }

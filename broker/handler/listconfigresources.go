@@ -11,15 +11,13 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The config resources that can be listed, in the order of Apache's answer.
+// listedResources holds the config resource types that can be listed, in the order of Apache Kafka's response.
 var listedResources = []image.ResourceType{
 	image.ResourceGroup, image.ResourceClientMetrics, image.ResourceBrokerLogger, image.ResourceBroker, image.ResourceTopic,
 }
 
-// ListConfigResources (key 74, versions 0 and 1; KIP-1142,
-// KafkaApis.handleListConfigResources): v0 lists client metrics alone, v1 the
-// types that are asked for, or all. Groups and client metrics are listed that
-// have configs.
+// listConfigResources handles ListConfigResources (key 74, versions 0 and 1; KIP-1142, KafkaApis.handleListConfigResources). v0 lists only client
+// metrics. v1 lists the requested types, or all types if none is given. Groups and client metrics are listed only if they have configs.
 func (h *Handlers) listConfigResources(_ context.Context, c *call, req *kmsg.ListConfigResourcesRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ListConfigResourcesResponse)
 	res.ConfigResources = []kmsg.ListConfigResourcesResponseConfigResource{}

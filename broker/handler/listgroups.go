@@ -11,15 +11,15 @@ import (
 	"kvorum/protocol"
 )
 
-// ListGroups (key 16, versions 0 to 5; KafkaApis.handleListGroupsRequest): the
-// groups that this broker coordinates. v4 filters by state, v5 by type.
+// listGroups handles ListGroups (key 16, versions 0 to 5; KafkaApis.handleListGroupsRequest). It lists the groups that this broker coordinates. v4
+// adds a state filter, and v5 adds a type filter.
 func (h *Handlers) listGroups(ctx context.Context, c *call, req *kmsg.ListGroupsRequest) kmsg.Response {
 	res := h.cfg.Groups.ListGroups(ctx, req)
 	for i := range res.Groups {
-		res.Groups[i].GroupType = strings.ToLower(res.Groups[i].GroupType) // as Apache writes it
+		res.Groups[i].GroupType = strings.ToLower(res.Groups[i].GroupType) // Apache Kafka uses lower case
 	}
 	var circles []past.Circle
-	if _, asked := protocol.Tagged(&req.UnknownTags, protocol.TagRebalances); asked {
+	if _, requested := protocol.Tagged(&req.UnknownTags, protocol.TagRebalances); requested {
 		circles = h.cfg.Groups.Circles(ctx)
 	}
 	if !c.mayCluster(kmsg.ACLOperationDescribe) {
@@ -27,6 +27,6 @@ func (h *Handlers) listGroups(ctx context.Context, c *call, req *kmsg.ListGroups
 		res.Groups = slices.DeleteFunc(res.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return hidden(g.Group) })
 		circles = slices.DeleteFunc(circles, func(c past.Circle) bool { return hidden(c.Group) })
 	}
-	tag(&res.UnknownTags, circles)
+	setRebalancesTag(&res.UnknownTags, circles)
 	return res
 }

@@ -10,50 +10,48 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// earliestPending asks for the first offset that is not in remote storage yet
-// (KIP-1023); there is no remote storage, and so no such offset.
+// earliestPending requests the first offset that has not been uploaded to remote storage (KIP-1023). kvorum has no remote storage, so no such offset
+// exists.
 const earliestPending int64 = -6
 
-// debuggingReplica is the replica id of tools that compare what replicas have.
+// debuggingReplica is the replica ID used by tools that compare replicas.
 const debuggingReplica int32 = -2
 
-// ListOffsets (key 2, versions 1 to 11; KafkaApis.handleListOffsetRequest).
+// listOffsets handles ListOffsets (key 2, versions 1 to 11; KafkaApis.handleListOffsetRequest).
 //
-// v2 adds isolation, v4 leader epochs, v7 the largest timestamp, v8 the first
-// local offset, v9 and v11 those of remote storage, which there is none of. An
-// offset that an election has put in doubt is OFFSET_NOT_AVAILABLE from v5 on
-// and LEADER_NOT_AVAILABLE before. A partition that is asked for twice is
-// INVALID_REQUEST, once.
+// v2 adds the isolation level, v4 leader epochs, v7 the max timestamp query, and v8 the earliest local offset. v9 and v11 add queries for remote
+// storage, which kvorum does not have. An offset that is uncertain after a leader election gets OFFSET_NOT_AVAILABLE from v5, and
+// LEADER_NOT_AVAILABLE in earlier versions. A partition that is listed more than once gets a single INVALID_REQUEST.
 //
-// A follower asks where its leader's log begins, too, when its own ends before that: who may
-// replicate a topic need not be allowed to describe it, as Apache wants.
+// A follower also sends this request, to find the leader's log start offset when its own log ends before it. Apache Kafka requires DESCRIBE on the
+// topic for that, but kvorum also accepts the permission to replicate.
 func (h *Handlers) listOffsets(_ context.Context, c *call, req *kmsg.ListOffsetsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	res.Topics = make([]kmsg.ListOffsetsResponseTopic, 0, len(req.Topics))
-	twice, told := askedTwice(req), map[kafka.TopicPartition]bool{}
+	duplicate, reported := duplicatePartitions(req), map[kafka.TopicPartition]bool{}
 	for i := range req.Topics {
-		asked := &req.Topics[i]
-		out := kmsg.ListOffsetsResponseTopic{Topic: asked.Topic}
-		out.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(asked.Partitions))
-		allowed := c.mayTopic(kmsg.ACLOperationDescribe, asked.Topic) || req.ReplicaID >= 0 && c.mayReplicate()
-		for _, p := range asked.Partitions {
-			if told[partitionOf(asked.Topic, p.Partition)] {
+		requested := &req.Topics[i]
+		out := kmsg.ListOffsetsResponseTopic{Topic: requested.Topic}
+		out.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(requested.Partitions))
+		allowed := c.mayTopic(kmsg.ACLOperationDescribe, requested.Topic) || req.ReplicaID >= 0 && c.mayReplicate()
+		for _, p := range requested.Partitions {
+			if reported[partitionOf(requested.Topic, p.Partition)] {
 				continue
 			}
-			tp := kafka.TopicPartition{Topic: asked.Topic, Partition: kafka.PartitionID(p.Partition)}
-			var answer replica.OffsetAnswer
+			tp := kafka.TopicPartition{Topic: requested.Topic, Partition: kafka.PartitionID(p.Partition)}
+			var result replica.OffsetAnswer
 			var err error
 			switch {
 			case !allowed:
 				err = errors.TopicAuthorizationFailed.Err()
-			case twice[tp]:
-				told[tp], err = true, errors.InvalidRequest.Err()
+			case duplicate[tp]:
+				reported[tp], err = true, errors.InvalidRequest.Err()
 			case !timestampServed(req.Version, p.Timestamp):
 				err = errors.UnsupportedVersion.Err()
 			default:
-				answer, err = h.offsetOf(req, tp, p)
+				result, err = h.offsetOf(req, tp, p)
 			}
-			out.Partitions = append(out.Partitions, listedOffset(req.Version, p.Partition, answer, err))
+			out.Partitions = append(out.Partitions, listedOffset(req.Version, p.Partition, result, err))
 		}
 		res.Topics = append(res.Topics, out)
 	}
@@ -64,23 +62,23 @@ func partitionOf(topic string, partition int32) kafka.TopicPartition {
 	return kafka.TopicPartition{Topic: topic, Partition: kafka.PartitionID(partition)}
 }
 
-// askedTwice are the partitions that a request names more than once.
-func askedTwice(req *kmsg.ListOffsetsRequest) map[kafka.TopicPartition]bool {
-	seen, twice := map[kafka.TopicPartition]bool{}, map[kafka.TopicPartition]bool{}
+// duplicatePartitions returns the partitions that a request lists more than once.
+func duplicatePartitions(req *kmsg.ListOffsetsRequest) map[kafka.TopicPartition]bool {
+	seen, duplicate := map[kafka.TopicPartition]bool{}, map[kafka.TopicPartition]bool{}
 	for i := range req.Topics {
 		for _, p := range req.Topics[i].Partitions {
 			tp := kafka.TopicPartition{Topic: req.Topics[i].Topic, Partition: kafka.PartitionID(p.Partition)}
 			if seen[tp] {
-				twice[tp] = true
+				duplicate[tp] = true
 			}
 			seen[tp] = true
 		}
 	}
-	return twice
+	return duplicate
 }
 
-// timestampServed reports whether a version knows a timestamp that stands for
-// something else than a time.
+// timestampServed reports whether a request version supports timestamp. Negative timestamps are special queries, which were added in different
+// versions.
 func timestampServed(version int16, timestamp int64) bool {
 	switch timestamp {
 	case replica.MaxTimestamp:

@@ -11,9 +11,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ListTransactions (key 66, versions 0 to 2; KafkaApis.handleListTransactionsRequest): the
-// transactional ids that this broker coordinates and the client may see. v1 filters by how
-// long a transaction is under way, v2 by a pattern of the id.
+// listTransactions handles ListTransactions (key 66, versions 0 to 2; KafkaApis.handleListTransactionsRequest). It lists the transactional IDs that
+// this broker coordinates and the client may describe. v1 adds a duration filter, and v2 adds a pattern for the transactional ID.
 func (h *Handlers) listTransactions(ctx context.Context, c *call, req *kmsg.ListTransactionsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ListTransactionsResponse)
 	f := txn.Filter{States: req.StateFilters, Producers: req.ProducerIDFilters, LongerThanMs: -1}

@@ -14,19 +14,17 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Metadata (key 3, versions 0 to 13; KafkaApis.handleTopicMetadataRequest).
+// metadata handles Metadata (key 3, versions 0 to 13; KafkaApis.handleTopicMetadataRequest).
 //
-// It answers from the image with the endpoints of the listener that the client
-// is connected to. v0 means all topics by an empty list, v1 and later by null.
-// v4 can forbid auto-creation. v5 adds offline replicas, v7 leader epochs, v8
-// authorized operations (the cluster's until v10), v10 topic ids in answers and
-// v12 in questions. Up to v5 a leader without an endpoint here is
-// LEADER_NOT_AVAILABLE, from v6 on LISTENER_NOT_FOUND. v0 leaves out replicas
-// that cannot be reached and says REPLICA_NOT_AVAILABLE.
+// It responds from the image, with the endpoints of the listener that the client is connected to. All topics are requested with an empty list in v0,
+// and with null from v1. v4 lets the client disable auto-creation. v5 adds offline replicas, v7 leader epochs, and v8 authorized operations (for the
+// cluster only up to v10). v10 adds topic IDs to responses, and v12 to requests.
 //
-// Where Apache answers UNKNOWN_TOPIC_OR_PARTITION for a topic that it has just
-// asked the controller to create, we wait a moment for it: most clients sleep
-// for 100 ms and more before they ask again.
+// A leader without an endpoint on this listener gets LEADER_NOT_AVAILABLE up to v5, and LISTENER_NOT_FOUND from v6. v0 omits unreachable replicas and
+// reports REPLICA_NOT_AVAILABLE.
+//
+// Apache Kafka returns UNKNOWN_TOPIC_OR_PARTITION for a topic whose auto-creation it has just requested. kvorum waits briefly for the topic instead,
+// because most clients back off for 100 ms or more before they retry.
 func (h *Handlers) metadata(ctx context.Context, c *call, req *kmsg.MetadataRequest) kmsg.Response {
 	if err := checkMetadata(req); err != nil {
 		return protocol.Failure(c.Request.Request, err)
@@ -35,12 +33,12 @@ func (h *Handlers) metadata(ctx context.Context, c *call, req *kmsg.MetadataRequ
 	for b, e := range c.reachable(false) {
 		res.Brokers = append(res.Brokers, kmsg.MetadataResponseBroker{NodeID: int32(b.ID), Host: e.Host, Port: int32(e.Port), Rack: b.Rack})
 	}
-	res.ControllerID, res.ClusterID = c.aController(), &h.cfg.ClusterID
+	res.ControllerID, res.ClusterID = c.advertisedController(), &h.cfg.ClusterID
 	all := req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
 	if !all {
 		c.autoCreate(ctx, req)
 	}
-	// The topics, and before them the unknown ids.
+	// Add the topics, including entries for unknown topic IDs.
 	res.Topics = []kmsg.MetadataResponseTopic{}
 	if all {
 		for t := range c.image.Topics() {
@@ -49,13 +47,13 @@ func (h *Handlers) metadata(ctx context.Context, c *call, req *kmsg.MetadataRequ
 			}
 		}
 	} else {
-		res.Topics = c.askedTopics(req)
+		res.Topics = c.requestedTopics(req)
 	}
 	res.AuthorizedOperations = c.clusterOperations(req.Version >= 8 && req.Version <= 10 && req.IncludeClusterAuthorizedOperations)
 	return res
 }
 
-// checkMetadata refuses what the versions before 12 cannot say.
+// checkMetadata rejects topic IDs and null topic names, which versions before 12 do not support.
 func checkMetadata(req *kmsg.MetadataRequest) *errors.Error {
 	for i := range req.Topics {
 		switch t := &req.Topics[i]; {
@@ -69,11 +67,10 @@ func checkMetadata(req *kmsg.MetadataRequest) *errors.Error {
 	return nil
 }
 
-// askedTopics answers for the topics that a request names, each once. If one is
-// named by id, names are not looked at.
-func (c *call) askedTopics(req *kmsg.MetadataRequest) []kmsg.MetadataResponseTopic {
+// requestedTopics returns one entry for each distinct topic in a request. If the request contains any topic ID, topic names are ignored.
+func (c *call) requestedTopics(req *kmsg.MetadataRequest) []kmsg.MetadataResponseTopic {
 	out := make([]kmsg.MetadataResponseTopic, 0, len(req.Topics))
-	if byID := askedIDs(req); len(byID) > 0 {
+	if byID := requestedIDs(req); len(byID) > 0 {
 		for _, id := range byID {
 			switch t := c.image.Topic(id); {
 			case t == nil:
@@ -86,7 +83,7 @@ func (c *call) askedTopics(req *kmsg.MetadataRequest) []kmsg.MetadataResponseTop
 		}
 		return out
 	}
-	for _, name := range askedNames(req) {
+	for _, name := range requestedNames(req) {
 		switch t := c.image.TopicByName(name); {
 		case !c.mayTopic(kmsg.ACLOperationDescribe, name):
 			hidden := absentTopic(&name, kafka.ZeroUUID, errors.TopicAuthorizationFailed)
@@ -105,8 +102,8 @@ func (c *call) askedTopics(req *kmsg.MetadataRequest) []kmsg.MetadataResponseTop
 	return out
 }
 
-// askedIDs are the ids of a request, each once.
-func askedIDs(req *kmsg.MetadataRequest) (list []kafka.TopicID) {
+// requestedIDs returns the distinct topic IDs in a request.
+func requestedIDs(req *kmsg.MetadataRequest) (list []kafka.TopicID) {
 	seen := make(map[kafka.TopicID]bool)
 	for i := range req.Topics {
 		if id := kafka.TopicID(req.Topics[i].TopicID); !id.IsZero() && !seen[id] {
@@ -117,8 +114,8 @@ func askedIDs(req *kmsg.MetadataRequest) (list []kafka.TopicID) {
 	return list
 }
 
-// askedNames are the names of a request, each once.
-func askedNames(req *kmsg.MetadataRequest) []string {
+// requestedNames returns the distinct topic names in a request.
+func requestedNames(req *kmsg.MetadataRequest) []string {
 	list, seen := make([]string, 0, len(req.Topics)), make(map[string]bool, len(req.Topics))
 	for i := range req.Topics {
 		if name := req.Topics[i].Topic; name != nil && !seen[*name] {
@@ -129,18 +126,17 @@ func askedNames(req *kmsg.MetadataRequest) []string {
 	return list
 }
 
-// creationWait is how long an answer waits for topics that it had made. Where
-// the quorum is there, a topic takes a few milliseconds.
+// creationWait is how long a response waits for the topics that its request auto-created. With a healthy quorum, creating a topic takes a few
+// milliseconds.
 const creationWait = 500 * time.Millisecond
 
-// autoCreate has the topics made that are not there, and answers from the image
-// that has them.
+// autoCreate creates the requested topics that do not exist, and then updates c.image so that the response includes them.
 func (c *call) autoCreate(ctx context.Context, req *kmsg.MetadataRequest) {
-	if !c.wantsCreation(req) || len(askedIDs(req)) > 0 {
+	if !c.wantsCreation(req) || len(requestedIDs(req)) > 0 {
 		return
 	}
 	var missing []string
-	for _, name := range askedNames(req) {
+	for _, name := range requestedNames(req) {
 		if c.image.TopicByName(name) == nil && describe.TopicName(name) == nil &&
 			c.mayTopic(kmsg.ACLOperationDescribe, name) && c.mayCreate(name) {
 			missing = append(missing, name)
@@ -152,15 +148,14 @@ func (c *call) autoCreate(ctx context.Context, req *kmsg.MetadataRequest) {
 	ctx, cancel := context.WithTimeout(ctx, creationWait)
 	defer cancel()
 	var by *listener.Request
-	if c.asker != nil { // the controllers ask who may create, too
+	if c.requester != nil { // the controller also authorizes the creation
 		by = c.Request
 	}
 	c.cfg.AutoCreate.Create(ctx, by, missing)
 	c.image = c.cfg.Image()
 }
 
-// wantsCreation reports whether unknown topics are to be made; versions before
-// 4 cannot say no.
+// wantsCreation reports whether unknown topics should be auto-created. Versions before 4 cannot opt out.
 func (c *call) wantsCreation(req *kmsg.MetadataRequest) bool {
 	return c.cfg.Broker.AutoCreateTopics && (req.AllowAutoTopicCreation || req.Version < 4)
 }
@@ -188,7 +183,7 @@ func (c *call) topicMetadata(req *kmsg.MetadataRequest, topic *image.Topic) kmsg
 	return t
 }
 
-// topicOperations is what the client may do with a topic, where that was asked for.
+// topicOperations returns the client's authorized operations on a topic, or noOperations if the client did not request them.
 func (c *call) topicOperations(req *kmsg.MetadataRequest, name string) int32 {
 	if req.Version < 8 || !req.IncludeTopicAuthorizedOperations {
 		return noOperations
@@ -215,7 +210,7 @@ func (c *call) partitionMetadata(version int16, id kafka.PartitionID, p *image.P
 	return out
 }
 
-// withEndpoint are the brokers that the client could connect to.
+// withEndpoint returns the brokers that have an endpoint on the client's listener.
 func (c *call) withEndpoint(brokers []kafka.BrokerID) []int32 {
 	out := []int32{}
 	for _, id := range brokers {

@@ -27,7 +27,7 @@ func topicNames(res *kmsg.MetadataResponse) (out []string) {
 }
 
 func TestMetadataOfAllTopics(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self, other), partition("a", 1, other, self), topic("__consumer_offsets"),
 		partition("__consumer_offsets", 0, self))
 	for version := int16(0); version <= 13; version++ {
@@ -35,7 +35,7 @@ func TestMetadataOfAllTopics(t *testing.T) {
 		if version == 0 {
 			req.Topics = []kmsg.MetadataRequestTopic{}
 		}
-		res := ask[*kmsg.MetadataResponse](w, version, req)
+		res := send[*kmsg.MetadataResponse](w, version, req)
 		if got := topicNames(res); len(got) != 2 || !slices.Contains(got, "a") {
 			t.Fatalf("v%d: topics %q", version, got)
 		}
@@ -56,20 +56,20 @@ func TestMetadataOfAllTopics(t *testing.T) {
 	}
 	empty := named()
 	empty.Topics = []kmsg.MetadataRequestTopic{}
-	if res := ask[*kmsg.MetadataResponse](w, 1, empty); len(res.Topics) != 0 {
+	if res := send[*kmsg.MetadataResponse](w, 1, empty); len(res.Topics) != 0 {
 		t.Errorf("v1 with no topics: %+v", res.Topics)
 	}
 }
 
-// A listener that only broker 1 has: its clients cannot reach broker 2.
+// Only broker 1 has the listener INSIDE, so clients on that listener cannot reach broker 2.
 func TestMetadataByListener(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self, other), partition("a", 1, other, self))
 	for _, c := range []struct {
 		version int16
 		leader  errors.Code
 	}{{0, errors.LeaderNotAvailable}, {5, errors.LeaderNotAvailable}, {6, errors.ListenerNotFound}, {13, errors.ListenerNotFound}} {
-		res := askAs[*kmsg.MetadataResponse](w, "INSIDE", "c", c.version, named("a"))
+		res := sendAs[*kmsg.MetadataResponse](w, "INSIDE", "c", c.version, named("a"))
 		if len(res.Brokers) != 1 || res.Brokers[0].Host != "inside" || res.Brokers[0].Port != 9093 {
 			t.Errorf("v%d: brokers %+v", c.version, res.Brokers)
 		}
@@ -92,10 +92,10 @@ func TestMetadataByListener(t *testing.T) {
 	}
 }
 
-func TestMetadataLeavesOutFencedBrokers(t *testing.T) {
-	w := newWorld(t)
+func TestMetadataOmitsFencedBrokers(t *testing.T) {
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, other, self), broker(other, fenced))
-	res := ask[*kmsg.MetadataResponse](w, 12, named("a"))
+	res := send[*kmsg.MetadataResponse](w, 12, named("a"))
 	if len(res.Brokers) != 1 || res.ControllerID != 1 {
 		t.Errorf("brokers %+v, controller %d", res.Brokers, res.ControllerID)
 	}
@@ -105,7 +105,7 @@ func TestMetadataLeavesOutFencedBrokers(t *testing.T) {
 	gone := partition("a", 0, other, self)
 	gone.Leader = kafka.NoLeader
 	w.publish(gone)
-	if p := ask[*kmsg.MetadataResponse](w, 12, named("a")).Topics[0].Partitions[0]; code(p.ErrorCode) != errors.LeaderNotAvailable {
+	if p := send[*kmsg.MetadataResponse](w, 12, named("a")).Topics[0].Partitions[0]; code(p.ErrorCode) != errors.LeaderNotAvailable {
 		t.Errorf("%+v", p)
 	}
 }
@@ -121,18 +121,18 @@ func TestMetadataCreatesTopics(t *testing.T) {
 		code    errors.Code
 	}{
 		{"allowed", 12, true, true, "new", true, errors.None},
-		{"forbidden by the client", 12, false, true, "new", false, errors.UnknownTopicOrPartition},
-		{"a version that cannot forbid", 3, false, true, "new", true, errors.None},
-		{"forbidden by the broker", 12, true, false, "new", false, errors.UnknownTopicOrPartition},
-		{"an invalid name", 12, true, true, "a/b", false, errors.InvalidTopicException},
-		{"a dot", 12, true, true, "..", false, errors.InvalidTopicException},
+		{"disabled by the client", 12, false, true, "new", false, errors.UnknownTopicOrPartition},
+		{"version that cannot opt out", 3, false, true, "new", true, errors.None},
+		{"disabled by the broker", 12, true, false, "new", false, errors.UnknownTopicOrPartition},
+		{"invalid name", 12, true, true, "a/b", false, errors.InvalidTopicException},
+		{"name of two dots", 12, true, true, "..", false, errors.InvalidTopicException},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld(t, func(cfg *Config) { cfg.Broker.AutoCreateTopics = c.enabled })
-			w.makes = true
+			w := newFixture(t, func(cfg *Config) { cfg.Broker.AutoCreateTopics = c.enabled })
+			w.autoCreates = true
 			req := named(c.topic, c.topic)
 			req.AllowAutoTopicCreation = c.allow
-			res := ask[*kmsg.MetadataResponse](w, c.version, req)
+			res := send[*kmsg.MetadataResponse](w, c.version, req)
 			if len(res.Topics) != 1 || code(res.Topics[0].ErrorCode) != c.code {
 				t.Fatalf("%+v", res.Topics)
 			}
@@ -144,13 +144,13 @@ func TestMetadataCreatesTopics(t *testing.T) {
 }
 
 func TestMetadataByID(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self))
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = true
 	other := "b"
 	req.Topics = []kmsg.MetadataRequestTopic{{TopicID: topicID("a")}, {TopicID: topicID("none")}, {Topic: &other}}
-	res := ask[*kmsg.MetadataResponse](w, 12, req)
+	res := send[*kmsg.MetadataResponse](w, 12, req)
 	if len(res.Topics) != 2 || *res.Topics[0].Topic != "a" || code(res.Topics[1].ErrorCode) != errors.UnknownTopicID ||
 		res.Topics[1].Topic != nil {
 		t.Errorf("%+v", res.Topics)
@@ -158,61 +158,61 @@ func TestMetadataByID(t *testing.T) {
 	if len(w.created) != 0 {
 		t.Errorf("created %q", w.created)
 	}
-	res = ask[*kmsg.MetadataResponse](w, 10, &kmsg.MetadataRequest{
+	res = send[*kmsg.MetadataResponse](w, 10, &kmsg.MetadataRequest{
 		Topics: []kmsg.MetadataRequestTopic{{Topic: &other, TopicID: topicID("a")}},
 	})
 	if code(res.Topics[0].ErrorCode) != errors.InvalidRequest {
-		t.Errorf("an id in v10: %+v", res.Topics)
+		t.Errorf("topic ID in v10: %+v", res.Topics)
 	}
 }
 
-// The bits are those that Apache answers without an authorizer.
+// The expected bit fields are those that Apache Kafka returns without an authorizer.
 func TestAuthorizedOperations(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self))
 	req := named("a")
 	req.IncludeClusterAuthorizedOperations, req.IncludeTopicAuthorizedOperations = true, true
-	if res := ask[*kmsg.MetadataResponse](w, 9, req); res.AuthorizedOperations != 8096 || res.Topics[0].AuthorizedOperations != 3576 {
+	if res := send[*kmsg.MetadataResponse](w, 9, req); res.AuthorizedOperations != 8096 || res.Topics[0].AuthorizedOperations != 3576 {
 		t.Errorf("cluster %d, topic %d", res.AuthorizedOperations, res.Topics[0].AuthorizedOperations)
 	}
 	cluster := kmsg.NewPtrDescribeClusterRequest()
 	cluster.IncludeClusterAuthorizedOperations = true
-	if res := ask[*kmsg.DescribeClusterResponse](w, 0, cluster); res.ClusterAuthorizedOperations != 8096 {
+	if res := send[*kmsg.DescribeClusterResponse](w, 0, cluster); res.ClusterAuthorizedOperations != 8096 {
 		t.Errorf("%+v", res)
 	}
 }
 
 func TestDescribeCluster(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(broker(other, fenced))
 	req := kmsg.NewPtrDescribeClusterRequest()
-	res := ask[*kmsg.DescribeClusterResponse](w, 1, req)
+	res := send[*kmsg.DescribeClusterResponse](w, 1, req)
 	if len(res.Brokers) != 1 || res.ClusterID != "cluster" || res.EndpointType != 1 {
 		t.Errorf("%+v", res)
 	}
 	req.IncludeFencedBrokers = true
-	res = ask[*kmsg.DescribeClusterResponse](w, 2, req)
+	res = send[*kmsg.DescribeClusterResponse](w, 2, req)
 	if len(res.Brokers) != 2 || !res.Brokers[1].IsFenced {
 		t.Errorf("%+v", res)
 	}
 	for kind, want := range map[int8]errors.Code{2: errors.MismatchedEndpointType, 9: errors.UnsupportedEndpointType} {
 		req.EndpointType = kind
-		if res := ask[*kmsg.DescribeClusterResponse](w, 1, req); code(res.ErrorCode) != want {
+		if res := send[*kmsg.DescribeClusterResponse](w, 1, req); code(res.ErrorCode) != want {
 			t.Errorf("type %d: %+v", kind, res)
 		}
 	}
 }
 
 func TestDescribeTopicPartitions(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self), partition("a", 1, self), partition("a", 2, self), topic("b"), partition("b", 0, self),
 		topic("c"), partition("c", 0, self))
-	// Pages of two partitions walk through everything once.
+	// Paging with a limit of two partitions returns every partition once.
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.ResponsePartitionLimit = 2
 	var got []string
 	for range 10 {
-		res := ask[*kmsg.DescribeTopicPartitionsResponse](w, 0, req)
+		res := send[*kmsg.DescribeTopicPartitionsResponse](w, 0, req)
 		for _, topic := range res.Topics {
 			for _, p := range topic.Partitions {
 				got = append(got, kafka.TopicPartition{Topic: *topic.Topic, Partition: kafka.PartitionID(p.Partition)}.String())
@@ -229,7 +229,7 @@ func TestDescribeTopicPartitions(t *testing.T) {
 	req = kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.ResponsePartitionLimit = 100
 	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "none"}, {Topic: "b"}, {Topic: "b"}, {Topic: "?"}}
-	res := ask[*kmsg.DescribeTopicPartitionsResponse](w, 0, req)
+	res := send[*kmsg.DescribeTopicPartitionsResponse](w, 0, req)
 	var codes []errors.Code
 	for _, topic := range res.Topics {
 		codes = append(codes, code(topic.ErrorCode))
@@ -238,68 +238,68 @@ func TestDescribeTopicPartitions(t *testing.T) {
 		t.Errorf("%v", codes)
 	}
 	req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: "a"}
-	if res := ask[*kmsg.DescribeTopicPartitionsResponse](w, 0, req); code(res.Topics[0].ErrorCode) != errors.InvalidRequest {
+	if res := send[*kmsg.DescribeTopicPartitionsResponse](w, 0, req); code(res.Topics[0].ErrorCode) != errors.InvalidRequest {
 		t.Errorf("%+v", res)
 	}
 }
 
 func TestFindCoordinator(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.CoordinatorKey, req.CoordinatorKeys = "g", []string{"g"}
 	for _, version := range []int16{0, 3} {
-		if res := ask[*kmsg.FindCoordinatorResponse](w, version, req); code(res.ErrorCode) != errors.CoordinatorNotAvailable || res.NodeID != -1 {
+		if res := send[*kmsg.FindCoordinatorResponse](w, version, req); code(res.ErrorCode) != errors.CoordinatorNotAvailable || res.NodeID != -1 {
 			t.Errorf("v%d: %+v", version, res)
 		}
 	}
 	if !slices.Equal(w.created, []string{coordinator.Topic, coordinator.Topic}) {
 		t.Errorf("created %q", w.created)
 	}
-	w.makes = true
-	if res := ask[*kmsg.FindCoordinatorResponse](w, 2, req); res.ErrorCode != 0 || res.Host != "b1" || *res.ErrorMessage != "NONE" {
+	w.autoCreates = true
+	if res := send[*kmsg.FindCoordinatorResponse](w, 2, req); res.ErrorCode != 0 || res.Host != "b1" || *res.ErrorMessage != "NONE" {
 		t.Errorf("%+v", res)
 	}
-	if res := ask[*kmsg.FindCoordinatorResponse](w, 6, req); len(res.Coordinators) != 1 || res.Coordinators[0].NodeID != 1 ||
+	if res := send[*kmsg.FindCoordinatorResponse](w, 6, req); len(res.Coordinators) != 1 || res.Coordinators[0].NodeID != 1 ||
 		res.Coordinators[0].Key != "g" {
 		t.Errorf("%+v", res)
 	}
 	req.CoordinatorType = coordinatorTransaction
-	if res := ask[*kmsg.FindCoordinatorResponse](w, 6, req); res.Coordinators[0].NodeID != int32(self) ||
+	if res := send[*kmsg.FindCoordinatorResponse](w, 6, req); res.Coordinators[0].NodeID != int32(self) ||
 		w.created[len(w.created)-1] != kafka.TransactionsTopic {
 		t.Errorf("%+v; created %q", res, w.created)
 	}
 	w.transactions.code = errors.UnsupportedVersion
-	if res := ask[*kmsg.FindCoordinatorResponse](w, 6, req); code(res.Coordinators[0].ErrorCode) != errors.CoordinatorNotAvailable {
-		t.Errorf("while a broker does not serve transactions: %+v", res)
+	if res := send[*kmsg.FindCoordinatorResponse](w, 6, req); code(res.Coordinators[0].ErrorCode) != errors.CoordinatorNotAvailable {
+		t.Errorf("with a broker that does not support transactions: %+v", res)
 	}
 	req.CoordinatorType = coordinatorShare
-	if res := ask[*kmsg.FindCoordinatorResponse](w, 5, req); code(res.Coordinators[0].ErrorCode) != errors.InvalidRequest {
+	if res := send[*kmsg.FindCoordinatorResponse](w, 5, req); code(res.Coordinators[0].ErrorCode) != errors.InvalidRequest {
 		t.Errorf("%+v", res)
 	}
 }
 
-// Who hears no controller does not know which of the others are gone: a client that is
-// sent to one that is does not come back with what it wants.
-func TestWhoIsAloneIsTheController(t *testing.T) {
+// A broker that cannot reach a controller does not know which other brokers have failed. It advertises itself as the controller, so that clients are
+// not sent to a failed broker.
+func TestBrokerWithoutControllerAdvertisesItself(t *testing.T) {
 	alone := true
-	w := newWorld(t, func(c *Config) { c.Alone = func() bool { return alone } })
+	w := newFixture(t, func(c *Config) { c.Alone = func() bool { return alone } })
 	named := func() map[int32]bool {
 		ids := map[int32]bool{}
 		for range 100 {
-			ids[ask[*kmsg.MetadataResponse](w, 12, kmsg.NewPtrMetadataRequest()).ControllerID] = true
+			ids[send[*kmsg.MetadataResponse](w, 12, kmsg.NewPtrMetadataRequest()).ControllerID] = true
 		}
 		return ids
 	}
 	if got := named(); len(got) != 1 || !got[int32(self)] {
-		t.Errorf("alone: %v", got)
+		t.Errorf("without a controller: got controller IDs %v, want only this broker", got)
 	}
 	w.publish(broker(self, fenced))
 	if got := named(); len(got) != 1 || !got[int32(other)] {
-		t.Errorf("alone and fenced, which clients do not find: %v", got)
+		t.Errorf("without a controller and fenced: got controller IDs %v, want only the other broker", got)
 	}
 	alone = false
 	w.publish(broker(self))
 	if got := named(); len(got) != 2 {
-		t.Errorf("among others: %v", got)
+		t.Errorf("with a controller: got controller IDs %v, want both brokers", got)
 	}
 }

@@ -14,9 +14,8 @@ import (
 // MetadataLog is this broker's copy of the metadata log (metadatalog.Store).
 type MetadataLog = peerlog.Log
 
-// fetchOrMetadata is fetch, and lets a broker that reaches no controller ask for the
-// metadata log as it would ask a controller. Apache's brokers answer UNKNOWN_TOPIC_ID then,
-// as this one does where it gives nothing, and to clients.
+// fetchOrMetadata is like fetch, but also lets a broker that cannot reach a controller fetch the metadata log as it would from a controller. Apache
+// Kafka's brokers respond to such a fetch with UNKNOWN_TOPIC_ID. So does this broker if it does not serve the log, or if the sender is a client.
 func (h *Handlers) fetchOrMetadata(ctx context.Context, c *call) (listener.Response, error) {
 	req := c.Body.(*kmsg.FetchRequest)
 	if req.Version < 13 || len(req.Topics) != 1 || kafka.TopicID(req.Topics[0].TopicID) != kafka.MetadataTopicID ||
@@ -27,7 +26,7 @@ func (h *Handlers) fetchOrMetadata(ctx context.Context, c *call) (listener.Respo
 	return listener.Reply(h.fetchMetadata(c, req)), nil
 }
 
-// fetchMetadata answers at once, by the rules of peerlog.
+// fetchMetadata serves a fetch of the metadata log without waiting. Package peerlog defines the rules.
 func (h *Handlers) fetchMetadata(c *call, req *kmsg.FetchRequest) kmsg.Response {
 	if !c.mayCluster(kmsg.ACLOperationClusterAction) {
 		res := req.ResponseKind().(*kmsg.FetchResponse)
@@ -36,7 +35,7 @@ func (h *Handlers) fetchMetadata(c *call, req *kmsg.FetchRequest) kmsg.Response 
 	}
 	res, err := peerlog.Give(h.cfg.MetadataLog, h.cfg.ClusterID, req)
 	if err != nil {
-		h.cfg.Log.Error("a broker's question for the metadata log", "error", err)
+		h.cfg.Log.Error("failed to serve the metadata log to another broker", "error", err)
 	}
 	return res
 }

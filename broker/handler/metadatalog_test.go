@@ -15,7 +15,7 @@ import (
 	"kvorum/security"
 )
 
-// metadataLog is a store with ten batches of one record, five each of epochs 1 and 3.
+// metadataLog returns a store with ten single-record batches, five in epoch 1 and five in epoch 3.
 func metadataLog(t *testing.T) (*metadatalog.Store, []byte) {
 	t.Helper()
 	store, err := metadatalog.Open("/metadata", metadatalog.Options{FS: vfs.NewMem()})
@@ -37,11 +37,11 @@ func metadataLog(t *testing.T) (*metadatalog.Store, []byte) {
 	return store, all
 }
 
-// TestFetchOfTheMetadataLog: a broker gives its copy of the metadata log to other
-// brokers of its cluster whose log is a beginning of it, and to nobody else.
+// TestFetchOfTheMetadataLog checks that a broker serves its copy of the metadata log only to brokers of the same cluster whose log is a prefix of
+// that copy.
 func TestFetchOfTheMetadataLog(t *testing.T) {
 	store, all := metadataLog(t)
-	w := newWorld(t, func(c *Config) { c.MetadataLog = store })
+	w := newFixture(t, func(c *Config) { c.MetadataLog = store })
 	size := len(all) / 10
 	for _, c := range []struct {
 		name    string
@@ -56,15 +56,15 @@ func TestFetchOfTheMetadataLog(t *testing.T) {
 		{name: "from the start", records: all, diverge: -1},
 		{name: "from the middle", offset: 7, epoch: 3, records: all[7*size:], diverge: -1},
 		{name: "at the end of an epoch", offset: 5, epoch: 1, records: all[5*size:], diverge: -1},
-		{name: "at most", offset: 7, epoch: 3, change: func(r *kmsg.FetchRequest) { r.MaxBytes = 1 }, records: all[7*size : 8*size], diverge: -1},
+		{name: "limited by MaxBytes", offset: 7, epoch: 3, change: func(r *kmsg.FetchRequest) { r.MaxBytes = 1 }, records: all[7*size : 8*size], diverge: -1},
 		{name: "at the end", offset: 10, epoch: 3, diverge: -1},
-		{name: "it knows more", offset: 12, epoch: 4, diverge: -1},
-		{name: "an epoch that is not here", offset: 7, epoch: 2, diverge: 5},
-		{name: "longer in an epoch than here", offset: 7, epoch: 1, diverge: 5},
-		{name: "before everything", offset: -1, code: errors.OffsetOutOfRange, diverge: -1},
-		{name: "another cluster", change: func(r *kmsg.FetchRequest) { *r.ClusterID = "another" }, top: errors.InconsistentClusterID},
-		{name: "no cluster", change: func(r *kmsg.FetchRequest) { r.ClusterID = nil }, top: errors.InconsistentClusterID},
-		{name: "another partition", change: func(r *kmsg.FetchRequest) { r.Topics[0].Partitions[0].Partition = 1 }, top: errors.InvalidRequest},
+		{name: "fetcher is ahead", offset: 12, epoch: 4, diverge: -1},
+		{name: "unknown epoch", offset: 7, epoch: 2, diverge: 5},
+		{name: "fetcher has more records in an epoch", offset: 7, epoch: 1, diverge: 5},
+		{name: "before the log start", offset: -1, code: errors.OffsetOutOfRange, diverge: -1},
+		{name: "different cluster ID", change: func(r *kmsg.FetchRequest) { *r.ClusterID = "another" }, top: errors.InconsistentClusterID},
+		{name: "no cluster ID", change: func(r *kmsg.FetchRequest) { r.ClusterID = nil }, top: errors.InconsistentClusterID},
+		{name: "wrong partition", change: func(r *kmsg.FetchRequest) { r.Topics[0].Partitions[0].Partition = 1 }, top: errors.InvalidRequest},
 	} {
 		id := w.handlers.cfg.ClusterID
 		req := fetchOf("a", c.offset)
@@ -73,9 +73,9 @@ func TestFetchOfTheMetadataLog(t *testing.T) {
 		if c.change != nil {
 			c.change(req)
 		}
-		res := ask[*kmsg.FetchResponse](w, 17, req)
+		res := send[*kmsg.FetchResponse](w, 17, req)
 		if code(res.ErrorCode) != c.top {
-			t.Errorf("%s: %v, want %v", c.name, code(res.ErrorCode), c.top)
+			t.Errorf("%s: got %v, want %v", c.name, code(res.ErrorCode), c.top)
 		}
 		if c.top != errors.None {
 			continue
@@ -95,20 +95,19 @@ type denyAll struct{}
 func (denyAll) Allowed(*image.Image, security.Question) bool     { return false }
 func (denyAll) AllowedSome(*image.Image, security.Question) bool { return false }
 
-// TestFetchOfTheMetadataLogIsRefused: without the permission of a broker, to clients, and
-// where it is turned off, nothing is given.
-func TestFetchOfTheMetadataLogIsRefused(t *testing.T) {
+// TestFetchOfTheMetadataLogIsRejected checks that the log is not served without CLUSTER_ACTION, to clients, or if serving it is disabled.
+func TestFetchOfTheMetadataLogIsRejected(t *testing.T) {
 	store, _ := metadataLog(t)
 	req := fetchOf("a", 0)
 	req.Topics[0].TopicID = kafka.MetadataTopicID
-	denied := newWorld(t, func(c *Config) { c.MetadataLog, c.Authorizer = store, denyAll{} })
-	if res := ask[*kmsg.FetchResponse](denied, 17, req); code(res.ErrorCode) != errors.ClusterAuthorizationFailed {
+	denied := newFixture(t, func(c *Config) { c.MetadataLog, c.Authorizer = store, denyAll{} })
+	if res := send[*kmsg.FetchResponse](denied, 17, req); code(res.ErrorCode) != errors.ClusterAuthorizationFailed {
 		t.Errorf("denied: %+v", res)
 	}
-	outside := newWorld(t, func(c *Config) { c.MetadataLog = store })
+	outside := newFixture(t, func(c *Config) { c.MetadataLog = store })
 	for what, res := range map[string]*kmsg.FetchResponse{
-		"turned off": ask[*kmsg.FetchResponse](newWorld(t), 17, req),
-		"a client":   askAs[*kmsg.FetchResponse](outside, "OUTSIDE", "client", 17, req),
+		"disabled":        send[*kmsg.FetchResponse](newFixture(t), 17, req),
+		"client listener": sendAs[*kmsg.FetchResponse](outside, "OUTSIDE", "client", 17, req),
 	} {
 		if p := res.Topics[0].Partitions[0]; code(p.ErrorCode) != errors.UnknownTopicID || len(p.RecordBatches) > 0 {
 			t.Errorf("%s: %+v", what, p)

@@ -9,11 +9,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// OffsetCommit (key 8, versions 2 to 10; KafkaApis.handleOffsetCommitRequest).
+// offsetCommit handles OffsetCommit (key 8, versions 2 to 10; KafkaApis.handleOffsetCommitRequest).
 //
-// Topics and partitions that are not there are refused one by one, the others go
-// to the coordinator together. v6 adds leader epochs, v7 static members, v10
-// names topics by id.
+// Unknown topics and partitions are rejected individually, and the rest is passed to the coordinator in one call. v6 adds leader epochs, v7 adds
+// static members, and v10 identifies topics by ID.
 func (h *Handlers) offsetCommit(ctx context.Context, c *call, req *kmsg.OffsetCommitRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.OffsetCommitResponse)
 	denied := errors.None
@@ -21,46 +20,46 @@ func (h *Handlers) offsetCommit(ctx context.Context, c *call, req *kmsg.OffsetCo
 		denied = errors.GroupAuthorizationFailed
 	}
 	res.Topics = make([]kmsg.OffsetCommitResponseTopic, 0, len(req.Topics))
-	taken := *req
-	taken.Topics = nil
-	var at []*int16 // where the coordinator's answers go
+	accepted := *req
+	accepted.Topics = nil
+	var at []*int16 // the result slot of each partition passed to the coordinator
 	for i := range req.Topics {
-		asked := &req.Topics[i]
+		requested := &req.Topics[i]
 		res.Topics = append(res.Topics, kmsg.OffsetCommitResponseTopic{
-			Topic: asked.Topic, TopicID: asked.TopicID, Partitions: make([]kmsg.OffsetCommitResponseTopicPartition, len(asked.Partitions)),
+			Topic: requested.Topic, TopicID: requested.TopicID, Partitions: make([]kmsg.OffsetCommitResponseTopicPartition, len(requested.Partitions)),
 		})
 		out := res.Topics[i].Partitions
-		name, code := c.groupTopic(req.Version >= 10, asked.Topic, asked.TopicID)
+		name, code := c.groupTopic(req.Version >= 10, requested.Topic, requested.TopicID)
 		if denied != errors.None {
 			code = denied
 		}
-		topic := kmsg.OffsetCommitRequestTopic{Topic: name, TopicID: asked.TopicID}
+		topic := kmsg.OffsetCommitRequestTopic{Topic: name, TopicID: requested.TopicID}
 		if t := c.image.TopicByName(name); t != nil {
-			topic.TopicID = t.ID // it is kept with the offset, whatever the version
+			topic.TopicID = t.ID // stored with the offset, regardless of the request version
 		}
-		for j := range asked.Partitions {
-			out[j].Partition = asked.Partitions[j].Partition
+		for j := range requested.Partitions {
+			out[j].Partition = requested.Partitions[j].Partition
 			switch {
 			case code != errors.None:
 				out[j].ErrorCode = int16(code)
 			case c.image.TopicByName(name).Partition(kafka.PartitionID(out[j].Partition)) == nil:
 				out[j].ErrorCode = int16(errors.UnknownTopicOrPartition)
 			default:
-				topic.Partitions = append(topic.Partitions, asked.Partitions[j])
+				topic.Partitions = append(topic.Partitions, requested.Partitions[j])
 				at = append(at, &out[j].ErrorCode)
 			}
 		}
 		if len(topic.Partitions) > 0 {
-			taken.Topics = append(taken.Topics, topic)
+			accepted.Topics = append(accepted.Topics, topic)
 		}
 	}
-	if len(taken.Topics) == 0 && (denied != errors.None || len(req.Topics) > 0) {
+	if len(accepted.Topics) == 0 && (denied != errors.None || len(req.Topics) > 0) {
 		return res
 	}
-	answered := c.awaiting()
-	answer := h.cfg.Groups.OffsetCommit(ctx, c.client(), &taken)
-	answered()
-	for _, t := range answer.Topics {
+	endWait := c.beginWait()
+	resp := h.cfg.Groups.OffsetCommit(ctx, c.client(), &accepted)
+	endWait()
+	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			*at[0], at = p.ErrorCode, at[1:]
 		}
@@ -68,8 +67,8 @@ func (h *Handlers) offsetCommit(ctx context.Context, c *call, req *kmsg.OffsetCo
 	return res
 }
 
-// groupTopic is the name of a topic that a group commits or fetches offsets of,
-// or why it may not.
+// groupTopic resolves the name of a topic in a request about group offsets. It returns an error code if the topic is unknown or the client may not
+// read it.
 func (c *call) groupTopic(byID bool, name string, id kafka.TopicID) (string, errors.Code) {
 	if byID {
 		t := c.image.Topic(id)

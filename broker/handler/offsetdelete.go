@@ -9,50 +9,49 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// OffsetDelete (key 47, version 0; KIP-496, KafkaApis.handleOffsetDeleteRequest):
-// topics and partitions that are not there are refused, the others go to the
-// coordinator together.
+// offsetDelete handles OffsetDelete (key 47, version 0; KIP-496, KafkaApis.handleOffsetDeleteRequest). Unknown topics and partitions are rejected,
+// and the rest is passed to the coordinator in one call.
 func (h *Handlers) offsetDelete(ctx context.Context, c *call, req *kmsg.OffsetDeleteRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.OffsetDeleteResponse)
 	if !c.mayGroup(kmsg.ACLOperationDelete, req.Group) {
 		res.ErrorCode = int16(errors.GroupAuthorizationFailed)
 		return res
 	}
-	taken := *req
-	taken.Topics = nil
-	var at []*int16 // where the coordinator's answers go
+	accepted := *req
+	accepted.Topics = nil
+	var at []*int16 // the result slot of each partition passed to the coordinator
 	for i := range req.Topics {
-		asked := &req.Topics[i]
+		requested := &req.Topics[i]
 		res.Topics = append(res.Topics, kmsg.OffsetDeleteResponseTopic{
-			Topic: asked.Topic, Partitions: make([]kmsg.OffsetDeleteResponseTopicPartition, len(asked.Partitions)),
+			Topic: requested.Topic, Partitions: make([]kmsg.OffsetDeleteResponseTopicPartition, len(requested.Partitions)),
 		})
 		out := res.Topics[i].Partitions
-		_, code := c.groupTopic(false, asked.Topic, kafka.ZeroUUID)
-		topic := kmsg.OffsetDeleteRequestTopic{Topic: asked.Topic}
-		for j := range asked.Partitions {
-			out[j].Partition = asked.Partitions[j].Partition
+		_, code := c.groupTopic(false, requested.Topic, kafka.ZeroUUID)
+		topic := kmsg.OffsetDeleteRequestTopic{Topic: requested.Topic}
+		for j := range requested.Partitions {
+			out[j].Partition = requested.Partitions[j].Partition
 			switch {
 			case code != errors.None:
 				out[j].ErrorCode = int16(code)
-			case c.image.TopicByName(asked.Topic).Partition(kafka.PartitionID(out[j].Partition)) == nil:
+			case c.image.TopicByName(requested.Topic).Partition(kafka.PartitionID(out[j].Partition)) == nil:
 				out[j].ErrorCode = int16(errors.UnknownTopicOrPartition)
 			default:
-				topic.Partitions = append(topic.Partitions, asked.Partitions[j])
+				topic.Partitions = append(topic.Partitions, requested.Partitions[j])
 				at = append(at, &out[j].ErrorCode)
 			}
 		}
 		if len(topic.Partitions) > 0 {
-			taken.Topics = append(taken.Topics, topic)
+			accepted.Topics = append(accepted.Topics, topic)
 		}
 	}
-	answered := c.awaiting()
-	answer := h.cfg.Groups.OffsetDelete(ctx, c.client(), &taken)
-	answered()
-	if answer.ErrorCode != 0 {
-		res.ErrorCode, res.Topics = answer.ErrorCode, nil
+	endWait := c.beginWait()
+	resp := h.cfg.Groups.OffsetDelete(ctx, c.client(), &accepted)
+	endWait()
+	if resp.ErrorCode != 0 {
+		res.ErrorCode, res.Topics = resp.ErrorCode, nil
 		return res
 	}
-	for _, t := range answer.Topics {
+	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			*at[0], at = p.ErrorCode, at[1:]
 		}

@@ -9,12 +9,11 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// OffsetFetch (key 9, versions 1 to 10; KafkaApis.handleOffsetFetchRequest).
+// offsetFetch handles OffsetFetch (key 9, versions 1 to 10; KafkaApis.handleOffsetFetchRequest).
 //
-// One group before v8, any number from then on; null for all topics of a group
-// from v2 on. v5 adds leader epochs, v7 a wait for what is being committed, v10
-// names topics by id. Offsets of topics that have been deleted are answered by
-// name as long as they are kept.
+// A request names one group before v8, and any number from v8. From v2, a null topic list means all topics of the group. v5 adds leader epochs, v7
+// lets the client require stable offsets, and v10 identifies topics by ID. The offsets of a deleted topic are returned by name for as long as they
+// are retained.
 func (h *Handlers) offsetFetch(ctx context.Context, c *call, req *kmsg.OffsetFetchRequest) kmsg.Response {
 	if req.Version < 8 {
 		return h.offsetFetchOne(ctx, c, req)
@@ -27,21 +26,21 @@ func (h *Handlers) offsetFetch(ctx context.Context, c *call, req *kmsg.OffsetFet
 	return res
 }
 
-// offsetFetchOne answers the versions that name one group.
+// offsetFetchOne handles the versions that name a single group.
 func (h *Handlers) offsetFetchOne(ctx context.Context, c *call, req *kmsg.OffsetFetchRequest) kmsg.Response {
-	asked := kmsg.OffsetFetchRequestGroup{Group: req.Group}
+	requested := kmsg.OffsetFetchRequestGroup{Group: req.Group}
 	if req.Topics != nil {
-		asked.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, 0, len(req.Topics))
+		requested.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, 0, len(req.Topics))
 	}
 	for i := range req.Topics {
-		asked.Topics = append(asked.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: req.Topics[i].Topic, Partitions: req.Topics[i].Partitions})
+		requested.Topics = append(requested.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: req.Topics[i].Topic, Partitions: req.Topics[i].Partitions})
 	}
-	found := h.fetchOffsets(ctx, c, req, &asked)
+	found := h.fetchOffsets(ctx, c, req, &requested)
 	res := req.ResponseKind().(*kmsg.OffsetFetchResponse)
 	res.ErrorCode, res.Topics = found.ErrorCode, []kmsg.OffsetFetchResponseTopic{}
-	if found.ErrorCode != 0 && req.Version < 2 { // the answer has no other place for it
-		for i := range asked.Topics {
-			found.Topics = append(found.Topics, refusedOffsets(&asked.Topics[i], errors.Code(found.ErrorCode)))
+	if found.ErrorCode != 0 && req.Version < 2 { // v1 has no top-level error code
+		for i := range requested.Topics {
+			found.Topics = append(found.Topics, rejectedOffsets(&requested.Topics[i], errors.Code(found.ErrorCode)))
 		}
 	}
 	for _, t := range found.Topics {
@@ -56,64 +55,63 @@ func (h *Handlers) offsetFetchOne(ctx context.Context, c *call, req *kmsg.Offset
 	return res
 }
 
-// fetchOffsets answers for one group. Topics that the client may not see come
-// last in an answer that names topics, and are left out of one for all.
+// fetchOffsets returns the result for one group. Topics that the client may not describe come last if the request lists topics, and are omitted if it
+// requests all topics.
 func (h *Handlers) fetchOffsets(
-	ctx context.Context, c *call, req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup,
+	ctx context.Context, c *call, req *kmsg.OffsetFetchRequest, requested *kmsg.OffsetFetchRequestGroup,
 ) kmsg.OffsetFetchResponseGroup {
 	out := kmsg.NewOffsetFetchResponseGroup()
-	out.Group, out.Topics = asked.Group, []kmsg.OffsetFetchResponseGroupTopic{}
-	if !c.mayGroup(kmsg.ACLOperationDescribe, asked.Group) {
+	out.Group, out.Topics = requested.Group, []kmsg.OffsetFetchResponseGroupTopic{}
+	if !c.mayGroup(kmsg.ACLOperationDescribe, requested.Group) {
 		out.ErrorCode = int16(errors.GroupAuthorizationFailed)
 		return out
 	}
 	byID := req.Version >= 10
-	one, refused := *asked, []kmsg.OffsetFetchResponseGroupTopic(nil)
-	if asked.Topics != nil {
-		one.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, 0, len(asked.Topics))
+	one, rejected := *requested, []kmsg.OffsetFetchResponseGroupTopic(nil)
+	if requested.Topics != nil {
+		one.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, 0, len(requested.Topics))
 	}
-	for i := range asked.Topics {
-		t := asked.Topics[i]
+	for i := range requested.Topics {
+		t := requested.Topics[i]
 		if byID {
 			topic := c.image.Topic(t.TopicID)
 			if topic == nil {
-				refused = append(refused, refusedOffsets(&t, errors.UnknownTopicID))
+				rejected = append(rejected, rejectedOffsets(&t, errors.UnknownTopicID))
 				continue
 			}
 			t.Topic = topic.Name
 		} else if topic := c.image.TopicByName(t.Topic); topic != nil {
-			t.TopicID = topic.ID // offsets of an earlier topic of the name are not its own
+			t.TopicID = topic.ID // exclude the offsets of an earlier topic with the same name
 		}
 		if !c.mayTopic(kmsg.ACLOperationDescribe, t.Topic) {
-			refused = append(refused, refusedOffsets(&t, errors.TopicAuthorizationFailed))
+			rejected = append(rejected, rejectedOffsets(&t, errors.TopicAuthorizationFailed))
 			continue
 		}
 		one.Topics = append(one.Topics, t)
 	}
-	question := &kmsg.OffsetFetchRequest{
+	groupReq := &kmsg.OffsetFetchRequest{
 		Version: max(8, req.Version), Groups: []kmsg.OffsetFetchRequestGroup{one}, RequireStable: req.RequireStable,
 	}
-	answered := c.awaiting()
-	found := h.cfg.Groups.OffsetFetch(ctx, c.client(), question).Groups[0]
-	answered()
+	endWait := c.beginWait()
+	found := h.cfg.Groups.OffsetFetch(ctx, c.client(), groupReq).Groups[0]
+	endWait()
 	out.ErrorCode = found.ErrorCode
 	if found.ErrorCode != 0 {
 		return out
 	}
 	for _, t := range found.Topics {
-		if asked.Topics == nil && !c.showOffsets(byID, &t) {
+		if requested.Topics == nil && !c.showOffsets(byID, &t) {
 			continue
 		}
 		out.Topics = append(out.Topics, t)
 	}
-	out.Topics = append(out.Topics, refused...)
+	out.Topics = append(out.Topics, rejected...)
 	return out
 }
 
-// showOffsets reports whether a topic belongs into an answer for all topics, and
-// gives it its id.
+// showOffsets reports whether a topic belongs in a response for all topics, and fills in its name or ID.
 func (c *call) showOffsets(byID bool, t *kmsg.OffsetFetchResponseGroupTopic) bool {
-	if t.Topic == "" { // its offsets are kept, and it may be there again
+	if t.Topic == "" { // retained offsets of a deleted topic, which may have been restored
 		topic := c.image.Topic(t.TopicID)
 		if topic == nil {
 			return false
@@ -123,14 +121,14 @@ func (c *call) showOffsets(byID bool, t *kmsg.OffsetFetchResponseGroupTopic) boo
 	if byID {
 		topic := c.image.TopicByName(t.Topic)
 		if topic == nil {
-			return false // it has no id any more
+			return false // a deleted topic has no ID
 		}
 		t.TopicID = topic.ID
 	}
 	return c.mayTopic(kmsg.ACLOperationDescribe, t.Topic)
 }
 
-func refusedOffsets(t *kmsg.OffsetFetchRequestGroupTopic, code errors.Code) kmsg.OffsetFetchResponseGroupTopic {
+func rejectedOffsets(t *kmsg.OffsetFetchRequestGroupTopic, code errors.Code) kmsg.OffsetFetchResponseGroupTopic {
 	none := ""
 	out := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic, TopicID: t.TopicID}
 	for _, p := range t.Partitions {

@@ -9,23 +9,22 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// OffsetForLeaderEpoch (key 23, versions 2 to 4; KIP-101, KIP-279, KIP-320,
-// KafkaApis.handleOffsetForLeaderEpochRequest): where a leader epoch ends in this
-// leader's log. v3 says which replica asks.
+// offsetForLeaderEpoch handles OffsetForLeaderEpoch (key 23, versions 2 to 4; KIP-101, KIP-279, KIP-320,
+// KafkaApis.handleOffsetForLeaderEpochRequest). It returns the end offset of a leader epoch in this leader's log. v3 adds the sender's replica ID.
 func (h *Handlers) offsetForLeaderEpoch(_ context.Context, c *call, req *kmsg.OffsetForLeaderEpochRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
 	res.Topics = make([]kmsg.OffsetForLeaderEpochResponseTopic, len(req.Topics))
 	follower := c.mayCluster(kmsg.ACLOperationClusterAction)
 	for i := range req.Topics {
-		asked, out := &req.Topics[i], &res.Topics[i]
-		out.Topic, out.Partitions = asked.Topic, make([]kmsg.OffsetForLeaderEpochResponseTopicPartition, len(asked.Partitions))
-		allowed := follower || c.mayTopic(kmsg.ACLOperationDescribe, asked.Topic)
-		for j := range asked.Partitions {
-			p, to := &asked.Partitions[j], &out.Partitions[j]
+		requested, out := &req.Topics[i], &res.Topics[i]
+		out.Topic, out.Partitions = requested.Topic, make([]kmsg.OffsetForLeaderEpochResponseTopicPartition, len(requested.Partitions))
+		allowed := follower || c.mayTopic(kmsg.ACLOperationDescribe, requested.Topic)
+		for j := range requested.Partitions {
+			p, to := &requested.Partitions[j], &out.Partitions[j]
 			to.Partition, to.LeaderEpoch, to.EndOffset = p.Partition, int32(kafka.NoEpoch), int64(kafka.NoOffset)
 			found, err := kafka.EpochOffset{}, errors.TopicAuthorizationFailed.Err()
 			if allowed {
-				tp := kafka.TopicPartition{Topic: asked.Topic, Partition: kafka.PartitionID(p.Partition)}
+				tp := kafka.TopicPartition{Topic: requested.Topic, Partition: kafka.PartitionID(p.Partition)}
 				found, err = h.epochEnd(tp, kafka.LeaderEpoch(p.CurrentLeaderEpoch), kafka.LeaderEpoch(p.LeaderEpoch))
 			}
 			if err != nil {

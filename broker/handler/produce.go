@@ -16,29 +16,27 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// adminClient is the client id that may write to internal topics
-// (AdminUtils.ADMIN_CLIENT_ID).
+// adminClient is the client ID that may write to internal topics (AdminUtils.ADMIN_CLIENT_ID).
 const adminClient = "__admin_client"
 
-// Produce (key 0, versions 3 to 13; KafkaApis.handleProduceRequest).
+// produce handles Produce (key 0, versions 3 to 13; KafkaApis.handleProduceRequest).
 //
-// Each partition is taken or refused on its own. acks -1 waits for the in-sync
-// replicas up to the request's timeout, acks 1 for the leader alone. With acks 0
-// there is no answer; after an error the connection is closed, so that the
-// client looks for another leader. v5 adds the log start, v8 records' errors,
-// v10 says who leads instead and where, v13 names topics by id. Before v7 zstd
-// is refused. The first batch of a transaction in a partition waits for the transaction's
-// coordinator; from v12 on that adds the partition, too (KIP-890).
+// Each partition is accepted or rejected independently. acks=-1 waits for the ISR until the request times out, and acks=1 waits only for the leader.
+// acks=0 gets no response. Instead, the broker closes the connection after an error, so that the client looks up the leader again.
+//
+// v5 adds the log start offset, v8 adds per-record errors, v10 reports the current leader and its endpoint, and v13 identifies topics by ID. zstd is
+// rejected before v7. The first batch of a transaction in a partition waits for verification by the transaction coordinator. From v12, the
+// coordinator also adds the partition to the transaction (KIP-890).
 func (h *Handlers) produce(ctx context.Context, c *call) (listener.Response, error) {
 	req := c.Body.(*kmsg.ProduceRequest)
-	p := producing{call: c, req: req, res: req.ResponseKind().(*kmsg.ProduceResponse)}
+	p := produceOp{call: c, req: req, res: req.ResponseKind().(*kmsg.ProduceResponse)}
 	p.collect()
 	p.join(ctx)
 	p.results = h.cfg.Replicas.Produce(ctx, p.options(), p.in, p.results)
 	if len(p.results) > 0 {
 		c.Waited(p.results[0].Waited)
 	}
-	err := p.answer()
+	err := p.buildResponse()
 	switch {
 	case req.Acks != 0:
 		return listener.Reply(p.res), nil
@@ -49,23 +47,23 @@ func (h *Handlers) produce(ctx context.Context, c *call) (listener.Response, err
 	}
 }
 
-// producing is one Produce under way. The response is laid out first, in the
-// order of the request; at says which of its partitions each append is for.
-type producing struct {
+// produceOp is the state of one Produce in progress. The response is laid out first, in request order. at[i] is the response partition for the append
+// in[i].
+type produceOp struct {
 	*call
-	req     *kmsg.ProduceRequest
-	res     *kmsg.ProduceResponse
-	in      []replica.ProducePartition
-	at      []*kmsg.ProduceResponseTopicPartition
-	results []replica.ProduceResult
-	refused error // of what is not even tried
+	req      *kmsg.ProduceRequest
+	res      *kmsg.ProduceResponse
+	in       []replica.ProducePartition
+	at       []*kmsg.ProduceResponseTopicPartition
+	results  []replica.ProduceResult
+	rejected error // the error of a partition that was rejected before the append
 
-	// joining are the batches of a transaction, by their places in in.
+	// joining lists the transactional batches, with their indexes into in.
 	joining       []joining
-	transactional bool // there are some, be they refused or not
+	transactional bool // the request has transactional batches, including rejected ones
 }
 
-func (p *producing) options() replica.ProduceOptions {
+func (p *produceOp) options() replica.ProduceOptions {
 	return replica.ProduceOptions{
 		Acks: p.req.Acks, Timeout: time.Duration(max(0, p.req.TimeoutMillis)) * time.Millisecond,
 		InternalTopics: p.ClientID != nil && *p.ClientID == adminClient,
@@ -74,38 +72,38 @@ func (p *producing) options() replica.ProduceOptions {
 	}
 }
 
-// appended is called before the wait for replicas: the producer's next records may follow these
-// ones into the log. All other requests wait, as they may ask for what consumers see.
-func (p *producing) appended() {
+// appended is called after the append and before the wait for replicas. From then on, the producer's next Produce request may be processed. All other
+// requests must wait, because they may depend on what consumers can see.
+func (p *produceOp) appended() {
 	p.ReleaseFrame()
 	p.LetNext(isProduce)
 }
 
 func isProduce(r *listener.Request) bool { return r.Key == protocol.KeyProduce }
 
-// collect finds what is to be appended and refuses the rest, beginning with what is not one
-// batch of format v2; what is in it the log validates.
-func (p *producing) collect() {
+// collect builds the list of appends and rejects the other partitions. It checks only that each partition has a single v2 batch. The log validates
+// the contents of the batch.
+func (p *produceOp) collect() {
 	p.res.Topics = make([]kmsg.ProduceResponseTopic, len(p.req.Topics))
 	for i := range p.req.Topics {
-		asked, out := &p.req.Topics[i], &p.res.Topics[i]
-		out.Topic, out.TopicID = asked.Topic, asked.TopicID
-		out.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(asked.Partitions))
-		name, refused := p.topic(asked)
-		for j := range asked.Partitions {
-			in, to := &asked.Partitions[j], &out.Partitions[j]
+		requested, out := &p.req.Topics[i], &p.res.Topics[i]
+		out.Topic, out.TopicID = requested.Topic, requested.TopicID
+		out.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(requested.Partitions))
+		name, rejected := p.topic(requested)
+		for j := range requested.Partitions {
+			in, to := &requested.Partitions[j], &out.Partitions[j]
 			to.Default()
 			to.Partition, to.BaseOffset = in.Partition, -1
 			v, err := batch.SingleBatch(in.Records, p.req.Version)
 			if err == nil && v.Transactional() {
 				p.transactional = true
 			}
-			if refused != nil {
-				err = refused
+			if rejected != nil {
+				err = rejected
 			}
 			if err != nil {
-				p.refused = err
-				to.ErrorCode = int16(errors.CodeOf(err)) // without a text, as Apache
+				p.rejected = err
+				to.ErrorCode = int16(errors.CodeOf(err)) // no message, as in Apache Kafka
 				continue
 			}
 			if v.Transactional() {
@@ -113,19 +111,19 @@ func (p *producing) collect() {
 			}
 			p.in = append(p.in, replica.ProducePartition{
 				TopicPartition: kafka.TopicPartition{Topic: name, Partition: kafka.PartitionID(in.Partition)},
-				TopicID:        asked.TopicID, Records: in.Records,
+				TopicID:        requested.TopicID, Records: in.Records,
 			})
 			p.at = append(p.at, to)
 		}
 	}
 	if id := p.req.TransactionID; p.transactional && (id == nil || !p.may(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTransactionalId, *id)) {
-		p.refuseAll(errors.TransactionalIDAuthorizationFailed)
+		p.rejectAll(errors.TransactionalIDAuthorizationFailed)
 	}
 }
 
-// refuseAll refuses what was collected.
-func (p *producing) refuseAll(code errors.Code) {
-	p.in, p.at, p.joining, p.refused = nil, nil, nil, code.Err()
+// rejectAll fails all partitions with code and discards the collected appends.
+func (p *produceOp) rejectAll(code errors.Code) {
+	p.in, p.at, p.joining, p.rejected = nil, nil, nil, code.Err()
 	for i := range p.res.Topics {
 		for j := range p.res.Topics[i].Partitions {
 			p.res.Topics[i].Partitions[j].ErrorCode = int16(code)
@@ -133,11 +131,11 @@ func (p *producing) refuseAll(code errors.Code) {
 	}
 }
 
-// topic is the topic's name, or why nothing can be written to it.
-func (p *producing) topic(asked *kmsg.ProduceRequestTopic) (string, error) {
-	name := asked.Topic
+// topic returns the topic's name, or an error if the client cannot write to the topic.
+func (p *produceOp) topic(requested *kmsg.ProduceRequestTopic) (string, error) {
+	name := requested.Topic
 	if p.req.Version >= 13 {
-		t := p.image.Topic(asked.TopicID)
+		t := p.image.Topic(requested.TopicID)
 		if t == nil {
 			return "", errors.UnknownTopicID.Err()
 		}
@@ -149,10 +147,9 @@ func (p *producing) topic(asked *kmsg.ProduceRequestTopic) (string, error) {
 	return name, nil
 }
 
-// answer fills in what became of the appends; the error is one of theirs, if one
-// failed.
-func (p *producing) answer() (failed error) {
-	failed = p.refused
+// buildResponse fills in the results of the appends. If any partition failed, it returns one of the errors.
+func (p *produceOp) buildResponse() (failed error) {
+	failed = p.rejected
 	for i := range p.results {
 		r, to := &p.results[i], p.at[i]
 		p.count(&p.in[i], r)
@@ -166,15 +163,15 @@ func (p *producing) answer() (failed error) {
 			to.LogStartOffset = p.logStart(p.in[i].TopicPartition)
 		}
 		if errors.CodeOf(r.Err) == errors.NotLeaderOrFollower {
-			p.pointTo(to, r.Leader)
+			p.setLeaderHint(to, r.Leader)
 		}
 	}
 	return failed
 }
 
-// count counts a partition's append for its topic. What this broker does not host
-// has no counters; what merely was not acknowledged in time is in the log.
-func (p *producing) count(in *replica.ProducePartition, r *replica.ProduceResult) {
+// count updates the topic metrics for one append. Topics that this broker does not host get no counters. A batch that was appended but not
+// acknowledged in time counts as bytes in, because it is in the log.
+func (p *produceOp) count(in *replica.ProducePartition, r *replica.ProduceResult) {
 	code := errors.None
 	if r.Err != nil {
 		code = errors.CodeOf(r.Err)
@@ -198,30 +195,29 @@ func (p *producing) count(in *replica.ProducePartition, r *replica.ProduceResult
 	}
 }
 
-// fail says why records were not taken. Texts come with refused batches only, as
-// Apache has it.
-func (p *producing) fail(to *kmsg.ProduceResponseTopicPartition, err error) {
+// fail sets the error of a partition. As in Apache Kafka, rejected batches get an error message. The only other error with a message is a full disk.
+func (p *produceOp) fail(to *kmsg.ProduceResponseTopicPartition, err error) {
 	code, text := errors.From(err)
 	to.ErrorCode = int16(code)
 	if err == replica.ErrFull {
 		to.ErrorMessage = text
 	}
-	var refusal *batch.Refusal
-	if !stderrors.As(err, &refusal) {
+	var rejection *batch.Refusal
+	if !stderrors.As(err, &rejection) {
 		return
 	}
 	if code == errors.InvalidRecord || code == errors.InvalidTimestamp {
-		to.ErrorMessage = text // Apache tells no other
+		to.ErrorMessage = text // Apache Kafka sends a message only for these codes
 	}
-	for _, r := range refusal.Records {
+	for _, r := range rejection.Records {
 		to.ErrorRecords = append(to.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{
 			RelativeOffset: r.Index, ErrorMessage: &r.Message,
 		})
 	}
 }
 
-// logStart is where the log of a partition begins, -1 if it is gone.
-func (p *producing) logStart(tp kafka.TopicPartition) int64 {
+// logStart returns the log start offset of a partition, or -1 if the replica no longer exists.
+func (p *produceOp) logStart(tp kafka.TopicPartition) int64 {
 	found, err := p.cfg.Replicas.Lookup(tp)
 	if err != nil {
 		return int64(kafka.NoOffset)
@@ -229,8 +225,8 @@ func (p *producing) logStart(tp kafka.TopicPartition) int64 {
 	return int64(found.Log().LogStart())
 }
 
-// pointTo says who leads, from v10 on (KIP-951).
-func (p *producing) pointTo(to *kmsg.ProduceResponseTopicPartition, leader replica.CurrentLeader) {
+// setLeaderHint adds the current leader and its endpoint to the response, from v10 (KIP-951).
+func (p *produceOp) setLeaderHint(to *kmsg.ProduceResponseTopicPartition, leader replica.CurrentLeader) {
 	if p.req.Version < 10 {
 		return
 	}

@@ -10,14 +10,14 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// joining is a batch of a transaction that is to be written: at is its place in producing.in.
+// joining is a transactional batch that is waiting to be appended. at is its index in produceOp.in.
 type joining struct {
 	at    int
 	first producer.Beginning
 }
 
-// beginning is a batch as the first one of its transaction.
-func (p *producing) beginning(v batch.View) producer.Beginning {
+// beginning describes v as the first batch of its transaction.
+func (p *produceOp) beginning(v batch.View) producer.Beginning {
 	b := producer.Beginning{Producer: v.ProducerID(), Epoch: v.ProducerEpoch(), Sequence: v.BaseSequence()}
 	if p.req.Version >= 12 {
 		b.Version = 2
@@ -25,42 +25,42 @@ func (p *producing) beginning(v batch.View) producer.Beginning {
 	return b
 }
 
-// join gets the leave to write in a transaction. Where that is open in a partition already
-// nobody has to be asked; the coordinator is asked about all others together
-// (ReplicaManager.handleProduceAppend). What it refuses is not written.
-func (p *producing) join(ctx context.Context) {
+// join obtains the verification guards for the transactional batches. A partition in which the transaction is already open needs no verification. All
+// other partitions are sent to the coordinator in one request (ReplicaManager.handleProduceAppend). Batches that the coordinator rejects are not
+// appended.
+func (p *produceOp) join(ctx context.Context) {
 	if len(p.joining) == 0 {
 		return
 	}
 	first := p.joining[0].first
-	ask := txn.Add{
+	add := txn.Add{
 		TransactionalID: *p.req.TransactionID, Producer: txn.Producer{ID: first.Producer, Epoch: first.Epoch}, Version: first.Version,
 	}
-	var asked []int
+	var pending []int
 	for _, j := range p.joining {
 		if j.first.Producer != first.Producer || j.first.Epoch != first.Epoch {
-			p.refuseAll(errors.InvalidProducerIDMapping)
+			p.rejectAll(errors.InvalidProducerIDMapping)
 			return
 		}
 		in := &p.in[j.at]
 		in.Guard, in.Refusal = p.cfg.Replicas.Guard(in.TopicPartition, in.TopicID, j.first)
 		if in.Refusal == nil && in.Guard != kafka.OpenTransaction {
-			ask.Partitions = append(ask.Partitions, in.TopicPartition)
-			asked = append(asked, j.at)
+			add.Partitions = append(add.Partitions, in.TopicPartition)
+			pending = append(pending, j.at)
 		}
 	}
-	if len(asked) == 0 {
+	if len(pending) == 0 {
 		return
 	}
-	defer p.awaiting()()
-	for i, code := range p.cfg.Transactions.Join(ctx, ask) {
-		p.in[asked[i]].Refusal = joinRefusal(p.req.Version, code).Err()
+	defer p.beginWait()()
+	for i, code := range p.cfg.Transactions.Join(ctx, add) {
+		p.in[pending[i]].Refusal = produceJoinError(p.req.Version, code).Err()
 	}
 }
 
-// joinRefusal is what a coordinator has said, as a producer knows it. What may be repeated is
-// NOT_ENOUGH_REPLICAS: old clients repeat that, and do not look for another leader first.
-func joinRefusal(version int16, code errors.Code) errors.Code {
+// produceJoinError translates a coordinator error to a code that the producer understands. Retriable errors become NOT_ENOUGH_REPLICAS, because old
+// clients retry that error without first looking for a new leader.
+func produceJoinError(version int16, code errors.Code) errors.Code {
 	switch code {
 	case errors.ConcurrentTransactions:
 		if version >= 12 {
@@ -68,7 +68,7 @@ func joinRefusal(version int16, code errors.Code) errors.Code {
 		}
 		return errors.NotEnoughReplicas
 	case errors.NetworkException, errors.CoordinatorLoadInProgress, errors.CoordinatorNotAvailable, errors.NotCoordinator,
-		errors.OperationNotAttempted: // it does not know another partition of the request yet
+		errors.OperationNotAttempted: // the coordinator does not know another partition of the request yet
 		return errors.NotEnoughReplicas
 	case errors.ProducerFenced:
 		return errors.InvalidProducerEpoch
@@ -77,7 +77,7 @@ func joinRefusal(version int16, code errors.Code) errors.Code {
 			return code
 		}
 		return errors.InvalidTxnState
-	case errors.ClusterAuthorizationFailed: // this broker's trouble, and not its client's
+	case errors.ClusterAuthorizationFailed: // this broker was denied, not the client
 		return errors.InvalidTxnState
 	}
 	return code

@@ -12,20 +12,20 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// recoverQuorum (kvorum's own): somebody who begins a new quorum asks what this broker knows of
-// the cluster, reads its copy of it, and has it promise not to go back to the old one. The copy has
-// hashed passwords in it: whoever may alter the cluster can give himself the right to fetch them.
+// recoverQuorum handles the kvorum-specific requests of a quorum recovery. The recovery queries this broker's view of the cluster, reads its copy of
+// the metadata, and obtains a recovery promise that the broker will not return to the old quorum. The copy contains password hashes. ALTER on the
+// cluster is enough to read them, because such a principal could grant itself the permission to fetch them anyway.
 func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q recovery.Question
 	err := json.Unmarshal(req.Document, &q)
 	if err == nil && q.Do.Changes() != (req.Subject != "") {
-		err = errors.New(errors.InvalidRequest, "the subject %q is not that of %q", req.Subject, q.Do)
+		err = errors.New(errors.InvalidRequest, "invalid subject %q for action %q", req.Subject, q.Do)
 	}
 	var a recovery.Answer
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	switch {
 	case err != nil:
-	case q.Do == recovery.Ends: // a node that is a controller as well tells, too
+	case q.Do == recovery.Ends: // combined nodes also support this action
 		a.Logs = h.logEnds(c, q.Logs)
 	default:
 		a, res.Data, err = h.cfg.Recover(q)
@@ -39,19 +39,19 @@ func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.Docum
 	return res
 }
 
-// logEnds is where the logs of this broker end. The same is told to controllers (GetReplicaLogInfo).
+// logEnds returns the end offsets of this broker's logs. Controllers get the same information from GetReplicaLogInfo.
 func (h *Handlers) logEnds(c *call, of []recovery.Logs) []recovery.Logs {
-	told := make([]recovery.Logs, len(of))
+	result := make([]recovery.Logs, len(of))
 	for i, logs := range of {
-		told[i] = logs
-		told[i].Ends = make([]kafka.EpochOffset, len(logs.Partitions))
+		result[i] = logs
+		result[i].Ends = make([]kafka.EpochOffset, len(logs.Partitions))
 		for j, id := range logs.Partitions {
 			end, err := h.logEnd(c, logs.Topic, id)
 			if err != nil {
 				end.Last.Offset = kafka.NoOffset
 			}
-			told[i].Ends[j] = end.Last
+			result[i].Ends[j] = end.Last
 		}
 	}
-	return told
+	return result
 }

@@ -7,7 +7,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Requests for partition 0 of the topics a and none.
+// The requests in this file address partition 0 of the topics "a" and "none".
 
 func produceBoth(transaction *string, data []byte) *kmsg.ProduceRequest {
 	req := produceTo("a", 0, data)
@@ -15,7 +15,7 @@ func produceBoth(transaction *string, data []byte) *kmsg.ProduceRequest {
 	return req
 }
 
-// transactional is a batch of a transaction.
+// transactional returns a transactional batch.
 func transactional() []byte {
 	var b batch.Builder
 	b.Reset()

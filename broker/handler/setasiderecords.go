@@ -15,7 +15,7 @@ import (
 // maxSetAsideRead limits the memory that one read of set-aside records takes, in bytes.
 const maxSetAsideRead = 4 << 20
 
-// setAsideRecords (kvorum's own) lists, reads or deletes the records that this broker set aside before truncating them.
+// setAsideRecords handles a kvorum-specific request. It lists, reads or deletes the records that this broker set aside before truncating them.
 func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q protocol.SetAsideQuery
 	store := h.cfg.Replicas.Backstop()
@@ -56,7 +56,7 @@ func (c *call) withSetAside(id string, operation kmsg.ACLOperation, use func(sto
 	if !c.mayTopic(operation, a.Topic) {
 		return errors.New(errors.TopicAuthorizationFailed, "%s is not authorized to %s the topic of these records", c.Principal, operation)
 	}
-	// The ACLs of a name may have been granted for a later topic, and must not open the records of a deleted one.
+	// The ACLs for a name may have been granted for a later topic, and must not expose the records of a deleted topic with that name.
 	if topic := c.image.TopicByName(a.Topic); (topic == nil || topic.ID != a.TopicID) && !c.mayCluster(kmsg.ACLOperationAlter) {
 		return errors.New(errors.TopicAuthorizationFailed, "the topic of these records was deleted, so %s also needs ALTER on the cluster", c.Principal)
 	}

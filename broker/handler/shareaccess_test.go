@@ -21,7 +21,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// idleShares are share groups that nobody is in.
+// idleShares is a fake coordinator whose share groups are all empty.
 type idleShares struct{}
 
 func (idleShares) ShareGroupHeartbeat(_ context.Context, _ group.Client, q *kmsg.ShareGroupHeartbeatRequest) *kmsg.ShareGroupHeartbeatResponse {
@@ -58,9 +58,9 @@ func (idleShares) EndOffsets(_ context.Context, all []kafka.TopicPartition) ([]k
 	return make([]kafka.Offset, len(all)), make([]error, len(all))
 }
 
-// withIdleShares serves share groups that nobody is in.
+// withIdleShares configures c to serve empty share groups.
 func withIdleShares(t testing.TB, c *Config) {
-	k := &keeper{states: map[share.Key]*keptState{}}
+	k := &memStore{states: map[share.Key]*storedState{}}
 	shares := share.New(share.Config{
 		Replicas: c.Replicas.(*replica.Partitions), Keeper: k, Undertaker: k, Clock: clock.System, Logger: slog.New(slog.DiscardHandler),
 		Settings: func(string) share.Settings {
@@ -73,7 +73,7 @@ func withIdleShares(t testing.TB, c *Config) {
 	c.ShareGroups, c.ShareStates, c.ShareSummaries, c.EndOffsets = idleShares{}, idleShares{}, idleShares{}, idleShares{}
 }
 
-// shareAccesses are the rows of share groups. What a member may read is looked at when its session begins.
+// shareAccesses returns the test cases for share groups. A member's topic permissions are checked when its session starts.
 func shareAccesses() (rows []access) {
 	topics := func(operation string) []string { return []string{operation + " TOPIC a", operation + " TOPIC none"} }
 	group := func(operation string, more ...string) []string {
@@ -113,35 +113,34 @@ func shareAccesses() (rows []access) {
 	})
 }
 
-// Share groups begin once no broker is left that would refuse them, also those that an admin makes. Who is in one by then
-// goes on.
+// Share groups can be created, by a member or by an admin request, only when all brokers support them. Existing members are not affected.
 func TestShareGroupsWaitForOldBrokers(t *testing.T) {
-	w := newWorld(t, func(c *Config) { withIdleShares(t, c) })
+	w := newFixture(t, func(c *Config) { withIdleShares(t, c) })
 	w.publish(&record.FeatureLevelRecord{Name: image.FeatureShareVersion, FeatureLevel: 1})
 	heartbeat := func(epoch int32) func() int16 {
 		return func() int16 {
 			req := kmsg.NewPtrShareGroupHeartbeatRequest()
 			req.GroupID, req.MemberID, req.MemberEpoch = "g", "m", epoch
-			return ask[*kmsg.ShareGroupHeartbeatResponse](w, 1, req).ErrorCode
+			return send[*kmsg.ShareGroupHeartbeatResponse](w, 1, req).ErrorCode
 		}
 	}
 	alter := func() int16 {
-		return ask[*kmsg.AlterShareGroupOffsetsResponse](w, 0, &kmsg.AlterShareGroupOffsetsRequest{GroupID: "g"}).ErrorCode
+		return send[*kmsg.AlterShareGroupOffsetsResponse](w, 0, &kmsg.AlterShareGroupOffsetsRequest{GroupID: "g"}).ErrorCode
 	}
 	for _, c := range []struct {
 		what string
-		asks func() int16
+		run  func() int16
 		want errors.Code // with an old broker
 	}{
-		{"a member joins", heartbeat(0), errors.CoordinatorNotAvailable},
-		{"a member goes on", heartbeat(3), errors.None},
-		{"a member leaves", heartbeat(-1), errors.None},
-		{"an admin sets offsets", alter, errors.CoordinatorNotAvailable},
+		{"member joins", heartbeat(0), errors.CoordinatorNotAvailable},
+		{"existing member sends a heartbeat", heartbeat(3), errors.None},
+		{"member leaves", heartbeat(-1), errors.None},
+		{"admin sets offsets", alter, errors.CoordinatorNotAvailable},
 	} {
 		for _, old := range []bool{true, false} {
 			w.everywhere.old = old
-			if got := errors.Code(c.asks()); old && got != c.want || !old && got != errors.None {
-				t.Errorf("%s, with an old broker: %t: %v", c.what, old, got)
+			if got := errors.Code(c.run()); old && got != c.want || !old && got != errors.None {
+				t.Errorf("%s, old broker %t: got %v", c.what, old, got)
 			}
 		}
 	}

@@ -15,10 +15,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// longestMemberID is how long the id of a member may be that chooses it (KafkaApis.isMemberIdValid).
-const longestMemberID = 36
+// maxMemberIDLen is the maximum length of a client-generated member ID (KafkaApis.isMemberIdValid).
+const maxMemberIDLen = 36
 
-// shareMember checks who asks for records of a share group.
+// shareMember validates and authorizes the group and member of a ShareFetch or ShareAcknowledge request.
 func (c *call) shareMember(group, member *string) error {
 	switch {
 	case c.image.FeatureLevel(image.FeatureShareVersion) < 1:
@@ -27,14 +27,14 @@ func (c *call) shareMember(group, member *string) error {
 		return errors.InvalidRequest.Err()
 	case !c.mayGroup(kmsg.ACLOperationRead, *group):
 		return errors.GroupAuthorizationFailed.Err()
-	case member == nil || *member == "" || len(utf16.Encode([]rune(*member))) > longestMemberID:
+	case member == nil || *member == "" || len(utf16.Encode([]rune(*member))) > maxMemberIDLen:
 		return errors.InvalidRequest.Err()
 	}
 	return nil
 }
 
-// ShareAcknowledge (key 79, versions 1 and 2; KafkaApis.handleShareAcknowledgeRequest): what has become of records that
-// the member was given. v2 adds renewals.
+// shareAcknowledge handles ShareAcknowledge (key 79, versions 1 and 2; KafkaApis.handleShareAcknowledgeRequest). A member uses it to acknowledge
+// records that it has acquired. v2 adds lock renewal.
 func (h *Handlers) shareAcknowledge(ctx context.Context, c *call, req *kmsg.ShareAcknowledgeRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ShareAcknowledgeResponse)
 	err := c.shareMember(req.GroupID, req.MemberID)
@@ -46,9 +46,9 @@ func (h *Handlers) shareAcknowledge(ctx context.Context, c *call, req *kmsg.Shar
 		return res
 	}
 	group, member := *req.GroupID, core.MemberID(*req.MemberID)
-	acks := shareAcks{call: c, renews: req.IsRenewAck, newest: core.Reject}
+	acks := shareAcks{call: c, renews: req.IsRenewAck, maxVerdict: core.Reject}
 	if req.Version >= 2 {
-		acks.newest = core.Renew
+		acks.maxVerdict = core.Renew
 		res.AcquisitionLockTimeoutMillis = int32(c.cfg.Shares.Settings(group).LockMs)
 	}
 	for i := range req.Topics {
@@ -63,15 +63,15 @@ func (h *Handlers) shareAcknowledge(ctx context.Context, c *call, req *kmsg.Shar
 		}
 	}
 	acks.begin(group, member)
-	c.answerAcks(ctx, acks, res)
+	c.buildAckResponse(ctx, acks, res)
 	if req.ShareSessionEpoch == share.FinalEpoch {
 		c.endShareSession(group, member)
 	}
 	return res
 }
 
-func (c *call) answerAcks(ctx context.Context, acks shareAcks, res *kmsg.ShareAcknowledgeResponse) {
-	places := map[kafka.TopicID]int{}
+func (c *call) buildAckResponse(ctx context.Context, acks shareAcks, res *kmsg.ShareAcknowledgeResponse) {
+	topicIndex := map[kafka.TopicID]int{}
 	acks.each(ctx, func(id kafka.TopicID, n kafka.PartitionID, err error) {
 		p := kmsg.NewShareAcknowledgeResponseTopicPartition()
 		p.Partition = int32(n)
@@ -83,31 +83,31 @@ func (c *call) answerAcks(ctx context.Context, acks shareAcks, res *kmsg.ShareAc
 					func(o *kmsg.ShareAcknowledgeResponseNodeEndpoint) *int32 { return &o.NodeID })
 			}
 		}
-		at, ok := places[id]
+		at, ok := topicIndex[id]
 		if !ok {
 			at = len(res.Topics)
-			places[id] = at
+			topicIndex[id] = at
 			res.Topics = append(res.Topics, kmsg.ShareAcknowledgeResponseTopic{TopicID: id})
 		}
 		res.Topics[at].Partitions = append(res.Topics[at].Partitions, p)
 	})
 }
 
-// endShareSession ends the session of a member that leaves; what it holds is given back.
+// endShareSession closes the session of a leaving member and releases its acquired records.
 func (c *call) endShareSession(group string, member core.MemberID) {
 	read, last := c.cfg.ShareSessions.End(group, member)
 	c.cfg.Shares.Leave(share.Lost{Group: group, Member: member, Read: read, Last: last})
 }
 
-// shareAcks are the acknowledgements of a request.
+// shareAcks holds the acknowledgements of one request.
 type shareAcks struct {
 	*call
-	renews bool         // the request is there to renew
-	newest core.Verdict // that its version knows
+	renews     bool         // the request is a renewal
+	maxVerdict core.Verdict // the highest acknowledgement type that the request version supports
 
 	good     []share.Acknowledged
-	bad      []shareRefusal
-	empty    []shareRefusal // nothing is refused: they have no acknowledgements
+	bad      []shareRejection
+	empty    []shareRejection // valid partitions without acknowledgements
 	outcomes share.Outcomes
 }
 
@@ -120,7 +120,7 @@ func acknowledgement(first, last int64, types []int8) core.Acknowledgement {
 	return a
 }
 
-// add checks the acknowledgements of a partition in Apache's order (KafkaApis.validateAcknowledgementBatches,
+// add validates the acknowledgements of a partition, in the same order as Apache Kafka (KafkaApis.validateAcknowledgementBatches,
 // handleAcknowledgements).
 func (a *shareAcks) add(id kafka.TopicID, partition int32, batches []core.Acknowledgement) {
 	p := share.Acknowledged{Part: share.Part{ID: id}, Batches: batches}
@@ -135,11 +135,11 @@ func (a *shareAcks) add(id kafka.TopicID, partition int32, batches []core.Acknow
 	}
 	switch {
 	case code != errors.None:
-		a.bad = append(a.bad, shareRefusal{id, p.Partition, code})
+		a.bad = append(a.bad, shareRejection{id, p.Partition, code})
 	case len(batches) > 0:
 		a.good = append(a.good, p)
 	default:
-		a.empty = append(a.empty, shareRefusal{id, p.Partition, errors.None})
+		a.empty = append(a.empty, shareRejection{id, p.Partition, errors.None})
 	}
 }
 
@@ -151,7 +151,7 @@ func (a *shareAcks) valid(batches []core.Acknowledgement) bool {
 			return false
 		}
 		for _, v := range b.Verdicts {
-			if v < core.Gap || v > a.newest || v == core.Renew && !a.renews {
+			if v < core.Gap || v > a.maxVerdict || v == core.Renew && !a.renews {
 				return false
 			}
 		}
@@ -160,28 +160,28 @@ func (a *shareAcks) valid(batches []core.Acknowledgement) bool {
 	return true
 }
 
-// begin hands over what is valid. It counts when it is stored: see each.
+// begin submits the valid acknowledgements. They take effect once they are persisted, which each waits for.
 func (a *shareAcks) begin(group string, member core.MemberID) {
 	if len(a.good) > 0 {
 		a.outcomes = a.cfg.Shares.Acknowledge(group, member, a.good)
 	}
 }
 
-// each waits for the outcome of each partition.
-func (a *shareAcks) each(ctx context.Context, tell func(kafka.TopicID, kafka.PartitionID, error)) {
-	defer a.awaiting()()
+// each waits for the outcome of each partition and passes it to report.
+func (a *shareAcks) each(ctx context.Context, report func(kafka.TopicID, kafka.PartitionID, error)) {
+	defer a.beginWait()()
 	for _, r := range a.bad {
-		tell(r.id, r.partition, &errors.Error{Code: r.code})
+		report(r.id, r.partition, &errors.Error{Code: r.code})
 	}
-	if len(a.good) > 0 { // else Apache's answer leaves them out
+	if len(a.good) > 0 { // otherwise Apache Kafka omits these partitions from the response
 		for _, r := range a.empty {
-			tell(r.id, r.partition, nil)
+			report(r.id, r.partition, nil)
 		}
 	}
 	errs := make([]error, len(a.outcomes))
 	for i := range a.outcomes {
 		errs[i] = a.outcomes.Wait(ctx, i)
-		tell(a.good[i].ID, a.good[i].Partition, errs[i])
+		report(a.good[i].ID, a.good[i].Partition, errs[i])
 	}
 	a.countShared(len(errs), func(i int) (string, error) { return a.good[i].Topic, errs[i] },
 		func(t *TopicCounts) (all, failed *atomic.Int64) {
@@ -189,7 +189,7 @@ func (a *shareAcks) each(ctx context.Context, tell func(kafka.TopicID, kafka.Par
 		})
 }
 
-// shareMessage is the text of an error. As with Apache, what is wrong with the request itself has none.
+// shareMessage returns the message for an error. As in Apache Kafka, errors in the request itself have no message.
 func shareMessage(err error) *string {
 	text := errors.CodeOf(err).Message()
 	var wire *errors.Error
@@ -202,10 +202,10 @@ func shareMessage(err error) *string {
 	return &text
 }
 
-// sharedLeader is who leads a partition that this broker does not, for clients that were told so.
+// sharedLeader is the current leader of a partition. It is sent to clients along with a leadership error.
 type sharedLeader struct {
 	id, epoch int32
-	node      kmsg.ShareFetchResponseNodeEndpoint // without an id if the client cannot reach it
+	node      kmsg.ShareFetchResponseNodeEndpoint // NodeID is -1 if the client cannot reach the leader
 }
 
 func (c *call) sharedLeader(id kafka.TopicID, n kafka.PartitionID, code errors.Code) (sharedLeader, bool) {
@@ -222,7 +222,7 @@ func (c *call) sharedLeader(id kafka.TopicID, n kafka.PartitionID, code errors.C
 	return out, true
 }
 
-// withEndpoint adds a broker to those of a response, unless it is there or cannot be reached.
+// withEndpoint appends a broker to the endpoints of a response, unless the broker is already listed or is unreachable.
 func withEndpoint[T any](all []T, node T, id func(*T) *int32) []T {
 	if *id(&node) < 0 {
 		return all

@@ -7,22 +7,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestShareRequestsAreCounted by topic, once for all its partitions, and by group.
+// TestShareRequestsAreCounted checks that share requests are counted per group, and once per topic regardless of the number of partitions.
 func TestShareRequestsAreCounted(t *testing.T) {
 	w, _ := newShares(t, 2)
 	produceJobs(w, 0, "a", "b")
-	ada, bea := consumer{w: w, group: "g", member: "ada", wait: patience}, consumer{w: w, group: "g", member: "bea"}
+	ada, bea := consumer{w: w, group: "g", member: "ada", wait: maxWait}, consumer{w: w, group: "g", member: "bea"}
 	ada.fetch()
 	bea.fetch()
-	if s := got(bea.fetch(says(0, 0, 1))); s != "NONE INVALID_RECORD_STATE" {
-		t.Fatalf("who acknowledged what is not his got %s", s)
+	if s := got(bea.fetch(ackOf(0, 0, 1))); s != "NONE INVALID_RECORD_STATE" {
+		t.Fatalf("acknowledging another member's record: got %s", s)
 	}
 	ada.wait = 0
-	ada.fetch(says(0, 1, 1))
+	ada.fetch(ackOf(0, 1, 1))
 	w.handlers.EachTopic(func(name string, c *TopicCounts) {
 		got := fmt.Sprint(c.ShareFetches.Load(), c.FailedShareFetches.Load(), c.ShareAcknowledgements.Load(), c.FailedShareAcknowledgements.Load())
 		if name != "jobs" || got != "4 0 2 1" {
-			t.Errorf("%s has %s fetches and acknowledgements, each followed by those that failed", name, got)
+			t.Errorf("topic %s: got counts %s (fetches, failed fetches, acknowledgements, failed acknowledgements), want 4 0 2 1", name, got)
 		}
 	})
 	groups := func() (all string) {
@@ -32,21 +32,21 @@ func TestShareRequestsAreCounted(t *testing.T) {
 		return all
 	}
 	if got := groups(); got != "g 4 50 1\n" {
-		t.Errorf("groups have %q: fetches, percents, and fetches with records", got)
+		t.Errorf("got group counts %q (fetches, percent, fetches with records)", got)
 	}
 	ada.epoch, bea.epoch = -1, -1
 	ada.fetch()
 	bea.fetch()
 	if got := groups(); got != "" {
-		t.Errorf("without members there is %q", got)
+		t.Errorf("got group counts %q without members, want none", got)
 	}
 }
 
-// TestNothingAcknowledged: a partition without acknowledgements is in the answer if another one has some.
-func TestNothingAcknowledged(t *testing.T) {
+// TestPartitionWithoutAcknowledgements checks that a partition without acknowledgements appears in the response only if another partition has some.
+func TestPartitionWithoutAcknowledgements(t *testing.T) {
 	w, _ := newShares(t, 2)
 	produceJobs(w, 0, "a", "b")
-	ada := consumer{w: w, group: "g", member: "ada", wait: patience}
+	ada := consumer{w: w, group: "g", member: "ada", wait: maxWait}
 	ada.fetch()
 	some := []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{AcknowledgeTypes: []int8{1}}}
 	for _, c := range []struct {
@@ -63,13 +63,13 @@ func TestNothingAcknowledged(t *testing.T) {
 		req.Topics = []kmsg.ShareAcknowledgeRequestTopic{{TopicID: topicID("jobs"), Partitions: c.partitions}}
 		ada.epoch++
 		got := ""
-		for _, topic := range ask[*kmsg.ShareAcknowledgeResponse](w, 1, req).Topics {
+		for _, topic := range send[*kmsg.ShareAcknowledgeResponse](w, 1, req).Topics {
 			for _, p := range topic.Partitions {
 				got += fmt.Sprint(p.Partition, " ", code(p.ErrorCode), ", ")
 			}
 		}
 		if got != c.want {
-			t.Errorf("%+v: %q, want %q", c.partitions, got, c.want)
+			t.Errorf("%+v: got %q, want %q", c.partitions, got, c.want)
 		}
 	}
 }

@@ -16,16 +16,15 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ShareFetch (key 78, versions 1 and 2; KafkaApis.handleShareFetchRequest).
+// shareFetch handles ShareFetch (key 78, versions 1 and 2; KafkaApis.handleShareFetchRequest).
 //
-// A member of a share group gets records that are its own for a while, and says in the same request
-// what has become of earlier ones. Which partitions it reads stands in its session
-// (share.Sessions). v2 adds the record limit and renewals (KIP-1206, KIP-1222): a request that renews
-// brings no records, as the wait for them could outlast what it renews.
+// A share group member acquires records for a limited time, and acknowledges earlier records in the same request. Its share session (share.Sessions)
+// lists the partitions to read. v2 adds the record limit and lock renewal (KIP-1206, KIP-1222). A renewal returns no records, because waiting for
+// them could take longer than the renewed locks last.
 func (h *Handlers) shareFetch(ctx context.Context, c *call) (listener.Response, error) {
 	req := c.Body.(*kmsg.ShareFetchRequest)
-	c.ReleaseFrame() // there are no byte strings, and it may wait
-	f := shareFetching{call: c, req: req, res: req.ResponseKind().(*kmsg.ShareFetchResponse), at: map[partitionKey]int{}}
+	c.ReleaseFrame() // the decoded request does not reference the frame, and it may wait a long time
+	f := shareFetchOp{call: c, req: req, res: req.ResponseKind().(*kmsg.ShareFetchResponse), at: map[partitionKey]int{}}
 	if err := f.begin(ctx); err != nil {
 		f.res.ErrorCode = int16(errors.CodeOf(err))
 		return listener.Reply(f.res), nil
@@ -35,7 +34,7 @@ func (h *Handlers) shareFetch(ctx context.Context, c *call) (listener.Response, 
 	if !req.IsRenewAck {
 		results = f.fetch(ctx)
 	}
-	f.answer(ctx, results, acks)
+	f.buildResponse(ctx, results, acks)
 	if req.ShareSessionEpoch == share.FinalEpoch {
 		c.endShareSession(*req.GroupID, core.MemberID(*req.MemberID))
 	}
@@ -48,14 +47,14 @@ func (h *Handlers) shareFetch(ctx context.Context, c *call) (listener.Response, 
 	}).Of(f.res), nil
 }
 
-// shareFetching is one ShareFetch under way.
-type shareFetching struct {
+// shareFetchOp is the state of one ShareFetch in progress.
+type shareFetchOp struct {
 	*call
-	req     *kmsg.ShareFetchRequest
-	res     *kmsg.ShareFetchResponse
-	parts   []share.Part // that are read
-	refused []shareRefusal
-	// order and at are the partitions of the response.
+	req      *kmsg.ShareFetchRequest
+	res      *kmsg.ShareFetchResponse
+	parts    []share.Part // the partitions to read
+	rejected []shareRejection
+	// order lists the partitions of the response, and at maps each partition to its index in order.
 	order   []*kmsg.ShareFetchResponseTopicPartition
 	topics  []kafka.TopicID
 	sources []protocol.Source
@@ -63,14 +62,14 @@ type shareFetching struct {
 	records []protocol.Source
 }
 
-type shareRefusal struct {
+type shareRejection struct {
 	id        kafka.TopicID
 	partition kafka.PartitionID
 	code      errors.Code
 }
 
-// begin checks the request in Apache's order, and finds what is to be read.
-func (f *shareFetching) begin(ctx context.Context) error {
+// begin validates the request in the same order as Apache Kafka and determines the partitions to read.
+func (f *shareFetchOp) begin(ctx context.Context) error {
 	if err := f.shareMember(f.req.GroupID, f.req.MemberID); err != nil {
 		return err
 	}
@@ -97,7 +96,7 @@ func (f *shareFetching) begin(ctx context.Context) error {
 		return errors.InvalidRequest.Err()
 	}
 	read, err := f.cfg.ShareSessions.Begin(*r.GroupID, core.MemberID(*r.MemberID), r.ShareSessionEpoch, uint64(f.Conn), add, forget)
-	if errors.CodeOf(err) == errors.ShareSessionLimitReached { // it comes again at once, and is to wait until then
+	if errors.CodeOf(err) == errors.ShareSessionLimitReached { // delay the response, because the client retries immediately
 		began := f.cfg.Clock.Now()
 		clock.Rest(ctx, time.Duration(max(0, r.MaxWaitMillis))*time.Millisecond)
 		f.Parked(f.cfg.Clock.Now().Sub(began))
@@ -108,20 +107,20 @@ func (f *shareFetching) begin(ctx context.Context) error {
 	return err
 }
 
-// collect tells what can be read from what cannot.
-func (f *shareFetching) collect(read share.Places) {
+// collect splits the session's partitions into readable and rejected ones.
+func (f *shareFetchOp) collect(read share.Places) {
 	for _, p := range read {
 		part := share.Part{ID: p.ID()}
 		part.Partition = p.Number()
 		if code := f.sharedPart(&part); code != errors.None {
-			f.refused = append(f.refused, shareRefusal{p.ID(), p.Number(), code})
+			f.rejected = append(f.rejected, shareRejection{p.ID(), p.Number(), code})
 		} else {
 			f.parts = append(f.parts, part)
 		}
 	}
 }
 
-// sharedPart finds the name of a partition that the client may read.
+// sharedPart checks that a partition exists and that the client may read it, and fills in its topic name.
 func (c *call) sharedPart(p *share.Part) errors.Code {
 	topic := c.image.Topic(p.ID)
 	switch {
@@ -136,11 +135,11 @@ func (c *call) sharedPart(p *share.Part) errors.Code {
 	return errors.None
 }
 
-// acknowledge begins with what the request says of earlier records.
-func (f *shareFetching) acknowledge() shareAcks {
-	a := shareAcks{call: f.call, renews: f.req.IsRenewAck, newest: core.Reject}
+// acknowledge submits the acknowledgements in the request without waiting for their outcome.
+func (f *shareFetchOp) acknowledge() shareAcks {
+	a := shareAcks{call: f.call, renews: f.req.IsRenewAck, maxVerdict: core.Reject}
 	if f.req.Version >= 2 {
-		a.newest = core.Renew
+		a.maxVerdict = core.Renew
 	}
 	for i := range f.req.Topics {
 		t := &f.req.Topics[i]
@@ -159,19 +158,19 @@ func (f *shareFetching) acknowledge() shareAcks {
 	return a
 }
 
-func (f *shareFetching) fetch(ctx context.Context) []share.Result {
+func (f *shareFetchOp) fetch(ctx context.Context) []share.Result {
 	r := f.req
-	most := min(int(r.MaxBytes), f.cfg.Broker.FetchMaxBytes, f.FetchMost())
+	maxBytes := min(int(r.MaxBytes), f.cfg.Broker.FetchMaxBytes, f.FetchMost())
 	return f.cfg.Shares.Fetch(ctx, share.Fetch{
-		Group: *r.GroupID, Member: core.MemberID(*r.MemberID), MinBytes: min(int(r.MinBytes), most), MaxBytes: most,
+		Group: *r.GroupID, Member: core.MemberID(*r.MemberID), MinBytes: min(int(r.MinBytes), maxBytes), MaxBytes: maxBytes,
 		MaxWait: time.Duration(max(0, r.MaxWaitMillis)) * time.Millisecond, MaxRecords: int64(r.MaxRecords), BatchSize: int64(r.BatchSize),
 		Strict: r.ShareAcquireMode == 1, Turn: int(max(0, r.ShareSessionEpoch)), Waited: f.Parked,
 	}, f.parts)
 }
 
-// answer writes the response: partitions with records, errors or acknowledgements, and those that the member
-// has not heard of yet.
-func (f *shareFetching) answer(ctx context.Context, results []share.Result, acks shareAcks) {
+// buildResponse fills in the response. It includes partitions with records, errors or acknowledgements, and partitions that have not been reported to
+// the member yet.
+func (f *shareFetchOp) buildResponse(ctx context.Context, results []share.Result, acks shareAcks) {
 	bytes := 0
 	for i := range results {
 		r, part := &results[i], &f.parts[i]
@@ -193,7 +192,7 @@ func (f *shareFetching) answer(ctx context.Context, results []share.Result, acks
 	f.ChargeFetch(bytes)
 	f.countShared(len(results), func(i int) (string, error) { return f.parts[i].Topic, results[i].Err },
 		func(t *TopicCounts) (all, failed *atomic.Int64) { return &t.ShareFetches, &t.FailedShareFetches })
-	for _, r := range f.refused {
+	for _, r := range f.rejected {
 		f.partition(r.id, r.partition, r.code, false)
 	}
 	acks.each(ctx, func(id kafka.TopicID, partition kafka.PartitionID, err error) {
@@ -206,8 +205,8 @@ func (f *shareFetching) answer(ctx context.Context, results []share.Result, acks
 	f.res.AcquisitionLockTimeoutMillis = int32(f.cfg.Shares.Settings(*f.req.GroupID).LockMs)
 }
 
-// partition adds a partition that was read to the response; nil if the member need not hear of it.
-func (f *shareFetching) partition(
+// partition adds a partition that was read to the response. It returns nil if the response can omit the partition.
+func (f *shareFetchOp) partition(
 	id kafka.TopicID, n kafka.PartitionID, code errors.Code, records bool,
 ) *kmsg.ShareFetchResponseTopicPartition {
 	if !f.cfg.ShareSessions.News(*f.req.GroupID, core.MemberID(*f.req.MemberID), share.Place(id, int32(n)), code != errors.None, records) {
@@ -223,8 +222,8 @@ func (f *shareFetching) partition(
 	return p
 }
 
-// add returns the place of a partition in the response.
-func (f *shareFetching) add(id kafka.TopicID, n kafka.PartitionID) *kmsg.ShareFetchResponseTopicPartition {
+// add returns the response entry of a partition, and creates it if necessary.
+func (f *shareFetchOp) add(id kafka.TopicID, n kafka.PartitionID) *kmsg.ShareFetchResponseTopicPartition {
 	k := partitionKey{id: id, partition: n}
 	if i, ok := f.at[k]; ok {
 		return f.order[i]
@@ -236,16 +235,16 @@ func (f *shareFetching) add(id kafka.TopicID, n kafka.PartitionID) *kmsg.ShareFe
 	return &p
 }
 
-// group puts the partitions under their topics.
-func (f *shareFetching) group() {
+// group groups the response partitions by topic.
+func (f *shareFetchOp) group() {
 	f.res.Topics = []kmsg.ShareFetchResponseTopic{}
-	places := map[kafka.TopicID]int{}
+	topicIndex := map[kafka.TopicID]int{}
 	sources := [][]protocol.Source{}
 	for i, p := range f.order {
-		at, ok := places[f.topics[i]]
+		at, ok := topicIndex[f.topics[i]]
 		if !ok {
 			at = len(f.res.Topics)
-			places[f.topics[i]] = at
+			topicIndex[f.topics[i]] = at
 			f.res.Topics = append(f.res.Topics, kmsg.ShareFetchResponseTopic{TopicID: f.topics[i]})
 			sources = append(sources, nil)
 		}

@@ -8,12 +8,12 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ShareGroupDescribe (key 77, version 1; KafkaApis.handleShareGroupDescribe). A group in which one
-// member reads a topic that the client may not see is hidden from it.
+// shareGroupDescribe handles ShareGroupDescribe (key 77, version 1; KafkaApis.handleShareGroupDescribe). It hides a group if any member is assigned a
+// topic that the client may not describe.
 func (h *Handlers) shareGroupDescribe(ctx context.Context, c *call, req *kmsg.ShareGroupDescribeRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ShareGroupDescribeResponse)
 	res.Groups = []kmsg.ShareGroupDescribeResponseGroup{}
-	refuse := func(id string, code errors.Code, message *string) {
+	reject := func(id string, code errors.Code, message *string) {
 		g := kmsg.NewShareGroupDescribeResponseGroup()
 		g.GroupID, g.ErrorCode, g.ErrorMessage = id, int16(code), message
 		res.Groups = append(res.Groups, g)
@@ -23,9 +23,9 @@ func (h *Handlers) shareGroupDescribe(ctx context.Context, c *call, req *kmsg.Sh
 	for _, id := range req.GroupIDs {
 		switch {
 		case !c.servesShares():
-			refuse(id, errors.UnsupportedVersion, nil)
+			reject(id, errors.UnsupportedVersion, nil)
 		case !c.mayGroup(kmsg.ACLOperationDescribe, id):
-			refuse(id, errors.GroupAuthorizationFailed, nil)
+			reject(id, errors.GroupAuthorizationFailed, nil)
 		default:
 			allowed.GroupIDs = append(allowed.GroupIDs, id)
 		}
@@ -34,9 +34,9 @@ func (h *Handlers) shareGroupDescribe(ctx context.Context, c *call, req *kmsg.Sh
 		return res
 	}
 	for _, g := range h.cfg.ShareGroups.ShareGroupDescribe(ctx, &allowed).Groups {
-		if !c.seesShares(&g) {
+		if !c.mayDescribeShareAssignments(&g) {
 			message := "The group has described topic(s) that the client is not authorized to describe."
-			refuse(g.GroupID, errors.TopicAuthorizationFailed, &message)
+			reject(g.GroupID, errors.TopicAuthorizationFailed, &message)
 			continue
 		}
 		if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
@@ -47,8 +47,8 @@ func (h *Handlers) shareGroupDescribe(ctx context.Context, c *call, req *kmsg.Sh
 	return res
 }
 
-// seesShares reports whether the client may see all topics that members read.
-func (c *call) seesShares(g *kmsg.ShareGroupDescribeResponseGroup) bool {
+// mayDescribeShareAssignments reports whether the client may describe every topic that is assigned to the group's members.
+func (c *call) mayDescribeShareAssignments(g *kmsg.ShareGroupDescribeResponseGroup) bool {
 	for i := range g.Members {
 		for _, t := range g.Members[i].Assignment.TopicPartitions {
 			if !c.mayTopic(kmsg.ACLOperationDescribe, t.Topic) {

@@ -10,20 +10,20 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ShareGroupHeartbeat (key 76, version 1; KafkaApis.handleShareGroupHeartbeat): a member of a share
-// group says that it lives, and hears which partitions it is to read.
+// shareGroupHeartbeat handles ShareGroupHeartbeat (key 76, version 1; KafkaApis.handleShareGroupHeartbeat). A share group member sends it to keep its
+// membership alive and to receive its assignment.
 func (h *Handlers) shareGroupHeartbeat(ctx context.Context, c *call, req *kmsg.ShareGroupHeartbeatRequest) kmsg.Response {
 	if err := c.checkShareMember(ctx, req); err != nil {
 		res := share.Refused(err)
 		res.Version = req.Version
 		return res
 	}
-	defer c.awaiting()()
+	defer c.beginWait()()
 	return h.cfg.ShareGroups.ShareGroupHeartbeat(ctx, c.client(), req)
 }
 
-// longestMember is the length of a UUID as text: members make their ids themselves.
-const longestMember = 36
+// maxHeartbeatMemberIDLen is the length of a UUID string. Members generate their own IDs.
+const maxHeartbeatMemberIDLen = 36
 
 func (c *call) checkShareMember(ctx context.Context, req *kmsg.ShareGroupHeartbeatRequest) error {
 	switch {
@@ -31,9 +31,9 @@ func (c *call) checkShareMember(ctx context.Context, req *kmsg.ShareGroupHeartbe
 		return errors.UnsupportedVersion.Err()
 	case !c.mayGroup(kmsg.ACLOperationRead, req.GroupID):
 		return errors.GroupAuthorizationFailed.Err()
-	case req.MemberID == "" || len(utf16.Encode([]rune(req.MemberID))) > longestMember:
+	case req.MemberID == "" || len(utf16.Encode([]rune(req.MemberID))) > maxHeartbeatMemberIDLen:
 		return errors.InvalidRequest.Err()
-	case req.MemberEpoch == 0 && !c.servedEverywhere(ctx, c.cfg.SharesEverywhere):
+	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.SharesEverywhere):
 		return errors.CoordinatorNotAvailable.Err()
 	}
 	for _, topic := range req.SubscribedTopicNames {

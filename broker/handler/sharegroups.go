@@ -12,28 +12,27 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ShareGroups is the group coordinator for share groups. Its answers are at the version of the
-// request.
+// ShareGroups is the group coordinator for share groups. Each response has the version of its request.
 type ShareGroups interface {
 	ShareGroupHeartbeat(context.Context, group.Client, *kmsg.ShareGroupHeartbeatRequest) *kmsg.ShareGroupHeartbeatResponse
 	ShareGroupDescribe(context.Context, *kmsg.ShareGroupDescribeRequest) *kmsg.ShareGroupDescribeResponse
 	AlterShareGroupOffsets(context.Context, group.Client, *kmsg.AlterShareGroupOffsetsRequest) *kmsg.AlterShareGroupOffsetsResponse
 	DeleteShareGroupOffsets(context.Context, group.Client, *kmsg.DeleteShareGroupOffsetsRequest) *kmsg.DeleteShareGroupOffsetsResponse
-	// SharedParts are the partitions that a share group has begun to read.
+	// SharedParts returns the partitions that a share group has started to consume.
 	SharedParts(ctx context.Context, id string) (share.Parts, errors.Code)
 }
 
-// ShareStates are the share coordinator of this broker: it answers what sharestate.Questions knows.
+// ShareStates is this broker's share coordinator. It handles the request types that sharestate.Questions supports.
 type ShareStates interface {
 	Answer(context.Context, kmsg.Request) kmsg.Response
 }
 
-// ShareSummaries asks the share coordinators of the cluster questions of one verb about one group.
+// ShareSummaries queries the share coordinators of the cluster. All queries in one call must have the same operation and group.
 type ShareSummaries interface {
 	Ask(context.Context, []sharestate.Question) []sharestate.Answer
 }
 
-// shareGroupAPIs are those for share groups.
+// shareGroupAPIs returns the handlers of the share group APIs.
 func (h *Handlers) shareGroupAPIs() map[kmsg.Key]serve {
 	return map[kmsg.Key]serve{
 		kmsg.ShareGroupHeartbeat:        reply(h.shareGroupHeartbeat),
@@ -51,15 +50,13 @@ func (h *Handlers) shareGroupAPIs() map[kmsg.Key]serve {
 	}
 }
 
-// servesShares reports whether share groups are switched on in the cluster
-// (KafkaApis.isShareGroupProtocolEnabled).
+// servesShares reports whether share groups are enabled in the cluster (KafkaApis.isShareGroupProtocolEnabled).
 func (c *call) servesShares() bool { return c.image.FeatureLevel(image.FeatureShareVersion) >= 1 }
 
-// shareGroupState are the requests of the persister (keys 83 to 87;
-// KafkaApis.handleInitializeShareGroupStateRequest and the others): the leaders of partitions and
-// the group coordinators ask the share coordinator.
+// shareGroupState handles the persister requests (keys 83 to 87; KafkaApis.handleInitializeShareGroupStateRequest and related methods), which
+// partition leaders and group coordinators send to the share coordinator.
 func (h *Handlers) shareGroupState(ctx context.Context, c *call, req kmsg.Request) kmsg.Response {
-	c.Exempt() // it comes from brokers
-	defer c.awaiting()()
+	c.Exempt() // sent by brokers
+	defer c.beginWait()()
 	return h.cfg.ShareStates.Answer(ctx, req)
 }

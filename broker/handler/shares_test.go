@@ -23,27 +23,27 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// keeper is a share coordinator in memory.
-type keeper struct {
-	mu     sync.Mutex
-	states map[share.Key]*keptState
-	fails  error         // what writes end with
-	hold   chan struct{} // writes wait for it, unless nil
-	buried []string
+// memStore is an in-memory share coordinator.
+type memStore struct {
+	mu          sync.Mutex
+	states      map[share.Key]*storedState
+	fails       error         // the error that writes return
+	hold        chan struct{} // if not nil, writes block on it
+	deadLetters []string
 }
 
-type keptState struct {
+type storedState struct {
 	start   kafka.Offset
 	leader  kafka.LeaderEpoch
 	records map[kafka.Offset]core.Batch
 }
 
-func (k *keeper) Read(_ context.Context, key share.Key, leader kafka.LeaderEpoch) (share.State, error) {
+func (k *memStore) Read(_ context.Context, key share.Key, leader kafka.LeaderEpoch) (share.State, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := k.states[key]
 	if s == nil {
-		s = &keptState{start: -1, records: map[kafka.Offset]core.Batch{}}
+		s = &storedState{start: -1, records: map[kafka.Offset]core.Batch{}}
 		k.states[key] = s
 	}
 	s.leader = leader
@@ -54,7 +54,7 @@ func (k *keeper) Read(_ context.Context, key share.Key, leader kafka.LeaderEpoch
 	return out, nil
 }
 
-func (k *keeper) Write(ctx context.Context, key share.Key, leader kafka.LeaderEpoch, state share.State) error {
+func (k *memStore) Write(ctx context.Context, key share.Key, leader kafka.LeaderEpoch, state share.State) error {
 	k.mu.Lock()
 	hold, fails := k.hold, k.fails
 	k.mu.Unlock()
@@ -88,8 +88,8 @@ func (k *keeper) Write(ctx context.Context, key share.Key, leader kafka.LeaderEp
 	return nil
 }
 
-// start is where a group is in the first partition of "jobs".
-func (k *keeper) start(group string) kafka.Offset {
+// start returns a group's start offset in partition 0 of "jobs".
+func (k *memStore) start(group string) kafka.Offset {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if s := k.states[share.Key{Group: group, Topic: topicID("jobs")}]; s != nil {
@@ -98,21 +98,21 @@ func (k *keeper) start(group string) kafka.Offset {
 	return -1
 }
 
-func (k *keeper) fail(err error) {
+func (k *memStore) fail(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.fails = err
 }
 
-func (k *keeper) Bury(_ context.Context, key share.Key, p kafka.TopicPartition, d core.DeadLetter) {
+func (k *memStore) Bury(_ context.Context, key share.Key, p kafka.TopicPartition, d core.DeadLetter) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.buried = append(k.buried, fmt.Sprintf("%s %v %+v", key.Group, p, d))
+	k.deadLetters = append(k.deadLetters, fmt.Sprintf("%s %v %+v", key.Group, p, d))
 }
 
-// newShares is a world with share groups, and a topic "jobs" with so many partitions that this broker leads.
-func newShares(t testing.TB, partitions int, change ...func(*share.Settings)) (*world, *keeper) {
-	k := &keeper{states: map[share.Key]*keptState{}}
+// newShares returns a fixture with share groups enabled and a topic "jobs" whose partitions this broker leads.
+func newShares(t testing.TB, partitions int, change ...func(*share.Settings)) (*fixture, *memStore) {
+	k := &memStore{states: map[share.Key]*storedState{}}
 	settings := share.Settings{
 		Rules: core.Rules{MaxLocks: 2000, MaxDeliveries: 5, LockMs: 30_000, Renew: true}, Reset: config.OffsetReset{Earliest: true},
 	}
@@ -120,7 +120,7 @@ func newShares(t testing.TB, partitions int, change ...func(*share.Settings)) (*
 		f(&settings)
 	}
 	var shares *share.Shares
-	w := newWorld(t, func(c *Config) {
+	w := newFixture(t, func(c *Config) {
 		shares = share.New(share.Config{
 			Replicas: c.Replicas.(*replica.Partitions), Keeper: k, Undertaker: k, Settings: func(string) share.Settings { return settings },
 			Clock: clock.System, Logger: slog.New(slog.DiscardHandler),
@@ -138,7 +138,7 @@ func newShares(t testing.TB, partitions int, change ...func(*share.Settings)) (*
 
 // consumer is a member of a share group.
 type consumer struct {
-	w      *world
+	w      *fixture
 	group  string
 	member string
 	epoch  int32
@@ -164,14 +164,14 @@ func (c *consumer) fetch(acks ...kmsg.ShareFetchRequestTopicPartition) *kmsg.Sha
 	if len(acks) > 0 {
 		req.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: topicID("jobs"), Partitions: acks}}
 	}
-	res := ask[*kmsg.ShareFetchResponse](c.w, 2, req)
+	res := send[*kmsg.ShareFetchResponse](c.w, 2, req)
 	if res.ErrorCode == 0 {
 		c.epoch++
 	}
 	return res
 }
 
-// got says which offsets were delivered how often.
+// got summarizes a response as its errors and its acquired offset ranges with their delivery counts.
 func got(res *kmsg.ShareFetchResponse) string {
 	var all []string
 	for _, t := range res.Topics {
@@ -187,13 +187,13 @@ func got(res *kmsg.ShareFetchResponse) string {
 	return strings.Join(all, " ")
 }
 
-func says(first, last int64, types ...int8) kmsg.ShareFetchRequestTopicPartition {
+func ackOf(first, last int64, types ...int8) kmsg.ShareFetchRequestTopicPartition {
 	return kmsg.ShareFetchRequestTopicPartition{AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
 		{FirstOffset: first, LastOffset: last, AcknowledgeTypes: types},
 	}}
 }
 
-func produceJobs(w *world, p int32, values ...string) {
+func produceJobs(w *fixture, p int32, values ...string) {
 	w.t.Helper()
 	if res := w.produce(9, produceTo("jobs", p, records(values...))); res.ErrorCode != 0 {
 		w.t.Fatalf("produce: %v", code(res.ErrorCode))
@@ -204,38 +204,38 @@ func TestShareFetch(t *testing.T) {
 	w, _ := newShares(t, 1)
 	produceJobs(w, 0, "a", "b", "c", "d")
 	produceJobs(w, 0, "e", "f")
-	ada, bea := consumer{w: w, group: "g", member: "ada", wait: patience}, consumer{w: w, group: "g", member: "bea", wait: patience}
+	ada, bea := consumer{w: w, group: "g", member: "ada", wait: maxWait}, consumer{w: w, group: "g", member: "bea", wait: maxWait}
 	first := ada.fetch()
 	if got(first) != "0-3*1" || first.AcquisitionLockTimeoutMillis != 30_000 || len(first.Topics[0].Partitions[0].Records) == 0 {
-		t.Errorf("the first got %s: %+v", got(first), first)
+		t.Errorf("first member got %s: %+v", got(first), first)
 	}
 	if s := got(bea.fetch()); s != "4-5*1" {
-		t.Errorf("the second got %s", s)
+		t.Errorf("second member got %s", s)
 	}
 	ada.wait = 0
-	if s := got(ada.fetch(says(0, 3, 1, 2, 1, 3))); s != "" && s != "1-1*2" {
-		t.Errorf("who has released one got %s", s)
+	if s := got(ada.fetch(ackOf(0, 3, 1, 2, 1, 3))); s != "" && s != "1-1*2" {
+		t.Errorf("after releasing one record: got %s", s)
 	}
 	bea.wait = 0
-	if s := got(bea.fetch(says(2, 2, 1))); !strings.HasPrefix(s, "NONE INVALID_RECORD_STATE") {
-		t.Errorf("who acknowledged what is not his got %s", s)
+	if s := got(bea.fetch(ackOf(2, 2, 1))); !strings.HasPrefix(s, "NONE INVALID_RECORD_STATE") {
+		t.Errorf("acknowledging another member's record: got %s", s)
 	}
-	cyd := consumer{w: w, group: "other", member: "cyd", wait: patience, max: 100}
+	cyd := consumer{w: w, group: "other", member: "cyd", wait: maxWait, max: 100}
 	if s := got(cyd.fetch()); s != "0-5*1" {
 		t.Errorf("another group got %s", s)
 	}
 }
 
-// TestShareFetchWaits: for new records, and for those that somebody gives back.
+// TestShareFetchWaits checks that a waiting fetch returns both new records and records that another member releases.
 func TestShareFetchWaits(t *testing.T) {
 	w, _ := newShares(t, 2)
-	ada, bea := consumer{w: w, group: "g", member: "ada", wait: patience}, consumer{w: w, group: "g", member: "bea", wait: patience}
+	ada, bea := consumer{w: w, group: "g", member: "ada", wait: maxWait}, consumer{w: w, group: "g", member: "bea", wait: maxWait}
 	waited := make(chan string)
 	go func() { waited <- got(ada.fetch()) }()
-	time.Sleep(20 * time.Millisecond) // most often it waits by then
+	time.Sleep(20 * time.Millisecond) // usually enough for the fetch to start waiting
 	produceJobs(w, 1, "a", "b")
 	if s := <-waited; s != "0-1*1" {
-		t.Errorf("who waited for records got %s", s)
+		t.Errorf("waiting for new records: got %s", s)
 	}
 	go func() { waited <- got(bea.fetch()) }()
 	time.Sleep(20 * time.Millisecond)
@@ -246,11 +246,11 @@ func TestShareFetchWaits(t *testing.T) {
 			{LastOffset: 1, AcknowledgeTypes: []int8{2}},
 		},
 	}}}}
-	if res := ask[*kmsg.ShareAcknowledgeResponse](w, 1, ack); res.ErrorCode != 0 || res.Topics[0].Partitions[0].ErrorCode != 0 {
+	if res := send[*kmsg.ShareAcknowledgeResponse](w, 1, ack); res.ErrorCode != 0 || res.Topics[0].Partitions[0].ErrorCode != 0 {
 		t.Errorf("%+v", res)
 	}
 	if s := <-waited; s != "0-1*2" {
-		t.Errorf("who waited for what was given back got %s", s)
+		t.Errorf("waiting for released records: got %s", s)
 	}
 }
 
@@ -268,18 +268,18 @@ func TestShareSessions(t *testing.T) {
 		want errors.Code
 	}{
 		{"no session", func() errors.Code { return fetchAt(ada, 1) }, errors.ShareSessionNotFound},
-		{"nothing to end", func() errors.Code { return fetchAt(ada, -1) }, errors.ShareSessionNotFound},
-		{"acknowledges in the first", func() errors.Code { return fetchAt(ada, 0, says(0, 0, 1)) }, errors.InvalidRequest},
-		{"begins", func() errors.Code { return fetchAt(ada, 0) }, errors.None},
-		{"not the next", func() errors.Code { return fetchAt(ada, 2) }, errors.InvalidShareSessionEpoch},
-		{"the next", func() errors.Code { return fetchAt(ada, 1) }, errors.None},
-		{"ends", func() errors.Code { return fetchAt(ada, -1) }, errors.None},
-		{"has ended", func() errors.Code { return fetchAt(ada, 2) }, errors.ShareSessionNotFound},
-		{"no member", func() errors.Code { return fetchAt(consumer{w: w, group: "g"}, 0) }, errors.InvalidRequest},
-		{"too long an id", func() errors.Code {
+		{"close without a session", func() errors.Code { return fetchAt(ada, -1) }, errors.ShareSessionNotFound},
+		{"acknowledgements in the initial fetch", func() errors.Code { return fetchAt(ada, 0, ackOf(0, 0, 1)) }, errors.InvalidRequest},
+		{"open", func() errors.Code { return fetchAt(ada, 0) }, errors.None},
+		{"wrong epoch", func() errors.Code { return fetchAt(ada, 2) }, errors.InvalidShareSessionEpoch},
+		{"next epoch", func() errors.Code { return fetchAt(ada, 1) }, errors.None},
+		{"close", func() errors.Code { return fetchAt(ada, -1) }, errors.None},
+		{"fetch after close", func() errors.Code { return fetchAt(ada, 2) }, errors.ShareSessionNotFound},
+		{"empty member ID", func() errors.Code { return fetchAt(consumer{w: w, group: "g"}, 0) }, errors.InvalidRequest},
+		{"member ID too long", func() errors.Code {
 			return fetchAt(consumer{w: w, group: "g", member: strings.Repeat("x", 37)}, 0)
 		}, errors.InvalidRequest},
-		{"three are fine", func() errors.Code {
+		{"three sessions are allowed", func() errors.Code {
 			for _, m := range []string{"1", "2", "3"} {
 				if c := fetchAt(consumer{w: w, group: "g", member: m}, 0); c != errors.None {
 					return c
@@ -287,7 +287,7 @@ func TestShareSessions(t *testing.T) {
 			}
 			return errors.None
 		}, errors.None},
-		{"four are too many", func() errors.Code { return fetchAt(ada, 0) }, errors.ShareSessionLimitReached},
+		{"fourth session exceeds the limit", func() errors.Code { return fetchAt(ada, 0) }, errors.ShareSessionLimitReached},
 	}
 	for _, test := range tests {
 		if got := test.got(); got != test.want {
@@ -296,12 +296,12 @@ func TestShareSessions(t *testing.T) {
 	}
 }
 
-// TestShareSessionEndsWithItsConnection: what the member held is there for others at once.
+// TestShareSessionEndsWithItsConnection checks that a disconnected member's records are available to other members immediately.
 func TestShareSessionEndsWithItsConnection(t *testing.T) {
 	w, _ := newShares(t, 1)
 	produceJobs(w, 0, "a")
 	sessions := w.handlers.cfg.ShareSessions
-	ada, bea := consumer{w: w, group: "g", member: "ada"}, consumer{w: w, group: "g", member: "bea", wait: patience}
+	ada, bea := consumer{w: w, group: "g", member: "ada"}, consumer{w: w, group: "g", member: "bea", wait: maxWait}
 	for s := ""; s == ""; s = got(ada.fetch()) {
 		ada.epoch = 0
 	}
@@ -311,77 +311,76 @@ func TestShareSessionEndsWithItsConnection(t *testing.T) {
 		}
 	}
 	if s := got(bea.fetch()); s != "0-0*2" {
-		t.Errorf("the next one got %s", s)
+		t.Errorf("next member got %s", s)
 	}
 	if n := sessions.Counts(); n != (share.SessionCounts{Sessions: 1, Partitions: 1, Lost: 1}) {
-		t.Errorf("%+v are left", n)
+		t.Errorf("unexpected session counts %+v", n)
 	}
 }
 
-// TestAcknowledgementsCountWhenStored: if the share coordinator does not take them, the member is told, and still holds
+// TestAcknowledgementsCountWhenStored checks that if the share coordinator fails to store acknowledgements, the member gets an error and still holds
 // its records.
 func TestAcknowledgementsCountWhenStored(t *testing.T) {
 	w, k := newShares(t, 1)
 	produceJobs(w, 0, "a", "b")
-	ada := consumer{w: w, group: "g", member: "ada", wait: patience}
+	ada := consumer{w: w, group: "g", member: "ada", wait: maxWait}
 	ada.fetch()
 	ada.wait = 0
 	k.fail(errors.CoordinatorNotAvailable.Err())
-	if s := got(ada.fetch(says(0, 1, 1))); s != "NONE COORDINATOR_NOT_AVAILABLE" {
-		t.Errorf("what was not stored is answered by %s", s)
+	if s := got(ada.fetch(ackOf(0, 1, 1))); s != "NONE COORDINATOR_NOT_AVAILABLE" {
+		t.Errorf("acknowledgement that was not stored: got %s", s)
 	}
 	k.fail(nil)
-	if s := got(ada.fetch(says(0, 1, 1))); s != "" {
-		t.Errorf("the second attempt is answered by %s", s)
+	if s := got(ada.fetch(ackOf(0, 1, 1))); s != "" {
+		t.Errorf("second attempt: got %s", s)
 	}
-	if s := got(ada.fetch(says(0, 1, 2))); s != "" {
-		t.Errorf("what is long done is answered by %s", s)
+	if s := got(ada.fetch(ackOf(0, 1, 2))); s != "" {
+		t.Errorf("acknowledgement of finished records: got %s", s)
 	}
 }
 
-// TestShareLeaderMoves: the old leader points to the new one, and a new one goes on from what is stored.
+// TestShareLeaderMoves checks that the previous leader redirects the member to the new leader.
 func TestShareLeaderMoves(t *testing.T) {
 	w, _ := newShares(t, 1)
 	produceJobs(w, 0, "a", "b", "c", "d")
-	ada := consumer{w: w, group: "g", member: "ada", wait: patience}
+	ada := consumer{w: w, group: "g", member: "ada", wait: maxWait}
 	ada.fetch()
 	ada.wait = 0
-	ada.fetch(says(0, 1, 1))
+	ada.fetch(ackOf(0, 1, 1))
 	move := func(to kafka.BrokerID) {
 		only := []kafka.BrokerID{to}
 		w.publish(&record.PartitionChangeRecord{TopicID: topicID("jobs"), Leader: to, ISR: only, Replicas: only, Directories: []kafka.UUID{{7}}})
 	}
 	move(other)
-	res := ada.fetch(says(2, 3, 1))
+	res := ada.fetch(ackOf(2, 3, 1))
 	p := res.Topics[0].Partitions[0]
 	if got(res) != "NOT_LEADER_OR_FOLLOWER UNKNOWN_TOPIC_OR_PARTITION" || p.CurrentLeader.LeaderID != int32(other) ||
 		len(res.NodeEndpoints) != 1 {
-		t.Errorf("the old leader says %s: %+v", got(res), res)
+		t.Errorf("previous leader returned %s: %+v", got(res), res)
 	}
 }
 
-// TestBeginningOutlivesTheLeader: a group that begins at the end of the log has that end in mind when the leader changes,
-// though nobody was given anything yet.
-func TestBeginningOutlivesTheLeader(t *testing.T) {
+// TestStartOffsetSurvivesLeaderChange checks that a group that starts at the log end offset keeps that offset across a leader change, even if no
+// record has been delivered yet.
+func TestStartOffsetSurvivesLeaderChange(t *testing.T) {
 	w, k := newShares(t, 1, func(s *share.Settings) { s.Reset = config.OffsetReset{} })
 	produceJobs(w, 0, "before")
 	ada := consumer{w: w, group: "g", member: "ada", wait: time.Millisecond}
-	for deadline := time.Now().Add(patience); k.start("g") != 1; {
+	for deadline := time.Now().Add(maxWait); k.start("g") != 1; {
 		if ada.fetch(); time.Now().After(deadline) {
-			t.Fatalf("the group begins at offset %d", k.start("g"))
+			t.Fatalf("got start offset %d, want 1", k.start("g"))
 		}
 	}
 	only := []kafka.BrokerID{self}
 	w.publish(&record.PartitionChangeRecord{TopicID: topicID("jobs"), Leader: self, ISR: only})
 	produceJobs(w, 0, "meanwhile")
-	ada.wait = patience
+	ada.wait = maxWait
 	if s := got(ada.fetch()); s != "1-1*1" {
-		t.Errorf("the next leader gives %q", s)
+		t.Errorf("new leader delivered %q", s)
 	}
 }
 
-// TestManyShareConsumers has members take what they can, at once, and give some of it back: each record is accepted
-// once.
+// TestManyShareConsumers runs concurrent members that release some of their records. Each record must be accepted exactly once.
 func TestManyShareConsumers(t *testing.T) {
 	const each, partitions, members = 300, 3, 3
 	w, _ := newShares(t, partitions, func(s *share.Settings) { s.MaxLocks = 50 })
@@ -393,7 +392,7 @@ func TestManyShareConsumers(t *testing.T) {
 		all.Go(func() {
 			c := consumer{w: w, group: "g", member: fmt.Sprint("m", m), wait: 50 * time.Millisecond, max: 20, strict: m == 0}
 			var acks []kmsg.ShareFetchRequestTopicPartition
-			for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+			for deadline := time.Now().Add(maxWait); time.Now().Before(deadline); {
 				res := c.fetch(acks...)
 				mu.Lock()
 				for _, a := range acks {
@@ -407,14 +406,14 @@ func TestManyShareConsumers(t *testing.T) {
 				over := left <= 0
 				mu.Unlock()
 				if strings.Contains(got(res), "INVALID") {
-					t.Errorf("%s was told %s", c.member, got(res))
+					t.Errorf("%s got %s", c.member, got(res))
 				}
 				if over {
 					return
 				}
 				acks = verdicts(res)
 			}
-			t.Errorf("%s waits for ever, %d records are left", c.member, left)
+			t.Errorf("%s timed out with %d records left", c.member, left)
 		})
 	}
 	for i := range each {
@@ -433,7 +432,7 @@ func TestManyShareConsumers(t *testing.T) {
 	}
 }
 
-// verdicts accept what was delivered, but every seventh record at its first attempt.
+// verdicts returns acknowledgements that accept all delivered records, except that every seventh record is released on its first delivery.
 func verdicts(res *kmsg.ShareFetchResponse) (acks []kmsg.ShareFetchRequestTopicPartition) {
 	for _, t := range res.Topics {
 		for _, p := range t.Partitions {
@@ -444,7 +443,7 @@ func verdicts(res *kmsg.ShareFetchResponse) (acks []kmsg.ShareFetchRequestTopicP
 						types[i] = 2
 					}
 				}
-				a := says(r.FirstOffset, r.LastOffset, types...)
+				a := ackOf(r.FirstOffset, r.LastOffset, types...)
 				a.Partition = p.Partition
 				acks = append(acks, a)
 			}

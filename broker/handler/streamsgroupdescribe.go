@@ -9,8 +9,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// StreamsGroupDescribe (key 89, version 0; KafkaApis.handleStreamsGroupDescribe). A group with a
-// topic that the client may not describe is hidden as a whole.
+// streamsGroupDescribe handles StreamsGroupDescribe (key 89, version 0; KafkaApis.handleStreamsGroupDescribe). It hides a group entirely if the group
+// uses a topic that the client may not describe.
 func (h *Handlers) streamsGroupDescribe(ctx context.Context, c *call, req *kmsg.StreamsGroupDescribeRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.StreamsGroupDescribeResponse)
 	res.Groups = []kmsg.StreamsGroupDescribeResponseGroup{}
@@ -41,7 +41,7 @@ func (h *Handlers) streamsGroupDescribe(ctx context.Context, c *call, req *kmsg.
 	return res
 }
 
-// hiddenGroup is a group of which the client is told no more than an error.
+// hiddenGroup returns a group description that contains only an error.
 func hiddenGroup(id string, err error) kmsg.StreamsGroupDescribeResponseGroup {
 	g := kmsg.NewStreamsGroupDescribeResponseGroup()
 	code, message := errors.From(err)

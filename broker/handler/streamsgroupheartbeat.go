@@ -15,16 +15,14 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// StreamsGroups is the group coordinator for Streams groups. Its answers are at the version of
-// the request.
+// StreamsGroups is the group coordinator for Streams groups. Each response has the version of its request.
 type StreamsGroups interface {
 	StreamsGroupHeartbeat(context.Context, group.Client, *kmsg.StreamsGroupHeartbeatRequest) *streams.Answer
 	StreamsGroupDescribe(context.Context, *kmsg.StreamsGroupDescribeRequest) *kmsg.StreamsGroupDescribeResponse
 }
 
-// StreamsGroupHeartbeat (key 88, version 0; KafkaApis.handleStreamsGroupHeartbeat): a member of
-// a Streams group says that it lives, and gets its tasks. The topics that its application needs
-// for itself are made here.
+// streamsGroupHeartbeat handles StreamsGroupHeartbeat (key 88, version 0; KafkaApis.handleStreamsGroupHeartbeat). A Streams group member sends it to
+// keep its membership alive and to receive its tasks. The handler also creates the application's missing internal topics.
 func (h *Handlers) streamsGroupHeartbeat(ctx context.Context, c *call, req *kmsg.StreamsGroupHeartbeatRequest) kmsg.Response {
 	var a *streams.Answer
 	if err := c.checkStreams(ctx, req); err != nil {
@@ -33,26 +31,25 @@ func (h *Handlers) streamsGroupHeartbeat(ctx context.Context, c *call, req *kmsg
 		a = h.cfg.Streams.StreamsGroupHeartbeat(ctx, c.client(), req)
 	}
 	if len(a.Create) > 0 {
-		h.createOwn(ctx, c, a)
+		h.createStreamsTopics(ctx, c, a)
 	}
 	a.SetVersion(req.Version)
 	return a.StreamsGroupHeartbeatResponse
 }
 
-// servesStreams reports whether Streams groups are switched on, here and in the cluster
-// (KafkaApis.isStreamsGroupProtocolEnabled).
+// servesStreams reports whether Streams groups are enabled both on this broker and in the cluster (KafkaApis.isStreamsGroupProtocolEnabled).
 func (c *call) servesStreams() bool {
 	return c.cfg.Broker.Group.Streams.Served && c.image.FeatureLevel(image.FeatureStreamsVersion) >= 1
 }
 
-// checkStreams refuses what the client may not do, and what no group could accept.
+// checkStreams rejects a heartbeat that is unauthorized or that is invalid for any group.
 func (c *call) checkStreams(ctx context.Context, req *kmsg.StreamsGroupHeartbeatRequest) error {
 	switch {
 	case !c.servesStreams():
 		return errors.UnsupportedVersion.Err()
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
 		return errors.GroupAuthorizationFailed.Err()
-	case req.MemberEpoch == 0 && !c.servedEverywhere(ctx, c.cfg.StreamsEverywhere):
+	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.StreamsEverywhere):
 		return errors.CoordinatorNotAvailable.Err()
 	case req.Topology != nil:
 		if err := c.checkTopics(streams.Topics(req.Topology)); err != nil {

@@ -36,8 +36,8 @@ func (streamsGroups) StreamsGroupDescribe(_ context.Context, q *kmsg.StreamsGrou
 	return a
 }
 
-func newStreamsWorld(t *testing.T) *world {
-	w := newWorld(t, func(c *Config) { c.Streams, c.Broker.Group.Streams.Served = streamsGroups{}, true })
+func newStreamsFixture(t *testing.T) *fixture {
+	w := newFixture(t, func(c *Config) { c.Streams, c.Broker.Group.Streams.Served = streamsGroups{}, true })
 	w.publish(&record.FeatureLevelRecord{Name: image.FeatureStreamsVersion, FeatureLevel: 1})
 	return w
 }
@@ -52,11 +52,11 @@ func streamsHeartbeat(topics ...string) *kmsg.StreamsGroupHeartbeatRequest {
 	return q
 }
 
-// The topics of an application are made at its heartbeat; one that cannot be made is left alone
-// for a while, and the members are told why.
-func TestStreamsTopicsAreMade(t *testing.T) {
-	w := newStreamsWorld(t)
-	var asked [][]string
+// A heartbeat creates the application's internal topics. A topic that cannot be created is not retried during a backoff, and the members get the
+// reason.
+func TestStreamsInternalTopicsAreCreated(t *testing.T) {
+	w := newStreamsFixture(t)
+	var requested [][]string
 	w.forward = func(q kmsg.Request) (kmsg.Response, error) {
 		names, res := []string{}, q.ResponseKind().(*kmsg.CreateTopicsResponse)
 		for _, topic := range q.(*kmsg.CreateTopicsRequest).Topics {
@@ -67,41 +67,41 @@ func TestStreamsTopicsAreMade(t *testing.T) {
 			}
 			res.Topics = append(res.Topics, r)
 		}
-		asked = append(asked, names)
+		requested = append(requested, names)
 		return res, nil
 	}
 	for range 2 {
-		a := ask[*kmsg.StreamsGroupHeartbeatResponse](w, 0, streamsHeartbeat("in"))
+		a := send[*kmsg.StreamsGroupHeartbeatResponse](w, 0, streamsHeartbeat("in"))
 		want := "Internal topics are missing: log, r; Creation failed: r (" + errors.PolicyViolation.Message() + ")."
 		if len(a.Status) != 1 || a.Status[0].StatusDetail != want {
-			t.Fatalf("the member is told %+v, not %q", a.Status, want)
+			t.Fatalf("got status %+v, want %q", a.Status, want)
 		}
 	}
-	if len(asked) != 2 || !slices.Equal(asked[0], []string{"log", "r"}) || !slices.Equal(asked[1], []string{"log"}) {
-		t.Fatalf("the controller was asked for %v", asked)
+	if len(requested) != 2 || !slices.Equal(requested[0], []string{"log", "r"}) || !slices.Equal(requested[1], []string{"log"}) {
+		t.Fatalf("unexpected CreateTopics requests %v", requested)
 	}
 }
 
 func TestStreamsRequestsAreChecked(t *testing.T) {
-	w := newStreamsWorld(t)
+	w := newStreamsFixture(t)
 	for _, c := range []struct {
-		topic, says string
+		topic, want string
 	}{{"__consumer_offsets", "prohibited"}, {"a b", "not valid"}} {
-		a := ask[*kmsg.StreamsGroupHeartbeatResponse](w, 0, streamsHeartbeat(c.topic))
-		if code(a.ErrorCode) != errors.StreamsInvalidTopology || !strings.Contains(*a.ErrorMessage, c.says) {
+		a := send[*kmsg.StreamsGroupHeartbeatResponse](w, 0, streamsHeartbeat(c.topic))
+		if code(a.ErrorCode) != errors.StreamsInvalidTopology || !strings.Contains(*a.ErrorMessage, c.want) {
 			t.Errorf("%s: %v %v", c.topic, code(a.ErrorCode), a.ErrorMessage)
 		}
 	}
 	describe := kmsg.NewPtrStreamsGroupDescribeRequest()
 	describe.Groups = []string{"app"}
-	if a := ask[*kmsg.StreamsGroupDescribeResponse](w, 0, describe); len(a.Groups) != 1 || a.Groups[0].State != streams.Settled {
+	if a := send[*kmsg.StreamsGroupDescribeResponse](w, 0, describe); len(a.Groups) != 1 || a.Groups[0].State != streams.Settled {
 		t.Errorf("%+v", a.Groups)
 	}
 	w.publish(&record.FeatureLevelRecord{Name: image.FeatureStreamsVersion})
-	if a := ask[*kmsg.StreamsGroupHeartbeatResponse](w, 0, streamsHeartbeat("in")); code(a.ErrorCode) != errors.UnsupportedVersion {
+	if a := send[*kmsg.StreamsGroupHeartbeatResponse](w, 0, streamsHeartbeat("in")); code(a.ErrorCode) != errors.UnsupportedVersion {
 		t.Errorf("without the feature: %v", code(a.ErrorCode))
 	}
-	a := ask[*kmsg.StreamsGroupDescribeResponse](w, 0, describe)
+	a := send[*kmsg.StreamsGroupDescribeResponse](w, 0, describe)
 	if len(a.Groups) != 1 || code(a.Groups[0].ErrorCode) != errors.UnsupportedVersion {
 		t.Errorf("without the feature: %+v", a.Groups)
 	}

@@ -14,57 +14,56 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ownTopics are topics that applications of Kafka Streams need for themselves. Each member of a
-// group asks for them: they are asked for once, and those that could not be made are left alone
-// for a while (AutoTopicCreationManager.createStreamsInternalTopics).
-type ownTopics struct {
-	mu      sync.Mutex
-	making  map[string]bool
-	refused map[string]refusedTopic
+// streamsTopicTracker tracks the creation of the internal topics of Kafka Streams applications. The heartbeat of every group member triggers the
+// creation, so the tracker deduplicates requests and backs off after a failure (AutoTopicCreationManager.createStreamsInternalTopics).
+type streamsTopicTracker struct {
+	mu       sync.Mutex
+	creating map[string]bool
+	rejected map[string]rejectedTopic
 }
 
-type refusedTopic struct {
-	why   string
-	until time.Time
+type rejectedTopic struct {
+	reason string
+	until  time.Time
 }
 
-// maxRefused bounds the topics that are left alone; others are asked for at each heartbeat.
-const maxRefused = 1000
+// maxRejectedTopics limits the number of topics in backoff. Further topics are retried on every heartbeat.
+const maxRejectedTopics = 1000
 
-// claim returns the topics that the caller is to make, and what is known of others that could
-// not be made.
-func (o *ownTopics) claim(topics []kmsg.CreateTopicsRequestTopic, now time.Time) (mine []kmsg.CreateTopicsRequestTopic, failed []string) {
+// claim returns the topics that the caller must create, and the failure reasons of the topics that are in backoff.
+func (o *streamsTopicTracker) claim(topics []kmsg.CreateTopicsRequestTopic, now time.Time) (mine []kmsg.CreateTopicsRequestTopic, failed []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.making == nil {
-		o.making, o.refused = map[string]bool{}, map[string]refusedTopic{}
+	if o.creating == nil {
+		o.creating, o.rejected = map[string]bool{}, map[string]rejectedTopic{}
 	}
 	for _, t := range topics {
-		if r, ok := o.refused[t.Topic]; ok && now.Before(r.until) {
-			failed = append(failed, r.why)
-		} else if delete(o.refused, t.Topic); !o.making[t.Topic] {
-			o.making[t.Topic] = true
+		if r, ok := o.rejected[t.Topic]; ok && now.Before(r.until) {
+			failed = append(failed, r.reason)
+		} else if delete(o.rejected, t.Topic); !o.creating[t.Topic] {
+			o.creating[t.Topic] = true
 			mine = append(mine, t)
 		}
 	}
 	return mine, failed
 }
 
-// done ends what claim began; failed says why some were not made, by topic.
-func (o *ownTopics) done(topics []kmsg.CreateTopicsRequestTopic, failed map[string]string, until time.Time) {
+// done releases the topics that claim returned. failed maps each topic that was not created to the reason, and those topics back off until the given
+// time.
+func (o *streamsTopicTracker) done(topics []kmsg.CreateTopicsRequestTopic, failed map[string]string, until time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, t := range topics {
-		delete(o.making, t.Topic)
-		if why, ok := failed[t.Topic]; ok && len(o.refused) < maxRefused {
-			o.refused[t.Topic] = refusedTopic{why, until}
+		delete(o.creating, t.Topic)
+		if reason, ok := failed[t.Topic]; ok && len(o.rejected) < maxRejectedTopics {
+			o.rejected[t.Topic] = rejectedTopic{reason, until}
 		}
 	}
 }
 
-// createOwn makes the topics that an application needs for itself, in the name of the client,
-// and tells it with the answer what has kept them from being made. The next heartbeat finds them.
-func (h *Handlers) createOwn(ctx context.Context, c *call, a *streams.Answer) {
+// createStreamsTopics creates an application's internal topics on behalf of the client, and adds the reasons for any failures to the response. The
+// next heartbeat sees the new topics.
+func (h *Handlers) createStreamsTopics(ctx context.Context, c *call, a *streams.Answer) {
 	var forbidden []string
 	for _, t := range a.Create {
 		if !c.mayCreate(t.Topic) {
@@ -75,26 +74,26 @@ func (h *Handlers) createOwn(ctx context.Context, c *call, a *streams.Answer) {
 		a.Missing("Unauthorized to CREATE on topics " + strings.Join(forbidden, ", ") + ".")
 		return
 	}
-	now, rest := h.cfg.Clock.Now(), 2*time.Duration(a.HeartbeatIntervalMillis)*time.Millisecond
-	mine, why := h.own.claim(a.Create, now)
+	now, backoff := h.cfg.Clock.Now(), 2*time.Duration(a.HeartbeatIntervalMillis)*time.Millisecond
+	mine, reason := h.streamsTopics.claim(a.Create, now)
 	if len(mine) > 0 {
 		failed := h.create(ctx, c, mine)
-		h.own.done(mine, failed, now.Add(rest))
+		h.streamsTopics.done(mine, failed, now.Add(backoff))
 		for _, t := range mine {
 			if text, ok := failed[t.Topic]; ok {
-				why = append(why, text)
+				reason = append(reason, text)
 			}
 		}
 	}
-	if more := len(why) - 3; more > 0 {
-		why = append(why[:3:3], fmt.Sprintf("and %d more", more))
+	if more := len(reason) - 3; more > 0 {
+		reason = append(reason[:3:3], fmt.Sprintf("and %d more", more))
 	}
-	if len(why) > 0 {
-		a.Missing("Creation failed: " + strings.Join(why, ", ") + ".")
+	if len(reason) > 0 {
+		a.Missing("Creation failed: " + strings.Join(reason, ", ") + ".")
 	}
 }
 
-// create asks the active controller for topics, and returns why some were not made, by topic.
+// create requests topics from the active controller. It returns the failure reason of each topic that was not created.
 func (h *Handlers) create(ctx context.Context, c *call, topics []kmsg.CreateTopicsRequestTopic) map[string]string {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	api, _ := protocol.Lookup(protocol.Key(req.Key()))
@@ -103,7 +102,7 @@ func (h *Handlers) create(ctx context.Context, c *call, topics []kmsg.CreateTopi
 	header.Key, header.Version = api.Key, api.Max
 	ctx, cancel := context.WithTimeout(ctx, creationWait)
 	defer cancel()
-	defer c.awaiting()()
+	defer c.beginWait()()
 	failed := map[string]string{}
 	body, err := h.cfg.Controllers.Forward(ctx, c.Principal, c.Client.Addr(), &protocol.Request{Header: header, API: api, Body: req})
 	if err != nil {

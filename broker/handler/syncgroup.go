@@ -8,10 +8,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// SyncGroup (key 14, versions 0 to 5; KafkaApis.handleSyncGroupRequest).
+// syncGroup handles SyncGroup (key 14, versions 0 to 5; KafkaApis.handleSyncGroupRequest).
 //
-// It answers when the group's leader has assigned. v3 adds static members; from
-// v5 on the request must name the group's protocol.
+// It responds once the group leader has sent the assignment. v3 adds static members. From v5, the request must name the group's protocol.
 func (h *Handlers) syncGroup(ctx context.Context, c *call, req *kmsg.SyncGroupRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.SyncGroupResponse)
 	res.MemberAssignment = []byte{}
@@ -23,6 +22,6 @@ func (h *Handlers) syncGroup(ctx context.Context, c *call, req *kmsg.SyncGroupRe
 		res.ErrorCode = int16(errors.GroupAuthorizationFailed)
 		return res
 	}
-	defer c.awaiting()()
+	defer c.beginWait()()
 	return h.cfg.Groups.SyncGroup(ctx, c.client(), req)
 }

@@ -9,8 +9,8 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// TopicCounts are what was written to one topic and read from it here since this
-// broker first saw it (BrokerTopicMetrics). Requests count once for each partition.
+// TopicCounts holds the traffic counters of one topic since this broker first served it (BrokerTopicMetrics). Produce and Fetch requests count once
+// per partition.
 type TopicCounts struct {
 	MessagesIn, BytesIn, BytesOut, BytesRejected atomic.Int64
 	ProduceRequests, FailedProduceRequests       atomic.Int64
@@ -20,34 +20,31 @@ type TopicCounts struct {
 	ShareAcknowledgements, FailedShareAcknowledgements atomic.Int64
 }
 
-// topicCounters has the counters of each topic. To find those of a topic is to
-// look into a map that does not change: no lock and no allocation.
+// topicCounters holds the counters of each topic. A lookup reads an immutable map, so it needs no lock and no allocation.
 //
-// Names come from clients' requests, but only those of topics that this broker
-// has a partition of get here, and of them at most max: what is beyond is counted
-// together. Topics that are gone are forgotten when there is no more room, and by
-// each reading.
+// Topic names come from client requests, but only topics with a partition on this broker get here. At most max topics get their own counters, and the
+// others share rest. Deleted topics are removed when the map is full and whenever the counters are read.
 type topicCounters struct {
 	max   int
 	known atomic.Pointer[map[string]*TopicCounts]
 	rest  TopicCounts
 
-	mu   sync.Mutex                  // of changing known
-	full atomic.Pointer[image.Image] // with this one there was no room
+	mu   sync.Mutex                  // serializes updates of known
+	full atomic.Pointer[image.Image] // the image for which known was last found to be full
 }
 
-func newTopicCounters(most int) *topicCounters {
-	t := &topicCounters{max: most}
+func newTopicCounters(limit int) *topicCounters {
+	t := &topicCounters{max: limit}
 	t.known.Store(&map[string]*TopicCounts{})
 	return t
 }
 
-// of returns a topic's counters, those of the rest where there are too many.
+// of returns a topic's counters, or the shared counters if the topic limit is reached.
 func (t *topicCounters) of(name string, im *image.Image) *TopicCounts {
 	if c := (*t.known.Load())[name]; c != nil {
 		return c
 	}
-	if t.full.Load() == im { // no topic can have gone
+	if t.full.Load() == im { // same image, so no topic can have been deleted
 		return &t.rest
 	}
 	return t.add(name, im)
@@ -64,7 +61,7 @@ func (t *topicCounters) add(name string, im *image.Image) *TopicCounts {
 	if len(known) < t.max {
 		next = maps.Clone(known)
 	} else {
-		next = kept(known, im)
+		next = withoutDeleted(known, im)
 	}
 	if len(next) >= t.max {
 		t.full.Store(im)
@@ -76,8 +73,8 @@ func (t *topicCounters) add(name string, im *image.Image) *TopicCounts {
 	return c
 }
 
-// kept are the counters of the topics that an image still has.
-func kept(known map[string]*TopicCounts, im *image.Image) map[string]*TopicCounts {
+// withoutDeleted returns a copy of known with only the topics that exist in im.
+func withoutDeleted(known map[string]*TopicCounts, im *image.Image) map[string]*TopicCounts {
 	next := make(map[string]*TopicCounts, len(known)+1)
 	for name, c := range known {
 		if im.TopicByName(name) != nil {
@@ -87,15 +84,14 @@ func kept(known map[string]*TopicCounts, im *image.Image) map[string]*TopicCount
 	return next
 }
 
-// OtherTopics stands for the topics beyond the limit; no topic can have that name.
+// OtherTopics is the name under which topics beyond the limit are reported. It is not a valid topic name.
 const OtherTopics = "(other)"
 
-// EachTopic gives the counters of each topic that is still there, and at last those
-// of OtherTopics if anything was counted for them.
+// EachTopic calls f with the counters of each existing topic. It then calls f for OtherTopics if any request was counted there.
 func (h *Handlers) EachTopic(f func(name string, c *TopicCounts)) {
 	t := h.topics
 	t.mu.Lock()
-	known := kept(*t.known.Load(), h.cfg.Image())
+	known := withoutDeleted(*t.known.Load(), h.cfg.Image())
 	t.known.Store(&known)
 	t.mu.Unlock()
 	for name, c := range known {
@@ -106,22 +102,22 @@ func (h *Handlers) EachTopic(f func(name string, c *TopicCounts)) {
 	}
 }
 
-// countShared counts a request of a share group's member once for each topic, as Apache does; at says what has come of each
-// of its n partitions. Those of a topic come one after the other.
+// countShared counts a share group request once per topic, as Apache Kafka does. at returns the topic and the result of each of the n partitions. The
+// partitions of a topic must be adjacent.
 func (c *call) countShared(
 	n int, at func(int) (topic string, err error), counters func(*TopicCounts) (all, failed *atomic.Int64),
 ) {
 	for i := 0; i < n; {
-		topic, wrong := at(i)
+		topic, firstErr := at(i)
 		for i++; i < n; i++ {
 			next, err := at(i)
 			if next != topic {
 				break
 			}
-			wrong = cmp.Or(wrong, err)
+			firstErr = cmp.Or(firstErr, err)
 		}
 		all, failed := counters(c.topics.of(topic, c.image))
-		if all.Add(1); wrong != nil {
+		if all.Add(1); firstErr != nil {
 			failed.Add(1)
 		}
 	}

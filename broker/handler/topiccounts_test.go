@@ -10,18 +10,17 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// Each topic has counters as long as it is there; beyond the limit (2 in these
-// tests) they are counted together.
+// Each topic has counters for as long as it exists. Topics beyond the limit, which is 2 in these tests, share one set of counters.
 func TestTopicCounts(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self), topic("b"), partition("b", 0, self), topic("c"), partition("c", 0, self))
 	w.produce(9, produceTo("a", 0, records("x", "y")))
 	w.produce(9, produceTo("a", 0, []byte{}))
 	w.produce(9, produceTo("b", 0, records("x")))
 	w.produce(9, produceTo("c", 0, records("x")))
 	w.produce(9, produceTo("none", 0, records("x")))
-	ask[*kmsg.FetchResponse](w, 12, fetchOf("a", 0))
-	ask[*kmsg.FetchResponse](w, 12, fetchOf("a", 99))
+	send[*kmsg.FetchResponse](w, 12, fetchOf("a", 0))
+	send[*kmsg.FetchResponse](w, 12, fetchOf("a", 99))
 	counts := func() map[string]string {
 		out := map[string]string{}
 		w.handlers.EachTopic(func(name string, c *TopicCounts) {
@@ -41,12 +40,12 @@ func TestTopicCounts(t *testing.T) {
 	}
 	w.produce(9, produceTo("c", 0, records("x")))
 	if got := counts(); got["c"] != "1 1 0 0 0 true false" || got[OtherTopics] != want[OtherTopics] {
-		t.Errorf("with room for c: %v", got)
+		t.Errorf("with a free slot for c: %v", got)
 	}
 }
 
 func BenchmarkTopicCounts(b *testing.B) {
-	w := newWorld(b)
+	w := newFixture(b)
 	w.publish(topic("a"), partition("a", 0, self))
 	counters, im := newTopicCounters(1000), w.image.Load()
 	b.ReportAllocs()
@@ -57,11 +56,11 @@ func BenchmarkTopicCounts(b *testing.B) {
 	}
 }
 
-// Finding counters allocates nothing, with room and without.
+// A counter lookup does not allocate, even if the topic limit is reached.
 func TestTopicCountsAllocateNothing(t *testing.T) {
 	im := image.Empty()
 	counters := newTopicCounters(0)
 	if n := testing.AllocsPerRun(100, func() { counters.of("b", im).BytesIn.Add(1) }); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations, want 0", n)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// unknownTopic is the code for a topic that is not there.
+// unknownTopic returns the error code for a topic that does not exist.
 func unknownTopic(name string) errors.Code {
 	if describe.TopicName(name) != nil {
 		return errors.InvalidTopicException

@@ -18,18 +18,17 @@ type Transactions interface {
 	EndTransaction(context.Context, txn.End) txn.Answer
 	Describe(ctx context.Context, transactionalID string) kmsg.DescribeTransactionsResponseTransactionState
 	List(context.Context, txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errors.Code)
-	// Join asks whoever coordinates a transaction whether partitions that this broker leads
-	// belong to it, or, by version 2, adds them.
+	// Join verifies with a transaction's coordinator that partitions led by this broker belong to the transaction. With transaction version 2, it adds
+	// them instead.
 	Join(context.Context, txn.Add) []errors.Code
-	// Resolve is an operator's word on a transaction of which a partition of
-	// __transaction_state has lost records.
+	// Resolve applies an operator's decision to a transaction whose records were lost from a partition of __transaction_state.
 	Resolve(context.Context, kafka.PartitionID, txn.Resolve) errors.Code
-	// Everywhere reports whether all these brokers serve transactions.
+	// Everywhere reports whether all of the given brokers support transactions.
 	Everywhere(context.Context, map[kafka.BrokerID]kafka.BrokerEpoch) bool
 }
 
-// mayLead are the brokers that lead partitions, or may do so at any time, with their epochs.
-func (c *call) mayLead() map[kafka.BrokerID]kafka.BrokerEpoch {
+// unfencedBrokers returns the brokers that lead partitions or can become leaders at any time, with their epochs.
+func (c *call) unfencedBrokers() map[kafka.BrokerID]kafka.BrokerEpoch {
 	brokers := map[kafka.BrokerID]kafka.BrokerEpoch{}
 	for b := range c.image.Brokers() {
 		if !b.Fenced {
@@ -39,18 +38,18 @@ func (c *call) mayLead() map[kafka.BrokerID]kafka.BrokerEpoch {
 	return brokers
 }
 
-// transactionsBegin reports whether producers may begin to use transactions.
-func (c *call) transactionsBegin(ctx context.Context) bool {
-	defer c.awaiting()()
-	return c.cfg.Transactions.Everywhere(ctx, c.mayLead())
+// transactionsSupported reports whether all unfenced brokers support transactions, so that producers may start to use them.
+func (c *call) transactionsSupported(ctx context.Context) bool {
+	defer c.beginWait()()
+	return c.cfg.Transactions.Everywhere(ctx, c.unfencedBrokers())
 }
 
 func (c *call) mayTransaction(operation kmsg.ACLOperation, id string) bool {
 	return c.may(operation, kmsg.ACLResourceTypeTransactionalId, id)
 }
 
-// fencedSince is PRODUCER_FENCED for clients that know it, which they do from a version of a
-// request on (KIP-588). To others INVALID_PRODUCER_EPOCH says the same.
+// fencedSince replaces PRODUCER_FENCED with the equivalent INVALID_PRODUCER_EPOCH if version is below known, the first request version that supports
+// PRODUCER_FENCED (KIP-588).
 func fencedSince(known, version int16, code errors.Code) errors.Code {
 	if code == errors.ProducerFenced && version < known {
 		return errors.InvalidProducerEpoch

@@ -17,40 +17,39 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// transactions is a coordinator that tells everybody the same, and remembers what it was
-// asked.
+// transactions is a fake coordinator that returns a fixed code and records its requests.
 type transactions struct {
-	mu    sync.Mutex
-	asked []any
-	code  errors.Code
+	mu        sync.Mutex
+	requested []any
+	code      errors.Code
 }
 
-func (t *transactions) hear(q any) errors.Code {
+func (t *transactions) receive(q any) errors.Code {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.asked = append(t.asked, q)
+	t.requested = append(t.requested, q)
 	return t.code
 }
 
-func (t *transactions) answer(q any) txn.Answer {
-	if code := t.hear(q); code != errors.None {
+func (t *transactions) respond(q any) txn.Answer {
+	if code := t.receive(q); code != errors.None {
 		return txn.Answer{Code: code, Producer: txn.Nobody}
 	}
 	return txn.Answer{Producer: txn.Producer{ID: 7, Epoch: 3}}
 }
 
-func (t *transactions) InitProducerID(_ context.Context, q txn.Init) txn.Answer { return t.answer(q) }
-func (t *transactions) EndTransaction(_ context.Context, q txn.End) txn.Answer  { return t.answer(q) }
-func (t *transactions) AddPartitions(_ context.Context, q txn.Add) errors.Code  { return t.hear(q) }
+func (t *transactions) InitProducerID(_ context.Context, q txn.Init) txn.Answer { return t.respond(q) }
+func (t *transactions) EndTransaction(_ context.Context, q txn.End) txn.Answer  { return t.respond(q) }
+func (t *transactions) AddPartitions(_ context.Context, q txn.Add) errors.Code  { return t.receive(q) }
 func (t *transactions) Join(ctx context.Context, q txn.Add) []errors.Code {
 	return t.VerifyPartitions(ctx, q)
 }
 func (t *transactions) VerifyPartitions(_ context.Context, q txn.Add) []errors.Code {
-	return slices.Repeat([]errors.Code{t.hear(q)}, len(q.Partitions))
+	return slices.Repeat([]errors.Code{t.receive(q)}, len(q.Partitions))
 }
 
 func (t *transactions) Resolve(_ context.Context, _ kafka.PartitionID, q txn.Resolve) errors.Code {
-	return t.hear(q)
+	return t.receive(q)
 }
 
 func (t *transactions) Everywhere(_ context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
@@ -59,24 +58,24 @@ func (t *transactions) Everywhere(_ context.Context, brokers map[kafka.BrokerID]
 
 func (t *transactions) Describe(_ context.Context, id string) kmsg.DescribeTransactionsResponseTransactionState {
 	return kmsg.DescribeTransactionsResponseTransactionState{
-		TransactionalID: id, ErrorCode: int16(t.hear(id)), Topics: []kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: "a"}, {Topic: "b"}},
+		TransactionalID: id, ErrorCode: int16(t.receive(id)), Topics: []kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: "a"}, {Topic: "b"}},
 	}
 }
 
 func (t *transactions) List(_ context.Context, f txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errors.Code) {
-	return []kmsg.ListTransactionsResponseTransactionState{{TransactionalID: "x"}, {TransactionalID: "y"}}, t.hear(f)
+	return []kmsg.ListTransactionsResponseTransactionState{{TransactionalID: "x"}, {TransactionalID: "y"}}, t.receive(f)
 }
 
-// questions are what it was asked since the last time.
-func (t *transactions) questions() []any {
+// takeRequests returns the requests received since the previous call.
+func (t *transactions) takeRequests() []any {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	asked := t.asked
-	t.asked = nil
-	return asked
+	requested := t.requested
+	t.requested = nil
+	return requested
 }
 
-// inTransaction is a batch of a producer's transaction.
+// inTransaction returns a transactional batch from the given producer.
 func inTransaction(id kafka.ProducerID, sequence int32) []byte {
 	var b batch.Builder
 	b.Reset()
@@ -85,10 +84,9 @@ func inTransaction(id kafka.ProducerID, sequence int32) []byte {
 	return b.AppendTo(nil, 0, kafka.NoEpoch)
 }
 
-// The first batch of a transaction in a partition is asked for, the next ones are not. From
-// v12 on the partition is added.
+// Only the first batch of a transaction in a partition is verified with the coordinator. From v12, the partition is also added to the transaction.
 func TestProduceInTransactions(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self), partition("a", 1, self), topic("far"), partition("far", 0, other))
 	id := "x"
 	for version, protocol := range map[int16]int16{9: 0, 11: 0, 12: 2, 13: 2} {
@@ -97,7 +95,7 @@ func TestProduceInTransactions(t *testing.T) {
 		req.TransactionID = &id
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, produceTo("a", 1, inTransaction(producer, 0)).Topics[0].Partitions[0])
 		req.Topics = append(req.Topics, produceTo("far", 0, inTransaction(producer, 0)).Topics[0])
-		res := ask[*kmsg.ProduceResponse](w, version, req)
+		res := send[*kmsg.ProduceResponse](w, version, req)
 		ours, far := res.Topics[0].Partitions, res.Topics[1].Partitions
 		codes := []errors.Code{code(ours[0].ErrorCode), code(ours[1].ErrorCode), code(far[0].ErrorCode)}
 		if !slices.Equal(codes, []errors.Code{errors.None, errors.None, errors.NotLeaderOrFollower}) {
@@ -105,12 +103,12 @@ func TestProduceInTransactions(t *testing.T) {
 		}
 		want := txn.Add{TransactionalID: "x", Producer: txn.Producer{ID: producer}, Version: protocol,
 			Partitions: []kafka.TopicPartition{{Topic: "a"}, {Topic: "a", Partition: 1}}}
-		if asked := w.transactions.questions(); fmt.Sprint(asked) != fmt.Sprint([]any{want}) {
-			t.Errorf("v%d: the coordinator is asked %+v, want %+v", version, asked, want)
+		if requested := w.transactions.takeRequests(); fmt.Sprint(requested) != fmt.Sprint([]any{want}) {
+			t.Errorf("v%d: got coordinator requests %+v, want %+v", version, requested, want)
 		}
 		next := produceTo("a", 0, inTransaction(producer, 1))
 		next.TransactionID = &id
-		if p := w.produce(version, next); p.ErrorCode != 0 || len(w.transactions.questions()) != 0 {
+		if p := w.produce(version, next); p.ErrorCode != 0 || len(w.transactions.takeRequests()) != 0 {
 			t.Errorf("v%d: the next batch: %+v", version, p)
 		}
 	}
@@ -118,18 +116,18 @@ func TestProduceInTransactions(t *testing.T) {
 	two.TransactionID = &id
 	two.Topics[0].Partitions = append(two.Topics[0].Partitions, produceTo("a", 1, inTransaction(2, 0)).Topics[0].Partitions[0])
 	if p := w.produce(9, two); code(p.ErrorCode) != errors.InvalidProducerIDMapping {
-		t.Errorf("of two producers: %+v", p)
+		t.Errorf("batches from two producers: %+v", p)
 	}
 }
 
-// What coordinators say is told to clients as their versions know it.
-func TestErrorsOfCoordinators(t *testing.T) {
+// Coordinator errors are translated to codes that the client's request version supports.
+func TestCoordinatorErrorTranslation(t *testing.T) {
 	const replicas, loading = errors.NotEnoughReplicas, errors.CoordinatorLoadInProgress
 	for _, c := range []struct {
-		said     errors.Code
+		returned errors.Code
 		produce  map[int16]errors.Code
 		offsets  map[int16]errors.Code
-		requests map[int16]errors.Code // AddPartitionsToTxn, by a producer
+		requests map[int16]errors.Code // AddPartitionsToTxn from a producer
 	}{
 		{errors.ConcurrentTransactions, map[int16]errors.Code{3: replicas, 11: replicas, 12: errors.ConcurrentTransactions},
 			map[int16]errors.Code{1: errors.CoordinatorNotAvailable, 2: loading, 4: loading, 5: errors.ConcurrentTransactions},
@@ -143,33 +141,33 @@ func TestErrorsOfCoordinators(t *testing.T) {
 		{errors.OperationNotAttempted, map[int16]errors.Code{12: replicas}, nil, nil},
 		{errors.InvalidProducerIDMapping, map[int16]errors.Code{12: errors.InvalidProducerIDMapping}, nil, nil},
 	} {
-		w := newWorld(t, func(cfg *Config) { cfg.Groups = new(guardedGroups) })
+		w := newFixture(t, func(cfg *Config) { cfg.Groups = new(guardedGroups) })
 		w.publish(topic("a"), partition("a", 0, self), topic(kafka.OffsetsTopic), partition(kafka.OffsetsTopic, 0, self))
-		w.transactions.code = c.said
+		w.transactions.code = c.returned
 		id := "x"
 		for version, want := range c.produce {
 			req := produceTo("a", 0, inTransaction(1, 0))
 			req.TransactionID = &id
 			if p := w.produce(version, req); code(p.ErrorCode) != want {
-				t.Errorf("%v: Produce v%d is told %v, want %v", c.said, version, code(p.ErrorCode), want)
+				t.Errorf("%v: Produce v%d got %v, want %v", c.returned, version, code(p.ErrorCode), want)
 			}
 		}
 		for version, want := range c.offsets {
-			res := ask[*kmsg.TxnOffsetCommitResponse](w, version, offsetsOfBoth())
+			res := send[*kmsg.TxnOffsetCommitResponse](w, version, offsetsOfBoth())
 			if got := code(res.Topics[0].Partitions[0].ErrorCode); got != want || code(res.Topics[1].Partitions[0].ErrorCode) != errors.UnknownTopicOrPartition {
-				t.Errorf("%v: TxnOffsetCommit v%d is told %+v, want %v", c.said, version, res, want)
+				t.Errorf("%v: TxnOffsetCommit v%d got %+v, want %v", c.returned, version, res, want)
 			}
 		}
 		for version, want := range c.requests {
 			req := &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "a", Partitions: []int32{0}}}}
-			if res := ask[*kmsg.AddPartitionsToTxnResponse](w, version, req); code(res.Topics[0].Partitions[0].ErrorCode) != want {
-				t.Errorf("%v: AddPartitionsToTxn v%d is told %+v, want %v", c.said, version, res, want)
+			if res := send[*kmsg.AddPartitionsToTxnResponse](w, version, req); code(res.Topics[0].Partitions[0].ErrorCode) != want {
+				t.Errorf("%v: AddPartitionsToTxn v%d got %+v, want %v", c.returned, version, res, want)
 			}
 		}
 	}
 }
 
-// guardedGroups takes offsets that come with a guard.
+// guardedGroups accepts transactional offsets and records their verification guard.
 type guardedGroups struct {
 	idleGroups
 	guard kafka.Guard
@@ -182,48 +180,48 @@ func (g *guardedGroups) TxnOffsetCommit(_ context.Context, _ group.Client, q *km
 	}}
 }
 
-// Offsets of a transaction are written with the leave of the group's partition. Clients from
-// v5 on have the partition added, and from v6 on they name topics by id.
+// Transactional offsets are appended with the verification guard of the group's partition. From v5, the broker adds the partition to the transaction.
+// From v6, topics are identified by ID.
 func TestTxnOffsetCommit(t *testing.T) {
 	groups := new(guardedGroups)
-	w := newWorld(t, func(cfg *Config) { cfg.Groups = groups })
+	w := newFixture(t, func(cfg *Config) { cfg.Groups = groups })
 	w.publish(topic("a"), partition("a", 0, self), topic(kafka.OffsetsTopic), partition(kafka.OffsetsTopic, 0, self, other))
 	for version := int16(0); version <= 6; version++ {
 		missing := errors.UnknownTopicOrPartition
 		if version >= 6 {
 			missing = errors.UnknownTopicID
 		}
-		res := ask[*kmsg.TxnOffsetCommitResponse](w, version, offsetsOfBoth())
+		res := send[*kmsg.TxnOffsetCommitResponse](w, version, offsetsOfBoth())
 		codes := []errors.Code{code(res.Topics[0].Partitions[0].ErrorCode), code(res.Topics[1].Partitions[0].ErrorCode)}
 		if !slices.Equal(codes, []errors.Code{errors.None, missing}) || groups.guard <= 0 {
-			t.Errorf("v%d: %v, with the guard %d", version, codes, groups.guard)
+			t.Errorf("v%d: got codes %v and guard %d", version, codes, groups.guard)
 		}
-		q := w.transactions.questions()[0].(txn.Add)
+		q := w.transactions.takeRequests()[0].(txn.Add)
 		if q.TransactionalID != "x" || q.Partitions[0].Topic != kafka.OffsetsTopic || q.Version != 2*(version/5) {
-			t.Errorf("v%d: the coordinator is asked %+v", version, q)
+			t.Errorf("v%d: unexpected coordinator request %+v", version, q)
 		}
 	}
 	w.publish(&record.PartitionChangeRecord{TopicID: topicID(kafka.OffsetsTopic), Leader: other, LeaderRecoveryState: -1})
-	if res := ask[*kmsg.TxnOffsetCommitResponse](w, 5, offsetsOfBoth()); code(res.Topics[0].Partitions[0].ErrorCode) != errors.NotCoordinator {
+	if res := send[*kmsg.TxnOffsetCommitResponse](w, 5, offsetsOfBoth()); code(res.Topics[0].Partitions[0].ErrorCode) != errors.NotCoordinator {
 		t.Errorf("another broker coordinates the group: %+v", res)
 	}
 }
 
-// A transaction gets all partitions of a request or none; other brokers ask for several.
+// A producer's partitions are added atomically. Requests from brokers batch several transactions.
 func TestAddPartitionsToTxn(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self))
 	both := []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "a", Partitions: []int32{0}}, {Topic: "none", Partitions: []int32{0}}}
 	for version := int16(0); version <= 3; version++ {
-		res := ask[*kmsg.AddPartitionsToTxnResponse](w, version, &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", ProducerID: 7, Topics: both})
-		if code(res.Topics[0].Partitions[0].ErrorCode) != errors.OperationNotAttempted || len(w.transactions.questions()) != 0 ||
+		res := send[*kmsg.AddPartitionsToTxnResponse](w, version, &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", ProducerID: 7, Topics: both})
+		if code(res.Topics[0].Partitions[0].ErrorCode) != errors.OperationNotAttempted || len(w.transactions.takeRequests()) != 0 ||
 			code(res.Topics[1].Partitions[0].ErrorCode) != errors.UnknownTopicOrPartition {
-			t.Errorf("v%d: one is not there: %+v", version, res)
+			t.Errorf("v%d: with one unknown topic: %+v", version, res)
 		}
-		res = ask[*kmsg.AddPartitionsToTxnResponse](w, version, &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", ProducerID: 7, Topics: both[:1]})
-		q, ok := w.transactions.questions()[0].(txn.Add)
+		res = send[*kmsg.AddPartitionsToTxnResponse](w, version, &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", ProducerID: 7, Topics: both[:1]})
+		q, ok := w.transactions.takeRequests()[0].(txn.Add)
 		if res.Topics[0].Partitions[0].ErrorCode != 0 || !ok || !q.Patient || q.Version != 0 || q.Producer.ID != 7 {
-			t.Errorf("v%d: %+v; asked is %+v", version, res, q)
+			t.Errorf("v%d: got %+v, coordinator request %+v", version, res, q)
 		}
 	}
 	topics := []kmsg.AddPartitionsToTxnRequestTransactionTopic{{Topic: "a", Partitions: []int32{0}}}
@@ -231,19 +229,19 @@ func TestAddPartitionsToTxn(t *testing.T) {
 		{TransactionalID: "x", Topics: topics}, {TransactionalID: "y", VerifyOnly: true, Topics: topics}, {TransactionalID: "", Topics: topics},
 	}}
 	for version := int16(4); version <= 5; version++ {
-		res := ask[*kmsg.AddPartitionsToTxnResponse](w, version, req)
+		res := send[*kmsg.AddPartitionsToTxnResponse](w, version, req)
 		var codes []errors.Code
 		for _, x := range res.Transactions {
 			codes = append(codes, code(x.Topics[0].Partitions[0].ErrorCode))
 		}
-		if !slices.Equal(codes, []errors.Code{errors.None, errors.None, errors.InvalidRequest}) || len(w.transactions.questions()) != 2 {
+		if !slices.Equal(codes, []errors.Code{errors.None, errors.None, errors.InvalidRequest}) || len(w.transactions.takeRequests()) != 2 {
 			t.Errorf("v%d: %+v", version, res)
 		}
 	}
 }
 
 func TestInitProducerIDOfTransactions(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	id := "x"
 	for version := int16(0); version <= 5; version++ {
 		req := initProducer(&id)
@@ -253,14 +251,14 @@ func TestInitProducerIDOfTransactions(t *testing.T) {
 			req.ProducerID, req.ProducerEpoch = 5, 1
 			want = txn.Producer{ID: 5, Epoch: 1}
 		}
-		res := ask[*kmsg.InitProducerIDResponse](w, version, req)
-		if q := w.transactions.questions()[0].(txn.Init); res.ProducerID != 7 || res.ProducerEpoch != 3 || q.TimeoutMs != 60_000 || q.Expected != want {
-			t.Errorf("v%d: %+v; asked is %+v", version, res, q)
+		res := send[*kmsg.InitProducerIDResponse](w, version, req)
+		if q := w.transactions.takeRequests()[0].(txn.Init); res.ProducerID != 7 || res.ProducerEpoch != 3 || q.TimeoutMs != 60_000 || q.Expected != want {
+			t.Errorf("v%d: got %+v, coordinator request %+v", version, res, q)
 		}
 		for _, timeout := range []int32{-1, 0, 60_001} {
 			req.TransactionTimeoutMillis = timeout
-			if res := ask[*kmsg.InitProducerIDResponse](w, version, req); code(res.ErrorCode) != errors.InvalidTransactionTimeout || res.ProducerID != -1 {
-				t.Errorf("v%d, a timeout of %d ms: %+v", version, timeout, res)
+			if res := send[*kmsg.InitProducerIDResponse](w, version, req); code(res.ErrorCode) != errors.InvalidTransactionTimeout || res.ProducerID != -1 {
+				t.Errorf("v%d, timeout %d ms: %+v", version, timeout, res)
 			}
 		}
 	}
@@ -268,50 +266,50 @@ func TestInitProducerIDOfTransactions(t *testing.T) {
 	for version, want := range map[int16]errors.Code{3: errors.InvalidProducerEpoch, 4: errors.ProducerFenced} {
 		req := initProducer(&id)
 		req.TransactionTimeoutMillis = 1
-		if res := ask[*kmsg.InitProducerIDResponse](w, version, req); code(res.ErrorCode) != want {
+		if res := send[*kmsg.InitProducerIDResponse](w, version, req); code(res.ErrorCode) != want {
 			t.Errorf("v%d: %+v", version, res)
 		}
 	}
 }
 
 func TestEndTxn(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	for version := int16(0); version <= 5; version++ {
-		res := ask[*kmsg.EndTxnResponse](w, version, &kmsg.EndTxnRequest{TransactionalID: "x", ProducerID: 7, ProducerEpoch: 2, Commit: true})
+		res := send[*kmsg.EndTxnResponse](w, version, &kmsg.EndTxnRequest{TransactionalID: "x", ProducerID: 7, ProducerEpoch: 2, Commit: true})
 		want := txn.End{TransactionalID: "x", Producer: txn.Producer{ID: 7, Epoch: 2}, Commit: true, Version: 2 * (version / 5)}
-		if q := w.transactions.questions()[0]; res.ErrorCode != 0 || q != want || version == 5 && (res.ProducerID != 7 || res.ProducerEpoch != 3) {
-			t.Errorf("v%d: %+v; asked is %+v", version, res, q)
+		if q := w.transactions.takeRequests()[0]; res.ErrorCode != 0 || q != want || version == 5 && (res.ProducerID != 7 || res.ProducerEpoch != 3) {
+			t.Errorf("v%d: got %+v, coordinator request %+v", version, res, q)
 		}
 	}
-	if res := ask[*kmsg.EndTxnResponse](w, 5, &kmsg.EndTxnRequest{}); code(res.ErrorCode) != errors.InvalidRequest || res.ProducerID != -1 {
-		t.Errorf("without an id: %+v", res)
+	if res := send[*kmsg.EndTxnResponse](w, 5, &kmsg.EndTxnRequest{}); code(res.ErrorCode) != errors.InvalidRequest || res.ProducerID != -1 {
+		t.Errorf("without a transactional ID: %+v", res)
 	}
 }
 
 func TestDescribeAndListTransactions(t *testing.T) {
 	allowed := new(rights)
 	allowed.set("DESCRIBE TRANSACTIONAL_ID x", "DESCRIBE TOPIC b")
-	w := newWorld(t, func(cfg *Config) { cfg.Authorizer = allowed })
-	described := ask[*kmsg.DescribeTransactionsResponse](w, 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"x", "y"}}).TransactionStates
+	w := newFixture(t, func(cfg *Config) { cfg.Authorizer = allowed })
+	described := send[*kmsg.DescribeTransactionsResponse](w, 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"x", "y"}}).TransactionStates
 	if len(described[0].Topics) != 1 || described[0].Topics[0].Topic != "b" || code(described[1].ErrorCode) != errors.TransactionalIDAuthorizationFailed {
 		t.Errorf("%+v", described)
 	}
-	w.transactions.questions()
+	w.transactions.takeRequests()
 	pattern := "x|y"
 	req := &kmsg.ListTransactionsRequest{StateFilters: []string{"Ongoing", "gone"}, DurationFilterMillis: 5, TransactionalIDPattern: &pattern}
 	for version, longer := range []int64{-1, 5, 5} {
-		res := ask[*kmsg.ListTransactionsResponse](w, int16(version), req)
-		f := w.transactions.questions()[0].(txn.Filter)
+		res := send[*kmsg.ListTransactionsResponse](w, int16(version), req)
+		f := w.transactions.takeRequests()[0].(txn.Filter)
 		if len(res.TransactionStates) != 1 || !slices.Equal(res.UnknownStateFilters, []string{"gone"}) || f.LongerThanMs != longer ||
 			(f.IDs != nil) != (version == 2) {
-			t.Errorf("v%d: %+v; asked is %+v", version, res, f)
+			t.Errorf("v%d: got %+v, coordinator request %+v", version, res, f)
 		}
 		if f.IDs != nil && (!f.IDs.MatchString("y") || f.IDs.MatchString("xy")) {
-			t.Errorf("ids are matched by %v", f.IDs)
+			t.Errorf("unexpected transactional ID pattern %v", f.IDs)
 		}
 	}
 	pattern = "("
-	if res := ask[*kmsg.ListTransactionsResponse](w, 2, req); code(res.ErrorCode) != errors.InvalidRegularExpression {
+	if res := send[*kmsg.ListTransactionsResponse](w, 2, req); code(res.ErrorCode) != errors.InvalidRegularExpression {
 		t.Errorf("%+v", res)
 	}
 }

@@ -11,40 +11,39 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TxnOffsetCommit (key 28, versions 0 to 6; KafkaApis.handleTxnOffsetCommitRequest).
+// txnOffsetCommit handles TxnOffsetCommit (key 28, versions 0 to 6; KafkaApis.handleTxnOffsetCommitRequest).
 //
-// Offsets of a group that count when the producer's transaction is committed. From v3 on the
-// members say who they are (KIP-447). Up to v4 the producer has added the group to its
-// transaction, which is verified; from v5 on that is done here (KIP-890). v6 names topics by id
-// (KIP-1319).
+// The offsets take effect when the producer's transaction commits. From v3, the request identifies the group member (KIP-447). Up to v4, the producer
+// must have added the group to its transaction, and the broker verifies that. From v5, the broker adds the group itself (KIP-890). v6 identifies
+// topics by ID (KIP-1319).
 func (h *Handlers) txnOffsetCommit(ctx context.Context, c *call, req *kmsg.TxnOffsetCommitRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
 	denied := c.deniesOffsets(req)
-	taken := *req
-	taken.Topics = nil
-	var at []*int16 // where the coordinator's answers go
+	accepted := *req
+	accepted.Topics = nil
+	var at []*int16 // the result slot of each partition passed to the coordinator
 	for i := range req.Topics {
-		asked := &req.Topics[i]
-		out := make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(asked.Partitions))
-		res.Topics = append(res.Topics, kmsg.TxnOffsetCommitResponseTopic{Topic: asked.Topic, TopicID: asked.TopicID, Partitions: out})
-		topic, places := c.takeOffsets(asked, req.Version >= 6, denied, out)
-		if len(places) > 0 {
-			taken.Topics, at = append(taken.Topics, topic), append(at, places...)
+		requested := &req.Topics[i]
+		out := make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(requested.Partitions))
+		res.Topics = append(res.Topics, kmsg.TxnOffsetCommitResponseTopic{Topic: requested.Topic, TopicID: requested.TopicID, Partitions: out})
+		topic, slots := c.filterOffsets(requested, req.Version >= 6, denied, out)
+		if len(slots) > 0 {
+			accepted.Topics, at = append(accepted.Topics, topic), append(at, slots...)
 		}
 	}
 	if len(at) == 0 {
 		return res
 	}
-	answered := c.awaiting()
-	codes := h.commitInTransaction(ctx, c, &taken)
-	answered()
+	endWait := c.beginWait()
+	codes := h.commitInTransaction(ctx, c, &accepted)
+	endWait()
 	for i, code := range codes {
 		*at[i] = int16(loadingSince2(req.Version, code))
 	}
 	return res
 }
 
-// deniesOffsets is why nothing of a request may be committed.
+// deniesOffsets returns the error that fails the whole request, or NONE.
 func (c *call) deniesOffsets(req *kmsg.TxnOffsetCommitRequest) errors.Code {
 	switch {
 	case !c.mayTransaction(kmsg.ACLOperationWrite, req.TransactionalID):
@@ -57,35 +56,35 @@ func (c *call) deniesOffsets(req *kmsg.TxnOffsetCommitRequest) errors.Code {
 	return errors.None
 }
 
-// takeOffsets returns what of a topic may be committed, with the topic's name and id, and where
-// the answer of each partition goes; out says of the others why not.
-func (c *call) takeOffsets(
-	asked *kmsg.TxnOffsetCommitRequestTopic, byID bool, denied errors.Code, out []kmsg.TxnOffsetCommitResponseTopicPartition,
-) (taken kmsg.TxnOffsetCommitRequestTopic, at []*int16) {
-	name, code := c.groupTopic(byID, asked.Topic, asked.TopicID)
+// filterOffsets returns the partitions of a topic that may be committed, with the topic's name and ID filled in, and the result slot of each. It sets
+// the errors of the other partitions in out.
+func (c *call) filterOffsets(
+	requested *kmsg.TxnOffsetCommitRequestTopic, byID bool, denied errors.Code, out []kmsg.TxnOffsetCommitResponseTopicPartition,
+) (accepted kmsg.TxnOffsetCommitRequestTopic, at []*int16) {
+	name, code := c.groupTopic(byID, requested.Topic, requested.TopicID)
 	if denied != errors.None {
 		code = denied
 	}
 	t := c.image.TopicByName(name)
-	if taken.Topic = name; t != nil {
-		taken.TopicID = t.ID // it is kept with the offset
+	if accepted.Topic = name; t != nil {
+		accepted.TopicID = t.ID // stored with the offset
 	}
-	for i := range asked.Partitions {
-		out[i].Partition = asked.Partitions[i].Partition
+	for i := range requested.Partitions {
+		out[i].Partition = requested.Partitions[i].Partition
 		switch {
 		case code != errors.None:
 			out[i].ErrorCode = int16(code)
 		case t.Partition(kafka.PartitionID(out[i].Partition)) == nil:
 			out[i].ErrorCode = int16(errors.UnknownTopicOrPartition)
 		default:
-			taken.Partitions, at = append(taken.Partitions, asked.Partitions[i]), append(at, &out[i].ErrorCode)
+			accepted.Partitions, at = append(accepted.Partitions, requested.Partitions[i]), append(at, &out[i].ErrorCode)
 		}
 	}
-	return taken, at
+	return accepted, at
 }
 
-// commitInTransaction commits what may be committed, once the group's partition belongs to the
-// transaction. There is a code for each partition.
+// commitInTransaction commits the offsets in q after it has ensured that the group's partition belongs to the transaction. It returns an error code
+// for each partition.
 func (h *Handlers) commitInTransaction(ctx context.Context, c *call, q *kmsg.TxnOffsetCommitRequest) (codes []errors.Code) {
 	guard, code := h.guardOffsets(ctx, c, q)
 	if code != errors.None {
@@ -104,9 +103,8 @@ func (h *Handlers) commitInTransaction(ctx context.Context, c *call, q *kmsg.Txn
 	return codes
 }
 
-// guardOffsets is what the offsets have to be appended with: the leave of the group's
-// partition, for which the transaction's coordinator is asked where the transaction is not
-// open there yet.
+// guardOffsets returns the verification guard that is required to append the offsets to the group's partition. It contacts the transaction
+// coordinator unless the transaction is already open in that partition.
 func (h *Handlers) guardOffsets(ctx context.Context, c *call, q *kmsg.TxnOffsetCommitRequest) (kafka.Guard, errors.Code) {
 	p, ok := c.offsetsPartition(ctx, q.Group)
 	if !ok {
@@ -130,13 +128,12 @@ func (h *Handlers) guardOffsets(ctx context.Context, c *call, q *kmsg.TxnOffsetC
 	case code != errors.None || guard == kafka.OpenTransaction:
 		return guard, code
 	}
-	return guard, offsetsRefusal(q.Version, h.cfg.Transactions.Join(ctx, join)[0])
+	return guard, offsetsJoinError(q.Version, h.cfg.Transactions.Join(ctx, join)[0])
 }
 
-// offsetsRefusal is what a coordinator has said, as the client of a TxnOffsetCommit knows it:
-// what it may repeat is COORDINATOR_LOAD_IN_PROGRESS to the older ones, and
-// TRANSACTION_ABORTABLE came with v4 (GroupCoordinatorService).
-func offsetsRefusal(version int16, code errors.Code) errors.Code {
+// offsetsJoinError translates a coordinator error to a code that the sender of a TxnOffsetCommit understands. Older clients get
+// COORDINATOR_LOAD_IN_PROGRESS for retriable errors, and TRANSACTION_ABORTABLE requires v4 (GroupCoordinatorService).
+func offsetsJoinError(version int16, code errors.Code) errors.Code {
 	switch {
 	case code == errors.NetworkException, code == errors.ConcurrentTransactions && version < 5:
 		return errors.CoordinatorLoadInProgress
@@ -148,8 +145,7 @@ func offsetsRefusal(version int16, code errors.Code) errors.Code {
 	return code
 }
 
-// loadingSince2 hides COORDINATOR_LOAD_IN_PROGRESS from clients before v2: it can end them
-// (KAFKA-7296).
+// loadingSince2 hides COORDINATOR_LOAD_IN_PROGRESS from clients before v2, which can treat it as fatal (KAFKA-7296).
 func loadingSince2(version int16, code errors.Code) errors.Code {
 	if version < 2 && code == errors.CoordinatorLoadInProgress {
 		return errors.CoordinatorNotAvailable

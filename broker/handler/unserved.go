@@ -4,10 +4,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const noReceiver = "Apache serves telemetry only with a plug-in that receives metrics, and there is none"
+const noReceiver = "Apache Kafka serves telemetry only with a metrics receiver plugin, and kvorum has none"
 
-// Unserved are the APIs of an Apache broker that are neither bound nor announced
-// here, and why. A test holds it against what is bound.
+// Unserved maps each broker API of Apache Kafka that kvorum neither binds nor advertises to the reason. A test compares it with the bound APIs.
 var Unserved = map[kmsg.Key]string{
 	kmsg.GetTelemetrySubscriptions: noReceiver,
 	kmsg.PushTelemetry:             noReceiver,

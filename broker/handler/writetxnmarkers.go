@@ -19,30 +19,28 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// markersWithin bounds the wait until markers are replicated, within request.timeout.ms. They
-// are written by then: where a follower hangs its coordinator writes them again, and the
-// other transactions of the request need not wait for that.
-const markersWithin = 5 * time.Second
+// markerCommitTimeout limits the wait for markers to be replicated. request.timeout.ms also limits it. The markers are already appended by then. If a
+// follower stalls, the coordinator resends the affected markers, and the other transactions in the request are not delayed further.
+const markerCommitTimeout = 5 * time.Second
 
-// WriteTxnMarkers (key 27, versions 1 to 2; KafkaApis.handleWriteTxnMarkersRequest).
+// writeTxnMarkers handles WriteTxnMarkers (key 27, versions 1 to 2; KafkaApis.handleWriteTxnMarkersRequest).
 //
-// It ends transactions in partitions that this broker leads, whoever coordinates
-// them: each partition gets the marker as a control batch and answers when that is
-// committed; offsets of groups in the transaction count or are gone with it. v2
-// says the version of the transaction protocol.
+// It ends transactions in partitions that this broker leads, regardless of which broker coordinates them. It appends the marker to each partition as
+// a control batch and responds once the batch is committed. The marker also commits or discards the group offsets in the transaction. v2 adds the
+// transaction protocol version.
 //
-// No transaction has records in __transaction_state itself. A marker for a partition of that
-// says how a transaction ends of which the partition has lost records.
+// Transactions never write records to __transaction_state. A marker for a partition of that topic instead specifies the outcome of a transaction
+// whose state the partition has lost.
 func (h *Handlers) writeTxnMarkers(ctx context.Context, c *call) (listener.Response, error) {
 	req := c.Body.(*kmsg.WriteTxnMarkersRequest)
 	if !c.mayCluster(kmsg.ACLOperationAlter) && !c.mayCluster(kmsg.ACLOperationClusterAction) {
 		return listener.Reply(protocol.Failure(c.Request.Request, errors.ClusterAuthorizationFailed.Err())), nil
 	}
-	c.Exempt() // it comes from coordinators
-	ctx, cancel := context.WithTimeout(ctx, min(markersWithin, h.cfg.Broker.MarkerTimeout))
+	c.Exempt() // sent by coordinators
+	ctx, cancel := context.WithTimeout(ctx, min(markerCommitTimeout, h.cfg.Broker.MarkerTimeout))
 	defer cancel()
-	ending := markers{Handlers: h, ctx: ctx}
-	ending.offsets.SetLimit(transactionsAtOnce)
+	writer := markers{Handlers: h, ctx: ctx}
+	writer.offsets.SetLimit(maxConcurrentTransactions)
 	res := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
 	res.Markers = make([]kmsg.WriteTxnMarkersResponseMarker, len(req.Markers))
 	for i := range req.Markers {
@@ -53,24 +51,24 @@ func (h *Handlers) writeTxnMarkers(ctx context.Context, c *call) (listener.Respo
 			t.Topic, t.Partitions = m.Topics[j].Topic, make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, len(m.Topics[j].Partitions))
 			for k, id := range m.Topics[j].Partitions {
 				t.Partitions[k].Partition = id
-				ending.write(m, kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(id)}, &t.Partitions[k].ErrorCode)
+				writer.write(m, kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(id)}, &t.Partitions[k].ErrorCode)
 			}
 		}
 	}
-	ending.wait()
+	writer.wait()
 	return listener.Reply(res), nil
 }
 
-// markers are those of one request. All are written before the first is waited for.
+// markers writes the markers of one request. It appends all of them before it waits for the first.
 type markers struct {
 	*Handlers
 	ctx   context.Context
 	waits []markerWait
-	// offsets are the markers that group coordinators write and wait for.
+	// offsets runs the markers for __consumer_offsets, which the group coordinator appends and waits for.
 	offsets errgroup.Group
 }
 
-// markerWait is a marker that is written and not yet known to be committed.
+// markerWait is a marker that has been appended but is not yet known to be committed.
 type markerWait struct {
 	partition *replica.Partition
 	upTo      kafka.Offset
@@ -78,36 +76,35 @@ type markerWait struct {
 	code      *int16
 }
 
-// write writes one marker; code has what became of it after wait.
+// write appends one marker. code holds the result after wait returns.
 func (w *markers) write(m *kmsg.WriteTxnMarkersRequestMarker, tp kafka.TopicPartition, code *int16) {
 	end := batch.EndTxn{
 		ProducerID: kafka.ProducerID(m.ProducerID), ProducerEpoch: m.ProducerEpoch, Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch,
 	}
 	if tp.Topic == coordinator.Topic {
 		w.offsets.Go(func() error {
-			*code = w.refusal(w.cfg.Groups.EndTransaction(w.ctx, tp.Partition, end, int16(m.TransactionVersion)))
+			*code = w.errorCode(w.cfg.Groups.EndTransaction(w.ctx, tp.Partition, end, int16(m.TransactionVersion)))
 			return nil
 		})
 		return
 	}
 	if tp.Topic == kafka.TransactionsTopic {
 		producer := txn.Producer{ID: end.ProducerID, Epoch: end.ProducerEpoch}
-		*code = w.refusal(w.cfg.Transactions.Resolve(w.ctx, tp.Partition, txn.Resolve{Producer: producer, Commit: end.Commit}).Err())
+		*code = w.errorCode(w.cfg.Transactions.Resolve(w.ctx, tp.Partition, txn.Resolve{Producer: producer, Commit: end.Commit}).Err())
 		return
 	}
 	wait, err := w.append(tp, end, int16(m.TransactionVersion))
 	if err != nil {
-		*code = w.refusal(err)
+		*code = w.errorCode(err)
 		return
 	}
 	wait.code = code
 	w.waits = append(w.waits, wait)
 }
 
-// refusal is the code of an error as coordinators of transactions know it: Apache's repeat a
-// marker after the errors of Produce alone, and after others never write it again
-// (TransactionMarkerRequestCompletionHandler).
-func (w *markers) refusal(err error) int16 {
+// errorCode translates err to a code that transaction coordinators handle correctly. Apache Kafka's coordinator retries a marker only after errors
+// that Produce can return, and never resends it after other errors (TransactionMarkerRequestCompletionHandler).
+func (w *markers) errorCode(err error) int16 {
 	code := errors.CodeOf(err)
 	switch {
 	case code == errors.None:
@@ -134,10 +131,10 @@ func (w *markers) append(tp kafka.TopicPartition, end batch.EndTxn, version int1
 	return markerWait{partition: p, upTo: done.Last + 1, epoch: epoch}, err
 }
 
-// wait waits until all markers are committed that are written.
+// wait waits until all appended markers are committed.
 func (w *markers) wait() {
 	for _, m := range w.waits {
-		*m.code = w.refusal(m.partition.WaitCommitted(w.ctx, m.upTo, m.epoch))
+		*m.code = w.errorCode(m.partition.WaitCommitted(w.ctx, m.upTo, m.epoch))
 	}
-	_ = w.offsets.Wait() // none fails
+	_ = w.offsets.Wait() // the goroutines never return an error
 }

@@ -10,9 +10,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// What is announced is what is bound, and what is not bound has a reason.
-func TestAnnouncedIsBound(t *testing.T) {
-	w := newWorld(t)
+// The advertised APIs are exactly the bound APIs, and every unbound API has a reason.
+func TestAdvertisedAPIsAreBound(t *testing.T) {
+	w := newFixture(t)
 	for _, key := range w.bound.Unbound() {
 		if Unserved[kmsg.Key(key)] == "" {
 			t.Errorf("%s is not bound, and Unserved gives no reason", key)
@@ -24,7 +24,7 @@ func TestAnnouncedIsBound(t *testing.T) {
 	}
 	for key := range Unserved {
 		if !unbound[protocol.Key(key)] {
-			t.Errorf("%s is in Unserved, and bound", protocol.Key(key))
+			t.Errorf("%s is listed in Unserved but is bound", protocol.Key(key))
 		}
 	}
 	req := kmsg.NewPtrApiVersionsRequest()
@@ -32,26 +32,26 @@ func TestAnnouncedIsBound(t *testing.T) {
 	for _, a := range announced {
 		key := protocol.Key(a.ApiKey)
 		if Unserved[kmsg.Key(key)] != "" {
-			t.Errorf("%s is announced and not served", key)
+			t.Errorf("%s is advertised but not served", key)
 		}
 		if slices.Contains([]protocol.Key{protocol.KeyAPIVersions, protocol.KeySASLHandshake, protocol.KeySASLAuthenticate}, key) {
-			continue // the listener answers them
+			continue // handled by the listener
 		}
 		for version := a.MinVersion; version <= a.MaxVersion; version++ {
-			if _, err := w.bound.Lookup(key, version); err != nil && (key != 0 || version >= 3) { // Produce says 0 for old librdkafka
+			if _, err := w.bound.Lookup(key, version); err != nil && (key != 0 || version >= 3) { // Produce advertises v0 for old librdkafka versions
 				t.Errorf("%s v%d: %v", key, version, err)
 			}
 		}
 	}
 	if len(announced) < 50 {
-		t.Errorf("only %d APIs are announced", len(announced))
+		t.Errorf("only %d APIs are advertised", len(announced))
 	}
 }
 
-// TestWhatIsForNodesAlone: what only brokers and controllers say to controllers has no handler at the
-// listeners of a broker, for whomever they are.
-func TestWhatIsForNodesAlone(t *testing.T) {
-	w, found := newWorld(t), 0
+// TestControllerOnlyAPIsAreNotBound checks that APIs that only controllers serve have no handler on any broker listener, including the inter-broker
+// listener.
+func TestControllerOnlyAPIsAreNotBound(t *testing.T) {
+	w, found := newFixture(t), 0
 	for _, kind := range []protocol.ListenerSet{protocol.Broker, protocol.Broker | protocol.InterBroker} {
 		bound := w.handlers.Bind(kind)
 		for api := range protocol.APIs {
@@ -64,10 +64,10 @@ func TestWhatIsForNodesAlone(t *testing.T) {
 		}
 	}
 	if found < 20 {
-		t.Errorf("the table has only %d such APIs", found/2)
+		t.Errorf("the API table has only %d controller-only APIs", found/2)
 	}
 }
 
-func (w *world) features() protocol.Features {
+func (w *fixture) features() protocol.Features {
 	return protocol.Features{Epoch: int64(w.image.Load().At().Offset)}
 }

@@ -30,18 +30,17 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// patience is how long a test waits for what has to come.
-const patience = time.Minute
+// maxWait is how long a test waits for an expected event.
+const maxWait = time.Minute
 
 const (
 	self  = kafka.BrokerID(1)
 	other = kafka.BrokerID(2)
 )
 
-// world is broker 1 of a cluster: real replicas on a file system in memory, and
-// a metadata log that the test writes. Controllers, groups and ids for producers
-// are the test's.
-type world struct {
+// fixture is broker 1 of a cluster, with real replicas on an in-memory file system and a metadata log that the test writes. The controllers,
+// coordinators and producer ID allocator are fakes.
+type fixture struct {
 	t        testing.TB
 	dirs     *storage.Dirs
 	replicas *replica.Partitions
@@ -49,22 +48,22 @@ type world struct {
 	bound    *protocol.Handlers[listener.Handler]
 	image    atomic.Pointer[image.Image]
 
-	mu        sync.Mutex
-	listeners map[string]string // addresses by name
-	created   []string
-	makes     bool // AutoCreate makes topics
-	forwarded []kmsg.Request
-	forward   func(kmsg.Request) (kmsg.Response, error)
-	served    func(listener.Served) // set before the first request; may be nil
+	mu          sync.Mutex
+	listeners   map[string]string // addresses by name
+	created     []string
+	autoCreates bool // whether Create really creates topics
+	forwarded   []kmsg.Request
+	forward     func(kmsg.Request) (kmsg.Response, error)
+	served      func(listener.Served) // set before the first request; may be nil
 
 	transactions transactions
 	everywhere   everywhere
 	shares       *share.Shares // nil in most tests
 }
 
-func newWorld(t testing.TB, change ...func(*Config)) *world {
+func newFixture(t testing.TB, change ...func(*Config)) *fixture {
 	t.Helper()
-	w := &world{t: t, listeners: map[string]string{}}
+	w := &fixture{t: t, listeners: map[string]string{}}
 	w.image.Store(image.Empty())
 	fs := vfs.NewMem()
 	if err := fs.MkdirAll("/logs", 0o755); err != nil {
@@ -92,7 +91,7 @@ func newWorld(t testing.TB, change ...func(*Config)) *world {
 		Self: self, ClusterID: "cluster", BrokerEpoch: func() kafka.BrokerEpoch { return epochOf(self) }, Clock: clock.System,
 		Log: slog.New(slog.DiscardHandler),
 		Broker: &config.Broker{
-			AutoCreateTopics: true, FetchMaxBytes: 55 << 20, FetchSessions: 4, DescribedPartitions: 2000, TopicMetrics: 2, MarkerTimeout: patience,
+			AutoCreateTopics: true, FetchMaxBytes: 55 << 20, FetchSessions: 4, DescribedPartitions: 2000, TopicMetrics: 2, MarkerTimeout: maxWait,
 			Transactions: config.TransactionRules{MaxTimeout: time.Minute},
 		},
 		Image:    w.image.Load,
@@ -109,38 +108,37 @@ func newWorld(t testing.TB, change ...func(*Config)) *world {
 	return w
 }
 
-// AlterPartition and AssignDirectory are what replicas ask of the controllers.
-func (w *world) AlterPartition(*replica.Partition, *core.Proposal) {}
+// AlterPartition and AssignDirectory ignore the requests that replicas send to the controller.
+func (w *fixture) AlterPartition(*replica.Partition, *core.Proposal) {}
 
-func (w *world) AssignDirectory(kafka.TopicID, kafka.PartitionID, kafka.DirectoryID) {}
+func (w *fixture) AssignDirectory(kafka.TopicID, kafka.PartitionID, kafka.DirectoryID) {}
 
-// Create makes the topics with one partition on this broker, if the test wants
-// it so.
-func (w *world) Create(_ context.Context, _ *listener.Request, names []string) {
+// Create records the topic names. If w.autoCreates is set, it also creates each topic with one partition on this broker.
+func (w *fixture) Create(_ context.Context, _ *listener.Request, names []string) {
 	w.mu.Lock()
 	w.created = append(w.created, names...)
-	makes := w.makes
+	autoCreates := w.autoCreates
 	w.mu.Unlock()
 	for _, name := range names {
-		if makes {
+		if autoCreates {
 			w.publish(topic(name), partition(name, 0, self))
 		}
 	}
 }
 
-func (w *world) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+func (w *fixture) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.forwarded = append(w.forwarded, req)
 	return w.forward(req)
 }
 
-func (w *world) Forward(ctx context.Context, _ protocol.Principal, _ netip.Addr, r *protocol.Request) (kmsg.Response, error) {
+func (w *fixture) Forward(ctx context.Context, _ protocol.Principal, _ netip.Addr, r *protocol.Request) (kmsg.Response, error) {
 	return w.Do(ctx, r.Body)
 }
 
 // publish writes records to the metadata log.
-func (w *world) publish(records ...record.Record) {
+func (w *fixture) publish(records ...record.Record) {
 	w.t.Helper()
 	d := image.NewDelta(w.image.Load())
 	for _, r := range records {
@@ -158,7 +156,7 @@ func (w *world) publish(records ...record.Record) {
 
 func epochOf(id kafka.BrokerID) kafka.BrokerEpoch { return kafka.BrokerEpoch(10 + id) }
 
-// broker is a registration with a listener for clients, and on broker 1 one more.
+// broker returns a registration with the listener CLIENTS. Broker 1 also has the listener INSIDE.
 func broker(id kafka.BrokerID, change ...func(*record.RegisterBrokerRecord)) *record.RegisterBrokerRecord {
 	r := &record.RegisterBrokerRecord{
 		BrokerID: id, BrokerEpoch: epochOf(id), IncarnationID: kafka.UUID{byte(id)}, LogDirs: []kafka.UUID{{7}},
@@ -194,32 +192,30 @@ func partition(name string, p int, replicas ...kafka.BrokerID) *record.Partition
 	return r
 }
 
-// ask sends a request at a version, through its wire form, as a client of the
-// listener CLIENTS.
-func ask[R kmsg.Response](w *world, version int16, req kmsg.Request) R {
+// roundTrip sends a request at the given version over the listener CLIENTS and returns the response.
+func send[R kmsg.Response](w *fixture, version int16, req kmsg.Request) R {
 	w.t.Helper()
-	return askAs[R](w, "CLIENTS", "client", version, req)
+	return sendAs[R](w, "CLIENTS", "client", version, req)
 }
 
-func askAs[R kmsg.Response](w *world, listenerName, client string, version int16, req kmsg.Request) R {
+func sendAs[R kmsg.Response](w *fixture, listenerName, client string, version int16, req kmsg.Request) R {
 	w.t.Helper()
-	resp, err := w.send(listenerName, client, version, req)
+	resp, err := w.roundTrip(listenerName, client, version, req)
 	if err != nil {
 		w.t.Fatalf("%s v%d: %v", kmsg.NameForKey(req.Key()), version, err)
 	}
 	return resp.(R)
 }
 
-// send sends a request over a connection of its own; the error is that of a
-// connection which was closed instead of an answer.
-func (w *world) send(listenerName, client string, version int16, req kmsg.Request) (kmsg.Response, error) {
+// roundTrip sends a request over a new connection. It returns an error if the broker closes the connection instead of responding.
+func (w *fixture) roundTrip(listenerName, client string, version int16, req kmsg.Request) (kmsg.Response, error) {
 	w.t.Helper()
 	conn, err := net.Dial("tcp", w.listen(listenerName))
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(maxWait)); err != nil {
 		w.t.Fatal(err)
 	}
 	req.SetVersion(version)
@@ -231,9 +227,8 @@ func (w *world) send(listenerName, client string, version int16, req kmsg.Reques
 	return resp, err
 }
 
-// listen starts the listener of a name, once. All are those of brokers, too, but
-// OUTSIDE.
-func (w *world) listen(name string) string {
+// listen starts the named listener on first use and returns its address. All listeners except OUTSIDE are inter-broker listeners.
+func (w *fixture) listen(name string) string {
 	w.t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -253,7 +248,7 @@ func (w *world) listen(name string) string {
 	}
 	l.Serve(context.Background())
 	w.t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), maxWait)
 		defer cancel()
 		if err := l.Close(ctx); err != nil {
 			w.t.Error(err)

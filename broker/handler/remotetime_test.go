@@ -11,7 +11,7 @@ import (
 	"kvorum/listener"
 )
 
-// slowGroup is a group whose other members take their time, and says how long that was.
+// slowGroup is a coordinator that simulates a wait for other group members and reports its duration.
 type slowGroup struct {
 	Groups
 	took chan time.Duration
@@ -33,17 +33,17 @@ func (g slowGroup) OffsetDelete(_ context.Context, _ group.Client, q *kmsg.Offse
 	return q.ResponseKind().(*kmsg.OffsetDeleteResponse)
 }
 
-// TestTheWaitForOthersIsNotTheClients: request_percentage quotas count the time of
-// handlers; a member that waits for a rebalance must not be throttled for it.
-func TestTheWaitForOthersIsNotTheClients(t *testing.T) {
+// TestCoordinatorWaitCountsAsRemoteTime checks that a member is not throttled for waiting for a rebalance. The request_percentage quota counts only
+// the time spent in handlers.
+func TestCoordinatorWaitCountsAsRemoteTime(t *testing.T) {
 	took := make(chan time.Duration, 1)
-	w := newWorld(t, func(c *Config) { c.Groups = slowGroup{took: took} })
+	w := newFixture(t, func(c *Config) { c.Groups = slowGroup{took: took} })
 	served := make(chan listener.Served, 1)
 	w.served = func(s listener.Served) { served <- s }
 	for _, req := range []kmsg.Request{kmsg.NewPtrJoinGroupRequest(), kmsg.NewPtrOffsetDeleteRequest()} {
-		ask[kmsg.Response](w, 0, req)
+		send[kmsg.Response](w, 0, req)
 		if s, waited := <-served, <-took; s.Remote < waited {
-			t.Errorf("%s: %v of %v count as a wait for others, which took %v", kmsg.NameForKey(req.Key()), s.Remote, s.Handled, waited)
+			t.Errorf("%s: remote time is %v of %v in total, want at least %v", kmsg.NameForKey(req.Key()), s.Remote, s.Handled, waited)
 		}
 	}
 }
