@@ -16,10 +16,10 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Cluster is a cluster of brokers with the ids 1, 2 and so on, of which the first is
-// the controller, too.
+// Cluster is an in-process cluster of brokers with the IDs 1, 2 and so on. Broker 1 is also the only controller. Create a Cluster with StartCluster
+// or New.
 type Cluster struct {
-	// Bootstrap is the address of broker 1.
+	// Bootstrap is the address of broker 1. Use it as your client's bootstrap server.
 	Bootstrap string
 
 	options *options
@@ -29,15 +29,15 @@ type Cluster struct {
 
 	mu      sync.Mutex // held while brokers start and stop
 	members []*member
-	stopped error // what went wrong with brokers that were stopped
+	stopped error // errors from brokers that were stopped; returned by Close
 	closed  bool
 }
 
-// New starts a cluster as StartCluster does, without a test: the caller must Close it.
-// ctx bounds the start alone.
+// New starts a cluster like StartCluster but does not need a testing.TB, so you can use it in TestMain, examples and programs. Call Close when you
+// are done with the cluster. ctx limits only the startup.
 func New(ctx context.Context, brokers int, opts ...Option) (*Cluster, error) {
 	if brokers < 1 {
-		return nil, fmt.Errorf("kvorumtest: a cluster of %d brokers: it needs one at least", brokers)
+		return nil, fmt.Errorf("kvorumtest: invalid number of brokers %d: a cluster needs at least 1", brokers)
 	}
 	id, err := kafka.RandomUUID(rand.Reader)
 	if err != nil {
@@ -48,7 +48,7 @@ func New(ctx context.Context, brokers int, opts ...Option) (*Cluster, error) {
 		return nil, fmt.Errorf("kvorumtest: %w", err)
 	}
 	c := &Cluster{options: optionsOf(opts), id: id.String(), dir: dir}
-	c.options.several = brokers > 1
+	c.options.multiBroker = brokers > 1
 	for id := 1; id <= brokers; id++ {
 		c.members = append(c.members, &member{id: id, dir: filepath.Join(dir, strconv.Itoa(id)), client: anyPort, controller: anyPort})
 	}
@@ -58,7 +58,7 @@ func New(ctx context.Context, brokers int, opts ...Option) (*Cluster, error) {
 	return c, nil
 }
 
-// open starts the first broker, then the others, and makes the topics.
+// open starts broker 1, then the other brokers, and then creates the initial topics.
 func (c *Cluster) open(ctx context.Context) error {
 	if err := c.start(ctx, c.members[0]); err != nil {
 		return err
@@ -74,8 +74,8 @@ func (c *Cluster) open(ctx context.Context) error {
 	return c.seed(ctx)
 }
 
-// Stop stops a broker, if it runs. Start brings it back. The first one is the
-// controller: without it the others cannot agree on anything.
+// Stop shuts down the broker with the given ID, or does nothing if it is already stopped. Use Start to restart it. Broker 1 is the only controller,
+// so the cluster cannot elect leaders or change metadata while you have it stopped. Stop panics if the cluster has no broker with that ID.
 func (c *Cluster) Stop(id int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -87,18 +87,17 @@ func (c *Cluster) Stop(id int) {
 	m.keepPorts()
 }
 
-// Start starts a broker again that was stopped, with its records and at its address. It
-// serves when Start returns; ctx bounds that.
+// Start restarts a stopped broker at the same address and with its data intact. It returns once the broker is serving. Use ctx to limit the wait.
 func (c *Cluster) Start(ctx context.Context, id int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.closed:
-		return errors.New("kvorumtest: the cluster was closed")
+		return errors.New("kvorumtest: the cluster is closed")
 	case id < 1 || id > len(c.members):
-		return fmt.Errorf("kvorumtest: there is no broker %d, only 1 to %d", id, len(c.members))
+		return fmt.Errorf("kvorumtest: broker %d not found: valid IDs are 1 to %d", id, len(c.members))
 	case c.members[id-1].stop != nil:
-		return fmt.Errorf("kvorumtest: broker %d runs already", id)
+		return fmt.Errorf("kvorumtest: broker %d is already running", id)
 	}
 	if err := c.start(ctx, c.members[id-1]); err != nil {
 		return fmt.Errorf("kvorumtest: %w", err)
@@ -106,8 +105,8 @@ func (c *Cluster) Start(ctx context.Context, id int) error {
 	return nil
 }
 
-// Close stops all brokers, the controller last, and removes their files. The error says
-// what went wrong with one of them since it served.
+// Close stops all brokers, the controller last, and removes their files. It returns any errors that the brokers encountered after they started. You
+// need to call it only for a cluster from New, because StartCluster closes its cluster when the test ends. Further calls do nothing.
 func (c *Cluster) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

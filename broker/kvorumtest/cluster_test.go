@@ -38,8 +38,8 @@ func ExampleNew() {
 	// milk 1
 }
 
-// TestTopicsThatCannotBe: the start says which topic it was, and why.
-func TestTopicsThatCannotBe(t *testing.T) {
+// TestInvalidInitialTopics checks that the startup error names the invalid topic.
+func TestInvalidInitialTopics(t *testing.T) {
 	for want, topic := range map[string]kvorumtest.Topic{
 		`"two words"`:                   {Name: "two words"},
 		`"replicas"`:                    {Name: "replicas", Replicas: 2},
@@ -56,9 +56,8 @@ func TestTopicsThatCannotBe(t *testing.T) {
 	}
 }
 
-// TestStartAgain: a broker comes back at its address with its records, whether others
-// can stand in for it or not.
-func TestStartAgain(t *testing.T) {
+// TestRestartBroker checks that a restarted broker keeps its address and records, both for a plain broker and for the controller.
+func TestRestartBroker(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	cluster := kvorumtest.StartCluster(t, 2, kvorumtest.Topics(kvorumtest.Topic{Name: "words", Replicas: 2}))
@@ -77,14 +76,14 @@ func TestStartAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []*kgo.Record
-		for len(got) == 0 && ctx.Err() == nil { // a poll may end with what went wrong while the broker was away
+		for len(got) == 0 && ctx.Err() == nil { // a poll may return an error from the time the broker was down
 			got = c.PollFetches(ctx).Records()
 		}
 		if len(got) != 1 || string(got[0].Value) != value {
-			t.Errorf("read %v, want %s", got, value)
+			t.Errorf("got %v, want %s", got, value)
 		}
 	}
 	if err := cluster.Start(ctx, 1); err == nil {
-		t.Error("a broker that runs was started")
+		t.Error("starting a running broker succeeded, want an error")
 	}
 }

@@ -16,38 +16,33 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Fault says which requests of clients go wrong, and how. What nodes of the cluster
-// ask each other is left alone.
+// Fault describes which client requests fail and how. Pass it to Cluster.Inject. Requests between the nodes of the cluster are never affected.
 //
-// A request that several faults are for meets the one that was injected first. It waits
-// for Delay. Then DropRequest ends its connection, or Error answers it, or the broker
-// does; DropAnswer ends the connection instead of the answer. A Fault that has none of
-// these only counts.
+// If a request matches several faults, only the one that you injected first applies. The request first waits for Delay. Then DropRequest closes its
+// connection, or Error is returned as the response, or the broker handles the request normally. DropAnswer closes the connection instead of sending
+// the response. If you set none of these fields, the fault only counts matching requests.
 type Fault struct {
-	// Requests are the APIs that it is for; nil is all of them.
+	// Requests lists the APIs that the fault applies to. Leave it nil to match all APIs.
 	Requests []kmsg.Key
-	// Broker is the id of the broker that it is for; 0 is every one.
+	// Broker is the ID of the broker that the fault applies to. Leave it 0 to match all brokers.
 	Broker int
-	// Match chooses among these requests; nil takes each. It is called for one request
-	// at a time, which it must not keep or change, and must not use the Cluster. Of a
-	// Fetch it sees the partitions that have changed since the one before.
+	// Match further filters the requests. Leave it nil to match all of them. It is called for one request at a time. Your function must not retain or
+	// modify the request, and must not use the Cluster. An incremental Fetch contains only the partitions that changed since the previous Fetch.
 	Match func(kmsg.Request) bool
-	// Times is how many requests it is for; 0 is all until Remove.
+	// Times is the number of requests that the fault applies to. Leave it 0 to keep the fault active until you call Remove.
 	Times int
 
-	// Delay is how long the request waits before anything else happens to it, and with
-	// it those that come after it on its connection.
+	// Delay is how long the request waits before it is processed or failed. Later requests on the same connection are delayed as well.
 	Delay time.Duration
-	// DropRequest ends the connection before the broker has seen the request.
+	// DropRequest closes the connection before the broker handles the request.
 	DropRequest bool
-	// Error is what the request is answered with, which the broker does not see.
+	// Error is returned to the client as the response. The broker does not handle the request.
 	Error *kerr.Error
-	// DropAnswer ends the connection when the broker has done what the request asks for,
-	// so that the client cannot know.
+	// DropAnswer closes the connection after the broker has handled the request, so the client cannot tell whether the request succeeded.
 	DropAnswer bool
 }
 
-// Injected is a Fault that requests meet.
+// Injected is a handle to a Fault that you have injected. Use it to count the affected requests and to remove the fault.
 type Injected struct {
 	fault   Fault
 	faults  *faults
@@ -55,7 +50,7 @@ type Injected struct {
 	removed chan struct{} // closed by Remove
 }
 
-// Inject makes requests go wrong from now on.
+// Inject applies f to matching requests from now on, until f.Times requests have matched or you call Remove on the result.
 func (c *Cluster) Inject(f Fault) *Injected {
 	i := &Injected{fault: f, faults: &c.faults, removed: make(chan struct{})}
 	c.faults.mu.Lock()
@@ -64,7 +59,7 @@ func (c *Cluster) Inject(f Fault) *Injected {
 	return i
 }
 
-// Remove ends the fault, and the delays of requests that wait because of it.
+// Remove deactivates the fault and releases the requests that it is currently delaying. You can call it more than once.
 func (i *Injected) Remove() {
 	i.faults.mu.Lock()
 	defer i.faults.mu.Unlock()
@@ -76,14 +71,14 @@ func (i *Injected) Remove() {
 	}
 }
 
-// Count is how many requests have met the fault.
+// Count returns the number of requests that the fault has applied to so far.
 func (i *Injected) Count() int {
 	i.faults.mu.Lock()
 	defer i.faults.mu.Unlock()
 	return i.count
 }
 
-// faults are those of a cluster that requests can meet, the oldest first.
+// faults holds the active faults of a cluster, oldest first.
 type faults struct {
 	mu  sync.Mutex
 	all []*Injected
@@ -93,36 +88,36 @@ func (f *faults) forget(i *Injected) {
 	f.all = slices.DeleteFunc(f.all, func(other *Injected) bool { return other == i })
 }
 
-// ofNode is the client id of a broker or controller that asks a broker.
-var ofNode = regexp.MustCompile(`^(broker-\d+-|kvorum-controller$)`)
+// nodeClientID matches the client IDs that brokers and controllers use in requests to a broker.
+var nodeClientID = regexp.MustCompile(`^(broker-\d+-|kvorum-controller$)`)
 
-// errDropped ends a connection.
-var errDropped = stderrors.New("kvorumtest: a Fault ends the connection")
+// errDropped makes the listener close the connection.
+var errDropped = stderrors.New("kvorumtest: connection closed by an injected fault")
 
-// before stands before what a broker answers; its delays end with ctx, so that it can stop.
-func (f *faults) before(ctx context.Context, broker int) listener.Interceptor {
-	return func(requested context.Context, r *listener.Request, next listener.Handler) (listener.Response, error) {
-		if r.ClientID != nil && ofNode.MatchString(*r.ClientID) {
-			return next(requested, r)
+// interceptor returns the interceptor that applies faults to a broker's requests. Delays end when ctx is canceled, so that the broker can stop.
+func (f *faults) interceptor(ctx context.Context, broker int) listener.Interceptor {
+	return func(reqCtx context.Context, r *listener.Request, next listener.Handler) (listener.Response, error) {
+		if r.ClientID != nil && nodeClientID.MatchString(*r.ClientID) {
+			return next(reqCtx, r)
 		}
-		i := f.met(broker, r.Body)
+		i := f.match(broker, r.Body)
 		if i == nil {
-			return next(requested, r)
+			return next(reqCtx, r)
 		}
-		i.delay(ctx, requested, r)
-		return i.fault.answer(requested, r, next)
+		i.delay(ctx, reqCtx, r)
+		return i.fault.apply(reqCtx, r, next)
 	}
 }
 
-// met is the fault that a request meets, nil if none.
-func (f *faults) met(broker int, r kmsg.Request) *Injected {
+// match returns the fault that applies to a request, or nil if none does.
+func (f *faults) match(broker int, r kmsg.Request) *Injected {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, i := range f.all {
-		if !i.fault.isFor(broker, r) {
+		if !i.fault.matches(broker, r) {
 			continue
 		}
-		if i.fault.Error != nil && !ofSession[i.fault.Error.Code] && continuesSession(r) {
+		if i.fault.Error != nil && !sessionErrors[i.fault.Error.Code] && continuesSession(r) {
 			return &Injected{fault: Fault{Error: kerr.FetchSessionIDNotFound}}
 		}
 		if i.count++; i.count == i.fault.Times {
@@ -133,33 +128,33 @@ func (f *faults) met(broker int, r kmsg.Request) *Injected {
 	return nil
 }
 
-func (f *Fault) isFor(broker int, r kmsg.Request) bool {
+func (f *Fault) matches(broker int, r kmsg.Request) bool {
 	return (f.Broker == 0 || f.Broker == broker) &&
 		(f.Requests == nil || slices.Contains(f.Requests, kmsg.Key(r.Key()))) &&
 		(f.Match == nil || f.Match(r))
 }
 
-func (i *Injected) delay(broker, requested context.Context, r *listener.Request) {
+func (i *Injected) delay(broker, reqCtx context.Context, r *listener.Request) {
 	if i.fault.Delay <= 0 {
 		return
 	}
-	r.Parked(i.fault.Delay) // it is not the broker that is slow
+	r.Parked(i.fault.Delay) // do not count the delay as broker processing time
 	timer := time.NewTimer(i.fault.Delay)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 	case <-i.removed:
 	case <-broker.Done():
-	case <-requested.Done():
+	case <-reqCtx.Done():
 	}
 }
 
-func (f *Fault) answer(ctx context.Context, r *listener.Request, next listener.Handler) (resp listener.Response, err error) {
+func (f *Fault) apply(ctx context.Context, r *listener.Request, next listener.Handler) (resp listener.Response, err error) {
 	switch {
 	case f.DropRequest:
 		return listener.Response{}, errDropped
 	case f.Error != nil:
-		resp, err = refuse(r, f.Error)
+		resp, err = reject(r, f.Error)
 	default:
 		resp, err = next(ctx, r)
 	}
@@ -170,45 +165,43 @@ func (f *Fault) answer(ctx context.Context, r *listener.Request, next listener.H
 	return resp, err
 }
 
-// refuse answers with an error where a broker has it for this request.
-func refuse(r *listener.Request, with *kerr.Error) (listener.Response, error) {
+// reject responds with an error, in the place where a broker would put it for this request type.
+func reject(r *listener.Request, with *kerr.Error) (listener.Response, error) {
 	switch req := r.Body.(type) {
 	case *kmsg.ProduceRequest:
 		if req.Acks == 0 {
-			return listener.Response{}, errDropped // nobody reads an answer: brokers do the same
+			return listener.Response{}, errDropped // acks=0 has no response, so a broker also closes the connection
 		}
 	case *kmsg.FetchRequest:
-		if !ofSession[with.Code] {
-			return listener.Reply(refuseFetch(req, with.Code)), nil
+		if !sessionErrors[with.Code] {
+			return listener.Reply(rejectFetch(req, with.Code)), nil
 		}
 	}
 	return listener.Reply(protocol.Failure(r.Request, errors.Code(with.Code).Err())), nil
 }
 
-// ofSession are the errors that stand at the top of the answer to a Fetch. Clients read
-// the partitions only where there is none.
-var ofSession = map[int16]bool{
+// sessionErrors holds the errors that a Fetch response carries at the top level. Clients read the partitions only if there is no top-level error.
+var sessionErrors = map[int16]bool{
 	kerr.FetchSessionIDNotFound.Code: true, kerr.InvalidFetchSessionEpoch.Code: true, kerr.FetchSessionTopicIDError.Code: true,
 }
 
-// continuesSession reports whether a request is a Fetch that names only what has changed
-// since the one before. An error could not stand on the other partitions; when the
-// session is gone, the client names all.
+// continuesSession reports whether a request is an incremental Fetch, which lists only the changed partitions. An error cannot be set on the unlisted
+// partitions, so the caller invalidates the session, and the client then lists all partitions.
 func continuesSession(r kmsg.Request) bool {
 	fetch, ok := r.(*kmsg.FetchRequest)
 	return ok && fetch.SessionEpoch > 0
 }
 
-// refuseFetch has the error on every partition.
-func refuseFetch(req *kmsg.FetchRequest, code int16) *kmsg.FetchResponse {
+// rejectFetch returns a response with the error on every partition.
+func rejectFetch(req *kmsg.FetchRequest, code int16) *kmsg.FetchResponse {
 	resp := req.ResponseKind().(*kmsg.FetchResponse)
-	for _, asked := range req.Topics {
+	for _, reqTopic := range req.Topics {
 		topic := kmsg.NewFetchResponseTopic()
-		topic.Topic, topic.TopicID = asked.Topic, asked.TopicID
-		for _, partition := range asked.Partitions {
+		topic.Topic, topic.TopicID = reqTopic.Topic, reqTopic.TopicID
+		for _, partition := range reqTopic.Partitions {
 			p := kmsg.NewFetchResponseTopicPartition()
 			p.Partition, p.ErrorCode, p.HighWatermark = partition.Partition, code, -1
-			p.RecordBatches = []byte{} // brokers never say null here
+			p.RecordBatches = []byte{} // brokers never send null here
 			topic.Partitions = append(topic.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, topic)

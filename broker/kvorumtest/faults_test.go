@@ -14,15 +14,14 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// TestFaults: clients get over what goes wrong, or say what it was. All use the same
-// cluster, each with a topic of its own.
+// TestFaults checks that clients either recover from injected faults or report them. The subtests share one cluster, and each has its own topic.
 func TestFaults(t *testing.T) {
 	tests := []struct {
 		name string
-		run  func(*faulty)
+		run  func(*faultTest)
 	}{
-		{"an-error-that-passes", passingError}, {"an-error-that-stays", lastingError}, {"a-lost-request", lostRequest},
-		{"a-lost-answer", lostAnswer}, {"a-delay", delay}, {"a-consumer", consumer}, {"brokers-go-on", brokersGoOn}, {"kafka-go", kafkaGo},
+		{"transient-error", transientError}, {"persistent-error", persistentError}, {"lost-request", lostRequest},
+		{"lost-response", lostResponse}, {"delay", delay}, {"consumer", consumer}, {"replication", replicationUnaffected}, {"kafka-go", kafkaGo},
 	}
 	var topics []kvorumtest.Topic
 	for _, test := range tests {
@@ -33,21 +32,21 @@ func TestFaults(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 			defer cancel()
-			test.run(&faulty{T: t, ctx: ctx, cluster: cluster, topic: test.name})
+			test.run(&faultTest{T: t, ctx: ctx, cluster: cluster, topic: test.name})
 		})
 	}
 }
 
-// faulty is one test of TestFaults.
-type faulty struct {
+// faultTest holds the state of one subtest of TestFaults.
+type faultTest struct {
 	*testing.T
 	ctx     context.Context
 	cluster *kvorumtest.Cluster
 	topic   string
 }
 
-// client loses no time between attempts.
-func (f *faulty) client(opts ...kgo.Opt) *kgo.Client {
+// client returns a client with minimal retry backoff.
+func (f *faultTest) client(opts ...kgo.Opt) *kgo.Client {
 	f.Helper()
 	const pause = 10 * time.Millisecond
 	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(f.cluster.Bootstrap), kgo.DefaultProduceTopic(f.topic),
@@ -59,33 +58,33 @@ func (f *faulty) client(opts ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-func (f *faulty) produce(c *kgo.Client, value string) error {
+func (f *faultTest) produce(c *kgo.Client, value string) error {
 	return c.ProduceSync(f.ctx, kgo.StringRecord(value)).FirstErr()
 }
 
-func (f *faulty) mustProduce(c *kgo.Client, value string) {
+func (f *faultTest) mustProduce(c *kgo.Client, value string) {
 	f.Helper()
 	if err := f.produce(c, value); err != nil {
 		f.Fatal(err)
 	}
 }
 
-func (f *faulty) met(fault *kvorumtest.Injected, want int) {
+func (f *faultTest) wantCount(fault *kvorumtest.Injected, want int) {
 	f.Helper()
 	if got := fault.Count(); got != want {
-		f.Errorf("%d requests have met the fault, want %d", got, want)
+		f.Errorf("fault applied to %d requests, want %d", got, want)
 	}
 }
 
 var produce = []kmsg.Key{kmsg.Produce}
 
-func passingError(f *faulty) {
+func transientError(f *faultTest) {
 	fault := f.cluster.Inject(kvorumtest.Fault{Requests: produce, Times: 3, Error: kerr.NotLeaderForPartition})
 	f.mustProduce(f.client(), "one")
-	f.met(fault, 3)
+	f.wantCount(fault, 3)
 }
 
-func lastingError(f *faulty) {
+func persistentError(f *faultTest) {
 	fault := f.cluster.Inject(kvorumtest.Fault{Requests: produce, Error: kerr.TopicAuthorizationFailed})
 	if err := f.produce(f.client(), "one"); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		f.Errorf("got %v, want TOPIC_AUTHORIZATION_FAILED", err)
@@ -94,45 +93,45 @@ func lastingError(f *faulty) {
 	f.mustProduce(f.client(), "two")
 }
 
-func lostRequest(f *faulty) {
+func lostRequest(f *faultTest) {
 	fault := f.cluster.Inject(kvorumtest.Fault{Requests: produce, Times: 1, DropRequest: true})
 	f.mustProduce(f.client(), "one")
-	f.met(fault, 1)
+	f.wantCount(fault, 1)
 }
 
-// lostAnswer: the record of an idempotent producer is there once, that of another one twice.
-func lostAnswer(f *faulty) {
+// lostResponse checks that a lost response leaves one copy of the record with an idempotent producer, and two copies otherwise.
+func lostResponse(f *faultTest) {
 	for _, opts := range [][]kgo.Opt{nil, {kgo.DisableIdempotentWrite()}} {
 		fault := f.cluster.Inject(kvorumtest.Fault{Requests: produce, Times: 1, DropAnswer: true})
 		f.mustProduce(f.client(opts...), "a record")
-		f.met(fault, 1)
+		f.wantCount(fault, 1)
 	}
 	end := kgo.StringRecord("the end")
 	if err := f.client().ProduceSync(f.ctx, end).FirstErr(); err != nil || end.Offset != 3 {
-		f.Errorf("%d records stand before the end, want 1 and 2: %v", end.Offset, err)
+		f.Errorf("got %d records before the last one, want 3 (1 idempotent, 2 duplicates); error %v", end.Offset, err)
 	}
 }
 
-func delay(f *faulty) {
+func delay(f *faultTest) {
 	const wait = 100 * time.Millisecond
 	f.cluster.Inject(kvorumtest.Fault{Requests: produce, Times: 1, Delay: wait})
 	c, began := f.client(), time.Now()
 	f.mustProduce(c, "late")
 	if took := time.Since(began); took < wait {
-		f.Errorf("took %v, want %v at least", took, wait)
+		f.Errorf("took %v, want at least %v", took, wait)
 	}
 	endless := f.cluster.Inject(kvorumtest.Fault{Requests: produce, Delay: time.Hour})
 	time.AfterFunc(wait, endless.Remove)
 	f.mustProduce(c, "freed")
 }
 
-// consumer: the errors come in the middle of a session, which names no partitions.
-func consumer(f *faulty) {
+// consumer injects errors during a fetch session, whose incremental requests list no partitions.
+func consumer(f *faultTest) {
 	c := f.client(kgo.ConsumeTopics(f.topic), kgo.FetchMaxWait(50*time.Millisecond))
 	read := func(value string) {
 		f.mustProduce(c, value)
 		if got := c.PollFetches(f.ctx).Records(); len(got) != 1 || string(got[0].Value) != value {
-			f.Fatalf("read %v, want %s", got, value)
+			f.Fatalf("got %v, want %s", got, value)
 		}
 	}
 	read("one")
@@ -147,8 +146,8 @@ func consumer(f *faulty) {
 	}
 }
 
-// brokersGoOn: a record has its replicas while clients get no answer to anything else.
-func brokersGoOn(f *faulty) {
+// replicationUnaffected checks that a record is still replicated while all client requests except Produce are dropped.
+func replicationUnaffected(f *faultTest) {
 	c := f.client()
 	f.mustProduce(c, "one")
 	fault := f.cluster.Inject(kvorumtest.Fault{
@@ -158,7 +157,7 @@ func brokersGoOn(f *faulty) {
 	f.mustProduce(c, "two")
 }
 
-func kafkaGo(f *faulty) {
+func kafkaGo(f *faultTest) {
 	transport := new(kafka.Transport)
 	defer transport.CloseIdleConnections()
 	w := &kafka.Writer{
@@ -170,5 +169,5 @@ func kafkaGo(f *faulty) {
 	if err := w.WriteMessages(f.ctx, kafka.Message{Value: []byte("one")}); err != nil {
 		f.Error(err)
 	}
-	f.met(fault, 2)
+	f.wantCount(fault, 2)
 }

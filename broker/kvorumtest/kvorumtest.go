@@ -1,16 +1,15 @@
-// Package kvorumtest gives a Go test a real Kafka cluster, in the test's own process
-// and on loopback: controller, metadata log, brokers and files, nothing of it a fake.
+// Package kvorumtest runs a real Kafka-compatible cluster inside your Go test process, on the loopback interface. The controller, metadata log,
+// brokers and log files are all real, not fakes.
 //
 //	func TestOrders(t *testing.T) {
 //		client, err := kgo.NewClient(kgo.SeedBrokers(kvorumtest.Start(t)), kgo.AllowAutoTopicCreation())
 //		...
 //
-// Start starts one broker, StartCluster several. New does it without a test, for
-// TestMain, examples and programs. Topics makes topics with records in them,
-// Cluster.Inject makes requests fail, wait or lose their connection, and Cluster.Stop and
-// Cluster.Start take brokers away and bring them back.
+// Call Start for a single broker, or StartCluster for several. Call New if you have no testing.TB, such as in TestMain, an example or a program. Pass
+// the Topics option to start with topics and records. Use Cluster.Inject to fail or delay requests or to drop connections, and Cluster.Stop and
+// Cluster.Start to stop and restart brokers.
 //
-// It stands beside the broker and uses node, as the command line does.
+// The nodes run through package node, the same code that the kvorum command uses.
 package kvorumtest
 
 import (
@@ -19,16 +18,15 @@ import (
 	"testing"
 )
 
-// Start starts a node that is controller and broker on ports that are free, and
-// returns the address that clients bootstrap from. It serves when Start returns,
-// and stops when the test ends, with which its files go. What goes wrong fails the test.
+// Start starts a single node that is both controller and broker, on free ports, and returns the bootstrap address for your clients. The node is
+// serving when Start returns. It stops and its files are removed when the test ends. Any error fails the test.
 func Start(t testing.TB, opts ...Option) (bootstrap string) {
 	t.Helper()
 	return StartCluster(t, 1, opts...).Bootstrap
 }
 
-// StartCluster is Start for several brokers in the process of the test: a topic may
-// have as many replicas, and replicas may move.
+// StartCluster is like Start but starts the given number of brokers and returns the Cluster. Use it to test replication, partition reassignment,
+// broker restarts or injected faults.
 func StartCluster(t testing.TB, brokers int, opts ...Option) *Cluster {
 	t.Helper()
 	log := Logger(slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})))

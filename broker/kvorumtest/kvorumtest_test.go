@@ -15,8 +15,7 @@ import (
 
 func TestMain(m *testing.M) { testleak.Main(m) }
 
-// TestTwoNodesInOneProcess: two nodes in one process know nothing of each other, and each takes
-// and gives a record.
+// TestTwoNodesInOneProcess checks that two nodes in one process are independent, by producing and consuming a record on each.
 func TestTwoNodesInOneProcess(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -31,18 +30,17 @@ func TestTwoNodesInOneProcess(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []*kgo.Record
-		for len(got) == 0 && ctx.Err() == nil { // a poll may end with an error of a topic that is new
+		for len(got) == 0 && ctx.Err() == nil { // a poll may return a transient error for a new topic
 			got = c.PollFetches(ctx).Records()
 		}
 		c.Close()
 		if len(got) != 1 || string(got[0].Value) != value {
-			t.Errorf("read %v, want %s", got, value)
+			t.Errorf("got %v, want %s", got, value)
 		}
 	}
 }
 
-// TestStartCluster: three brokers have a replica each, and two go on without the
-// third.
+// TestStartCluster checks that a topic can be replicated to three brokers and remains writable when one of them stops.
 func TestStartCluster(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -60,7 +58,7 @@ func TestStartCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	brokers, err := admin.ListBrokers(ctx)
-	for err == nil && len(brokers) < 3 { // the one that is asked may hear late of the others
+	for err == nil && len(brokers) < 3 { // the queried broker may not have seen all registrations yet
 		brokers, err = admin.ListBrokers(ctx)
 	}
 	if err != nil || len(brokers) != 3 || brokers[0].Rack != nil || brokers[1].Rack == nil || *brokers[1].Rack != "b" {
@@ -72,10 +70,10 @@ func TestStartCluster(t *testing.T) {
 	}
 }
 
-// BenchmarkStart is from nothing to serving; the end of the node is not measured.
+// BenchmarkStart measures the time until a new node is serving. It excludes the shutdown.
 func BenchmarkStart(b *testing.B) {
 	for b.Loop() {
-		t := &turn{B: b}
+		t := &iteration{B: b}
 		kvorumtest.Start(t)
 		b.StopTimer()
 		t.end()
@@ -83,15 +81,15 @@ func BenchmarkStart(b *testing.B) {
 	}
 }
 
-// turn is one turn of a benchmark, with an end of its own.
-type turn struct {
+// iteration is one benchmark iteration with its own cleanup functions.
+type iteration struct {
 	*testing.B
 	cleanups []func()
 }
 
-func (t *turn) Cleanup(f func()) { t.cleanups = append(t.cleanups, f) }
+func (t *iteration) Cleanup(f func()) { t.cleanups = append(t.cleanups, f) }
 
-func (t *turn) end() {
+func (t *iteration) end() {
 	for _, f := range slices.Backward(t.cleanups) {
 		f()
 	}

@@ -16,23 +16,22 @@ import (
 )
 
 const (
-	// patience is how long a node may take to serve, on a machine that does many
-	// other things.
-	patience = time.Minute
-	// shutdownTimeout bounds the controlled shutdown of a broker.
+	// startTimeout is how long a node may take to start serving. It allows for a heavily loaded machine.
+	startTimeout = time.Minute
+	// shutdownTimeout limits the controlled shutdown of a broker.
 	shutdownTimeout = 2 * time.Second
 )
 
-// member is a broker of the cluster, whether it runs or not.
+// member is one broker of the cluster, running or stopped.
 type member struct {
 	id                 int
 	dir                string
 	formatted          bool
-	client, controller string       // where it listens, or did last
-	stop               func() error // nil: it does not run
+	client, controller string       // current or most recent listener addresses
+	stop               func() error // nil while the broker is stopped
 }
 
-// configured is what a node starts with; its directories are formatted the first time.
+// configured returns a node's configuration. It formats the node's directories before its first start.
 func (c *Cluster) configured(m *member) (*config.Node, error) {
 	toController := ""
 	if m.id > 1 {
@@ -49,7 +48,7 @@ func (c *Cluster) configured(m *member) (*config.Node, error) {
 	return cfg, nil
 }
 
-// start runs a node and waits until it serves.
+// start runs a node and waits until it is serving.
 func (c *Cluster) start(ctx context.Context, m *member) error {
 	cfg, err := c.configured(m)
 	if err != nil {
@@ -59,7 +58,7 @@ func (c *Cluster) start(ctx context.Context, m *member) error {
 	serving, ended := make(chan node.Serving, 1), make(chan error, 1)
 	go func() {
 		ended <- node.Run(run, cfg, node.Options{
-			Logger: c.options.logger, ShutdownTimeout: shutdownTimeout, Intercept: c.faults.before(run, m.id),
+			Logger: c.options.logger, ShutdownTimeout: shutdownTimeout, Intercept: c.faults.interceptor(run, m.id),
 			Ready: func(s node.Serving) { serving <- s },
 		})
 	}()
@@ -67,29 +66,29 @@ func (c *Cluster) start(ctx context.Context, m *member) error {
 		cancel()
 		return <-ended
 	}
-	ctx, timely := context.WithTimeout(ctx, patience)
-	defer timely()
+	ctx, cancelTimeout := context.WithTimeout(ctx, startTimeout)
+	defer cancelTimeout()
 	select {
 	case at := <-serving:
-		m.serves(at)
+		m.setAddresses(at)
 		return nil
 	case err := <-ended:
 		cancel()
 		m.stop = nil
-		return fmt.Errorf("broker %d did not start: %w", m.id, err)
+		return fmt.Errorf("broker %d failed to start: %w", m.id, err)
 	case <-ctx.Done():
-		return fmt.Errorf("broker %d does not serve: %w", m.id, errors.Join(ctx.Err(), m.end()))
+		return fmt.Errorf("broker %d did not become ready: %w", m.id, errors.Join(ctx.Err(), m.end()))
 	}
 }
 
-func (m *member) serves(at node.Serving) {
+func (m *member) setAddresses(at node.Serving) {
 	m.client = at.Client.String()
 	if at.Controller != nil {
 		m.controller = at.Controller.String()
 	}
 }
 
-// end stops the node, if it runs. The error says why it has ended by itself, or not well.
+// end stops the node if it is running. It returns an error if the node had already failed or did not shut down cleanly.
 func (m *member) end() error {
 	if m.stop == nil {
 		return nil
@@ -97,24 +96,23 @@ func (m *member) end() error {
 	err := m.stop()
 	m.stop = nil
 	if err != nil {
-		return fmt.Errorf("broker %d ended: %w", m.id, err)
+		return fmt.Errorf("broker %d stopped with an error: %w", m.id, err)
 	}
 	return nil
 }
 
-// keepPorts keeps the ports of a node that has stopped for its next start. Where a
-// connection has ended on the side that accepted it, the system gives the port for a
-// minute only to who asks for it by number (TIME_WAIT), and not to a test beside this one
-// that takes any.
+// keepPorts reserves the ports of a stopped node for its next start. It closes a connection from the accepting side, which leaves the port in
+// TIME_WAIT for about a minute. During that time, the kernel assigns the port only to a process that requests it by number, and not to a concurrent
+// test that binds port 0.
 func (m *member) keepPorts() {
 	for _, address := range []string{m.client, m.controller} {
 		if address != anyPort {
-			_ = endConnectionAt(address) // whether the port is still there, the start will see
+			_ = enterTimeWait(address) // if the port is lost anyway, the next start reports it
 		}
 	}
 }
 
-func endConnectionAt(address string) error {
+func enterTimeWait(address string) error {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return err
@@ -132,13 +130,13 @@ func endConnectionAt(address string) error {
 	return accepted.Close()
 }
 
-// format makes the node's directories those of a cluster, which a controller begins.
+// format formats the node's directories for the cluster. On the controller, it also bootstraps the quorum.
 func format(cfg *config.Node, cluster string) error {
 	f := &admin.Format{
 		ClusterID: cluster, NodeID: cfg.ID, LogDirs: cfg.LogDirs, MetadataLogDir: cfg.MetadataLogDir, Controller: cfg.Controller,
 	}
 	if cfg.Controller {
-		// The port is known when the node runs; it says so in the metadata log.
+		// The port is a placeholder. The running node records its real port in the metadata log.
 		f.Voters = []nodedir.Voter{{ID: cfg.ID, Host: "127.0.0.1", Port: 1, Listener: cfg.Listeners[0].Name}}
 		var err error
 		if f.Bootstrap, err = controller.NewBootstrap(image.MaxMetadataVersion, nil, nil); err != nil {

@@ -9,9 +9,8 @@ import (
 	"testing"
 )
 
-// TestInAnotherModule: what docs/get-started/go-tests.md says compiles in another module.
-// It downloads nothing, as that module needs what this one has, and links nothing: that
-// would take longer than all other tests here.
+// TestInAnotherModule checks that the example in docs/get-started/go-tests.md compiles in another module. It downloads nothing, because that module
+// has the same dependencies as this one. It does not link, which would take longer than all other tests in this package.
 func TestInAnotherModule(t *testing.T) {
 	root, err := filepath.Abs("../..")
 	if err != nil {
@@ -27,7 +26,7 @@ func TestInAnotherModule(t *testing.T) {
 	}
 	for _, line := range []string{"require kvorum v0.0.0", "kvorum => ../kvorum"} {
 		if !strings.Contains(string(page), line) || !strings.Contains(string(readme), line) {
-			t.Errorf("README.md and docs/get-started/go-tests.md do not both say %s", line)
+			t.Errorf("README.md and docs/get-started/go-tests.md must both contain %s", line)
 		}
 	}
 	blocks := regexp.MustCompile("(?s)```(?:go)?\n(.*?)```").FindAllStringSubmatch(string(page), 2)
@@ -40,14 +39,14 @@ func TestInAnotherModule(t *testing.T) {
 	}
 	cmd := exec.CommandContext(t.Context(), "go", "build", "-mod=mod", "./...")
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOWORK=off", "GOPROXY=off", "GOSUMDB=off") // and the caller's GOFLAGS, so that what it has built is used
+	cmd.Env = append(os.Environ(), "GOWORK=off", "GOPROXY=off", "GOSUMDB=off") // keeps the caller's GOFLAGS, so that the build cache is reused
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
 
-// TestReplacementsOfEarlierReleases: the modules by which programs replace others, as docs/get-started/go-tests.md has told them in any
-// release, are there. Go builds nothing where one is missing.
+// TestReplacementsOfEarlierReleases checks that every module that docs/get-started/go-tests.md has listed in a replace directive, in any release,
+// still exists. A user's build fails if one is missing.
 func TestReplacementsOfEarlierReleases(t *testing.T) {
 	for _, module := range []string{"memberlist", "sentry", "zstd"} {
 		if _, err := os.Stat(filepath.Join("../../internal", module, "go.mod")); err != nil {

@@ -12,37 +12,36 @@ import (
 	"kvorum/config"
 )
 
-// Option changes what is started.
+// Option configures a cluster. Pass options to Start, StartCluster or New.
 type Option func(*options)
 
 type options struct {
-	properties []string
-	own        map[int][]string // of single nodes
-	logger     *slog.Logger
-	topics     []Topic
-	several    bool // brokers
+	properties  []string
+	perNode     map[int][]string // per-node properties, by node ID
+	logger      *slog.Logger
+	topics      []Topic
+	multiBroker bool // the cluster has more than one broker
 }
 
-// Property sets one key of server.properties; it wins over this package's own.
+// Property sets a server.properties config on every node. Your value overrides this package's default.
 func Property(key, value string) Option {
 	return func(o *options) { o.properties = append(o.properties, key+"="+value) }
 }
 
-// PropertyOf is Property for the one node of a cluster that has the id.
+// PropertyOf is like Property but applies only to the node with the given ID.
 func PropertyOf(id int, key, value string) Option {
-	return func(o *options) { o.own[id] = append(o.own[id], key+"="+value) }
+	return func(o *options) { o.perNode[id] = append(o.perNode[id], key+"="+value) }
 }
 
-// Logger takes what the nodes log. Without it warnings go to the output of the test,
-// where there is one, and else to stderr.
+// Logger sends the nodes' logs to your logger. By default, warnings and errors go to the test's output, or to stderr if you use New.
 func Logger(logger *slog.Logger) Option {
 	return func(o *options) { o.logger = logger }
 }
 
 func optionsOf(opts []Option) *options {
 	o := &options{
-		own:    map[int][]string{},
-		logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		perNode: map[int][]string{},
+		logger:  slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	for _, opt := range opts {
 		opt(o)
@@ -50,11 +49,10 @@ func optionsOf(opts []Option) *options {
 	return o
 }
 
-// anyPort is where a node listens that never has.
+// anyPort is the listener address of a node that has never been started.
 const anyPort = "127.0.0.1:0"
 
-// node is the server.properties of m. controller is where the cluster's controller is,
-// empty for the node that is it.
+// node returns the parsed server.properties of m. controller is the address of the cluster's controller, or empty if m is the controller.
 func (o *options) node(m *member, controller string) (*config.Node, error) {
 	defaults := map[string]string{
 		"process.roles": "broker,controller", "node.id": strconv.Itoa(m.id), "controller.quorum.bootstrap.servers": anyPort,
@@ -65,19 +63,19 @@ func (o *options) node(m *member, controller string) (*config.Node, error) {
 		"share.coordinator.state.topic.num.partitions": "4",
 		"log.dirs": filepath.ToSlash(m.dir), "kvorum.disk.min.free.bytes": "0", "kvorum.disk.reserve.bytes": "0",
 	}
-	if o.several {
-		// A broker may stop when the heartbeats of the others have told that they know.
+	if o.multiBroker {
+		// Speed up controlled shutdown, which waits until the heartbeats of the other brokers show that they have seen it.
 		defaults["broker.heartbeat.interval.ms"] = "100"
 	}
 	if controller != "" {
 		defaults["process.roles"], defaults["controller.quorum.bootstrap.servers"] = "broker", controller
 		defaults["listeners"] = "PLAINTEXT://" + m.client
 	} else {
-		// What one broker has answered all know, however busy the machine is.
+		// Make a change visible on all brokers before the client gets its response, even on a busy machine.
 		defaults["kvorum.metadata.propagation.max.wait.ms"] = "10000"
 	}
 	var text strings.Builder
-	for _, p := range slices.Concat(o.properties, o.own[m.id]) {
+	for _, p := range slices.Concat(o.properties, o.perNode[m.id]) {
 		key, _, _ := strings.Cut(p, "=")
 		delete(defaults, key)
 		fmt.Fprintln(&text, p)

@@ -24,9 +24,8 @@ func newAdmin(b *testing.B, bootstrap string) *kadm.Client {
 	return kadm.NewClient(c)
 }
 
-// BenchmarkWideTopic creates topics of 5,000 partitions and takes them away again,
-// outside of the measurement. In one process with the client its profile shows
-// everything that such a topic costs.
+// BenchmarkWideTopic measures the creation of topics with 5,000 partitions. Their deletion is not measured. The client and the broker run in one
+// process, so a profile shows the full cost of such a topic.
 func BenchmarkWideTopic(b *testing.B) {
 	admin := newAdmin(b, kvorumtest.Start(b))
 	ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)
@@ -44,7 +43,7 @@ func BenchmarkWideTopic(b *testing.B) {
 	}
 }
 
-// BenchmarkTopics creates topics of one partition, 32 at a time.
+// BenchmarkTopics creates single-partition topics, 32 concurrently.
 func BenchmarkTopics(b *testing.B) {
 	admin := newAdmin(b, kvorumtest.Start(b))
 	ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)
@@ -70,8 +69,7 @@ func BenchmarkTopics(b *testing.B) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "topics/s")
 }
 
-// BenchmarkFirstRecords writes the first record of each of 5,000 partitions: it
-// ends when every leader has served.
+// BenchmarkFirstRecords measures the time until each of 5,000 new partitions has accepted its first record.
 func BenchmarkFirstRecords(b *testing.B) {
 	bootstrap := kvorumtest.Start(b)
 	admin := newAdmin(b, bootstrap)

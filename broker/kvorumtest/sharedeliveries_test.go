@@ -15,8 +15,8 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// sharing are the settings of a cluster of three with share groups.
-func sharing(topics ...kvorumtest.Topic) []kvorumtest.Option {
+// shareOptions returns the options for a three-broker cluster with share groups.
+func shareOptions(topics ...kvorumtest.Topic) []kvorumtest.Option {
 	return []kvorumtest.Option{
 		kvorumtest.Topics(topics...),
 		kvorumtest.Property("offsets.topic.replication.factor", "3"),
@@ -43,13 +43,13 @@ func configure(ctx context.Context, t *testing.T, client *kgo.Client, group stri
 	}
 }
 
-// TestShareConsumers: three consumers get all records of a topic while its brokers are restarted one after the other, though
-// one of the records breaks each of them.
+// TestShareConsumers checks that three consumers receive all records of a topic during a rolling restart of brokers 2 and 3, even though one record
+// fails on every consumer.
 func TestShareConsumers(t *testing.T) {
 	const records, partitions = 3000, 6
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	cluster := kvorumtest.StartCluster(t, 3, sharing(kvorumtest.Topic{Name: "jobs", Partitions: partitions, Replicas: 3})...)
+	cluster := kvorumtest.StartCluster(t, 3, shareOptions(kvorumtest.Topic{Name: "jobs", Partitions: partitions, Replicas: 3})...)
 	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.DefaultProduceTopic("jobs"),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	if err != nil {
@@ -66,7 +66,7 @@ func TestShareConsumers(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		switch string(r.Value) {
-		case "7": // breaks each consumer
+		case "7": // a poison record that no consumer can process
 			return kgo.AckRelease
 		case "8":
 			return kgo.AckReject
@@ -104,7 +104,7 @@ func TestShareConsumers(t *testing.T) {
 		})
 		if i%1000 == 500 {
 			id := 1 + i/1000
-			if id > 1 { // the first one has the controller
+			if id > 1 { // broker 1 is the only controller
 				cluster.Stop(id)
 				if err := cluster.Start(ctx, id); err != nil {
 					t.Fatal(err)
@@ -120,8 +120,8 @@ func TestShareConsumers(t *testing.T) {
 	}
 }
 
-// TestDeadLetters: what consumers reject, or have tried as often as they may, is in the group's dead-letter topic, which is made
-// for it.
+// TestDeadLetters checks that rejected records and records that reach the delivery limit are written to the group's dead-letter topic, which is
+// created automatically.
 func TestDeadLetters(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -160,20 +160,20 @@ func TestDeadLetters(t *testing.T) {
 	for len(got) < 2 {
 		f := reader.PollFetches(ctx)
 		if ctx.Err() != nil {
-			t.Fatalf("the dead letters are %v", got)
+			t.Fatalf("timed out waiting for 2 dead letters, got %v", got)
 		}
 		f.EachRecord(func(r *kgo.Record) {
-			said := ""
+			headers := ""
 			for _, h := range r.Headers {
-				said += string(h.Value) + "|"
+				headers += string(h.Value) + "|"
 			}
-			got[string(r.Key)+":"+string(r.Value)] = said
+			got[string(r.Key)+":"+string(r.Value)] = headers
 		})
 	}
 	want := map[string]string{
 		"k:rejected": "jobs|0|0|workers|1|Offset rejected by client.|", ":poison": "jobs|0|2|workers|2|Offset delivery count exceeded the threshold.|",
 	}
 	if !maps.Equal(got, want) {
-		t.Errorf("the dead letters are %q, want %q", got, want)
+		t.Errorf("got dead letters %q, want %q", got, want)
 	}
 }

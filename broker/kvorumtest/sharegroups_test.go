@@ -17,14 +17,14 @@ import (
 
 // shareMember is a member of the share group "queue".
 type shareMember struct {
-	client *kgo.Client
-	id     string
-	epoch  int32
-	reads  map[[16]byte][]int32
+	client     *kgo.Client
+	id         string
+	epoch      int32
+	assignment map[[16]byte][]int32
 }
 
-// beat sends a heartbeat until a coordinator has answered.
-func (m *shareMember) beat(ctx context.Context, topics ...string) error {
+// heartbeat sends a heartbeat and retries until a coordinator responds.
+func (m *shareMember) heartbeat(ctx context.Context, topics ...string) error {
 	var last error
 	for {
 		q := kmsg.NewPtrShareGroupHeartbeatRequest()
@@ -44,9 +44,9 @@ func (m *shareMember) beat(ctx context.Context, topics ...string) error {
 		switch {
 		case err == nil:
 			if m.epoch = a.MemberEpoch; a.Assignment != nil {
-				m.reads = map[[16]byte][]int32{}
+				m.assignment = map[[16]byte][]int32{}
 				for _, t := range a.Assignment.TopicPartitions {
-					m.reads[t.TopicID] = t.Partitions
+					m.assignment[t.TopicID] = t.Partitions
 				}
 			}
 			return nil
@@ -60,16 +60,16 @@ func (m *shareMember) beat(ctx context.Context, topics ...string) error {
 	}
 }
 
-// partitions is how many the member reads.
+// partitions returns the number of partitions assigned to the member.
 func (m *shareMember) partitions() (n int) {
-	for _, list := range m.reads {
+	for _, list := range m.assignment {
 		n += len(list)
 	}
 	return n
 }
 
-// TestShareGroups: members share the partitions of a topic, whichever broker coordinates them, and
-// admins see and set where the group is.
+// TestShareGroups checks that members share the partitions of a topic across coordinator failovers, and that admin requests can describe and alter
+// the group's offsets.
 func TestShareGroups(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -91,7 +91,7 @@ func TestShareGroups(t *testing.T) {
 		for {
 			n := 0
 			for _, m := range members {
-				if err := m.beat(ctx, "orders"); err != nil {
+				if err := m.heartbeat(ctx, "orders"); err != nil {
 					t.Fatalf("%s: %s: %v", when, m.id, err)
 				}
 				n += m.partitions()
@@ -102,7 +102,7 @@ func TestShareGroups(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 		}
 	}
-	share("at first", 4)
+	share("initially", 4)
 	for id := 2; id <= 3; id++ {
 		cluster.Stop(id)
 		share(fmt.Sprintf("without broker %d", id), 4)
@@ -112,7 +112,7 @@ func TestShareGroups(t *testing.T) {
 	}
 	for _, m := range members {
 		m.epoch = -1
-		if err := m.beat(ctx); err != nil {
+		if err := m.heartbeat(ctx); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -145,6 +145,6 @@ func TestShareGroups(t *testing.T) {
 		t.Fatalf("%+v, %v", gone, err)
 	}
 	if topics := offsets(); len(topics) != 0 {
-		t.Errorf("after it was deleted it has read %+v", topics)
+		t.Errorf("deleted group still has offsets %+v", topics)
 	}
 }

@@ -8,29 +8,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Topic is one that the cluster begins with.
+// Topic describes a topic to create when the cluster starts. Pass it to Topics.
 type Topic struct {
 	Name string
-	// Partitions and Replicas are how many there are of each; 0 is what the brokers'
-	// num.partitions and default.replication.factor say, which is 1.
+	// Partitions is the number of partitions, and Replicas is the replication factor. Leave them 0 to use the brokers' num.partitions and
+	// default.replication.factor, which default to 1.
 	Partitions, Replicas int
 	Configs              map[string]string
-	// Records are written in their order, each to the Partition that it names: 0, where
-	// it names none.
+	// Records are produced in order. Each record goes to the partition in its Partition field, which is 0 unless you set it.
 	Records []*kgo.Record
 }
 
-// Topics makes topics before the start returns.
+// Topics creates the given topics and produces their records before Start, StartCluster or New returns.
 func Topics(topics ...Topic) Option {
 	return func(o *options) { o.topics = append(o.topics, topics...) }
 }
 
-// seed makes the topics that the options have.
+// seed creates the initial topics and produces their records.
 func (c *Cluster) seed(ctx context.Context) error {
 	if len(c.options.topics) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
@@ -44,7 +43,7 @@ func (c *Cluster) seed(ctx context.Context) error {
 			return err
 		}
 		for _, r := range t.Records {
-			record := *r // the client writes to it, and other clusters may begin with the same Topic
+			record := *r // copy, because the client modifies the record and other clusters may use the same Topic
 			record.Topic = t.Name
 			records = append(records, &record)
 		}
@@ -62,18 +61,18 @@ func (t *Topic) create(ctx context.Context, admin *kadm.Client) error {
 	for key, value := range t.Configs {
 		configs[key] = &value
 	}
-	answer, err := admin.CreateTopic(ctx, int32(orDefault(t.Partitions)), int16(orDefault(t.Replicas)), configs, t.Name)
+	resp, err := admin.CreateTopic(ctx, int32(orDefault(t.Partitions)), int16(orDefault(t.Replicas)), configs, t.Name)
 	switch {
 	case err == nil:
 		return nil
-	case answer.ErrMessage != "":
-		return fmt.Errorf("create topic %q: %s (%w)", t.Name, answer.ErrMessage, err)
+	case resp.ErrMessage != "":
+		return fmt.Errorf("create topic %q: %s (%w)", t.Name, resp.ErrMessage, err)
 	default:
 		return fmt.Errorf("create topic %q: %w", t.Name, err)
 	}
 }
 
-// orDefault asks for a broker's own number where there is none.
+// orDefault converts 0 to -1, which selects the broker's default.
 func orDefault(n int) int {
 	if n == 0 {
 		return -1

@@ -12,8 +12,8 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// BenchmarkTransactions is a transaction of ten records on three partitions, which three brokers
-// have, by one producer and by several at once.
+// BenchmarkTransactions measures transactions of ten records across three partitions on three brokers, with one producer and with concurrent
+// producers.
 func BenchmarkTransactions(b *testing.B) {
 	cluster := kvorumtest.StartCluster(b, 3, kvorumtest.Topics(kvorumtest.Topic{Name: "t", Partitions: 3, Replicas: 3}),
 		kvorumtest.Property("transaction.state.log.replication.factor", "3"), kvorumtest.Property("transaction.state.log.min.isr", "2"))
@@ -28,7 +28,7 @@ func BenchmarkTransactions(b *testing.B) {
 					b.Fatal(err)
 				}
 				defer c.Close()
-				if _, err := transact(b, c); err != nil { // finds its coordinator
+				if _, err := transact(b, c); err != nil { // warm up, so that the client finds its coordinator
 					b.Fatal(err)
 				}
 				running.Go(func() {
@@ -53,7 +53,7 @@ func BenchmarkTransactions(b *testing.B) {
 	}
 }
 
-// transact commits ten records, and says how long the commit took.
+// transact commits ten records and returns the latency of the commit.
 func transact(b *testing.B, c *kgo.Client) (time.Duration, error) {
 	if err := c.BeginTransaction(); err != nil {
 		return 0, err

@@ -14,11 +14,10 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-const copied = 60 // records
+const copied = 60 // number of records
 
-// TestExactlyOnce copies records by transactions of several ids, whose coordinators are on
-// several brokers. Some are aborted, and each broker stops and comes back in between: each
-// record is there once.
+// TestExactlyOnce copies records in transactions, using several transactional IDs with coordinators on different brokers. Some transactions are
+// aborted, and the brokers are restarted in between. Each record must be copied exactly once.
 func TestExactlyOnce(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -55,13 +54,12 @@ func TestExactlyOnce(t *testing.T) {
 	}
 	for i := range copied {
 		if n := seen[fmt.Sprint(i)]; n != 1 {
-			t.Errorf("record %d is there %d times", i, n)
+			t.Errorf("record %d was copied %d times, want 1", i, n)
 		}
 	}
 }
 
-// copySome aborts a transaction and commits up to three. It returns how many records are
-// copied for good.
+// copySome aborts one transaction and then commits up to three. It returns the number of records in the committed transactions.
 func copySome(ctx context.Context, bootstrap, id string, left int) (n int, err error) {
 	s, err := kgo.NewGroupTransactSession(kgo.SeedBrokers(bootstrap), kgo.TransactionalID(id), kgo.ConsumerGroup("copiers"), kgo.ConsumeTopics("in"),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.DefaultProduceTopic("out"))
@@ -82,7 +80,7 @@ func copySome(ctx context.Context, bootstrap, id string, left int) (n int, err e
 			s.Produce(ctx, kgo.StringRecord(string(r.Value)), produced.Promise())
 		}
 		failed := produced.Err()
-		if errors.Is(failed, kerr.InvalidTxnState) { // nothing of a test is late
+		if errors.Is(failed, kerr.InvalidTxnState) { // unexpected, because no write in this test arrives late
 			return n, fmt.Errorf("write in transaction %d of %s: %w", i, id, failed)
 		}
 		committed, err := s.End(ctx, kgo.TransactionEndTry(i > 0 && failed == nil))
@@ -96,8 +94,8 @@ func copySome(ctx context.Context, bootstrap, id string, left int) (n int, err e
 	return n, nil
 }
 
-// TestCommitWithoutALeader commits while the only replica of a partition is away: the others have
-// the records at once, and that one when it is back. Then the next transaction begins.
+// TestCommitWithoutALeader commits a transaction while the only replica of one partition is down. The records in the other partitions become visible
+// immediately, and the remaining record when its broker restarts. The producer can then start the next transaction.
 func TestCommitWithoutALeader(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -113,10 +111,10 @@ func TestCommitWithoutALeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var away kadm.PartitionDetail // led by another broker than the controller
+	var offline kadm.PartitionDetail // not led by broker 1, which is the controller
 	for _, p := range topics["t"].Partitions {
 		if p.Leader != 1 {
-			away = p
+			offline = p
 		}
 	}
 	write := func(between func()) {
@@ -134,7 +132,7 @@ func TestCommitWithoutALeader(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write(func() { cluster.Stop(int(away.Leader)) })
+	write(func() { cluster.Stop(int(offline.Leader)) })
 	reader, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
@@ -142,7 +140,7 @@ func TestCommitWithoutALeader(t *testing.T) {
 	}
 	defer reader.Close()
 	seen := map[int32]int{}
-	read := func(want int) { // records in all
+	read := func(want int) { // want is the cumulative number of records
 		t.Helper()
 		for n := 0; n < want; {
 			n = 0
@@ -153,19 +151,19 @@ func TestCommitWithoutALeader(t *testing.T) {
 				n += of
 			}
 			if ctx.Err() != nil {
-				t.Fatalf("of %d records came %v", want, seen)
+				t.Fatalf("timed out waiting for %d records, got %v by partition", want, seen)
 			}
 		}
 	}
-	if read(2); seen[away.Partition] > 0 {
-		t.Errorf("records came from a partition without a leader: %v", seen)
+	if read(2); seen[offline.Partition] > 0 {
+		t.Errorf("got records from a partition without a leader: %v", seen)
 	}
-	if err := cluster.Start(ctx, int(away.Leader)); err != nil {
+	if err := cluster.Start(ctx, int(offline.Leader)); err != nil {
 		t.Fatal(err)
 	}
 	read(3)
 	write(func() {})
-	if read(6); seen[away.Partition] != 2 {
-		t.Errorf("in the end there are %v", seen)
+	if read(6); seen[offline.Partition] != 2 {
+		t.Errorf("got final record counts %v, want 2 per partition", seen)
 	}
 }

@@ -15,10 +15,9 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestADamagedCoordinatorIsRelieved damages the records that a coordinator of transactions has
-// loaded, and has it load them again: another broker takes its place, and its replica is
-// repaired, so that it can lead again. Producers notice nothing.
-func TestADamagedCoordinatorIsRelieved(t *testing.T) {
+// TestCorruptCoordinatorFailsOver corrupts the log of a transaction coordinator and forces a reload. Another broker must take over, and the corrupt
+// replica must be repaired so that it can lead again. Producers must see no error.
+func TestCorruptCoordinatorFailsOver(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	dirs := map[int32]string{1: t.TempDir(), 2: t.TempDir(), 3: t.TempDir()}
@@ -65,25 +64,25 @@ func TestADamagedCoordinatorIsRelieved(t *testing.T) {
 		}
 	}
 	commit()
-	whole := func(p kadm.PartitionDetail) bool { return len(p.ISR) == 3 && len(p.OfflineReplicas) == 0 }
-	first := await("all replicas are in sync", whole).Leader
-	spoil(t, filepath.Join(dirs[first], kafka.TransactionsTopic+"-0", "00000000000000000000.log"))
-	appendNothing(ctx, t, cluster.Bootstrap)
+	inSync := func(p kadm.PartitionDetail) bool { return len(p.ISR) == 3 && len(p.OfflineReplicas) == 0 }
+	first := await("all replicas are in sync", inSync).Leader
+	corruptSegment(t, filepath.Join(dirs[first], kafka.TransactionsTopic+"-0", "00000000000000000000.log"))
+	forceReload(ctx, t, cluster.Bootstrap)
 	commit()
 	await("another broker leads", func(p kadm.PartitionDetail) bool { return p.Leader != first })
 	commit()
-	await("the replica is repaired", whole)
+	await("the replica is repaired", inSync)
 	in := kadm.TopicsSet{}
 	in.Add(kafka.TransactionsTopic, 0)
 	if _, err := admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, in); err != nil {
 		t.Fatal(err)
 	}
-	await("the first one leads again", func(p kadm.PartitionDetail) bool { return p.Leader == first })
+	await("the original leader leads again", func(p kadm.PartitionDetail) bool { return p.Leader == first })
 	commit()
 }
 
-// spoil damages the records of a segment's first batch.
-func spoil(t *testing.T, file string) {
+// corruptSegment overwrites record bytes in the first batch of a segment.
+func corruptSegment(t *testing.T, file string) {
 	t.Helper()
 	f, err := os.OpenFile(file, os.O_WRONLY, 0)
 	if err != nil {
@@ -95,8 +94,8 @@ func spoil(t *testing.T, file string) {
 	}
 }
 
-// appendNothing writes to the coordinator's partition, which it loads again when it finds out.
-func appendNothing(ctx context.Context, t *testing.T, bootstrap string) {
+// forceReload appends a record to the coordinator's partition from outside. The coordinator reloads the partition when it notices the record.
+func forceReload(ctx context.Context, t *testing.T, bootstrap string) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.ClientID("__admin_client"))
 	if err != nil {
